@@ -105,13 +105,14 @@ func (c columns) Rename(ctx context.Context, e *replica.Event, tbl *replica.Layo
 // DropNotNull implements [replica.Columns].
 func (c columns) DropNotNull(ctx context.Context, e *replica.Event, tbl *replica.Layout, have *replica.Column) error {
 	column := quote(have.Name) + " " + have.Declared + " NULL"
-	if have.Source != "" { // a comment would mark the user's column as a replicated one
+	if have.Source != "" { // a column without this comment is the user's, and must stay without it
 		column += typeComment(have.Source)
 	}
 	return alterTable(ctx, e, tbl, "MODIFY COLUMN "+column)
 }
 
-// keyDeclarations names the collation of text columns, because a table that the user created may have another default.
+// keyDeclarations returns the types of the key columns, by name. It adds the binary collation to text columns, because a
+// table that the user created may have another default.
 func (c columns) keyDeclarations(tbl *replica.Layout, key []string) map[string]string {
 	exact, _ := c.server.collation()
 	declared := keyDeclarations(tbl, key)

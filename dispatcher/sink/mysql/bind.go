@@ -54,7 +54,7 @@ func bindAs(k kind, c *dispatcher.Column, tbl *replica.Layout) (any, error) {
 	return v.Text, nil
 }
 
-// kindCache spares the values of a column the parsing of their type.
+// kindCache remembers the kind of a column's type, so that the type's name is not parsed again for each value.
 type kindCache struct {
 	source string
 	kind   kind

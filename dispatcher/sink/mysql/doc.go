@@ -1,22 +1,30 @@
-// Package mysql is the sink for MySQL 8 and MariaDB. It maintains table replicas in a database that many processes write to.
+// Package mysql is the [dispatcher.Sink] for MySQL 8 and MariaDB. It maintains replicas of source tables in a database that
+// many processes write to. It is meant for users who embed the node runtime: pass the result of [New] to the node as its
+// sink.
 //
 // The package handles connections, type mapping and SQL generation. It does not decide ownership: package fence/sqltoken
 // checks the fencing token in the transaction of every row write.
 //
-// The URI is mysql://USER@HOST:PORT/DATABASE. Its options are tls (true, false, skip-verify or preferred), option-file, and
-// ledger=true, which logs all accepted writes for auditing. URIs are replicated and displayed, so they must not contain a
-// password. Use the [client] group in the option file of the agent's user (~/.my.cnf) or MYSQL_PWD.
+// The URI is mysql://USER@HOST:PORT/DATABASE. Its options are tls (true, false, verify-ca, skip-verify or preferred),
+// ssl-ca, ssl-cert, ssl-key, option-file, and ledger=true, which logs all accepted writes for auditing. URIs are replicated
+// and displayed, so they must not contain a password. Use the group "client" in the option file of the agent's user
+// (~/.my.cnf), or MYSQL_PWD.
 //
 // A batch, its resume position and its ledger entry commit atomically. The lease is checked before the first statement and
 // again just before the commit. After Close returns nil, none of the writer's statements is running at the server.
 //
 // # Schema changes
 //
-// DDL commits implicitly, so a session-level lock (GET_LOCK) serializes a changefeed's schema changes. Under the lock, the
-// writer checks its token, journals the change in weir_ddl_begun, applies it, and records it in weir_ddl. A successor waits
-// for the lock, kills a stale holder that does not finish, and completes the journaled change. The lock is local to one
-// server: in a multi-primary cluster (Galera, Group Replication) all agents must connect to the same one. An
-// interrupted migration is not completed step by step: its tables get their final names and are copied again.
+// DDL commits implicitly, so it cannot run in the transaction that checks the token. A session-level lock (GET_LOCK)
+// serializes a changefeed's schema changes instead. Under the lock, the writer checks its token, journals the change in
+// weir_ddl_begun, applies it, and records it in weir_ddl. A successor waits for the lock, and kills the holder's session if
+// that does not finish in time.
+//
+// If the successor finds a journaled change from wal2json, it completes the remaining statements. For one from pgoutput, it
+// gives the tables their final names and copies them again.
+//
+// The lock is local to one server. In a multi-primary cluster (Galera, Group Replication), all agents must connect to the
+// same one.
 //
 // # Types
 //

@@ -7,8 +7,8 @@ import (
 	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
-// checkDurability warns of the global settings with which the server acknowledges a commit before it is on disk. Crash recovery
-// also rolls back a transaction that the binary log lacks.
+// checkDurability warns of global settings with which the server can lose an acknowledged commit in a crash. That includes
+// an unsynced binary log, because crash recovery rolls back a transaction that the binary log lacks.
 func (l *location) checkDurability(ctx context.Context, conn *sql.Conn) (problems []preflight.Problem, err error) {
 	var flush, syncBinlog string
 	var logsBinary bool

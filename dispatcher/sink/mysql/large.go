@@ -30,13 +30,15 @@ func checkPacket(ctx context.Context, tx sqltoken.Tx, c *dispatcher.Column) erro
 	case size+overhead > global:
 		return packetTooSmall(fmt.Sprintf("a value of %d bytes in column %s", size, c.Name))
 	}
-	// A session keeps the limit that it began with, so only the retry on a new one can succeed.
+	// The global limit has been raised since this session began, and a session keeps its initial limit. End the session, so
+	// that the retry gets a new one.
 	_, _ = tx.ExecContext(ctx, "KILL CONNECTION_ID()") // it always fails
 	return &replica.Error{Reason: replica.ReasonBusy, Text: "max_allowed_packet was raised; the write will be retried in a new session"}
 }
 
-// execLarge runs a statement whose arguments may take longer than a lease to send, during which the session counts as
-// idle. A claim can still kill the session. Unlike interpolated values, those of a prepared statement need no escaping.
+// execLarge runs a statement whose arguments may take longer than a lease to send. The session counts as idle during that
+// time, so execLarge raises its timeouts for the statement. A newer owner's claim can still kill the session. The statement
+// is prepared, which saves escaping and copying the large values.
 func execLarge(ctx context.Context, tx sqltoken.Tx, query string, args ...any) (err error) {
 	var wait, idle int
 	err = tx.QueryRowContext(ctx, "SELECT @@session.wait_timeout, 0 /*M! + @@session.idle_transaction_timeout */").Scan(&wait, &idle)
@@ -47,7 +49,8 @@ func execLarge(ctx context.Context, tx sqltoken.Tx, query string, args ...any) (
 	if err := replica.Exec(ctx, tx, fmt.Sprintf(set, 600, 600)); err != nil {
 		return err
 	}
-	// The session is reused, so this is sent as a query, which a lapsed lease does not suppress.
+	// The session returns to the pool, so its timeouts must be restored even if the lease has lapsed. ExecContext would
+	// check the lease and refuse, so send the statement as a query.
 	defer func() {
 		err = errors.Join(err, eachRow(context.WithoutCancel(ctx), tx, fmt.Sprintf(set, wait, idle), nil))
 	}()

@@ -18,7 +18,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// CanLoad implements [replica.Loader]. The column types that pass isLossless read a file's text like a statement's value.
+// CanLoad implements [replica.Loader]. It accepts every table, because all column types that pass isLossless parse a field
+// of a file in the same way as a value in a statement.
 func (rows) CanLoad(*replica.Layout) bool { return true }
 
 // Load implements [replica.Loader] with LOAD DATA LOCAL. That statement skips duplicates and adjusts values that do not fit,
@@ -32,7 +33,9 @@ func (rows) Load(ctx context.Context, s replica.Session, tbl *replica.Layout, ch
 	if !ok {
 		return replica.ErrFallBack
 	}
-	name := rand.Text() // the registry is global, and a server can request any name
+	// The driver's registry of readers is global, and a server can request any name from it, so the name must not be
+	// guessable.
+	name := rand.Text()
 	mysql.RegisterReaderHandler(name, func() io.Reader { return bytes.NewReader(file) })
 	defer mysql.DeregisterReaderHandler(name)
 	_, err := sess.ExecContext(ctx, loadStatement(name, tbl, changes[0].Columns), nil)
@@ -68,7 +71,8 @@ func loadStatement(reader string, tbl *replica.Layout, columns []dispatcher.Colu
 	return statement
 }
 
-// encodeFile returns false for rows that only ordinary statements can write or explain.
+// encodeFile encodes rows for LOAD DATA. It returns false if a value is too large or invalid. Ordinary statements then
+// write it, or report why they cannot.
 func encodeFile(tbl *replica.Layout, changes []dispatcher.Change) (file []byte, ok bool) {
 	size := 0
 	for i := range changes {
@@ -92,7 +96,7 @@ func encodeFile(tbl *replica.Layout, changes []dispatcher.Change) (file []byte, 
 		}
 		file[len(file)-1] = '\n'
 	}
-	return file, utf8.Valid(file) // a truncated character could swallow the delimiter after it
+	return file, utf8.Valid(file) // the server would read an incomplete character together with the next delimiter
 }
 
 func appendField(b []byte, k kind, c *dispatcher.Column, tbl *replica.Layout) (_ []byte, ok bool) {

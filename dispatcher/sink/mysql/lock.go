@@ -24,8 +24,9 @@ func lockName(database string, spec *dispatcher.SinkSpec) string {
 	return "weir/" + hex.EncodeToString(sum[:20])
 }
 
-// acquire implements [replica.Exclusive]. The lock belongs to the session, so a waiter also waits for every statement that
-// the holder has sent. A stale holder that does not finish in time is killed.
+// acquire implements [replica.Exclusive]. The lock belongs to the holder's session, so waiting for it also waits for every
+// statement that the holder has sent. If the holder does not finish within [replica.SinkConfig.Patience], and the caller's
+// token is still the newest, acquire kills the holder's session. It cannot tell whether that holder is stale.
 func (l *ddlLock) acquire(ctx context.Context, checkToken func(context.Context) error) (conn *sql.Conn, release func(), err error) {
 	conn, err = l.link.Unpooled(ctx)
 	if err != nil {

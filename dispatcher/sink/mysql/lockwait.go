@@ -7,8 +7,8 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// retryStatement runs DDL with the shortest lock timeout until it gets its metadata lock. New readers of a table queue
-// behind DDL that waits for an old reader, so one long wait would block them all.
+// retryStatement runs DDL with the shortest lock timeout, and repeats it until it gets its metadata lock. While DDL waits
+// for a long-running reader of a table, all new readers queue behind it, so a single long wait would block them all.
 func retryStatement(ctx context.Context, tx sqltoken.Tx, statement func() error) error {
 	for {
 		if err := replica.Exec(ctx, tx, "SET SESSION lock_wait_timeout = 1"); err != nil {

@@ -108,8 +108,9 @@ func firstDenied(ctx context.Context, conn *sql.Conn, tables []dispatcher.TableN
 	return "", nil
 }
 
-// missingPrivileges prepares statements without running them. The server then checks their privileges, even if the table does
-// not exist, and considers roles and wildcards, which information_schema does not resolve.
+// missingPrivileges returns the privileges that the account lacks on a table. It prepares a statement of each kind without
+// running it, which makes the server check the privilege even if the table does not exist. Reading information_schema
+// instead would miss privileges from roles and wildcards.
 func missingPrivileges(ctx context.Context, conn *sql.Conn, table string) (missing []string, err error) {
 	quoted := quote(table)
 	for _, statement := range []string{
@@ -128,7 +129,8 @@ func missingPrivileges(ctx context.Context, conn *sql.Conn, table string) (missi
 	if len(missing) != 1 || missing[0] != "CREATE" || strings.HasPrefix(table, replica.ReservedPrefix) {
 		return missing, nil
 	}
-	// A replica that exists need not be created. The metadata tables always are, with IF NOT EXISTS.
+	// Only CREATE is missing, which does not matter for a replica that exists. It does for the metadata tables, because
+	// each process runs CREATE TABLE IF NOT EXISTS for them.
 	if err := prepareOnly(ctx, conn, "SELECT 1 FROM "+quoted); !hasErrorNumber(err, noSuchTable) {
 		return nil, err
 	}

@@ -105,7 +105,7 @@ func execChunked(
 			}
 		}
 		exec := replica.Exec
-		if size > 2*maxBytes { // a large row cannot be divided
+		if size > 2*maxBytes { // one very large row, which no chunking can divide
 			exec = execLarge
 		}
 		if err := exec(ctx, tx, statement(n), args...); err != nil {

@@ -161,11 +161,11 @@ func (s *session) Disconnect() { _ = s.network.Close() } // the call gets the er
 
 // Terminate implements [replica.Session].
 func (s *session) Terminate(ctx context.Context, other replica.Session) (gone bool, err error) {
-	victim, ok := other.(*session)
+	target, ok := other.(*session)
 	if !ok {
 		return false, fmt.Errorf("%v does not belong to this server", other)
 	}
-	return s.kill(ctx, victim.id)
+	return s.kill(ctx, target.id)
 }
 
 // kill terminates a session and reports whether it is gone. A running server never reuses a session id.

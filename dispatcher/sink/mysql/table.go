@@ -26,6 +26,8 @@ func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*repl
 	exact, _ := t.server.collation()
 	err := eachRow(ctx, tx, "SHOW FULL COLUMNS FROM "+quote(table), func(row map[string]string) {
 		col := replica.Column{Name: row["Field"], Declared: normalizeType(row["Type"])}
+		// Another collation could treat distinct keys as equal. Adding it to the declared type makes isLossless reject the
+		// column.
 		if row["Key"] == "PRI" && row["Collation"] != "" && row["Collation"] != exact {
 			col.Declared += " collate " + row["Collation"]
 		}

@@ -56,7 +56,8 @@ func configureTLS(c *driver.Config, host string, options url.Values) error {
 	return nil
 }
 
-// verifyChain ignores the host name, which the certificates that MySQL generates do not contain.
+// verifyChain verifies a server's certificate against the roots, but not its host name. The certificates that MySQL
+// generates by itself contain none.
 func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
 	intermediates := x509.NewCertPool()
 	for _, certificate := range chain[1:] { // a TLS client rejects an empty chain

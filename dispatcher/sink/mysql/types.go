@@ -118,15 +118,15 @@ const maxKey = 3072
 // that the fixed-width columns leave.
 func keyTypes(sources []string) []string {
 	const wide, charBytes = 32, 4 // upper bounds for a fixed-width column and for a character
-	open := 0
+	variable := 0
 	for _, s := range sources {
 		if k := kindOf(s); k == kindText || k == kindBytes {
-			open++
+			variable++
 		}
 	}
 	declared := make([]string, len(sources))
 	for i, s := range sources {
-		each := (maxKey - wide*(len(sources)-open)) / max(open, 1)
+		each := (maxKey - wide*(len(sources)-variable)) / max(variable, 1)
 		switch kindOf(s) {
 		case kindText:
 			declared[i] = fmt.Sprintf("varchar(%d)", each/charBytes)

@@ -44,8 +44,10 @@ func literal(text string) string {
 	return "E'" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(text) + "'"
 }
 
-// isConstant reports whether a default has the same value here as at the source. Unless written in full, dates and times
-// depend on the clock ('now', 'today') and on settings ('1/2/2026', a time without zone). Money depends on the locale.
+// isConstant reports whether a literal default has the same value at the sink as at the source. That is so for most types.
+// But a date or time must be written in full, because 'now' and 'today' depend on the clock, and '1/2/2026' or a time
+// without a zone on the session's settings. A money value depends on the locale. A range may contain any of these, so it
+// never counts.
 func isConstant(declared string, l *schema.Literal) bool {
 	const date, clock, zone = `\d{4}-\d\d-\d\d`, `\d\d:\d\d(:\d\d(\.\d+)?)?`, ` ?([+-]\d\d(:?\d\d)?|Z|UTC)`
 	forms := map[string]string{
@@ -119,7 +121,7 @@ func (c columns) SetKey(ctx context.Context, e *replica.Event, tbl *replica.Layo
 	return alterTable(ctx, e, tbl, "ADD PRIMARY KEY ("+c.db.List(key)+")")
 }
 
-// Retype implements [replica.Columns]. The server converts the values as the upstream did.
+// Retype implements [replica.Columns]. The sink is PostgreSQL too, so its casts convert the values as the source's did.
 func (columns) Retype(
 	ctx context.Context, e *replica.Event, tbl *replica.Layout, have *replica.Column, a *schema.Action, rows bool,
 ) error {
@@ -129,9 +131,10 @@ func (columns) Retype(
 	}
 	value := quote(have.Name) + "::" + declared
 	if e.Migrating() && !rows && typeOf(have.Declared).base != typeOf(declared).base {
-		value = "NULL" // the types may have no cast
+		value = "NULL" // there are no values to convert, and the types may have no cast
 	} else if e.Migrating() && rows {
-		value = quote(have.Name) // an explicit cast would cut a value that is too long, where an assignment fails
+		// An explicit cast would silently truncate a value that is too long. Without one, the statement fails instead.
+		value = quote(have.Name)
 	}
 	if a.Using && rows {
 		value = a.Expression

@@ -24,7 +24,8 @@ func dialect() *replica.Database {
 		IsTableFailure: isTableFailure, IsDenied: isDenied, DropForeignKeys: dropForeignKeys,
 		MetadataExists: metadataExists(), DropExpression: dropExpression, Expressions: expressions, HasExactKeys: hasExactKeys,
 		Partitions: partitions{}, IsTimeout: isTimeout,
-		// The session counts as idle while a statement's parameters arrive. A claim can still terminate it.
+		// While a statement's large parameters arrive, the session counts as idle in its transaction, so that timeout must
+		// be raised too. A newer owner's claim can still terminate the session.
 		LargeRows: noTimeouts + ", set_config('idle_in_transaction_session_timeout', '10min', true)",
 	}
 	d.Tables, d.Columns, d.Rows = tables{}, columns{d}, rows{d}

@@ -24,7 +24,8 @@ func isBroken(err error) bool {
 	return connecting || network || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, pgconn.ErrConnClosed)
 }
 
-// translateErrorAt is translateError for the sink at a URI. It can also tell why a password was rejected.
+// translateErrorAt returns a function like translateError that also explains a rejected password, by saying where the
+// password for this URI came from.
 func translateErrorAt(uri string, config *pgconn.Config) func(string, error) error {
 	return func(dbName string, err error) error {
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "28P01" { // invalid_password
@@ -60,7 +61,9 @@ func translateServerError(dbName string, e *pgconn.PgError, err error) error {
 	if e.Detail != "" {
 		message += ": " + replica.Excerpt(e.Detail)
 	}
-	own := strings.HasPrefix(e.TableName, replica.ReservedPrefix) || e.SchemaName == "pg_catalog" // a race between two writers
+	// A constraint violation in a metadata table or the catalog is a race between two writers, and not the user's
+	// constraint.
+	own := strings.HasPrefix(e.TableName, replica.ReservedPrefix) || e.SchemaName == "pg_catalog"
 	switch class := e.Code[:min(2, len(e.Code))]; {
 	case e.Code == "3D000":
 		return &dispatcher.StopError{
@@ -134,8 +137,9 @@ func isDenied(err error) bool {
 	return ok && e.Code == "42501"
 }
 
-// isTableFailure extends isPermanent by missing privileges, exceeded limits and exceptions in event triggers. A duplicate
-// in the catalog is a race between two writers.
+// isTableFailure implements [replica.Database.IsTableFailure]. It accepts the errors of isPermanent, and also a missing
+// privilege, an exceeded limit, an object in the wrong state and an exception in an event trigger. It excludes a duplicate
+// key in the catalog, which is a race between two writers that a retry resolves.
 func isTableFailure(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && e.SeverityUnlocalized == "ERROR" && (e.Code != "23505" || e.SchemaName != "pg_catalog") &&

@@ -15,21 +15,23 @@ import (
 
 // backend describes the server process behind a connection. Times are microseconds on the server's clock.
 type backend struct {
-	announced                    bool // the client was told the process's real id
+	hasRealPID                   bool // the process id that the client got in the handshake is the backend's
 	serverStart, start, observed int64
 }
 
-// checkDirect rejects a connection pooler. Its sessions outlive their clients, so the sink's settings would leak to other
-// applications, and terminating a stale writer could hit one of them. The check itself leaves no state in a session.
+// checkDirect rejects a connection pooler. A pooler's server sessions outlive their clients, so the sink's settings would
+// leak to other applications, and terminating a stale writer's session could hit one of those. The check itself leaves no
+// state in a session.
 //
-// A pooler announces a made-up process id, but so do the gateways of some managed servers. Only a pooler also hands out a
-// backend that existed before the client connected.
+// It needs two signs. A pooler gives its client a made-up process id, but so do the gateways of some managed servers. Only
+// a pooler also hands out a backend that existed before the client connected. To see that, checkDirect connects several
+// times, and compares each backend's start with the time of the previous connection.
 func checkDirect(ctx context.Context, config *pgconn.Config) error {
 	const attempts = 4
 	var previous backend
 	for range attempts {
 		b, err := observeBackend(ctx, config)
-		if err != nil || b.announced {
+		if err != nil || b.hasRealPID {
 			return err
 		}
 		if b.serverStart == previous.serverStart && b.start < previous.observed {
@@ -66,7 +68,7 @@ FROM pg_stat_activity WHERE pid = pg_backend_pid()`).ReadAll()
 			return b, fmt.Errorf("read pg_stat_activity: %w", err)
 		}
 	}
-	b.announced = pid == int64(conn.PID())
+	b.hasRealPID = pid == int64(conn.PID())
 	return b, nil
 }
 

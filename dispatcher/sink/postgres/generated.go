@@ -13,8 +13,9 @@ func dropExpression(ctx context.Context, tx sqltoken.Tx, table, column string) e
 	return replica.Exec(ctx, tx, "ALTER TABLE "+quoteTable(table)+" ALTER COLUMN "+quote(column)+" DROP EXPRESSION")
 }
 
-// expressions implements [replica.Database.Expressions]. PostgreSQL qualifies the names that are not in the search path, so the
-// query runs with the path of the source's sessions.
+// expressions implements [replica.Database.Expressions]. The result is compared with the source's text. PostgreSQL prints a
+// name with its schema unless that is in the search path, so the query temporarily uses the same path as the source's
+// sessions.
 func expressions(ctx context.Context, tx sqltoken.Tx, table string) (byColumn map[string]string, err error) {
 	var path, text string
 	if err := tx.QueryRowContext(ctx, "SELECT current_setting('search_path')").Scan(&path); err != nil {

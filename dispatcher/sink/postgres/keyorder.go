@@ -7,12 +7,15 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// A plain = or > is looked up in the search path, which may lack the schema of an extension's type. A citext key would then be
-// compared as text: with another result, and without its index. Statements therefore name the operators of the key's index
-// with their schema. They cast both operands to the type for which those are declared, so that no overload is closer.
+// PostgreSQL looks a plain = or > up in the search path, and the session's path may lack the schema of an extension's type
+// (see searchpath.go). A citext key would then be compared as text, with another result and without its index.
+//
+// Statements therefore take the operators from the key's index, and qualify them with their schema. They also cast both
+// operands to the type for which those operators are declared, so that no other overload is a closer match.
 
-// keyOperatorsQuery returns the operators' schema and operand type for the column a of the index i, or no row for a column
-// outside the index. Operators for a class of types, such as all enums, get the column's type without its domains.
+// keyOperatorsQuery is a subquery that returns the schema and the operand type of the operators for the column a of the
+// index i. It returns no row for a column outside the index. If the operators are declared for a pseudo-type, such as
+// anyenum, the operand type is the column's own type, or its base type if it is a domain.
 const keyOperatorsQuery = `SELECT oprnamespace::regnamespace::text AS operators, (
 		WITH RECURSIVE chain AS (
 			SELECT typname, typnamespace, typbasetype FROM pg_type
@@ -52,6 +55,7 @@ func follows(key []*replica.Column, values []string) string {
 		}
 		return "(" + strings.Join(left, ", ") + ")" + operator(key[0], ">") + "(" + strings.Join(right, ", ") + ")"
 	}
-	// A row comparison takes a single operator name. The leading >= lets the index scan start at the first value.
+	// The operators are in several schemas, and a row comparison takes a single operator name, so compare column by column.
+	// The leading >= lets the index scan start at the first value.
 	return compare(key[0], ">=", values[0]) + " AND (" + compare(key[0], ">", values[0]) + " OR " + follows(key[1:], values[1:]) + ")"
 }

@@ -29,10 +29,12 @@ func (r rows) Load(ctx context.Context, s replica.Session, tbl *replica.Layout, 
 	return markRejected(err)
 }
 
-// CanLoad implements [replica.Loader]. Views and partitioned tables are left to the upsert and its checks.
+// CanLoad implements [replica.Loader]. It accepts only an ordinary table, which is one with Layout.Only set. Views and
+// partitioned tables get upserts.
 func (rows) CanLoad(tbl *replica.Layout) bool { return tbl.Only != "" }
 
-// maxLoadedValue keeps large values out of COPY, where encoding would triple their memory and the transfer could outlast a lease.
+// maxLoadedValue is the size of the largest value that is sent with COPY. Encoding a larger one would triple its memory,
+// and its transfer could outlast the lease.
 const maxLoadedValue = 4 << 20
 
 func isLarge(c dispatcher.Column) bool { return len(c.Value.Text) > maxLoadedValue }

@@ -14,15 +14,19 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// Packages replica and sqltoken name the metadata tables without a schema, because they serve every kind of database and
-// build their statements before a connection exists. The schema may not be in the session's search path, so the session adds
-// it to each statement.
+// The metadata tables are in a schema of the configured search path, which the session leaves out of its own path if
+// another role controls it (see searchpath.go). Statements must therefore name that schema. Packages replica and sqltoken
+// cannot, because they serve every kind of database, and build their statements before a connection exists.
+//
+// Each session therefore locates the tables when it connects (findMetadata), and inserts their schema into each statement
+// that it sends (qualify).
 
 // metadataNames says where a session finds the metadata tables.
 type metadataNames struct {
 	// schemas maps a table to its quoted schema. It lacks the tables for which the configured path has no schema.
 	schemas map[string]string
-	// installed is set if the fence table existed. Until then, a new schema or privilege can change where it is created.
+	// installed is set if the fence table existed. If it did not, the result must not be kept, because a new schema or
+	// privilege can change where the tables will be created.
 	installed bool
 }
 
@@ -120,8 +124,9 @@ func introducesTable(word string) bool {
 	return slices.Contains([]string{"FROM", "JOIN", "INTO", "UPDATE", "EXISTS"}, word)
 }
 
-// firstToken returns the quoted text, word or single byte at the start of a statement. A doubled quote ends one token and
-// starts the next. A backslash never precedes the closing quote alone, because literal doubles both.
+// firstToken returns the first token of a statement: a quoted text, a word, or a single other byte. It needs no escapes. A
+// doubled quote is read as the end of one quoted text and the start of the next, and the function literal never escapes a
+// quote with a backslash.
 func firstToken(text string) string {
 	if text[0] == '"' || text[0] == '\'' {
 		if end := strings.IndexByte(text[1:], text[0]); end >= 0 {

@@ -78,7 +78,8 @@ FROM tree JOIN pg_class r ON r.oid = id JOIN pg_namespace n ON n.oid = relnamesp
 	return tables, nil
 }
 
-// Lock implements [replica.Partitions]. Attaching a table reads all of its rows, which can take longer than a write may.
+// Lock implements [replica.Partitions]. It also turns off the statement timeout for the transaction, because attaching a
+// table reads all of its rows.
 func (partitions) Lock(ctx context.Context, tx sqltoken.Tx, root string) error {
 	if err := advisoryLock(ctx, tx, root); err != nil {
 		return err
@@ -120,9 +121,12 @@ func execGenerated(ctx context.Context, tx sqltoken.Tx, query string, args ...an
 	return replica.Exec(ctx, tx, statements.String)
 }
 
-// conformQuery returns the statements that make the table $1 attachable to the parent $2, whose root is $3. A parent from pg_dump
-// has types, constraints and generated columns that a table which Weir has created lacks. The caller has checked that the parent's
-// types keep the source's values, and that excludes a cast that truncates them.
+// conformQuery returns the statements that make the table $1 attachable to the parent $2, whose root is $3. PostgreSQL
+// requires both to have the same columns. A parent from pg_dump has types, constraints and generated columns that a table
+// which Weir has created lacks, so the table gets those. Columns that only the table has are added to the root.
+//
+// The casts cannot truncate a value, because the caller has checked that the parent's types store the source's values
+// unchanged.
 const conformQuery = `WITH described AS (
 	SELECT attrelid, attname, attnum, attnotnull, attgenerated, atttypid, atttypmod, attcollation, format_type(atttypid, atttypmod) AS type,
 		coalesce((SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation WHERE oid = attcollation), '')

@@ -18,8 +18,9 @@ var (
 	_ replica.Loader    = rows{}
 )
 
-// versionQuery lists the transactions that last wrote the catalog rows behind Layout and SideEffect. It is NULL for a
-// partitioned table, whose partitions have triggers of their own.
+// versionQuery returns a table's version. It consists of the xmin of each catalog row that Layout and SideEffect read,
+// which changes whenever such a row is written, and of the settings and the registration that the checks depend on. It
+// returns no row for a partitioned table, because that table's partitions can have triggers of their own.
 const versionQuery = `SELECT concat_ws('/', c.oid, c.xmin, row_security_active(c.oid), current_setting('session_replication_role'),
 	ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0),
 	ARRAY(SELECT xmin FROM pg_index WHERE indrelid = c.oid),
@@ -36,7 +37,8 @@ func (rows) Version(ctx context.Context, tx sqltoken.Tx, table string) (string, 
 	return version.String, err
 }
 
-// RequireVersion implements [replica.Pipeliner]. Plain SQL cannot raise an error, so it casts a message to a number.
+// RequireVersion implements [replica.Pipeliner]. Plain SQL has no statement that raises an error, so on a mismatch the
+// query casts a message to an integer. The server logs that message.
 func (rows) RequireVersion(table, version string) sqltoken.Statement {
 	schema, name := splitTable(table)
 	return sqltoken.Statement{
@@ -66,7 +68,7 @@ func ownSession(s replica.Session) (*session, error) {
 	return own, nil
 }
 
-// markRejected adds [replica.ErrFallBack] to the errors that ordinary statements avoid, retry or explain.
+// markRejected wraps [replica.ErrFallBack] around an error that ordinary statements would avoid, retry or explain better.
 func markRejected(err error) error {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && (isPermanent(err) || isTableMismatch(e) || isDenied(err) || isDeadlock(err)) {
 		return fmt.Errorf("%w: %w", replica.ErrFallBack, err)

@@ -16,8 +16,9 @@ import (
 // rows implements [replica.Rows].
 type rows struct{ db *replica.Database }
 
-// Write implements [replica.Rows]. Each column is sent as one text array, so the statement is the same for any number of
-// rows and the server parses values as the source would. The statement names the column types because sessions cache plans.
+// Write implements [replica.Rows]. Each column is sent as one text array, so the statement's text is the same for any
+// number of rows, and the server parses the values with the same input functions as the source. The statement casts each
+// array to its column's type. Sessions cache plans by text, so a change of the type then causes a new plan.
 func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) error {
 	net, err := replica.NetOf(tbl, changes)
 	if err != nil {
@@ -53,7 +54,8 @@ func (r rows) upsert(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, g
 	}
 	list := unnest(tbl, values)
 	names, key := replica.Names(group[0].Columns), replica.Names(group[0].PK)
-	var sets []string // key columns too: 1.0 and 1.00 are the same key
+	// Key columns are set too, because an equal key can have another spelling, such as 1.0 and 1.00.
+	var sets []string
 	for _, name := range names {
 		if !tbl.Find(name).Identity {
 			sets = append(sets, quote(name)+" = excluded."+quote(name))

@@ -12,20 +12,26 @@ import (
 )
 
 // PostgreSQL picks the closest overload of a function or operator from all schemas of the search path, even if pg_catalog
-// comes first. A role that can create objects in one of them could therefore run code as the sink's user. Weir's statements
-// need only pg_catalog. The bodies of the user's functions, which constraints and indexes call, may need more, so a session
-// keeps those schemas of its configured path that no other role controls.
+// comes first. A role that can create objects in any of those schemas could therefore make the sink's user run its code.
+//
+// Weir's own statements need only pg_catalog. But the user's constraints and indexes may call functions whose bodies need
+// other schemas. A new session therefore:
+//
+//  1. stores its configured path in the setting weir.schemas, and switches to pg_catalog alone (resetPath);
+//  2. adds back each configured schema that no untrusted role controls (extendPath);
+//  3. locates the metadata tables in the configured path, whether their schema is trusted or not (metadata.go).
 
-// resetPath records the configured path, which comes from the URI, the role or the database, and then leaves it. It still runs
-// with that path, so it qualifies every name.
+// resetPath records the configured path, which comes from the URI, the role or the database, and then replaces it. Its
+// first statement still runs under that path, so it qualifies every name.
 const resetPath = `SELECT pg_catalog.set_config('weir.schemas', pg_catalog.current_schemas(false)::pg_catalog.text, false);
 SET search_path = pg_catalog, pg_temp`
 
 // configuredSchemas is the array of the schemas in the configured path that exist and that the user may use.
 const configuredSchemas = "(current_setting('weir.schemas')::name[])"
 
-// isTrusted returns the condition that a role gains nothing by running code as the session's user, because it is a superuser,
-// that user or a member of it. The role 0 stands for PUBLIC. current_user would not do: the database's owner can set it.
+// isTrusted returns the SQL condition that a role would gain nothing by running code as the session's user. That is so for
+// a superuser, for that user, and for its members. The role 0 stands for PUBLIC. The condition uses session_user, because
+// the database's owner can change current_user with ALTER DATABASE ... SET role.
 func isTrusted(role string) string {
 	return `CASE ` + role + ` WHEN 0 THEN false WHEN to_regrole('pg_database_owner')::oid
 	THEN pg_has_role((SELECT datdba FROM pg_database WHERE datname = current_database()), session_user, 'MEMBER')

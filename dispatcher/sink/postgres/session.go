@@ -21,7 +21,8 @@ type session struct {
 	started string // backend_start, which guards against pid reuse
 
 	metadata metadataNames
-	// outdated is set if the metadata tables may be elsewhere than the session has found them.
+	// outdated is set if metadata may be wrong, because the tables did not exist yet or a statement has failed to find a
+	// table.
 	outdated bool
 }
 
@@ -89,7 +90,8 @@ func (s *session) noteMissingTable(err error) {
 	}
 }
 
-// ResetSession implements [driver.SessionResetter]. The pool replaces an outdated session, and the new one looks again.
+// ResetSession implements [driver.SessionResetter]. It makes the pool replace an outdated session with a new one, which
+// locates the metadata tables again.
 func (s *session) ResetSession(ctx context.Context) error {
 	if s.outdated {
 		return driver.ErrBadConn
@@ -108,12 +110,12 @@ func (s *session) Disconnect() { _ = s.Conn.Conn().PgConn().Conn().Close() } // 
 
 // Terminate implements [replica.Session].
 func (s *session) Terminate(ctx context.Context, other replica.Session) (gone bool, err error) {
-	victim, ok := other.(*session)
+	target, ok := other.(*session)
 	if !ok {
 		return false, fmt.Errorf("%v does not belong to this server", other)
 	}
 	err = s.Conn.Conn().QueryRow(ctx,
 		"SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_activity WHERE pid = $1 AND backend_start::text = $2",
-		int64(victim.pid), victim.started).Scan(&gone)
+		int64(target.pid), target.started).Scan(&gone)
 	return gone, err
 }

@@ -14,13 +14,17 @@ import (
 	"github.com/weir-project/weir/internal/connector/slotname"
 )
 
-// Names cannot tell whether a sink is its changefeed's source: an alias, a proxy or another user leads to the same
-// database. Neither can stored identifiers, because a clone of the source has the same ones and is a valid sink. An advisory
-// lock can: it exists only in the memory of one running server, and only in one of its databases.
+// A changefeed that wrote to its own source would overwrite the application's rows with older ones, or empty its tables for
+// a copy. Comparing URIs cannot rule that out, because an alias, a proxy or another user can lead to the same database.
+// Comparing stored identifiers cannot either, because a clone of the source has the same ones, and is a valid sink.
+//
+// An advisory lock does tell, because it exists only in the memory of one running server, and only in one of its databases.
+// The sink's session takes a lock with a random key, and the source's reader is asked whether that lock is held.
 
-// maybeSourceQuery spares an ordinary sink the connection to the source. A changefeed reads rows only from a database that
-// has its slot, or a temporary copy of it. A database that has only its publication, or no fence table yet, is probed too,
-// so that not even metadata is written to a source whose slot is missing.
+// maybeSourceQuery is false if the database is certainly not the source, which saves most sink sessions the probe. A
+// changefeed reads rows only from a database that has its anchor slot, or a temporary copy of that. The query is also true
+// if the database has only the publication, or has no fence table yet, so that not even metadata is written to a source
+// whose slot is missing.
 const maybeSourceQuery = `SELECT ` + fenceOID + ` IS NULL
 	OR EXISTS (SELECT FROM pg_catalog.pg_publication WHERE pubname = $1::text)
 	OR EXISTS (SELECT FROM pg_catalog.pg_replication_slots

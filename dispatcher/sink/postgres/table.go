@@ -25,7 +25,8 @@ func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
 	if err := createMissing(ctx, conn, last, statements...); err != nil {
 		return err
 	}
-	// Upgrade an existing sink, unless it is also a source: a new table with a reserved name would stop its changefeeds.
+	// A sink that release 40eab12 set up lacks the barrier table. Add it, unless the database is also a source: the
+	// creation of a table with a reserved name would stop the changefeeds that read it.
 	var isSource bool
 	err := conn.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'weir_ddl')").Scan(&isSource)
 	if err != nil || isSource {
@@ -73,19 +74,21 @@ func advisoryLock(ctx context.Context, tx sqltoken.Tx, object string) error {
 	return replica.Exec(ctx, tx, "SELECT pg_advisory_xact_lock(hashtextextended('weir ' || $1, 0))", object)
 }
 
-// oid looks up a table by schema and name. It avoids functions such as to_regclass, whose per-session cache can miss a table
-// that another session just created.
+// oid is a subquery for the oid of the table $1.$2. It does not use to_regclass, whose per-session cache can miss a table
+// that another session has just created.
 const oid = "(SELECT c.oid FROM pg_class c JOIN pg_namespace s ON s.oid = c.relnamespace WHERE s.nspname = $1 AND c.relname = $2)"
 
-// declaredName is the name of the type t of the column a as the source prints it. The source omits the schema public, and the
-// sink may keep the same type in any schema of its configured path. A name that pg_catalog also has must stay qualified.
+// declaredName is an expression for the name of the type t of the column a, spelled as the source spells it. The source
+// omits the schema public, and the sink may have the same type in any schema of its configured path, so those are omitted.
+// If pg_catalog has a type of the same name, the schema stays, to tell them apart.
 const declaredName = `CASE WHEN (n.nspname = 'public' OR n.nspname = ANY (` + configuredSchemas + `))
 		AND starts_with(format_type(a.atttypid, a.atttypmod), quote_ident(n.nspname) || '.')
 		AND NOT EXISTS (SELECT FROM pg_type WHERE typname = t.typname AND typnamespace = 'pg_catalog'::regnamespace)
 	THEN substr(format_type(a.atttypid, a.atttypmod), length(quote_ident(n.nspname)) + 2) ELSE format_type(a.atttypid, a.atttypmod) END`
 
-// castType is the type to which text is cast for the column a: its type without domains and without a modifier. An explicit cast
-// to either of those cuts a value that is too long, whereas the assignment to the column rejects it.
+// castType is an expression for the type to which text is cast before it is assigned to the column a. It is the column's
+// base type, without a domain or a length. An explicit cast to varchar(n), or to a domain over it, would silently truncate
+// a value that is too long, whereas the assignment rejects it.
 const castType = `(WITH RECURSIVE chain AS (
 		SELECT t.typname, t.typnamespace, t.typbasetype
 		UNION ALL SELECT b.typname, b.typnamespace, b.typbasetype FROM chain JOIN pg_type b ON b.oid = chain.typbasetype)
@@ -121,7 +124,7 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 		if err != nil {
 			return nil, err
 		}
-		if plain { // ONLY would also spare partitions
+		if plain { // on a partitioned table, ONLY would leave out all rows
 			found.Only = "ONLY "
 		}
 		if structure != "" {
@@ -166,7 +169,8 @@ func ensureSchema(ctx context.Context, tx sqltoken.Tx, schema string) error {
 	if err := advisoryLock(ctx, tx, "schema "+schema); err != nil {
 		return err
 	}
-	// An advisory lock does not refresh the catalog cache, so IF NOT EXISTS would miss a schema that its last holder created.
+	// Query the catalog directly. Taking an advisory lock does not refresh the session's catalog cache, so IF NOT EXISTS
+	// would miss a schema that the lock's previous holder has just created.
 	err := tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname::text = $1)", schema).Scan(&exists)
 	if err != nil || exists {
 		return err

@@ -6,12 +6,14 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// replicaRole keeps ordinary triggers, rules and foreign keys from firing, as PostgreSQL's own logical replication does:
-// their effects at the source are in the log already. A user without the privilege can still write tables that have none.
+// replicaRole keeps ordinary triggers, rules and foreign keys from firing, as PostgreSQL's own logical replication does.
+// Their effects at the source are already in the log. A user who may not set it can still write tables that have none of
+// these.
 const replicaRole = "SET session_replication_role = replica"
 
-// sideEffectQuery finds what would act on this session's writes to a table or its partitions. Of the internal triggers
-// only the referential actions change rows; the others fail the write. An UPDATE rule forbids ON CONFLICT even when disabled.
+// sideEffectQuery finds a trigger, foreign key, rule or policy that would act on this session's writes to a table or its
+// partitions. A foreign key counts only if it cascades or sets values, because any other merely fails the write. An UPDATE
+// rule counts even if it is disabled, because PostgreSQL then still forbids ON CONFLICT.
 const sideEffectQuery = `WITH target AS (
 	SELECT root, root || ARRAY(SELECT relid::oid FROM pg_partition_tree(root)) AS tree FROM ` + oid + ` AS t (root)
 )

@@ -16,8 +16,8 @@ type sourceType struct {
 	base  string // without modifier
 	array bool
 	plain bool // it has no modifier
-	// wellFormed is set if the name has nothing but words, a numeric modifier and an array suffix. Type names come from
-	// log messages, which any user of the source can write.
+	// wellFormed is set if the name has nothing but words, a numeric modifier and an array suffix. Only such a name may
+	// become part of a statement. Type names come from log messages, which any role at the source may be able to forge.
 	wellFormed bool
 }
 
@@ -88,9 +88,10 @@ func isLossless(declared, source string) bool {
 	switch {
 	case source == "bytea": // its values arrive as bytes, and not as text
 		return false
-	case have.isText(), structure == pgtype.Unknown: // in the second case, the rows will have the structure
+	// in the second case, the check is repeated for the rows, which have the structure
+	case have.isText(), structure == pgtype.Unknown:
 		return true
-	case have.base == "text" && have.array && structure != "": // earlier releases stored arrays of domains like this
+	case have.base == "text" && have.array && structure != "": // releases up to 6a412ac stored arrays of domains like this
 		return want.array
 	case structure == "" && !want.builtIn(): // wal2json gives only the name
 		declaredName, _ := pgtype.Split(declared)
@@ -108,8 +109,9 @@ func bareName(name string) string {
 	return strings.ReplaceAll(name[strings.LastIndexByte(name, '.')+1:], `"`, "")
 }
 
-// hasExactKeys implements [replica.Database.HasExactKeys]. A primary key always has the default operator class of its type. An
-// extension's type, a composite type or a custom range can define equality in any way, and so does not count as exact.
+// hasExactKeys implements [replica.Database.HasExactKeys]. A primary key always uses the default equality of its type, so
+// the type and collation decide. Extension types, composite types and custom ranges can define equality in any way, and so
+// never count as exact.
 func hasExactKeys(have *replica.Column, source string) bool {
 	if keycode.ClassOf(source) != keycode.ClassText {
 		return true // numbers are encoded by their value

@@ -1,4 +1,6 @@
-// Package sqlite is the SQLite sink. It maintains table replicas in a database file that several processes may share.
+// Package sqlite is the [dispatcher.Sink] for SQLite. It maintains replicas of source tables in a database file that
+// several processes may share. It is meant for users who embed the node runtime: pass the result of [New] to the node as
+// its sink.
 //
 // The package handles the file, type mapping and SQL generation. It does not decide ownership: package fence/sqltoken checks
 // the fencing token in the transaction of every write.
@@ -18,10 +20,13 @@
 //
 // # Schema changes
 //
-// DDL is generated from the parsed change and commits with its record in weir_ddl. It affects only the changefeed's
-// replicas. All non-key columns are nullable. An added column is backfilled with its constant default; a change whose values
-// the source computed without logging them is rejected unless the table is empty. Changing the primary key, or a type so
-// that values are formatted differently, rebuilds the table and its indexes, in time and space proportional to its size.
+// DDL is generated from the description of a change, and commits with its record in weir_ddl. It affects only the
+// changefeed's replicas. All non-key columns are nullable, and an added column is filled with its constant default. If the
+// source has computed new values without logging them, the table is copied again. With wal2json, such a change is rejected
+// unless the table is empty.
+//
+// Changing the primary key, or changing a type so that values are formatted differently, rebuilds the table and its
+// indexes. That takes time and space in proportion to the table's size.
 //
 // Fence rows are keyed by name and outlive their tables, so a stale token cannot write to a recreated table. Metadata tables
 // have the prefix weir_: weir_tables and weir_columns describe the source of each replica, weir_ddl and weir_syncpoints

@@ -14,8 +14,8 @@ import (
 	codes "modernc.org/sqlite/lib"
 )
 
-// file is one database file. It has a single connection: SQLite allows only one writer, and queueing in the process keeps
-// its dispatchers from polling the file lock against each other.
+// file is one database file, with a single connection. SQLite allows only one writer at a time anyway, and a queue within
+// the process is fairer and cheaper than having its dispatchers poll the file's lock.
 type file struct {
 	path      string
 	db        *sql.DB
@@ -103,8 +103,9 @@ func (f *file) Conn(ctx context.Context) (*sql.Conn, error) {
 	return conn, nil
 }
 
-// wasReplaced reports, once, that the path no longer names the open file. SQLite would go on writing to a file that has been
-// deleted or renamed, where its fence rows are intact and no reader finds the rows.
+// wasReplaced reports whether the path no longer names the open file, and if so forgets that file. SQLite would go on
+// writing to a file that has been deleted or renamed. Those writes would succeed, because the fence rows there are intact,
+// but no reader would ever see them.
 func (f *file) wasReplaced() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

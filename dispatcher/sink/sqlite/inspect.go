@@ -9,8 +9,9 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// TablesWithRows predicts the first claim of a copy: foreign lists the tables that have rows of others at the sink, and
-// own those that the changefeed replicated earlier, even if they are empty. It writes nothing.
+// TablesWithRows predicts what the first claim of each table's copy would find. foreign lists the tables that have rows
+// which the changefeed did not write. own lists those that it has replicated earlier, even if they are empty. It writes
+// nothing.
 func (s *Sink) TablesWithRows(
 	ctx context.Context, uri, cluster, changefeed string, tables []dispatcher.TableName,
 ) (foreign, own []dispatcher.TableName, err error) {
@@ -21,8 +22,9 @@ func (s *Sink) TablesWithRows(
 	return foreign, own, err
 }
 
-// Leftovers lists the replicas of a removed changefeed and describes its metadata rows. With clean, it also removes that
-// metadata. Fence rows are released instead, so that stale tokens stay rejected. Replicas and the ledger always stay.
+// Leftovers lists the replicas of a removed changefeed, and describes its metadata rows. With clean, it also deletes that
+// metadata, except that it only releases fence rows, so that stale tokens are still rejected. It never deletes replicas or
+// the ledger.
 func (s *Sink) Leftovers(ctx context.Context, uri, cluster, changefeed string, clean bool) (replicas, metadata []string, err error) {
 	err = s.withExisting(uri, func(fence sqltoken.Config) (err error) {
 		replicas, metadata, err = dialect().Leftovers(ctx, fence, cluster, changefeed, clean)

@@ -14,9 +14,9 @@ import (
 	"github.com/weir-project/weir/internal/shellword"
 )
 
-// Preflight returns everything that would keep a writer from using the file or one of the added tables, which are given with
-// their column names; existing are the changefeed's other tables. If the file cannot be read, only names are checked. It
-// writes nothing.
+// Preflight returns every problem that would keep a writer from using the file or one of the added tables. added has each
+// table's column names, and existing lists the changefeed's other tables. If the file cannot be read, only names are
+// checked. Preflight writes nothing.
 func (s *Sink) Preflight(
 	ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
 ) ([]preflight.Problem, error) {

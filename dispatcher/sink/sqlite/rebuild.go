@@ -29,8 +29,9 @@ type conversion struct {
 // rebuilder applies the layout changes that SQLite's ALTER TABLE does not support.
 type rebuilder struct{ tx sqltoken.Tx }
 
-// run copies a table into one with the new layout, swaps the two, and recreates the indexes. These connections do not
-// enforce foreign keys, and legacy_alter_table keeps SQLite from validating views while the table is missing.
+// run creates a table with the new layout, copies the rows into it, replaces the old table with it, and creates the indexes
+// again. Other objects that refer to the table do not get in the way while it is missing: the sink's connections do not
+// enforce foreign keys, and legacy_alter_table keeps the rename from validating views.
 func (r rebuilder) run(ctx context.Context, old, next *replica.Layout, c *conversion) (err error) {
 	if at := slices.IndexFunc(next.Columns, func(c replica.Column) bool { return c.Generated }); at >= 0 {
 		return replica.Reject("table %s must be rebuilt, which would lose the expression of column %s", old.Name, next.Columns[at].Name)

@@ -57,7 +57,8 @@ func (e *Event) addColumn(ctx context.Context, tbl *Layout, col *schema.Column, 
 	switch {
 	case have == nil:
 		return e.db.Columns.Add(ctx, e, tbl, col, rows)
-	case have.Name != col.Name && !e.Replayed: // an earlier run may have gone on to change the name's case
+	// The names differ only in case. That is a collision, unless an earlier run has applied a later rename.
+	case have.Name != col.Name && !e.Replayed:
 		return e.db.checkColumns(tbl.Name, []string{have.Name, col.Name})
 	case !e.db.IsLossless(have.Declared, col.Type):
 		return Reject("column %s already exists as %s, which cannot store values of type %s", have.Name, have.Declared, col.Type)

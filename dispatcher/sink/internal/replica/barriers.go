@@ -14,13 +14,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// BarrierTable holds the barrier specs of the schema changes in [DDLTable]. It is optional: older agents do not write
-// it, and an account that was set up for them may be unable to create or use it.
+// BarrierTable holds the barrier spec of each schema change in [DDLTable]. After a restore of the control plane,
+// dispatchers replay these in place of WAL that the source has discarded.
+//
+// The table is optional. Release 40eab12 does not write it, and a database user that was set up for that release may be
+// unable to create or use it.
 const BarrierTable = "weir_barriers"
 
 const barrierFormat = 1
 
-// storedBarrier is the JSON document in the spec column. It has its own types so that the format does not follow fsm's.
+// storedBarrier is the JSON document in the spec column. It has types of its own, so that a change to package fsm cannot
+// alter the stored format.
 type storedBarrier struct {
 	Format     int              `json:"format"`
 	Influence  fsm.Influence    `json:"influence"`
@@ -64,7 +68,7 @@ func encodeBarrier(ddl *dispatcher.DDL) ([]byte, error) {
 	})
 }
 
-// decodeBarrier treats a damaged document, or one of another format, as a missing one.
+// decodeBarrier returns the barrier at ts. Its Spec is nil if the document is missing, damaged or of another format.
 func decodeBarrier(ts uint64, document []byte) dispatcher.RecordedBarrier {
 	b := dispatcher.RecordedBarrier{Position: fsm.Position{TS: ts, Stage: fsm.StageDDL}}
 	var s storedBarrier
@@ -94,7 +98,8 @@ func (d *Database) barriersUsable(ctx context.Context, tx sqltoken.Tx) (usable b
 	return usable, nil
 }
 
-// recordSpec stores the barrier spec unless it is stored. It also completes a record that an operator inserted by hand.
+// recordSpec stores the barrier's spec, unless it is stored already. It also runs for a schema change that is recorded in
+// [DDLTable], because an administrator who has applied a change by hand inserts only that record.
 func (e *Event) recordSpec(ctx context.Context) error {
 	if e.DDL.Spec.Influence == 0 {
 		return nil

@@ -13,6 +13,19 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
+// A batch is written in one transaction, which also checks the fencing token and stores the resume position. There are
+// three ways to send its rows, from the fastest to the most general:
+//
+//   - A small batch is pipelined: all statements go in one round trip (pipeline.go).
+//   - A page of a copy, or many inserts, is bulk-loaded (load.go).
+//   - Anything else uses ordinary statements, in chunks that fit the statement timeout (chunks.go and pace.go).
+//
+// The first two are optimistic. If the database rejects one, the transaction is rolled back and repeated with ordinary
+// statements, which either succeed or fail with an error that explains the cause.
+//
+// Before rows are written, the table is checked against them: it must have their columns and key, store their values
+// unchanged, and have no trigger or similar object that would act on them.
+
 // Write applies a batch; see [dispatcher.SpanWriter].
 func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func() error) error {
 	event := WriteEvent{Op: OpWrite, Rows: len(batch.Changes), Resume: batch.Resume}
@@ -26,7 +39,7 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 	}
 	err := w.call(ctx, &event, func(ctx context.Context) error { return w.writePaced(ctx, &batch, &event, allow) })
 	if err != nil {
-		w.checked = nil // a table's version does not cover its types
+		w.checked = nil // check the table again, because a type can change without changing the table's version
 	} else {
 		w.loads.noteWrite()
 	}
@@ -37,7 +50,7 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 	return err
 }
 
-// write tries the shortcuts of the database before it uses ordinary statements.
+// write makes one attempt to write a batch. If a fast path fails, it repeats the transaction with ordinary statements.
 func (w *Writer) write(ctx context.Context, batch *dispatcher.Batch, event *WriteEvent, allow func() error) error {
 	if w.cfg.Exclusive != nil {
 		if err := w.ensureTable(ctx, batch, allow); err != nil {
@@ -58,7 +71,7 @@ func (w *Writer) write(ctx context.Context, batch *dispatcher.Batch, event *Writ
 		return sqltoken.Effect{Resume: new(toGuard(batch.Resume))}, err
 	}
 	err := w.guarded(ctx, event, allow, apply)
-	if errors.Is(err, ErrFallBack) && !w.timedOut(ctx, err) { // loads are now suspended
+	if errors.Is(err, ErrFallBack) && !w.timedOut(ctx, err) { // the failed load has suspended loads, so this attempt uses none
 		err = w.guarded(ctx, event, allow, apply)
 	}
 	return err
@@ -87,7 +100,8 @@ func eachChunk(batch *dispatcher.Batch, yield func([]dispatcher.Change) error) e
 	return batch.More(yield)
 }
 
-// definition returns the definition of the table that a batch copies into, if it has one.
+// definition returns the source's definition of the table if the batch carries one that the replica must match, and
+// otherwise nil.
 func (w *Writer) definition(batch *dispatcher.Batch) *schema.Table {
 	if batch.Copy == nil || batch.Copy.Gap.Reason != "" || w.unusable != nil || !w.tracksGaps() {
 		return nil
@@ -103,7 +117,9 @@ func (w *Writer) writeBatch(ctx context.Context, tx sqltoken.Tx, batch *dispatch
 	}
 	err = eachChunk(batch, func(changes []dispatcher.Change) error {
 		if len(changes) == 0 && batch.More != nil {
-			return Exec(ctx, tx, "SELECT 1") // the server ends a transaction that is idle for a lease
+			// The source has read only rows of other spans. Keep the transaction alive, because the server ends one that is
+			// idle for a whole lease.
+			return Exec(ctx, tx, "SELECT 1")
 		}
 		if rows > 0 {
 			if err := allow(); err != nil {
@@ -119,7 +135,7 @@ func (w *Writer) writeBatch(ctx context.Context, tx sqltoken.Tx, batch *dispatch
 	return rows, err
 }
 
-// writeChanges writes one chunk of a batch.
+// writeChanges writes one chunk of a batch. page is set if the batch is a page of a copy.
 func (w *Writer) writeChanges(ctx context.Context, tx sqltoken.Tx, changes []dispatcher.Change, page bool, allow func() error) error {
 	if len(changes) == 0 {
 		return nil
@@ -149,8 +165,9 @@ func (w *Writer) writeChanges(ctx context.Context, tx sqltoken.Tx, changes []dis
 	return w.writeChunks(ctx, tx, tbl, changes, allow)
 }
 
-// prepareCopy creates a missing table if create is set, compares it with the source's definition, attaches it if it is a
-// partition, and records the key, which marks the table as a replica.
+// prepareCopy makes a table ready for a page of a copy. If create is set, it creates a missing table. It compares the table
+// with the source's definition, and attaches it if it is a partition. Finally it records the table's key, which marks the
+// table as this changefeed's replica.
 func (d *Database) prepareCopy(ctx context.Context, tx sqltoken.Tx, name string, table *schema.Table, create bool) error {
 	if create {
 		if err := d.createMissing(ctx, tx, name, table); err != nil {
@@ -178,15 +195,18 @@ func (d *Database) createMissing(ctx context.Context, tx sqltoken.Tx, name strin
 	return d.create(ctx, tx, want)
 }
 
+// errFound ends ensureTable's iteration over a batch once the table has been created.
 var errFound = errors.New("found")
 
-// ensureTable creates the table for the first rows, on a database that cannot do so in the write transaction.
+// ensureTable creates a missing table before a batch is written, on a database without transactional DDL. There, CREATE
+// TABLE inside the batch's transaction would commit that transaction, and release the lock on the fence row.
 func (w *Writer) ensureTable(ctx context.Context, batch *dispatcher.Batch, allow func() error) error {
 	d, table := w.cfg.Database, w.definition(batch)
 	if w.tableExists || (table == nil && batch.More == nil && !hasUpsert(batch.Changes)) {
 		return nil
 	}
-	// Look before taking the lock: waiting for it would kill a long schema change of another table.
+	// Look before taking the changefeed's DDL lock. A writer that waits for the lock terminates its holder, which could be
+	// in a long schema change of another table.
 	if err := w.lookForTable(ctx); err != nil || w.tableExists {
 		return err
 	}

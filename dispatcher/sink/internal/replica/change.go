@@ -11,6 +11,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// This file and alter.go apply the schema changes that were parsed from SQL statements, which is how wal2json delivers
+// them. Such a source cannot copy a table again, so a change that cannot be applied exactly stops the changefeed.
+// migration.go applies the changes from pgoutput.
+//
+// Each operation inspects the sink first, and accepts a result that is already there, because an interrupted attempt or an
+// earlier run may have applied the change; see [Event.Replayed].
+
 // replica returns the sink's name for a source table, and whether it is a replica that this changefeed may alter. The
 // database may also hold unreplicated tables, and replicas that the triggers of other changefeeds alter.
 func (e *Event) replica(ctx context.Context, source fsm.TableRef) (name string, ours bool, err error) {
@@ -55,8 +62,9 @@ func (e *Event) eachReplica(ctx context.Context, tables []fsm.TableRef, do func(
 	return nil
 }
 
-// create applies CREATE TABLE. An existing table must be compatible. If an earlier run created the table, it may also have
-// altered it since; the table is then recreated, which is safe because it is empty at this position.
+// create applies CREATE TABLE. If the table exists, it must be compatible with the statement. The exception is a replay,
+// where an earlier run may have created the table and altered it later. The table is then dropped and created again, which
+// loses nothing because the source's table was empty at this position.
 func (e *Event) create(ctx context.Context, c *schema.Change) error {
 	name, err := e.db.Table(dispatcher.TableName(c.Tables[0]))
 	if err != nil {
@@ -90,7 +98,8 @@ func (e *Event) create(ctx context.Context, c *schema.Change) error {
 	if err := e.db.Tables.Create(ctx, e.Tx, want); err != nil {
 		return err
 	}
-	// Register last: a registered table may be altered and dropped, so it must be known to be a replica.
+	// Register the table last. Weir alters and drops registered tables, so an interrupted attempt must not leave a table of
+	// the user's registered.
 	if err := e.db.register(ctx, e.Tx, name, c.Tables[0]); err != nil {
 		return err
 	}
@@ -150,8 +159,9 @@ func (e *Event) rename(ctx context.Context, from, to fsm.TableRef) error {
 		target, to.Schema, to.Name, old)
 }
 
-// freeTargetName checks that the new name is available. An earlier run may have left the table under that name, with all
-// later changes. In that case it drops the old table, which this run recreated, and reports the rename as done.
+// freeTargetName checks that a replica's new name is available. In a replay, an earlier run may have left the table under
+// the new name, with all later changes, while this run has created it again under the old one. freeTargetName then drops
+// the table with the old name, and reports the rename as done.
 func (e *Event) freeTargetName(ctx context.Context, old, target string, to fsm.TableRef) (done bool, err error) {
 	exists, _, err := e.db.exists(ctx, e.Tx, target)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
-// CheckTables returns why a writer would reject the added tables, which are given with their column names; existing are the
-// changefeed's other tables. If tx is nil, only names are checked.
+// CheckTables returns the problems for which a writer would reject the added tables. added has each table's column names,
+// and existing lists the changefeed's other tables, whose names may collide. If tx is nil, only names are checked.
 func (d *Database) CheckTables(
 	ctx context.Context, tx sqltoken.Tx, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
 ) (problems []preflight.Problem) {
@@ -24,7 +24,8 @@ func (d *Database) CheckTables(
 		}
 	}
 	for _, table := range sortedTables(added) {
-		// Other errors do not count: a new sink has no registry to read yet, and writers repeat every check.
+		// Ignore errors that are not rejections. A new sink has no metadata tables to query yet, and writers repeat every
+		// check.
 		for _, err := range d.checkTable(ctx, tx, table, added[table], taken) {
 			if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
 				problems = append(problems, preflight.FromStop(stop).Of(table))
@@ -91,8 +92,8 @@ func (d *Database) checkColumns(table string, names []string) error {
 	return nil
 }
 
-// checkSideEffects rejects a table on which a write would do more, or less, than its statement says. It runs before
-// every write, because a trigger can be created at any time.
+// checkSideEffects rejects a table that has a trigger, a rule or a row-level security policy, with which a write could
+// change other rows than it names. It runs before every write, because the user can create one at any time.
 func (d *Database) checkSideEffects(ctx context.Context, tx sqltoken.Tx, table string) error {
 	object, remedy, err := d.Tables.SideEffect(ctx, tx, table)
 	switch {

@@ -8,8 +8,8 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// A server aborts any statement that outlasts the lease, so a large transaction is written in chunks. A chunk ends with the
-// row that reaches a limit. A slow table gets fewer rows per chunk; see pace.go.
+// The server cancels any statement that outlasts the lease, so a large transaction is sent in chunks. A chunk ends with the
+// first row that reaches one of these limits. A slow table gets fewer rows per chunk; see pace.go.
 const (
 	chunkRows  = 2000
 	chunkBytes = 2 << 20
@@ -20,7 +20,7 @@ func (w *Writer) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout, c
 	d := w.cfg.Database
 	for {
 		rows, size := nextChunk(changes, w.pace.limit)
-		if size > 2*chunkBytes && d.LargeRows != "" { // a large row cannot be divided
+		if size > 2*chunkBytes && d.LargeRows != "" { // one very large row, which no chunking can divide
 			if err := Exec(ctx, tx, d.LargeRows); err != nil {
 				return err
 			}

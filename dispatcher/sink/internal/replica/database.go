@@ -52,15 +52,18 @@ type Database struct {
 	LargeRows string
 	// MetadataExists queries whether the metadata table that is its parameter exists.
 	MetadataExists string
-	// RecordsTypes is set if only columns that were replicated have a [Column.Source].
+	// RecordsTypes is set if the database records the source type of each replicated column. A column without a
+	// [Column.Source] is then known to be the user's.
 	RecordsTypes bool
-	// DropForeignKeys, if set, drops the foreign keys between a table and other replicas, where they block DDL.
+	// DropForeignKeys drops the foreign keys between a table and other replicas. It is nil if foreign keys do not block
+	// DDL.
 	DropForeignKeys func(ctx context.Context, tx sqltoken.Tx, table string) error
 	// DropExpression, if set, turns a generated column into an ordinary one.
 	DropExpression func(ctx context.Context, tx sqltoken.Tx, table, column string) error
 	// Expressions, if set, returns a table's generation expressions by column, in the form of [schema.Column.Expression].
 	Expressions func(ctx context.Context, tx sqltoken.Tx, table string) (map[string]string, error)
-	// HasExactKeys, if set, reports whether a key column finds two values of a source type equal only if their encoded keys are.
+	// HasExactKeys, if set, reports whether a key column treats two values of a source type as equal only if their encoded
+	// keys are equal. Otherwise the table must not be split; see split.go.
 	HasExactKeys func(have *Column, source string) bool
 
 	// Partitions is nil if the database keeps each partition as an unrelated table.

@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
-// adoptDefinition prepares an existing table for rows of the source's definition, outside a barrier. It attaches a partition,
-// and otherwise changes nothing, because only a barrier keeps the other writers of the table waiting.
+// adoptDefinition checks an existing table against the source's definition, and attaches it if it is a partition. It alters
+// no columns. It also runs outside barriers, when the writers of the table's other spans are not waiting.
 func (d *Database) adoptDefinition(ctx context.Context, tx sqltoken.Tx, name string, source *schema.Table) error {
 	tbl, err := d.layout(ctx, tx, name)
 	if tbl == nil {
@@ -34,8 +34,9 @@ func (d *Database) adoptDefinition(ctx context.Context, tx sqltoken.Tx, name str
 	return err
 }
 
-// checkDefinition rejects a table that would accept the source's rows, but end up with other ones. Rows are checked against the
-// types of the columns; this covers what they do not show.
+// checkDefinition rejects a table that would accept the source's rows without an error, but store different ones.
+// Layout.checkChange compares each row with the columns' types. This function covers what a row does not show: generated
+// columns and collations.
 func (d *Database) checkDefinition(ctx context.Context, tx sqltoken.Tx, tbl *Layout, source *schema.Table) error {
 	for i := range source.Columns {
 		col := &source.Columns[i]
@@ -60,7 +61,8 @@ func isExactText(col *schema.Column) bool {
 	return !col.Nondeterministic && (strings.HasPrefix(stored, "text") || strings.HasPrefix(stored, "character") || stored == pgtype.Enum)
 }
 
-// checkExpressions compares the generation expressions, if the definition has them and the database has the same language.
+// checkExpressions compares the expressions of generated columns, if the definition has their text and the sink is
+// PostgreSQL too.
 func (d *Database) checkExpressions(ctx context.Context, tx sqltoken.Tx, tbl *Layout, source *schema.Table) error {
 	if d.Expressions == nil || !slices.ContainsFunc(tbl.Columns, func(c Column) bool { return c.Generated }) {
 		return nil

@@ -13,22 +13,35 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Event is a DDL event or sync point that is being written. With transactional DDL, its effect and its record commit
-// atomically.
+// A barrier is a schema change or a sync point. The control plane lets one dispatcher write it, but that dispatcher can
+// crash before it reports the result, and a successor then writes the same barrier again. Applying a schema change twice
+// could fail, or destroy data, as with a second TRUNCATE.
+//
+// Each barrier therefore leaves a record, keyed by cluster, changefeed, run and ts. In one transaction, the writer:
+//
+//  1. checks its fencing token;
+//  2. looks for the record, and is done if this run has one;
+//  3. applies the change;
+//  4. stores the resulting gaps, the barrier's spec and the record.
+//
+// That needs transactional DDL, which PostgreSQL and SQLite have. journal.go has the protocol for MySQL.
+
+// Event holds the state of one attempt to write a barrier.
 type Event struct {
 	Tx    sqltoken.Tx
 	Spec  *dispatcher.SinkSpec
 	Token sqltoken.Token
 	DDL   *dispatcher.DDL
-	// Replayed is set if an earlier run applied this change. The sink is then in the resulting state or a later one, and
-	// converges as the rest of the log is replayed.
+	// Replayed is set if an earlier run applied this change, before the changefeed was rewound. The sink is then in the
+	// state after the change, or in any later one, and converges as the rest of the log is replayed.
 	Replayed bool
 
 	db            *Database
 	dialect       sqltoken.Dialect
 	transactional bool        // DDL can be rolled back
 	updates       []gapUpdate // stored with the record
-	// resumed is set if an earlier attempt was interrupted. step is the last statement that it sent.
+	// resumed is set if the journal shows that an earlier attempt was interrupted. step is the last DDL statement that it
+	// was about to send.
 	resumed        bool
 	step           string
 	committedSteps int // DDL statements that committed implicitly and cannot be rolled back
@@ -102,7 +115,8 @@ func (e *Event) record(ctx context.Context) error {
 		int64(e.Token.Epoch), int64(e.Token.Claim))
 }
 
-// statement returns the text to record. That of a migration is only informative, and must not fail the barrier.
+// statement returns the text for the barrier's record. A migration's text is only a description, so it is shortened and
+// escaped: a character that the sink cannot store must not fail the barrier.
 func (e *Event) statement() string {
 	if e.Migrating() {
 		return ascii(Excerpt(e.DDL.Statement))

@@ -14,11 +14,25 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// GapTable holds the key ranges that are incomplete; see [dispatcher.CopyTracker]. The first claim with TrackCopies creates
-// it. Rows belong to a source table, not to its replica, so a table whose name the sink cannot use has gaps too.
+// A table can be incomplete at the sink for a long time: while it is being copied, or while it is skipped after an error.
+// That state must survive moves, splits and crashes, and must always agree with the table's rows. It is therefore stored at
+// the sink, in the same transactions as the rows, and not in the control plane.
 //
-// No row crosses the bounds of a live fence row. A writer therefore changes only rows that its fence row protects, and the
-// spans of a table never wait for each other. Claims and barriers maintain this under the table's lock row.
+// A gap is an incomplete key range; see [dispatcher.Gap]. Its life is:
+//
+//  1. The first claim of a copy (tracking.go) or a barrier that resets the table (migration.go) opens one over the whole
+//     table.
+//  2. Each page of the copy replaces the gap's cursor, in the page's transaction.
+//  3. The last page deletes the gap.
+//
+// A gap with a reason is not copied. Its span discards rows until a barrier resets the table.
+//
+// The invariant is that no stored gap crosses the bounds of an unreleased fence row. A writer therefore changes only gaps
+// that its own fence row protects, and the spans of a table never wait for each other. Claims and barriers, which do move
+// those bounds or replace all gaps, hold the table's lock row (see [sqltoken.LockClaims]), and split the gaps accordingly.
+
+// GapTable holds the gaps. The first claim with TrackCopies creates it. Its rows are keyed by the source table and not by
+// the replica, so that a table whose name the sink cannot use has gaps too.
 const GapTable = "weir_gaps"
 
 // gapStore reads and writes the gaps of one table of one changefeed.
@@ -33,7 +47,8 @@ func (d *Database) gaps(tx sqltoken.Tx, spec *dispatcher.SinkSpec, table fsm.Tab
 	return gapStore{db: d, tx: tx, cluster: spec.Cluster, changefeed: spec.Changefeed, table: table}
 }
 
-// id is a hash, because the names and a key together would exceed the size of an index entry.
+// id returns the key of the table's rows in [GapTable]. It is a hash, because the four names and a span's start key
+// together would exceed the size of an index entry.
 func (s gapStore) id() string { return digest(s.cluster, s.changefeed, s.table.Schema, s.table.Name) }
 
 func digest(parts ...string) string {
@@ -41,7 +56,8 @@ func digest(parts ...string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// ascii quotes text so that any database can store it. A detail may cite the very value that the database rejected.
+// ascii escapes text so that a database of any encoding can store it. A gap's detail may quote the very value that the
+// database has rejected.
 func ascii(text string) string {
 	quoted := strconv.QuoteToASCII(text)
 	return quoted[1 : len(quoted)-1]
@@ -74,10 +90,11 @@ func (s gapStore) overlapping(ctx context.Context, span fsm.Span) (list []dispat
 	return list, err
 }
 
-// within returns the gaps inside span. It joins adjacent rows in the same state, which one scan of the source can fill.
+// within returns the parts of the gaps that lie inside span. It merges adjacent ones that have the same cursor and reason,
+// so that one scan of the source can fill them.
 func (s gapStore) within(ctx context.Context, span fsm.Span) (list []dispatcher.Gap, err error) {
 	stored, err := s.overlapping(ctx, span)
-	for _, g := range cutGaps(stored, span.Start, span.End) {
+	for _, g := range splitGaps(stored, span.Start, span.End) {
 		if !g.Span.Overlaps(span) {
 			continue
 		}
@@ -91,8 +108,8 @@ func (s gapStore) within(ctx context.Context, span fsm.Span) (list []dispatcher.
 	return list, err
 }
 
-// cutGaps splits gaps at the given keys. The first part keeps the row count, so that the sum stays the same.
-func cutGaps(gaps []dispatcher.Gap, keys ...string) (parts []dispatcher.Gap) {
+// splitGaps splits gaps at the given keys. The first part keeps the row count, so that the sum stays the same.
+func splitGaps(gaps []dispatcher.Gap, keys ...string) (parts []dispatcher.Gap) {
 	slices.Sort(keys)
 	for _, g := range gaps {
 		for _, key := range keys {
@@ -113,20 +130,21 @@ func (s gapStore) replace(ctx context.Context, span fsm.Span, with ...dispatcher
 	if err != nil {
 		return err
 	}
-	outside := slices.DeleteFunc(cutGaps(old, span.Start, span.End), func(g dispatcher.Gap) bool { return g.Span.Overlaps(span) })
+	outside := slices.DeleteFunc(splitGaps(old, span.Start, span.End), func(g dispatcher.Gap) bool { return g.Span.Overlaps(span) })
 	return s.swap(ctx, old, append(outside, with...))
 }
 
-// cut splits the rows that cross the bounds of span.
-func (s gapStore) cut(ctx context.Context, span fsm.Span) error {
+// splitAt splits the stored gaps that cross the bounds of span.
+func (s gapStore) splitAt(ctx context.Context, span fsm.Span) error {
 	old, err := s.overlapping(ctx, span)
-	if parts := cutGaps(old, span.Start, span.End); err == nil && len(parts) > len(old) {
+	if parts := splitGaps(old, span.Start, span.End); err == nil && len(parts) > len(old) {
 		return s.swap(ctx, old, parts)
 	}
 	return err
 }
 
-// swap deletes by primary key, because in InnoDB a range would also wait for the next row, which is another span's.
+// swap deletes some gaps and inserts others. It deletes each by its primary key. In InnoDB, deleting a range would also
+// lock the row after the range, which belongs to another span.
 func (s gapStore) swap(ctx context.Context, remove, insert []dispatcher.Gap) error {
 	id := s.id()
 	for _, g := range remove {
@@ -151,8 +169,8 @@ func (s gapStore) swap(ctx context.Context, remove, insert []dispatcher.Gap) err
 	return nil
 }
 
-// reopen replaces the table's gaps by one over the whole table, cut along the fence rows of its replica. The transaction
-// must hold the replica's lock row.
+// reopen replaces all of the table's gaps with one that covers the whole table, stored in parts that match its replica's
+// fence rows. The transaction must hold the replica's lock row.
 func (s gapStore) reopen(ctx context.Context, replica string, whole dispatcher.Gap) error {
 	var keys []string
 	err := s.db.eachRow(ctx, s.tx, "SELECT start_key, end_key FROM "+sqltoken.FenceTable+" WHERE table_name = ? AND released = 0",
@@ -165,7 +183,7 @@ func (s gapStore) reopen(ctx context.Context, replica string, whole dispatcher.G
 	if err != nil {
 		return err
 	}
-	return s.replace(ctx, fsm.WholeTable(), cutGaps([]dispatcher.Gap{whole}, keys...)...)
+	return s.replace(ctx, fsm.WholeTable(), splitGaps([]dispatcher.Gap{whole}, keys...)...)
 }
 
 func hasReason(gaps []dispatcher.Gap, reason string) bool {

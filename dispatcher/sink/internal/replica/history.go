@@ -11,6 +11,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// After the control plane is restored from a backup, its positions are older than the sink's, and the source may have
+// discarded the WAL in between. A dispatcher can still continue from the sink's position, provided that it reports the
+// barriers in between to the restored cluster. History supplies those from the sink's records.
+//
+// That works only if the sink is a later state of the same run. checkRestored rejects a claim otherwise. Both recognize the
+// fence rows from before the restore by their epochs, which belong to an earlier generation.
+
 var _ dispatcher.HistoryReader = (*Writer)(nil)
 
 // History implements [dispatcher.HistoryReader].
@@ -22,7 +29,8 @@ func (w *Writer) History(ctx context.Context, after fsm.Position) (h dispatcher.
 	return h, err
 }
 
-// history needs no transaction: it reads the trigger's position first, and barriers are only ever added.
+// history needs no transaction. It reads the trigger's position first, and barrier records are only ever added, so the list
+// that it reads afterwards is complete up to that position.
 func (w *Writer) history(ctx context.Context, conn sqltoken.Tx, after fsm.Position) (h dispatcher.History, err error) {
 	trigger, err := w.fenceRows(ctx, conn, "run = ? AND table_name = ?", int64(w.cfg.Spec.Run), triggerName(&w.cfg.Spec))
 	if err != nil {
@@ -38,6 +46,8 @@ func (w *Writer) history(ctx context.Context, conn sqltoken.Tx, after fsm.Positi
 	return h, err
 }
 
+// unclaimed returns the tables that have spans beyond a position which no dispatcher has claimed since the restore, each
+// with the highest such position.
 func (w *Writer) unclaimed(ctx context.Context, tx sqltoken.Tx, after fsm.Position) (map[dispatcher.TableName]fsm.Position, error) {
 	rows, err := w.fenceRows(ctx, tx, "run = ?", int64(w.cfg.Spec.Run))
 	if err != nil {
@@ -59,8 +69,8 @@ func (w *Writer) unclaimed(ctx context.Context, tx sqltoken.Tx, after fsm.Positi
 	return tables, nil
 }
 
-// checkRestored rejects a claim that contradicts the fence rows of an earlier generation. It runs inside the claim,
-// which would overwrite them.
+// checkRestored rejects a claim if the fence rows from before a restore contradict the restored state: the sink has a later
+// run, or is behind the backup. It runs inside the claim's transaction, before the claim overwrites those rows.
 func (w *Writer) checkRestored(ctx context.Context, tx sqltoken.Tx) error {
 	spec := &w.cfg.Spec
 	rows, err := w.fenceRows(ctx, tx, "((table_name = ? AND run > ?) OR table_name = ?)", w.table, int64(spec.Run), triggerName(spec))
@@ -73,7 +83,8 @@ func (w *Writer) checkRestored(ctx context.Context, tx sqltoken.Tx) error {
 		case r.run > spec.Run:
 			return dispatcher.SinkDiverged(spec.Changefeed, fmt.Sprintf(
 				"the changefeed was rewound or created again after the backup: the sink has run %d, the restored state run %d", r.run, spec.Run))
-		case spec.Trigger && r.run == spec.Run && r.resume.TS < w.start.TS: // a table may be added again at a later position
+		// Only the trigger's position tells. A table may be behind because it was removed and added again.
+		case spec.Trigger && r.run == spec.Run && r.resume.TS < w.start.TS:
 			return dispatcher.SinkDiverged(spec.Changefeed, fmt.Sprintf(
 				"the sink is older than the backup: it is at position %v, the restored state at %v", r.resume, w.start))
 		}
@@ -81,8 +92,9 @@ func (w *Writer) checkRestored(ctx context.Context, tx sqltoken.Tx) error {
 	return nil
 }
 
-// registerTable registers the claimed table, unless the sink has already dropped or renamed it: that schema change will
-// not run again to remove the entry, and the name may belong to another table by now.
+// registerTable registers the claimed table in [TablesTable]. It does not if the dispatcher starts before a barrier that
+// has already dropped or renamed the table at the sink. That barrier will not be applied again, so nothing would remove the
+// entry, and the name may belong to another table by now.
 func (w *Writer) registerTable(ctx context.Context, tx sqltoken.Tx) error {
 	d, source := w.cfg.Database, w.cfg.Spec.Table.Ref()
 	if replica, err := d.registered(ctx, tx, w.table); err != nil || replica.source == source {

@@ -13,17 +13,31 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// Some databases commit implicitly around each DDL statement, so a schema change can neither commit with its record nor be
-// conditional on a fencing token. A session-level lock replaces the transaction. The session that runs the DDL holds the
-// lock, so a successor waits for every statement that its predecessor sent. Under the lock, the writer checks its token,
-// journals the change, applies it and records it. A change that is journaled but not recorded is retried; each step inspects
-// the current state first.
+// MySQL and MariaDB commit implicitly before and after each DDL statement. A schema change can therefore neither commit
+// together with its record, nor run under the lock on a fence row. A session-level lock and a journal take the place of the
+// transaction:
+//
+//  1. Acquire the changefeed's DDL lock, in the session that will run the DDL. The server releases it only when that
+//     session has finished or ended, so no statement of a predecessor is still running.
+//  2. In a fenced transaction, look for the barrier's record. If there is none, add the barrier to the journal, or load the
+//     entry of an interrupted attempt.
+//  3. Apply the change. Before each DDL statement, store its text in the journal entry and check the lease.
+//  4. In another fenced transaction, write the record and delete the journal entry.
+//
+// A stale writer either fails the token check in step 2, or still holds the lock, so that its successor waits for it or
+// terminates its session.
+//
+// After a crash in step 3, the successor does not know how many statements took effect. A migration then copies its tables
+// again. A change from wal2json is applied again, and each of its operations first checks whether it is done. If that
+// cannot be decided for a rename, an administrator has to; see alreadyRenamed.
 
 // Exclusive acquires a changefeed's DDL lock on a database without transactional DDL, and returns the connection that holds
-// it. It calls checkToken before it terminates another holder's session.
+// it. It may terminate the session of another holder, but only after checkToken has confirmed that the caller is not the
+// stale one.
 type Exclusive func(ctx context.Context, checkToken func(context.Context) error) (conn *sql.Conn, release func(), err error)
 
-// BegunTable is the journal: it holds each schema change in progress, with the last statement sent for it.
+// BegunTable is the journal. It has a row for each schema change in progress, with the last DDL statement that was about to
+// be sent.
 const BegunTable = "weir_ddl_begun"
 
 // journal is a connection that records each DDL statement before running it.
@@ -112,7 +126,8 @@ func (w *Writer) applyJournaled(ctx context.Context, e *Event, event *WriteEvent
 	}
 	return false, w.guard.Guarded(ctx, allow, func(ctx context.Context, tx sqltoken.Tx) (sqltoken.Effect, error) {
 		e.Tx = tx
-		// Stop at the first error: after a deadlock the transaction is gone, and further statements would commit.
+		// Stop at the first error. After a deadlock the server has rolled the transaction back, so any further statement
+		// would commit on its own, without the token check.
 		if err := e.record(ctx); err != nil {
 			return sqltoken.Effect{}, err
 		}

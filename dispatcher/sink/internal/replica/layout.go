@@ -20,9 +20,10 @@ type Layout struct {
 	Key     []string // names of the primary-key columns, in key order
 	// Problem, if not empty, is why rows cannot be written to the table.
 	Problem string
-	// Only precedes the table's name in statements that must spare the tables that inherit from it.
+	// Only is "ONLY " if statements must put that before the table's name to leave out the tables that inherit from it, and
+	// otherwise empty.
 	Only string
-	// Unreadable is set if a query of the table would be denied. The table is then assumed to have rows.
+	// Unreadable is set if the sink's user may not query the table. It is then assumed to have rows.
 	Unreadable bool
 
 	db *Database
@@ -31,12 +32,13 @@ type Layout struct {
 // Column is a column of a table at the sink.
 type Column struct {
 	Name, Declared string
-	// Source is the recorded source type. If there is none, Guess is inferred from Declared.
+	// Source is the column's type at the source, if the sink has recorded it. Otherwise Guess is the source type that
+	// Declared suggests.
 	Source, Guess string
 	// Cast is the type name to use in casts, for databases that need them.
 	Cast string
-	// Operators is the schema of the operators that order a key column, and Operand the type that they take. Both are quoted,
-	// and set only for databases that look operators up by name.
+	// Operators is the schema of the operators that order a key column, and Operand is the type of their operands. Both are
+	// quoted. They are set only for PostgreSQL, which would otherwise look operators up in the search path.
 	Operators, Operand string
 	// Required marks a NOT NULL column without a default. Generated marks a column that the sink computes.
 	Required, Generated, NotNull bool
@@ -70,7 +72,7 @@ func (l *Layout) InKey(name string) bool {
 
 func (l *Layout) hasKey(key []string) bool { return slices.EqualFunc(l.Key, key, l.db.SameName) }
 
-// hasKeyColumns is hasKey for any order of the columns.
+// hasKeyColumns reports whether the primary key has exactly the given columns, in any order.
 func (l *Layout) hasKeyColumns(key []string) bool {
 	return len(key) == len(l.Key) && !slices.ContainsFunc(key, func(k string) bool { return !l.InKey(k) })
 }
@@ -192,7 +194,7 @@ func (l *Layout) checkChange(c *dispatcher.Change) error {
 	if l.Problem != "" {
 		return l.mismatch("%s", l.Problem)
 	}
-	// Names that the table has in exactly this spelling are valid and distinct.
+	// Checking the names is unnecessary if they are exactly the table's own, which the database has accepted.
 	if !slices.EqualFunc(l.Columns, c.Columns, func(a Column, b dispatcher.Column) bool { return a.Name == b.Name }) {
 		if err := l.db.checkColumns(l.Name, Names(c.Columns)); err != nil {
 			return err
@@ -224,7 +226,8 @@ func (l *Layout) checkChange(c *dispatcher.Change) error {
 	return nil
 }
 
-// checkWritable rejects a column that could not follow an update at the source. A key changes by delete and insert.
+// checkWritable rejects a column that is GENERATED ALWAYS AS IDENTITY, because an UPDATE cannot set it. That does not
+// matter in the key, whose changes arrive as a delete and an insert.
 func (l *Layout) checkWritable(col *Column) error {
 	if !col.Identity || l.InKey(col.Name) {
 		return nil
@@ -233,8 +236,12 @@ func (l *Layout) checkWritable(col *Column) error {
 		col.Name, l.db.QuoteTable(l.Name), l.db.Quote(col.Name))
 }
 
-// NeedsUpdate reports whether a change must be written with UPDATE. An upsert that omits a required column fails even if the
-// row exists. The row can be missing because it was deleted before the initial copy; the UPDATE then has no effect.
+// NeedsUpdate reports whether a change must be written with UPDATE instead of an upsert. An update can omit an unchanged
+// TOAST value. If that column is NOT NULL at the sink, an upsert fails even though the row exists, because the database
+// checks the row to insert first.
+//
+// The UPDATE has no effect if the sink lacks the row. That is correct, because it happens only if the row was deleted
+// later, before the copy read it.
 func (l *Layout) NeedsUpdate(c *dispatcher.Change) bool { return c.Update && l.omitsRequired(c) }
 
 func (l *Layout) omitsRequired(c *dispatcher.Change) bool {

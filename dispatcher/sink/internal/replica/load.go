@@ -8,23 +8,25 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// Loader is a [Rows] with a faster way to write rows that the table rarely has: the pages of a copy, and inserts.
+// Loader is a [Rows] that can bulk-load, with COPY or LOAD DATA. That is faster than upserts, but fails if a row exists. It
+// is used for rows that are probably new: the pages of a copy, and inserts.
 type Loader interface {
 	CanLoad(tbl *Layout) bool
-	// Load inserts rows with the same columns in the session's transaction. If they are unfit for it, for example because one
-	// exists, the error wraps ErrFallBack.
+	// Load inserts rows that all have the same columns, in the session's transaction. If they cannot be loaded, for example
+	// because one of them exists, the error wraps ErrFallBack.
 	Load(ctx context.Context, s Session, tbl *Layout, changes []dispatcher.Change) error
 }
 
-// loadBackoff is the number of writes that must succeed before the next load. A failed load repeats its whole transaction,
-// and its cause tends to last: the table has the rows already, or is too slow for a page per statement.
+// loadBackoff is the number of writes that must succeed before the writer tries another load. A failed load costs a repeat
+// of its whole transaction, and its cause tends to last: the table has the rows already, or is too slow to take a page in
+// one statement.
 type loadBackoff int
 
 const writesAfterFailedLoad loadBackoff = 200
 
 func (b *loadBackoff) noteWrite() { *b = max(*b-1, 0) }
 
-// minLoadedInserts is the number of inserts that pays for a statement of their own.
+// minLoadedInserts is the number of inserts from which a separate load is faster than including them in the upserts.
 const minLoadedInserts = 200
 
 // LoadInserts loads the rows of a [Net] group that are new at the source, if that is faster. It returns the other changes.
@@ -94,7 +96,9 @@ func AppendEscaped(b []byte, text string) []byte {
 		default:
 			continue
 		}
-		b, done = append(append(b, text[done:i]...), '\\', letter), i+1
+		b = append(b, text[done:i]...)
+		b = append(b, '\\', letter)
+		done = i + 1
 	}
 	return append(b, text[done:]...)
 }

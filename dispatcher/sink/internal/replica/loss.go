@@ -10,6 +10,25 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// A sink can lose commits that it has acknowledged, for example by failing over to an asynchronous standby. Its URI can
+// also come to lead to another database. The control plane's position is then ahead of the sink, and continuing from it
+// would skip changes while health is ok.
+//
+// Fence rows commit together with the data, so they go back in time with it, and show what the sink really has. A claim
+// compares them with two positions from the control plane: the table's origin, which is its first position in this run, and
+// the span's current position.
+//
+//   - If the two are equal, the span has not been written yet, and the sink need not have anything.
+//   - Otherwise the sink must have the fence row of the run's trigger, called its identity. If not, it is another database,
+//     and the claim fails.
+//   - If the span's fence rows have reached the position, nothing is lost.
+//   - If they are behind it but not behind the origin, the claim returns their position, and the dispatcher replays the log
+//     from there.
+//   - If they are missing or behind the origin, no replay can repair the span, and the claim fails.
+//
+// Between claims, package sqltoken makes each write conditional on the position that the writer last stored. An idle writer
+// calls Probe instead, and requireSchemaChange covers a lost barrier that another dispatcher wrote.
+
 var _ dispatcher.LossDetector = (*Writer)(nil)
 
 // Resume implements [dispatcher.LossDetector].
@@ -44,8 +63,8 @@ func (w *Writer) Probe(ctx context.Context) (identified bool, err error) {
 	return w.identified, err
 }
 
-// hasIdentity reports whether the run's trigger has claimed in this database. Every release has written that fence row, so
-// older sinks have an identity too.
+// hasIdentity reports whether the run's trigger has claimed its range in this database. Every release writes that fence
+// row, so the check also works for sinks that releases 40eab12 and 6a412ac have written.
 func (w *Writer) hasIdentity(ctx context.Context, tx sqltoken.Tx) (bool, error) {
 	rows, err := w.fenceRows(ctx, tx, "run = ? AND table_name = ?", int64(w.cfg.Spec.Run), triggerName(&w.cfg.Spec))
 	return len(rows) > 0, err
@@ -66,8 +85,8 @@ func (w *Writer) checkIdentity(ctx context.Context, tx sqltoken.Tx) error {
 	return replaced
 }
 
-// chooseResume returns the position up to which the database has the span. Only a span that has never been written starts at
-// a position that the database does not have.
+// chooseResume returns the position from which the span continues. That is the position that the sink has, even if the
+// control plane has a later one. Only a span that has never been written starts at a position that the sink lacks.
 func (w *Writer) chooseResume(
 	ctx context.Context, tx sqltoken.Tx, found sqltoken.Found, want dispatcher.Acknowledged,
 ) (fsm.Position, error) {
@@ -83,7 +102,9 @@ func (w *Writer) chooseResume(
 		return stored, dispatcher.SinkLostCommits(w.cfg.Spec.Changefeed, fmt.Sprintf(
 			"is from before position %v, from which on the changefeed can account for %s", want.Origin, w.describeSpan()))
 	}
-	// A dispatcher stores the position just before a barrier, and the barrier's own position only with its next write.
+	// A dispatcher stores the position just before a barrier, and stores nothing when it passes the barrier. The control
+	// plane can therefore be ahead by one or two stages without any loss: by a schema change if that is recorded, and by a
+	// sync point, which changes no rows.
 	if stored.Stage == fsm.StageRows {
 		applied, err := w.hasSchemaChange(ctx, tx, stored.TS)
 		if err != nil {
@@ -106,8 +127,9 @@ func (w *Writer) describeSpan() string {
 	return "table " + w.cfg.Spec.Table.String()
 }
 
-// isSkippedForName reports whether the span's rows are being discarded because of the table's name. Its position may then be in
-// the fence row of a pseudo-table, and the table needs a new copy in any case.
+// isSkippedForName reports whether the span is skipped because the sink cannot use the table's name. Such a span stores its
+// position under a pseudo-table (see unusableName), so the replica's fence rows prove no loss. The table needs a new copy
+// in any case.
 func (w *Writer) isSkippedForName(ctx context.Context, tx sqltoken.Tx) (bool, error) {
 	if w.unusable != nil || !w.tracksGaps() {
 		return w.unusable != nil, nil
@@ -118,8 +140,10 @@ func (w *Writer) isSkippedForName(ctx context.Context, tx sqltoken.Tx) (bool, er
 
 // hasSchemaChange reports whether the run's schema change at ts has been applied.
 //
-// Without transactional DDL, an operator can complete an interrupted change and decide that it is written. The journal entry is
-// then its only trace. That is not enough for the writer that has itself recorded the change.
+// Without transactional DDL, an administrator can complete an interrupted change by hand, and decide that the barrier is
+// written. The change then has a journal entry but no record, so the entry counts too. The exception is a writer that has
+// written the record itself. If it finds only the entry, the sink has lost the commit that replaced the entry with the
+// record.
 func (w *Writer) hasSchemaChange(ctx context.Context, tx sqltoken.Tx, ts uint64) (bool, error) {
 	spec, tables := &w.cfg.Spec, []string{DDLTable}
 	if w.cfg.Exclusive != nil && w.lastRecorded != ts {

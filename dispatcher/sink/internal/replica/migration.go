@@ -12,34 +12,58 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// gapUpdate is a table's state after a migration. It is stored with the barrier's record, so that an interrupted attempt
-// on a database without transactional DDL leaves the evidence of who owns the table.
+// A migration is the barrier of one source transaction that changes tables, as pgoutput delivers it. It has one
+// [schema.Step] for each table, with the table's full new definition. Since the source can copy any table again, a
+// migration need not apply every change in place. It follows two rules:
+//
+//   - No table's failure fails the barrier, which would stop the whole changefeed. Each table ends in one of three states,
+//     and its gap says which.
+//   - Rows that the changefeed did not write are never changed, unless the step has the user's request to replace or merge
+//     them. Neither is a table that another changefeed has claimed. Such a table is called protected.
+//
+// For each step, the sink tries these in order, and rolls a failed attempt back to a savepoint:
+//
+//  1. Apply the step's actions in place. The table is complete, and has no gap.
+//  2. Reset the table: empty it, and alter it to the new definition (reset.go). It gets a gap without a reason, and is
+//     copied again.
+//  3. Skip the table. It gets a gap whose reason and detail say what the user must do.
+//
+// The first is left out if the step asks for a copy, or if the table's state is not known to be the one before the barrier:
+// it has gaps, or an earlier attempt or run has touched it. A transient error is not a table's failure. It aborts the
+// barrier, which is then written again.
+
+// gapUpdate is a table's gap after a migration. Updates are collected, and stored in the transaction that records the
+// barrier. The old gaps help to decide whether a table is protected, so without transactional DDL they must still be there
+// when an interrupted attempt is repeated.
 type gapUpdate struct {
 	source fsm.TableRef
 	name   string          // of the replica; empty if the name is unusable
 	gap    *dispatcher.Gap // covers the whole table; nil if the table is complete or gone
 }
 
-// target is one of a step's names at the sink.
+// target describes what the sink has under a step's old or new table name.
 type target struct {
 	occupant
 	source fsm.TableRef
 	name   string
 	// unusable, if set, is why the sink cannot use the name. The other fields are then unset, except for source.
 	unusable *dispatcher.Gap
-	// protected is set if the table may be changed only at the user's request.
+	// protected is set if the table has rows that this changefeed did not write, or belongs to another changefeed.
 	protected bool
 }
 
-// Migrating reports whether the event is a [schema.KindMigration]. Its type changes never change the text of a value.
+// Migrating reports whether the event is a [schema.KindMigration]. A migration changes a column's type in place only if its
+// values print the same afterwards, so the sink need not convert them.
 func (e *Event) Migrating() bool { return e.DDL.Change.Kind == schema.KindMigration }
 
-// migrate applies the steps. Drops and renames come first: the sink may be unable to tell a freed name from a new one.
+// migrate applies the steps that concern this changefeed. Drops and renames come first. The name that one of them frees may
+// collide at the sink with a name that another step needs, for example if the sink ignores case.
 func (e *Event) migrate(ctx context.Context) error {
 	if !e.Spec.TrackCopies {
 		return Reject("a migration needs SinkSpec.TrackCopies")
 	}
-	e.updates = nil // the attempt may be repeated
+	// RetryLocks calls migrate again after a lock timeout
+	e.updates = nil
 	var drops, renames, others []schema.Step
 	for _, s := range e.DDL.Change.Steps {
 		if !e.replicates(s.From) {
@@ -76,9 +100,10 @@ func (e *Event) replicates(table fsm.TableRef) bool {
 			slices.ContainsFunc(e.DDL.Spec.Add, func(t fsm.TableSpec) bool { return t.Schema == table.Schema && t.Name == table.Name }))
 }
 
-// resolve inspects a name. followed says that the changefeed replicated the table up to this barrier, so that without
-// gaps the table is a replica even if the user loaded it.
-func (e *Event) resolve(ctx context.Context, source fsm.TableRef, followed bool) (*target, error) {
+// resolve inspects the sink's table for a source table. replicated says that the changefeed has replicated that table up to
+// this barrier. If it then has no gaps, it counts as a replica even though the user loaded its rows, as in a changefeed
+// that began without a copy.
+func (e *Event) resolve(ctx context.Context, source fsm.TableRef, replicated bool) (*target, error) {
 	t := &target{source: source}
 	name, err := e.db.Table(dispatcher.TableName(source))
 	if err == nil {
@@ -96,8 +121,8 @@ func (e *Event) resolve(ctx context.Context, source fsm.TableRef, followed bool)
 	if err != nil {
 		return nil, err
 	}
-	followed = followed && t.registration.source == source && len(t.gaps) == 0
-	t.protected = t.claimedByOther || (t.foreign() && !followed) || (t.exists && hasReason(t.gaps, dispatcher.ReasonSinkHasRows))
+	replicated = replicated && t.registration.source == source && len(t.gaps) == 0
+	t.protected = t.claimedByOther || (t.foreign() && !replicated) || (t.exists && hasReason(t.gaps, dispatcher.ReasonSinkHasRows))
 	return t, nil
 }
 
@@ -128,8 +153,9 @@ func (e *Event) applyStep(ctx context.Context, s *schema.Step) error {
 	return err
 }
 
-// vacate renames or drops the replica of a table that loses its name, and reports whether the step's new name now has it.
-// If the replica cannot move, the table is copied to its new name.
+// vacate handles a table that loses its name. It renames the replica if the step has a new name and the rename succeeds,
+// and then reports true. Otherwise it drops the replica, and a table with a new name is copied again. A protected table is
+// left in place.
 func (e *Event) vacate(ctx context.Context, from *target, s *schema.Step) (moved bool, err error) {
 	update := gapUpdate{source: from.source, name: from.name}
 	defer func() { e.updates = append(e.updates, update) }()
@@ -150,7 +176,9 @@ func (e *Event) vacate(ctx context.Context, from *target, s *schema.Step) (moved
 		if err != nil {
 			return false, err
 		}
-		if failure != nil { // a later table of the same name may replace it
+		// The table could not be dropped. Mark it as an outdated replica, so that a later table of the same name may
+		// replace its rows.
+		if failure != nil {
 			update.gap = new(outdatedGap(e.Spec.Changefeed, from.name, from.source))
 			return false, nil
 		}
@@ -171,7 +199,8 @@ func (e *Event) move(ctx context.Context, from *target, source fsm.TableRef) (mo
 		return false, nil
 	}
 	if !e.transactional {
-		// Tell a successor that the rows under the new name are the changefeed's.
+		// The rename commits on its own. If the writer crashes right after it, this gap tells the successor that the rows
+		// under the new name are the changefeed's and not the user's.
 		if err := e.storeGap(ctx, gapUpdate{source, to.name, new(outdatedGap(e.Spec.Changefeed, to.name, source))}); err != nil {
 			return false, err
 		}
@@ -197,7 +226,8 @@ func (e *Event) dropForeignKeys(ctx context.Context, name string) error {
 	return e.db.DropForeignKeys(ctx, e.Tx, name)
 }
 
-// update gives a table its state after the step, and returns its gap.
+// update brings the table under a step's new name into its state after the step, and returns its gap, which is nil if the
+// table is complete.
 func (e *Event) update(ctx context.Context, t *target, s *schema.Step, reset bool) (*dispatcher.Gap, error) {
 	if t.unusable != nil {
 		return t.unusable, nil
@@ -240,10 +270,10 @@ func (e *Event) adopt(ctx context.Context, name string) error {
 	return e.db.storeKey(ctx, e.Tx, name, tbl.key())
 }
 
-// updateTable changes a replica, and returns its gap.
+// updateTable applies a step in place, or else resets the replica, or else skips it. It returns the resulting gap.
 func (e *Event) updateTable(ctx context.Context, name string, s *schema.Step, reset bool) (*dispatcher.Gap, error) {
 	if s.Reason != "" {
-		return &dispatcher.Gap{Reason: s.Reason, Detail: s.Detail}, e.followNames(ctx, name, s.Actions)
+		return &dispatcher.Gap{Reason: s.Reason, Detail: s.Detail}, e.applyDropsAndRenames(ctx, name, s.Actions)
 	}
 	run := func(apply func(context.Context, *Layout, *schema.Step) error) (failure, err error) {
 		return e.attempt(ctx, func() error {
@@ -282,8 +312,9 @@ func (e *Event) failureGap(name string, source fsm.TableRef, failure error) *dis
 	return &dispatcher.Gap{Reason: reason, Detail: text + "; then run " + copyCommand(e.Spec.Changefeed, source)}
 }
 
-// attempt runs do. If do fails permanently, attempt undoes it as far as the database can, and returns that failure. err is
-// any other error, after which the barrier must be retried.
+// attempt runs do, and separates two kinds of errors. failure is permanent and concerns only the table. attempt has then
+// rolled do back, if DDL is transactional, and the migration can go on. err is any other error, after which the barrier
+// must be written again.
 func (e *Event) attempt(ctx context.Context, do func() error) (failure, err error) {
 	savepoint := func(verb string) error {
 		if !e.transactional {
@@ -310,7 +341,8 @@ func (e *Event) attempt(ctx context.Context, do func() error) (failure, err erro
 	return failure, nil
 }
 
-// storeGap stores a table's state. The lock row excludes a claim that would move the bounds of the table's spans.
+// storeGap replaces a table's gaps. It takes the table's lock row, so that no concurrent claim can move the bounds at which
+// the new gap is split.
 func (e *Event) storeGap(ctx context.Context, u gapUpdate) error {
 	gaps := e.db.gaps(e.Tx, e.Spec, u.source)
 	if u.gap == nil {

@@ -8,9 +8,11 @@ import (
 	"github.com/weir-project/weir/dispatcher/keycode"
 )
 
-// Net is the net effect of a batch: deletes, followed by upserts grouped by the columns that they set. A row appears at most
-// once in each list, so many rows can share a statement. A row that is deleted and reinserted appears in both, which
-// discards its old values.
+// Net is the net effect of a batch on its rows. One SQL statement cannot upsert the same row twice, so a batch is reduced
+// to at most one delete and one upsert per row, after which many rows can share a statement.
+//
+// The deletes are applied first, and then the upserts, in groups that set the same columns. A row that was deleted and
+// inserted again appears in both lists, so that none of its old values survives.
 type Net struct {
 	Deletes [][]dispatcher.Column // primary keys
 	Upserts [][]dispatcher.Change // groups, whose changes agree on [Layout.NeedsUpdate]
@@ -43,7 +45,8 @@ func NetOf(tbl *Layout, changes []dispatcher.Change) (Net, error) {
 		n, seen := at[key]
 		if !seen {
 			n = len(rows)
-			at[key], rows = n, append(rows, rowOutcome{pk: c.PK})
+			at[key] = n
+			rows = append(rows, rowOutcome{pk: c.PK})
 		}
 		rows[n].add(c)
 	}
@@ -64,7 +67,8 @@ func NetOf(tbl *Layout, changes []dispatcher.Change) (Net, error) {
 				net.Upserts[group] = make([]dispatcher.Change, 0, len(rows)-i)
 			}
 		}
-		previous, net.Upserts[group] = &r.upsert, append(net.Upserts[group], r.upsert)
+		net.Upserts[group] = append(net.Upserts[group], r.upsert)
+		previous = &r.upsert
 	}
 	return net, nil
 }
@@ -89,7 +93,8 @@ func (n *Net) groupOf(tbl *Layout, upsert *dispatcher.Change, groups map[string]
 		shape += "\x00"
 	}
 	if _, seen := groups[shape]; !seen {
-		groups[shape], n.Upserts = len(n.Upserts), append(n.Upserts, nil)
+		groups[shape] = len(n.Upserts)
+		n.Upserts = append(n.Upserts, nil)
 	}
 	return groups[shape]
 }

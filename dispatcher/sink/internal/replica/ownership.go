@@ -10,6 +10,14 @@ import (
 	"github.com/weir-project/weir/internal/shellword"
 )
 
+// A copy, a reset or a drop destroys a table's rows, so the sink must know whether they are this changefeed's or the
+// user's. No single record tells. Fence rows outlive their tables, and a claim registers a table before anything is written
+// to it. A table counts as the changefeed's own if it has no gap with SINK_HAS_ROWS, and one of these holds:
+//
+//   - It is registered for the source table with a key, which only a write or a barrier records, and all of its fence rows
+//     are the changefeed's.
+//   - It has a gap with COPY_NEEDED, with which an earlier claim or barrier has marked it as an outdated replica.
+
 // occupant describes what the sink has under a table's name, from the view of one changefeed.
 type occupant struct {
 	exists, rows bool
@@ -24,7 +32,7 @@ type occupant struct {
 // foreign reports whether the table has rows that the changefeed did not write.
 func (o *occupant) foreign() bool { return o.rows && !o.own }
 
-// occupant inspects the table name, which is the replica's name for source. Without tracked, it does not read [GapTable].
+// occupant inspects the sink's table name, which would be the replica of source. tracked says whether [GapTable] exists.
 func (d *Database) occupant(
 	ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec, name string, source fsm.TableRef, tracked bool,
 ) (o occupant, err error) {
@@ -49,7 +57,6 @@ func (d *Database) occupant(
 	if err != nil {
 		return o, fmt.Errorf("read fence rows of table %s: %w", name, err)
 	}
-	// Fence rows outlive their tables, and a claim alone registers a table. Only a write records the key.
 	written := o.registration.source == source && len(o.registration.key) > 0 && ours > 0 && ours == all
 	o.own = o.exists && (written || hasReason(o.gaps, dispatcher.ReasonCopyNeeded)) && !hasReason(o.gaps, dispatcher.ReasonSinkHasRows)
 	o.claimedByOther = liveOthers > 0

@@ -8,8 +8,10 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// A table can be so slow at the sink that a full chunk never finishes within the statement timeout. The writer then repeats
-// the whole transaction with smaller chunks, so the batch stays atomic, and enlarges them again while they are fast.
+// A table can be so slow at the sink that a full chunk never finishes within the statement timeout, and retrying the same
+// batch would then fail forever. After a timeout, the writer therefore repeats the whole transaction with a quarter of the
+// rows per chunk. The batch stays atomic, because only its statements get smaller. The chunks double again while they are
+// fast.
 
 // SlowRemedy ends the text of an error with [dispatcher.ReasonSinkSlow].
 const SlowRemedy = "the sink is too slow even for the smallest statements; check its load and the table's indexes and constraints, " +
@@ -21,8 +23,9 @@ type pace struct {
 	// fast is the time within which a full chunk must finish for the limit to double.
 	fast  time.Duration
 	limit int
-	// ceiling bounds the limit from a timeout until the batch is written. Otherwise the fast rows at the start of a batch could
-	// raise the limit in every attempt, and the slow rows after them would time out forever.
+	// ceiling is the highest value to which limit may grow. It is lowered by a timeout, and restored when the batch ends.
+	// Without it, fast rows at the start of a batch would raise the limit again in every attempt, and slow rows after them
+	// would time out forever.
 	ceiling int
 	// failed is the number of rows in the chunk that ended the current attempt, or 0 if something else did.
 	failed int
@@ -48,8 +51,8 @@ func (p *pace) measure(rows int, write func() error) error {
 	return nil
 }
 
-// retry calls attempt until it succeeds, fails for another cause than a timeout, or times out with nothing left to reduce. Each
-// timeout costs a whole attempt, so it divides the chunk by four: six attempts reach a single row.
+// retry calls attempt until it succeeds, fails for another cause than a timeout, or times out on a single row. Each timeout
+// wastes a whole attempt, so the chunk shrinks by a factor of four, and reaches a single row after six timeouts at most.
 func (p *pace) retry(attempt func() error, timedOut func(error) bool) error {
 	for {
 		p.failed = 0
@@ -61,7 +64,8 @@ func (p *pace) retry(attempt func() error, timedOut func(error) bool) error {
 			p.ceiling = chunkRows
 			return err
 		}
-		// A page of a copy is larger than a chunk. It is not loaded again after a failure; see loadBackoff.
+		// The failed statement may have been the load of a page, which has more than chunkRows rows. The next attempt
+		// writes that page in chunks; see loadBackoff.
 		p.limit = min(max(p.failed/4, 1), chunkRows)
 		p.ceiling = p.limit
 	}
@@ -72,7 +76,8 @@ func (w *Writer) writePaced(ctx context.Context, batch *dispatcher.Batch, event 
 	return w.pace.retry(func() error { return w.write(ctx, batch, event, allow) }, func(err error) bool { return w.timedOut(ctx, err) })
 }
 
-// timedOut reports whether err is the statement timeout. A server reports the cancellation of the call in the same way.
+// timedOut reports whether err is the server's statement timeout. The server returns the same error if the call was
+// cancelled, so that case is excluded first.
 func (w *Writer) timedOut(ctx context.Context, err error) bool {
 	return ctx.Err() == nil && w.cfg.Database.IsTimeout != nil && w.cfg.Database.IsTimeout(err)
 }

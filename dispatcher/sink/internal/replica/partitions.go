@@ -12,8 +12,9 @@ import (
 // Each partition is replicated as a table of its own. The sink attaches those replicas to partitioned tables like the source's,
 // so that they can be queried through their parents. It creates the parents that are missing.
 
-// Partitions inspects and changes trees of partitions. A parent is a partitioned table or, where the source's bounds could not be
-// reproduced, an empty table of Weir's from which the partitions inherit.
+// Partitions inspects and changes trees of partitions. A parent is normally a partitioned table. If the source's bounds
+// could select other rows at the sink, it is instead an empty table that Weir creates, and from which the partitions
+// inherit.
 type Partitions interface {
 	// Node describes a relation.
 	Node(ctx context.Context, tx sqltoken.Tx, name string) (Node, error)
@@ -81,7 +82,7 @@ func (d *Database) rootOf(ctx context.Context, tx sqltoken.Tx, name string) (roo
 	return "", nil
 }
 
-// attachment is the way from a replica up to its root.
+// attachment is the chain of tables from a replica up to its root.
 type attachment struct {
 	db     *Database
 	tx     sqltoken.Tx
@@ -126,7 +127,8 @@ func (a *attachment) inspect(ctx context.Context) (complete bool, err error) {
 		}
 	}
 	if slices.ContainsFunc(a.nodes[1:], func(n Node) bool { return n.Kind == NodeView }) {
-		return true, nil // the user combines the partitions
+		// A view with a parent's name means that the user wants the partitions to stay separate tables.
+		return true, nil
 	}
 	complete = true
 	for i, node := range a.nodes {

@@ -12,9 +12,21 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Pipeliner is a [Rows] that can write a small batch with one round trip before the commit. The writer builds the statements
-// from the layout of an earlier write, and the server checks that the layout still holds before it runs them. Write must only
-// call ExecContext.
+// An ordinary write takes several round trips before its first row: to check the fencing token, the table's layout, its
+// triggers and its registration. For small batches those dominate the latency. Caching the results alone would be wrong,
+// because another writer or the user can alter the table at any time.
+//
+// The writer therefore caches the checked layout together with a version of the table, and lets the server validate the
+// cache:
+//
+//  1. Build the batch's statements from the cached layout, without running them.
+//  2. Send them in one round trip, after statements that fail unless the token and the table's version still hold.
+//  3. Check the lease, and commit.
+//
+// If any statement fails, the writer drops the cache, and repeats the batch with ordinary statements.
+
+// Pipeliner is a [Rows] that can write a small batch with one round trip before the commit. Its Write method must call only
+// ExecContext, so that the writer can record its statements instead of running them.
 type Pipeliner interface {
 	// Version returns text that changes with the table's layout, side effects or registration, or "" if it cannot tell.
 	Version(ctx context.Context, tx sqltoken.Tx, table string) (string, error)
@@ -41,7 +53,8 @@ func (c *checkedTable) covers(changes []dispatcher.Change) bool {
 	})
 }
 
-// checkTable is prepareWrite, without its queries if the table has not changed since the last call.
+// checkTable returns the table's checked layout. It calls prepareWrite, unless the table's version shows that the cached
+// result still holds.
 func (w *Writer) checkTable(ctx context.Context, tx sqltoken.Tx, changes []dispatcher.Change) (*Layout, error) {
 	d, create := w.cfg.Database, w.cfg.Exclusive == nil
 	p, ok := d.Rows.(Pipeliner)
@@ -60,7 +73,8 @@ func (w *Writer) checkTable(ctx context.Context, tx sqltoken.Tx, changes []dispa
 	if err != nil || tbl == nil {
 		return nil, err
 	}
-	// If prepareWrite has changed anything, that may still be rolled back.
+	// Cache the layout only if prepareWrite has changed nothing. Its changes, such as creating the table, can still be
+	// rolled back with this transaction.
 	after, err := p.Version(ctx, tx, w.table)
 	if before != "" && after == before {
 		w.checked = &checkedTable{tbl, before, keyColumns(changes[0].PK)}

@@ -14,6 +14,15 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
+// When a call is cancelled or its connection breaks, the client stops waiting, but the server may go on running the
+// statement, and may even commit. [dispatcher.SpanWriter.Close] promises that nothing of the writer can still reach the
+// sink, and a lingering transaction would also hold the fence row that the next owner needs.
+//
+// Closing the socket is not enough, because a server notices that only when it next uses it. The pool therefore wraps each
+// connection in a trackedSession. If a broken one is closed, the pool opens another connection, terminates the old session
+// at the server, and waits until it is gone. If that cannot be confirmed, the writer's Close returns an error. The fencing
+// token still orders the late commit before the next owner's claim.
+
 const (
 	// terminationPollInterval is how often the pool checks whether a terminated session is gone.
 	terminationPollInterval = 10 * time.Millisecond
@@ -47,8 +56,7 @@ type Session interface {
 	String() string
 }
 
-// Pool holds the connections to one database that all writers in the process share. It terminates the session of a broken
-// connection at the server, so that an abandoned statement cannot keep running.
+// Pool holds the connections to one database, which all writers in the process share.
 type Pool struct {
 	server   *Server
 	cfg      *SinkConfig
@@ -148,7 +156,8 @@ type sourceReader struct{ changefeed, source string }
 type trackedSession struct {
 	Session
 	pool *Pool
-	// notSource holds the readers that are known to read another database. Only the session's current user accesses it.
+	// notSource holds the changefeeds for which this session has been checked not to lead to their source. It needs no
+	// lock, because only the session's current user accesses it.
 	notSource map[sourceReader]bool
 
 	mu           sync.Mutex
@@ -239,8 +248,8 @@ func (l *Link) checksSource() bool {
 	return l.pool.server.CheckNotSource != nil && l.spec.Prober != nil
 }
 
-// recheck verifies again that the sink is not the source, even on a session that has passed. A session stays with its
-// database, but the source's host name may have been pointed at that database since.
+// recheck verifies that the sink is not the source, even on a session that has passed that check. A session stays connected
+// to the same database, but the source's host name may have been pointed at that database since.
 func (l *Link) recheck(ctx context.Context) error {
 	if !l.checksSource() {
 		return nil
@@ -252,8 +261,8 @@ func (l *Link) recheck(ctx context.Context) error {
 	return conn.Close()
 }
 
-// conn returns a connection that does not lead to the writer's source. Each session is checked, because the pool replaces a
-// dead one without an error, and the sink's host name may lead elsewhere by then.
+// conn returns a connection that does not lead to the writer's source. It checks each new session, and not just the first,
+// because database/sql silently replaces dead connections, and the sink's host name may lead to another server by then.
 func (l *Link) conn(ctx context.Context, from *sql.DB, recheck bool) (*sql.Conn, error) {
 	conn, err := from.Conn(ctx)
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
-// Preflight returns everything that would keep a writer from using the database or one of the added tables, which are given
-// with their column names; existing are the changefeed's other tables. If the database cannot be queried, that is the first
-// problem, and only names are checked. It writes nothing, and fails only for an invalid URI.
+// Preflight returns every problem that would keep a writer from using the database or one of the added tables. added has
+// each table's column names, and existing lists the changefeed's other tables. If the database cannot be reached, that is
+// the first problem, and only names are checked. Preflight writes nothing, and fails only for an invalid URI.
 func (s *Sink) Preflight(
 	ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
 ) ([]preflight.Problem, error) {
@@ -46,7 +46,7 @@ func (s *Sink) Preflight(
 			Remedy: "look for locks or load at the sink, and run weir changefeed check",
 		})
 	}
-	relaxed, _ := server.CheckDurability(ctx, conn) // a server that does not respond has been reported
+	relaxed, _ := server.CheckDurability(ctx, conn) // if this fails, CheckPrivileges has failed too and added a warning
 	return slices.Concat(problems, server.Database.CheckTables(ctx, conn, added, existing), denied, relaxed), nil
 }
 
@@ -72,8 +72,8 @@ func sortedTables(tables map[dispatcher.TableName][]string) []dispatcher.TableNa
 	return slices.SortedFunc(maps.Keys(tables), func(a, b dispatcher.TableName) int { return strings.Compare(a.String(), b.String()) })
 }
 
-// connectionProblem explains a failed connection. Only a refusal by the server itself is definite: a server that does not
-// respond may be restarting.
+// connectionProblem explains a failed connection. The problem is an error only if the server itself has refused the
+// connection. A server that does not respond may just be restarting, so that is a warning.
 func (s *Server) connectionProblem(err error) preflight.Problem {
 	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
 		return preflight.FromStop(stop)

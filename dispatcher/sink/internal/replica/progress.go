@@ -14,7 +14,9 @@ import (
 	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
-// Progress reads the run's fence rows, which are written in the same transactions as its rows. It writes nothing.
+// Progress reports which of a changefeed's spans a database has not received up to their positions. It decides whether a
+// stopped changefeed may continue with that database as its sink. The evidence is the run's fence rows, which are written
+// in the same transactions as the data. Progress writes nothing.
 func (s *Sink) Progress(
 	ctx context.Context, uri string, want *preflight.Replica, tables []dispatcher.TableName,
 ) (p preflight.Progress, err error) {
@@ -111,8 +113,9 @@ func (r *runRecords) holds(ctx context.Context, span *preflight.Span) (bool, err
 	if covers(claims, span.Span, at) {
 		return true, nil
 	}
-	// A dispatcher stores the position just before a barrier, and nothing when it passes the barrier. One that a schema change
-	// has created or renamed may not have claimed its table yet.
+	// The span may be at a barrier, which its fence rows do not show: a dispatcher stores the position just before a
+	// barrier, and nothing when it passes it. If the barrier has created or renamed the table, there may be no fence rows
+	// yet. For a schema change, the barrier's record then decides.
 	atBarrier := at.Stage >= fsm.StageDDL && covers(claims, span.Span, fsm.Position{TS: at.TS, Stage: at.Stage - 1})
 	if at.Stage != fsm.StageDDL || (!atBarrier && len(claims) > 0) {
 		return atBarrier, nil
@@ -126,7 +129,8 @@ func (r *runRecords) holds(ctx context.Context, span *preflight.Span) (bool, err
 	return records > 0, nil
 }
 
-// isDropped reports whether rows were written to a replica that no longer exists, as in a copy of only the metadata.
+// isDropped reports whether a replica has been written but no longer exists. That is so in a database to which only the
+// metadata tables were copied.
 func (r *runRecords) isDropped(ctx context.Context, table dispatcher.TableName) (bool, error) {
 	name, unusable := r.db.Table(table)
 	if unusable != nil {

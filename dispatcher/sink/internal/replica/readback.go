@@ -19,14 +19,14 @@ type TextSession interface {
 	Text() verify.Conn
 }
 
-// ReadBack lends a session to a comparison with the source. It writes nothing.
+// ReadBack calls use with read access to the database, for a comparison with the source. It writes nothing.
 func (s *Sink) ReadBack(ctx context.Context, uri string, owner verify.Owner, use func(verify.Sink) error) error {
 	return s.administer(uri, func(d *Database, fence sqltoken.Config) error {
 		return d.ReadBack(ctx, fence, 0, owner, use)
 	})
 }
 
-// ReadBack implements [Sink.ReadBack] for any database. product is zero for a server, whose session tells.
+// ReadBack implements [Sink.ReadBack] for any database. If product is zero, it is derived from the type of the session.
 func (d *Database) ReadBack(
 	ctx context.Context, fence sqltoken.Config, product verify.Product, owner verify.Owner, use func(verify.Sink) error,
 ) error {
@@ -151,7 +151,8 @@ func (r *readBack) exists(ctx context.Context, metadata string) (exists bool, er
 	return exists, err
 }
 
-// State reads the position before the gaps. Outside a snapshot, a barrier that resets the table in between is then noticed.
+// State returns the table's position, and whether gaps keep it from being compared. It reads the gaps last. If the caller
+// has no snapshot and a barrier resets the table between the two queries, the new gap is then seen.
 func (r *readBack) State(ctx context.Context, table fsm.TableRef) (state verify.State, err error) {
 	state.Position, err = r.position(ctx, table)
 	if err != nil {

@@ -9,6 +9,15 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 )
 
+// This file has the two ways in which a migration changes one replica; migration.go chooses between them.
+//
+// applyActions replays the source's changes one by one, and keeps the rows. It is strict: if the table is not exactly as an
+// action expects, it fails.
+//
+// reset makes no assumption about the table. It empties it, compares it with the new definition, and alters whatever
+// differs (reconcile). Dropping and creating the table would be simpler, but would lose the indexes, grants, views and
+// extra columns that the user has added.
+
 // applyActions applies a step that needs no copy. It rejects a table that is not as the step expects.
 func (e *Event) applyActions(ctx context.Context, want *Layout, s *schema.Step) error {
 	tbl, err := e.db.layout(ctx, e.Tx, want.Name)
@@ -45,8 +54,8 @@ func (e *Event) truncateOnly(ctx context.Context, name string) error {
 	return e.edit(ctx, name, func(tbl *Layout, _ bool) error { return e.empty(ctx, tbl) })
 }
 
-// edit calls do with the table's current layout, unless the table is missing. rows includes those of the table's children,
-// because a change of a column reaches them too.
+// edit calls do with the table's current layout, and does nothing if the table is missing. rows says whether the table or
+// one of its children has rows, because a change of a column applies to the children too.
 func (e *Event) edit(ctx context.Context, name string, do func(tbl *Layout, rows bool) error) error {
 	tbl, err := e.db.layout(ctx, e.Tx, name)
 	if tbl == nil {
@@ -61,12 +70,13 @@ func (e *Event) edit(ctx context.Context, name string, do func(tbl *Layout, rows
 	return do(tbl, rows)
 }
 
-// tryEdit is edit for a change that the replica can do without.
+// tryEdit is like edit, but ignores a permanent failure. It is for changes without which the replica is still correct.
 func (e *Event) tryEdit(ctx context.Context, name string, do func(tbl *Layout, rows bool) error) error {
 	_, err := e.attempt(ctx, func() error { return e.edit(ctx, name, do) })
 	return err
 }
 
+// verify rejects a table that cannot store the rows of the source's definition unchanged.
 func (e *Event) verify(ctx context.Context, want *Layout, source *schema.Table) error {
 	return e.edit(ctx, want.Name, func(tbl *Layout, _ bool) error {
 		sorted := *want
@@ -80,7 +90,9 @@ func (e *Event) verify(ctx context.Context, want *Layout, source *schema.Table) 
 	})
 }
 
-// applyExact applies one action of a step. Any user of the source can forge a step, so it takes no SQL text from one.
+// applyExact applies one action of a step, or rejects it if the table is not as the source's was. It never puts SQL text
+// from the step into a statement, only quoted names and values, because with the event triggers of release 6a412ac any role
+// at the source can forge a step.
 func (e *Event) applyExact(ctx context.Context, tbl, want *Layout, a *schema.Action, rows bool) error {
 	have, col := tbl.Find(a.Name), a.Column
 	switch a.Kind {
@@ -94,7 +106,7 @@ func (e *Event) applyExact(ctx context.Context, tbl, want *Layout, a *schema.Act
 		}
 	case schema.ActionDropNotNull:
 		if have != nil {
-			return e.relax(ctx, tbl, have)
+			return e.allowNull(ctx, tbl, have)
 		}
 	case schema.ActionAlterType:
 		have = tbl.Find(col.Name)
@@ -114,7 +126,7 @@ func isExact(l *schema.Literal) bool {
 	return l == nil || l.Kind == schema.LiteralNull || (l.Kind == schema.LiteralPrinted && !strings.ContainsRune(l.Text, 0))
 }
 
-func (e *Event) relax(ctx context.Context, tbl *Layout, have *Column) error {
+func (e *Event) allowNull(ctx context.Context, tbl *Layout, have *Column) error {
 	if !have.NotNull || have.Generated || tbl.InKey(have.Name) {
 		return nil
 	}
@@ -125,7 +137,8 @@ func (e *Event) retype(ctx context.Context, tbl *Layout, have *Column, to string
 	return e.db.Columns.Retype(ctx, e, tbl, have, &schema.Action{Column: schema.Column{Name: have.Name, Type: to}}, rows)
 }
 
-// empty removes a table's rows. PostgreSQL does not truncate a table that a foreign key references.
+// empty removes a table's rows. It falls back to DELETE, because PostgreSQL refuses to truncate a table that a foreign key
+// references.
 func (e *Event) empty(ctx context.Context, tbl *Layout) error {
 	table := " " + tbl.Only + e.db.QuoteTable(tbl.Name)
 	failure, err := e.attempt(ctx, func() error { return Exec(ctx, e.Tx, e.db.Empty+table) })
@@ -135,8 +148,10 @@ func (e *Event) empty(ctx context.Context, tbl *Layout) error {
 	return err
 }
 
-// followNames drops and renames columns where it can, so that the columns of the source are not mistaken for the user's.
-func (e *Event) followNames(ctx context.Context, name string, actions []schema.Action) error {
+// applyDropsAndRenames applies those of a step's actions that drop or rename columns, as far as it can. It is used when the
+// table is reset or skipped. A column that kept its old name would later be taken for one that the user has added, and
+// would stay forever.
+func (e *Event) applyDropsAndRenames(ctx context.Context, name string, actions []schema.Action) error {
 	for i := range actions {
 		if a := &actions[i]; a.Kind == schema.ActionDropColumn || a.Kind == schema.ActionRenameColumn {
 			if err := e.tryEdit(ctx, name, func(tbl *Layout, rows bool) error { return e.applyExact(ctx, tbl, nil, a, rows) }); err != nil {
@@ -147,8 +162,8 @@ func (e *Event) followNames(ctx context.Context, name string, actions []schema.A
 	return nil
 }
 
-// reset prepares a table for a copy. It alters the table in place and never drops it, because the table, or its indexes,
-// grants and views, may be the user's.
+// reset prepares a table for a copy. It empties the table, unless the step merges, and alters it to the step's definition.
+// If that fails, it drops the foreign keys between this table and other replicas, and tries once more.
 func (e *Event) reset(ctx context.Context, want *Layout, s *schema.Step) error {
 	tbl, err := e.db.layout(ctx, e.Tx, want.Name)
 	if err != nil {
@@ -178,7 +193,7 @@ func (e *Event) reset(ctx context.Context, want *Layout, s *schema.Step) error {
 
 // reconcile alters a table until it can store rows of the wanted layout.
 func (e *Event) reconcile(ctx context.Context, want *Layout, s *schema.Step) error {
-	if err := e.followNames(ctx, want.Name, s.Actions); err != nil {
+	if err := e.applyDropsAndRenames(ctx, want.Name, s.Actions); err != nil {
 		return err
 	}
 	for i := range want.Columns {
@@ -219,8 +234,9 @@ func (e *Event) reconcileColumn(ctx context.Context, tbl *Layout, col *Column, r
 	}
 }
 
-// reconcileRest allows NULL wherever a replicated row can have it, stops generating the columns that the source does not
-// generate, and drops the columns that are known to be an earlier replica's.
+// reconcileRest handles the remaining differences between a table's columns and the source's. It drops a column that the
+// source lacks if it is known to have been replicated, and so is not the user's. It turns a generated column into an
+// ordinary one if the source's is ordinary. And it allows NULL wherever a replicated row can have it.
 func (e *Event) reconcileRest(ctx context.Context, want *Layout, s *schema.Step) error {
 	tbl, err := e.db.layout(ctx, e.Tx, want.Name)
 	if tbl == nil {
@@ -234,7 +250,7 @@ func (e *Event) reconcileRest(ctx context.Context, want *Layout, s *schema.Step)
 		case at >= 0 && have.Generated && !s.Table.Columns[at].Generated && e.db.DropExpression != nil:
 			err = e.db.DropExpression(ctx, e.Tx, want.Name, have.Name)
 		case at < 0 && have.Required, at >= 0 && have.NotNull && !s.Table.Columns[at].NotNull:
-			err = e.edit(ctx, want.Name, func(tbl *Layout, _ bool) error { return e.relax(ctx, tbl, &have) })
+			err = e.edit(ctx, want.Name, func(tbl *Layout, _ bool) error { return e.allowNull(ctx, tbl, &have) })
 		}
 		if err != nil {
 			return err

@@ -112,14 +112,14 @@ func (d *Database) deleteByKey(ctx context.Context, tx sqltoken.Tx, tbl *Layout,
 		if err != nil {
 			return 0, fmt.Errorf("read keys of %s: %w", table, err)
 		}
-		victims, err := deletions(page, span)
+		deletes, err := deletions(page, span)
 		if err != nil {
 			return 0, fmt.Errorf("read keys of %s: %w", table, err)
 		}
-		if err := d.Rows.Write(ctx, tx, tbl, victims); err != nil {
+		if err := d.Rows.Write(ctx, tx, tbl, deletes); err != nil {
 			return 0, err
 		}
-		deleted += len(victims)
+		deleted += len(deletes)
 		if len(page) < deletePage {
 			return deleted, nil
 		}

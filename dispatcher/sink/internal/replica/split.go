@@ -8,9 +8,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Rows are routed to spans by their encoded keys, which for most types are the printed values. The sink finds a row with the
-// equality of the key's type. If that is coarser, as for citext or interval, two spellings of one key can belong to different
-// spans. Their dispatchers would write the same row in any order, and a late delete of one spelling would remove the other.
+// Rows are routed to spans by their encoded keys, which for most types are the printed values. The sink, however, finds a
+// row with the equality operator of the key's type. For some types, such as citext and interval, that operator treats
+// different spellings as equal: 'Ann' and 'ann' are one row at the sink, but may belong to different spans.
+//
+// Two dispatchers would then write the same row, in any order. If the source changes the key from one spelling to the
+// other, the delete of the old one could arrive last, and remove the row. A table with such a key must therefore have a
+// single span.
 
 // ReasonSplitKey means that a table is split, or is to be split, although the sink finds keys of different spans equal.
 const ReasonSplitKey = "KEY_NOT_SPLITTABLE"

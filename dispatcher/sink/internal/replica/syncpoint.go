@@ -12,9 +12,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A row in [SyncPointTable] claims that the sink holds the source's state at one position. That all dispatchers have reached the
-// position is not enough: a table may be awaiting a copy, or hold later rows. The sink's own records show both, also after the
-// control plane has been restored from a backup, so the sink has the last word and leaves out such a row.
+// A row in [SyncPointTable] states that the sink held exactly the source's state at one position. That all dispatchers wait
+// at the position does not prove this. A table may be incomplete because it awaits a copy. It may also hold later rows,
+// because its copy read them, or because the control plane was restored from a backup and is behind the sink.
+//
+// The sink's own records show both cases, so the sink decides. If the statement would be false, it writes no row, and the
+// barrier still succeeds.
 
 func (e *Event) syncPoint(ctx context.Context) (done bool, err error) {
 	done, err = e.recorded(ctx, SyncPointTable)
@@ -70,9 +73,12 @@ func (e *Event) awaitsCopy(ctx context.Context) (bool, error) {
 // copyEndPrefix starts the pseudo-table names of the fence rows that say up to where a copy has read the source.
 const copyEndPrefix = ReservedPrefix + "copied/"
 
-// storeCopyEnd records the ts up to which the span's copy has read, if the changefeed has sync points. The record is a released
-// fence row: that needs no further table or privilege, and everything but hasLaterRows ignores it, in earlier releases too. Its
-// key is the span's start, which no other live writer of the table has.
+// storeCopyEnd records the ts up to which the span's copy may have read rows, so that hasLaterRows suppresses earlier sync
+// points. It does nothing if the changefeed has none.
+//
+// The record is a released fence row of a pseudo-table. That needs no further table or privilege, and all other code
+// ignores released rows, also in releases 40eab12 and 6a412ac. Its key is the span's start, which no other live writer of
+// the table has.
 func (w *Writer) storeCopyEnd(ctx context.Context, tx sqltoken.Tx, ts uint64) error {
 	if ts == 0 || !w.cfg.Spec.SyncPoints {
 		return nil

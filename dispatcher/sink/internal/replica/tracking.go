@@ -13,9 +13,24 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// This file opens and updates gaps on behalf of one span's writer; gaps.go explains gaps and stores them.
+//
+// All spans of a new table start at a position of stage none, and claim in any order. Exactly one of them must open the
+// table's gap, because opening it again would discard the progress of the others. The table's lock row serializes their
+// claims, and each does the following in its transaction:
+//
+//  1. openCopy looks at the table's fence rows. If there are some, and all belong to this run and have reached the start
+//     position, another span has opened the copy. Otherwise this claim is the first.
+//  2. The first claim inspects the table. An empty table gets a plain gap. An earlier replica gets COPY_NEEDED, so that a
+//     barrier resets it, and a table with other rows gets SINK_HAS_ROWS.
+//  3. The guard writes the span's fence row.
+//  4. In the first claim, claimGaps releases all other fence rows of the table, which are from before the copy, and stores
+//     the gap. In any other claim, it splits the existing gaps at the span's bounds.
+
 var _ dispatcher.CopyTracker = (*Writer)(nil)
 
-// unusableName returns the pseudo-table that fences a table whose name the sink cannot use.
+// unusableName returns the name under which a table is fenced if the sink cannot use its real name. Such a table is
+// skipped, but its dispatcher still needs a fence row in which to store its position.
 func unusableName(spec *dispatcher.SinkSpec) string {
 	table := spec.Table.Ref()
 	return ReservedPrefix + "unusable/" + digest(spec.Cluster, spec.Changefeed, table.Schema, table.Name)
@@ -50,7 +65,7 @@ func (w *Writer) Gaps(ctx context.Context) (gaps []dispatcher.Gap, err error) {
 	return gaps, err
 }
 
-// openCopy opens the table's gap if this is the first claim of a copy. It runs before the claim changes any fence row.
+// openCopy sets w.opening if this is the first claim of a copy. It runs before the claim changes any fence row.
 func (w *Writer) openCopy(ctx context.Context, tx sqltoken.Tx) error {
 	if w.start.Stage != fsm.StageNone {
 		return nil
@@ -65,7 +80,7 @@ func (w *Writer) openCopy(ctx context.Context, tx sqltoken.Tx) error {
 		return nil
 	}
 	for _, r := range older {
-		if r.epoch > w.epoch { // the row belongs to a later copy
+		if r.epoch > w.epoch { // a newer dispatcher has claimed the table, so this one is stale
 			return &sqltoken.StaleError{Table: w.table, Own: sqltoken.Token{Epoch: uint64(w.epoch)}, Found: sqltoken.Token{Epoch: uint64(r.epoch)}}
 		}
 	}
@@ -83,16 +98,17 @@ func (w *Writer) openCopy(ctx context.Context, tx sqltoken.Tx) error {
 	return nil
 }
 
-// claimGaps runs at the end of a claim, when no earlier owner of the span can write any more.
+// claimGaps stores the gap that openCopy has chosen, or else aligns the existing gaps with the span. It runs at the end of
+// a claim, when no earlier owner of the span can write any more.
 func (w *Writer) claimGaps(ctx context.Context, tx sqltoken.Tx) error {
 	switch {
 	case !w.tracksGaps():
 		return nil
 	case w.unusable != nil:
-		// Stored for the claim that finds the name usable again: rows have been discarded until then.
+		// The span's rows are discarded from now on. Store that, for a later claim that finds the name usable again.
 		return w.gaps(tx).replace(ctx, fsm.WholeTable(), *w.unusable)
 	case w.opening == nil:
-		return w.gaps(tx).cut(ctx, w.cfg.Spec.Span)
+		return w.gaps(tx).splitAt(ctx, w.cfg.Spec.Span)
 	}
 	if err := w.fenceOthers(ctx, tx); err != nil {
 		return err
@@ -106,8 +122,9 @@ func (w *Writer) claimGaps(ctx context.Context, tx sqltoken.Tx) error {
 	return w.gaps(tx).reopen(ctx, w.table, *w.opening)
 }
 
-// fenceOthers releases the changefeed's other fence rows of the table, whose dispatchers may still be stopping. The highest
-// claim number keeps those dispatchers from claiming again.
+// fenceOthers releases the changefeed's other fence rows of the table. They are from before the new copy, and their
+// dispatchers may still be stopping. Each row gets the highest claim number, so that its dispatcher cannot claim again in
+// its epoch. A row of the writer's own epoch keeps its number.
 func (w *Writer) fenceOthers(ctx context.Context, tx sqltoken.Tx) error {
 	d, spec := w.cfg.Database, &w.cfg.Spec
 	var starts [][]byte
@@ -149,7 +166,7 @@ func (w *Writer) storeProgress(ctx context.Context, tx sqltoken.Tx, p *dispatche
 	}
 }
 
-// deleteSpan removes the span's rows and gaps. Rows that the changefeed did not write stay, with the gap that says so.
+// deleteSpan removes the span's rows and gaps. If the table has rows that the changefeed did not write, it removes nothing.
 func (w *Writer) deleteSpan(ctx context.Context, tx sqltoken.Tx) (rows int, err error) {
 	span := w.cfg.Spec.Span
 	if w.tracksGaps() {

@@ -9,7 +9,10 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// changeColumns applies the column changes of attached partitions once for each tree, at its root.
+// changeColumns applies the column changes of attached partitions. PostgreSQL lets only the root of a tree add, drop,
+// rename or retype a column, and applies that to all partitions. The migration, however, has the same actions in the step
+// of each partition. changeColumns therefore groups the steps by root, applies the actions once to each root, and removes
+// them from the steps.
 func (c *treeChange) changeColumns(ctx context.Context) error {
 	var roots []string
 	members := map[string][]*schema.Step{}
@@ -64,7 +67,8 @@ func sharedActions(s *schema.Step) []schema.Action {
 	return slices.DeleteFunc(slices.Clone(s.Actions), isLocal)
 }
 
-// changeRoot applies the actions that the steps share. A partition is copied again unless its own actions were applied.
+// changeRoot applies the actions of one step, the model, to the root. Every partition whose own actions differ from those,
+// or for which they could not be applied exactly, is copied again.
 func (c *treeChange) changeRoot(ctx context.Context, root string, steps []*schema.Step) error {
 	model := steps[max(0, slices.IndexFunc(steps, func(s *schema.Step) bool { return s.Copy == 0 && s.Reason == "" }))]
 	actions, exact := sharedActions(model), false
@@ -90,10 +94,12 @@ func (c *treeChange) changeRoot(ctx context.Context, root string, steps []*schem
 	return nil
 }
 
-// applyToRoot reports whether the rows of the model's partition are still the source's afterwards.
+// applyToRoot applies actions to a root. It reports whether they were applied exactly, so that the model's partition still
+// has the source's rows.
 func (c *treeChange) applyToRoot(ctx context.Context, root string, model *schema.Step, actions []schema.Action) (exact bool, err error) {
-	// Another changefeed is at another position, and would lose values if a column were dropped or renamed under it. Copies
-	// reconcile the root instead, which only adds columns.
+	// If another changefeed writes to this tree, it is at another position, and would lose values if a column were dropped
+	// or renamed now. Leave the root alone. The partitions are then copied again, and their reset adds the missing columns
+	// to the root.
 	if shared, err := c.isShared(ctx, root); shared || err != nil {
 		return false, err
 	}
@@ -109,7 +115,7 @@ func (c *treeChange) applyToRoot(ctx context.Context, root string, model *schema
 			return err == nil, err
 		}
 	}
-	return false, c.followNames(ctx, root, actions)
+	return false, c.applyDropsAndRenames(ctx, root, actions)
 }
 
 // isShared reports whether another changefeed writes one of the tables below a root.
@@ -137,7 +143,8 @@ func (e *Event) rootLayout(ctx context.Context, root string, s *schema.Step) (*L
 	return want, err
 }
 
-// reconcileTree is reconcile for a table that may be attached, and then gets its columns from its root.
+// reconcileTree alters a table until it can store rows of the wanted layout. An attached table gets its columns from its
+// root, so the root is reconciled first.
 func (e *Event) reconcileTree(ctx context.Context, want *Layout, s *schema.Step) error {
 	if len(parentsOf(s.Table.Partitioning)) > 0 {
 		root, err := e.db.rootOf(ctx, e.Tx, want.Name)

@@ -28,25 +28,25 @@ type treeChange struct {
 // movedParent is a parent under a temporary name. to is empty if the source has dropped it.
 type movedParent struct{ from, temporary, to string }
 
-// prepareTrees does what precedes the steps. It removes the actions from them that it has applied.
+// prepareTrees does parts 1 to 3 of a treeChange. It removes the actions that it has applied from the steps.
 func (e *Event) prepareTrees(ctx context.Context, steps []schema.Step) (*treeChange, error) {
 	c := &treeChange{Event: e}
 	if e.db.Partitions == nil {
 		return c, nil
 	}
 	c.steps = steps
-	fates := map[string]string{} // the new names of parents, by their old names
+	newNames := map[string]string{} // the new names of parents, by their old names
 	for i := range steps {
 		if err := c.detach(ctx, &steps[i]); err != nil {
 			return nil, err
 		}
-		c.noteFates(&steps[i], fates)
+		c.recordParentNames(&steps[i], newNames)
 	}
 	if err := c.changeColumns(ctx); err != nil {
 		return nil, err
 	}
-	for _, from := range slices.Sorted(maps.Keys(fates)) {
-		if err := c.moveAside(ctx, from, fates[from]); err != nil {
+	for _, from := range slices.Sorted(maps.Keys(newNames)) {
+		if err := c.moveAside(ctx, from, newNames[from]); err != nil {
 			return nil, err
 		}
 	}
@@ -60,8 +60,9 @@ func parentsOf(p *schema.Partitioning) []schema.Parent {
 	return p.Parents
 }
 
-// detach removes the first link on the way up from a table that the step does not keep. The links above it are not the table's.
-// If the sink refuses, the table is skipped later, because it is not attached as at the source.
+// detach compares a table's parents before and after a step, from the nearest one up, and removes the first link that the
+// step does not keep. It leaves the links further up, which other partitions still use. If the sink refuses to detach the
+// table, attachStep later finds it attached wrongly, and skips it.
 func (c *treeChange) detach(ctx context.Context, s *schema.Step) error {
 	before, after := parentsOf(s.Before), parentsOf(s.Table.Partitioning)
 	kept := 0
@@ -90,8 +91,9 @@ func (c *treeChange) detach(ctx context.Context, s *schema.Step) error {
 	return err
 }
 
-// noteFates records which of a table's earlier parents the migration renames or drops.
-func (c *treeChange) noteFates(s *schema.Step, fates map[string]string) {
+// recordParentNames adds those of a table's earlier parents to newNames that the migration renames or drops. A dropped
+// parent gets the empty name.
+func (c *treeChange) recordParentNames(s *schema.Step, newNames map[string]string) {
 	before, beforeErr := c.db.parentNames(s.Before)
 	after, afterErr := c.db.parentNames(s.Table.Partitioning)
 	if beforeErr != nil || afterErr != nil {
@@ -101,10 +103,10 @@ func (c *treeChange) noteFates(s *schema.Step, fates map[string]string) {
 		at := slices.IndexFunc(parentsOf(s.Table.Partitioning), func(p schema.Parent) bool { return p.ID == parent.ID })
 		switch {
 		case at >= 0 && after[at] != before[i]:
-			fates[before[i]] = after[at]
-		case at < 0 && slices.Contains(c.DDL.Change.Tables, parent.Name) && fates[before[i]] == "":
+			newNames[before[i]] = after[at]
+		case at < 0 && slices.Contains(c.DDL.Change.Tables, parent.Name) && newNames[before[i]] == "":
 			// Steps name a partitioned table only if it is dropped, or if an ordinary table takes its name.
-			fates[before[i]] = ""
+			newNames[before[i]] = ""
 		}
 	}
 }
@@ -122,13 +124,14 @@ func (c *treeChange) moveAside(ctx context.Context, from, to string) error {
 	return err
 }
 
-// finish does what follows the steps.
+// finish does parts 5 and 6 of a treeChange.
 func (c *treeChange) finish(ctx context.Context) error {
-	// A dropped parent can be below another one, and must go first. It can also have the name that a renamed one gets.
+	// The parents depend on each other: a dropped one must go before the dropped one above it, and before a renamed one can
+	// take its name. Repeat until a pass makes no progress. Those that remain get their old names back.
 	for progress := true; progress; {
 		left := c.moved[:0]
 		for _, m := range c.moved {
-			failure, err := c.attempt(ctx, func() error { return c.settle(ctx, m) })
+			failure, err := c.attempt(ctx, func() error { return c.renameOrDrop(ctx, m) })
 			if err != nil {
 				return err
 			}
@@ -151,8 +154,9 @@ func (c *treeChange) finish(ctx context.Context) error {
 	return nil
 }
 
-// settle renames or drops a parent. Dropping a parent would drop its partitions too, so one that still has any is kept.
-func (c *treeChange) settle(ctx context.Context, m movedParent) error {
+// renameOrDrop gives a parent that was moved aside its new name, or drops it. Dropping a parent would drop its partitions
+// too, so one that still has any is kept.
+func (c *treeChange) renameOrDrop(ctx context.Context, m movedParent) error {
 	if m.to != "" {
 		return c.db.Tables.Rename(ctx, c.Tx, m.temporary, m.to, true)
 	}
@@ -166,7 +170,8 @@ func (c *treeChange) settle(ctx context.Context, m movedParent) error {
 	return c.db.Tables.Drop(ctx, c.Tx, m.temporary)
 }
 
-// attachStep attaches the replica that a step has left, unless that is skipped.
+// attachStep attaches a step's replica to its parents, unless the table is skipped. If that fails permanently, it skips the
+// table.
 func (c *treeChange) attachStep(ctx context.Context, s *schema.Step) error {
 	at := slices.IndexFunc(c.updates, func(u gapUpdate) bool { return u.source == s.To })
 	if s.Table.Partitioning == nil || at < 0 || isSkipped(c.updates[at].gap) {

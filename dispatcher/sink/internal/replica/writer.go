@@ -58,7 +58,17 @@ type Config struct {
 	Release func() error
 }
 
-// Writer writes one span; see [dispatcher.SpanWriter].
+// Writer writes one span; see [dispatcher.SpanWriter]. It claims the span first. Every later change to the sink goes
+// through its [sqltoken.Guard], which rejects the change if another writer has claimed any part of the span since.
+//
+// A claim is one transaction with these steps:
+//
+//  1. prepare checks that the database is the right one, and not from before a backup (loss.go and history.go). It
+//     registers the table, and decides whether a copy begins (tracking.go).
+//  2. The guard takes the span from all fence rows with lower tokens, and chooseResume picks the position to continue from.
+//  3. claimGaps updates the table's gaps.
+//
+// Only one call runs at a time, except for Close, which cancels the call in flight and waits for it.
 type Writer struct {
 	cfg         Config
 	table       string // name at the sink
@@ -80,8 +90,8 @@ type Writer struct {
 	start   fsm.Position
 	opening *dispatcher.Gap
 
-	written      bool   // the span has been written up to start
-	identified   bool   // the database has been seen to have the run's identity
+	written      bool   // the control plane says that the span has been written up to start
+	identified   bool   // a claim or probe has found the fence row of the run's trigger; see loss.go
 	lastRecorded uint64 // ts of the last schema change that WriteDDL has recorded
 
 	running sync.WaitGroup // tracks the call in flight
@@ -238,6 +248,7 @@ func (w *Writer) claim(
 	}
 	own := sqltoken.Token{Epoch: uint64(token.Epoch), Claim: token.Claim}
 	resume, err := w.guard.ClaimFrom(call, own, allow, choose)
+	// The replica's name belongs to another source table. Claim a pseudo-table instead, so that only this table is skipped.
 	if collision := nameGap(err); collision != nil && w.tracksGaps() {
 		w.unusable = collision
 		err = w.fenceAs(unusableName(&w.cfg.Spec))
@@ -310,7 +321,8 @@ func (w *Writer) call(ctx context.Context, event *WriteEvent, run func(context.C
 		err = w.translateError(call, err)
 	}
 	if w.cfg.OnWrite != nil {
-		event.Table, event.Span, event.Token, event.Err = w.cfg.Spec.Table, w.cfg.Spec.Span, fromToken(w.guard.Token()), err
+		event.Table, event.Span = w.cfg.Spec.Table, w.cfg.Spec.Span
+		event.Token, event.Err = fromToken(w.guard.Token()), err
 		w.cfg.OnWrite(*event)
 	}
 	return err
