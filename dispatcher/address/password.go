@@ -51,7 +51,8 @@ func HoldsPassword(uri string) bool {
 	}
 }
 
-// holdsBareCredentials ignores the options of a custom URI such as queue:orders?owner=ops@example.com/eu.
+// holdsBareCredentials looks for credentials in a connection string without "://". It ignores an @ in the value of an
+// option, as in the custom URI queue:orders?owner=ops@example.com/eu.
 func holdsBareCredentials(uri string) bool {
 	place, query, _ := strings.Cut(uri, "?")
 	if atInOptionValues(query) {
@@ -74,7 +75,7 @@ func holdsUserInfoPassword(text string) bool {
 	}
 }
 
-// startsWithPassword examines the text after "://".
+// startsWithPassword reports whether the text after "://" begins with USER:PASSWORD@.
 func startsWithPassword(rest string) bool {
 	end := strings.IndexAny(rest, "/?#")
 	if end < 0 {
@@ -121,8 +122,8 @@ func unescape(text string) string {
 	})
 }
 
-// WithoutPassword redacts a URI for display. Of a URI with a password only the scheme is left, because the end of an
-// unescaped password cannot be told from the rest.
+// WithoutPassword redacts a URI for display. If the URI has a password, only its scheme is kept, because there is no way to
+// tell where an unescaped password ends.
 func WithoutPassword(uri string) string {
 	if !HoldsPassword(uri) {
 		return uri

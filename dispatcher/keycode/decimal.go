@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// An exact decimal is a class byte and, for a finite number other than zero, the exponent e and the digits d of
-// 0.d1d2d3... * 10^e with d1 and the last digit not zero, so that a number has one form:
+// A decimal is encoded as a class byte. A finite number other than zero is then written as 0.d1d2d3... * 10^e, where
+// neither the first nor the last digit is zero, so that equal numbers have equal encodings:
 //
 //	class    10 -Infinity   18 negative   20 zero   28 positive   30 +Infinity   38 NaN
 //	e        4 bytes, big endian, sign bit flipped

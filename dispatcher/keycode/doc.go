@@ -1,6 +1,8 @@
 // Package keycode is an order-preserving (memcomparable) encoding of primary keys.
 //
-// It encodes keys, formats them for display and parses them from user input. It must not depend on sources, sinks or storage.
+// It encodes keys, formats them for display and parses them from user input. It is meant for users who write their own
+// source, which must set [dispatcher.Change.Key], and for those who choose split keys. It must not depend on sources, sinks
+// or storage.
 //
 // testdata/golden.txt pins the format. Spans, fence rows and stored positions contain encoded keys, so any change would route
 // rows to the wrong dispatcher. Each column is a tag and a payload:

@@ -21,8 +21,8 @@ const (
 	KindTruncate
 	// KindUnsupported cannot be replicated; see Change.Why.
 	KindUnsupported
-	// KindMigration is all that one transaction did to tables, derived from the catalog; see Change.Steps. Only a sink that
-	// tracks copies receives it.
+	// KindMigration is the net effect of one source transaction on tables, derived from the catalog; see Change.Steps. Only
+	// a sink that tracks copies receives it.
 	KindMigration
 )
 
@@ -53,8 +53,10 @@ func (k Kind) String() string {
 // Change describes the effect of one schema change on tables.
 type Change struct {
 	Kind Kind
-	// Tables lists the affected tables. Create and rename have one (the old name), and drop and truncate at least one. Alter
-	// has the table followed by its partitions or children. Unsupported has those known to be affected.
+	// Tables lists the affected tables. KindCreate has exactly one, and so has KindRename, under its old name. KindDrop and
+	// KindTruncate have at least one. KindAlter has the table, followed by its partitions or children. KindUnsupported has
+	// those that are known to be affected, and concerns all tables if it has none. KindMigration has the old and new names
+	// of all steps.
 	Tables []fsm.TableRef
 	// To is the new name, for rename.
 	To fsm.TableRef

@@ -1,7 +1,11 @@
-// Package schema parses the PostgreSQL DDL in a change log into the changes that a replica must apply.
+// Package schema describes schema changes in the form in which sources deliver them and sinks apply them; see [Change]. It
+// is meant for users who write their own source or sink.
 //
-// It covers CREATE, ALTER and DROP TABLE and TRUNCATE, with their types, constant defaults and name resolution, and it
-// recognizes statements that do not affect a replica. It must not depend on logs, sinks or a sink's types.
+// A change has one of two origins. With pgoutput, the source derives a [Migration] from a table's catalog entries before
+// and after a transaction. With wal2json, the log has only the SQL text, which this package parses; see [Message].
+//
+// The parser covers CREATE, ALTER and DROP TABLE and TRUNCATE, with their types, constant defaults and name resolution, and
+// it recognizes statements that do not affect a replica. The package must not depend on logs, sinks or a sink's types.
 //
 // The parser is minimal and covers only what a sink can apply. PostgreSQL's own grammar, compiled to WebAssembly, would cost
 // each process over a second and a quarter of a gigabyte at its first statement.

@@ -10,6 +10,18 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// An event trigger cannot get the text of its own command, only the client's whole query, the command's tag and the name of
+// the object that it changed. One query can have several statements, and one statement can run several commands, each with
+// its own message. Message.Change therefore works in three steps:
+//
+//  1. Parse all statements of the query.
+//  2. Choose the one that matches the message's tag and object.
+//  3. Give its unqualified table names a schema. The session's search path is not logged, so the object's schema is the
+//     only evidence.
+//
+// Whenever a step is ambiguous, the result is KindUnsupported, which stops the changefeed. A guess could alter the wrong
+// replica.
+
 const defaultSchema = "public"
 
 // Message is the logical decoding message that announces a schema change.
@@ -43,8 +55,9 @@ func (m Message) Text() string {
 	return "(a message without a statement)"
 }
 
-// Statement is [Message.Text] without the query's other statements, which can contain passwords. If the query has no statement
-// on a table that produced the message, the result is the command tag and the object.
+// Statement returns the text of the one statement that produced the message. It leaves out the query's other statements,
+// which may contain passwords. If that statement is not found or is not about a table, the result is the command tag and
+// the object.
 func (m Message) Statement() string {
 	list, _ := parse(m.SQL) // an error leaves no statement to choose
 	switch s, _ := m.choose(list); {
@@ -132,8 +145,9 @@ func (m Message) choose(list []statement) (s statement, why string) {
 	}
 }
 
-// aboutAnother reports whether the message belongs to a harmless ALTER TABLE in the same query string as chosen, which has
-// its own message.
+// aboutAnother detects a query with two ALTER TABLE statements, of which only chosen affects a replica. choose returns
+// chosen for the messages of both. aboutAnother reports true for the message of the harmless one, so that chosen is not
+// applied twice.
 func (m Message) aboutAnother(chosen statement, list []statement) bool {
 	object, known := m.object(chosen.change)
 	return known && object.Schema != "" && chosen.tag == tagAlter && !m.matchesObject(chosen.change) &&
@@ -183,8 +197,9 @@ func (m Message) orDropped(c Change) Change {
 	return Change{Kind: KindDrop, Tables: []fsm.TableRef{object}}
 }
 
-// resolve qualifies every table name. The search path is not logged, so unqualified tables are assumed to be in the object's
-// schema. That is unsafe if the statement qualifies some names and the object is outside public.
+// resolve qualifies every table name. The search path is not logged, so an unqualified table is assumed to be in the same
+// schema as the message's object. For a table other than the object itself, that is only a guess. It is rejected if the
+// object is outside the schema public, and the statement is an ALTER TABLE or qualifies some of its names.
 func (m Message) resolve(c Change) Change {
 	object, known := m.object(c)
 	if known && object.Schema == "" {
@@ -192,7 +207,8 @@ func (m Message) resolve(c Change) Change {
 	}
 	onePath := !slices.ContainsFunc(c.Tables, func(t fsm.TableRef) bool { return t.Schema != "" }) || object.Schema == defaultSchema
 	if c.Kind == KindAlter && object.Schema != defaultSchema {
-		onePath = false // an object of another name says nothing about this table, and a wrong guess would skip the change
+		// The object's schema says nothing about a table of another name, and a wrong guess would silently skip the change.
+		onePath = false
 	}
 	moved := c.Kind == KindRename && c.To.Schema != "" && c.Tables[0].Schema != c.To.Schema
 	for i := range c.Tables {

@@ -12,7 +12,7 @@ type Table struct {
 	Columns []Column
 	// Key lists the primary key columns in index order.
 	Key []string
-	// Partitioning is nil if the source does not follow which table is a partition of which.
+	// Partitioning is nil if the source does not log changes to trees of partitions.
 	Partitioning *Partitioning
 }
 

@@ -6,11 +6,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Without returns the part of the change that leaves the given tables alone. It is for tables whose replicas already reflect a
-// later state of the source, and for tables that must not get a replica.
+// Without returns the change with the given tables left out. The runtime uses it for tables whose replicas already reflect
+// a later state of the source, and for tables that must not get a replica.
 //
-// A table that is renamed to one of these names is dropped instead, because nothing will update its replica any more. An
-// unsupported change stays as it is, since it may affect more tables than it lists.
+// If a table is renamed to one of these names, the result drops its replica instead, because nothing would update that any
+// more. An unsupported change is returned unchanged, since it may affect more tables than it lists.
 func (c *Change) Without(tables []fsm.TableRef) Change {
 	if len(tables) == 0 || c.Kind == KindUnsupported {
 		return *c

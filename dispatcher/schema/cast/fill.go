@@ -76,7 +76,8 @@ func literal(t column, l schema.Literal) (dispatcher.Value, error) {
 	}
 }
 
-// printed needs no normalization, except where the log's form of a value differs from PostgreSQL's.
+// printed converts a value that PostgreSQL itself has printed. Only booleans and binary values need any change, because a
+// [dispatcher.Value] spells them differently.
 func printed(t column, l schema.Literal) (dispatcher.Value, error) {
 	switch t.class {
 	case keycode.ClassInteger, keycode.ClassDecimal, keycode.ClassFloat:

@@ -22,8 +22,9 @@ import (
 // of a file in the same way as a value in a statement.
 func (rows) CanLoad(*replica.Layout) bool { return true }
 
-// Load implements [replica.Loader] with LOAD DATA LOCAL. That statement skips duplicates and adjusts values that do not fit,
-// with only a warning, so any warning rolls it back.
+// Load implements [replica.Loader] with LOAD DATA LOCAL. That statement does not fail on a duplicate key or on a value that
+// does not fit. It skips the row or changes the value, and adds a warning. Load therefore returns [replica.ErrFallBack]
+// after any warning, which rolls the transaction back.
 func (rows) Load(ctx context.Context, s replica.Session, tbl *replica.Layout, changes []dispatcher.Change) error {
 	sess, ok := s.(*session)
 	if !ok {

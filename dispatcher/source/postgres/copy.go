@@ -288,7 +288,7 @@ func (c *tableCopy) checkWindow(ctx context.Context) error {
 		case t.commit:
 			from = changelog.EventAt(t.open.TS)
 		default:
-			if change := changelog.SchemaChange(t.line); change != nil && outdates(&change.What, name) {
+			if change := changelog.SchemaChange(t.line); change != nil && outdates(&change.Parsed, name) {
 				return c.upstream.loc.stopAt(&changelog.Problem{Reason: ReasonCopyOutdated, Text: fmt.Sprintf(
 					"table %v was altered after it was added to the changefeed and before its initial copy (%s); remove it and add it again: "+
 						"weir table drop, weir table add",

@@ -106,8 +106,8 @@ func (l *line) parseHead() (*changelog.Line, bool) {
 	return changelog.Head(l.text)
 }
 
-// from returns the page's lines from offset at, which must start a line. If there are none, rest is the length of the
-// unterminated line there.
+// from returns the page's lines from the offset at, which must be the start of a line. It reads from the file if the page
+// has none yet. If the file has no complete line there either, rest is the length of the unterminated one.
 func (p *page) from(file io.ReaderAt, at int64) (lines []line, rest int64, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,9 +11,9 @@ import (
 // maxRenames bounds the chain of renames that columnsBefore follows.
 const maxRenames = 64
 
-// columnsBefore returns a table's columns according to the first limit bytes of a log, or nil if they are unknown. It
-// follows renames backwards. This lets a reader that started mid-file validate a key change exactly like one that read the
-// whole log.
+// columnsBefore returns a table's columns according to the first limit bytes of a log, or nil if they are unknown. If the
+// table was renamed, it looks again under the earlier name. A reader that has started in the middle of the file calls it,
+// so that it accepts and rejects the same key changes as a reader that has seen the whole log.
 func columnsBefore(loc location, limit int64, table fsm.TableRef) ([]string, error) {
 	var later []schema.Change
 	for range maxRenames {
@@ -50,7 +50,7 @@ func readColumns(loc location, limit int64, table fsm.TableRef) (k changelog.Col
 			break
 		}
 		if c := changelog.SchemaChange(l); c != nil {
-			k.Changed(&c.What, g.Offset())
+			k.Changed(&c.Parsed, g.Offset())
 		}
 		if l.Action != "I" || l.Table != table.Name || l.Schema != table.Schema {
 			continue

@@ -1,17 +1,21 @@
-// Package wal2json is the source for files in wal2json format version 2. Each line is a JSON object, and a transaction is a B
-// line, its rows and a C line. The plug-in must run with format-version=2, include-lsn, include-transaction, include-types
-// and include-pk.
+// Package wal2json is the [dispatcher.Source] for files in wal2json format version 2. It is meant for users who embed the
+// node runtime: pass the result of [New] to the node as its source. The URI is wal2json:PATH, with ?follow=true for a file
+// that is still growing.
+//
+// Each line is a JSON object, and a transaction is a B line, its rows and a C line. The plug-in must run with
+// format-version=2, include-lsn, include-transaction, include-types and include-pk.
 //
 // The package reads plain or gzip files, and can follow a plain file as it grows. It delivers the row changes of one span,
 // and schema changes. It must not depend on sinks or ownership, and leaves SQL parsing to package dispatcher/schema.
 //
 // # Positions
 //
-// A transaction's position is the nextlsn of its B line, with stage rows; its row lines inherit it. DDL events are truncates
-// and messages with the prefix ddl. A transaction is split after each DDL event into at most 24 parts. The last part has the
-// transaction's ts, and each earlier part one less. A part's DDL event has the part's ts with stage ddl. The split depends
-// only on the log, so all readers agree on each position. The truncates of one statement form one event, as do consecutive
-// duplicate messages.
+// A transaction's ts is the nextlsn of its B line, and its rows have that ts with the stage rows.
+//
+// Schema changes are T lines (truncates) and messages with the prefix ddl. A transaction is split after each schema change,
+// into at most 24 parts. The last part has the transaction's ts, and each earlier part has one less than the next. A part's
+// schema change has the part's ts with the stage ddl. The split depends only on the log, so all readers agree on each
+// position. The T lines of one statement count as one schema change, and so do consecutive duplicates of a message.
 //
 // # Invariants
 //

@@ -10,7 +10,10 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A change log has no catalog, so a table counts as missing while no line of the whole file mentions it.
+// A misspelled table name would look like an idle table forever, so readers report a table that is missing. A change log
+// has no catalog, so a table counts as missing while no line of the whole file mentions it. A reader that started in the
+// middle has not seen the earlier lines. When it reaches the end without finding its table, it searches those, in an index
+// that all readers of the file share.
 
 // indexStep is how many lines an idle reader of a followed file indexes before it looks for new changes.
 const indexStep = 4096
@@ -20,8 +23,8 @@ func tablesOf(l *changelog.Line, visit func(fsm.TableRef)) {
 	if l.Table != "" {
 		visit(fsm.TableRef{Schema: l.Schema, Name: l.Table})
 	} else if c := changelog.SchemaChange(l); c != nil {
-		visit(c.What.To)
-		for _, table := range c.What.Tables {
+		visit(c.Parsed.To)
+		for _, table := range c.Parsed.Tables {
 			visit(table)
 		}
 	}
@@ -34,8 +37,8 @@ type tableIndex struct {
 	tables map[fsm.TableRef]bool
 }
 
-// search extends the index by one step; done reports whether found is final for the lines before offset. A line that
-// cannot be read might mention the table.
+// search indexes up to indexStep more lines, and reports whether the index has the table. done means that the result is
+// final for the lines before offset. An unreadable line counts as a match, because it might mention the table.
 func (x *tableIndex) search(file io.ReaderAt, table fsm.TableRef, offset int64) (found, done bool) {
 	if x.tables == nil {
 		x.tables = map[fsm.TableRef]bool{}
@@ -71,7 +74,9 @@ func (r *reader) noteTable(table fsm.TableRef) {
 	}
 }
 
-// checkMissing is called at the end of the file. A reader that follows the file never waits for the index.
+// checkMissing decides whether the table is missing, once the reader is at the end of the file. A reader that follows the
+// file must not delay new changes, so it does at most one step of the search per call, and none if another reader holds the
+// index.
 func (r *reader) checkMissing(ctx context.Context) {
 	for done := r.log.offset == 0; !r.seen && !r.missing.Load() && ctx.Err() == nil; {
 		if done {

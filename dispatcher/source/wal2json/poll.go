@@ -29,7 +29,8 @@ type pollers struct {
 // subscription is one reader's use of a poller.
 type subscription struct {
 	*poller
-	// next was taken before the reader's latest read, so it is closed for any data that the read has missed.
+	// next is the poller's channel from before the reader's latest read. Any change that this read has missed therefore
+	// closes it.
 	next  <-chan struct{}
 	close func()
 }

@@ -7,10 +7,14 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 )
 
-// resendFilter drops the lines that the server sends again after a reconnect. The server restarts at its slot's confirmed
-// position, so a resend always runs through the newest transaction in the file, which may be incomplete. The filter requires
-// an exact copy of that transaction. This distinguishes a resend from misordered logs in constant memory, and lets seek
-// start a reader inside a resend.
+// resendFilter drops the lines that the server sends again after pg_recvlogical has reconnected. The server restarts at its
+// slot's confirmed position, so the file then has transactions that it had before. Dropping every transaction whose
+// position is not new would be simpler, but would silently lose data if someone had concatenated two logs in the wrong
+// order.
+//
+// A real resend always continues through the newest transaction in the file, which the disconnect may have cut short. The
+// filter therefore drops old transactions only if an exact copy of that newest one follows, and otherwise fails. It needs
+// to remember just one checksum, so it also works for a reader that seek has started inside a resend.
 type resendFilter struct {
 	newest, resent fingerprint
 	active         bool // inside a resend

@@ -11,10 +11,12 @@ import (
 // seekWindow is the size at which seek ends its binary search.
 const seekWindow = 256 << 10
 
-// seek returns the offset of a B line whose transaction commits at or before start, or 0. It uses binary search, since
-// positions increase with offsets except at a resend, which repeats all later transactions.
-// before is a lower bound for the positions from there on. seek skips malformed lines; the
-// reader reports those that follow start.
+// seek returns the offset of a B line whose transaction commits at or before start, or 0. before is one less than that
+// transaction's ts.
+//
+// It uses binary search. Positions increase with offsets except at a resend, and a resend repeats all later transactions,
+// so reading on from any such B line misses nothing. seek skips malformed lines; the reader reports those that come after
+// the offset.
 func seek(file io.ReaderAt, size int64, start fsm.Position) (offset int64, before uint64) {
 	low, high := int64(0), size
 	for high-low > seekWindow {

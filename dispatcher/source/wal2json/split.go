@@ -53,12 +53,12 @@ func SplitKeys(ctx context.Context, uri string, table dispatcher.TableName, k in
 }
 
 // Spans returns the spans that the sorted split keys delimit.
-func Spans(cuts []string) []fsm.Span {
-	spans := make([]fsm.Span, 0, len(cuts)+1)
+func Spans(splitKeys []string) []fsm.Span {
+	spans := make([]fsm.Span, 0, len(splitKeys)+1)
 	start := ""
-	for _, cut := range cuts {
-		spans = append(spans, fsm.Span{Start: start, End: cut})
-		start = cut
+	for _, key := range splitKeys {
+		spans = append(spans, fsm.Span{Start: start, End: key})
+		start = key
 	}
 	return append(spans, fsm.Span{Start: start})
 }

@@ -116,9 +116,9 @@ func (b *creationTracker) observe(g *log, l *changelog.Line, seen func(dispatche
 		return
 	}
 	b.parts.Add(c)
-	name := dispatcher.TableName(c.What.To)
-	if c.What.Kind == schema.KindCreate {
-		name = dispatcher.TableName(c.What.Tables[0])
+	name := dispatcher.TableName(c.Parsed.To)
+	if c.Parsed.Kind == schema.KindCreate {
+		name = dispatcher.TableName(c.Parsed.Tables[0])
 	}
 	if name.Name == "" {
 		return

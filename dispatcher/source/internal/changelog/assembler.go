@@ -5,6 +5,28 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// Every dispatcher has its own reader of the log, and a reader can start at any position, even inside a transaction. All of
+// them must give each row and each schema change the same position, without talking to each other. Otherwise they would
+// wait at different barriers.
+//
+// A transaction has only one WAL position, but it can alternate between rows and schema changes. The assembler therefore
+// splits it into parts, each of which ends with a schema change or with the commit, and counts their positions back from
+// the transaction's ts:
+//
+//	B  rows  ALTER  rows  ALTER  rows  C
+//	   [ ts-2    ]  [ ts-1    ]  [ ts  ]
+//
+//  1. At a B line, the list of parts is empty.
+//  2. A row line starts a new part if the last one has ended. That holds for a row of any table, so the split depends only
+//     on the log. The row is kept only if it is in the reader's span.
+//  3. A schema change ends the current part, unless it merely continues the statement that ended the previous one.
+//  4. At the C line, the number of parts is known, and with it their positions. The parts after the reader's start are
+//     queued.
+//
+// Nothing of a transaction is delivered before its C line, so a truncated log never yields half of one. For the same
+// reason, an error in a transaction that may contain the start is deferred until the commit. It may lie in a part that the
+// dispatcher has already passed, for example after an administrator has applied it by hand.
+
 // Log is the input of an [Assembler]. The current line is the one last passed to [Assembler.Add].
 type Log interface {
 	// Stop returns the error for a problem at the current line.
@@ -18,9 +40,9 @@ type Log interface {
 // progressEvery is the number of consecutive transactions without changes for the span after which progress is emitted.
 const progressEvery = 1000
 
-// Assembler turns log lines into the transactions of one span, or the schema changes of all tables. The caller adds lines in
-// order, from a B line at or before the start position, and drains the ready transactions after each line. No part of a
-// transaction is ready before its C line.
+// Assembler turns log lines into the transactions of one span, or into the schema changes of all tables. The caller adds
+// the lines in order, beginning with a B line at or before the start position, and takes the ready transactions after each
+// line.
 type Assembler struct {
 	spec  dispatcher.SourceSpec
 	table fsm.TableRef
@@ -96,7 +118,7 @@ func (a *Assembler) mayContainStart() bool {
 
 // addSchemaChange ends the current part with c and updates the known columns.
 func (a *Assembler) addSchemaChange(l *Line, c *Change) error {
-	wanted := a.spec.Trigger || c.What.Concerns(a.table)
+	wanted := a.spec.Trigger || c.Parsed.Concerns(a.table)
 	if l.Action == "M" && !l.InTransaction() {
 		if wanted {
 			return a.log.Stop(*nonTransactionalDDL(c, a.last.TS))
@@ -104,11 +126,11 @@ func (a *Assembler) addSchemaChange(l *Line, c *Change) error {
 		return nil
 	}
 	a.parts.Add(c)
-	if !wanted && c.What.SchemaAssumed && c.What.Tables[0].Name == a.table.Name {
+	if !wanted && c.Parsed.SchemaAssumed && c.Parsed.Tables[0].Name == a.table.Name {
 		return a.reject(ambiguousSchema(c, a.table), &a.parts[len(a.parts)-1])
 	}
-	if c.What.Concerns(a.table) {
-		a.known.Changed(&c.What, a.log.Offset())
+	if c.Parsed.Concerns(a.table) {
+		a.known.Changed(&c.Parsed, a.log.Offset())
 		a.searched = false
 	}
 	return nil
@@ -135,7 +157,8 @@ func (a *Assembler) addRow(l *Line) error {
 	return a.reject(p, part)
 }
 
-// reject stops the reader at a problem, or defers that to the commit if the part may lie before the start.
+// reject returns the error for a problem. If the part may turn out to lie before the start, it stores the error in the part
+// instead, and commit decides.
 func (a *Assembler) reject(p *Problem, part *part) error {
 	stop := a.log.Stop(*p)
 	if !a.mayContainStart() {
@@ -180,8 +203,9 @@ func (a *Assembler) remove(into *part, k Key) {
 	}
 }
 
-// changeKey turns a primary key update into a delete and an upsert. Both spans check that the row is complete, so that the
-// old span does not delete a row that the new span cannot write.
+// changeKey turns an update of the primary key into a delete and an upsert, which may belong to different spans. The
+// readers of both spans check that the line has the whole row, so that the old span does not delete a row that the new one
+// cannot write.
 func (a *Assembler) changeKey(l *Line, decoded *Row, into *part) *Problem {
 	if !a.spec.Span.Contains(decoded.Old.Bytes) && !a.spec.Span.Contains(decoded.Now.Bytes) {
 		return nil
@@ -241,7 +265,7 @@ func (a *Assembler) finish(p *part, ts uint64) {
 	if p.ddl == nil || !a.spec.Start.Less(EventAt(ts)) {
 		return
 	}
-	if a.spec.Trigger || p.ddl.What.Concerns(a.table) {
+	if a.spec.Trigger || p.ddl.Parsed.Concerns(a.table) {
 		a.ready = append(a.ready, dispatcher.Transaction{
 			Position: EventAt(ts), CommitTimeMS: a.open.CommitTimeMS(), Event: p.ddl.Event(), FirstTS: first,
 		})
@@ -267,8 +291,8 @@ func (a *Assembler) AdvanceTo(ts uint64) {
 // Last returns the position of the newest complete transaction, or the start.
 func (a *Assembler) Last() fsm.Position { return a.last }
 
-// Restart returns an assembler that resumes after the newest complete transaction, for a caller that must reread the later
-// lines. The ready queue must be empty.
+// Restart returns a new assembler that continues after the newest complete transaction. It is for a caller that switches to
+// another stream, and so must add the open transaction again. No transaction may be ready.
 func (a *Assembler) Restart() *Assembler {
 	spec := a.spec
 	if spec.Start.Less(a.last) {

@@ -6,8 +6,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Columns tracks a table's column names through the log. Each insert line lists them all, and later schema changes update
-// them.
+// Columns tracks a table's column names through the log, so that a reader can tell whether an update has omitted any. The
+// log has no catalog, but each insert line lists all columns, and later schema changes update that list.
 type Columns struct {
 	Table fsm.TableRef
 	Known []string // nil if unknown

@@ -17,7 +17,7 @@ const ddlPrefix = "ddl"
 
 // Change is a schema change decoded from a log line.
 type Change struct {
-	What      schema.Change
+	Parsed    schema.Change
 	statement string
 	sent      string // see details
 	// truncate marks a change built from T lines. wal2json writes one per table of a TRUNCATE statement.
@@ -30,7 +30,7 @@ type Change struct {
 func SchemaChange(l *Line) *Change {
 	switch {
 	case l.Action == "T":
-		return &Change{What: schema.Truncate(fsm.TableRef{Schema: l.Schema, Name: l.Table}), truncate: true}
+		return &Change{Parsed: schema.Truncate(fsm.TableRef{Schema: l.Schema, Name: l.Table}), truncate: true}
 	case l.Action == "M" && l.Prefix == ddlPrefix:
 		return announcedChange(l)
 	default:
@@ -43,20 +43,21 @@ func announcedChange(l *Line) *Change {
 	message.SQL = cmp.Or(message.SQL, l.query)
 	var d details
 	_ = json.Unmarshal([]byte(l.Content), &d) // a bare statement has none
-	what := message.Change()
+	change := message.Change()
 	if d.Subject != nil {
-		what = d.confine(message.Tag, what)
+		change = d.confine(message.Tag, change)
 	}
-	if what.Kind == schema.KindNothing {
+	if change.Kind == schema.KindNothing {
 		return nil
 	}
-	// A barrier's statement must be the same for all agents, and across an upgrade. The messages of earlier releases' triggers
-	// therefore keep their whole query, unless it may hold a password.
+	// All agents must report the same statement for a barrier, also during an upgrade. Releases up to 6a412ac report the
+	// whole query, and their event triggers send no subject. Such a message therefore keeps its whole query, unless that
+	// may contain a password. Any other is reduced to its own statement.
 	statement := message.Text()
 	if d.Subject != nil || MayHoldPassword(statement) {
 		statement = message.Statement()
 	}
-	return &Change{What: d.withChildren(what), statement: statement, sent: d.Sent, drop: d.Subject != nil && what.Kind == schema.KindDrop}
+	return &Change{Parsed: d.withChildren(change), statement: statement, sent: d.Sent, drop: d.Subject != nil && change.Kind == schema.KindDrop}
 }
 
 var passwordSyntax = regexp.MustCompile(`(?i)\b(ssl)?password\s*(=|%|--|/\*|(e|u&)?['$])|://[^\s/@]*:[^\s@]*@`)
@@ -68,7 +69,7 @@ func MayHoldPassword(query string) bool { return passwordSyntax.MatchString(quer
 type details struct {
 	// Sent is the statement timestamp. It distinguishes a statement that ran twice from one that is reported twice.
 	Sent string `json:"sent"`
-	// Subject is the table that the server reported. The triggers of earlier releases omit it.
+	// Subject is the table that the server reported for the command. The triggers of releases up to 6a412ac omit it.
 	Subject *subject `json:"subject"`
 	// Nested means that a function ran the command, so the message has no statement.
 	Nested bool `json:"nested"`
@@ -80,7 +81,8 @@ type details struct {
 	} `json:"children"`
 }
 
-// withChildren extends an ALTER TABLE to the tables to which PostgreSQL applied it as well.
+// withChildren adds the partitions or inheritance children to an ALTER TABLE, because PostgreSQL has applied it to those as
+// well.
 func (d *details) withChildren(c schema.Change) schema.Change {
 	if len(d.Children) == 0 || len(c.Tables) == 0 || (c.Kind != schema.KindAlter && c.Kind != schema.KindUnsupported) {
 		return c
@@ -100,22 +102,22 @@ func (d *details) withChildren(c schema.Change) schema.Change {
 // coalesce merges next into c if both come from one statement, and reports whether it did. No row may lie between them.
 func (c *Change) coalesce(next *Change) bool {
 	if (c.truncate && next.truncate) || (c.drop && next.drop && c.sent == next.sent) {
-		for _, t := range next.What.Tables {
-			if !slices.Contains(c.What.Tables, t) {
-				c.What.Tables = append(c.What.Tables, t)
+		for _, t := range next.Parsed.Tables {
+			if !slices.Contains(c.Parsed.Tables, t) {
+				c.Parsed.Tables = append(c.Parsed.Tables, t)
 			}
 		}
 		return true
 	}
-	return !c.truncate && !next.truncate && c.sent == next.sent && c.What.Same(&next.What)
+	return !c.truncate && !next.truncate && c.sent == next.sent && c.Parsed.Same(&next.Parsed)
 }
 
 // Event returns the DDL event that readers deliver.
 func (c *Change) Event() *dispatcher.Event {
 	statement := c.statement
-	if c.truncate || (c.drop && len(c.What.Tables) > 1) {
-		names := make([]string, len(c.What.Tables))
-		for i, t := range c.What.Tables {
+	if c.truncate || (c.drop && len(c.Parsed.Tables) > 1) {
+		names := make([]string, len(c.Parsed.Tables))
+		for i, t := range c.Parsed.Tables {
 			names[i] = t.String()
 		}
 		verb := "DROP TABLE "
@@ -124,7 +126,7 @@ func (c *Change) Event() *dispatcher.Event {
 		}
 		statement = verb + strings.Join(names, ", ")
 	}
-	return &dispatcher.Event{Statement: statement, Change: c.What, Spec: c.What.Spec(statement)}
+	return &dispatcher.Event{Statement: statement, Change: c.Parsed, Spec: c.Parsed.Spec(statement)}
 }
 
 // nonTransactionalDDL returns the problem for a non-transactional DDL message, which is logged even if the change rolls

@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 )
 
-// Head is a fast path that parses a B or C line, or a row line up to its table name. Every span has its own reader, so most
-// lines belong to other tables. Columns, Identity and PK are neither set nor validated. Head returns false for any other,
-// unusually formatted or incomplete line; use [Decode] then.
+// Head parses a B or C line, or a row line up to its table's name, much faster than [Decode]. Every span has its own
+// reader, so most row lines that a reader sees belong to other tables, and it needs no more of them. Head neither sets nor
+// validates Columns, Identity and PK. It returns false for any other kind of line, and for one that is incomplete or
+// unusually formatted.
 func Head(raw []byte) (*Line, bool) {
 	text := bytes.TrimSpace(raw)
-	// Quotes inside strings are escaped, so only a field name matches. Two matches mean that a newline is missing between
-	// two lines, and the reader may need the second.
+	// Count the field name "action". Quotes inside strings are escaped, so no value can match. Two matches mean that the
+	// newline between two lines is missing, and skipping the rest of this line would silently lose the second.
 	if len(text) < 2 || text[0] != '{' || text[len(text)-1] != '}' || bytes.Count(text, []byte(`"action":`)) != 1 {
 		return nil, false
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// MaxParts is the maximum number of parts in a transaction. LSNs are multiples of 8 and a commit record takes at least 32
-// bytes, so no other transaction uses the 24 values below a transaction's ts.
+// MaxParts is the maximum number of parts in a transaction. A transaction's ts is the end of its commit record, which takes
+// at least 32 bytes, so no other transaction uses the 24 values below it.
 const MaxParts = 24
 
 // part is a run of rows that ends at a schema change or at the commit.
@@ -32,7 +32,8 @@ func (p *Parts) current() *part {
 // Row records a row line.
 func (p *Parts) Row() { p.current() }
 
-// Add ends the current part with a schema change.
+// Add ends the current part with a schema change. If the change belongs to the same statement as the one that ended the
+// previous part, and no row lies between them, Add merges the two instead.
 func (p *Parts) Add(c *Change) {
 	if n := len(*p); n > 0 && (*p)[n-1].ddl != nil && (*p)[n-1].ddl.coalesce(c) {
 		return

@@ -21,6 +21,7 @@ const (
 // Problem is an error without a log location. [Log.Stop] adds the location.
 type Problem struct {
 	Reason, Text string
-	// NeedsResync is set if Text names a fix at the source, which cannot repair the lines already logged.
+	// NeedsResync is set if the remedy in Text fixes only future lines. The log that exists stays unusable, so [Log.Stop]
+	// also tells the user to copy the table again or to capture a new log.
 	NeedsResync bool
 }

@@ -6,7 +6,8 @@ import "encoding/json"
 // in each transaction, because a migration file would otherwise be in the WAL once for each of its statements.
 type QueryMemory struct{ sent, query string }
 
-// Complete must be given every line of a stream, in order.
+// Complete remembers the query of a message that has one, and adds it to a later message of the same query that omits it.
+// It must be called for every line of a stream, in order.
 func (m *QueryMemory) Complete(l *Line) {
 	if l.Action == "C" {
 		*m = QueryMemory{}

@@ -120,7 +120,7 @@ func find(cols []dispatcher.Column, name string) (dispatcher.Column, bool) {
 	return cols[i], true
 }
 
-// same reports whether two keys identify the same row at the sink. Equal encodings are not enough: 1.0 and 1.00 encode
+// same reports whether two keys identify the same row at every sink. Equal encodings are not enough: 1.0 and 1.00 encode
 // alike, but a sink may store them as different strings.
 func (k Key) same(o Key) bool {
 	return k.Bytes == o.Bytes && slices.EqualFunc(k.Columns, o.Columns, func(a, b dispatcher.Column) bool { return a.Value == b.Value })
@@ -137,8 +137,9 @@ func (r *Row) upsertColumns() []dispatcher.Column {
 	return cols
 }
 
-// fullRow returns all columns of the new row of a primary key update. known lists the table's columns, or is nil if they are
-// unknown. The row is reinserted, so a column that the line omits would be lost.
+// fullRow returns all columns of the new row of an update that changes the primary key. The sink inserts that row anew, so
+// an omitted TOAST value would be lost, and fullRow fails unless it can show that the line omits nothing. known lists the
+// table's columns, or is nil if they are unknown.
 func (r *Row) fullRow(l *Line, known []string) ([]dispatcher.Column, *Problem) {
 	cols := r.upsertColumns()
 	if r.fullIdentity {

@@ -69,11 +69,11 @@ func (s *Sample) Quantiles(k int) []string {
 		keys = append(keys, item.key)
 	}
 	slices.Sort(keys)
-	cuts := make([]string, 0, k-1)
+	splitKeys := make([]string, 0, k-1)
 	for i := 1; i < k; i++ {
-		cuts = append(cuts, keys[i*len(keys)/k])
+		splitKeys = append(splitKeys, keys[i*len(keys)/k])
 	}
-	return cuts
+	return splitKeys
 }
 
 type hashHeap []hashedKey

@@ -5,9 +5,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The event trigger logs the client's whole query. That can include statements which never ran or which the server rejected, for
-// example after a COMMIT, and they can name any table. A role must own a table to change it, so a statement is trusted only for
-// the table that the server reported.
+// The event trigger logs the client's whole query, which may have several statements. Some of those may never run, or be
+// rejected, for example after a COMMIT in the same query. A role could therefore alter its own table, and append a
+// statement on any other table for Weir to apply.
+//
+// Each message also has a subject: the table that the server reported for the command. The role has really changed that
+// table, and so owns it. A statement from the query is trusted only for that table.
 
 // subject is the table of a command. It has no name if the command changed a schema.
 type subject struct {
@@ -31,7 +34,8 @@ func (d *details) confine(tag string, c schema.Change) schema.Change {
 		}
 	case c.Kind == schema.KindNothing, c.Kind == schema.KindUnsupported: // neither changes the sink
 		return c
-	case table.Name == "": // the query's statements on tables have messages of their own, if they ran
+	// The command changed a schema. If the query also changed tables, those commands have messages of their own.
+	case table.Name == "":
 		return schema.Change{Kind: schema.KindNothing}
 	case c.Kind == schema.KindRename:
 		return d.Subject.confineRename(c, table)
@@ -42,7 +46,8 @@ func (d *details) confine(tag string, c schema.Change) schema.Change {
 	}
 }
 
-// confineRename takes the old name from the subject, because the statement could name any table.
+// confineRename returns the rename of the subject. It takes the old name from the event trigger's record, because the
+// statement could name any table.
 func (s *subject) confineRename(c schema.Change, table fsm.TableRef) schema.Change {
 	old := fsm.TableRef{Schema: s.OldSchema, Name: s.OldName}
 	switch {
