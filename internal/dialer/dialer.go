@@ -19,8 +19,8 @@ const (
 	lookupTimeout = time.Minute
 	// lookupPause is the minimum time between two lookups of a host. A dead server is dialed much more often.
 	lookupPause = 500 * time.Millisecond
-	// headStart is how long a dial waits for a lookup although it has the last good addresses. A healthy name server responds
-	// sooner, so a host that has moved is dialed at its new address.
+	// headStart is how long a dial waits for a new lookup before it uses the last good addresses. A healthy name server
+	// responds sooner, so a host that has moved is dialed at its new address.
 	headStart = 50 * time.Millisecond
 	// maxHosts bounds the cache.
 	maxHosts = 256
@@ -60,7 +60,7 @@ type Dialer struct {
 type host struct {
 	addresses []string // from the last successful lookup
 	err       error    // of the last lookup
-	// done is closed when the latest lookup ends, and usable also when its head start is over.
+	// done is closed when the latest lookup ends. usable is closed then too, or earlier if the lookup outlasts headStart.
 	done, usable <-chan struct{}
 	busy         bool // a lookup or the pause after it is in progress
 }

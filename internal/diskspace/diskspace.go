@@ -1,4 +1,5 @@
-// Package diskspace measures free disk space and manages the reserve file of a data directory.
+// Package diskspace measures free disk space, and manages the reserve file of a data directory. That file occupies space
+// while there is enough, so that a server can free some by deleting it when the disk is full.
 package diskspace
 
 import (
@@ -52,8 +53,9 @@ func (u Usage) DefaultReserve() int64 {
 	return min(64<<20, u.Total/32)
 }
 
-// DefaultThreshold is the free space that a server needs whose log and snapshot take data bytes. It is capped because the
-// log file never shrinks, so a small disk could otherwise stay low forever.
+// DefaultThreshold returns the free space below which a server counts as low on disk, given the size of its log and
+// snapshot. The result is at most a quarter of the file system. The log file never shrinks, so without that cap a small
+// disk could stay low forever.
 func (u Usage) DefaultThreshold(data int64) int64 {
 	return min(max(min(512<<20, u.Total/16), 2*data), u.Total/4)
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// crashProbationMS is how long a dispatcher must run to leave a crash loop if its changefeed is idle. A later loss would not count.
+// crashProbationMS is how long a dispatcher must run before health no longer reports its crash loop, unless it makes
+// progress or is idle before that.
 const crashProbationMS = 30_000
 
 // crashLoop returns a finding if the dispatcher's latest failure is the loss of its node, and it has not recovered since.

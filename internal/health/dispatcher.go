@@ -10,7 +10,7 @@ import (
 // handoverMS is how long each phase of a planned move, split or merge may take before it counts as a stall.
 const handoverMS = 5_000
 
-// checkNodes finds out why no node can take a dispatcher of the changefeed.
+// checkNodes returns why no node can take a dispatcher of the changefeed, or the zero finding if one can.
 func (e *evaluation) checkNodes() finding {
 	live, excluded := false, ""
 	for n := range e.View.Nodes() {
@@ -91,8 +91,8 @@ func (e *evaluation) checkDispatcher(table fsm.Table, row fsm.Dispatcher, tally 
 
 const copyDetail = "the initial copy is in progress"
 
-// awaitsCopy recognizes the start position of a table that is to be copied. It stands in for the node's report until
-// one arrives, and for older nodes, which do not report copies.
+// awaitsCopy reports whether a position is the start of a table's initial copy. Health relies on it until the node's first
+// report arrives, and for nodes of release 40eab12, which do not report copies.
 func awaitsCopy(at fsm.Position) bool { return at.Stage == fsm.StageNone && at.TS > 0 }
 
 // inHandover reports whether a dispatcher that is not running was stopped as planned a moment ago.

@@ -8,6 +8,15 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// Health must not be ok while a part of a changefeed is not replicating, but a planned move must not raise an alert either.
+// Evaluate works in three steps:
+//
+//  1. Collect a finding for each thing that is wrong: the changefeed's status, its dispatchers, uncovered key ranges,
+//     stalled barriers, the objects at the source, and tables that differ.
+//  2. Keep the most severe finding. One cause usually has several symptoms, and severity ranks causes above them.
+//  3. Combine that with the previous result, so that a move does not look like a recovery, the start time stays fixed, and
+//     the lag keeps growing while no dispatcher reports it.
+
 // barrierStallMS is how long a barrier may be open before it counts as stalled, unless its deadline is shorter.
 const barrierStallMS = 10_000
 
@@ -151,7 +160,8 @@ func (e *evaluation) result() Health {
 	if h.State == OK {
 		h.SinceMS = cmp.Or(e.okSinceMS, e.NowMS)
 	}
-	if e.handover && f.severity <= skipped { // a move is no proof of recovery
+	// A dispatcher that is being moved reports nothing, which is no sign that its earlier problem is gone.
+	if e.handover && f.severity <= skipped {
 		if previous.State == Copying || previous.State == Retrying {
 			h = previous
 		} else if previous.SkippedCount > h.SkippedCount {
@@ -169,7 +179,8 @@ func (e *evaluation) result() Health {
 	h.Source, h.Verification, h.DifferingCount = e.inspected, e.feed.Verification, e.differing
 	h.Suspects = e.Suspects[:min(len(e.Suspects), maxSuspects)]
 	h.atMS, h.SinceMS = e.NowMS, min(h.SinceMS, e.NowMS)
-	if h.State != OK && h.State != Degraded && f.severity != missing { // part of the sink stands where it stood, so it falls further behind
+	// Some span is stalled, so it falls further behind even if no report says so.
+	if h.State != OK && h.State != Degraded && f.severity != missing {
 		h.LagMS = max(h.LagMS, e.NowMS-h.SinceMS)
 		if previous.State != 0 {
 			h.LagMS = max(h.LagMS, previous.LagMS+e.NowMS-previous.atMS)

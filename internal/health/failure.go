@@ -33,7 +33,9 @@ func (e *evaluation) unresolvedFailure(row fsm.Dispatcher, progress session.Prog
 	}, true
 }
 
-// recovered needs more than a running placement: a retry runs too, until it reaches the row that fails again.
+// recovered reports whether a dispatcher has overcome a failure. That it is running again is not enough, because a retry
+// also runs until it reaches the row that fails. It must have passed the failure's position, be idle, or have run for a
+// probation period.
 func (e *evaluation) recovered(row fsm.Dispatcher, progress session.Progress, failure fsm.PlacementRecord) bool {
 	if !row.HasRun {
 		return false

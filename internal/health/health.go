@@ -12,7 +12,8 @@ import (
 // State has the numbers of weir.v1.HealthState.
 type State uint8
 
-// The states. Degraded lies between OK and Copying; the others are ordered from best to worst.
+// The states. From best to worst they are OK, Degraded, Copying, Retrying and Stopped. Degraded has the highest number only
+// because it was added last.
 const (
 	OK State = iota + 1
 	Copying
@@ -58,7 +59,8 @@ type Health struct {
 	Measured      bool
 	// Source is nil unless the leader has inspected a PostgreSQL source, or has long failed to.
 	Source *Source
-	// DifferingCount is the number of tables whose replica is known to differ.
+	// Verification is the changefeed's schedule of verifications and the end of the last one. DifferingCount is the number
+	// of tables whose replica is known to differ.
 	Verification   fsm.Verification
 	DifferingCount int
 	// Suspects are the nodes that cannot run the changefeed although others can.

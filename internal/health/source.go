@@ -19,7 +19,8 @@ type Source struct {
 	// Stale is set by [Evaluate] if no inspection has succeeded recently.
 	Stale bool
 
-	// A rewind or another URI makes earlier inspections meaningless.
+	// run and uri are those of the changefeed when it was inspected. After a rewind or a change of the URI, earlier
+	// inspections no longer count.
 	run uint64
 	uri string
 
@@ -27,8 +28,8 @@ type Source struct {
 	failure        string // of the last attempt
 }
 
-// Record returns the knowledge after one more attempt, which produced a report or else a failure. s may be nil. After a
-// failure the old findings stay, because nothing shows that their causes are gone.
+// Record returns a copy of s that includes one more attempt to inspect the source, which has produced either a report or a
+// failure. s may be nil. After a failure the old findings stay, because nothing shows that their causes are gone.
 func (s *Source) Record(feed fsm.Changefeed, nowMS int64, report *inspection.Report, failure string) *Source {
 	next := Source{run: feed.Run, uri: feed.Source, firstAttemptMS: nowMS}
 	if s.describes(feed) {

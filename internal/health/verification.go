@@ -10,8 +10,8 @@ import (
 // ReasonDiffers means that a verification has found a table's replica to differ from its source.
 const ReasonDiffers = "REPLICA_DIFFERS"
 
-// checkReplicas keeps a changefeed from being OK from a verification that finds a difference until one that finds none. It runs
-// in every status, so that pausing a changefeed does not end the alert.
+// checkReplicas adds a finding for each table that a verification has found to differ, until a later one finds it equal. It
+// also runs for a changefeed that is not running, so that pausing it does not reset the count that the alert watches.
 func (e *evaluation) checkReplicas() {
 	for table := range e.View.Tables(e.feed.ID) {
 		if table.Difference.At == 0 || table.Dropping {

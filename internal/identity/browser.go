@@ -30,8 +30,8 @@ func (a *Authority) WithHosts(hosts ...string) (*Authority, error) {
 	return with, nil
 }
 
-// addHosts adds the authority's hosts to a server's certificate or, if it has none, those of the certificate that is being
-// renewed. Otherwise a routine renewal would lock browsers out.
+// addHosts adds host names and IP addresses to a server's certificate. If the authority was given none, it keeps those of
+// the previous certificate, so that a routine renewal does not lock browsers out.
 func (a *Authority) addHosts(template *x509.Certificate, previous string) {
 	hosts := a.hosts
 	if len(hosts) == 0 {

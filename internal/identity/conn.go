@@ -24,7 +24,8 @@ type Conn struct {
 	own   *credentials        // as presented in the handshake
 	chain []*x509.Certificate // the peer's
 
-	// The last verification of chain. After the handshake only the store's poll uses these.
+	// checked is the credentials against which chain was last verified, and expiry is when that result ends. denied is set
+	// if the last poll found the peer revoked. After the handshake, only the store's poll uses these fields.
 	checked *credentials
 	expiry  time.Time
 	denied  bool
@@ -35,7 +36,8 @@ func (s *Store) Accept(ctx context.Context, raw net.Conn, protocols ...string) (
 	c := &Conn{store: s, own: s.current.Load()}
 	c.Conn = tls.Server(raw, &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: protocols, Certificates: []tls.Certificate{c.own.pair}, Time: s.now,
-		// The library verifies too, because only its own checks send alerts that tell the client the cause.
+		// VerifyConnection alone would be enough to reject a client. But only crypto/tls's own checks send an alert that
+		// tells the client why, so they run too.
 		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: c.own.trust.pool,
 		VerifyConnection:       func(state tls.ConnectionState) error { return c.verifyPeer(state.PeerCertificates) },
 		SessionTicketsDisabled: true,

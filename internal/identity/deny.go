@@ -42,7 +42,8 @@ func (s *Store) checkAccess(peer Identity) error {
 	return nil
 }
 
-// closeDenied closes the connections that the previous poll also found denied. The delay lets their streams report the reason.
+// closeDenied closes the connections of revoked peers. It waits until the second poll that finds a peer revoked, so that
+// the peer's streams have time to end with an error that gives the reason.
 func (s *Store) closeDenied() {
 	for _, c := range s.connections() {
 		err := s.checkAccess(c.Peer)

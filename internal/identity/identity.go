@@ -1,7 +1,11 @@
 // Package identity implements Weir's mutual TLS: it issues, loads, reloads and verifies certificates.
 //
-// A certificate's identity is its DNS name NAME.ROLE.weir. Host names and IP addresses are not verified, so a server
-// keeps its certificate when its address changes.
+// A certificate's identity is its DNS name NAME.ROLE.weir. Host names and IP addresses are not verified, so a server keeps
+// its certificate when its address changes. This package only establishes who a peer is. Its callers decide what each role
+// may do.
+//
+// An [Authority] issues certificates (authority.go). A [Store] holds one process's certificate and CA bundle (store.go),
+// and performs both sides of a handshake (conn.go). verify.go has the one function that decides whether a chain is trusted.
 package identity
 
 import (

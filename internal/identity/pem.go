@@ -99,7 +99,7 @@ func (f file) certificates() ([]*x509.Certificate, error) {
 func (f file) authorities() ([]*x509.Certificate, error) {
 	certs, err := f.certificates()
 	for _, cert := range certs {
-		if !cert.IsCA && cert.Version >= 3 { // earlier versions have no basic constraints
+		if !cert.IsCA && cert.Version >= 3 { // certificates before X.509 version 3 cannot say that they are CAs
 			return nil, f.invalid("contains " + describe(cert) + ", which is not a CA; " + checkFlags)
 		}
 	}

@@ -13,9 +13,24 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
+// TLS verifies a peer once, in the handshake, but Raft connections and node sessions last for months. Certificates must be
+// renewed, and a CA or a peer must be able to lose its trust, without a restart. A Store therefore keeps every connection
+// that it has authenticated, and twice a second it:
+//
+//  1. reads its three files. They are not replaced atomically together, so it uses new contents only if two consecutive
+//     polls agree. Contents that do not verify, or that have another identity, are rejected, and the old credentials stay
+//     in use.
+//  2. warns if its own certificate expires soon.
+//  3. verifies a connection's peer again if the credentials have changed or the peer's chain has expired, and closes the
+//     connection if that fails.
+//  4. closes the connections of revoked peers (deny.go).
+//
+// Credentials are immutable and are swapped as a whole, so a handshake never mixes an old key with a new certificate.
+
 const (
 	pollInterval = 500 * time.Millisecond
-	// The expiry warning starts warnBefore the expiry, or in the last third of a shorter lifetime.
+	// The warning that a certificate expires is repeated every warnInterval. It starts warnBefore ahead of the expiry, or
+	// in the last third of the certificate's lifetime if that is later.
 	warnBefore   = 30 * 24 * time.Hour
 	warnInterval = time.Hour
 )
@@ -171,7 +186,7 @@ func (s *Store) poll() {
 	s.closeDenied()
 }
 
-// reload acts only on files that are unchanged since the last poll, because they are not replaced together.
+// reload installs new credentials once the files have stayed the same for two polls.
 func (s *Store) reload() {
 	c, err := s.files.read()
 	if c != s.seen {
@@ -228,7 +243,8 @@ func (s *Store) warnOfExpiry() {
 		timestamp(set.expiry), "remedy", remedy)
 }
 
-// closeUntrusted is needed because TLS verifies a peer only once, and Raft connections and sessions last for months.
+// closeUntrusted closes the connections whose peer's certificate has expired, or is no longer trusted by the current CA
+// bundle.
 func (s *Store) closeUntrusted() {
 	set, now := s.current.Load(), s.now()
 	for _, c := range s.connections() {

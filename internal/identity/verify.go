@@ -46,7 +46,8 @@ func (t *trust) verify(chain []*x509.Certificate, now time.Time) (verified, erro
 		usages = append(usages, x509.ExtKeyUsageServerAuth)
 	}
 	v := verified{id: ids[0]}
-	for _, usage := range usages { // Verify accepts any one of several usages
+	// Verify is satisfied by any one of the usages that it is given, so each required usage needs its own call.
+	for _, usage := range usages {
 		paths, err := leaf.Verify(x509.VerifyOptions{
 			Roots: t.pool, Intermediates: poolOf(chain[1:]), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage},
 		})

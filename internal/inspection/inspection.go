@@ -43,8 +43,9 @@ type Request struct {
 	Watermark    fsm.Position
 	// Streaming lists the tables that must be in the publication: those that are neither awaiting a copy nor skipped.
 	Streaming []fsm.TableRef
-	// KnownAnchor is a position of the slot that was read before Watermark was, or 0. The slot's current position cannot be
-	// compared with Watermark, because the trigger may have advanced the slot to a newer watermark in the meantime.
+	// KnownAnchor is the slot's position from an earlier inspection, which was read before Watermark was, or 0. If it is
+	// beyond Watermark, someone else has advanced the slot. The slot's current position would not prove that, because the
+	// trigger may have advanced it to a newer watermark since the request was made.
 	KnownAnchor uint64
 	// Idle means that the watermark has not moved since the previous inspection.
 	Idle bool

@@ -1,6 +1,10 @@
 // Package allowlist restricts the files and hosts that changefeeds can make an agent access.
 //
-// It asks each source and sink what a URI refers to, so that the check and the access cannot parse a URI differently.
+// Whoever can create a changefeed chooses its URIs, and so could make an agent read or write any file, or connect to any
+// host, with the agent's credentials. An agent therefore checks each URI against its flags --allow-dir and --allow-host.
+//
+// The package does not parse URIs itself. It asks each source and sink what a URI refers to, so that the check and the
+// access cannot interpret it differently.
 package allowlist
 
 import (

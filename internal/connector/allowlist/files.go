@@ -16,7 +16,8 @@ func checkDirectory(dir string) error {
 	return err
 }
 
-// checkFile gives the same error whatever the cause, to reveal nothing about files outside the allowed directories.
+// checkFile rejects a path that does not resolve into an allowed directory. It returns the same error whatever the cause,
+// so that it reveals nothing about files elsewhere.
 func (l *List) checkFile(uri, path string) error {
 	if file, err := resolve(path); err == nil {
 		for _, dir := range l.dirs {

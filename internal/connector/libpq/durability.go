@@ -2,8 +2,9 @@ package libpq
 
 import "github.com/weir-project/weir/internal/connector/preflight"
 
-// FlushCommits is a statement that makes a session's commits wait for the local disk. It keeps a setting that also waits for
-// standbys, which is why the value cannot be a connection parameter.
+// FlushCommits is a statement that makes a session's commits wait at least for the local disk. It changes
+// synchronous_commit only if that is off. A connection parameter would also override the stronger settings, which wait for
+// standbys.
 const FlushCommits = "SELECT pg_catalog.set_config('synchronous_commit', 'local', false) " +
 	"WHERE pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'off'"
 

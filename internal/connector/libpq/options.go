@@ -33,7 +33,7 @@ func ownOptions() []string {
 	}
 }
 
-// limit describes an option that the driver lacks.
+// limit describes a libpq option that the driver does not implement.
 type limit struct {
 	// harmless are the lower-case values that ask for what the driver does anyway.
 	harmless []string

@@ -1,9 +1,12 @@
 // Package pgtype names PostgreSQL's user-defined types by what they store.
 //
-// Rows and definitions carry a column's type as text, from which sinks choose how to store its values. A user's name for a type
-// says nothing about that: an enum can be called Boolean, and a domain can have another base type at the sink than at the source.
-// Such a type is therefore written as its name and its structure, for example "cents as numeric(10,2)" or "mood as enum". No
-// built-in type is spelled like that, so keys of these types are encoded as text, and MySQL and SQLite store them as text.
+// Rows and definitions carry a column's type as text, and sinks choose from that text how to store its values. The name of
+// a user-defined type does not tell them. An enum can be called Boolean, and a domain can have another base type at the
+// sink than at the source.
+//
+// Such a type is therefore written as its name and its structure, for example "cents as numeric(10,2)" or "mood as enum".
+// No built-in type is spelled like that, so keys of these types are encoded as text, and MySQL and SQLite store their
+// values as text.
 package pgtype
 
 import (
@@ -25,7 +28,7 @@ func StructureQuery(oid, typmod string) string {
 const (
 	// Enum is the structure of every enum. Labels are left out, because a sink rejects a label that it lacks.
 	Enum = "enum"
-	// Unknown stands in for the structure in a definition that the event triggers of an earlier release have logged.
+	// Unknown is the structure in a definition from the event triggers of release 6a412ac, which do not log one.
 	Unknown = "unknown"
 )
 
@@ -34,7 +37,8 @@ const separator = " as "
 // Describe returns the text for a user-defined type.
 func Describe(name, structure string) string { return name + separator + structure }
 
-// A type's own name can contain the separator only within quotes, and then ends with a quote that has no partner here.
+// structureSyntax keeps Split from splitting a type's own name. That name can contain the separator only inside quotes, so
+// the text after the separator then has an unmatched quote, which this pattern rejects.
 var structureSyntax = regexp.MustCompile(`^("[a-z]+"|[a-z0-9_ (),-]+)(\[\])?$`)
 
 // Split is the inverse of [Describe]. The structure is empty for a built-in type, and for a type that wal2json has named.

@@ -30,7 +30,7 @@ func FromStop(stop *dispatcher.StopError) Problem {
 	return Problem{Reason: stop.Reason, Detail: detail, Remedy: remedy}
 }
 
-// Of returns the problem as one of a table.
+// Of returns a copy of the problem that names a table.
 func (p Problem) Of(table dispatcher.TableName) Problem {
 	p.Table = table.String()
 	return p
@@ -60,7 +60,7 @@ type Span struct {
 
 // Progress compares a database with a [Replica].
 type Progress struct {
-	// Behind lists the spans whose changes the database lacks. A claim would continue after them without noticing.
+	// Behind lists the spans for which the database has not reached the position.
 	Behind []Span
 	// Claimed lists the tables that the run has claimed in the database.
 	Claimed []dispatcher.TableName

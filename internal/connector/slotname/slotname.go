@@ -10,7 +10,7 @@ import (
 // Prefix begins every name.
 const Prefix = "weir_"
 
-// How much of each part goes into a name; with the suffix of a copy it has at most 63 bytes.
+// The maximum lengths of a name's parts. With the suffix of a temporary copy, a name fits in PostgreSQL's 63 bytes.
 const ofCluster, ofFeed, ofHash = 12, 20, 8
 
 // Of is the name of a changefeed's slot: weir_CLUSTER_CHANGEFEED_HASH, in the characters and the length that PostgreSQL

@@ -19,8 +19,8 @@ func MatchAny(patterns []string, table fsm.TableRef) bool {
 	return slices.ContainsFunc(patterns, table.Matches)
 }
 
-// Overlap reports whether some table could match both patterns. It leaves out tables whose names contain a dot, or every pattern
-// would overlap public.*.
+// Overlap reports whether some table could match both patterns. It does not consider tables whose names contain a dot. A
+// pattern can match those across the dot, so nearly all patterns would overlap.
 func Overlap(a, b string) bool {
 	schemaA, nameA := split(a)
 	schemaB, nameB := split(b)
@@ -34,7 +34,8 @@ func split(pattern string) (schema, name string) {
 	return "public", pattern
 }
 
-// globsOverlap compares only the ends of two globs with wildcards, because a wildcard can absorb the other's middle.
+// globsOverlap reports whether some text matches both globs. If both have wildcards, only their prefixes and suffixes
+// matter, because the wildcards of each can match the middle of the other.
 func globsOverlap(a, b string) bool {
 	if !IsPattern(a) {
 		a, b = b, a

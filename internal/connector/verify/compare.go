@@ -19,14 +19,15 @@ type Request struct {
 	Cursor []byte
 	// ScanFor is the time after which the slice reads no further page.
 	ScanFor time.Duration
-	// Patience bounds the waiting for the sink. It is zero if the changefeed is not running.
+	// Patience is how long the slice may wait for the sink to catch up. It is zero if the changefeed is not running.
 	Patience time.Duration
 }
 
 // Kind says how a row differs. It has the numbers of weir.v1.DifferenceKind.
 type Kind uint8
 
-// The kinds. Undecided rows differed whenever they were read, but lag may explain that.
+// The kinds of differences. A Missing row is only at the source, and an Extra row only at the sink. An Undecided row
+// differed whenever it was read, but lag may explain that.
 const (
 	Missing Kind = iota + 1
 	Extra
@@ -47,8 +48,9 @@ type Difference struct {
 type Result struct {
 	// Cursor is empty after the last slice.
 	Cursor []byte
-	// Restarted means that the table has another key now, so that the results of earlier slices are void. RecountsExtra means that
-	// later slices report the extra rows of earlier ones again.
+	// Restarted means that the table's key has changed and the scan has begun again, so the caller must discard the results
+	// of earlier slices. RecountsExtra means that later slices will report all extra rows, so the caller must discard those
+	// that it has so far.
 	Restarted, RecountsExtra bool
 	// Rows counts the source's rows that the slice compared.
 	Rows, EstimatedRows uint64
@@ -65,14 +67,14 @@ type comparison struct {
 	sink   Sink
 
 	sourceEnd, sinkEnd *end
-	giveUpAt           time.Time
+	deadline           time.Time
 	candidates         map[key]*candidate
 	result             Result
 }
 
 // Compare compares the next slice of a table. It returns an *[ObstacleError] if the table cannot be compared at present.
 func Compare(ctx context.Context, source Source, sink Sink, req Request) (*Result, error) {
-	c := &comparison{Request: req, source: source, sink: sink, candidates: map[key]*candidate{}, giveUpAt: clock.Wall().Add(req.Patience)}
+	c := &comparison{Request: req, source: source, sink: sink, candidates: map[key]*candidate{}, deadline: clock.Wall().Add(req.Patience)}
 	// The sink comes first, because it knows whether the table is skipped, and why.
 	var replica *Layout
 	err := inSnapshot(ctx, sink, c.Table, func(layout *Layout, _ State) error {
@@ -93,7 +95,7 @@ func Compare(ctx context.Context, source Source, sink Sink, req Request) (*Resul
 	if err := c.scan(ctx); err != nil {
 		return nil, err
 	}
-	return &c.result, c.settle(ctx)
+	return &c.result, c.recheck(ctx)
 }
 
 func (c *comparison) describeSource(ctx context.Context) (layout *Layout, err error) {
@@ -116,7 +118,8 @@ func (c *comparison) describeSource(ctx context.Context) (layout *Layout, err er
 	}
 }
 
-// pair matches the source's columns with the replica's, or says why it cannot. Columns that only the sink has are the user's.
+// pair matches the source's columns with the replica's, and sets up both ends. It returns why the replica cannot hold the
+// source's rows, or "". Columns that only the sink has are the user's, and are ignored.
 func (c *comparison) pair(original, replica *Layout) (mismatch string) {
 	seed, product := maphash.MakeSeed(), c.sink.Product()
 	from := &end{product: PostgreSQL, layout: original, columns: original.Columns, seed: seed}
@@ -159,7 +162,8 @@ func (c *comparison) confirmMismatch(ctx context.Context, mismatch string) error
 			return err
 		}
 	}
-	// The second pass shows that the sink was not in the middle of a barrier, which MySQL applies in several transactions.
+	// Wait twice. MySQL applies a barrier in several transactions, so the first wait alone could find the sink in the
+	// middle of one. poll fails if the replica's layout changes meanwhile.
 	for range 2 {
 		at, err := c.source.Position(ctx)
 		if err == nil {
@@ -173,7 +177,8 @@ func (c *comparison) confirmMismatch(ctx context.Context, mismatch string) error
 	return c.atSource(ctx, func(Conn) error { return nil })
 }
 
-// atSource runs fn while the source's table is as it was at the start of the slice. Each query sees the newest rows.
+// atSource runs fn with the source's table locked, and fails if the table was altered since the start of the slice. The
+// transaction is READ COMMITTED, so each query sees the newest rows.
 func (c *comparison) atSource(ctx context.Context, fn func(Conn) error) error {
 	return c.source.Session(ctx, func(conn Conn) error {
 		var now *Layout
@@ -195,7 +200,7 @@ func (c *comparison) atSource(ctx context.Context, fn func(Conn) error) error {
 	})
 }
 
-// atSink runs fn in a snapshot in which the replica has no gap, and is as it was at the start of the slice.
+// atSink runs fn in a snapshot of the sink. It fails if the replica has a gap, or was altered since the start of the slice.
 func (c *comparison) atSink(ctx context.Context, fn func(State) error) error {
 	return inSnapshot(ctx, c.sink, c.Table, func(layout *Layout, state State) error {
 		if !layout.equal(c.sinkEnd.layout) {
@@ -205,10 +210,10 @@ func (c *comparison) atSink(ctx context.Context, fn func(State) error) error {
 	})
 }
 
-// The pause between two looks at the sink grows by minPause each time.
+// The pause between two polls of the sink starts at minPause, and grows by that much each time.
 const minPause, maxPause = 2 * time.Millisecond, 100 * time.Millisecond
 
-// poll repeats fn in new snapshots of the sink until it is done, or the slice has run out of patience.
+// poll repeats fn in new snapshots of the sink until fn is done or the slice's deadline has passed.
 func (c *comparison) poll(ctx context.Context, fn func(State) (done bool, err error)) error {
 	for pause := minPause; ; pause = min(pause+minPause, maxPause) {
 		var done bool
@@ -219,7 +224,7 @@ func (c *comparison) poll(ctx context.Context, fn func(State) (done bool, err er
 		if done || err != nil {
 			return err
 		}
-		if !clock.Wall().Before(c.giveUpAt) {
+		if !clock.Wall().Before(c.deadline) {
 			return c.behind()
 		}
 		if err := clock.Sleep(ctx, clock.SystemTimers{}, pause); err != nil {

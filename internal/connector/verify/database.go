@@ -20,7 +20,8 @@ type Conn interface {
 
 // Source is a PostgreSQL database that a changefeed reads. It is safe for concurrent use.
 type Source interface {
-	// Session lends fn a session, and rolls back its transaction afterwards. It may call fn again if the session was dead.
+	// Session calls fn with a session, and rolls back its transaction afterwards. If the session turns out to be dead, it
+	// may call fn again with another.
 	Session(ctx context.Context, fn func(Conn) error) error
 	// Position returns a position that follows every commit so far, and that the changefeed reaches even if the source stays idle.
 	Position(ctx context.Context) (fsm.Position, error)
@@ -80,7 +81,7 @@ const (
 // ObstacleError says why a table cannot be compared.
 type ObstacleError struct {
 	Reason, Detail string
-	// Temporary is set if a later attempt may succeed without anybody's help.
+	// Temporary is set if a later attempt may succeed without the user doing anything.
 	Temporary bool
 }
 

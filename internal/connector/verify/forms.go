@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// form says how a column's values are spelled at both ends, and so how to reduce them to one canonical text. PostgreSQL accepts
-// that text as input, so a key can be looked up at the source whichever end it was read from.
+// form says how a column's values are spelled at the two ends, and therefore how to reduce them to one canonical text that
+// can be compared. The canonical text is also valid input for PostgreSQL, so a key that was read from the sink can be
+// looked up at the source.
 type form uint8
 
 const (
@@ -41,8 +42,8 @@ const (
 	oidNumeric     = 1700
 )
 
-// formOf depends on the sink's column too, because a replica may store any type as the source's text. Earlier releases did so
-// for all domains.
+// formOf returns the form of a column. It depends on the sink's column too, because a replica may store any type as the
+// source's text, as releases up to 6a412ac did for all domains.
 func formOf(source, sink *Column, product Product) form {
 	declared := strings.ToLower(sink.Type)
 	switch {
@@ -71,8 +72,8 @@ func formOf(source, sink *Column, product Product) form {
 	}
 }
 
-// canonical returns a value's canonical text, which may be stored in scratch. A value that does not have the expected spelling
-// stays as it is, and so differs.
+// canonical returns a value's canonical text. The result may use the memory of scratch. A value that does not have the
+// expected spelling is returned unchanged, and so compares as different.
 func (f form) canonical(value []byte, atSink bool, scratch *[]byte) []byte {
 	switch f {
 	case formBool:
@@ -84,7 +85,7 @@ func (f form) canonical(value []byte, atSink bool, scratch *[]byte) []byte {
 		}
 	case formFloat:
 		if number, err := strconv.ParseFloat(string(value), 64); err == nil {
-			*scratch = strconv.AppendFloat((*scratch)[:0], number+0, 'g', -1, 64) // MySQL and SQLite have no negative zero
+			*scratch = strconv.AppendFloat((*scratch)[:0], number+0, 'g', -1, 64) // adding 0 turns -0 into 0, as MySQL and SQLite do
 			return *scratch
 		}
 	case formDecimal:

@@ -25,7 +25,8 @@ func (k key) values() (values []string) {
 	return values
 }
 
-// row is all that is kept of a row, so that memory does not depend on the width of a table.
+// row is what the comparison keeps of a row. It has a hash instead of the values, so that memory does not depend on the
+// width of a table.
 type row struct {
 	key key
 	// digest is a hash of all values. It is odd, so that zero can stand for a row that does not exist.
@@ -35,12 +36,13 @@ type row struct {
 	bytes   int
 }
 
-// end reads the compared columns of the source's table or of its replica.
+// end is one side of the comparison: the source's table or its replica.
 type end struct {
 	product Product
 	atSink  bool
 	layout  *Layout
-	// columns begins with the key's columns, in the source's index order. order lists those in this end's index order.
+	// columns lists the compared columns, beginning with those of the key in the source's index order. order has the
+	// indexes of the key's columns in this end's index order.
 	columns []Column
 	forms   []form
 	order   []int
@@ -110,8 +112,9 @@ func (e *end) lookUp(ctx context.Context, conn Conn, keys []key) (map[key]row, e
 	return found, nil
 }
 
-// lookUpChunk allows for a key from the other end that is no value of this end's type, such as an unknown enum label. PostgreSQL
-// rejects the whole query then, so the keys are halved until that one is alone. No row has it.
+// lookUpChunk adds the rows with the given keys to found. A key that comes from the other end may be invalid for this end's
+// type, such as an unknown enum label, which makes PostgreSQL reject the whole query. lookUpChunk then bisects the keys
+// until the invalid one is alone, and treats its row as absent.
 func (e *end) lookUpChunk(ctx context.Context, conn Conn, keys []key, found map[key]row) error {
 	if e.product == PostgreSQL {
 		if err := conn.Exec(ctx, "RELEASE locking; SAVEPOINT locking"); err != nil {
@@ -138,8 +141,8 @@ func (e *end) lookUpChunk(ctx context.Context, conn Conn, keys []key, found map[
 	return e.lookUpChunk(ctx, conn, keys[len(keys)/2:], found)
 }
 
-// checkKeyIsCause returns failure unless the key alone causes it. A stored value that cannot be converted to UTF-8 gives an
-// error of the same class, and its row does exist.
+// checkKeyIsCause returns nil if the key itself is invalid, and otherwise failure. A stored value that cannot be converted
+// to UTF-8 causes an error of the same class, but its row does exist, and must not be treated as absent.
 func (e *end) checkKeyIsCause(ctx context.Context, conn Conn, k key, failure error) error {
 	s, values := &statement{end: e}, k.values()
 	sql := "SELECT " + s.tuple(func(i int) string { return s.value(i, values[i]) })
@@ -157,7 +160,7 @@ func keysOf(rows []row) []key {
 	return keys
 }
 
-// checksum does not depend on the order of the rows, which the two ends may not agree on.
+// checksum sums the rows' digests. A sum does not depend on the order of the rows, in which the two ends may differ.
 func checksum(rows []row) (sum uint64) {
 	for i := range rows {
 		sum += rows[i].digest

@@ -13,15 +13,20 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// A table is scanned in the source's key order. The bounds of each page are then applied to the sink, in the sink's order. If the
-// two orders differ, rows fall into other ranges at the sink and look like differences. That costs lookups but is never wrong,
-// and it hides nothing: the first range has no lower bound, the last has no upper one, and each begins where its predecessor
-// ends, so together they cover every row of the sink in any order.
+// The scan must look at every row of both tables, although the two databases may sort the keys differently, as with text
+// under different collations. It makes up to three passes:
 //
-// When too many rows are out of place, as with text keys under different collations, the scan looks each page's keys up at the
-// sink instead. That cannot find extra rows, so a second pass compares a checksum of all the sink's keys with that of the source's.
-// Only if those differ does a third pass look the sink's keys up at the source.
+//  1. byRanges reads the source page by page, in its key order, and reads the range between each page's bounds from the
+//     sink. If the sink sorts differently, some rows fall into another range there, and become candidates, which the
+//     recheck finds equal. No row is missed: the first range has no lower bound, the last has no upper bound, and each
+//     begins where its predecessor ends, so together they cover the sink in any order. If this pass reaches the end, the
+//     scan is done. If a page has too many rows out of place, the pass continues as byLookUps, which looks each page's keys
+//     up at the sink.
+//  2. Lookups cannot find rows that only the sink has. After byLookUps, sumSinkKeys therefore reads all of the sink's keys,
+//     and compares their checksum with that of the source's keys. If they are equal, the scan is done.
+//  3. lookUpSinkKeys reads the sink's keys again, and looks each up at the source.
 
+// pass is the phase of a table's scan.
 type pass uint8
 
 const (
@@ -32,8 +37,8 @@ const (
 )
 
 const (
-	// A page grows from minPageRows, because the width of the rows is not known in advance. pageBytes bounds the time for which a
-	// page holds its locks, and the memory of its keys.
+	// The width of the rows is not known in advance, so the first page has minPageRows rows, and later ones aim at
+	// pageBytes. That bounds the time for which a page holds its locks, and the memory of its keys.
 	minPageRows = 1 << 10
 	maxPageRows = 32 << 10
 	pageBytes   = 8 << 20
@@ -41,7 +46,8 @@ const (
 	maxCandidates = 16 << 10
 )
 
-// cursor is the place of a scan. It travels through the leader as JSON, and the next slice may run on another agent.
+// cursor is the position of a scan between slices. It is returned to the leader as JSON, and the next slice may run on
+// another agent.
 type cursor struct {
 	Pass  pass   `json:"pass"`
 	After []byte `json:"after"`
@@ -96,7 +102,8 @@ func (c *comparison) scan(ctx context.Context) error {
 	}
 	done, err := scan(ctx, &at, hasRoom)
 	if done && (at.Pass == byLookUps || (at.Pass == sumSinkKeys && at.KeySum != 0)) {
-		at.Pass, at.After, done = at.Pass+1, nil, false
+		at.Pass++
+		at.After, done = nil, false
 		c.result.RecountsExtra = at.Pass == lookUpSinkKeys
 	}
 	if err == nil && !done {
@@ -105,7 +112,8 @@ func (c *comparison) scan(ctx context.Context) error {
 	return err
 }
 
-// sumKeys does not depend on the order of the rows. Unlike a row's digest, it is the same on every agent.
+// sumKeys returns a checksum of the rows' keys that does not depend on their order. It is carried from slice to slice, so
+// it cannot use the random seed of the digests.
 func sumKeys(rows []row) (sum uint64) {
 	for i := range rows {
 		hash := sha256.Sum256([]byte(rows[i].key))
@@ -166,12 +174,13 @@ func (c *comparison) comparePage(ctx context.Context, at *cursor, after key, p *
 	}
 	stored, err := c.sinkEnd.lookUp(ctx, c.sink, keysOf(p.rows))
 	if err == nil {
-		c.suspectRows(p.rows, stored)
+		c.addCandidates(p.rows, stored)
 	}
 	return err
 }
 
-// compareRange returns false, and adds no candidate, if the page's range holds largely other keys at the sink.
+// compareRange compares a page with the same key range of the sink, and adds the keys that differ as candidates. If too
+// many keys are in only one of the two, it adds none and returns false.
 func (c *comparison) compareRange(ctx context.Context, after key, p *page) (aligned bool, err error) {
 	var through key
 	if !p.last {
@@ -199,12 +208,12 @@ func (c *comparison) compareRange(ctx context.Context, after key, p *page) (alig
 	if len(rows)+len(p.rows)-2*shared > tolerance {
 		return false, nil
 	}
-	c.suspectRows(p.rows, stored)
+	c.addCandidates(p.rows, stored)
 	for i := range p.rows {
 		delete(stored, p.rows[i].key)
 	}
 	for k := range stored {
-		c.suspectExtra(k)
+		c.addExtraCandidate(k)
 	}
 	return true, nil
 }
@@ -240,7 +249,7 @@ func (c *comparison) findExtra(ctx context.Context, stored []row) error {
 		}
 		for i := range stored {
 			if found[stored[i].key].digest == 0 {
-				c.suspectExtra(stored[i].key)
+				c.addExtraCandidate(stored[i].key)
 			}
 		}
 		return nil

@@ -33,8 +33,9 @@ func (e *end) selectList() string {
 	return "SELECT " + strings.Join(names, ", ")
 }
 
-// operand returns a key column. At PostgreSQL, operands have the column's base type and operators the schema of the index's
-// operator class. A plain operator would depend on the search path, and could compare a citext key as text.
+// operand returns the expression for a key column in a comparison. At PostgreSQL, operands are cast to the column's base
+// type, and operators are qualified with the schema of the index's operator class. A plain operator would depend on the
+// search path, and could compare a citext key as text.
 func (s *statement) operand(i int) string {
 	if s.product == PostgreSQL {
 		return s.name(&s.columns[i]) + "::" + s.columns[i].Type

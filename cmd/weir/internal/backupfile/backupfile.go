@@ -2,7 +2,8 @@
 // the time of its creation.
 //
 // The trailer has 20 bytes: the Unix time in milliseconds (8 bytes, big-endian), the CRC-32 of those bytes (4 bytes), and
-// "WEIRTIME". It comes last so that an older version still reads the snapshot's header, and asks for a newer version.
+// "WEIRTIME". It is not a header, so that release 6a412ac still finds the snapshot's own header at the start of the file,
+// and can report that the backup needs a newer version.
 package backupfile
 
 import (
@@ -47,8 +48,9 @@ func Read(r io.Reader) (Backup, error) {
 	return b, nil
 }
 
-// Stamp appends the creation time to w, which holds the snapshot of b.State. Below feature level 4 it does nothing: the
-// cluster can still be rolled back to a release that rejects any bytes after a snapshot, and that release needs its backups.
+// Stamp appends the creation time to w, which holds the snapshot of b.State. Below feature level 4 it does nothing. Such a
+// cluster can still be rolled back to release 6a412ac, which must be able to read its backups, and rejects any bytes after
+// a snapshot.
 func (b *Backup) Stamp(w io.Writer, created time.Time) error {
 	if b.State.Meta().Level < fsm.Level4 {
 		return nil

@@ -1,4 +1,5 @@
-// Package bundle writes the archive of `weir debug bundle`. Its only way to add a file removes secrets first.
+// Package bundle writes the archive of `weir debug bundle`, which users attach to bug reports. [Archive.Add] is the only
+// way to add a file, and it always removes secrets.
 package bundle
 
 import (

@@ -98,7 +98,8 @@ func parseDocuments(text []byte) (entries []Entry, err error) {
 	}
 }
 
-// checkUTF8 finds the line of a character that the YAML library would reject without one.
+// checkUTF8 rejects invalid UTF-8 and control characters. The YAML library would reject them too, but without a line
+// number.
 func checkUTF8(text []byte) error {
 	for i, line := range bytes.Split(text, []byte("\n")) {
 		if !utf8.Valid(line) || bytes.ContainsFunc(line, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
@@ -110,8 +111,9 @@ func checkUTF8(text []byte) error {
 
 var libraryPrefix = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
 
-// syntaxError adds the line and the usual remedies. The library may report the start of the enclosing block, or no line, so
-// the line is the first from there on with which the text fails in the same way.
+// syntaxError adds a line number and the usual remedies to an error of the YAML library. The library may name the start of
+// the enclosing block, or no line at all. syntaxError therefore parses longer and longer prefixes of the text, and reports
+// the first line with which the same error occurs.
 func syntaxError(text []byte, err error) error {
 	line, lines := 1, bytes.SplitAfter(text, []byte("\n"))
 	if match := libraryPrefix.FindStringSubmatch(err.Error()); match != nil && match[1] != "" {

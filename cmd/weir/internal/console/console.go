@@ -16,8 +16,9 @@ import (
 //go:embed web
 var files embed.FS
 
-// policy allows only the console's own files and API. Trusted Types without a policy make the browser reject every
-// assignment of a string as markup, so user text cannot become HTML even through a bug.
+// policy is the Content-Security-Policy. It allows only the console's own files and API. It also requires Trusted Types and
+// defines none, so the browser rejects every assignment of a string as markup, and not even a bug can turn a user's text
+// into HTML.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
@@ -55,7 +56,8 @@ func serve(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
 }
 
-// contentType avoids package mime, whose results depend on the host. Browsers refuse a module with the wrong type.
+// contentType returns the type of one of the console's files. It does not use package mime, whose results depend on the
+// host's configuration, because browsers refuse to run a module that has the wrong type.
 func contentType(name string) string {
 	switch path.Ext(name) {
 	case ".html":

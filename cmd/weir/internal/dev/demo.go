@@ -275,7 +275,7 @@ func (d *demo) verify(ctx context.Context, faults faultResults) (err error) {
 // evidence prints a summary of the sink's ledger and returns the violations in it.
 func (d *demo) evidence(e *Evidence, rejected Rejections, faults faultResults) (violations []string) {
 	d.out.line("\nfaults injected during replication:")
-	for _, w := range faults.words {
+	for _, w := range faults.summaries {
 		d.out.line("  %s", w)
 	}
 	d.out.line("the sink's write ledger:")

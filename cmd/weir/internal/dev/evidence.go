@@ -21,6 +21,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// The demo checks that two owners never write the same keys at the same time. Its evidence is the sink's ledger, which has
+// a row for each accepted write, with the writer's epoch, its key range and a timestamp. All agents run on one machine, so
+// the timestamps come from one clock.
+//
+// Splits and merges change the ranges, so findHandovers first divides each table at the bounds of all writes. For each of
+// the resulting subranges, it finds the first and last write of every epoch. The gap from one epoch's last write to the
+// next epoch's first must be positive.
+
 // Handover is a change of owner of one range as the sink saw it.
 type Handover struct {
 	Table, Keys string
@@ -100,8 +108,8 @@ func readLedger(ctx context.Context, db *sql.DB) (all []write, err error) {
 	return all, nil
 }
 
-// tenure is the interval in which one epoch wrote one range.
-type tenure struct {
+// ownershipInterval is the interval in which one epoch wrote one range.
+type ownershipInterval struct {
 	epoch       uint64
 	session     string
 	first, last int64
@@ -109,8 +117,8 @@ type tenure struct {
 
 type keyRange struct{ table, start, end string }
 
-// pieces partitions each table's keys at the bounds of all writes, so that writes can be compared across splits and merges.
-func pieces(all []write) map[string][]keyRange {
+// subranges partitions each table's keys at the bounds of all writes, so that writes can be compared across splits and merges.
+func subranges(all []write) map[string][]keyRange {
 	bounds := map[string][]string{}
 	for _, w := range all {
 		bounds[w.table] = append(bounds[w.table], w.start)
@@ -140,9 +148,9 @@ func (w *write) covers(r keyRange) bool {
 
 // findHandovers finds the handovers in accepted writes, given in commit order.
 func findHandovers(all []write) Evidence {
-	parts := pieces(all)
+	parts := subranges(all)
 	var e Evidence
-	tenures := map[keyRange][]*tenure{}
+	intervals := map[keyRange][]*ownershipInterval{}
 	var order []keyRange
 	for _, w := range all {
 		e.Batches++
@@ -151,17 +159,17 @@ func findHandovers(all []write) Evidence {
 			if !w.covers(r) {
 				continue
 			}
-			if tenures[r] == nil {
+			if intervals[r] == nil {
 				order = append(order, r)
 			}
-			if held := tenures[r]; len(held) > 0 && w.epoch < slices.MaxFunc(held, byEpoch).epoch {
+			if held := intervals[r]; len(held) > 0 && w.epoch < slices.MaxFunc(held, byEpoch).epoch {
 				e.Backwards++
 			}
-			tenures[r] = addWrite(tenures[r], w)
+			intervals[r] = addWrite(intervals[r], w)
 		}
 	}
 	for _, r := range order {
-		held := tenures[r]
+		held := intervals[r]
 		slices.SortFunc(held, byEpoch)
 		for i, t := range held[1:] {
 			before := held[i]
@@ -174,17 +182,17 @@ func findHandovers(all []write) Evidence {
 	return e
 }
 
-// addWrite extends or creates the tenure of the write's epoch.
-func addWrite(held []*tenure, w write) []*tenure {
-	at := slices.IndexFunc(held, func(t *tenure) bool { return t.epoch == w.epoch })
+// addWrite extends or creates the ownershipInterval of the write's epoch.
+func addWrite(held []*ownershipInterval, w write) []*ownershipInterval {
+	at := slices.IndexFunc(held, func(t *ownershipInterval) bool { return t.epoch == w.epoch })
 	if at < 0 {
-		return append(held, &tenure{epoch: w.epoch, session: w.session, first: w.boot, last: w.boot})
+		return append(held, &ownershipInterval{epoch: w.epoch, session: w.session, first: w.boot, last: w.boot})
 	}
 	held[at].first, held[at].last = min(held[at].first, w.boot), max(held[at].last, w.boot)
 	return held
 }
 
-func byEpoch(a, b *tenure) int { return cmp.Compare(a.epoch, b.epoch) }
+func byEpoch(a, b *ownershipInterval) int { return cmp.Compare(a.epoch, b.epoch) }
 
 func keys(r keyRange) string {
 	start, end := "-inf", "+inf"

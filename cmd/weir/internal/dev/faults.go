@@ -22,16 +22,16 @@ const faultLimit = 60 * time.Second
 // wait for it instead.
 type plan struct {
 	move, split, owner, leader, merge float64
-	// leaderAtEvent kills the leader while a barrier is open.
-	leaderAtEvent bool
-	rng           *rand.Rand
+	// leaderAtBarrier kills the leader while a barrier is open.
+	leaderAtBarrier bool
+	rng             *rand.Rand
 }
 
 func newPlan(seed int64) plan {
 	rng := rand.New(rand.NewPCG(uint64(seed), 1))
 	return plan{
 		move: 0.08 + 0.06*rng.Float64(), split: 0.18 + 0.08*rng.Float64(), owner: 0.36 + 0.08*rng.Float64(),
-		leader: 0.56 + 0.06*rng.Float64(), merge: 0.70 + 0.06*rng.Float64(), leaderAtEvent: rng.IntN(2) == 0, rng: rng,
+		leader: 0.56 + 0.06*rng.Float64(), merge: 0.70 + 0.06*rng.Float64(), leaderAtBarrier: rng.IntN(2) == 0, rng: rng,
 	}
 }
 
@@ -50,16 +50,16 @@ const (
 type faultResults struct {
 	moved uint64
 	// from and to are the epochs of the moved dispatcher before and after.
-	from, to uint64
-	victims  []*weirv1.Dispatcher // dispatchers of killed nodes, as of the kill
-	words    []string
+	from, to  uint64
+	victims   []*weirv1.Dispatcher // dispatchers of killed nodes, as of the kill
+	summaries []string             // one line for each fault
 }
 
 // step is one fault, injected at a fraction of the log or, if event is set, once that DDL event's barrier opens.
 type step struct {
 	fraction float64
 	event    fsm.Position // zero: none
-	what     string
+	name     string
 	do       func(context.Context, *faultResults) error
 }
 
@@ -78,7 +78,7 @@ func (d *demo) steps() []step {
 		{d.plan.merge, fsm.Position{}, "merge dispatchers", d.merge},
 		at(eventRename, "move the trigger while a table is renamed", d.moveTrigger),
 	}
-	if d.plan.leaderAtEvent {
+	if d.plan.leaderAtBarrier {
 		steps[4] = at(eventTruncate, "kill the leader while a table is truncated", d.killLeader)
 	}
 	return steps
@@ -96,7 +96,7 @@ func (d *demo) faults(ctx context.Context) (faultResults, error) {
 	for i, s := range steps {
 		d.feed.hold(s.fraction)
 		if err := d.until(ctx, d.cfg.Pace+faultLimit, func(context.Context) (bool, error) { return d.feed.due(s.fraction), nil }); err != nil {
-			return r, fmt.Errorf("%s: wait for the feed: %w", s.what, err)
+			return r, fmt.Errorf("%s: wait for the feed: %w", s.name, err)
 		}
 		next := lastFraction
 		if i+1 < len(steps) {
@@ -107,16 +107,16 @@ func (d *demo) faults(ctx context.Context) (faultResults, error) {
 			b, err := d.awaitBarrier(ctx, s.event)
 			switch {
 			case errors.Is(err, errBarrierEnded):
-				r.words = append(r.words, fmt.Sprintf("the barrier at %s ended before it was observed", s.event))
+				r.summaries = append(r.summaries, fmt.Sprintf("the barrier at %s ended before it was observed", s.event))
 			case err != nil:
-				return r, fmt.Errorf("%s: wait for the barrier at %s: %w", s.what, s.event, err)
+				return r, fmt.Errorf("%s: wait for the barrier at %s: %w", s.name, s.event, err)
 			default:
 				row := show.BarrierRow(b)
-				r.words = append(r.words, fmt.Sprintf("the barrier at %s was %s when the next fault hit it", s.event, row.State()))
+				r.summaries = append(r.summaries, fmt.Sprintf("the barrier at %s was %s when the next fault hit it", s.event, row.State()))
 			}
 		}
 		if err := s.do(ctx, &r); err != nil {
-			return r, fmt.Errorf("%s: %w", s.what, err)
+			return r, fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
 	return r, nil
@@ -184,7 +184,7 @@ func (d *demo) move(ctx context.Context, r *faultResults) error {
 	}
 	r.moved, r.from, r.to = chosen.GetId(), chosen.GetEpoch(), o.GetEpoch()
 	text := fmt.Sprintf("dispatcher %d was moved from %s to %s in %s", chosen.GetId(), chosen.GetNode(), to, since(began))
-	r.words = append(r.words, text)
+	r.summaries = append(r.summaries, text)
 	d.logf("%s, epoch %s -> %s", text, show.Token(r.from), show.Token(r.to))
 	return nil
 }
@@ -283,12 +283,15 @@ func (d *demo) moveTrigger(ctx context.Context, r *faultResults) error {
 	})
 }
 
-// admit retries an operator until it is admitted, and waits for it to succeed.
-func (d *demo) admit(ctx context.Context, r *faultResults, what string, make func(context.Context) (*weirv1.OperatorSpec, error)) error {
+// admit requests an operator until one is admitted, and waits for it to succeed. buildSpec is called for each attempt, and
+// returns nil if no suitable dispatcher is running yet.
+func (d *demo) admit(
+	ctx context.Context, r *faultResults, what string, buildSpec func(context.Context) (*weirv1.OperatorSpec, error),
+) error {
 	began := time.Now()
 	var admitted *weirv1.Admission
 	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
-		spec, err := make(ctx)
+		spec, err := buildSpec(ctx)
 		if err != nil || spec == nil {
 			return false, err
 		}
@@ -309,7 +312,7 @@ func (d *demo) admit(ctx context.Context, r *faultResults, what string, make fun
 		return fmt.Errorf("operator %s ended %s: %s %s", show.Token(o.GetId()), show.OperatorRow(o).Result, o.GetReason(), o.GetDetail())
 	}
 	text := fmt.Sprintf("%s of dispatcher %d was done in %s", what, o.GetDispatcher(), since(began))
-	r.words = append(r.words, text)
+	r.summaries = append(r.summaries, text)
 	d.logf("%s", text)
 	return nil
 }
@@ -359,7 +362,7 @@ func (d *demo) killNode(ctx context.Context, r *faultResults, choose func([]*wei
 		return fmt.Errorf("the dispatchers %s of node %s do not run elsewhere: %w", ids(victims), victim.name, err)
 	}
 	text := fmt.Sprintf("%d dispatchers of killed node %s ran elsewhere after %s", len(victims), victim.name, since(began))
-	r.words = append(r.words, text)
+	r.summaries = append(r.summaries, text)
 	d.logf("%s", text)
 	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
 		nodes, err := d.api.Nodes(ctx, nil)
@@ -439,7 +442,7 @@ func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
 	}
 	text := fmt.Sprintf("server %s became leader, in term %d, %s after the leader %s was killed",
 		next.GetLeader(), next.GetTerm(), since(began), victim.name)
-	r.words = append(r.words, text)
+	r.summaries = append(r.summaries, text)
 	d.logf("%s", text)
 	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
 		status, err := d.api.Status(ctx, true, nil)

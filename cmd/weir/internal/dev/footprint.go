@@ -26,8 +26,10 @@ const (
 	cleanupLimit = 15 * time.Second
 )
 
-// footprint lists what a temporary cluster has created in the user's databases. Once the cluster's directory is deleted, nothing
-// else would remove that: a replication slot would retain WAL for ever, and a claim would keep other clusters from the sink.
+// footprint lists what a temporary cluster has created in the user's databases, so that weir dev can remove it on exit.
+// Once the cluster's directory is deleted, nothing else would: a replication slot would retain WAL forever, and a claim
+// would keep other clusters from writing to the sink.
+//
 // The list is updated while the cluster runs, because the cluster may be unavailable by the time that weir dev exits.
 type footprint struct {
 	dir     string
@@ -55,7 +57,7 @@ func (p *footprint) follow(ctx context.Context, c *client.Client) (stop func()) 
 	}
 }
 
-// update keeps the previous list if the cluster does not respond.
+// update reads the cluster's changefeeds. If the cluster does not respond, the previous list stays.
 func (p *footprint) update(ctx context.Context, c *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, listLimit)
 	defer cancel()
@@ -71,8 +73,9 @@ func (p *footprint) update(ctx context.Context, c *client.Client) {
 	}
 }
 
-// record keeps a changefeed's earlier URIs, whose objects outlive an update. A completed removal has dropped the changefeed's
-// slots, but has left its metadata at the sink.
+// record adds the changefeeds' current URIs to the lists. It keeps their earlier URIs, because changing a URI leaves the
+// objects at the old one. For a changefeed that has been removed, it forgets the slots, which the removal has dropped, but
+// not the metadata at the sink.
 func (p *footprint) record(feeds []*weirv1.Changefeed) {
 	p.slots = slices.DeleteFunc(p.slots, func(slot object) bool {
 		return !slices.ContainsFunc(feeds, func(feed *weirv1.Changefeed) bool { return feed.GetName() == slot.changefeed })
@@ -89,29 +92,30 @@ func (p *footprint) record(feeds []*weirv1.Changefeed) {
 	}
 }
 
-// chore removes one object.
-type chore struct {
-	what string
-	task *weirv1.Task
-	// byHand is the shell command with the same effect, and needs says who can run it.
-	byHand, needs string
+// cleanup removes one object.
+type cleanup struct {
+	object string
+	task   *weirv1.Task
+	// command is the shell command with the same effect, for the user to run if the task fails. needs is the text that
+	// introduces it.
+	command, needs string
 }
 
-func (p *footprint) chores() (all []chore) {
+func (p *footprint) cleanups() (all []cleanup) {
 	for _, slot := range p.slots {
 		name := slotname.Of(p.cluster, slot.changefeed)
-		all = append(all, chore{
-			what: fmt.Sprintf("replication slot and publication %s at %s", name, slot.uri), task: planning.DropTask(slot.uri, name),
+		all = append(all, cleanup{
+			object: fmt.Sprintf("replication slot and publication %s at %s", name, slot.uri), task: planning.DropTask(slot.uri, name),
 			needs: "the slot retains WAL until an administrator runs",
-			byHand: fmt.Sprintf(`psql %s -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '%s'" `+
+			command: fmt.Sprintf(`psql %s -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '%s'" `+
 				`-c "DROP PUBLICATION IF EXISTS %[2]s"`, shellword.Quote(planning.ConnectionOf(slot.uri)), name),
 		})
 	}
 	for _, claim := range p.claims {
-		all = append(all, chore{
-			what: fmt.Sprintf("metadata of changefeed %s at %s", claim.changefeed, claim.uri),
-			task: planning.CleanTask(p.cluster, claim.changefeed, claim.uri), needs: "before another cluster can write those tables, run with that cluster",
-			byHand: fmt.Sprintf("weir sink release %s --cluster %s --changefeed %s --force",
+		all = append(all, cleanup{
+			object: fmt.Sprintf("metadata of changefeed %s at %s", claim.changefeed, claim.uri),
+			task:   planning.CleanTask(p.cluster, claim.changefeed, claim.uri), needs: "before another cluster can write those tables, run with that cluster",
+			command: fmt.Sprintf("weir sink release %s --cluster %s --changefeed %s --force",
 				shellword.Quote(claim.uri), p.cluster, shellword.Quote(claim.changefeed)),
 		})
 	}
@@ -123,19 +127,19 @@ var errSecondSignal = errors.New("interrupted by a second signal")
 // remove removes the objects, or prints the commands for those that it cannot. Closing force interrupts it. The agents must
 // have stopped. They ran with this process's credentials, so it can do their tasks itself.
 func (p *footprint) remove(ctx context.Context, force <-chan struct{}, out *screen) {
-	chores := p.chores()
-	if len(chores) == 0 {
+	cleanups := p.cleanups()
+	if len(cleanups) == 0 {
 		return
 	}
 	out.line("weir dev: the cluster is temporary, so its objects at sources and sinks are being removed; replica tables stay")
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupLimit)
 	defer cancel()
-	results := make([]chan error, len(chores))
-	for i, c := range chores {
+	results := make([]chan error, len(cleanups))
+	for i, c := range cleanups {
 		results[i] = make(chan error, 1)
 		go func() { results[i] <- c.run(ctx) }()
 	}
-	for i, c := range chores {
+	for i, c := range cleanups {
 		var err error
 		select {
 		case err = <-results[i]:
@@ -146,7 +150,7 @@ func (p *footprint) remove(ctx context.Context, force <-chan struct{}, out *scre
 			c.explain(out, err)
 			continue
 		}
-		out.line("weir dev: removed %s", c.what)
+		out.line("weir dev: removed %s", c.object)
 	}
 	if len(p.slots) > 0 {
 		out.line("weir dev: any event triggers stay at the source; remove them with: weir source uninstall URI")
@@ -155,12 +159,12 @@ func (p *footprint) remove(ctx context.Context, force <-chan struct{}, out *scre
 
 // abandon prints the commands that remove the objects.
 func (p *footprint) abandon(out *screen, why error) {
-	for _, c := range p.chores() {
+	for _, c := range p.cleanups() {
 		c.explain(out, why)
 	}
 }
 
-func (c *chore) run(ctx context.Context) error {
+func (c *cleanup) run(ctx context.Context) error {
 	_, err := tasks.Run(ctx, c.task, func(context.Context) error { return nil })
 	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok && stop.Reason == planning.ReasonInvalidSource {
 		return nil // the database no longer exists, and PostgreSQL drops slots with their database
@@ -168,7 +172,7 @@ func (c *chore) run(ctx context.Context) error {
 	return err
 }
 
-func (c *chore) explain(out *screen, why error) {
-	out.line("weir dev: did not remove %s: %s", c.what, strings.Join(strings.Fields(why.Error()), " "))
-	out.line("  %s:\n    %s", c.needs, c.byHand)
+func (c *cleanup) explain(out *screen, why error) {
+	out.line("weir dev: did not remove %s: %s", c.object, strings.Join(strings.Fields(why.Error()), " "))
+	out.line("  %s:\n    %s", c.needs, c.command)
 }

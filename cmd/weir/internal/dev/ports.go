@@ -19,7 +19,8 @@ const (
 // portBlock holds the addresses of all servers.
 type portBlock struct {
 	grpc, raft, http []string
-	// claim keeps other runs of weir dev out of the block while a server has not bound its ports.
+	// claim is a listener on one port of the block. It keeps another weir dev from choosing the block while a server is
+	// down, or has not bound its ports yet.
 	claim net.Listener
 }
 
@@ -47,7 +48,9 @@ func claimBlock(ctx context.Context, first, servers int) (portBlock, bool) {
 	}
 	b := portBlock{claim: claim}
 	for port := first; port < first+servers; port++ {
-		b.grpc, b.raft, b.http = append(b.grpc, address(port)), append(b.raft, address(port+raftOffset)), append(b.http, address(port+httpOffset))
+		b.grpc = append(b.grpc, address(port))
+		b.raft = append(b.raft, address(port+raftOffset))
+		b.http = append(b.http, address(port+httpOffset))
 	}
 	for _, a := range slices.Concat(b.grpc, b.raft, b.http) {
 		if l, err := lc.Listen(ctx, "tcp", a); err != nil || l.Close() != nil {

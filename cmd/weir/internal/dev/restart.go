@@ -25,8 +25,9 @@ func (f *fleet) restartServers(ctx context.Context, logf func(format string, arg
 	}
 }
 
-// restartable reports whether a server should be restarted after an exit code, which is -1 for a signal. One of several
-// servers stays down when killed, so that users can try out failover and quorum loss.
+// restartable reports whether a server should be restarted after an exit code, which is -1 for a signal. A killed server is
+// restarted only if it is the only one. Otherwise it stays down, so that users can try out a failover or the loss of the
+// quorum.
 func restartable(code, servers int) bool {
 	is := func(cause raftnode.FaultCause) bool { return code == (&raftnode.FaultError{Cause: cause}).ExitCode() }
 	return is(raftnode.FaultStore) || is(raftnode.FaultLeadership) || (code == -1 && servers == 1)

@@ -142,7 +142,7 @@ func makeDir(cfg *Config) (dir string, remove func() error, err error) {
 	return dir, func() error { return nil }, nil
 }
 
-// secondSignal returns a channel that the first signal after ctx is canceled closes.
+// secondSignal returns a channel that is closed when another signal arrives after ctx has been canceled.
 func secondSignal(ctx context.Context) (force <-chan struct{}, done func()) {
 	signals, closed, stop := make(chan os.Signal, 1), make(chan struct{}), make(chan struct{})
 	go func() {

@@ -64,8 +64,8 @@ func (l *Log) Logger(name string) hclog.Logger {
 	return l.root.Named(name)
 }
 
-// Print writes a message of the command itself, such as the reason for its exit, whatever the log's level is. In a text log
-// the message is a line without a prefix, so the caller must have escaped it.
+// Print writes a message of the command itself, such as the reason for its exit, regardless of the log's level. In a text
+// log the message is written as it is, without a prefix, so the caller must have escaped it.
 func (l *Log) Print(level hclog.Level, message string) {
 	if l.format == JSON {
 		l.newLogger(l.queue, level).Log(level, message)

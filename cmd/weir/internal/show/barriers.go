@@ -23,20 +23,24 @@ type Barrier struct {
 	Status    string   `json:"status"`
 	Result    string   `json:"result"`
 	// Permission is the number of the latest write permission. The Writer fields identify its holder.
-	Permission  uint64    `json:"permission"`
-	Writer      uint64    `json:"writer"`
-	WriterEpoch string    `json:"writer_epoch"`
-	WriterNode  string    `json:"writer_node"`
-	LastWord    string    `json:"last_word"`
-	OpenedAt    uint64    `json:"opened_at"`
-	GrantedAt   uint64    `json:"granted_at"`
-	WrittenAt   uint64    `json:"written_at"`
-	EndedAt     uint64    `json:"ended_at"`
-	OpenedMS    uint64    `json:"opened_ms"`
-	OpenedBy    uint64    `json:"opened_by"`
-	DeadlineMS  uint64    `json:"deadline_ms"`
-	StuckAt     uint64    `json:"stuck_at"`
-	Notes       string    `json:"notes"`
+	Permission  uint64 `json:"permission"`
+	Writer      uint64 `json:"writer"`
+	WriterEpoch string `json:"writer_epoch"`
+	WriterNode  string `json:"writer_node"`
+	// LastWord is the writer's last report, if that was "not-begun" or "unknown" (the outcome of its write).
+	LastWord   string `json:"last_word"`
+	OpenedAt   uint64 `json:"opened_at"`
+	GrantedAt  uint64 `json:"granted_at"`
+	WrittenAt  uint64 `json:"written_at"`
+	EndedAt    uint64 `json:"ended_at"`
+	OpenedMS   uint64 `json:"opened_ms"`
+	OpenedBy   uint64 `json:"opened_by"`
+	DeadlineMS uint64 `json:"deadline_ms"`
+	StuckAt    uint64 `json:"stuck_at"`
+	// Notes lists the table changes that could not be applied, or says why the barrier ended without being written.
+	Notes string `json:"notes"`
+	// Members counts the dispatchers that take part, Behind those that have not reached the barrier, and Unpassed those
+	// that have not passed it.
 	Members     uint64    `json:"members"`
 	Behind      uint64    `json:"behind"`
 	Unpassed    uint64    `json:"unpassed"`

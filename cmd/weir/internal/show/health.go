@@ -32,7 +32,7 @@ type Copy struct {
 	ETAMS int64  `json:"eta_ms"`
 }
 
-// Summary never says 100%, because the total is an estimate.
+// Summary describes the copy's progress. It never says 100%, because the total is only an estimate.
 func (c Copy) Summary() string {
 	text := fmt.Sprintf("%d rows", c.Rows)
 	if c.Total > 0 {

@@ -135,12 +135,13 @@ type Dispatcher struct {
 	Operator    string `json:"operator"`
 	HeldBy      string `json:"held_by"`
 	// Position is the stored position, from which the next placement starts.
-	Position string    `json:"position"`
-	PlacedAt uint64    `json:"placed_at"`
-	PhaseAt  uint64    `json:"phase_at"`
-	PhaseMS  uint64    `json:"phase_ms"`
-	Failures uint32    `json:"failures"`
-	Trigger  bool      `json:"trigger"`
+	Position string `json:"position"`
+	PlacedAt uint64 `json:"placed_at"`
+	PhaseAt  uint64 `json:"phase_at"`
+	PhaseMS  uint64 `json:"phase_ms"`
+	Failures uint32 `json:"failures"`
+	Trigger  bool   `json:"trigger"`
+	// Waits is set if the dispatcher is blocked at a barrier, and Leaving if it is being removed.
 	Waits    bool      `json:"waits"`
 	Leaving  bool      `json:"leaving"`
 	Progress *Progress `json:"progress,omitempty"`
@@ -271,9 +272,10 @@ type Operator struct {
 	// DeadlineMS is the log time after which the operator is stuck. StuckAt is the entry that marked it.
 	DeadlineMS uint64 `json:"deadline_ms"`
 	StuckAt    uint64 `json:"stuck_at"`
-	Moved      bool   `json:"moved"`
-	// Spans are the key ranges of a split's children, Targets their nodes; Sources are a merge's dispatchers, Made those
-	// that a split or a merge has created.
+	// Moved is set once a move's origin has stopped, and its destination has been ordered to start.
+	Moved bool `json:"moved"`
+	// Spans are the key ranges of a split's children, and Targets are their nodes. Sources are the dispatchers that a merge
+	// combines. Made lists the dispatchers that a split or a merge has created.
 	Spans   []string `json:"spans"`
 	Targets []string `json:"targets"`
 	Sources []uint64 `json:"sources"`
@@ -317,16 +319,17 @@ type Node struct {
 	LastTick     uint64 `json:"last_tick"`
 	RegisteredAt uint64 `json:"registered_at"`
 	RegisteredMS uint64 `json:"registered_ms"`
-	FenceWhy     string `json:"fence_why"`
-	Placements   uint32 `json:"placements"`
-	Pending      uint32 `json:"pending"`
-	EndedAt      uint64 `json:"ended_at"`
-	Lease        *Lease `json:"lease,omitempty"`
-	Drain        *Drain `json:"drain,omitempty"`
+	// FenceWhy is the reason for which the node was fenced, if it was.
+	FenceWhy   string `json:"fence_why"`
+	Placements uint32 `json:"placements"`
+	Pending    uint32 `json:"pending"`
+	EndedAt    uint64 `json:"ended_at"`
+	Lease      *Lease `json:"lease,omitempty"`
+	Drain      *Drain `json:"drain,omitempty"`
 	// SourceSchemes and SinkSchemes are empty if the node advertised none.
 	SourceSchemes []string `json:"source_schemes,omitempty"`
 	SinkSchemes   []string `json:"sink_schemes,omitempty"`
-	// Labels is omitted if the node has none, and Weight if the server is too old to report it.
+	// Labels is omitted if the node has none. Weight is omitted by servers of releases up to 6a412ac.
 	Labels map[string]string `json:"labels,omitempty"`
 	Weight uint32            `json:"weight,omitempty"`
 }
@@ -354,13 +357,15 @@ func (d *Drain) Summary() string {
 
 // Lease is the leader's view of a node's lease.
 type Lease struct {
-	HeardAgeMS   uint64 `json:"heard_age_ms"`
+	HeardAgeMS uint64 `json:"heard_age_ms"`
+	// Named is set if a tick of the current term has renewed the lease, less than one lease duration ago.
 	Named        bool   `json:"named"`
 	GateOpen     bool   `json:"gate_open"`
 	GateReason   string `json:"gate_reason"`
 	SetHashEqual bool   `json:"set_hash_equal"`
 	ExpiresInMS  uint64 `json:"expires_in_ms"`
-	Silenced     bool   `json:"silenced"`
+	// Silenced is set if the node's heartbeats arrive, but the leader no longer renews its lease for them.
+	Silenced bool `json:"silenced"`
 }
 
 // NodeRow converts an API node.

@@ -38,7 +38,7 @@ type PlacementExplanation struct {
 	Nodes []NodeExplanation `json:"nodes"`
 }
 
-// NodeExplanation says why the scheduler passes over a node.
+// NodeExplanation says why the scheduler does not choose a node for the dispatcher.
 type NodeExplanation struct {
 	Node string `json:"node"`
 	Code string `json:"code"`

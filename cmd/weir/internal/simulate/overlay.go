@@ -10,6 +10,13 @@ import (
 	"strings"
 )
 
+// testing/synctest gives a test fake time, but not a reproducible run. The runtime still makes random choices, such as the
+// order of maps and the case that a select takes, and its scheduler still depends on real time. A failure of one run in
+// thousands could then not be debugged.
+//
+// Go has no option for this, so simulate patches copies of a few files of the runtime, and builds the tests with go build
+// -overlay. The installed toolchain is not changed.
+
 // seedVariable seeds the patched runtime's random choices inside a testing/synctest bubble.
 const seedVariable = "WEIR_SIM_SEED"
 

@@ -61,7 +61,7 @@ func writeMessage(b *strings.Builder, message protoreflect.MessageDescriptor) {
 	b.WriteString("}\n")
 }
 
-// writeService relies on TypeScript merging interfaces of the same name.
+// writeService adds a service's methods to the interface Methods. TypeScript merges all declarations of that name.
 func writeService(b *strings.Builder, service protoreflect.ServiceDescriptor) {
 	b.WriteString("export interface Methods {\n")
 	for i := range service.Methods().Len() {

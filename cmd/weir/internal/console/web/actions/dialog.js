@@ -1,4 +1,4 @@
-// The dialog of all actions: a form, a dry run of what it says, and then the request.
+// The dialog that all actions share. It shows a form, makes a dry run of the form's values, and then sends the request.
 
 /** @import { Child } from "../lib/dom.js" */
 /** @import { Mutation } from "./request.js" */

@@ -1,4 +1,5 @@
-// Move, split and merge. The requests carry no expected epoch: its check precedes admission, and would hide the winner of a race.
+// Move, split and merge. The requests carry no expected epoch. The server checks that before admission, so a request that
+// loses a race would be rejected for its epoch, without naming the operator that won.
 
 /** @import * as api from "#api" */
 /** @import { Action } from "./dialog.js" */

@@ -22,7 +22,8 @@ const box = (edge, title, ...content) => h("div", { class: `outcome ${edge}` }, 
 const operatorOf = (opId) => query("Operators/GetOperator", { opId }).data?.operator;
 
 /**
- * Finds the operator that won a race. Most operators end within a fraction of a second, and then only their effect is rejected.
+ * Finds the operator that won a race. Most operators end within a fraction of a second. The losing request is then rejected for
+ * the state that the winner has left, and the rejection does not name the winner.
  * @param {ApiError} error
  */
 function winnerOf({ reason, facts: { operator, dispatcher } }) {

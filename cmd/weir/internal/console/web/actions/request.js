@@ -95,7 +95,8 @@ export class Request {
       } catch (error) {
         this.error = asApiError(error);
         this.uncertain ||= this.error.uncertain;
-        // REQUEST_TOO_OLD says nothing about the earlier attempts.
+        // If an earlier attempt may have been applied, REQUEST_TOO_OLD does not disprove that, so the outcome stays
+        // unknown.
         if (this.error.final && !(this.uncertain && this.error.reason === "REQUEST_TOO_OLD")) this.state = "rejected";
         else if (attempt === ATTEMPTS) this.state = "interrupted";
         else await sleep(RETRY_MS);

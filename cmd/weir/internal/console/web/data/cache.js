@@ -7,7 +7,7 @@ import { invalidate } from "../lib/frame.js";
 import { asApiError } from "./client.js";
 
 /**
- * A value with an error is the last one that could be loaded.
+ * If a result has both a value and an error, the value is the last one that could be loaded.
  * @template T
  * @typedef {{ data?: T, error?: ApiError }} Result
  */

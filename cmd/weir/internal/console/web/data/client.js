@@ -65,7 +65,7 @@ async function post(method, request, signal, headers) {
  * @returns {Promise<api.Methods[M]["response"]>}
  */
 export async function call(method, request, timeoutSeconds = 10) {
-  // The server's deadline comes first, because its error says more than a local timeout.
+  // Wait longer than the server's own deadline, because the server's error says more than a local timeout.
   const signal = AbortSignal.timeout((timeoutSeconds + 5) * 1000);
   try {
     return await (await post(method, request, signal, { "Grpc-Timeout": `${timeoutSeconds}S` })).json();

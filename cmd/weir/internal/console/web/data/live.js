@@ -30,7 +30,7 @@ export function followOwnership(wanted) {
 
 /** @param {AbortSignal} signal */
 async function follow(signal) {
-  // A list is faster than catching up after a pause of unknown length.
+  // After a pause of unknown length, listing again is faster than replaying the missed changes.
   let mustList = true;
   while (!signal.aborted) {
     try {

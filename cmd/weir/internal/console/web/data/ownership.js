@@ -175,7 +175,7 @@ export class Ownership {
 }
 
 /**
- * A failover passes through "absent", which must not erase the owner that was lost.
+ * Records a change of owner. In a failover the span is absent between its two owners, which must not erase the earlier one.
  * @param {Span} span
  * @param {string} from
  * @param {string} to

@@ -130,7 +130,7 @@ class Painter {
   }
 
   /**
-   * Shape carries the phase, because colour is taken by the owner. The legend in map.css must match.
+   * The cell's colour shows the owner, so its shape shows the phase. The legend in map.css must match.
    * @param {Span} span
    * @param {number} x
    * @param {number} y

@@ -10,7 +10,7 @@ import { changefeedLink, entryLink, nodeLink } from "../ui/links.js";
 import { barrierState, barrierTitle, copyProgress, copyTitle, operatorState, operatorTitle } from "../ui/status.js";
 import { bar, errorNote, loaded, note, section, toned } from "../ui/widgets.js";
 
-/** Of each kind. The oldest come first, and those are the ones that may be stuck. */
+/** How many items of each kind are shown. The oldest come first, because those may be stuck. */
 const SHOWN = 6;
 
 /**

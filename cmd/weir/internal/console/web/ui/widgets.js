@@ -1,4 +1,5 @@
-// The building blocks of pages. Grey is healthy, amber ends by itself, and red needs a person.
+// The building blocks of pages. Grey marks what is healthy, amber a problem that ends by itself, and red one that needs a
+// person.
 
 /** @import { Result } from "../data/cache.js" */
 /** @import { ApiError } from "../data/client.js" */
