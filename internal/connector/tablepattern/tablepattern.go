@@ -20,7 +20,7 @@ func MatchAny(patterns []string, table fsm.TableRef) bool {
 }
 
 // Overlap reports whether some table could match both patterns. It does not consider tables whose names contain a dot. A
-// pattern can match those across the dot, so nearly all patterns would overlap.
+// table in public can be named east.x, so every pattern would otherwise overlap public.*.
 func Overlap(a, b string) bool {
 	schemaA, nameA := split(a)
 	schemaB, nameB := split(b)
