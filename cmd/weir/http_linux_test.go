@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/weir-project/weir/internal/doctest"
 	"github.com/weir-project/weir/internal/identity"
 )
 
@@ -108,9 +109,9 @@ func TestChromiumAuthenticatesWithTLS(t *testing.T) {
 	run := func(script string, env ...string) string {
 		return runBash(t, home, `weir() { "$WEIR" "$@"; }; `+script, append(env, "HOME="+home, "WEIR="+self, asProgram+"=1")...)
 	}
-	blocks := codeBlocks(t, "security.md", "sh")
-	issued := run("weir tls ca\n" + substitute(t, blocks[0], "192.0.2.1", "127.0.0.1"))
-	run(blocks[1], "PASSWORD="+regexp.MustCompile(`password (\S+)`).FindStringSubmatch(issued)[1])
+	examples := doctest.Read(t, "../../docs/security.md")
+	issued := run("weir tls ca\n" + substitute(t, examples[0].Commands, "192.0.2.1", "127.0.0.1"))
+	run(examples[1].Commands, "PASSWORD="+regexp.MustCompile(`password (\S+)`).FindStringSubmatch(issued)[1])
 	server := identity.Identity{Name: "s1", Role: identity.Server}
 	address, _, log := startHTTPServer(t, server.FilesIn(filepath.Join(home, "tls")), "--log-level", "debug")
 	_, port, _ := net.SplitHostPort(address)

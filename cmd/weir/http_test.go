@@ -4,7 +4,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/doctest"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/identitytest"
 )
@@ -23,17 +23,6 @@ func needPrograms(t *testing.T, names ...string) {
 			t.Skipf("%s is not installed", name)
 		}
 	}
-}
-
-// codeBlocks returns the contents of a page's fenced blocks of one language.
-func codeBlocks(t *testing.T, page, language string) (blocks []string) {
-	text, err := os.ReadFile(filepath.Join("../../docs", page))
-	require.NoError(t, err)
-	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		blocks = append(blocks, m[1])
-	}
-	require.NotEmpty(t, blocks)
-	return blocks
 }
 
 // substitute points an example at the test's own server.
@@ -70,7 +59,7 @@ func startHTTPServer(t *testing.T, files identity.Files, flags ...string) (addre
 	return regexp.MustCompile(`HTTP API: address=https?://([^/]+)/`).FindStringSubmatch(log.String())[1], cmd, log
 }
 
-// Each example of docs/http.md must print the block that follows it, in which white space is ignored and … is any text.
+// Each example of docs/http.md must print the block that follows it.
 func TestCurlExamples(t *testing.T) {
 	needPrograms(t, "bash", "curl")
 	ca := identitytest.New(t)
@@ -85,15 +74,9 @@ func TestCurlExamples(t *testing.T) {
 	require.NotNil(t, console, out)
 	require.Contains(t, runBash(t, "", "curl -sSf "+console[1]), "<title>")
 
-	const separator = "END OF EXAMPLE"
-	script := strings.Join(codeBlocks(t, "http.md", "sh"), "echo "+separator+"\n")
-	script = substitute(t, substitute(t, script, "http://127.0.0.1:7441", console[1]), "192.0.2.1:7441", secure)
-	printed := strings.Split(runBash(t, t.TempDir(), script,
-		"WEIR_TLS_CA="+operator.CA, "WEIR_TLS_CERT="+operator.Cert, "WEIR_TLS_KEY="+operator.Key), separator)
-	shown := codeBlocks(t, "http.md", "text")
-	require.Len(t, printed, len(shown))
-	compact := func(s string) string { return strings.Join(strings.Fields(s), "") }
-	for i, want := range shown {
-		require.Regexp(t, "^"+strings.ReplaceAll(regexp.QuoteMeta(compact(want)), "…", ".*")+"$", compact(printed[i]))
-	}
+	examples := doctest.Read(t, "../../docs/http.md")
+	script := substitute(t, examples.Script(), "http://127.0.0.1:7441", console[1])
+	script = substitute(t, script, "192.0.2.1:7441", secure)
+	printed := runBash(t, t.TempDir(), script, "WEIR_TLS_CA="+operator.CA, "WEIR_TLS_CERT="+operator.Cert, "WEIR_TLS_KEY="+operator.Key)
+	examples.Check(t, printed)
 }
