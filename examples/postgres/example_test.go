@@ -1,4 +1,4 @@
-// Package postgres tests the commands in the example's README.
+// Package postgres tests the commands in the example's README, and those of the tutorial, which uses the example's scripts.
 package postgres
 
 import (
@@ -12,14 +12,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestFiveCommands runs the README's commands verbatim.
-func TestFiveCommands(t *testing.T) {
+func needPostgreSQL(t *testing.T) {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("starts two PostgreSQL servers and a whole Weir")
 	}
 	if found, err := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); (err != nil || len(found) == 0) && os.Getenv("CI") != "true" {
 		t.Skip("PostgreSQL is not installed")
 	}
+}
+
+// TestFiveCommands runs the README's commands verbatim.
+func TestFiveCommands(t *testing.T) {
+	needPostgreSQL(t)
 	readme, err := os.ReadFile("README.md")
 	require.NoError(t, err)
 	block := regexp.MustCompile("(?s)```bash\n(.*?)```").FindSubmatch(readme)
@@ -35,5 +40,5 @@ func TestFiveCommands(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 4, strings.Count(string(out), " is equal: "))
 	require.Contains(t, string(out), "pgbench_accounts is equal: 100000 rows")
-	require.Contains(t, string(out), "everything has ended")
+	require.Contains(t, string(out), "everything has stopped")
 }

@@ -11,8 +11,8 @@ var catalog = []section{
 			"An election is running, or quorum is lost.",
 			"Find missing servers with `weir cluster status --stale`.",
 		},
-		{"LEADER_UNREACHABLE", "Forwarding failed.", "Check the API ports between servers."},
-		{"NOT_READY NOT_BOOTSTRAPPED SHUTTING_DOWN", "The server is starting or stopping.", "Wait, or use another."},
+		{"LEADER_UNREACHABLE", "A follower could not forward the request to the leader.", "Check the API ports between servers."},
+		{"NOT_READY NOT_BOOTSTRAPPED SHUTTING_DOWN", "The server is starting or stopping.", "Wait, or use another server."},
 		{"TRANSFERRING TRANSFER_IN_PROGRESS STALE_TERM", "Leadership is changing.", "Retry."},
 		{"OVERLOADED", "Too many requests are queued.", "Back off."},
 		{"INDEX_NOT_REACHED DEADLINE", "The call timed out.", "Raise `--timeout`, and check the leader's disk and load."},
@@ -24,8 +24,12 @@ var catalog = []section{
 			"The request predates the [deduplication window](api.md#request-ids).",
 			"Check whether it took effect, then use a new id.",
 		},
-		{"REQUEST_TOO_NEW", "The timestamp is ahead of log time.", "Check that this is the right cluster, and use a new id."},
-		{"REQUEST_ID_REUSED", "The id belongs to another request.", "Use a new id."},
+		{
+			"REQUEST_TOO_NEW",
+			"The request's timestamp is ahead of the cluster's clock.",
+			"Check that this is the right cluster, and use a new id.",
+		},
+		{"REQUEST_ID_REUSED", "The request id was already used for a different request.", "Use a new id."},
 		{"UNKNOWN_REQUEST", "The request was never applied, or its response was evicted.", "Inspect the affected object."},
 		{"STILL_RUNNING", "The operation outlasted the wait, and continues.", "Wait again."},
 		{
@@ -35,9 +39,9 @@ var catalog = []section{
 		},
 	}},
 	{"Rejected requests", "Commands exit with 3.", []entry{
-		{"OPERATOR_EXISTS", "Another operator was admitted first.", "Wait for it, or cancel it."},
+		{"OPERATOR_EXISTS", "Another operator for this dispatcher was admitted first.", "Wait for it, or cancel it."},
 		{"ALREADY_OWNED", "The dispatcher is already placed.", "Move it instead."},
-		{"NOT_OWNER EPOCH_MISMATCH", "The placement is not the expected one.", "Check `weir dispatcher get`."},
+		{"NOT_OWNER EPOCH_MISMATCH", "The owner or epoch differs from `--from` or `--expect-epoch`.", "Check `weir dispatcher get`."},
 		{"SAME_NODE NODE_DRAINING", "The destination is the owner, or is draining.", "Choose another node."},
 		{"DISPATCHER_PINNED", "A pin allows the dispatcher only on one node.", "Run `weir dispatcher unpin`, or start that node."},
 		{"LABELS_MISSING", "The node, or every available one, lacks a required label.", "Label a node with `weir node set`, or choose another."},
@@ -53,30 +57,30 @@ var catalog = []section{
 			"Check its name or id.",
 		},
 		{"CHANGEFEED_EXISTS TABLE_EXISTS", "The name is in use, or still being removed.", "Use another name or sink, or wait."},
-		{"CHANGEFEED_PAUSED CHANGEFEED_NOT_PAUSED", "The changefeed has the wrong status.", "Resume or pause it first."},
+		{"CHANGEFEED_PAUSED CHANGEFEED_NOT_PAUSED", "The command needs a running, or a paused, changefeed.", "Resume or pause it first."},
 		{"CHANGEFEED_FAILED", "An error stopped the changefeed.", "[Fix it and resume](runbook.md#a-changefeed-has-failed)."},
 		{"NODE_FENCED NODE_EXPIRED STALE_INCARNATION", "The incarnation is fenced or has ended.", "Use another node, or restart this one."},
-		{"NODE_LIVE", "Another process has the name.", "Stop it, or change `--node`."},
+		{"NODE_LIVE", "A running node has this name.", "Stop it, or change `--node`."},
 		{"NODE_NOT_DRAINING NOT_DRAINED", "The drain has not started, or not finished.", "Check `weir node get`."},
-		{"START_TOO_OLD", "The position is already replicated.", "Start later, or [rewind](runbook.md#rewind-a-changefeed)."},
+		{"START_TOO_OLD", "The changefeed has already passed the start position.", "Start later, or [rewind](runbook.md#rewind-a-changefeed)."},
 		{
 			"REWIND_ACROSS_DDL",
 			"The rewind may cross an irreversible schema change.",
 			"Use the position in the message, or recreate the changefeed.",
 		},
 		{"NOT_RUNNING", "Only a running dispatcher can be split.", "Place it first."},
-		{"SPANS_DO_NOT_TILE", "The spans do not cover the dispatcher's exactly.", "Take its bounds from `weir dispatcher get`."},
+		{"SPANS_DO_NOT_TILE", "The new spans do not cover the dispatcher's span exactly.", "See `weir dispatcher get`."},
 		{"NOT_ADJACENT OTHER_CHANGEFEED", "A merge needs adjacent spans of one table.", "Check `weir dispatcher list`."},
-		{"TRIGGER_DISPATCHER", "A trigger can only be added or moved.", "Choose another dispatcher."},
+		{"TRIGGER_DISPATCHER", "A trigger dispatcher cannot be split, merged or removed.", "Choose another dispatcher."},
 		{"BARRIER_WRITING", "A barrier of the dispatcher or table is being written.", "Retry once the barrier is written."},
 		{"ITEM_REFUSED ITEMS_REFUSED", "Part of a batch was rejected.", "Correct it, or omit `--all-or-nothing`."},
-		{"STALE_PERMISSION NOT_UNDECIDED", "The barrier's state has changed.", "Check `weir barrier get`."},
-		{"INDEX_TOO_OLD INDEX_NOT_YET HASH_NOT_KEPT", "The index is outside the retained range.", "Choose one inside it."},
+		{"STALE_PERMISSION NOT_UNDECIDED", "The barrier no longer needs this decision.", "Check `weir barrier get`."},
+		{"INDEX_TOO_OLD INDEX_NOT_YET HASH_NOT_KEPT", "The log index is outside the retained range.", "Choose one inside it."},
 		{"WATCH_EXPIRED", "The server no longer has the changes that a watch needs.", "List again, and [watch](api.md#watch) from there."},
 		{"LIMIT_REACHED", "A [limit](limits.md#policy) is reached.", "Free capacity, or raise the limit."},
-		{"FEATURE_LEVEL", "The feature level, or a server's version, is too low.", "[Upgrade](operations.md#upgrade)."},
+		{"FEATURE_LEVEL", "The request needs a higher [feature level](releases.md#feature-levels).", "[Upgrade](operations.md#upgrade)."},
 		{"OLD_NODES_MAY_WRITE", "Leases from before a restore may still be valid.", "Wait a minute."},
-		{"SERVER_EXISTS", "The id belongs to another data directory.", "[Replace the server](operations.md#replace-a-server)."},
+		{"SERVER_EXISTS", "The server id is taken by another data directory.", "[Replace the server](operations.md#replace-a-server)."},
 		{"QUORUM_AT_RISK", "Too few remaining voters are caught up.", "Restart or remove the named servers first."},
 		{
 			"TRANSFER_FAILED",
@@ -93,12 +97,12 @@ var catalog = []section{
 		{"MALFORMED", "The named field is invalid.", "Correct it."},
 		{"COMMAND_TOO_LARGE TOO_LARGE", "The request exceeds one log entry.", "Send fewer tables or spans."},
 		{"UNKNOWN_TABLE", "The changefeed or source lacks the table.", "Correct the name, or pass `--unseen` and create the table later."},
-		{"TABLE_NOT_PUBLISHED", "The stream lacks the table's earlier changes.", "Omit `--start`, or use `--start now`."},
+		{"TABLE_NOT_PUBLISHED", "The table was not published at the start position.", "Omit `--start`, or use `--start now`."},
 		{"TOO_FEW_KEYS", "The table has too few keys to split.", "Lower `split=`, or use `at=`."},
 		{"INVALID_SOURCE INVALID_SINK", "The [URI](databases.md#uris) is invalid.", "Correct it."},
 		{
 			"UNSUPPORTED_SOURCE UNSUPPORTED_SINK",
-			"The node lacks the URI scheme.",
+			"The node does not support the URI's scheme.",
 			"Correct the URI, or make all nodes advertise their schemes and resume.",
 		},
 		{"SCENARIO_DIFFERS", "A scenario's output is unexpected.", "Read the printed diff."},
@@ -126,7 +130,7 @@ var catalog = []section{
 		{
 			"TLS_CERT_WRONG_NAME TLS_CERT_WRONG_ROLE PERMISSION_DENIED",
 			"The certificate has the wrong [name or role](security.md#roles).",
-			"Use the one in the message.",
+			"Use the certificate that the message names.",
 		},
 		{"TLS_CERT_REJECTED", "The peer rejected a certificate that is valid here.", "Compare clocks and CA bundles."},
 		{"TLS_CERT_REVOKED", "The certificate's name is [revoked](security.md#revocation).", "Use another name, or run `weir tls unrevoke`."},
@@ -164,7 +168,7 @@ var catalog = []section{
 		},
 		{
 			"SOURCE_INSTALL_OUTDATED",
-			"The event triggers are those of an earlier release. The changefeed keeps working.",
+			"The event triggers are those of release 40eab12 or 6a412ac. The changefeed keeps working.",
 			"[Install them again](databases.md#upgrade-the-event-triggers).",
 		},
 		{
@@ -180,10 +184,10 @@ var catalog = []section{
 		{"TABLE_NOT_REPLICABLE", "The WAL omits changes of the table.", "Run the `ALTER TABLE` in the message, or `weir table drop`."},
 		{"SOURCE_ENCODING ROW_TOO_LARGE", "A value is not UTF-8, or a row exceeds 512 MiB as text.", "Correct the row, then `weir table copy`."},
 		{"COPY_NEEDED COPY_DEFERRED", "The table is about to be copied again.", "Wait."},
-		{"NEEDS_PGOUTPUT", "The changefeed reads wal2json.", "[Migrate it](databases.md#migrate-from-wal2json)."},
+		{"NEEDS_PGOUTPUT", "The changefeed reads wal2json.", "[Migrate it](wal2json.md#migrate-to-pgoutput)."},
 		{
 			"WAL2JSON_FALLBACK",
-			"A warning: the new changefeed cannot read pgoutput, so it [loses `NaN`, among other limits](databases.md#migrate-from-wal2json).",
+			"A warning: the new changefeed cannot read pgoutput, so it [loses `NaN`, among other limits](wal2json.md#a-postgresql-source).",
 			"Remove the named cause, and migrate the changefeed.",
 		},
 		{
@@ -196,11 +200,11 @@ var catalog = []section{
 		{"PLUGIN_SWITCH", "A dispatcher of a migrated changefeed restarts once.", "Wait."},
 		{
 			"PUBLICATION_LOST SOURCE_DIVERGED",
-			"The publication is gone, or the source has failed over.",
+			"The publication is gone, or the source [has failed over](runbook.md#the-source-has-failed-over).",
 			"[Copy all tables again](runbook.md#a-replication-slot-is-lost).",
 		},
 		{"COPY_OUTDATED", "The schema changed before the table was copied.", "[Copy it again](runbook.md#copy-a-table-again)."},
-		{"SLOT_LOST", "Required WAL was discarded.", "[Copy all tables again](runbook.md#a-replication-slot-is-lost)."},
+		{"SLOT_LOST", "The source discarded WAL that is still needed.", "[Copy all tables again](runbook.md#a-replication-slot-is-lost)."},
 		{
 			"START_BEYOND_WAL",
 			"The position is beyond the WAL; resuming later would skip changes.",
@@ -208,13 +212,13 @@ var catalog = []section{
 		},
 		{
 			"SLOT_IN_USE",
-			"The slot has an owner, or its removal predates a restore.",
+			"A changefeed may still use the slot, or its removal began before a restore.",
 			"If no cluster needs it, run `weir source slots URI --drop SLOT`.",
 		},
 		{
 			"SLOT_CLEANUP_FAILED",
 			"A removed changefeed's slot still retains WAL.",
-			"Restore a current agent's access, or remove with `--keep-slot` if the source is gone.",
+			"Restore the agents' access to the source, or remove the changefeed with `--keep-slot` if the source is gone.",
 		},
 	}},
 	{"Sinks", "", []entry{
@@ -224,7 +228,7 @@ var catalog = []section{
 			"A copy would mix with the sink table's rows.",
 			"Pass `--existing-rows`, or run `weir table copy` if the table is skipped.",
 		},
-		{"SCHEMA_MISMATCH", "The sink table differs.", "Run the statement in the message."},
+		{"SCHEMA_MISMATCH", "The sink table's definition differs from the source's.", "Run the statement in the message."},
 		{
 			"KEY_NOT_SPLITTABLE", "The sink treats different spellings of a key as equal, as with `citext`, so the table must have one span.",
 			"Omit the split. If the table is skipped, merge its dispatchers and run `weir table copy`.",
@@ -269,7 +273,7 @@ var catalog = []section{
 		},
 		{"SINK_BUSY", "Another process, often a paused agent, holds a lock.", "Stop that process."},
 		{"SINK_UNREACHABLE SINK_DENIED", "The agent cannot use the sink.", "Check the address, TLS options, password and privileges."},
-		{"SINK_UNFIT", "The fencing self-test failed.", "Connect without a proxy, and grant the named privilege."},
+		{"SINK_UNFIT", "The sink failed the test that it enforces fencing.", "Connect without a proxy, and grant the named privilege."},
 		{
 			"SINK_ERROR START_TIMEOUT START_FAILED",
 			"Writes keep failing, or the source or sink did not open.",
@@ -282,7 +286,7 @@ var catalog = []section{
 		},
 		{
 			"SINK_NOT_FENCED WRITE_TIME_TOO_LONG",
-			"The sink does not fit the changefeed or lease.",
+			"The sink checks no tokens although the changefeed says so, or its maximum write time does not fit in the lease.",
 			"Recreate the changefeed with the sink's actual properties.",
 		},
 		{"CLOSING CLOSE_OVERDUE", "A sink is still closing, or hung until the agent exited.", "Check the sink, and restart the agent."},
@@ -290,18 +294,18 @@ var catalog = []section{
 	{"After a restore", "", []entry{
 		{
 			"SINK_DIVERGED",
-			"The sink has lost commits that cannot be replayed. After a restore of the cluster also: the changefeed was rewound or " +
+			"The sink has lost commits that cannot be replayed. After a restore, it can also mean that the changefeed was rewound or " +
 				"recreated after the backup, the sink is older than the backup, or `weir_barriers` lacks a row.",
 			"[Copy all tables again](runbook.md#a-sink-went-back-or-was-replaced).",
 		},
 		{
 			"TABLE_BEHIND",
-			"The changefeed continued without this table.",
+			"After the backup, the changefeed continued without this table.",
 			"Run `weir table drop` and resume. Once caught up, [copy it again](runbook.md#copy-a-table-again) if needed.",
 		},
 		{
 			"TABLE_NOT_IN_BACKUP",
-			"The backup lacks the listed tables.",
+			"The listed tables were added after the backup.",
 			"Resume, and [copy again](runbook.md#copy-a-table-again) those that you need.",
 		},
 		{"GENERATION_NOT_NEW", "The clock went back after the restore.", "Correct it and restart the server, or restore again."},
@@ -322,8 +326,8 @@ var catalog = []section{
 		},
 		{"DISPATCHER_NOT_RUNNING", "A dispatcher is unplaced, starting or stopping.", "If this lasts, run `weir dispatcher explain`."},
 		{"NO_LIVE_NODE", "Every node is down, fenced or draining.", "Start an agent, or clear a drain."},
-		{"NO_CAPABLE_NODE", "No node runs tasks, or supports both URI schemes.", "Start a current agent or a suitable worker."},
-		{"NODE_UNREACHABLE", "An owner sends no heartbeats.", "Wait for it to expire."},
+		{"NO_CAPABLE_NODE", "No node runs tasks, or supports both URI schemes.", "Start `weir agent`, or a suitable worker."},
+		{"NODE_UNREACHABLE", "A node that owns dispatchers sends no heartbeats.", "Wait for it to expire."},
 		{
 			"CRASH_LOOP", "Nodes keep dying soon after they start a dispatcher, which backs off and counts toward `fail_after`.",
 			"Read the named node's log, and raise its memory limit if a large row or transaction exceeds it.",
@@ -340,7 +344,7 @@ var catalog = []section{
 			"Complete any partial change, and [decide](runbook.md#a-barrier-needs-a-decision).",
 		},
 	}},
-	{"Verification", "See [verification](verification.md). A table that is not compared can also have the code of its copy or skip.", []entry{
+	{"Verification", "See [verification](verification.md). A table that is being copied or is skipped has that reason.", []entry{
 		{"REPLICA_DIFFERS", "A table differs between source and sink.", "[Find the cause and repair it](runbook.md#a-replica-differs)."},
 		{"VERIFICATION_INCOMPLETE", "No difference was found, but not everything was compared.", "See each table's reason, and verify again."},
 		{"NOT_COMPARABLE", "The source is not PostgreSQL, or the sink is not built in.", "Compare the data with a tool of your own."},
@@ -381,7 +385,7 @@ var catalog = []section{
 		{"OPERATOR_STUCK", "An operator is past its deadline.", "See [the runbook](runbook.md#an-operator-or-barrier-is-stuck)."},
 	}},
 	{"Nodes and leases", "", []entry{
-		{"LEASE_LAPSED", "No acknowledgement arrived in time.", "If this recurs, check the network and the servers' disks and load."},
+		{"LEASE_LAPSED", "No heartbeat was acknowledged in time.", "If this recurs, check the network and the servers' disks and load."},
 		{"LEASE_MARGIN", "The remaining lease is shorter than one write.", "If this recurs, raise the agent's `--lease`."},
 		{"CLOCK_STALLED CLOCK_WENT_BACK", "The machine was probably suspended or migrated.", "Avoid such machines."},
 		{"NODE_EXITED STUCK", "The node crashed, or was fenced by `fence_stuck`.", "Read its log."},
@@ -411,7 +415,11 @@ var catalog = []section{
 		{"APPLY", "The state machine has a bug (72).", "Keep the directory and log, and report it."},
 		{"STORE", "The disk failed, one write took over 5 s, or an entry that is not applied yet is damaged (73).", "Fix it and restart."},
 		{"SNAPSHOT", "A received snapshot is unreadable (74).", "Run the leader's version, or report a bug."},
-		{"CLUSTER", "The directory is lost, another cluster's or from before a restore, or a generation cannot begin (75).", "Follow the message."},
+		{
+			"CLUSTER",
+			"The data directory is empty, belongs to another cluster or predates a restore, or a generation cannot begin (75).",
+			"Follow the message.",
+		},
 		{"LEADERSHIP", "The leader could neither commit nor step down (76).", "Check its disk and restart."},
 		{"SERVER_REMOVED", "The server was removed, and its id cannot be reused (77).", "Disable its unit and delete its directory."},
 		{
@@ -441,8 +449,8 @@ var catalog = []section{
 		{"EXIT_TOO_RECENT", "An exited node's writes may be in flight.", "The leader waits."},
 		{
 			"STALE_CHECKPOINT CHECKPOINT_TOO_FAR STALE_EXPIRE ALREADY_BOOTSTRAPPED",
-			"The leader proposed from an outdated state.",
-			"It reevaluates.",
+			"The leader's proposal was outdated when it was applied.",
+			"The leader decides again from the current state.",
 		},
 		{
 			"REPORT_STALE BARRIER_PASS BARRIER_RETRY BARRIER_FORGET BARRIER_UNWRITTEN EARLIER_EVENT_OPEN SET_MISMATCH",
