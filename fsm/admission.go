@@ -1,5 +1,20 @@
 package fsm
 
+// Users, the scheduler and schema changes all request changes to dispatchers, concurrently and through any server. If two of
+// those changes ran at once, a dispatcher could be started on two nodes, or be revived after its table was dropped.
+//
+// Each dispatcher therefore has one slot, and an operator occupies that slot from its admission until it finishes. A request is
+// decided in three steps:
+//
+//  1. AdmitOperator.apply validates the request and resolves its names. The request's kind selects a column of admissionTable.
+//  2. slotOf classifies the dispatcher by the content of its slot, which selects a row.
+//  3. admit performs the action in that cell: it starts an operator, replaces the running one by a removal, or rejects the
+//     request and names the operator that is in its way.
+//
+// The check and the update happen in one call of Apply, so of any number of racing requests, the first in the log wins. Checking
+// on the leader before proposing would not be enough: two requests could both pass the check before either is committed, or pass
+// it on two successive leaders.
+
 // Slot is a row of the admission table: the operator in a dispatcher's slot or, if the slot is empty, the state of its
 // placement.
 type Slot uint8
@@ -33,9 +48,9 @@ type RequestKind uint8
 
 // The columns of the admission table.
 const (
-	RequestAdd      RequestKind = iota + 1
-	RequestMove                 // from a named node, or from any owner
-	RequestMoveFrom             // without an origin: the dispatcher must be absent
+	RequestAdd        RequestKind = iota + 1
+	RequestMove                   // from a named node, or from any owner
+	RequestMoveAbsent             // a move without an origin, which requires the dispatcher to be absent
 	RequestSplit
 	RequestMerge // as one of its sources
 	RequestRemove
@@ -46,7 +61,7 @@ const (
 // String returns the column's name.
 func (a RequestKind) String() string {
 	return enumName([]string{
-		RequestAdd: "add", RequestMove: "move", RequestMoveFrom: "move-from-nowhere", RequestSplit: "split", RequestMerge: "merge",
+		RequestAdd: "add", RequestMove: "move", RequestMoveAbsent: "move-from-nowhere", RequestSplit: "split", RequestMerge: "merge",
 		RequestRemove: "remove", RequestDrop: "drop", RequestCancel: "cancel",
 	}, a)
 }
@@ -73,8 +88,8 @@ const (
 	nothingToStop                 // NO_SUCH_OPERATOR, or OPERATOR_FINISHED
 )
 
-// admissionTable maps a dispatcher's slot and a request to an action. This table alone enforces that a dispatcher has at
-// most one operator.
+// admissionTable maps a dispatcher's slot and a request to an action. This table alone enforces that a dispatcher has at most one
+// operator. Request kinds are numbered from 1, so the first cell of each row is unused.
 func admissionTable() [SlotHeld + 1][RequestCancel + 1]rule {
 	const (
 		exists = rejectExists
@@ -100,7 +115,8 @@ func admissionTable() [SlotHeld + 1][RequestCancel + 1]rule {
 // Cell names a cell of the admission table.
 type Cell struct {
 	Slot Slot
-	Ask  RequestKind
+	// Ask is the kind of the request, which selects the column.
+	Ask RequestKind
 }
 
 // String formats the cell as "row x column".
@@ -110,8 +126,8 @@ func (c Cell) String() string { return c.Slot.String() + " x " + c.Ask.String() 
 func AdmissionCells() []Cell {
 	var cells []Cell
 	for slot := SlotFreeAbsent; slot <= SlotHeld; slot++ {
-		for ask := RequestAdd; ask <= RequestCancel; ask++ {
-			cells = append(cells, Cell{slot, ask})
+		for request := RequestAdd; request <= RequestCancel; request++ {
+			cells = append(cells, Cell{slot, request})
 		}
 	}
 	return cells
@@ -160,20 +176,20 @@ type admissionArgs struct {
 	to      Node
 	spans   []Span
 	targets []Destination
-	drop    bool
+	drop    bool // the removal is part of dropping a table
 	cancel  OpID
 }
 
 // admit looks up the request's cell and performs its action.
-func (s *State) admit(row Dispatcher, ask RequestKind, a admissionArgs, x entryContext) Verdict {
+func (s *State) admit(row Dispatcher, request RequestKind, a admissionArgs, x entryContext) Verdict {
 	slot := s.slotOf(row)
 	if s.trace != nil {
-		s.trace(Cell{slot, ask})
+		s.trace(Cell{slot, request})
 	}
 	inSlot, _ := s.operators.get(row.Slot)
 	conflict := operatorFacts(inSlot)
 	conflict.Dispatcher = row.ID // a merge holds several dispatchers; report the requested one
-	switch admissionTable()[slot][ask] {
+	switch admissionTable()[slot][request] {
 	case admitAdd:
 		return s.startAdd(row, a, x)
 	case admitMove:
@@ -222,6 +238,7 @@ func cancelFacts(op Operator, result OpResult) Facts {
 	return f
 }
 
+// upgradeToDrop records that a running removal has become part of dropping the dispatcher's table.
 func (s *State) upgradeToDrop(op Operator, drop bool) Operator {
 	if drop && !op.Drop {
 		op.Drop = true
@@ -230,6 +247,7 @@ func (s *State) upgradeToDrop(op Operator, drop bool) Operator {
 	return op
 }
 
+// ownerFacts describes a dispatcher and its current placement, if it has one.
 func (s *State) ownerFacts(row Dispatcher) Facts {
 	f := Facts{Dispatcher: row.ID, Epoch: row.Epoch, Incarnation: row.Incarnation}
 	if n, ok := s.NodeOf(row.Incarnation); ok && row.Phase != Absent {
@@ -238,14 +256,14 @@ func (s *State) ownerFacts(row Dispatcher) Facts {
 	return f
 }
 
-// The order of checks determines the reason of a rejection: unknown names, expected epoch, changefeed status, admission
-// table, limits.
+// A request can be wrong in several ways, and the first failed check determines the reason that the client sees. The order is:
+// unknown names, expected epoch, changefeed status, admission table, limits.
 func (m *AdmitOperator) apply(s *State, x entryContext) Verdict {
-	ask, v := m.classify()
+	request, v := m.classify()
 	if !v.OK() {
 		return v
 	}
-	if ask == RequestMerge {
+	if request == RequestMerge {
 		return s.admitMerge(m, x)
 	}
 	row, ok := s.Dispatcher(m.Dispatcher)
@@ -262,12 +280,13 @@ func (m *AdmitOperator) apply(s *State, x entryContext) Verdict {
 	if m.ExpectEpoch != 0 && m.ExpectEpoch != row.Epoch {
 		return rejected(EpochMismatch, s.ownerFacts(row))
 	}
-	if v := s.checkFeedOf(row, ask); !v.OK() {
+	if v := s.checkFeedOf(row, request); !v.OK() {
 		return v
 	}
-	return s.admit(row, ask, a, x)
+	return s.admit(row, request, a, x)
 }
 
+// classify returns the request's column in the admission table. It rejects a request whose fields do not fit its kind.
 func (m *AdmitOperator) classify() (RequestKind, Verdict) {
 	nodes := m.To != "" || m.From != "" || m.FromAny
 	spans := len(m.Spans)+len(m.SplitKeys)+len(m.Targets) > 0
@@ -277,7 +296,7 @@ func (m *AdmitOperator) classify() (RequestKind, Verdict) {
 		return RequestAdd, accepted(Facts{})
 	case m.Op == OpMove && one && !spans && m.To != "" && (m.From == "" || !m.FromAny):
 		if m.From == "" && !m.FromAny {
-			return RequestMoveFrom, accepted(Facts{})
+			return RequestMoveAbsent, accepted(Facts{})
 		}
 		return RequestMove, accepted(Facts{})
 	case m.Op == OpRemove && one && !spans && !nodes:
@@ -325,11 +344,11 @@ func (m *AdmitOperator) resolveNodes(s *State, a *admissionArgs) Verdict {
 
 // checkFeedOf rejects requests that would start work in a changefeed that is stopped or being removed, and any request for a
 // trigger other than Add and Move.
-func (s *State) checkFeedOf(row Dispatcher, ask RequestKind) Verdict {
+func (s *State) checkFeedOf(row Dispatcher, request RequestKind) Verdict {
 	t, _ := s.Table(row.Table)
 	feed, _ := s.ChangefeedByID(t.Changefeed)
-	starts := ask != RequestRemove && ask != RequestDrop && ask != RequestCancel
-	places := ask == RequestAdd || ask == RequestMove || ask == RequestMoveFrom
+	starts := request != RequestRemove && request != RequestDrop && request != RequestCancel
+	places := request == RequestAdd || request == RequestMove || request == RequestMoveAbsent
 	switch {
 	case feed.stopped() && starts:
 		return rejected(feed.stoppedReason(), feedFacts(feed))
@@ -433,7 +452,8 @@ func (s *State) notRunning(id OpID) Verdict {
 // maxItems bounds the size of an AdmitMany.
 const maxItems = 256
 
-// Items are admitted in order. An all-or-nothing batch runs on a fork, which replaces the state if every item is admitted.
+// Items are admitted in order, so a later item sees the effects of earlier ones. A rejected command must leave the state
+// unchanged. An all-or-nothing batch therefore runs on a fork, which replaces the state only if every item is admitted.
 func (m *AdmitMany) apply(s *State, x entryContext) Verdict {
 	if len(m.Items) == 0 || len(m.Items) > maxItems {
 		return rejected(LimitReached, limitFacts("operators in one request", uint64(len(m.Items)), maxItems))

@@ -1,5 +1,14 @@
 package fsm
 
+// Every change to the state takes this path. A log entry holds a batch of proposals, and each proposal goes through four steps:
+//
+//  1. If it is a retry of a request that was already decided, it gets the stored verdict (request.go).
+//  2. precheck rejects it if its proposer is no longer the leader, or if the cluster is not ready for the command.
+//  3. The command validates itself and updates the state. Barriers that it has unblocked then advance (barrier.go).
+//  4. The verdict is stored for retries.
+//
+// A rejection is an ordinary result, not an error: every server reaches the same one, and continues with the next proposal.
+
 // entryContext describes the log entry and the proposal that carry the command being applied.
 type entryContext struct {
 	index, term uint64
@@ -41,6 +50,8 @@ func (s *State) applyProposal(e Entry, p *Proposal) Verdict {
 	return v
 }
 
+// precheck runs the checks that apply to every command. A leader builds commands from what it has observed during its term, such
+// as heartbeats, so a command counts only if it was appended in that term, and after the term's BeginTerm.
 func (s *State) precheck(e Entry, p *Proposal) Verdict {
 	_, begins := p.Command.(*BeginTerm)
 	if p.Term != e.Term || (!begins && p.Term != s.meta.Term) {

@@ -1,20 +1,35 @@
 package fsm
 
-// The first counted "waiting" report opens a barrier. When every participant has reached it, one of them is granted the
-// write permission. Its "written" report applies the schedule effects and releases the others. Once all have passed, only
-// a record remains. A skipped sync point ends earlier; see endsWithoutLatecomers.
+// The spans of a table are replicated by different dispatchers, each at its own pace. A schema change must nevertheless reach the
+// sink after all rows that precede it in the source's log, and before all rows that follow it. The dispatchers therefore meet at
+// a barrier, and any of them may be moved, split, merged or lost while it waits there.
 //
-//	collecting --covered--> writing --written--> passing --all passed--> ended (written)
-//	    ^                      |                    ^
-//	    +--holder ended--------+--holder ended,     +--decided: written, skip
-//	    |                          unknown--> needs-decision
-//	    +----------------------------------------------+ decided: write again
+// The invariants are:
 //
-// Reported positions outlive the placement that reported them. "waiting" proves that everything before the key is
-// downstream, and "written" or "passed" that the span is past it, so a later placement starts there.
+//   - A write permission is granted only when every participant has written all its earlier rows.
+//   - At most one placement holds a barrier's write permission. The permission ends only with a "written" report or with that
+//     placement, so two nodes never write a barrier at the same time.
+//   - No participant passes a barrier before it has been written or skipped.
+//
+// The first valid "waiting" report opens a barrier. When every participant has reached it, one of them is granted the write
+// permission. That dispatcher's "written" report applies the barrier's effects on the set of tables, and releases the other
+// participants. Once all of them have reported "passed", only a record of the barrier remains. A skipped sync point ends earlier;
+// see endsWithoutLatecomers.
+//
+//	collecting --all arrived--> writing --written--> passing --all passed--> ended
+//	   ^  ^                      |   |                  ^
+//	   |  +-----holder ended-----+   | holder ended,    | decided: written, or skip
+//	   |                             v outcome unknown  |
+//	   +---decided: write again--- needs-decision ------+
+//
+// A barrier keeps no list of the dispatchers that have reported, because every move, split and merge would have to repair that
+// list. A report instead advances the dispatcher's stored position: "waiting" to just before the barrier, and "written" or
+// "passed" to just after it. The position outlives the placement, so a successor starts there, and the barrier's progress follows
+// from the positions of its participants (see tally).
 
-// openBarrier creates a barrier. A barrier that ended void is reopened if a participant reaches it later; its permission
-// numbers then continue.
+// openBarrier creates a barrier. The same key may have been open before and ended void, because all its participants were
+// removed. The barrier then continues that record's permission numbers, so that a delayed report about an old permission cannot
+// match a new one.
 func (s *State) openBarrier(row Dispatcher, r *BarrierReport, x entryContext) Barrier {
 	void, _ := s.BarrierRecord(r.Key)
 	if void.Seq != 0 {
@@ -58,7 +73,8 @@ func (s *State) revokePermission(row Dispatcher) {
 	s.setBarrier(b)
 }
 
-// markWritten releases the participants and applies the barrier's schedule effects in the same command.
+// markWritten releases the participants of a barrier that was written or skipped. A written barrier also adds, drops and renames
+// its tables, in the same command.
 func (s *State) markWritten(b Barrier, result BarrierResult, x entryContext) {
 	b.Status, b.Result, b.WrittenAt = BarrierPassing, result, x.index
 	if result == BarrierWritten {
@@ -91,10 +107,11 @@ func (s *State) settleBarriers(x entryContext) {
 	}
 }
 
+// settle takes the step that a barrier's tally allows, if any: it grants the write permission, or ends the barrier.
 func (s *State) settle(b Barrier, x entryContext) {
 	sum := s.tallies.get(b.Key)
 	switch {
-	case b.Status == BarrierInWriting:
+	case b.Status == BarrierInWriting: // only the holder's report or the end of its placement can advance it
 	case b.Status == BarrierPassing:
 		if sum.unpassed == 0 {
 			s.endBarrier(b, b.Result, x)
@@ -154,12 +171,14 @@ func (s *State) writerOf(feed Changefeed, b Barrier) (Dispatcher, bool) {
 	return found, found.ID != 0
 }
 
+// canWrite reports whether the dispatcher can be given the write permission. Its current placement must itself have reported that
+// it is blocked at the barrier: a position that it inherited from a predecessor is not enough.
 func (d *Dispatcher) canWrite(key BarrierKey) bool {
 	return d.Phase == Running && d.Waits && !d.Leaving && d.Position == key.Before()
 }
 
-// A decision supplies what the state machine cannot know: whether the last holder wrote the barrier. It is rejected while a
-// placement holds the permission.
+// If a holder ends without knowing whether its write reached the sink, the state machine cannot know either, and an administrator
+// must decide. A decision is rejected while a placement holds the permission, because that placement may still be writing.
 func (m *DecideBarrier) apply(s *State, x entryContext) Verdict {
 	b, open := s.Barrier(m.Key)
 	feed, _ := s.ChangefeedByID(m.Key.Changefeed)

@@ -54,9 +54,11 @@ func checkSpec(r *BarrierReport) string {
 	return ""
 }
 
-// applyEffects drops, renames and adds tables; new tables start at the barrier. The DDL is already downstream and cannot be
-// rejected, so a table that another changefeed replicates is skipped and listed in the returned notes. Effects that are
-// already in place, as after a rewind, are skipped silently.
+// applyEffects drops, renames and adds the tables of a written barrier, and returns notes for users. New tables start at the
+// barrier.
+//
+// The schema change is already at the sink, so it can no longer be rejected. A new table that another changefeed replicates is
+// therefore left out, with a note. An effect that is already in place, as it may be after a rewind, is skipped without one.
 func (s *State) applyEffects(b Barrier, x entryContext) string {
 	feed, _ := s.ChangefeedByID(b.Key.Changefeed)
 	if feed.Status == ChangefeedIsRemoving { // a table added now would block the removal forever
@@ -87,11 +89,13 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 		}
 		notes = append(notes, s.addIfFree(feed, spec, b.Key.At, x)...)
 	}
-	for _, ref := range entering { // they begin with a copy, like tables that the user adds just after the barrier
+	// A table that is renamed into the scope has rows that were never replicated. It begins with a copy, like a table that the
+	// user adds just after the barrier.
+	for _, ref := range entering {
 		notes = append(notes, s.addIfFree(feed, tableLayout{ref, []Span{WholeTable()}}, Position{TS: b.Key.At.TS + 1}, x)...)
 	}
 	s.keepDifferences(feed, differing, x)
-	// Leaving a new table out would lose its rows, so the limit yields.
+	// A table that the source has created is added even beyond max_dispatchers, because leaving it out would lose its rows.
 	if s.atLevel(Level2) && len(b.Spec.Add) > 0 && uint64(s.DispatchersReserved()) > s.meta.Policy.MaxDispatchers {
 		notes = append(notes, "the cluster now exceeds max_dispatchers: raise the limit, merge spans or drop tables")
 	}
@@ -112,8 +116,9 @@ func (s *State) addIfFree(feed Changefeed, spec tableLayout, start Position, x e
 	return nil
 }
 
-// spansAfterRename lists the spans of a table that are not being removed. Level 1 keeps only their start keys, which
-// brings removed ranges back.
+// spansAfterRename returns the spans of the table that replaces t in a rename: those of t's dispatchers that are not being
+// removed. At level 1 the whole key space is cut at their start keys instead, so ranges that the user had removed are replicated
+// again.
 func (s *State) spansAfterRename(t Table) []Span {
 	var spans []Span
 	var keys []string

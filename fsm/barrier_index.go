@@ -11,15 +11,16 @@ import (
 // Two indexes keep both cases linear. They lead from a table to its open barriers, and from a barrier to its tables, so that
 // no rule compares every table with every barrier or with every name in a spec.
 
-// audience is a group of a changefeed's tables that a barrier can concern: those with one name, those in one schema, all of
-// them, or, if influence is zero, the trigger.
-type audience struct {
+// tableGroup identifies a group of a changefeed's tables that a barrier can concern: the tables with one name, those in one schema,
+// or all tables. If influence is zero, the group consists of the trigger. A table participates in a barrier if they have a group
+// in common, and the table does not start after the barrier.
+type tableGroup struct {
 	feed      ChangefeedID
 	influence Influence
 	ref       TableRef
 }
 
-func compareAudiences(x, y audience) int {
+func compareTableGroups(x, y tableGroup) int {
 	if c := cmp.Or(cmp.Compare(x.feed, y.feed), cmp.Compare(x.influence, y.influence)); c != 0 {
 		return c
 	}
@@ -29,14 +30,14 @@ func compareAudiences(x, y audience) int {
 	return strings.Compare(x.ref.Schema, y.ref.Schema)
 }
 
-// audienceBarrier is a key of the index of open barriers.
-type audienceBarrier struct {
-	audience audience
-	barrier  BarrierKey
+// groupBarrier is a key of the index of open barriers.
+type groupBarrier struct {
+	group   tableGroup
+	barrier BarrierKey
 }
 
-func compareAudienceBarriers(x, y audienceBarrier) int {
-	if c := compareAudiences(x.audience, y.audience); c != 0 {
+func compareGroupBarriers(x, y groupBarrier) int {
+	if c := compareTableGroups(x.group, y.group); c != 0 {
 		return c
 	}
 	return compareBarrierKeys(x.barrier, y.barrier)
@@ -45,42 +46,42 @@ func compareAudienceBarriers(x, y audienceBarrier) int {
 // droppingTable is a key of the index of tables that are being dropped. They have released their names, so TableNamed does not
 // find them, but their dispatchers still hold up barriers.
 type droppingTable struct {
-	name audience
+	name tableGroup
 	id   TableID
 }
 
 func compareDroppingTables(x, y droppingTable) int {
-	return cmp.Or(compareAudiences(x.name, y.name), cmp.Compare(x.id, y.id))
+	return cmp.Or(compareTableGroups(x.name, y.name), cmp.Compare(x.id, y.id))
 }
 
-func (t *Table) nameAudience() audience {
-	return audience{t.Changefeed, InfluenceTables, TableRef{t.Schema, t.Name}}
+func (t *Table) nameGroup() tableGroup {
+	return tableGroup{t.Changefeed, InfluenceTables, TableRef{t.Schema, t.Name}}
 }
 
-// audiences lists the groups that the table belongs to.
-func (t *Table) audiences() []audience {
+// tableGroups lists the groups that the table belongs to.
+func (t *Table) tableGroups() []tableGroup {
 	if t.Trigger {
-		return []audience{{feed: t.Changefeed}}
+		return []tableGroup{{feed: t.Changefeed}}
 	}
-	return []audience{
-		t.nameAudience(), {t.Changefeed, InfluenceSchema, TableRef{Schema: t.Schema}}, {feed: t.Changefeed, influence: InfluenceAll},
+	return []tableGroup{
+		t.nameGroup(), {t.Changefeed, InfluenceSchema, TableRef{Schema: t.Schema}}, {feed: t.Changefeed, influence: InfluenceAll},
 	}
 }
 
-// audiences lists the groups within the barrier's influence. It must agree with [BarrierSpec.Concerns].
-func (b *Barrier) audiences() (all []audience) {
+// tableGroups lists the groups within the barrier's influence. It must agree with [BarrierSpec.Concerns].
+func (b *Barrier) tableGroups() (all []tableGroup) {
 	feed := b.Key.Changefeed
 	if b.Spec.TriggerTakesPart() {
-		all = append(all, audience{feed: feed})
+		all = append(all, tableGroup{feed: feed})
 	}
 	switch b.Spec.Influence {
 	case InfluenceAll:
-		all = append(all, audience{feed: feed, influence: InfluenceAll})
+		all = append(all, tableGroup{feed: feed, influence: InfluenceAll})
 	case InfluenceSchema:
-		all = append(all, audience{feed, InfluenceSchema, TableRef{Schema: b.Spec.Schema}})
+		all = append(all, tableGroup{feed, InfluenceSchema, TableRef{Schema: b.Spec.Schema}})
 	case InfluenceTables:
 		for _, ref := range b.Spec.Tables {
-			all = append(all, audience{feed, InfluenceTables, ref})
+			all = append(all, tableGroup{feed, InfluenceTables, ref})
 		}
 	}
 	return all
@@ -88,15 +89,15 @@ func (b *Barrier) audiences() (all []audience) {
 
 // indexBarrier adds a barrier that has just opened to the indexes.
 func (d *data) indexBarrier(b Barrier) {
-	for _, a := range b.audiences() {
-		d.barriersOf.set(audienceBarrier{a, b.Key}, struct{}{})
+	for _, a := range b.tableGroups() {
+		d.barriersOf.set(groupBarrier{a, b.Key}, struct{}{})
 	}
 	d.tallies.set(d.recount(b))
 }
 
 func (d *data) unindexBarrier(b Barrier) {
-	for _, a := range b.audiences() {
-		d.barriersOf.del(audienceBarrier{a, b.Key})
+	for _, a := range b.tableGroups() {
+		d.barriersOf.del(groupBarrier{a, b.Key})
 	}
 	d.tallies.del(b.Key)
 }
@@ -106,12 +107,12 @@ func (d *data) barriersConcerning(t Table) (keys []BarrierKey) {
 	if d.barriers.len() == 0 {
 		return nil
 	}
-	for _, a := range t.audiences() {
-		d.barriersOf.tree.From(audienceBarrier{audience: a})(func(k audienceBarrier, _ struct{}) bool {
-			if k.audience == a && !t.startsAfter(k.barrier) {
+	for _, a := range t.tableGroups() {
+		d.barriersOf.tree.From(groupBarrier{group: a})(func(k groupBarrier, _ struct{}) bool {
+			if k.group == a && !t.startsAfter(k.barrier) {
 				keys = append(keys, k.barrier)
 			}
-			return k.audience == a
+			return k.group == a
 		})
 	}
 	slices.SortFunc(keys, compareBarrierKeys)
@@ -142,7 +143,7 @@ func (d *data) namedTables(b Barrier) []Table {
 		if t, ok := d.TableNamed(feed, ref.Schema, ref.Name); ok {
 			ids = append(ids, t.ID)
 		}
-		name := audience{feed.ID, InfluenceTables, ref}
+		name := tableGroup{feed.ID, InfluenceTables, ref}
 		d.dropping.tree.From(droppingTable{name: name})(func(k droppingTable, _ struct{}) bool {
 			if k.name == name {
 				ids = append(ids, k.id)
@@ -159,7 +160,8 @@ func (d *data) namedTables(b Barrier) []Table {
 	return tables
 }
 
-// influenceSet is [BarrierSpec.Concerns] for many tables.
+// influenceSet answers [BarrierSpec.Concerns] for many tables. It builds a set of the spec's table names on demand, so that it
+// does not scan the list once per table.
 type influenceSet struct {
 	spec *BarrierSpec
 	// scanned is set after the first lookup, which reads the spec's list because that is cheaper than building the set.

@@ -2,8 +2,12 @@ package fsm
 
 import "slices"
 
-// A barrier report is handled in two steps. BarrierAnswer decides its answer without changing the state, so the leader can
-// also call it on a view. Apply then records the reports that count.
+// Nodes retransmit barrier reports until they are acknowledged, so most reports are duplicates, and some are about placements or
+// barriers that have ended. Such reports need a response, but not a log entry.
+//
+// A report is therefore handled in two steps. The answer functions classify it without changing the state. The leader calls them
+// on a view, proposes only the reports that would be counted, and responds to the others directly. Apply calls the same functions
+// again, because the state may have changed meanwhile, and then records the reports that are counted.
 
 func (m *ReportBarrier) apply(s *State, x entryContext) Verdict {
 	n, v := s.currentNode(m.Node, m.Incarnation)
@@ -125,7 +129,8 @@ func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, x 
 		s.markWritten(b, BarrierWritten, x)
 	case BarrierReportNotBegun, BarrierReportUnknown:
 		unknown := r.What == BarrierReportUnknown
-		if b.Unknown != unknown || b.NotBegun == unknown { // storing the row again would hash its whole spec
+		// Store the barrier only if a flag changes, because storing it hashes its whole spec.
+		if b.Unknown != unknown || b.NotBegun == unknown {
 			b.Unknown, b.NotBegun = unknown, !unknown
 			s.setBarrier(b)
 		}
@@ -162,8 +167,9 @@ func (s *State) applyAllReport(inc Incarnation, r *checkedReport, x entryContext
 	return s.answerAll(inc, r.BarrierReport, func(p Pair) Reason { return s.applyBarrierReport(inc, r, p, x) })
 }
 
-// answerAll combines the answers for the node's placements of the changefeed, without the exceptions and the trigger,
-// whose barriers form a chain.
+// answerAll handles a report that stands for a node's whole running set. It calls answerOne for each participating placement and
+// combines the results. It skips the report's exceptions. It also skips the trigger, whose reports must name the preceding
+// barrier (see followsChain) and are therefore sent separately.
 func (d *data) answerAll(inc Incarnation, r *BarrierReport, answerOne func(Pair) Reason) Reason {
 	feed, ok := d.ChangefeedByID(r.Key.Changefeed)
 	if !ok || (r.What != BarrierReportWaiting && r.What != BarrierReportPassed) {
@@ -242,7 +248,8 @@ func (s *State) recordWaiting(row Dispatcher, r *BarrierReport, x entryContext) 
 		feed.Chain = feed.Chain.Max(key.At)
 		s.setChangefeed(feed)
 	}
-	if !open || row.ID == feed.Trigger { // storing an unchanged row would hash its whole spec for each participant
+	// Store the barrier only if it has changed. Otherwise its whole spec would be hashed once per participant.
+	if !open || row.ID == feed.Trigger {
 		s.setBarrier(b)
 	}
 	s.markDirty(key)
@@ -283,9 +290,12 @@ func (d *data) earlierOpen(row Dispatcher, t Table, key BarrierKey) bool {
 	return false
 }
 
-// followsChain detects lost trigger reports. The trigger reports barriers in order, and each report names its predecessor.
-// The predecessor must lie between the newest known barrier and the trigger's stored position, which only counted reports
-// and starts advance. After a lost report it lies above that position.
+// followsChain checks that no earlier report of the trigger was lost. A barrier exists in the state only once it is reported, so
+// without this check a later schema change could be written before one whose report is still being retransmitted.
+//
+// Each report of the trigger names its predecessor, r.Earlier. The predecessor must not be before the newest barrier that the
+// trigger has reported (feed.Chain), nor after the trigger's stored position. Only counted reports and new placements advance
+// that position, so after a lost report the predecessor lies beyond it.
 func (d *data) followsChain(feed Changefeed, row Dispatcher, r *BarrierReport) bool {
 	return !r.Earlier.Less(feed.Chain) && !row.Position.Less(r.Earlier) && feed.Chain.Less(r.Key.At)
 }
@@ -315,7 +325,8 @@ func (d *data) answerPassed(row Dispatcher, t Table, r *checkedReport) Reason {
 	return ReportCounted
 }
 
-// answerHolder counts the reports of the permission's holder until its placement has ended.
+// answerHolder answers a report about the outcome of a write. It counts if it comes from the holder of the current permission,
+// even if that placement has been ordered to stop.
 func (d *data) answerHolder(row Dispatcher, r *BarrierReport) Reason {
 	b, open := d.Barrier(r.Key)
 	_, ended := d.endedBarriers.get(r.Key)

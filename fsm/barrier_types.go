@@ -37,12 +37,12 @@ type BarrierSpec struct {
 	Influence Influence
 	Tables    []TableRef // for InfluenceTables
 	Schema    string     // for InfluenceSchema
-	// Drop, Add and Rename are the schedule effects, applied once the barrier is written. Dropped and renamed tables must be
-	// within the influence.
+	// Drop, Add and Rename are the barrier's effects on the set of replicated tables. They are applied once the barrier is
+	// written. Dropped and renamed tables must be within the influence.
 	Drop   []TableRef
 	Add    []TableSpec
 	Rename []TableRename
-	// Trigger makes the trigger participate and write even without schedule effects.
+	// Trigger makes the trigger participate, and write the barrier, even if it has no such effects.
 	Trigger bool
 	// Statement is the DDL text. The state machine interprets only the prefix "TRUNCATE ", which marks a barrier that a
 	// rewind may cross.
@@ -72,15 +72,14 @@ func SyncPointSpec() BarrierSpec { return BarrierSpec{Influence: InfluenceAll} }
 // BarrierReportKind is the kind of a barrier report.
 type BarrierReportKind uint8
 
-// The kinds of barrier reports. BarrierReportWaiting means that everything before the key is downstream and the dispatcher is
-// blocked. The holder of the write permission then reports BarrierReportWritten, BarrierReportNotBegun or BarrierReportUnknown; the other participants
-// report BarrierReportPassed.
+// The kinds of barrier reports. Every participant first reports that it is waiting. The holder of the write permission then
+// reports the outcome of its write, and the others report that they have passed.
 const (
-	BarrierReportWaiting BarrierReportKind = iota + 1
-	BarrierReportWritten
-	BarrierReportPassed
-	BarrierReportNotBegun
-	BarrierReportUnknown
+	BarrierReportWaiting  BarrierReportKind = iota + 1 // all earlier rows are at the sink, and the dispatcher is blocked
+	BarrierReportWritten                               // the barrier is at the sink
+	BarrierReportPassed                                // the dispatcher has received its pass order
+	BarrierReportNotBegun                              // the holder is stopping, and has not started to write
+	BarrierReportUnknown                               // the write may or may not have reached the sink
 )
 
 // Pair names a placement.
@@ -91,7 +90,8 @@ type Pair struct {
 
 // BarrierReport is a node's report on one barrier, for listed placements or for its whole running set of the changefeed.
 type BarrierReport struct {
-	Key  BarrierKey
+	Key BarrierKey
+	// What is the kind of the report.
 	What BarrierReportKind
 	// Pairs names the placements, unless All is set.
 	Pairs []Pair
@@ -124,7 +124,7 @@ const (
 // BarrierResult is the outcome of a barrier.
 type BarrierResult uint8
 
-// The results; zero while it is open and unwritten.
+// The results of barriers. A barrier that has not been written, skipped or ended has the result zero.
 const (
 	BarrierWritten BarrierResult = iota + 1
 	BarrierSkipped               // by a decision; sync points only

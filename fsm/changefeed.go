@@ -8,7 +8,8 @@ func (m *CreateChangefeed) apply(s *State, x entryContext) Verdict {
 	return m.create(s, s.meta.LastChangefeed, x)
 }
 
-// admissible checks the command. Its name must be free, or held by the given reservation.
+// admissible checks whether the changefeed can be created. Its name must be free. The exception is a changefeed that
+// ReserveChangefeed has reserved: reservation is then its id, and zero otherwise.
 func (m *CreateChangefeed) admissible(s *State, reservation ChangefeedID) Verdict {
 	if v := m.check(); !v.OK() {
 		return v
@@ -119,6 +120,8 @@ func (f *Changefeed) stoppedReason() Reason {
 	return ChangefeedPaused
 }
 
+// stopForPause makes sure that a dispatcher of a paused or failed changefeed will become absent. It returns false if it had
+// nothing to do, because the dispatcher is absent, or is already being stopped for good.
 func (s *State) stopForPause(row Dispatcher, reason string, x entryContext) bool {
 	op, inSlot := s.operators.get(row.Slot)
 	switch {
@@ -153,8 +156,8 @@ func (s *State) dispatchersOfTable(id TableID) []Dispatcher {
 	return rows
 }
 
-// Each dispatcher resumes from its stored position. Resuming below the watermark is a rewind: it replays changes, so it
-// requires Force, and it starts a new run, which invalidates the old run's barriers, permissions and resume points.
+// After an ordinary resume, each dispatcher continues from its stored position. A resume from below the watermark is a rewind
+// (rewind.go). It applies changes to the sink a second time, so it requires Force.
 func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 	feed, v := s.feedNamed(m.Name)
 	f := feedFacts(feed)
@@ -250,7 +253,8 @@ func (m *UpdateChangefeed) update(s *State, feed Changefeed, x entryContext) {
 	s.setChangefeed(feed)
 }
 
-// Removal drops every table. The changefeed keeps its name until its dispatchers have stopped and its source is cleaned up.
+// A removal drops every table. The changefeed keeps its name until its dispatchers have stopped and its replication slots have
+// been dropped (source_cleanup.go).
 func (m *RemoveChangefeed) apply(s *State, x entryContext) Verdict {
 	feed, v := s.feedNamed(m.Name)
 	if !v.OK() && feed.Status != ChangefeedIsCreating {
@@ -273,7 +277,8 @@ func (s *State) startRemoval(feed Changefeed, x entryContext) {
 
 // continueRemoval drops the trigger once all other tables are gone, and then the changefeed unless it needs source cleanup.
 func (s *State) continueRemoval(feed Changefeed, x entryContext) {
-	// This runs after each dropped table, and two tables are enough to tell the cases apart.
+	// This function runs once per dropped table, so listing all tables would take quadratic time. Two are enough to distinguish
+	// the cases below.
 	var tables []Table
 	for t := range s.Tables(feed.ID) {
 		tables = append(tables, t)

@@ -19,8 +19,8 @@ const (
 // atLevel reports whether the rules of a feature level are in force.
 func (d *data) atLevel(level uint32) bool { return max(d.meta.Level, d.simulatedLevel) >= level }
 
-// RequireLevel returns a FEATURE_LEVEL rejection unless the level is in force. Check it before proposing a command that
-// older servers cannot decode.
+// RequireLevel returns a FEATURE_LEVEL rejection unless the level is in force. Check it before proposing a command that a level
+// introduces: a server that does not support the level stops at an entry that it cannot decode.
 func (d *data) RequireLevel(level uint32) Verdict {
 	if d.atLevel(level) {
 		return accepted(Facts{})

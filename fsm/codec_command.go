@@ -2,8 +2,9 @@ package fsm
 
 import "github.com/weir-project/weir/fsm/internal/wire"
 
-// The field order in this file is the log format, pinned by the golden files of fsm/logcodec. New fields are only appended,
-// in a new format version.
+// The order of the fields in this file is the log format, which the golden files of fsm/logcodec pin. A new field needs a new
+// feature level. Append it with wire.Trailing, which encodes a zero value as no bytes, so that earlier entries keep their
+// encoding.
 
 // Code implements [Command].
 func (m *BeginTerm) Code(c *wire.Coder) { wire.Str(c, &m.Server) }

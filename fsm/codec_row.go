@@ -2,8 +2,12 @@ package fsm
 
 import "github.com/weir-project/weir/fsm/internal/wire"
 
-// Each row has one code method, which defines both its bytes in snapshots and its share of the state hash. A test fills
-// every field by reflection to catch one that is left out.
+// Each row has one code method, which defines both its bytes in snapshots and its share of the state hash. A test fills every
+// field by reflection to catch one that is left out.
+//
+// A row that does not use the features of a later level must keep its bytes, or its hash would differ between versions. Later
+// fields are therefore appended with wire.Trailing, which omits a zero value. Only the last field of a row can be omitted, so
+// each addition is nested in the previous one: that is the purpose of the types whose names contain "Tail".
 
 func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.Name)
@@ -187,7 +191,8 @@ func (r *PlacementRecord) code(c *wire.Coder) {
 	c.Uint64(&r.Seq)
 }
 
-// code omits the fields of codeTail, which trail the enclosing row or command.
+// code encodes the settings of level 1. Those of later levels are optional, and must therefore come last in the enclosing row or
+// command, which calls codeTail for them.
 func (p *Policy) code(c *wire.Coder) {
 	c.Uint64(&p.MaxDispatchers)
 	wire.Uint32(c, &p.MaxPlacementsPerNode)
@@ -292,7 +297,7 @@ func (t *changefeedTail) code(c *wire.Coder) {
 	wire.Trailing(c, &t.rest, (*changefeedTail3).code)
 }
 
-// changefeedTail3 holds those of levels 3 and later.
+// changefeedTail3 holds the fields of levels 3 and later.
 type changefeedTail3 struct {
 	cleanup Cleanup
 	rest    changefeedTail4
@@ -303,7 +308,7 @@ func (t *changefeedTail3) code(c *wire.Coder) {
 	wire.Trailing(c, &t.rest, (*changefeedTail4).code)
 }
 
-// changefeedTail4 holds those of level 4.
+// changefeedTail4 holds the fields of level 4.
 type changefeedTail4 struct {
 	scope Scope
 	rest  changefeedTail4Rest
@@ -314,7 +319,7 @@ func (t *changefeedTail4) code(c *wire.Coder) {
 	wire.Trailing(c, &t.rest, (*changefeedTail4Rest).code)
 }
 
-// changefeedTail4Rest holds those that follow the scope.
+// changefeedTail4Rest holds the fields of level 4 that follow the scope.
 type changefeedTail4Rest struct {
 	verification Verification
 	placement    PlacementRules
@@ -341,7 +346,7 @@ func (t *tableTail) code(c *wire.Coder) {
 	wire.Trailing(c, &t.rest, (*tableTailRest).code)
 }
 
-// tableTailRest holds those that follow the start position.
+// tableTailRest holds the fields of level 4 that follow the start position.
 type tableTailRest struct {
 	origin     Position
 	difference Difference

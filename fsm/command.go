@@ -28,8 +28,9 @@ type Proposal struct {
 	// By is the requester, for display: a user, "scheduler" or "leader".
 	By      string
 	Command Command
-	// Fingerprint, unless zero, identifies the request in place of Command, which may then differ between retries: split
-	// keys and start positions depend on the source. It counts, and is stored, only if Level is at least 3.
+	// Fingerprint is a hash of the client's request. Deduplication normally compares commands, but the leader plans some commands
+	// from the source's contents, so their split keys and start positions can differ between retries. A non-zero Fingerprint is
+	// compared instead. It is encoded and used only if Level is at least 3.
 	Fingerprint Digest
 }
 
@@ -75,14 +76,14 @@ type SetFeatureLevel struct {
 	Level uint32
 }
 
-// SetPolicy replaces the replicated limits. A zero Policy.Scheduling keeps the current settings, because that is what a requester
-// sends who does not know them. Use [UpdatePolicy] to reset them.
+// SetPolicy replaces the replicated limits. If Policy.Scheduling is zero, the current scheduling settings are kept: clients of
+// releases 40eab12 and 6a412ac do not know these settings, and would otherwise reset them. Use [UpdatePolicy] to reset them.
 type SetPolicy struct {
 	Policy Policy
 }
 
-// UpdatePolicy changes the named limits and keeps the others. It must not be proposed below [Level2]: older servers
-// cannot decode it.
+// UpdatePolicy changes the named limits and keeps the others. It must not be proposed below [Level2], because servers of release
+// 40eab12 cannot decode it.
 type UpdatePolicy struct {
 	Settings []PolicySetting
 }
@@ -95,9 +96,10 @@ type PolicySetting struct {
 
 // Tick advances state-machine time and renews the leases of the incarnations that sent a heartbeat since the last tick.
 type Tick struct {
-	// ElapsedMS is the leader's time since its last tick; bounded by Apply, and ignored in the first tick of a term.
+	// ElapsedMS is the time since the leader's previous tick. Apply limits it to [MaxTickMS], and ignores it in the first tick of
+	// a term.
 	ElapsedMS uint32
-	// Base is the incarnation of bit 0; bit i of byte i/8 names Base+i.
+	// Bits is a bitmap of the incarnations whose leases are renewed. Bit i%8 of byte i/8 stands for incarnation Base+i.
 	Base Incarnation
 	Bits []byte
 }
@@ -114,11 +116,12 @@ type RegisterNode struct {
 	// BootID, LockDevice and LockInode identify the host's boot and the node's lock file.
 	BootID                string
 	LockDevice, LockInode uint64
-	// Gone is the previous incarnation, whose exit this process proves by holding its lock. If that incarnation still holds
-	// the name, the registration ends it.
+	// Gone names the node's previous incarnation. The registering process holds the lock file that this incarnation held, which
+	// proves that it has exited. If it has not ended yet, the registration ends it without waiting for its lease; see exit.go.
 	Gone Exit
-	// Declared is applied like a [ConfigureNode], but with the registration, so that the node gets no work under other labels. It
-	// must be zero below [Level4].
+	// Declared holds the labels and weight that the node was started with. They are applied like a [ConfigureNode], but
+	// atomically with the registration, so that the scheduler cannot place work according to the node's old labels. Declared must
+	// be zero below [Level4].
 	Declared NodeSettings
 }
 
@@ -141,7 +144,7 @@ type Goodbye struct {
 // FenceNode stops renewing an incarnation's lease. The node pauses at its lease deadline and is then expired.
 type FenceNode struct {
 	Node        NodeName
-	Incarnation Incarnation // zero: the live one
+	Incarnation Incarnation // zero selects the node's current incarnation
 	Why         string
 }
 
@@ -167,7 +170,7 @@ type CreateChangefeed struct {
 	SinkFenced     bool
 	SinkMaxWriteMS uint32
 	Start          Position
-	// Tables may be empty; AddTables and DDL events add tables later.
+	// Tables may be empty; AddTables and schema changes add tables later.
 	Tables []TableSpec
 	// SyncPointEvery is the sync point interval in units of ts: there is one at each multiple above Start. Zero disables
 	// them.
@@ -242,8 +245,8 @@ type AdmitOperator struct {
 	Op OperatorKind
 	// Dispatcher is zero for a Merge.
 	Dispatcher DispatcherID
-	// From is the owner that a Move expects; empty: the dispatcher must be absent (the Move acts as an Add). FromAny
-	// accepts whichever node owns it.
+	// From is the node that a Move expects to own the dispatcher. FromAny accepts any owner instead. A Move with neither requires
+	// the dispatcher to be absent, and acts as an Add.
 	From    NodeName
 	FromAny bool
 	// To is the destination of an Add or a Move; it is bound to the node's live incarnation at admission.
@@ -328,11 +331,12 @@ const (
 )
 
 // PlacementReport is a node's report on one placement. ReportStopped and ReportStartFailed guarantee that there will be no
-// more writes under the epoch: the constructor and all sink calls have returned.
+// more writes under the epoch: the call that opens the sink and all other sink calls have returned.
 type PlacementReport struct {
 	PlacementPosition
+	// What is the kind of the report.
 	What ReportKind
-	// Fatal means that a new placement cannot help. The changefeed fails with Reason.
+	// Fatal means that placing the dispatcher again would fail in the same way. The changefeed then fails with Reason.
 	Fatal  bool
 	Reason string // stable reason code of a failure, empty for none
 	Detail string // human-readable message

@@ -2,20 +2,25 @@ package fsm
 
 import "fmt"
 
-// A dispatcher can kill the process that runs it, for example with a row that does not fit into memory. That process reports
-// nothing: its incarnation is lost, which means that it expires or exits. But most losses are not the fault of the work, and a
-// failure delays the next placement. So a loss counts as a failure only in a crash loop, in which all of these hold:
+// A dispatcher can kill the process that runs it, for example with a row that does not fit into memory. A dead process reports no
+// failure. The state machine sees only that the incarnation is lost: it expires, or its exit is reported. Without a rule for this
+// case, the scheduler would place the dispatcher on one node after another and kill each of them.
+//
+// Most lost nodes are not killed by their work, though, and counting a failure delays the dispatcher's next placement. A loss
+// therefore counts as a failure only in a crash loop, in which all of these hold:
 //
 //   - The placement was lost soon after it began.
 //   - The dispatcher has recently lost two other placements.
 //   - The changefeed's watermark has not advanced since the later of those two began.
 //
-// One crash, a partition or a lost quorum does not repeat, and work on nodes that are killed again and again advances in between.
+// A single crash, a network partition or a lost quorum does not meet the second condition. Nodes that are killed repeatedly for
+// another reason do not meet the third, because the changefeed advances between the kills.
 
 const (
 	// crashSoonMS is how long after its start a placement can be blamed for the death of its node.
 	crashSoonMS = 20_000
-	// crashMemoryMS is how long a loss is remembered. It covers two turns of a crash loop with the longest lease and backoff.
+	// crashMemoryMS is how long a loss is remembered. It is long enough for two rounds of a crash loop, with the longest lease
+	// and the longest backoff.
 	crashMemoryMS = 180_000
 	// freeLosses is the number of recent losses that precede the first one that counts.
 	freeLosses = 2
@@ -36,14 +41,16 @@ func CrashLoopDetail(node NodeName, failures uint32) string {
 // loss is the end of an incarnation that its work may have caused. The zero value blames no work.
 type loss struct {
 	node Node
-	// shared means that several changefeeds have not advanced since they were placed on the node. Each of them backs off, but
-	// none fails, because the others are as likely to be the cause.
+	// shared means that the node ran dispatchers of several changefeeds that have not advanced since those dispatchers were
+	// placed. Any of them may have caused the crash, so the scheduler backs off for each, but no changefeed is failed.
 	shared bool
 }
 
-// lossOf must be called before the node's status changes. A fenced node was ended on purpose.
+// lossOf decides whether the end of an incarnation can be blamed on its work. That is possible only if the node was live: a
+// fenced node was ended on purpose. The caller must therefore not have changed the node's status yet.
 func (s *State) lossOf(n Node, why endCause) loss {
-	// The recorded level decides, not a simulated one, so that the scenario files of earlier releases keep their output.
+	// Scenario files run under a simulated level. This check uses the recorded level, so that files recorded with releases
+	// 40eab12 and 6a412ac keep their output.
 	if s.meta.Level < Level4 || n.Status != NodeStatusLive || (why.reason != EndedByExpiry && why.reason != EndedByExit) {
 		return loss{}
 	}
@@ -69,7 +76,7 @@ func (s *State) endWithNode(row Dispatcher, l loss, why endCause, x entryContext
 	}
 	feed, _ := s.ChangefeedByID(ChangefeedID(s.feedOf(row)))
 	switch {
-	case feed.WatermarkAt > row.PlacedAt: // it has advanced, so an earlier crash loop is over
+	case feed.WatermarkAt > row.PlacedAt: // the changefeed has advanced, so an earlier crash loop is over
 		row.Failures = 0
 	case s.inCrashLoop(row, feed, l.node, why):
 		why.failure, why.crashed, why.unproven = true, l.node.Name, l.shared
@@ -80,7 +87,7 @@ func (s *State) endWithNode(row Dispatcher, l loss, why endCause, x entryContext
 // inCrashLoop applies the rule at the top of this file to a placement that is being lost.
 func (s *State) inCrashLoop(row Dispatcher, feed Changefeed, n Node, why endCause) bool {
 	soonMS := uint64(crashSoonMS)
-	if why.reason == EndedByExpiry { // the node died a lease ago
+	if why.reason == EndedByExpiry { // an expiry comes about one lease after the crash
 		soonMS += uint64(n.LeaseMS)
 	}
 	if s.meta.TimeMS-row.PhaseMS >= min(soonMS, s.meta.Policy.HealthyMS) {

@@ -2,10 +2,12 @@ package fsm
 
 import "math"
 
-// Every operator and barrier has a deadline in state-machine time. Missing it only marks the operator or barrier as stuck,
-// for users and policies to act on; it never reassigns work.
+// Every operator and barrier has a deadline in state-machine time. Missing it only marks the operator or barrier as stuck, so
+// that a user or the scheduler can cancel the operator or fence the node. It never reassigns work, because the slow node may
+// still be writing.
 
-// deadlineAfter returns the log time ms from now. At level 1 a huge ms wraps around into the past.
+// deadlineAfter returns the state-machine time ms from now. From level 2 on it saturates. At level 1 the sum can overflow to a
+// time in the past, and must keep doing so for old logs to replay identically.
 func (d *data) deadlineAfter(ms uint64) uint64 {
 	if d.atLevel(Level2) {
 		ms = min(ms, math.MaxUint64-d.meta.TimeMS)

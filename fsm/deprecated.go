@@ -31,7 +31,7 @@ type Ask = RequestKind
 const (
 	ReqAdd      = RequestAdd
 	ReqMove     = RequestMove
-	ReqMoveFrom = RequestMoveFrom
+	ReqMoveFrom = RequestMoveAbsent
 	ReqSplit    = RequestSplit
 	ReqMerge    = RequestMerge
 	ReqRemove   = RequestRemove

@@ -67,7 +67,7 @@ func (d Diff) BarrierRecords() iter.Seq[Delta[Barrier]] {
 func diffRows[K, R any](before, after *rowset[K, R]) iter.Seq[Delta[R]] {
 	return func(yield func(Delta[R]) bool) {
 		var x, y wire.Coder
-		var scratch R // the rowset's own belongs to the State
+		var scratch R // the rowset's own scratch row is used by the goroutine that applies entries
 		encode := func(c *wire.Coder, row *R) []byte {
 			scratch = *row
 			c.Reset()

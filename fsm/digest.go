@@ -55,8 +55,10 @@ func digestOf(tag uint8, data []byte) Digest {
 	return Digest{A: fold(a^mixC, b|1) + a, B: fold(b^mixD, a|1) + b}
 }
 
-// PairHash returns a placement's contribution to the hash of its node's running set. Nodes compute the same sum, counting a
-// dispatcher from the acknowledgement of "running" to that of "stopped". A persistent mismatch indicates an orphan.
+// PairHash returns a placement's contribution to the hash of its node's running set, which is the sum over those placements. A
+// node computes the same sum. It counts a placement from the acknowledgement of its "running" report to that of its "stopped"
+// report, so the two sums agree except while a report is in flight. If they keep differing, the node runs a placement that the
+// state does not know, or the reverse.
 func PairHash(d DispatcherID, e Epoch) uint64 {
 	x := fold(uint64(d)^mixA, mixB)
 	return fold(x^uint64(e), mixC) ^ fold(uint64(e)+mixD, x|1)

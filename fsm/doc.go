@@ -1,8 +1,23 @@
 // Package fsm is Weir's replicated state machine. It holds the scheduling state and the rules that change it.
 //
-// The package is deterministic: the same log entries produce the same verdicts and the same state on every server. It uses
-// no clocks, I/O, goroutines, locks, randomness or logging, and time advances only through [Tick] commands. The state
-// changes only in [State.Apply]. Readers take a [View], a copy-on-write snapshot that costs O(1).
+// The package is meant for users. Programs that embed a node or implement a source or sink use its value types, such as
+// [Position], [Span] and [Epoch]. Tools can apply log entries to a [State] and inspect the result, as the example shows. To
+// change a running cluster, use package api/client instead.
+//
+// The package is deterministic: the same log entries produce the same verdicts and the same state on every server. It uses no
+// clocks, I/O, goroutines, locks, randomness or logging. The state changes only in [State.Apply]. Readers take a [View], a
+// copy-on-write snapshot that costs O(1).
+//
+// # Terms
+//
+// docs/design.md has the glossary. These terms occur mainly in the code:
+//
+//   - State-machine time, also called log time, is the sum of the elapsed times that [Tick] commands carry. It does not advance
+//     while there is no leader. Fields that end in MS hold milliseconds, and most fields that end in At hold a log index.
+//   - A ts is the number by which a source orders its transactions, such as an offset in PostgreSQL's WAL. It is not a time.
+//   - A node's running set consists of the placements that it has reported as running and that have not ended. The node and the
+//     state machine each keep a hash of that set (see [PairHash]), so a message can refer to the whole set in a few bytes.
+//   - Downstream means at the sink.
 //
 // # Reading order
 //
@@ -11,6 +26,7 @@
 //	ids.go, position.go, span.go   identifiers, stream positions, key ranges
 //	rows.go, state.go              the state
 //	command.go, verdict.go         commands and their results
+//	facts.go                       what the details of a verdict mean for each reason
 //	apply.go, request.go           applying an entry; deduplicating retries
 //
 // Scheduling:
@@ -20,6 +36,8 @@
 //	node.go, exit.go, drain.go     incarnations, leases, process exits, drains
 //	admission.go                   the table that allows one operator per dispatcher
 //	operator.go, placement.go      how reports advance an operator
+//	placement_rules.go, pin.go     the nodes on which a dispatcher may run
+//	node_settings.go, labels.go    the labels and weights of nodes
 //	crash_loop.go                  when the loss of a node counts as a failure of its work
 //	split_merge.go                 operators that change spans
 //	orders.go, deadline.go         orders for nodes; stuck operators and barriers
@@ -42,10 +60,11 @@
 //	generation.go                  bootstrap, restore, recovery
 //	policy.go, retention.go        limits and eviction
 //	source_cleanup.go              the lifecycle of replication slots
+//	verification.go                the schedule and outcome of verifications
 //	recorded.go                    verdicts decided outside the state machine
 //
-// invariant.go states what these rules guarantee. The remaining files are for reference: queries (read.go, fork.go),
-// text for users (reason.go, sentence.go, explain.go, names.go), storage (rowset.go, index.go, index_types.go, digest.go),
-// lookups that keep large commands linear (barrier_index.go, pattern_set.go)
-// and encoding (command_kind.go, codec_command.go, codec_row.go, snapshot.go).
+// invariant.go states what these rules guarantee. The remaining files are for reference: queries (read.go, history_read.go,
+// diff.go, fork.go), text for users (reason.go, sentence.go, explain.go, names.go), storage (rowset.go, request_row.go, index.go,
+// index_types.go, digest.go), lookups that keep the cost of large commands linear (barrier_index.go, pattern_set.go) and encoding
+// (command_kind.go, codec_command.go, codec_row.go, snapshot.go).
 package fsm

@@ -1,14 +1,18 @@
 package fsm
 
-// A process that has exited cannot write, so its work can be reassigned before its lease expires. An exit is proven by:
+// The work of a node that stops sending heartbeats is normally reassigned only after its lease has expired, because the node
+// might be partitioned and still writing. A process that has exited cannot write, so proof of an exit allows a much faster
+// failover. Two processes can give that proof:
 //
 //   - the successor, which holds the lock on the data directory. A process holds that lock until it exits, and registers
 //     with the host's boot id and the lock file's device and inode. No two live processes can present the same triple.
 //   - the parent, which has reaped the process on the same host.
 //
-// Both name the incarnation, so a delayed report never ends a later one. In-flight writes may still take effect at a sink
-// that does not check fencing tokens. The leader waits out that sink's maximum write time on its own clock, and records
-// the wait in the command.
+// Both proofs name the incarnation that has exited, so a delayed proof never ends a later incarnation.
+//
+// A write that the process sent just before it exited may still take effect. That is harmless at a sink that checks fencing
+// tokens. For any other sink, the leader first waits for the sink's maximum write time. The state machine has no clock, so the
+// leader records in the command how long it has waited, and Apply checks that this is enough.
 
 // Exit is evidence that an incarnation's process has exited.
 type Exit struct {

@@ -2,9 +2,19 @@ package fsm
 
 import "slices"
 
-// Bootstrap starts a cluster's first generation. A restore from backup or a recovery from lost quorum starts another, from a
-// state that may be missing issued tokens, registered nodes and applied requests. The new generation therefore issues higher
-// tokens, rejects older requests, and places nothing until the lease of any unknown node must have expired.
+// A restore from a backup, or a recovery from a lost quorum, continues from an old state. Since that state was saved, the lost
+// cluster may have issued tokens, registered nodes and applied requests that the state does not contain, and those nodes may
+// still be writing.
+//
+// Each restore or recovery therefore begins a new generation, as the bootstrap of a cluster does. BeginGeneration makes up for
+// what may be missing:
+//
+//   - Epochs, operator ids, incarnations and runs continue from the new generation's range (ids.go), so they exceed every token
+//     of the lost cluster, and sinks reject that cluster's writers.
+//   - Every known node is expired, which ends all placements and operators.
+//   - Nothing is placed until the longest possible lease has passed, so that unknown nodes have stopped too. This period is
+//     called the hold.
+//   - Requests from before the restore are rejected unless their verdict is in the state, since they may have been applied.
 
 const (
 	// LongestWaitMS is the time after which a node without lease renewals has certainly stopped, given the longest allowed
@@ -14,8 +24,9 @@ const (
 	// tick may carry time that elapsed before the generation began.
 	HoldMS = LongestWaitMS + MaxTickMS
 
-	// requestMSPerGeneration separates the request times of generations. Generation numbers advance once a minute, and even
-	// a fast request clock advances less than this in a minute.
+	// requestMSPerGeneration is the range of request times that each generation number is given. Generation numbers are minutes
+	// of the wall clock. Request time advances by less than this in a minute, even on a leader with a fast clock, so a new
+	// generation's first request time exceeds all that earlier generations have issued.
 	requestMSPerGeneration = 3 * 60_000
 )
 
@@ -60,8 +71,8 @@ func (s *State) endPreviousGeneration(x entryContext) {
 	s.meta.LastRun = token(s.meta.Generation, 0)
 	s.expireRequestTimes()
 	for _, server := range slices.Collect(s.servers.all()) { // surviving servers announce themselves again
-		// A tombstone is what denies access to a removed server's certificate, which is still valid after a restore.
-		// The recorded level decides, not a simulated one, so that the scenario files of earlier releases keep their output.
+		// The certificate of a removed server is still valid after a restore, and only the server's tombstone denies it access.
+		// From level 4 on, tombstones are therefore kept. As in lossOf, the recorded level decides, not a simulated one.
 		if !server.Removed || s.meta.Level < Level4 {
 			s.servers.drop(&s.hash, server.ID)
 		}

@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// Tokens are never issued twice, even after a restore from backup. The high bits hold the generation (wall-clock minutes,
-// raised by every restore) and the low bits a sequence. Tokens stay below 2^63 because SQL integers are signed. A sequence
-// that overflows carries into the generation, which is harmless: exhausting 36 bits takes longer than a minute.
+// Epochs, operator ids and incarnations are tokens: numbers that are never issued twice, even after a restore from backup. The
+// high bits hold the generation (wall-clock minutes, raised by every restore) and the low bits a sequence. Tokens stay below 2^63
+// because SQL integers are signed. A sequence that overflows carries into the generation. That is harmless: issuing 2^36 tokens
+// takes longer than a minute, so a later restore still gets a higher generation.
 //
 //	63 62           36 35                 0
 //	 0 | generation 27 |    sequence 36    |
@@ -30,14 +31,14 @@ type Generation uint64
 // reused; an epoch is the first half of the fencing token at sinks. Zero means none.
 type Epoch uint64
 
-// OpID identifies an operator; from the same sequence as epochs. Zero means none.
+// OpID identifies an operator. Operator ids come from the same sequence as epochs. Zero means none.
 type OpID uint64
 
 // Incarnation identifies one registration of a node and is never reused. The sequence is dense so that ticks can use a
 // bitmap. Zero means none.
 type Incarnation uint64
 
-// DispatcherID identifies a dispatcher; kept on Move, new for each span that is created. Zero means none.
+// DispatcherID identifies a dispatcher. A move keeps the id, while a split or merge creates new ones. Zero means none.
 type DispatcherID uint64
 
 // ChangefeedID identifies a changefeed; a name that is used again gets a new number. Zero means none.

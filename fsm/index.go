@@ -1,6 +1,9 @@
 package fsm
 
-// Rules write indexed rows through the setters in this file, which keep the secondary indexes up to date.
+// The rows of the state are hashed and stored in snapshots. The secondary indexes (see derived) are neither: they must always
+// equal what a restore would rebuild from the rows, or a restored server would decide differently from the others. Rules
+// therefore write indexed rows only through the setters in this file, which update the row, the state hash and the indexes
+// together. CheckInvariants compares the indexes with a rebuild.
 
 func (s *State) setNode(n Node) {
 	old, had := s.nodes.put(&s.hash, n)
@@ -29,11 +32,12 @@ func (s *State) evictNode(n Node) {
 }
 
 func (s *State) setChangefeed(f Changefeed) {
-	// Ending a barrier may have raised the floor since the caller read the row.
+	// The caller's copy of the row may be stale in one field: if the caller has ended a barrier since it read the row, the
+	// eviction of a barrier record may have raised the rewind floor.
 	old, _ := s.ChangefeedByID(f.ID)
 	f.RewindFloor = f.RewindFloor.Max(old.RewindFloor)
 	if f.Watermark != old.Watermark || f.Run != old.Run {
-		s.neededBelow = 0
+		s.neededBelow = 0 // barrier records that had to be kept may now be evictable
 	}
 	s.changefeeds.put(&s.hash, f)
 	s.feedByName.set(f.Name, f.ID)
@@ -56,7 +60,7 @@ func (s *State) indexTable(t Table) {
 	switch {
 	case t.Trigger:
 	case t.Dropping:
-		s.dropping.set(droppingTable{t.nameAudience(), t.ID}, struct{}{})
+		s.dropping.set(droppingTable{t.nameGroup(), t.ID}, struct{}{})
 		s.unindexTarget(t)
 	default:
 		s.tableByTarget.set(s.targetOf(t), t.ID)
@@ -72,7 +76,7 @@ func (s *State) unindexTarget(t Table) {
 
 func (s *State) dropTable(t Table) {
 	s.unindexTarget(t)
-	s.dropping.del(droppingTable{t.nameAudience(), t.ID})
+	s.dropping.del(droppingTable{t.nameGroup(), t.ID})
 	s.tables.drop(&s.hash, t.ID)
 	s.tableNames.del(t.ID)
 	s.tablesOf.del(uint64(t.Changefeed), uint64(t.ID))
@@ -205,8 +209,11 @@ func (s *State) updateTallies(row Dispatcher, sign int32) {
 	}
 }
 
-// with returns the tally with row added or subtracted. A dispatcher that is being removed is not a member, but can still be
-// behind: until it stops it may write rows that must precede the barrier, and its table may be added again.
+// with returns the tally with row added (sign 1) or subtracted (sign -1).
+//
+// A dispatcher that is being removed never passes the barrier, so it does not count as a member. It does count as behind, and so
+// delays the write permission: until it has stopped, it may write rows that precede the barrier, and those must not reach the
+// sink after it.
 func (t tally) with(row Dispatcher, sign int32) tally {
 	if row.Position.Less(t.key.Before()) {
 		t.behind += uint32(sign)

@@ -21,7 +21,7 @@ type JoinServer struct {
 	RaftAddress  string
 	Directory    string
 	HighestLevel uint32
-	// Member is set by a server that already has the log.
+	// Member is set by a server that is already a member of the Raft cluster, and is only updating its row.
 	Member bool
 }
 
@@ -39,7 +39,8 @@ func (m *JoinServer) apply(s *State, x entryContext) Verdict {
 	}
 	f := Facts{Server: m.Server}
 	row, exists := s.servers.get(m.Server)
-	// A founding member records its directory only after the cluster has reached level 3.
+	// A server that founded the cluster below level 3 has a row without a directory id. It records its directory with its first
+	// JoinServer, which has Member set.
 	sameDirectory := row.Directory == m.Directory || (m.Member && row.Directory == "")
 	switch {
 	case row.Removed:

@@ -72,7 +72,8 @@ func (i Influence) String() string {
 // String returns the report's name.
 func (b BarrierReportKind) String() string {
 	return enumName([]string{
-		BarrierReportWaiting: "waiting", BarrierReportWritten: "written", BarrierReportPassed: "passed", BarrierReportNotBegun: "not-begun", BarrierReportUnknown: "unknown",
+		BarrierReportWaiting: "waiting", BarrierReportWritten: "written", BarrierReportPassed: "passed",
+		BarrierReportNotBegun: "not-begun", BarrierReportUnknown: "unknown",
 	}, b)
 }
 

@@ -1,12 +1,26 @@
 package fsm
 
+// A node may write only while it holds a lease, and its work may be reassigned only after that lease has lapsed. Package fence
+// measures the time on both sides. The state machine has no clock, and contributes the order of events:
+//
+//  1. RegisterNode starts an incarnation, and records its lease duration.
+//  2. Each Tick lists the incarnations whose heartbeats the leader has received, and stores its log index as their LastTick. The
+//     leader acknowledges a heartbeat, which extends the node's lease, only after a tick has accepted the incarnation.
+//  3. When an incarnation has had no tick for longer than its lease, the leader proposes ExpireNode with the LastTick that it
+//     saw.
+//
+// If a tick and an expiry race, the log decides. A tick that comes first changes LastTick, so the expiry is rejected. An expiry
+// that comes first ends the incarnation, so the tick rejects it and the node gets no acknowledgement. An incarnation never comes
+// back: a node that returns registers a new one, which owns nothing.
+
 // Limits on a registration. The wait before a node's work is reassigned depends only on its lease and clock class, so these
 // limits bound it by [LongestWaitMS].
 const (
 	MinLeaseMS = 200
 	MaxLeaseMS = 30_000
 
-	// ClockBootRaw reads CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW, ClockMonotonic the slewed clock alone.
+	// The clock classes, as in package fence/clock. A node of class ClockBootRaw reads CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW.
+	// One of class ClockMonotonic has only a monotonic clock, whose rate a time daemon may change.
 	ClockBootRaw   = 1
 	ClockMonotonic = 2
 
@@ -187,13 +201,14 @@ func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryC
 	lost := s.lossOf(n, why)
 	n.Status, n.EndedAt = status, x.index
 	s.setNode(n)
-	placed, bound := s.placed.clone(), s.operatorsByDest.clone()
+	// The loops change both indexes, so they iterate over copies.
+	placed, incoming := s.placed.clone(), s.operatorsByDest.clone()
 	for id := range placed.of(uint64(n.Incarnation)) {
 		if row, ok := s.Dispatcher(DispatcherID(id)); ok && row.Incarnation == n.Incarnation {
 			s.endWithNode(row, lost, why, x)
 		}
 	}
-	for id := range bound.of(uint64(n.Incarnation)) {
+	for id := range incoming.of(uint64(n.Incarnation)) {
 		if op, ok := s.operators.get(OpID(id)); ok && !op.Aborting {
 			s.abort(op, OpFailed, endCause{reason: DestinationLost, detail: "the destination " + string(n.Name) + " was lost"}, x)
 		}

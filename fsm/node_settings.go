@@ -7,8 +7,8 @@ import (
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
-// A node's labels and weight belong to its name, like a drain, so they outlast its incarnations. They are zero below [Level4],
-// and neither command in this file may be proposed there.
+// A node's labels and weight belong to its name, so they are kept when the node restarts as a new incarnation. They are zero
+// below [Level4], and the commands in this file must not be proposed below that level.
 
 // Bounds of a node's weight, which is its capacity relative to the other nodes.
 const (
@@ -94,8 +94,8 @@ func (m *ConfigureNode) apply(s *State, _ entryContext) Verdict {
 // RemoveNode forgets a node whose incarnation has ended, with its labels, weight and drain, and the pins to it. [Facts.Unpinned]
 // is the number of those pins.
 //
-// An ended incarnation owns nothing, and its number is never issued again. A process that still uses it is therefore rejected
-// just as before, and must register anew.
+// Deleting the row is safe, because an ended incarnation owns nothing and its number is never issued again. A process that still
+// uses that number is rejected, as it was before the removal, and must register again.
 type RemoveNode struct{ Node NodeName }
 
 func (m *RemoveNode) apply(s *State, _ entryContext) Verdict {

@@ -51,7 +51,7 @@ func (s *State) abort(op Operator, result OpResult, why endCause, x entryContext
 // free.
 func (s *State) replaceWithRemoval(row Dispatcher, drop bool, x entryContext) Operator {
 	old := row.Slot
-	if row.Phase == Absent { // a source of a Merge
+	if row.Phase == Absent { // only a stopped source of a Merge is both absent and in an operator
 		op := s.removeAbsent(row, drop, x)
 		s.finishReplaced(old, op.ID, x)
 		return op

@@ -2,12 +2,15 @@ package fsm
 
 import "slices"
 
-// A sink can lose commits, for example in a failover, so a new placement must not take for granted that the sink has
-// everything up to its start position. But a table's first position in a run is one that no sink has ever stored. Its origin
-// tells the two cases apart.
+// A sink can lose commits, for example in a failover. A new placement must therefore check that the sink really has everything up
+// to the placement's start position. That check would fail for a table that has not been written yet: its dispatchers have a
+// start position too, which no sink has stored.
+//
+// A table's origin distinguishes the two cases. It is the table's first position in the current run. A dispatcher at the origin
+// has written nothing. A dispatcher beyond it has, and its start order says so (Work.Written), so a sink that lacks the position
+// has lost commits.
 
-// originOf returns the position after which the sink must have every position of the table's dispatchers. Below level 4 it is
-// unknown.
+// originOf returns the table's origin. Origins are not recorded below level 4, where known is false.
 func (d *data) originOf(feed Changefeed, t Table) (origin Position, known bool) {
 	if t.Origin == (Position{}) {
 		return feed.Start, d.atLevel(Level4)
@@ -15,7 +18,7 @@ func (d *data) originOf(feed Changefeed, t Table) (origin Position, known bool) 
 	return t.Origin, true
 }
 
-// setOrigin stores a table's origin. The usual one takes no space.
+// setOrigin stores a table's origin. Most tables begin at the changefeed's start, which is stored as zero and takes no space.
 func (s *State) setOrigin(feed Changefeed, t Table, origin Position) {
 	if origin == feed.Start || !s.atLevel(Level4) {
 		origin = Position{}
@@ -39,7 +42,9 @@ func (s *State) resetOrigins(feed Changefeed) {
 	}
 }
 
-// initOrigins runs at the upgrade to level 4. The true origins are unknown, but none is after a position of its table.
+// initOrigins estimates the origins at the upgrade to level 4, when the true ones are unknown. The lowest position of a table's
+// dispatchers is never before its true origin. The estimate can therefore miss a loss from before the upgrade, but never reports
+// a false one.
 func (s *State) initOrigins() {
 	for _, feed := range slices.Collect(s.Changefeeds()) {
 		s.resetOrigins(feed)

@@ -9,8 +9,9 @@ import (
 // A pin restricts a dispatcher to one node name. Pins are rows of their own, because few of the millions of dispatchers have
 // one.
 //
-// A pin follows the keys that it was set for: the children of a split inherit it, and so does the result of a merge, whose
-// sources must agree. It ends with its dispatcher or its node's row. It survives a restore, because nodes keep their names.
+// A pin applies to a key range, so the children of a split inherit it. So does the result of a merge, whose sources must all have
+// the same pin. A pin is deleted with its dispatcher, or when its node is removed. It survives a restore, because nodes keep
+// their names.
 
 // MaxPins bounds the number of pins, which the scheduler visits in every round. It is checked when a pin is added and when a
 // split is admitted, so concurrent splits of pinned dispatchers can exceed it.
@@ -73,7 +74,8 @@ func (m *PinDispatcher) apply(s *State, x entryContext) Verdict {
 	return accepted(Facts{Dispatcher: row.ID, Node: n.Name, Incarnation: n.Incarnation})
 }
 
-// checkPin rejects a pin that contradicts what an operator has asked for before.
+// checkPin rejects a pin that contradicts an earlier request of a user: one to a node that is being drained, or that lacks the
+// changefeed's required labels. It also enforces MaxPins.
 func (d *data) checkPin(row Dispatcher, name NodeName) Verdict {
 	n, ok := d.Node(name)
 	switch {

@@ -2,13 +2,29 @@ package fsm
 
 import "strings"
 
+// A placement assigns a dispatcher to one incarnation of a node, under an epoch that is never reused. It goes through these
+// phases:
+//
+//	absent --place--> starting --"running"--> running --operator--> stopping --"stopped"--> absent, or placed again
+//
+// The leader derives start and stop orders from the phase (orders.go), and the node's reports advance it. Both may be lost,
+// duplicated or delayed, so the rules rest on two invariants:
+//
+//   - A report counts only if it names the dispatcher's current incarnation and epoch, and fits the current phase.
+//   - A placement ends only when it can no longer write: its node has reported that it stopped or failed to start, or its
+//     incarnation has ended. A timeout alone never ends one.
+//
+// Every end goes through placementEnded. An operator that was waiting for the stop continues in the same command, so the old
+// placement always ends before a new one for the same keys begins.
+
 // endCause describes why a placement or an operator ended.
 type endCause struct {
 	reason, detail string
-	// failure is set if the node reported the end, or was lost in a crash loop. Unless a stop was ordered, it counts toward the
-	// scheduler's backoff.
+	// failure is set if the node itself reported the end, or was lost in a crash loop. The end then counts toward the scheduler's
+	// backoff, unless the placement had been ordered to stop.
 	failure bool
-	// crashed is the node that was lost in a crash loop. unproven means that other work may have crashed it.
+	// crashed is the node that was lost in a crash loop. unproven means that another changefeed may have caused the crash, so
+	// this one must not be failed for it.
 	crashed  NodeName
 	unproven bool
 	// fatal means that a new placement cannot help.
@@ -95,7 +111,8 @@ func (s *State) stoppedAt(row Dispatcher, reported Position) Position {
 	return row.Position.Max(reported)
 }
 
-// causeOf extracts the cause from a report. An ordered stop gets no default reason.
+// causeOf returns the cause that a report gives for the end of a placement. If the report has no reason code, one is derived from
+// its kind, except after a stop order: recordHistory then names the operator instead.
 func (d *data) causeOf(r *PlacementReport, phase Phase) endCause {
 	why := endCause{reason: r.Reason, detail: truncate(r.Detail), failure: true, fatal: r.Fatal}
 	if len(why.reason) > maxName {
@@ -107,7 +124,8 @@ func (d *data) causeOf(r *PlacementReport, phase Phase) endCause {
 	if why.reason == "" && phase != Stopping {
 		why.reason = r.What.reason()
 	}
-	if why.reason == EndedByGoodbye && !why.fatal && d.atLevel(Level4) { // the node is shutting down, and its Goodbye is delayed
+	// A node that shuts down reports its stopped placements if its Goodbye is delayed. The dispatchers have not failed.
+	if why.reason == EndedByGoodbye && !why.fatal && d.atLevel(Level4) {
 		why.failure = false
 	}
 	return why
@@ -128,14 +146,16 @@ func (s *State) place(row Dispatcher, inc Incarnation, slot OpID, x entryContext
 
 // setPhase moves the dispatcher to a phase and stores it.
 func (s *State) setPhase(row Dispatcher, phase Phase, x entryContext) {
-	if phase == Stopping { // the stop order overwrites the time since which the placement has been running
+	// PhaseMS is about to be overwritten, so this is the last chance to see how long the placement has been running.
+	if phase == Stopping {
 		s.forgiveFailures(&row)
 	}
 	row.Phase, row.PhaseAt, row.PhaseMS = phase, x.index, s.meta.TimeMS
 	s.setDispatcher(row)
 }
 
-// placementRuns completes an Add or a Move. No other operator, and no aborting one, has a dispatcher in Starting.
+// placementRuns handles a "running" report, and finishes the operator that started the placement. That is always an Add or a
+// Move: no other operator starts a placement, and one that is aborted moves its dispatcher to Stopping.
 func (s *State) placementRuns(row Dispatcher, x entryContext) {
 	op := row.Slot
 	row.Slot, row.HasRun = 0, true
@@ -228,8 +248,8 @@ func (d *data) ranHealthy(row *Dispatcher) bool {
 	return row.Phase == Running && d.meta.TimeMS-row.PhaseMS >= d.meta.Policy.HealthyMS
 }
 
-// forgiveFailures clears the failure count of a placement that stops running after a healthy period. Below level 4 only its own
-// failure does that.
+// forgiveFailures is called when a placement leaves the phase Running. It clears the dispatcher's failure count if the placement
+// has run for Policy.HealthyMS. Below level 4 only countFailure clears the count, so a move or a lost node leaves it as it is.
 func (s *State) forgiveFailures(row *Dispatcher) {
 	if s.atLevel(Level4) && s.ranHealthy(row) {
 		row.Failures = 0

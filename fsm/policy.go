@@ -29,7 +29,7 @@ type Policy struct {
 	FailAfter uint32
 	// DrainAtOnce bounds the concurrent moves of one drain.
 	DrainAtOnce uint32
-	// Spans must be zero below [Level3]: older servers cannot decode it.
+	// Spans must be zero below [Level3], because servers of release 40eab12 cannot decode it.
 	Spans SpanPolicy
 	// Scheduling must be zero below [Level4].
 	Scheduling SchedulingPolicy
@@ -146,7 +146,8 @@ func (m *UpdatePolicy) apply(s *State, _ entryContext) Verdict {
 // that resets all of p.Scheduling, which no SetPolicy can do.
 func (m *UpdatePolicy) Merge(p Policy) (*SetPolicy, error) { return m.merge(p, true) }
 
-// merge knows the scheduling settings only if asked to, because servers that are below level 4 reject their names.
+// merge applies the update to p. It accepts the names of the scheduling settings only if scheduling is set. Below level 4 they
+// must be rejected as unknown, because servers of release 6a412ac reject them, and all servers must reach the same verdict.
 func (m *UpdatePolicy) merge(p Policy, scheduling bool) (*SetPolicy, error) {
 	fields := p.fields()
 	if scheduling {
@@ -216,7 +217,8 @@ func (d *data) DispatchersReserved() int {
 	return d.DispatcherCount() + d.reserved
 }
 
-// roomForDispatchers checks MaxDispatchers. A command that adds none passes even if the limit is exceeded already.
+// roomForDispatchers checks that more dispatchers fit into MaxDispatchers. From level 2 on, a command that adds none passes even
+// if the limit is already exceeded, so that a merge can reduce the number.
 func (d *data) roomForDispatchers(more int) Verdict {
 	need, limit := uint64(d.DispatchersReserved()+more), d.meta.Policy.MaxDispatchers
 	if need > limit && (more > 0 || !d.atLevel(Level2)) {

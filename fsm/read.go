@@ -89,8 +89,8 @@ func compareTargets(x, y target) int {
 	return cmp.Or(cmp.Compare(x.name, y.name), cmp.Compare(x.schema, y.schema), cmp.Compare(x.sink, y.sink))
 }
 
-// targetOf returns a table's downstream identity. A trigger gets a unique placeholder, so its removal holds no other table's
-// range.
+// targetOf returns the sink table that t writes. Triggers have no table name, so all triggers of one sink would share a target,
+// and the removal of one would block the others (see HeldBy). Each therefore gets a placeholder that is made from its id.
 func (d *data) targetOf(t Table) target {
 	if t.Trigger {
 		return target{name: strconv.FormatInt(int64(t.ID), 10)}

@@ -75,7 +75,7 @@ const (
 	BarrierRetry
 	BarrierForget
 	BarrierUnwritten
-	EarlierEventOpen
+	EarlierEventOpen // the dispatcher must first pass an earlier barrier
 	SpecMismatch
 	SetMismatch
 	// Nodes.

@@ -1,10 +1,25 @@
 package fsm
 
-// planned reports whether the leader derived the command from the request, and may derive another one.
+// A client that gets no response cannot know whether its request was applied, and retries it, possibly through another leader.
+// The request must take effect at most once, and the retry must get the original verdict.
+//
+// The state therefore stores each verdict under the request's id, with a digest of the request to detect an id that is reused for
+// something else. Verdicts cannot be kept forever, and a retry that arrives after its verdict was evicted would look like a new
+// request. To recognize it, every request carries the time at which the client first built it:
+//
+//   - Evicting a verdict raises the request floor above that request's time.
+//   - A request without a stored verdict is rejected if its time is below the floor, since it may have been applied.
+//   - A request from the future is rejected too, because its eviction would raise the floor above all current requests.
+//
+// The time is the state machine's own (RequestTimeMS), which clients copy from responses, so their clocks do not matter.
+
+// planned reports whether the proposal is identified by its fingerprint. That is the case if the leader has planned the command
+// from the client's request, so that a retry may yield a different command.
 func (p *Proposal) planned() bool { return p.Level >= Level3 && p.Fingerprint != (Digest{}) }
 
-// MayReplan reports whether a verdict leaves the request undecided, and so is not stored: the watermark passed the start
-// of new tables while the proposal was in flight. The leader proposes a later start, or a [RecordVerdict].
+// MayReplan reports whether the leader may plan the request again after this verdict. When it plans an AddTables, the leader
+// chooses the tables' start position, and the watermark can pass that position before the proposal is applied. The client is not
+// at fault, so Apply does not store the rejection. The leader then proposes a later start, or gives up with a [RecordVerdict].
 func (p *Proposal) MayReplan(v Verdict) bool {
 	_, adds := p.Command.(*AddTables)
 	return adds && p.planned() && v.Reason == StartTooOld && !v.Replayed

@@ -18,14 +18,15 @@ func newRequestRow(r *Request, encoded string) requestRow {
 	return requestRow{ID: r.ID, Seq: r.Seq, TimeMS: r.TimeMS, KeptMS: r.KeptMS, encoded: encoded}
 }
 
-// encodeRequest places consecutive rows in one allocation. They are evicted in the same order, which then frees it.
+// encodeRequest encodes a request for retention. To save allocations, it packs consecutive rows into shared blocks. Rows are
+// evicted in the order in which they were stored, so a block becomes garbage soon after its first row does.
 func (s *State) encodeRequest(r *Request) requestRow {
 	const maxBlock = 4096
 	s.hash.coder.Reset()
 	r.code(&s.hash.coder)
 	encoded := s.hash.coder.Bytes()
 	if old := s.requestBlock; old == nil || old.Cap()-old.Len() < len(encoded) {
-		size := len(encoded) // a fork may store only one
+		size := len(encoded) // the first block holds one row, because a fork for a dry run stores no more
 		if old != nil {
 			size = max(size, maxBlock)
 		}

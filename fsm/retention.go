@@ -88,8 +88,8 @@ func (s *State) evictBarriers() {
 	}
 }
 
-// oldestEvictable finds the next barrier record to evict. Level 1 considers only the oldest, so one paused changefeed
-// can stop eviction for all.
+// oldestEvictable finds the next barrier record to evict, skipping those that a dispatcher may still report. Level 1 considers
+// only the oldest record, so there one paused changefeed can stop the eviction for all changefeeds.
 func (s *State) oldestEvictable() (uint64, BarrierKey, bool) {
 	for seq, key := range s.barriersByEnd.tree.From(s.neededBelow) {
 		feed, found := s.ChangefeedByID(key.Changefeed)
@@ -97,7 +97,7 @@ func (s *State) oldestEvictable() (uint64, BarrierKey, bool) {
 		if !needed || !s.atLevel(Level2) {
 			return seq, key, !needed
 		}
-		s.neededBelow = seq + 1 // or each barrier that ends would skip all the earlier ones again
+		s.neededBelow = seq + 1 // the next search starts here, instead of skipping the same records again
 	}
 	return 0, BarrierKey{}, false
 }

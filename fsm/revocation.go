@@ -8,9 +8,10 @@ import (
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
-// A revocation denies access to every certificate with a given name, whenever it was issued. The state machine stores the
-// list, and the servers enforce it. It also keeps the two rules that concurrent requests could otherwise break: some
-// operator keeps access, and no member of the cluster is revoked. Neither command may be proposed below [Level4].
+// A revocation denies access to every certificate with a given name, whenever it was issued. The state machine stores the list,
+// and the servers enforce it. Two rules are checked in Apply instead of the API, because concurrent requests could otherwise
+// break them: at least one administrator keeps access, and no member of the cluster is revoked. The commands in this file must
+// not be proposed below [Level4].
 
 const (
 	// maxNamesPerCommand bounds the names of one command.
@@ -72,7 +73,7 @@ func (m *RevokeNames) check(s *State) Verdict {
 }
 
 // checkRevocationCommand runs the checks that both commands share. The API has already authorized the caller, but a revocation
-// may have been committed since. Without this check, two operators could revoke each other, or one could undo their own
+// may have been committed since. Without this check, two administrators could revoke each other, or one could undo their own
 // revocation.
 func (s *State) checkRevocationCommand(names []string, caller string) Verdict {
 	if v := s.RequireLevel(Level4); !v.OK() {

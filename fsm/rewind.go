@@ -6,12 +6,29 @@ import (
 	"strings"
 )
 
-// A rewind replays the source's log into the changefeed's current tables. Rows from before a rename or a drop would have
-// no dispatcher, and rows from before a column change may not fit the sink. The state machine cannot know which schema a
-// restored sink has, so it rejects a rewind across such a change.
+// A rewind moves a stopped changefeed back to an earlier position, for example after its sink was restored from a backup. The
+// changes since that position are then applied again. This raises two problems.
+//
+// First, the cluster and the sink both remember progress: positions, resume positions and written barriers. If those stayed
+// valid, dispatchers would skip the very changes that they are meant to repeat. A rewind therefore starts a new run. Barrier keys
+// and the sink's records include the run, so everything from the old run is ignored and nothing has to be deleted. The steps are:
+//
+//  1. ResumeChangefeed checks that every dispatcher has stopped, and calls CheckRewind.
+//  2. rewind ends the open barriers as void, and moves every table and dispatcher back (see rewindTable).
+//  3. rewind issues the new run, and resets the watermark and the tables' origins.
+//
+// Second, the log is replayed into the changefeed's current tables. Rows from before a rename or a drop would have no dispatcher,
+// and rows from before a column change may not fit the sink. The invariant is that a rewind never crosses such an irreversible
+// schema change. Undoing the change instead is not an option: the state machine keeps no earlier table sets, and cannot know
+// which schema a restored sink has.
+//
+// CheckRewind finds these changes among the open barriers and the records of ended ones. Records are evicted, so the changefeed's
+// RewindFloor remembers the newest irreversible change among the evicted ones. Level 1 did not maintain the floor, and the
+// upgrade to level 2 has to estimate it (estimateRewindFloor).
 
-// CheckRewind rejects a forced resume from below an irreversible schema change, and accepts any other. Apply enforces it
-// from level 2 on; at level 1 the leader calls it before proposing.
+// CheckRewind rejects a forced resume from a position before an irreversible schema change. It accepts every other resume,
+// including those that Apply rejects for another reason. Apply calls it from level 2 on. At level 1 the leader calls it before
+// proposing.
 func (d *data) CheckRewind(m *ResumeChangefeed) Verdict {
 	feed, _ := d.Changefeed(m.Name)
 	if !m.HasFrom || !m.Force || !m.From.Less(feed.Watermark) {
@@ -76,7 +93,8 @@ func (d *data) recordsOf(feed ChangefeedID) iter.Seq[Barrier] {
 	}
 }
 
-// raiseRewindFloor keeps what CheckRewind needs of a record that is about to be evicted.
+// raiseRewindFloor is called before a barrier record is evicted. If the barrier is irreversible, it raises the changefeed's
+// rewind floor to the barrier's position, so that CheckRewind still finds it.
 func (s *State) raiseRewindFloor(key BarrierKey) {
 	b, _ := s.BarrierRecord(key)
 	if feed, ok := s.ChangefeedByID(key.Changefeed); ok && s.atLevel(Level2) && b.irreversible() {
@@ -93,8 +111,10 @@ func (s *State) initRewindFloors() {
 	}
 }
 
-// estimateRewindFloor bounds the barriers of the current run that level 1 may have evicted. Level 1 keeps no trace of
-// them, but it evicts in the order in which barriers ended, and only at or below the watermark.
+// estimateRewindFloor returns a position that no evicted barrier of the current run lies above. Level 1 keeps no trace of the
+// records that it evicts, so the estimate rests on how it evicts them: only when the retention limit is reached, in the order in
+// which the barriers ended, and only at or below the watermark. An irreversible barrier was also granted a write permission, so
+// it is not above feed.Granted.
 func (d *data) estimateRewindFloor(feed Changefeed) Position {
 	_, key, _ := d.barriersByEnd.oldest()
 	oldest, _ := d.BarrierRecord(key)

@@ -21,7 +21,7 @@ type Node struct {
 	LastTick     uint64
 	RegisteredAt uint64 // log index
 	RegisteredMS uint64 // state-machine time
-	// As registered.
+	// The following fields are copied from RegisterNode.
 	Address               string
 	LeaseMS               uint32
 	ClockClass            uint8
@@ -80,15 +80,17 @@ type Changefeed struct {
 	CreatedAt uint64 // log index
 	// SyncPointEvery is the sync point interval in units of ts; zero disables sync points.
 	SyncPointEvery uint64
-	// SyncPointAfter is the exclusive lower bound of sync points: the run's start or, after a change of interval, the
-	// highest position of any dispatcher, since that dispatcher can no longer block at an earlier point.
+	// SyncPointAfter is the position after which sync points exist. It is initially the run's start. When the interval changes,
+	// it becomes the highest position of any dispatcher, because a sync point that one dispatcher has already passed could never
+	// complete.
 	SyncPointAfter Position
-	// Trigger is the dispatcher that reads the source's DDL events. It replicates no rows and is removed last.
+	// Trigger is the dispatcher that reads the source's schema changes. It replicates no rows and is removed last.
 	Trigger DispatcherID
 	// Watermark is the position up to which all changes are downstream. It never decreases within a run.
 	Watermark   Position
 	WatermarkAt uint64 // log index of its last advance
-	// Chain is the newest barrier reported by the trigger. Granted is the newest that was granted a write permission.
+	// Chain is the position of the newest barrier that the trigger has reported. Granted is that of the newest barrier for which
+	// a write permission was granted.
 	Chain, Granted Position
 	// StatusAt and StatusBy are the log index and requester of the last status change. Reason, Detail and FailedBy describe
 	// a failure.
@@ -96,7 +98,8 @@ type Changefeed struct {
 	StatusBy       string
 	Reason, Detail string
 	FailedBy       DispatcherID
-	// RewindFloor bounds the irreversible schema changes whose barrier records have been evicted. Zero at level 1.
+	// RewindFloor is the position of the newest irreversible schema change whose barrier record has been evicted. The changefeed
+	// cannot be rewound below it. It is zero at level 1.
 	RewindFloor Position
 	Cleanup     Cleanup
 	Scope       Scope
@@ -142,14 +145,14 @@ type Dispatcher struct {
 	ID    DispatcherID
 	Table TableID
 	Span  Span
-	// Position is where the next placement starts: raised by the stop and barrier reports of current placements, and to
-	// the watermark when it is placed.
+	// Position is where the next placement starts. Stop reports and barrier reports of the current placement advance it, and a
+	// new placement raises it to the watermark. It does not follow the progress of a running dispatcher, which is not replicated.
 	Position Position
 	Phase    Phase
 	// Waits means that the current placement has reported being blocked at the barrier after Position.
 	Waits bool
-	// Leaving means that a removal is in the slot. The dispatcher neither writes nor passes barriers, but they wait for any
-	// earlier rows that it may still write.
+	// Leaving means that a removal is in the slot. The dispatcher neither writes nor passes barriers. A barrier that it has not
+	// reached still waits until it has stopped, because it may write earlier rows until then.
 	Leaving bool
 	// HasRun means that the placement was reported running, and so is in its node's running set.
 	HasRun bool
@@ -240,7 +243,7 @@ type Barrier struct {
 	Status BarrierStatus
 	// Result is set when it has been written or skipped, and when it has ended.
 	Result BarrierResult
-	// TriggerSaid means that the trigger has reported this barrier, and so has passed its earlier ones.
+	// TriggerSaid means that the trigger has reported waiting at this barrier. It has then passed all its earlier barriers.
 	TriggerSaid bool
 	// Permission is the number of the last write permission, zero if none was issued; Writer, WriterEpoch and
 	// WriterIncarnation are its holder. It is live while Status is BarrierInWriting.
@@ -248,7 +251,8 @@ type Barrier struct {
 	Writer            DispatcherID
 	WriterEpoch       Epoch
 	WriterIncarnation Incarnation
-	// NotBegun and Unknown record the holder's last report on a write that it did not complete.
+	// NotBegun and Unknown record the holder's last report about a write that it did not complete: that it never started the
+	// write, or that it does not know the outcome.
 	NotBegun, Unknown bool
 	// OpenedAt, GrantedAt, WrittenAt and EndedAt are log indexes, zero for not yet; OpenedMS is state-machine time.
 	OpenedAt, GrantedAt, WrittenAt, EndedAt uint64

@@ -6,14 +6,18 @@ import (
 	"strings"
 )
 
-// A barrier announces every table that is created or renamed at the source. The changefeed's scope decides which of them it
-// replicates afterwards. The state machine makes that decision, and not the source, because the scope can grow while the
-// changefeed runs, and all dispatchers must report the same barrier regardless.
+// When a table is created or renamed at the source, a barrier announces it, whatever its name. The changefeed's scope, a set of
+// name patterns, then decides whether the table is replicated.
+//
+// The state machine makes that decision when the barrier is written. The source cannot make it: a user may add patterns while the
+// changefeed runs, so two dispatchers could filter the same schema change differently, and all participants must report the same
+// spec for a barrier.
 
 // Scope holds the patterns with which a changefeed's tables were selected. It needs [Level4]. With the zero Scope, every new
-// table joins, and a renamed table stays in or out.
+// table joins the changefeed, and a rename does not change whether a table is replicated.
 type Scope struct {
-	// Include also has the names of the tables that were added without matching a pattern.
+	// Include lists the patterns that select tables. It also lists the names of tables that were added although no pattern
+	// matched.
 	Include PatternList
 	// Exclude adds to the exclude options of the source URI.
 	Exclude PatternList
@@ -93,8 +97,9 @@ func (d *data) checkScope(scope Scope) Verdict {
 	}
 }
 
-// extendedScope returns the scope with which a command leaves a changefeed that is about to gain tables. One that has tables and no
-// scope accepts every new table, and a further pattern must not narrow that.
+// extendedScope returns the changefeed's scope after a command has added the tables in specs, which it selected with the patterns
+// in more. A changefeed that has tables but no scope accepts every new table. Storing the patterns would narrow that, so its
+// scope stays zero.
 func (d *data) extendedScope(feed Changefeed, more Scope, specs []TableSpec) Scope {
 	if feed.Scope == (Scope{}) && (more == Scope{} || d.hasTables(feed)) {
 		return feed.Scope
@@ -104,7 +109,8 @@ func (d *data) extendedScope(feed Changefeed, more Scope, specs []TableSpec) Sco
 	var names []string
 	scope := feed.selector()
 	for i := range specs {
-		// A name with a wildcard would act as a pattern.
+		// A table that no pattern selects is listed by its name, unless that name contains characters that are special in a list
+		// of patterns.
 		if ref := (TableRef{specs[i].Schema, specs[i].Name}); !scope.selects(ref) && !strings.ContainsAny(ref.String(), "*\x00") {
 			names = append(names, ref.String())
 		}
@@ -169,7 +175,8 @@ func (d *data) entering(feed Changefeed, b Barrier) (refs []TableRef) {
 	scope := feed.selector()
 	for _, r := range b.Spec.Rename {
 		from, exists := d.TableNamed(feed, r.From.Schema, r.From.Name)
-		// If the old name's table starts after the barrier, the barrier that created this one has been passed over.
+		// If the table with the old name starts after the barrier, it is a later table that reuses the name. The table that this
+		// barrier renames is then an earlier one, which the changefeed has not replicated.
 		wasOutside := (!exists && !scope.selects(r.From)) || (exists && from.startsAfter(b.Key))
 		if wasOutside && scope.joins(r.To) && !strings.HasPrefix(r.To.Name, "weir_") {
 			refs = append(refs, r.To)

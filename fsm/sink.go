@@ -41,7 +41,8 @@ func (m *ReplaceSink) apply(s *State, x entryContext) Verdict {
 	for _, t := range tables {
 		s.indexTable(t)
 	}
-	// While all tables are still being copied, the new sink may be empty although the trigger has advanced.
+	// If all tables are still being copied, the new sink may be empty although the trigger has advanced. The trigger's origin
+	// moves to its position, so that it does not mistake the empty sink for one that has lost commits; see origin.go.
 	if trigger, ok := s.Dispatcher(feed.Trigger); ok {
 		t, _ := s.Table(trigger.Table)
 		s.setOrigin(feed, t, s.startOf(trigger))

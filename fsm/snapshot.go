@@ -176,8 +176,8 @@ func (b *Builder) addDispatcher(c *wire.Coder) error {
 		b.table, b.feed = row.Table, b.s.feedOf(row)
 	}
 	b.lastEnd = row.Span.End
-	// This is setDispatcher without encoding the row again, which canonical bytes make unnecessary. Barriers and their tallies
-	// come later.
+	// The rest does what setDispatcher does, but faster. The encoding is canonical, so the row's bytes can be hashed without
+	// encoding it again. No tallies need updating, because barriers are restored after dispatchers.
 	b.s.hash.sum.add(digestOf(uint8(SectionDispatchers), c.Bytes()))
 	b.s.spans.add(row)
 	b.s.moveInIndexes(Dispatcher{}, row, b.feed)

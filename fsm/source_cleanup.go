@@ -5,13 +5,18 @@ import (
 	"strings"
 )
 
-// From level 3 on, a changefeed's row outlives its replication slot at both ends. The row exists before an agent creates
-// the slot, and is deleted only after an agent has dropped it:
+// A PostgreSQL source keeps a replication slot for each changefeed. A slot that no changefeed refers to is never dropped, and
+// retains WAL until the source's disk is full. Agents create and drop slots outside the log, and they or the leader may crash at
+// any point.
+//
+// From level 3 on, the changefeed's row therefore exists for longer than its slot. The row is created before an agent creates the
+// slot, and is deleted only after an agent has dropped it. A new leader can thus always find the slots that need cleaning up:
 //
 //	ReserveChangefeed -> creating -> CommitChangefeed -> running -> RemoveChangefeed -> removing -> CleanupDone
 //	                         \------------------- CleanupAbort -------------------------^
 //
-// The slot is named after the changefeed, so holding the name also keeps a successor away from a slot that is being dropped.
+// A slot's name is derived from the changefeed's name. Keeping the row therefore also prevents a new changefeed of that name from
+// using a slot that is about to be dropped.
 
 // HasSlot reports whether a source keeps a replication slot for each changefeed.
 func HasSlot(source string) bool { return strings.HasPrefix(source, "postgres://") }

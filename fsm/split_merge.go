@@ -5,7 +5,16 @@ import (
 	"slices"
 )
 
-// Split and Merge first stop their dispatchers, and replace them atomically once every stop is confirmed.
+// A Split replaces one dispatcher by several that cover its span, and a Merge replaces adjacent dispatchers by one. The spans of
+// a table must never overlap, and no change may be skipped. Both operators therefore work in two steps:
+//
+//  1. At admission, the operator takes the slots of the old dispatchers and orders them to stop.
+//  2. When the last stop is confirmed, one command deletes the old dispatchers and creates the new ones.
+//
+// The children of a Split start at the parent's final position. A merged dispatcher starts at the lowest position of its sources,
+// so it may read changes that some of them have written. Until the second step nothing has been replaced, so a cancelled operator
+// simply leaves the old dispatchers absent. Starting the new dispatchers before the old ones stop would shorten the pause, but
+// would give their keys two writers.
 
 // maxSpans bounds the children of a Split and the sources of a Merge.
 const maxSpans = 256

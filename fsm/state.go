@@ -15,7 +15,8 @@ type State struct {
 	// dirty lists the open barriers that the current command may have unblocked.
 	dirty   []BarrierKey
 	isDirty map[BarrierKey]bool
-	// neededBelow caches that no barrier record with a lower Seq can be evicted. Zero is always correct.
+	// neededBelow is where oldestEvictable starts its search: all barrier records with a lower Seq must be kept. It is only a
+	// cache, and resetting it to zero is always correct.
 	neededBelow uint64
 	// requestBlock is not shared with forks; see encodeRequest.
 	requestBlock *strings.Builder
@@ -60,20 +61,20 @@ type derived struct {
 	tablesOf            pairs                   // changefeed -> tables
 	spans               spanIndex               // table -> dispatchers in key order
 	loads               lookup[Incarnation, Load]
-	placed              pairs                             // incarnation -> dispatchers in any phase but absent
-	pending             pairs                             // incarnation -> dispatchers in Starting or Stopping
-	absent              pairs                             // changefeed -> absent dispatchers
-	runningSets         runningSetIndex                   // changefeed, incarnation -> running set
-	withoutMinimum      positionIndex                     // changefeed -> dispatchers that no node's minimum covers
-	waiting             pairs                             // incarnation -> dispatchers blocked at a barrier
-	tallies             tallies                           // open barrier -> progress of its participants
-	barriersOf          lookup[audienceBarrier, struct{}] // group of tables -> open barriers
-	dropping            lookup[droppingTable, struct{}]   // name -> tables that are being dropped
-	operatorsByDest     pairs                             // destination incarnation -> running operators
-	incoming            lookup[Incarnation, uint32]       // moves whose origin has not stopped
-	removals            rangeIndex                        // ranges that a removal holds
-	operatorsByDeadline pairs                             // deadline -> running operators that are not stuck
-	operatorsByEnd      pairs                             // log index of the end -> finished operators
+	placed              pairs                           // incarnation -> dispatchers in any phase but absent
+	pending             pairs                           // incarnation -> dispatchers in Starting or Stopping
+	absent              pairs                           // changefeed -> absent dispatchers
+	runningSets         runningSetIndex                 // changefeed, incarnation -> running set
+	withoutMinimum      positionIndex                   // changefeed -> dispatchers in no running set, by position
+	waiting             pairs                           // incarnation -> dispatchers blocked at a barrier
+	tallies             tallies                         // open barrier -> progress of its participants
+	barriersOf          lookup[groupBarrier, struct{}]  // group of tables -> open barriers
+	dropping            lookup[droppingTable, struct{}] // name -> tables that are being dropped
+	operatorsByDest     pairs                           // destination incarnation -> running operators
+	incoming            lookup[Incarnation, uint32]     // moves whose origin has not stopped
+	removals            rangeIndex                      // ranges that a removal holds
+	operatorsByDeadline pairs                           // deadline -> running operators that are not stuck
+	operatorsByEnd      pairs                           // log index of the end -> finished operators
 	requestsBySeq       lookup[uint64, RequestID]
 	historyByEnd        lookup[uint64, recordKey]  // PlacementRecord.Seq -> history
 	barriersByEnd       lookup[uint64, BarrierKey] // Barrier.Seq -> ended barriers
@@ -145,7 +146,7 @@ func newDerived() derived {
 		withoutMinimum:      newPositionIndex(),
 		waiting:             newPairs(),
 		tallies:             newTallies(),
-		barriersOf:          newLookup[audienceBarrier, struct{}](compareAudienceBarriers),
+		barriersOf:          newLookup[groupBarrier, struct{}](compareGroupBarriers),
 		dropping:            newLookup[droppingTable, struct{}](compareDroppingTables),
 		operatorsByDest:     newPairs(),
 		incoming:            newLookup[Incarnation, uint32](cmp.Compare[Incarnation]),

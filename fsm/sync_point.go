@@ -32,16 +32,19 @@ func (f *Changefeed) hasKey(at Position) bool {
 	return f.SyncPointEvery != 0 && at.TS != 0 && at.TS%f.SyncPointEvery == 0 && f.SyncPointAfter.Less(at)
 }
 
-// endsWithoutLatecomers reports whether a skipped sync point ends although some participants have yet to reach it. A copy can
-// outlast thousands of sync points, and every open barrier adds to the cost of each report. The latecomers find the record,
-// which is retained until the watermark has passed it, and are told to pass. A dispatcher that is already blocked needs a
-// pass order, which only an open barrier produces.
+// endsWithoutLatecomers reports whether a skipped sync point can end although some participants have yet to reach it.
+//
+// Sync points are skipped while a table is being copied. A copy can outlast thousands of them, and every open barrier adds to the
+// cost of each report, so they must not stay open. A dispatcher that arrives later finds the barrier's record, which is retained
+// until the watermark has passed it, and is told to pass. A dispatcher that is already blocked needs a pass order, though, and
+// only an open barrier produces one. The sync point therefore stays open while any participant is blocked at it.
 func (d *data) endsWithoutLatecomers(b Barrier, sum tally) bool {
 	return d.atLevel(Level4) && b.Result == BarrierSkipped && sum.blocked == 0
 }
 
-// endSyncPoints ends the open sync points before the interval changes. No dispatcher will block at their keys again, so the
-// barrier chain continues from the trigger's own position.
+// endSyncPoints ends the open sync points before the interval changes, because no dispatcher will block at their positions again.
+// The trigger may have reported one of them without passing it. feed.Chain then goes back to the trigger's position, or
+// followsChain would reject the trigger's next report.
 func (s *State) endSyncPoints(feed Changefeed, x entryContext) Changefeed {
 	var open []Barrier
 	for b := range s.Barriers(feed.ID) {

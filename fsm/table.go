@@ -14,6 +14,8 @@ func (m *AddTables) apply(s *State, x entryContext) Verdict {
 	if v := s.checkScope(m.Scope); !v.OK() {
 		return v
 	}
+	// The watermark promises that all earlier changes are at the sink, and a barrier with a write permission has stopped waiting
+	// for earlier rows. A new table must therefore start at or after both.
 	earliest := feed.Watermark.Max(feed.Granted)
 	if m.Start != (Position{}) && m.Start.Less(earliest) {
 		f := feedFacts(feed)
@@ -105,7 +107,8 @@ func (t *TableSpec) layout() tableLayout {
 func (s *State) addTable(feed Changefeed, spec tableLayout, start Position, x entryContext) TableID {
 	s.meta.LastTable++
 	t := Table{ID: s.meta.LastTable, Changefeed: feed.ID, Schema: spec.Schema, Name: spec.Name, CreatedAt: x.index}
-	if s.atLevel(Level4) && feed.Trigger != 0 { // a changefeed's first tables precede its trigger, and so all barriers
+	// A changefeed's first tables are created before its trigger. Every barrier concerns them, so they need no start position.
+	if s.atLevel(Level4) && feed.Trigger != 0 {
 		t.Start = start
 	}
 	s.setTable(t)

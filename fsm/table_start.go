@@ -6,7 +6,9 @@ import "slices"
 // trigger then reaches barriers that carry the table's name but precede its start. The table's copy already reflects them, or
 // they belong to an earlier table of that name, so they must change neither the table nor its replica.
 //
-// Below level 4, Table.Start is zero, and every barrier follows it.
+// The table's start position decides: a barrier at or before it does not concern the table. The table does not participate in
+// such a barrier, is neither dropped nor renamed by it, and is listed as spared in the write order. Below level 4, Table.Start is
+// zero, so every barrier concerns the tables that it names.
 
 // startsAfter reports whether the table's replication begins beyond the barrier.
 func (t *Table) startsAfter(key BarrierKey) bool { return !t.Start.Less(key.At) }
@@ -18,16 +20,16 @@ func (d *data) tableAt(feed Changefeed, ref TableRef, key BarrierKey) (Table, bo
 }
 
 // mayChange lists the groups of the sink's tables that writing the barrier can change.
-func (b *Barrier) mayChange() []audience {
+func (b *Barrier) mayChange() []tableGroup {
 	if b.Key.At.Stage != StageDDL {
 		return nil
 	}
-	all := b.audiences()
+	all := b.tableGroups()
 	for _, t := range b.Spec.Add {
-		all = append(all, audience{b.Key.Changefeed, InfluenceTables, TableRef{t.Schema, t.Name}})
+		all = append(all, tableGroup{b.Key.Changefeed, InfluenceTables, TableRef{t.Schema, t.Name}})
 	}
 	for _, r := range b.Spec.Rename {
-		all = append(all, audience{b.Key.Changefeed, InfluenceTables, r.To})
+		all = append(all, tableGroup{b.Key.Changefeed, InfluenceTables, r.To})
 	}
 	return all
 }
@@ -36,17 +38,17 @@ func (b *Barrier) mayChange() []audience {
 func (d *data) laterTables(b Barrier) []TableRef {
 	var refs []TableRef
 	changed := setOf(b.mayChange())
-	isChanged := func(a audience) bool { return changed[a] }
+	isChanged := func(a tableGroup) bool { return changed[a] }
 	for t := range d.Tables(b.Key.Changefeed) {
-		if !t.Trigger && !t.Dropping && t.startsAfter(b.Key) && slices.ContainsFunc(t.audiences(), isChanged) {
+		if !t.Trigger && !t.Dropping && t.startsAfter(b.Key) && slices.ContainsFunc(t.tableGroups(), isChanged) {
 			refs = append(refs, TableRef{t.Schema, t.Name})
 		}
 	}
 	return refs
 }
 
-// mayBeInFlight reports whether a write order for the barrier may have been carried out, or still may be, with no result
-// recorded.
+// mayBeInFlight reports whether a node may have written the barrier, or may still be writing it, although no result is recorded.
+// That includes a barrier that is collecting again because its holder was lost.
 func (b *Barrier) mayBeInFlight() bool {
 	if b.Status == BarrierCollecting {
 		return b.Permission > 0 && !b.NotBegun
@@ -61,7 +63,7 @@ func (s *State) checkNoWriteInFlight(feed Changefeed, m *AddTables) Verdict {
 	if !s.atLevel(Level4) {
 		return accepted(Facts{})
 	}
-	added := firstOfEachAudience(feed, m.Tables)
+	added := firstOfEachGroup(feed, m.Tables)
 	for b := range s.Barriers(feed.ID) {
 		if !b.mayBeInFlight() {
 			continue
@@ -84,12 +86,12 @@ func (s *State) checkNoWriteInFlight(feed Changefeed, m *AddTables) Verdict {
 	return accepted(Facts{})
 }
 
-// firstOfEachAudience maps each group that the tables belong to to the index of its first table.
-func firstOfEachAudience(feed Changefeed, specs []TableSpec) map[audience]int {
-	first := make(map[audience]int, len(specs))
+// firstOfEachGroup maps each group that the tables belong to to the index of its first table.
+func firstOfEachGroup(feed Changefeed, specs []TableSpec) map[tableGroup]int {
+	first := make(map[tableGroup]int, len(specs))
 	for i, spec := range slices.Backward(specs) {
 		t := Table{Changefeed: feed.ID, Schema: spec.Schema, Name: spec.Name}
-		for _, a := range t.audiences() {
+		for _, a := range t.tableGroups() {
 			first[a] = i
 		}
 	}
@@ -98,9 +100,10 @@ func firstOfEachAudience(feed Changefeed, specs []TableSpec) map[audience]int {
 
 // rewindTable moves a table and its dispatchers back to from.
 //
-// A table whose start the changefeed has not reached yet goes back only to that start. The barriers before it have never been
-// written, so the sink would apply them as new, and the log may lack the table's rows between them. That does not matter if
-// the rewind copies every table again.
+// There is one exception. If the changefeed has not yet reached the table's start, the table goes back only to that start. The
+// barriers before it have never been written, so the sink would apply them to a replica that already reflects them, and the log
+// may lack the table's rows between them. The exception does not apply if from has the stage StageNone, because such a rewind
+// copies every table again.
 func (s *State) rewindTable(feed Changefeed, t Table, from Position) {
 	to := from
 	if from.Stage != StageNone && feed.Watermark.Max(feed.Granted).Less(t.Start) {

@@ -9,7 +9,8 @@ type Verdict struct {
 	Index uint64
 	// Replayed marks the stored verdict of an earlier attempt of the same request.
 	Replayed bool
-	// RefusedNames lists the incarnations whose leases a Tick did not renew. It is not stored for retries.
+	// RefusedNames lists the incarnations that a Tick named but did not renew, because they are unknown, fenced or ended. It is
+	// not stored for retries.
 	RefusedNames []Incarnation
 	// Reports has an answer for each placement report: ReportCounted, ReportInert, or ReportStale (the placement is not
 	// current and must stop). It is not stored for retries.

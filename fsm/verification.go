@@ -32,8 +32,9 @@ type Difference struct {
 	SinceMS int64
 }
 
-// ScheduleVerification sets the interval of a changefeed's verifications, in any status. Zero disables them, and also forgets
-// their findings: a user who accepts a difference has no other way to end its report.
+// ScheduleVerification sets the interval of a changefeed's verifications, whether it is running or stopped. Zero disables them.
+// It also clears the differences that they have found, because a user who accepts a difference has no other way to stop it from
+// being reported.
 type ScheduleVerification struct {
 	Name    string
 	EveryMS uint64
@@ -65,8 +66,8 @@ func (m *ScheduleVerification) apply(s *State, x entryContext) Verdict {
 type RecordComparison struct {
 	Table   TableID
 	Differs bool
-	// BeganAt is the log index at which the comparison began. One that began before a finding may have passed the rows while they
-	// were still equal, so it does not clear the finding.
+	// BeganAt is the log index at which the comparison began. A comparison that began before a difference was recorded may have
+	// read the rows while they were still equal, so it does not clear that difference.
 	BeganAt uint64
 }
 
@@ -108,7 +109,8 @@ func (s *State) renamedDifferences(feed Changefeed, b Barrier) (renamed []Table)
 	return renamed
 }
 
-// keepDifferences marks the rows that a rename has just created, because they have the same replicas as the old ones.
+// keepDifferences copies the recorded differences to the tables that a rename has just created. A rename does not change the
+// contents of a replica, so the differences remain.
 func (s *State) keepDifferences(feed Changefeed, renamed []Table, x entryContext) {
 	for _, old := range renamed {
 		if t, ok := s.TableNamed(feed, old.Schema, old.Name); ok && t.CreatedAt == x.index {

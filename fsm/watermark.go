@@ -1,9 +1,19 @@
 package fsm
 
-// A changefeed's watermark is the position up to which all its changes are downstream.
+// A changefeed's watermark is the position up to which all its changes are at the sink. New placements start no lower, and the
+// source may discard its log before it, so a watermark that is too high loses data.
+//
+// The watermark is the minimum over all dispatchers, but their positions change too often to be replicated. Instead, each node's
+// heartbeats carry one minimum per changefeed for its whole running set, and the leader proposes an AdvanceCheckpoint with these
+// minima. Dispatchers may start or move between the heartbeats and Apply, so Apply verifies that every dispatcher is accounted
+// for:
+//
+//   - Each running set in the state needs a minimum with that set's hash. A minimum over another set might omit a dispatcher.
+//   - A dispatcher that is in no running set limits the watermark to its stored position.
+//   - An open barrier limits the watermark to the position just before it.
+//
+// "Checkpoint" in the names of commands and reasons means the watermark.
 
-// The proposal may be stale, so it is validated against the state: each node's minimum must be for its current running set,
-// and dispatchers outside those sets bound the watermark by their stored positions.
 func (m *AdvanceCheckpoint) apply(s *State, x entryContext) Verdict {
 	feed, ok := s.ChangefeedByID(m.Changefeed)
 	f := Facts{Changefeed: feed.Name, ChangefeedID: feed.ID, Run: feed.Run, At: feed.Watermark}

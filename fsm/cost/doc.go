@@ -1,5 +1,6 @@
 // Package cost tests that the cost of fsm.State.Apply is linear in the size of a command and in the rows that it changes. No
-// lease is renewed while an entry is applied, so one slow command would expire every node.
+// lease is renewed while an entry is applied, so one slow command would expire every node. The package contains
+// only tests.
 //
 // Every kind of command has at least one workload. The tests compare counts, which do not depend on the machine's load:
 //

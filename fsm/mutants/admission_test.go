@@ -84,7 +84,7 @@ func admissionMutants() []mutant {
 			breaks:   "a changefeed's trigger can be removed, split and merged",
 			file:     file,
 			old:      "case t.Trigger && !places:",
-			new:      "case t.Trigger && !places && ask == RequestCancel:",
+			new:      "case t.Trigger && !places && request == RequestCancel:",
 			catchers: []catcher{test("TestHazard_TheTriggerStays"), script("admission_split_and_merge"), script("refusals")},
 		},
 		{
@@ -167,7 +167,7 @@ func admissionMutants() []mutant {
 			breaks:   "a paused changefeed starts work",
 			file:     file,
 			old:      "case feed.stopped() && starts:",
-			new:      "case feed.stopped() && ask == RequestMove:",
+			new:      "case feed.stopped() && request == RequestMove:",
 			catchers: []catcher{script("pause"), invariant("a paused changefeed runs nothing")},
 		},
 		{

@@ -38,7 +38,7 @@ func tableStartMutants() []mutant {
 			breaks: "the writer of a barrier is not told which tables start after it",
 			file:   file,
 			old:    "changed := setOf(b.mayChange())",
-			new:    "changed := setOf(b.audiences())",
+			new:    "changed := setOf(b.tableGroups())",
 		},
 		{
 			id: "late-table-joins-a-write", rules: rules, catchers: scenario,

@@ -4,9 +4,9 @@
 // with package fsm but no decision logic, and the tests read the real state only through exported methods.
 //
 // After every command, the verdict and the visible state must equal the model's, and CheckInvariants must pass. A history
-// checker, the witness, also verifies properties that span entries: epochs, confirmed stops, written barriers, positions and
+// checker also verifies properties that span entries: epochs, confirmed stops, written barriers, positions and
 // watermarks.
 //
 // Reading order: model_test.go (the model's state and common checks), the other model_ files (one per subject),
-// compare_test.go, witness_test.go, world_test.go (the command generator), oracle_test.go (the properties).
+// compare_test.go, history_test.go, world_test.go (the command generator), oracle_test.go (the properties).
 package oracle

@@ -26,7 +26,7 @@ func (a *args) key() fsm.BarrierKey {
 	return fsm.BarrierKey{Changefeed: feed.ID, Run: a.number("run", feed.Run, 64), At: at}
 }
 
-// buildSay builds a barrier report. The epoch, spec, permission, set hash and the trigger's previous position default to
+// buildSay builds the barrier report of the verb "say". The epoch, spec, permission, set hash and the trigger's previous position default to
 // what a correct node would send.
 func buildSay(a *args) fsm.Command {
 	l := a.node()
@@ -54,9 +54,9 @@ func buildSay(a *args) fsm.Command {
 
 func (a *args) barrierReportKind() fsm.BarrierReportKind {
 	w := a.word("waiting, written, passed, not-begun or unknown")
-	for said := fsm.BarrierReportWaiting; said <= fsm.BarrierReportUnknown; said++ {
-		if w == said.String() {
-			return said
+	for kind := fsm.BarrierReportWaiting; kind <= fsm.BarrierReportUnknown; kind++ {
+		if w == kind.String() {
+			return kind
 		}
 	}
 	a.fail("%s: want waiting, written, passed, not-begun or unknown", w)

@@ -6,8 +6,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// RandomLog generates log entries. It applies them to its own state machine, so that it can make most commands valid. The
-// log is a deterministic function of the picks.
+// RandomLog generates log entries. It applies them to its own state machine, so that it can make most commands valid. The log is
+// a deterministic function of the picks. The replay digests of released feature levels are computed from these logs, so the
+// generator must keep making the same picks in the same order.
 type RandomLog struct {
 	pick      func(n int) int
 	state     *fsm.State

@@ -89,7 +89,10 @@ func (l *RandomLog) adaptToOpen(r *fsm.BarrierReport, b fsm.Barrier, row fsm.Dis
 	case b.Status == fsm.BarrierPassing:
 		r.What = fsm.BarrierReportPassed
 	case b.Status == fsm.BarrierInWriting && b.Writer == row.ID:
-		r.What = []fsm.BarrierReportKind{fsm.BarrierReportWritten, fsm.BarrierReportWritten, fsm.BarrierReportWritten, fsm.BarrierReportNotBegun, fsm.BarrierReportUnknown}[l.pick(5)]
+		outcomes := []fsm.BarrierReportKind{
+			fsm.BarrierReportWritten, fsm.BarrierReportWritten, fsm.BarrierReportWritten, fsm.BarrierReportNotBegun, fsm.BarrierReportUnknown,
+		}
+		r.What = outcomes[l.pick(len(outcomes))]
 		r.Permission -= uint64(l.pick(20) / 19)
 	}
 }
@@ -117,7 +120,8 @@ func (l *RandomLog) nextBarrier(feed fsm.Changefeed, t fsm.Table, row fsm.Dispat
 	return key, l.ddlAt(ts)
 }
 
-// concerns mirrors the state machine's unexported rule for barrier participants.
+// concerns reports whether the table's dispatchers take part in a barrier with the spec. It is written independently of
+// fsm.BarrierSpec.Concerns, so that a bug there does not also change the generated reports.
 func (l *RandomLog) concerns(spec fsm.BarrierSpec, t fsm.Table) bool {
 	if t.Trigger {
 		return spec.TriggerTakesPart()

@@ -16,7 +16,8 @@ type world struct {
 	term  uint64
 	names map[string]binding
 	last  binding
-	// rules is the simulated feature level. The recorded one starts at 1, since scripts print it and hash it.
+	// rules is the feature level whose rules the script runs under. It is simulated (see fsm.State.SimulateLevel) instead of
+	// recorded, because the recorded level appears in a script's output and state hash, which must not change with a new release.
 	rules uint32
 	// backups holds the states saved by the backup verb.
 	backups map[string]*fsm.View

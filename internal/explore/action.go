@@ -11,7 +11,7 @@ import (
 type kind uint8
 
 // The action kinds, with their operands: N is a node; D, T and O are a dispatcher, table and operator by rank; B is an index
-// into World.Events; "1:" describes a flag. Kinds up to lastCommand are log commands.
+// into World.Barriers; "1:" describes a flag. Kinds up to lastCommand are log commands.
 const (
 	doAdd          kind = iota + 1 // D N
 	doMove                         // D N: from any owner

@@ -17,12 +17,13 @@ type barrierDef struct {
 	before, after uint8
 }
 
-// Progress is an index into World.Track. Adjacent positions are separated by either rows or a barrier.
+// A world's track is the short list of positions that a dispatcher can be at (World.Track). The model represents progress as an
+// index into it. Between two adjacent positions lie either rows or one barrier.
 
 // prepare locates each barrier on the track.
 func (w *World) prepare() error {
-	for i := range w.Events {
-		e := &w.Events[i]
+	for i := range w.Barriers {
+		e := &w.Barriers[i]
 		before := fsm.BarrierKey{At: e.at}.Before()
 		b, a := w.trackIndex(before), w.trackIndex(e.at)
 		if b < 0 || a != b+1 {
@@ -61,18 +62,18 @@ func (e *barrierDef) affects(t *tableShape) bool {
 
 // blockingBarrier returns the index of the barrier that blocks a table's dispatcher at a track index, or -1.
 func (w *World) blockingBarrier(t *tableShape, stop uint8) int {
-	for i := range w.Events {
-		if w.Events[i].before == stop && w.Events[i].affects(t) {
+	for i := range w.Barriers {
+		if w.Barriers[i].before == stop && w.Barriers[i].affects(t) {
 			return i
 		}
 	}
 	return -1
 }
 
-// barrierIndex returns the index in Events of the barrier at a position, or -1.
+// barrierIndex returns the index in Barriers of the barrier at a position, or -1.
 func (w *World) barrierIndex(at fsm.Position) int {
-	for i := range w.Events {
-		if w.Events[i].at == at {
+	for i := range w.Barriers {
+		if w.Barriers[i].at == at {
 			return i
 		}
 	}
@@ -100,8 +101,8 @@ func (e *barrierDef) name() string { return fmt.Sprintf("%s@%d", e.at.Stage, e.a
 // position.
 func (w *World) earlier(e *barrierDef) fsm.Position {
 	at := w.Track[0]
-	for i := range w.Events {
-		if before := &w.Events[i]; before.at.Less(e.at) && before.spec.TriggerTakesPart() {
+	for i := range w.Barriers {
+		if before := &w.Barriers[i]; before.at.Less(e.at) && before.spec.TriggerTakesPart() {
 			at = before.at
 		}
 	}
@@ -110,7 +111,7 @@ func (w *World) earlier(e *barrierDef) fsm.Position {
 
 // buildBarrierReport builds a barrier report for one placement.
 func (w *World) buildBarrierReport(sh *shape, a action) scriptedCommand {
-	row, e, what := &sh.rows[a.a], &w.Events[a.b], fsm.BarrierReportKind(a.c)
+	row, e, what := &sh.rows[a.a], &w.Barriers[a.b], fsm.BarrierReportKind(a.c)
 	r := w.barrierReport(sh, e, what, &sh.tabs[row.table])
 	r.Pairs = []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}}
 	name := nodeName(row.node)
@@ -122,7 +123,7 @@ func (w *World) buildBarrierReport(sh *shape, a action) scriptedCommand {
 
 // buildBarrierReportAll builds a barrier report for a node's running set, excluding the trigger.
 func (w *World) buildBarrierReportAll(sh *shape, a action) scriptedCommand {
-	e, what := &w.Events[a.b], fsm.BarrierReportKind(a.c)
+	e, what := &w.Barriers[a.b], fsm.BarrierReportKind(a.c)
 	r := w.barrierReport(sh, e, what, nil)
 	r.All, r.SetHash = true, sh.nodes[a.a].setHash
 	return scriptedCommand{
@@ -167,8 +168,8 @@ func (w *World) buildStaleBarrierReports(sh *shape, a action) scriptedCommand {
 	n := &sh.nodes[a.a]
 	m := &fsm.ReportBarrier{Node: nodeName(int(a.a)), Incarnation: n.incarnation}
 	var lines []string
-	for i := range w.Events {
-		e := &w.Events[i]
+	for i := range w.Barriers {
+		e := &w.Barriers[i]
 		for what := fsm.BarrierReportWaiting; what <= fsm.BarrierReportUnknown; what++ {
 			r := w.barrierReport(sh, e, what, nil)
 			for d := range sh.rows {
@@ -176,7 +177,8 @@ func (w *World) buildStaleBarrierReports(sh *shape, a action) scriptedCommand {
 				r.Pairs = append(r.Pairs, fsm.Pair{Dispatcher: row.ID, Epoch: sh.staleEpoch(row)})
 				b := sh.barrier(e)
 				other := row.node != int(a.a)
-				notWriter := what != fsm.BarrierReportWaiting && what != fsm.BarrierReportPassed && (b == nil || b.Writer != row.ID || b.WriterEpoch != row.Epoch)
+				aboutWrite := what != fsm.BarrierReportWaiting && what != fsm.BarrierReportPassed
+				notWriter := aboutWrite && (b == nil || b.Writer != row.ID || b.WriterEpoch != row.Epoch)
 				if row.placed() && (other || notWriter) {
 					r.Pairs = append(r.Pairs, fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch})
 				}
@@ -193,7 +195,7 @@ func (w *World) buildStaleBarrierReports(sh *shape, a action) scriptedCommand {
 }
 
 func (w *World) buildDecide(sh *shape, a action) scriptedCommand {
-	e, d := &w.Events[a.a], fsm.BarrierDecision(a.b)
+	e, d := &w.Barriers[a.a], fsm.BarrierDecision(a.b)
 	m := &fsm.DecideBarrier{Key: sh.key(e), Decision: d}
 	if b := sh.barrier(e); b != nil {
 		m.Permission = b.Permission

@@ -18,9 +18,11 @@
 //
 // # Network model
 //
-// Any order that was ever valid for a node may be delivered at any later time, repeatedly and in any order. This subsumes a
-// second session to a deposed leader. An order carries the oldest [mark] possible, which makes the node reject the fewest
-// later orders. Any report may enter the log repeatedly, at any time after it became true.
+// Any order that was ever valid for a node may be delivered at any later time, repeatedly and in any order. That includes the
+// orders that a deposed leader could still send. A node rejects orders from an older state than the newest order that it has
+// executed. The model assumes the worst case for that protection: an order carries the oldest log position (a [mark]) at which it
+// was valid, so executing it makes the node reject as few other orders as possible. Any report may enter the log repeatedly, at
+// any time after it became true.
 //
 // # Properties
 //

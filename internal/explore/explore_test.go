@@ -19,7 +19,7 @@ func TestNoWorldBreaksARule(t *testing.T) {
 			}
 			require.Nil(t, r.Found)
 			t.Logf("%d states, %d transitions, %d standings, %d real transitions, depth %d, complete %t",
-				r.States, r.Transitions, r.Standings, r.Applied, r.Depth, err == nil)
+				r.States, r.Transitions, r.FSMStates, r.Applied, r.Depth, err == nil)
 		})
 	}
 }

@@ -17,15 +17,15 @@ func lateTableWorld() *World {
 		Nodes: 1, Cells: []cell{whole("orders"), whole("items"), whole("")}, MaxDispatchers: 2,
 		Tables: []fsm.TableSpec{orders(), {Schema: "public", Name: "items"}}, AddAt: fsm.At(30),
 		Track: []fsm.Position{fsm.At(10), before20(), ddl20(), fsm.At(30)},
-		Events: []barrierDef{{
+		Barriers: []barrierDef{{
 			at: ddl20(), args: "tables=public.orders,public.items drop=public.orders add=public.items sql=replace",
 			spec: fsm.BarrierSpec{
 				Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{ref("orders"), ref("items")},
 				Drop: []fsm.TableRef{ref("orders")}, Add: []fsm.TableSpec{{Schema: "public", Name: "items"}}, Statement: "replace",
 			},
 		}},
-		Asks:   []kind{doAdd, doAddTable, doDropTable, doRegister},
-		Losses: true,
+		Requests: []kind{doAdd, doAddTable, doDropTable, doRegister},
+		Losses:   true,
 	}
 }
 

@@ -33,8 +33,9 @@ const (
 	passes                     // passed; reported until acknowledged
 )
 
-// mark is a log position relative to one node. 0 is at or before the latest order that the node has executed, and later
-// positions are numbered consecutively. The node ignores orders from before 0.
+// mark is a log position relative to one node. Real log indexes grow without bound, so the model keeps only their order. Mark 0
+// is the position of the latest order that the node has executed, and later positions are numbered consecutively. The node
+// ignores orders from before mark 0.
 type mark uint8
 
 // open marks the end of an interval that has not ended.
@@ -141,8 +142,8 @@ func (n *node) past() int {
 func (r *record) mayStart() bool { return r.starts < r.startsEnd }
 func (r *record) mayStop() bool  { return r.stops < r.stopsEnd }
 
-// obey records the execution of an order at mark m by rebasing all marks on m, which invalidates older orders.
-func (n *node) obey(m mark) {
+// execute records the execution of an order at mark m by rebasing all marks on m, which invalidates older orders.
+func (n *node) execute(m mark) {
 	for i := range n.count {
 		r := &n.records[i]
 		for _, p := range [...]*mark{&r.starts, &r.startsEnd, &r.stops, &r.stopsEnd, &r.ended} {
@@ -204,7 +205,9 @@ func (n *node) clear(r *record, rules *NodeRules) {
 	}
 }
 
-// renumber numbers consecutively the marks that can be passed to obey, and rounds interval ends up to the next such mark.
+// renumber closes the gaps between marks, so that two nodes whose marks are in the same order have the same encoding. Only the
+// marks that can be passed to execute matter. The end of an interval is rounded up to the next such mark, which does not change the
+// orders that fall within the interval.
 func (n *node) renumber() {
 	var marks [3 * maxRecords]mark
 	used := 0

@@ -22,10 +22,10 @@ func TestHazard_SeededNodeBugsAreFound(t *testing.T) {
 	}{
 		{"drops the tombstone on reporting", smallWorld, NodeRules{ForgetsOnReport: true}, "one writer per key"},
 		{"drops the order floor", smallWorld, NodeRules{ForgetsMark: true}, "one writer per key"},
-		{"ack of a rejecting tick", leaseWorld, NodeRules{AckRefused: true}, "one writer per key"},
+		{"ack of a rejecting tick", leaseWorld, NodeRules{AckRejected: true}, "one writer per key"},
 		{"copied lock", leaseWorld, NodeRules{FalseProof: true}, "one writer per key"},
 		{"expired before it has paused", leaseWorld, NodeRules{LateFence: true}, "one writer per key"},
-		{"forgets the barrier after reporting", smallEventWorld, NodeRules{ForgetsEvent: true}, "work in progress can finish"},
+		{"forgets the barrier after reporting", smallBarrierWorld, NodeRules{ForgetsBarrier: true}, "work in progress can finish"},
 		{"waiting counts as passed", syncWorld, NodeRules{WaitsBeyond: true}, "the watermark is never ahead of the sink"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -44,11 +44,11 @@ func TestHazard_SeededNodeBugsAreFound(t *testing.T) {
 // runScript runs a counterexample's script and returns its output.
 func runScript(t *testing.T, found *Counterexample) string {
 	t.Helper()
-	played, err := scenario.Run(strings.NewReader(found.Script), "found", scenario.Options{})
+	result, err := scenario.Run(strings.NewReader(found.Script), "found", scenario.Options{})
 	require.NoError(t, err, "%s", found.Script)
-	require.Empty(t, played.Mismatches)
-	t.Logf("%v, %d steps\n%s", found.Err, found.Steps, played.Script)
-	return played.Script
+	require.Empty(t, result.Mismatches)
+	t.Logf("%v, %d steps\n%s", found.Err, found.Steps, result.Script)
+	return result.Script
 }
 
 // The control: without seeded bugs, the same worlds have no violation.
@@ -56,7 +56,7 @@ func TestSmallWorldsAreSound(t *testing.T) {
 	if raceDetector {
 		t.Skip("with the race detector these searches take many minutes")
 	}
-	for _, w := range []*World{smallWorld(), smallEventWorld()} {
+	for _, w := range []*World{smallWorld(), smallBarrierWorld()} {
 		t.Run(w.Name, func(t *testing.T) {
 			r, err := Explore(t.Context(), Config{World: w, MaxStates: 2_000_000})
 			require.NoError(t, err)
@@ -70,14 +70,14 @@ func smallWorld() *World {
 	w := moveWorld()
 	w.Name, w.Bounds, w.Losses = "small", "one dispatcher, 2 nodes; additions", false
 	w.First[0].SplitKeys = nil
-	w.Asks = []kind{doAdd}
+	w.Requests = []kind{doAdd}
 	return w
 }
 
-func smallEventWorld() *World {
-	w := eventWorld()
-	w.Name, w.Bounds, w.Nodes, w.Losses = "small event", "one dispatcher, one node; a schema change", 1, false
+func smallBarrierWorld() *World {
+	w := barrierWorld()
+	w.Name, w.Bounds, w.Nodes, w.Losses = "small barrier", "one dispatcher, one node; a schema change", 1, false
 	w.First[0].SplitKeys = nil
-	w.Asks = []kind{doAdd}
+	w.Requests = []kind{doAdd}
 	return w
 }

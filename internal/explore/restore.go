@@ -45,7 +45,8 @@ func (t *stepper) restoreActions(s *state, buf []action) []action {
 	return buf
 }
 
-// restoreStep takes or restores the backup. A backup is stored in its restored form, which merges many equivalent states.
+// restoreStep takes or restores the backup. The model stores a backup as the state that restoring it will produce. A restore ends
+// all placements and operators, so many backups produce the same state, and the search has far fewer states to visit.
 func (t *stepper) restoreStep(s *state, a action) error {
 	if a.kind == takeBackup {
 		e := t.machine.step(s.at, action{kind: doRestore})

@@ -26,12 +26,12 @@ func changes() []change {
 			new: "if !ok || holder == row.ID || ENABLED {",
 		},
 		{ // The position of a counted "waiting" report ends with its placement.
-			id: "position-forgotten", file: "watermark.go", world: "event of listed tables", rule: "positions never go back",
+			id: "position-forgotten", file: "watermark.go", world: "barrier of listed tables", rule: "positions never go back",
 			old: "return row.Position.Max(feed.Watermark)",
 			new: "if ENABLED {\nreturn feed.Watermark\n}\nreturn row.Position.Max(feed.Watermark)",
 		},
 		{ // The reports of a permission's holder are ignored while it stops.
-			id: "stopping-holder-ignored", file: "barrier_report.go", world: "event of unknown outcome", rule: "work in progress can finish",
+			id: "stopping-holder-ignored", file: "barrier_report.go", world: "barrier of unknown outcome", rule: "work in progress can finish",
 			old: "return d.answerHolder(row, r.BarrierReport)",
 			new: "if ENABLED && row.Phase != Running {\nreturn ReportInert\n}\nreturn d.answerHolder(row, r.BarrierReport)",
 		},
@@ -42,7 +42,7 @@ func changes() []change {
 			new:  "at := b.Key.At\nif ENABLED {\nat = At(at.TS)\n}\nnotes = append(notes, s.addIfFree(feed, spec, at, x)...)",
 		},
 		{ // The first participant to arrive gets the write permission.
-			id: "granted-early", file: "barrier.go", world: "event of listed tables",
+			id: "granted-early", file: "barrier.go", world: "barrier of listed tables",
 			rule: "a barrier is written only after all dispatchers reach it",
 			old:  "case b.Status == BarrierCollecting && sum.behind == 0:",
 			new:  "case b.Status == BarrierCollecting && (sum.behind == 0 || ENABLED):",

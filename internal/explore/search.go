@@ -12,8 +12,8 @@ type Result struct {
 	World *World
 	// States counts the distinct global states, and Transitions the steps taken, including those to known states.
 	States, Transitions int
-	// Standings counts the distinct state machine states, and Applied the commands run on the real state machine.
-	Standings, Applied int
+	// FSMStates counts the distinct state machine states, and Applied the commands run on the real state machine.
+	FSMStates, Applied int
 	// Depth is the length of the longest shortest path.
 	Depth int
 	// Beyond counts steps that were not taken because they lead out of the world's bounds, or change nothing.
@@ -94,7 +94,7 @@ func Explore(ctx context.Context, c Config) (Result, error) {
 func (s *search) result(depth int) Result {
 	return Result{
 		World: s.world, States: s.seen.len(), Transitions: int(s.transitions.Load()), Beyond: int(s.beyond.Load()),
-		Standings: len(s.machine.states), Applied: int(s.machine.applied.Load()), Depth: depth,
+		FSMStates: len(s.machine.states), Applied: int(s.machine.applied.Load()), Depth: depth,
 	}
 }
 

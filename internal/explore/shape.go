@@ -7,8 +7,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// shape is a state machine state indexed by rank instead of by id. It retains the ids and epochs of one representative
-// state, for building commands.
+// shape is a state machine state in which objects are identified by their rank, that is, their index in id order. Ids grow
+// without bound, whereas ranks repeat, which makes the state space finite. A shape also retains the ids and epochs of one
+// representative state, for building commands.
 type shape struct {
 	meta        fsm.Meta
 	nodes       []nodeShape // by node index

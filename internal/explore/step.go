@@ -16,7 +16,7 @@ func (t *stepper) actions(s *state, buf []action) []action {
 	}
 	for i := range t.world.Nodes {
 		n := &s.nodes[i]
-		if n.late != 0 && t.world.Node.AckRefused {
+		if n.late != 0 && t.world.Node.AckRejected {
 			buf = append(buf, action{kind: nodeRevived, a: uint8(i)})
 		}
 		if n.sent != 0 {
@@ -198,7 +198,7 @@ func (t *stepper) applyEdge(s *state, a action, e *edge) bool {
 			}
 		case fsm.DecideSkip:
 			s.skipped |= 1 << a.a
-			s.advancePast(t.world, &t.world.Events[a.a])
+			s.advancePast(t.world, &t.world.Barriers[a.a])
 		case fsm.DecideWriteAgain:
 		}
 	}
@@ -248,7 +248,7 @@ func (t *stepper) nodeStep(s *state, a action) error {
 		return t.starts(s, n, r)
 	case nodeToldStop:
 		r.phase, r.hasPosition = stopped, false
-		n.obey(r.stops)
+		n.execute(r.stops)
 	case nodeBuilt:
 		r.phase, r.ran = running, true
 	case nodeFails:
@@ -266,7 +266,7 @@ func (t *stepper) nodeStep(s *state, a action) error {
 // starts executes a start order, at the position stored in the state machine.
 func (t *stepper) starts(s *state, n *node, r *record) error {
 	r.phase = building
-	n.obey(r.starts)
+	n.execute(r.starts)
 	if len(t.world.Track) > 0 && r.row >= 0 {
 		r.from = uint8(t.world.trackIndex(s.at.shape.rows[r.row].Position))
 		r.at = r.from
@@ -282,7 +282,7 @@ func (t *stepper) acked(n *node, r *record) {
 	}
 	r.phase = unseen
 	if !rules.ForgetsMark && !rules.ForgetsOnReport {
-		n.obey(r.ended)
+		n.execute(r.ended)
 	}
 }
 

@@ -2,7 +2,8 @@ package explore
 
 import "github.com/weir-project/weir/fsm"
 
-// Replication along the track: dispatchers write rows, block at barriers, and write or pass them as ordered.
+// This file models replication. Dispatchers write rows from one position of the track to the next, block at barriers, and write
+// or pass them as ordered. The model records what has reached the sink, and checks the state machine's positions against that.
 
 // positionOperand returns the position operand of the placement's stop report.
 func (r *record) positionOperand() uint8 {
@@ -23,7 +24,7 @@ func (r *record) owesBarrierReport(w *World, sh *shape) bool {
 	if e < 0 {
 		return false
 	}
-	b := sh.barrier(&w.Events[e])
+	b := sh.barrier(&w.Barriers[e])
 	holds := b != nil && b.Status == fsm.BarrierInWriting && b.Writer == row.ID && b.WriterEpoch == row.Epoch
 	return holds && (r.barrier != unsure || !b.Unknown)
 }
@@ -55,32 +56,32 @@ func (s *state) recordOf(row int8) *record {
 func (t *stepper) barrierReportActions(s *state, r *record, buf []action) []action {
 	w, d := t.world, uint8(r.row)
 	table := &s.at.shape.tabs[s.at.shape.rows[r.row].table]
-	say := func(i int, what fsm.BarrierReportKind) {
+	report := func(i int, what fsm.BarrierReportKind) {
 		buf = append(buf, action{kind: doBarrierReport, a: d, b: uint8(i), c: uint8(what)})
 	}
-	for i := range w.Events {
-		e := &w.Events[i]
+	for i := range w.Barriers {
+		e := &w.Barriers[i]
 		if !e.affects(table) || r.from > e.before {
 			continue
 		}
 		if w.Late && r.at > e.before {
-			say(i, fsm.BarrierReportWaiting)
-			say(i, fsm.BarrierReportPassed)
+			report(i, fsm.BarrierReportWaiting)
+			report(i, fsm.BarrierReportPassed)
 		}
 		if r.at != e.before {
 			continue
 		}
-		say(i, fsm.BarrierReportWaiting)
+		report(i, fsm.BarrierReportWaiting)
 		switch r.barrier {
 		case passes:
-			say(i, fsm.BarrierReportPassed)
+			report(i, fsm.BarrierReportPassed)
 		case wrote:
-			say(i, fsm.BarrierReportWritten)
+			report(i, fsm.BarrierReportWritten)
 		case unsure:
-			say(i, fsm.BarrierReportUnknown)
+			report(i, fsm.BarrierReportUnknown)
 		case waits:
 			if r.phase.ended() && s.at.shape.rows[r.row].write == uint8(i+1) {
-				say(i, fsm.BarrierReportNotBegun)
+				report(i, fsm.BarrierReportNotBegun)
 			}
 		case writes:
 		}
@@ -125,7 +126,7 @@ func (t *stepper) runningActions(s *state, r *record, i, j uint8, buf []action) 
 			step(nodeUnsure, 1)
 		}
 	case r.barrier == wrote || r.barrier == passes:
-		if counted := !row.Position.Less(w.Events[ahead].at); counted || w.Node.ForgetsEvent {
+		if counted := !row.Position.Less(w.Barriers[ahead].at); counted || w.Node.ForgetsBarrier {
 			step(nodeUnblocks, 0)
 		}
 	}
@@ -164,8 +165,8 @@ func (t *stepper) writeRows(s *state, r *record) error {
 	w := t.world
 	table := &s.at.shape.tabs[s.at.shape.rows[r.row].table]
 	r.at++
-	for i := range w.Events {
-		e := &w.Events[i]
+	for i := range w.Barriers {
+		e := &w.Barriers[i]
 		if r.at > e.before || !e.affects(table) {
 			continue
 		}
@@ -196,7 +197,7 @@ func (s *state) reach(r *record) {
 func (t *stepper) writeBarrier(s *state, r *record) error {
 	w := t.world
 	i := w.blockingBarrier(&s.at.shape.tabs[s.at.shape.rows[r.row].table], r.at)
-	e := &w.Events[i]
+	e := &w.Barriers[i]
 	if s.written&(1<<i) != 0 {
 		return nil
 	}
@@ -239,10 +240,10 @@ func (t *stepper) checkPass(s *state, r *record) error {
 	i := w.blockingBarrier(&s.at.shape.tabs[s.at.shape.rows[r.row].table], r.at)
 	if (s.written|s.skipped)&(1<<i) == 0 {
 		return violation("no dispatcher passes an unwritten barrier", "dispatcher %d passes %s",
-			s.at.shape.rows[r.row].ID, w.Events[i].name())
+			s.at.shape.rows[r.row].ID, w.Barriers[i].name())
 	}
 	if s.skipped&(1<<i) != 0 { // the dispatcher may have arrived after the decision
-		s.advancePast(w, &w.Events[i])
+		s.advancePast(w, &w.Barriers[i])
 	}
 	return nil
 }
@@ -308,7 +309,7 @@ func (t *stepper) watermarkActions(s *state, buf []action) []action {
 		}
 		at := int(r.at)
 		if ahead := w.blockingBarrier(&sh.tabs[row.table], r.at); ahead >= 0 && w.Node.WaitsBeyond {
-			at = int(w.Events[ahead].after)
+			at = int(w.Barriers[ahead].after)
 		}
 		least = min(least, at)
 	}
@@ -323,7 +324,7 @@ func (t *stepper) watermarkActions(s *state, buf []action) []action {
 // batchReportActions appends one report for a node's whole running set, if all of it is blocked at the same barrier.
 func (t *stepper) batchReportActions(s *state, n int, buf []action) []action {
 	w, sh := t.world, s.at.shape
-	for i := range w.Events {
+	for i := range w.Barriers {
 		waiting, passing, some := true, true, false
 		for d := range sh.rows {
 			row := &sh.rows[d]
@@ -332,7 +333,7 @@ func (t *stepper) batchReportActions(s *state, n int, buf []action) []action {
 			}
 			r := s.recordOf(int8(d))
 			some = true
-			blocked := r.at == w.Events[i].before && r.ran && w.Events[i].affects(&sh.tabs[row.table])
+			blocked := r.at == w.Barriers[i].before && r.ran && w.Barriers[i].affects(&sh.tabs[row.table])
 			waiting = waiting && blocked
 			passing = passing && blocked && r.barrier == passes
 		}

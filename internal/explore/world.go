@@ -27,17 +27,17 @@ type World struct {
 	AddAt fsm.Position
 	// MaxDispatchers disables table additions and splits that would exceed it.
 	MaxDispatchers int
-	// Track lists the positions that a dispatcher can be at, in order, and Events the barriers between them. Without a
+	// Track lists the positions that a dispatcher can be at, in order, and Barriers the barriers between them. Without a
 	// track, nodes report no positions and the trigger stays absent.
-	Track  []fsm.Position
-	Events []barrierDef
+	Track    []fsm.Position
+	Barriers []barrierDef
 	// SyncPoints is the sync point interval, or zero.
 	SyncPoints uint64
 	// AllAtOnce enables barrier reports for a whole running set, Late outdated barrier reports, and Unsure barrier writes
 	// with an unknown outcome.
 	AllAtOnce, Late, Unsure bool
-	// Asks are the kinds of commands that users send.
-	Asks []kind
+	// Requests are the kinds of commands that users send.
+	Requests []kind
 	// Leases models lease lapses, renewal by ticks, and expiries that race with ticks. Otherwise a node fences itself before
 	// it is expired.
 	Leases bool
@@ -46,7 +46,7 @@ type World struct {
 	// MaxWriteMS, if non-zero, selects a sink that checks no tokens. Writes may take effect that long after their process
 	// exits.
 	MaxWriteMS uint32
-	// Losses lets nodes lose their leases at any time; they return if Asks has doRegister. A non-zero Lost restricts this to
+	// Losses lets nodes lose their leases at any time; they return if Requests has doRegister. A non-zero Lost restricts this to
 	// the first Lost nodes.
 	Losses bool
 	Lost   int
@@ -68,10 +68,10 @@ type NodeRules struct {
 	LateFence bool
 	// FalseProof: a successor reports the exit of a process that is still running, as with a copied lock file.
 	FalseProof bool
-	// AckRefused: the node receives an ack from a tick that rejected its incarnation.
-	AckRefused bool
-	// ForgetsEvent: the node continues past a barrier before its written or passed report is acknowledged.
-	ForgetsEvent bool
+	// AckRejected: the node receives an ack from a tick that rejected its incarnation.
+	AckRejected bool
+	// ForgetsBarrier: the node continues past a barrier before its written or passed report is acknowledged.
+	ForgetsBarrier bool
 	// WaitsBeyond: the node's minimum treats a dispatcher that is blocked at a barrier as past it.
 	WaitsBeyond bool
 }
@@ -149,7 +149,7 @@ func (c concrete) repeat(p fsm.Proposal, times int) fsm.Verdict {
 // commands returns the user and leader commands that are enabled regardless of the nodes' local state.
 func (w *World) commands(sh *shape) []action {
 	var commands []action
-	for _, k := range w.Asks {
+	for _, k := range w.Requests {
 		commands = append(commands, w.choices(sh, k)...)
 	}
 	return commands
@@ -160,7 +160,7 @@ func (w *World) choices(sh *shape, k kind) []action {
 	//exhaustive:ignore
 	switch k {
 	case doAdd, doMove, doMoveNowhere, doMoveFrom:
-		return w.placings(sh, k)
+		return w.placements(sh, k)
 	case doRemove:
 		return each(len(sh.rows), k)
 	case doCancel:
@@ -191,8 +191,8 @@ func each(n int, k kind) []action {
 	return all
 }
 
-// placings returns an action for every dispatcher and destination and, for doMoveFrom, every origin.
-func (w *World) placings(sh *shape, k kind) []action {
+// placements returns an action for every dispatcher and destination and, for doMoveFrom, every origin.
+func (w *World) placements(sh *shape, k kind) []action {
 	var all []action
 	for d := range sh.rows {
 		switch {
@@ -261,19 +261,19 @@ func (w *World) idle(sh *shape, d int) bool {
 	if !sh.tabs[sh.rows[d].table].Trigger {
 		return false
 	}
-	return !slices.ContainsFunc(w.Events, func(e barrierDef) bool { return e.spec.TriggerTakesPart() })
+	return !slices.ContainsFunc(w.Barriers, func(e barrierDef) bool { return e.spec.TriggerTakesPart() })
 }
 
 // losable reports whether the node may lose its lease.
 func (w *World) losable(node int) bool { return w.Losses && (w.Lost == 0 || node < w.Lost) }
 
 // allows reports whether the world enables commands of a kind.
-func (w *World) allows(k kind) bool { return slices.Contains(w.Asks, k) }
+func (w *World) allows(k kind) bool { return slices.Contains(w.Requests, k) }
 
 // decisions returns every decision for every barrier. applyEdge prunes a false DecideWritten.
 func (w *World) decisions() []action {
 	var all []action
-	for i := range w.Events {
+	for i := range w.Barriers {
 		for d := fsm.DecideWritten; d <= fsm.DecideSkip; d++ {
 			all = append(all, action{kind: doDecide, a: uint8(i), b: uint8(d)})
 		}
@@ -299,7 +299,7 @@ func (w *World) staleInputs(sh *shape) []action {
 			continue
 		}
 		all = append(all, action{kind: doReportStale, a: uint8(n)}, action{kind: doReportEnded, a: uint8(n)})
-		if len(w.Events) > 0 {
+		if len(w.Barriers) > 0 {
 			all = append(all, action{kind: doBarrierStale, a: uint8(n)})
 		}
 		if live(sh.nodes[n].status) {

@@ -6,7 +6,7 @@ import "github.com/weir-project/weir/fsm"
 func Worlds() []*World {
 	return []*World{
 		admissionWorld(), pauseWorld(), dropWorld(), drainWorld(), moveOneWorld(), leaseWorld(), unfencedWorld(),
-		eventWorld(), decisionWorld(), syncWorld(), chainWorld(), eventSplitWorld(), eventMoveWorld(), eventMovesWorld(), syncMoveWorld(),
+		barrierWorld(), decisionWorld(), syncWorld(), chainWorld(), barrierSplitWorld(), barrierMoveWorld(), barrierMovesWorld(), syncMoveWorld(),
 		moveWorld(), splitWorld(), restoreWorld(), lateTableWorld(), syncSkipWorld(),
 	}
 }
@@ -30,7 +30,7 @@ func admissionWorld() *World {
 		Bounds: "one table, added and dropped repeatedly, at most 2 dispatchers; 2 nodes, lost at any time; every operator but " +
 			"split and merge, from every origin, cancellations, pauses",
 		Nodes: 2, Cells: halves(), First: []fsm.TableSpec{orders()}, Tables: []fsm.TableSpec{orders()}, MaxDispatchers: 3,
-		Asks: []kind{
+		Requests: []kind{
 			doAdd, doMove, doMoveFrom, doMoveNowhere, doRemove, doCancel, doPause, doResume, doDropTable, doAddTable, doRegister, doFence,
 		},
 		Losses: true, Remembered: 1,
@@ -43,8 +43,8 @@ func pauseWorld() *World {
 		Name:   "pause and resume",
 		Bounds: "2 dispatchers, 2 nodes, lost at any time; additions, moves, removals, cancellations, pauses at any time",
 		Nodes:  2, Cells: halves(), First: []fsm.TableSpec{orders("m")}, MaxDispatchers: 3,
-		Asks:   []kind{doAdd, doMove, doRemove, doCancel, doPause, doResume, doRegister},
-		Losses: true,
+		Requests: []kind{doAdd, doMove, doRemove, doCancel, doPause, doResume, doRegister},
+		Losses:   true,
 	}
 }
 
@@ -55,8 +55,8 @@ func dropWorld() *World {
 		Bounds: "one table, dropped and added again whole or in 2 spans while the old one still runs, at most 3 dispatchers; 2 nodes, " +
 			"lost at any time; removals of single dispatchers",
 		Nodes: 2, Cells: halves(), First: []fsm.TableSpec{orders()}, Tables: []fsm.TableSpec{orders(), orders("m")}, MaxDispatchers: 4,
-		Asks:   []kind{doAdd, doRemove, doDropTable, doAddTable, doRegister},
-		Losses: true,
+		Requests: []kind{doAdd, doRemove, doDropTable, doAddTable, doRegister},
+		Losses:   true,
 	}
 }
 
@@ -65,8 +65,8 @@ func drainWorld() *World {
 		Name:   "drain",
 		Bounds: "one dispatcher, 3 nodes, lost at any time; drains begun, confirmed and cleared at any time, moves, additions",
 		Nodes:  3, Cells: halves(), First: []fsm.TableSpec{orders()}, MaxDispatchers: 2,
-		Asks:   []kind{doAdd, doMove, doCancel, doStartDrain, doClearDrain, doConfirmDrain, doRegister},
-		Losses: true, Remembered: 1,
+		Requests: []kind{doAdd, doMove, doCancel, doStartDrain, doClearDrain, doConfirmDrain, doRegister},
+		Losses:   true, Remembered: 1,
 	}
 }
 
@@ -74,7 +74,7 @@ func moveOneWorld() *World {
 	w := moveWorld()
 	w.Name, w.Short = "move of one with losses", true
 	w.Bounds = "one dispatcher, 3 nodes that are lost, fenced and come back at any time; up to 2 unacknowledged final reports per node"
-	w.First, w.Remembered, w.Asks = []fsm.TableSpec{orders()}, 2, []kind{doAdd, doMove, doCancel, doRegister, doFence}
+	w.First, w.Remembered, w.Requests = []fsm.TableSpec{orders()}, 2, []kind{doAdd, doMove, doCancel, doRegister, doFence}
 	return w
 }
 
@@ -83,8 +83,8 @@ func moveWorld() *World {
 		Name:   "move with losses",
 		Bounds: "2 dispatchers, 2 nodes that are lost, fenced and come back at any time; additions, moves, cancellations",
 		Nodes:  2, Cells: halves(), First: []fsm.TableSpec{orders("m")}, MaxDispatchers: 3,
-		Asks:   []kind{doAdd, doMove, doCancel, doRegister, doFence},
-		Losses: true, Remembered: 1,
+		Requests: []kind{doAdd, doMove, doCancel, doRegister, doFence},
+		Losses:   true, Remembered: 1,
 	}
 }
 
@@ -93,8 +93,8 @@ func splitWorld() *World {
 		Name:   "split and merge",
 		Bounds: "one table of 2 cells, 2 nodes, lost at any time; splits with and without targets, merges, moves, removals, cancellations",
 		Nodes:  2, Cells: halves(), First: []fsm.TableSpec{orders()}, MaxDispatchers: 3,
-		Asks:   []kind{doAdd, doMove, doSplit, doMerge, doCancel, doRegister},
-		Losses: true, Remembered: 1,
+		Requests: []kind{doAdd, doMove, doSplit, doMerge, doCancel, doRegister},
+		Losses:   true, Remembered: 1,
 	}
 }
 
@@ -105,8 +105,8 @@ func restoreWorld() *World {
 		Bounds: "one dispatcher, 2 nodes, lost at any time; a backup of any moment, restored twice at any later ones, while every process " +
 			"of an earlier generation runs until the hold ends; additions, moves, cancellations, fences",
 		Nodes: 2, Cells: halves(), First: []fsm.TableSpec{orders()}, MaxDispatchers: 2,
-		Asks:   []kind{doAdd, doMove, doCancel, doRegister, doFence},
-		Losses: true, Restores: 2,
+		Requests: []kind{doAdd, doMove, doCancel, doRegister, doFence},
+		Losses:   true, Restores: 2,
 	}
 }
 
@@ -117,8 +117,8 @@ func leaseWorld() *World {
 		Bounds: "one dispatcher, 2 nodes; ticks, lost acks, expiries that race with ticks, fences, processes that exit at any time, " +
 			"processes that register under names in use, with and without a report that the predecessor has exited",
 		Nodes: 2, Cells: halves(), First: []fsm.TableSpec{orders()}, MaxDispatchers: 2,
-		Asks:   []kind{doAdd, doMove, doCancel, doRegister, doFence},
-		Leases: true, Exits: true, Remembered: 1,
+		Requests: []kind{doAdd, doMove, doCancel, doRegister, doFence},
+		Leases:   true, Exits: true, Remembered: 1,
 	}
 }
 
@@ -127,7 +127,7 @@ func unfencedWorld() *World {
 	w.Name = "exits with a sink that checks no tokens"
 	w.Bounds = "one dispatcher, 2 nodes; processes that exit with writes in flight, reported by their successors and parents; " +
 		"ticks, lost acks, expiries"
-	w.Asks, w.MaxWriteMS = []kind{doAdd, doRegister}, 300
+	w.Requests, w.MaxWriteMS = []kind{doAdd, doRegister}, 300
 	return w
 }
 
@@ -144,34 +144,34 @@ func alter() barrierDef {
 	}
 }
 
-func eventWorld() *World {
+func barrierWorld() *World {
 	return &World{
-		Name:   "event of listed tables",
+		Name:   "barrier of listed tables",
 		Bounds: "2 dispatchers of one table, 2 nodes, lost at any time; a schema change that one of them writes",
 		Nodes:  2, Cells: halves(), First: []fsm.TableSpec{orders("m")}, MaxDispatchers: 3,
-		Track: []fsm.Position{fsm.At(10), before20(), ddl20()}, Events: []barrierDef{alter()},
-		Asks:   []kind{doAdd, doRegister},
-		Losses: true, AllAtOnce: true,
+		Track: []fsm.Position{fsm.At(10), before20(), ddl20()}, Barriers: []barrierDef{alter()},
+		Requests: []kind{doAdd, doRegister},
+		Losses:   true, AllAtOnce: true,
 	}
 }
 
-func eventMoveWorld() *World {
-	w := eventWorld()
-	w.Name, w.Short = "event with moves", true
+func barrierMoveWorld() *World {
+	w := barrierWorld()
+	w.Name, w.Short = "barrier with moves", true
 	w.Bounds = "one dispatcher that moves, is cancelled, paused or removed at any point of a schema change; 2 nodes, lost at any time; " +
 		"late reports"
 	w.First, w.Late = []fsm.TableSpec{orders()}, true
-	w.Asks = []kind{doAdd, doMove, doCancel, doRemove, doPause, doResume, doRegister}
+	w.Requests = []kind{doAdd, doMove, doCancel, doRemove, doPause, doResume, doRegister}
 	return w
 }
 
-func eventMovesWorld() *World {
-	w := eventWorld()
-	w.Name = "event with moves of several"
+func barrierMovesWorld() *World {
+	w := barrierWorld()
+	w.Name = "barrier with moves of several"
 	w.Bounds = "2 dispatchers of one table on 2 nodes, of which one can be lost; each moves at any point of a schema change that one of " +
 		"them writes"
 	w.AllAtOnce, w.Lost = false, 1
-	w.Asks = []kind{doAdd, doMove}
+	w.Requests = []kind{doAdd, doMove}
 	return w
 }
 
@@ -180,25 +180,25 @@ func syncMoveWorld() *World {
 	w.Name = "sync point with moves"
 	w.Bounds = "one dispatcher and the trigger, 2 nodes, of which one can be lost; moves and cancellations at any point of a sync point"
 	w.Lost = 1
-	w.Asks = []kind{doAdd, doMove, doCancel}
+	w.Requests = []kind{doAdd, doMove, doCancel}
 	return w
 }
 
 func decisionWorld() *World {
-	w := eventWorld()
-	w.Name, w.Short = "event of unknown outcome", true
+	w := barrierWorld()
+	w.Name, w.Short = "barrier of unknown outcome", true
 	w.Bounds = "2 dispatchers of one table on one node, lost at any time; pauses; the writer may not know whether it wrote; manual decisions"
 	w.Nodes, w.Losses, w.AllAtOnce, w.Unsure = 1, true, false, true
-	w.Asks = []kind{doAdd, doPause, doResume, doRegister, doDecide}
+	w.Requests = []kind{doAdd, doPause, doResume, doRegister, doDecide}
 	return w
 }
 
-func eventSplitWorld() *World {
-	w := eventWorld()
-	w.Name, w.Short = "event with splits and merges", true
+func barrierSplitWorld() *World {
+	w := barrierWorld()
+	w.Name, w.Short = "barrier with splits and merges", true
 	w.Bounds = "one table of 2 cells that is split and merged at any point of a schema change; one node, lost at any time"
 	w.Nodes, w.First, w.AllAtOnce = 1, []fsm.TableSpec{orders()}, false
-	w.Asks = []kind{doAdd, doSplit, doMerge, doCancel, doRegister}
+	w.Requests = []kind{doAdd, doSplit, doMerge, doCancel, doRegister}
 	w.Remembered = 1
 	return w
 }
@@ -209,9 +209,9 @@ func syncWorld() *World {
 		Bounds: "one dispatcher and the trigger, 2 nodes, lost at any time; a sync point, the watermark raised whenever nodes allow it",
 		Nodes:  2, Cells: []cell{whole("orders"), whole("")}, First: []fsm.TableSpec{orders()}, MaxDispatchers: 3,
 		Track:      []fsm.Position{fsm.At(10), ddl20(), sync20()},
-		Events:     []barrierDef{{at: sync20(), spec: fsm.SyncPointSpec()}},
+		Barriers:   []barrierDef{{at: sync20(), spec: fsm.SyncPointSpec()}},
 		SyncPoints: 20,
-		Asks:       []kind{doAdd, doRegister, doAdvance},
+		Requests:   []kind{doAdd, doRegister, doAdvance},
 		Losses:     true,
 	}
 }
@@ -224,8 +224,8 @@ func syncSkipWorld() *World {
 	second := fsm.Position{TS: 40, Stage: fsm.StageSyncPoint}
 	w.Nodes, w.Remembered = 1, 1
 	w.Track = append(w.Track, fsm.BarrierKey{At: second}.Before(), second)
-	w.Events = append(w.Events, barrierDef{at: second, spec: fsm.SyncPointSpec()})
-	w.Asks = append(w.Asks, doDecide)
+	w.Barriers = append(w.Barriers, barrierDef{at: second, spec: fsm.SyncPointSpec()})
+	w.Requests = append(w.Requests, doDecide)
 	return w
 }
 
@@ -238,7 +238,7 @@ func chainWorld() *World {
 			"time; the watermark raised whenever the node allows it",
 		Nodes: 1, Cells: []cell{whole("orders"), whole("items"), whole("")}, First: []fsm.TableSpec{orders()}, MaxDispatchers: 3,
 		Track: []fsm.Position{fsm.At(10), before20(), ddl20(), sync20()},
-		Events: []barrierDef{
+		Barriers: []barrierDef{
 			{
 				at: ddl20(), args: "tables=public.orders drop=public.orders add=public.items sql=replace",
 				spec: fsm.BarrierSpec{
@@ -249,7 +249,7 @@ func chainWorld() *World {
 			{at: sync20(), spec: fsm.SyncPointSpec()},
 		},
 		SyncPoints: 20,
-		Asks:       []kind{doAdd, doRegister, doAdvance},
+		Requests:   []kind{doAdd, doRegister, doAdvance},
 		Losses:     true,
 	}
 }

@@ -7,8 +7,9 @@
 //	                 /      |      \
 //	leaf     keys [1 7 9] [40 52] [77 80 93]
 //
-// A map owns the nodes it creates, and copies any other node before modifying it. A node that is less than a quarter full
-// is merged with a sibling if both fit in one node.
+// Cloning copies only the root pointer. Each node records the map that created it, and only that map may modify it in place.
+// Clone takes that right from the original too, so after a clone both maps copy the nodes on the path to a key before they first
+// write it. A node that is less than a quarter full is merged with a sibling if both fit in one node.
 //
 // A map must not be modified during iteration.
 package tree

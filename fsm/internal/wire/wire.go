@@ -81,8 +81,8 @@ func (c *Coder) Uint64(v *uint64) {
 	*v = c.readUvarint()
 }
 
-// appendUvarint appends in place. Assigning the result of binary.AppendUvarint would store the pointer too, through a write
-// barrier.
+// appendUvarint does what binary.AppendUvarint does, but faster. When a slice is appended to itself, the compiler updates only
+// its length, whereas assigning a function's result also stores the pointer, which needs a write barrier.
 func (c *Coder) appendUvarint(v uint64) {
 	for ; v >= 0x80; v >>= 7 {
 		c.buf = append(c.buf, byte(v)|0x80)

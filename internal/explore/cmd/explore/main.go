@@ -71,7 +71,7 @@ func run(ctx context.Context, worlds []*explore.World, c explore.Config) error {
 			return fmt.Errorf("world %q: %w after %d steps; replay it with `weir scenario run FILE`:\n\n%s",
 				w.Name, r.Found.Err, r.Found.Steps, r.Found.Script)
 		}
-		printf(layout, w.Name, r.States, r.Transitions, r.Standings, r.Applied, r.Depth, seconds(took), 0)
+		printf(layout, w.Name, r.States, r.Transitions, r.FSMStates, r.Applied, r.Depth, seconds(took), 0)
 		printf("    %s\n", w.Bounds)
 		sum.states += r.States
 		sum.transitions += r.Transitions
