@@ -9,8 +9,9 @@ import (
 // RetainedAppends is the default number of append times retained.
 const RetainedAppends = 1 << 16
 
-// Appends records when this server process received each log entry. The wait for a lease to expire starts at that time.
-// Elections do not reset the record, so the wait makes progress however often the leader changes.
+// Appends records when this server process received each log entry. The wait for a lease to expire starts when the node's last
+// tick was received. If each leader started the wait at its own election instead, a dead node would never expire while leaders
+// keep changing. Followers therefore keep this record too, and it outlives terms.
 //
 // A returned time is never earlier than the true one; a later time only lengthens the wait. All methods are safe for
 // concurrent use.

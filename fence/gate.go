@@ -24,7 +24,7 @@ type GateConfig struct {
 type EdgeKind uint8
 
 const (
-	// EdgeOpened: writes may start once sinks have been claimed again.
+	// EdgeOpened: the lease is valid. A writer may continue once it has claimed its sink again.
 	EdgeOpened EdgeKind = iota + 1
 	// EdgeClosed: the deadline passed and in-flight writes were canceled.
 	EdgeClosed
@@ -58,8 +58,16 @@ type Edge struct {
 	Deadline clock.Reading
 }
 
-// Gate admits a node's writes while its Lease is valid, and cancels in-flight writes when the lease lapses. Safety depends
-// only on Allow, which reads the clock itself; Run only cancels. All methods are safe for concurrent use.
+// Gate admits a node's writes while its Lease is valid, and cancels in-flight writes when the lease lapses. All methods are safe
+// for concurrent use.
+//
+// A gate could be a flag that a timer clears at the deadline, but that would be unsafe. When a paused process resumes, a writer
+// may run before the timer's goroutine does, and would see a gate that is still open. Allow therefore reads the clock itself, and
+// safety depends on nothing else. Run only cancels writes that are already in flight, so that they end sooner.
+//
+// A gate starts closed, opens with the first ack, and may close and reopen any number of times until it is fenced. Each period
+// for which it is open is an opening, with its own number. A write that was delayed during a lapse may still reach the sink, so a
+// writer must claim its sink again in each opening; see [Gate.AllowIn].
 type Gate struct {
 	lease  *Lease
 	clock  clock.Clock
@@ -95,8 +103,8 @@ func NewGate(cfg GateConfig) (*Gate, error) {
 	}, nil
 }
 
-// Allow returns nil if a write that takes effect within w may start now; w is zero for a sink that checks tokens. It reads
-// the clock, and must be called immediately before the sink, on the same call path. It returns the errors of [Lease.Check]
+// Allow returns nil if a write that takes effect within w may start now; w is zero for a sink that checks tokens. It reads the
+// clock, so the goroutine that writes must call it immediately before it calls the sink. It returns the errors of [Lease.Check]
 // and does not allocate.
 func (g *Gate) Allow(w time.Duration) error { return g.lease.Check(g.clock.Now(), w) }
 

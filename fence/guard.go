@@ -15,14 +15,15 @@ type GuardConfig struct {
 	SharePercent int
 }
 
-// Guard rate-limits expiry with a token bucket. When many nodes go silent together, a network partition is more likely than
-// the failure of all of them. The guard admits a burst of SharePercent of the nodes, then one per GuardInterval, longest
-// silent first. Fenced nodes are exempt.
+// Guard rate-limits expiry with a token bucket. When many nodes go silent together, a network partition is more likely than the
+// failure of all of them, and expiring them all would move their work onto the few that remain. The guard admits a burst of
+// SharePercent of the nodes, then one per GuardInterval, longest silent first. Fenced nodes are exempt. Delaying an expiry is
+// always safe.
 //
 // A Guard lasts for one leader term and is not replicated. It reads no clock and is not safe for concurrent use.
 type Guard struct {
 	share     int
-	admitted  map[uint64]uint64 // incarnation -> the tick its expiry expects; only those still due
+	admitted  map[uint64]uint64 // for each admitted incarnation that is still due, its ExpectTick
 	refilling bool              // the bucket is not full
 	tokens    int               // one is added every GuardInterval
 	since     clock.Reading     // start of the current refill interval

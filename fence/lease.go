@@ -14,8 +14,9 @@ import (
 // lease at the shortest practical period.
 const maxPending = 4096
 
-// DefaultJitter is the tolerance of clock stall detection: how far the leader's time between two acks may exceed the node's,
-// beyond drift. The node's interval encloses the leader's regardless of network delay, so this only has to cover rounding.
+// DefaultJitter is the tolerance of clock stall detection. A node concludes that its clock has stalled if the leader has measured
+// more time between two acks than the node has, beyond drift and this tolerance. Network delay can only lengthen the node's
+// measurement, so the tolerance has to cover nothing but rounding.
 const DefaultJitter = 10 * time.Millisecond
 
 // LeaseConfig describes one incarnation's lease.
@@ -78,8 +79,12 @@ type heartbeat struct {
 	at  clock.Reading
 }
 
-// Lease is the node side of the protocol for one incarnation. It reads no clock: callers pass the time. It starts closed.
-// After a restart or fencing, a node needs a new incarnation and a new Lease.
+// Lease is the node side of the protocol for one incarnation. It reads no clock: callers pass the time. It starts closed. After a
+// restart or fencing, a node needs a new incarnation and a new Lease.
+//
+// Send records the time at which each heartbeat leaves, and Acked moves the deadline to that time plus the lease duration.
+// Counting from the arrival of the ack would be unsafe: an ack can be delayed for any length of time, during which the leader's
+// wait is already running.
 //
 // All methods are safe for concurrent use, and Check is lock-free.
 type Lease struct {
@@ -147,8 +152,9 @@ func (l *Lease) dropExpired(now clock.Reading) {
 	}
 }
 
-// Acked processes an ack received at now. The new deadline counts from the heartbeat's send time and never moves backwards.
-// AckOpened is the only indication that the lease was closed; writes in flight then belong to the previous opening.
+// Acked processes an ack received at now. The new deadline counts from the heartbeat's send time and never moves backwards. The
+// result is AckOpened if the lease was closed until this ack. A caller may learn of a short lapse in no other way, and must then
+// treat its writes in flight as belonging to the previous opening.
 func (l *Lease) Acked(ack Ack, now clock.Reading) AckResult {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -192,9 +198,12 @@ func (l *Lease) admit(ack Ack) AckResult {
 	return 0
 }
 
-// stalled reports whether the node's clock has stalled. It compares the leader's time between two acks with the node's time
-// from sending a heartbeat before the first to receiving the second. The node's interval encloses the leader's regardless of
-// delays and lost acks, so only a stalled clock makes it shorter.
+// stalled reports whether the node's clock has stalled, as it does in a paused virtual machine. Such a clock would keep the lease
+// valid after the leader has reassigned the node's work.
+//
+// Each ack carries the time that has passed on the leader since its previous ack. The node compares that with its own time from
+// sending the previously acknowledged heartbeat until now. The node's interval begins earlier and ends later than the leader's,
+// whatever the delays and even if acks were lost, so it can be shorter only if the node's clock has stalled.
 func (l *Lease) stalled(ack Ack, now clock.Reading) bool {
 	if ack.Elapsed <= 0 || l.base.term != ack.Term {
 		return false

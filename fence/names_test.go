@@ -21,7 +21,7 @@ func TestNamesAreDistinct(t *testing.T) {
 			fence.AckExtended, fence.AckOpened, fence.AckLate, fence.AckOld, fence.AckOldTerm, fence.AckForeign,
 			fence.AckStalled, fence.AckFenced,
 		},
-		"heard": {fence.HeardCounted, fence.HeardOld, fence.HeardSilenced, fence.HeardRefused},
+		"heard": {fence.HeartbeatCounted, fence.HeartbeatOld, fence.HeartbeatSilenced, fence.HeartbeatRejected},
 		"edge":  {fence.EdgeOpened, fence.EdgeClosed, fence.EdgeFenced},
 	} {
 		seen := make(map[string]bool)
@@ -34,6 +34,6 @@ func TestNamesAreDistinct(t *testing.T) {
 	require.Equal(t, "state(0)", fence.State(0).String())
 	require.Equal(t, "reason(99)", fence.Reason(99).String())
 	require.Equal(t, "ack(99)", fence.AckResult(99).String())
-	require.Equal(t, "heard(99)", fence.HeardResult(99).String())
+	require.Equal(t, "heard(99)", fence.HeartbeatResult(99).String())
 	require.Equal(t, "edge(99)", fence.EdgeKind(99).String())
 }

@@ -67,8 +67,8 @@ func FastTiming() Timing {
 	return t
 }
 
-// WithLease returns t with another lease. A lease below 1 s cannot hold the usual heartbeat period and allowances, so these
-// shrink to the share that they have of the default lease. The tick stays: it is the leader's, and serves all nodes.
+// WithLease returns t with another lease. A lease below 1 s is too short for the usual heartbeat period and allowances, so these
+// are scaled down in proportion to the lease. Tick is not scaled, because one leader ticks for all nodes, whatever their leases.
 func (t Timing) WithLease(lease time.Duration) Timing {
 	t.Lease = lease
 	if lease >= minTimeoutLease {
@@ -132,20 +132,20 @@ func (t Timing) Overlap(node, server clock.Class, drift clock.PPM) time.Duration
 	return max(0, stops-reassigned)
 }
 
-// LeaderGivesUpAfter returns how long a tick may stay uncommitted before the leader steps down. It is half a lease, which
-// leaves the other half to the next leader.
-func (t Timing) LeaderGivesUpAfter() time.Duration { return t.Lease / 2 }
+// StepDownAfter returns how long a tick may stay uncommitted before the leader steps down. It is half a lease, which leaves the
+// next leader the other half to renew the leases.
+func (t Timing) StepDownAfter() time.Duration { return t.Lease / 2 }
 
 // SilenceAfter returns how long a node may send heartbeats with a closed gate, or make no progress on pending orders, before
 // ticks stop renewing its lease.
 func (t Timing) SilenceAfter() time.Duration { return silenceAfter(t.Lease) }
 
-// StandstillAfter returns how long a process may be unresponsive before its supervisor kills it. By then its lease has
-// lapsed, so nothing is lost, and its locks at the sink are released before a successor may start.
-func (t Timing) StandstillAfter() time.Duration { return t.TimeoutLease() }
+// UnresponsiveAfter returns how long a process may be unresponsive before its supervisor kills it. Its lease has lapsed by then,
+// so it could not write anyway. Killing it releases its locks at the sink before a successor needs them.
+func (t Timing) UnresponsiveAfter() time.Duration { return t.TimeoutLease() }
 
-// SignOfLife returns the period of a supervised process's liveness signal.
-func (t Timing) SignOfLife() time.Duration { return t.Heartbeat }
+// KeepalivePeriod returns how often a supervised process tells its supervisor that it is responsive.
+func (t Timing) KeepalivePeriod() time.Duration { return t.Heartbeat }
 
 func silenceAfter(lease time.Duration) time.Duration { return 2 * lease }
 

@@ -38,7 +38,7 @@ func TestDefaultTimingHolds(t *testing.T) {
 	require.Equal(t, 250*time.Millisecond, d.Heartbeat)
 	require.Equal(t, 100*time.Millisecond, d.Tick)
 	require.False(t, d.PausesAtLeaderChange())
-	require.Equal(t, time.Second, d.LeaderGivesUpAfter())
+	require.Equal(t, time.Second, d.StepDownAfter())
 	require.Equal(t, 4*time.Second, d.SilenceAfter())
 
 	fast := fence.FastTiming()
@@ -110,8 +110,8 @@ func TestWaitAfterAnExitAllowsForAFastClock(t *testing.T) {
 // A stalled process is killed only after its lease has lapsed, and before a successor may start.
 func TestStalledProcessIsKilledBetweenItsLeaseAndItsSuccessor(t *testing.T) {
 	for _, timing := range []fence.Timing{fence.DefaultTiming(), fence.FastTiming()} {
-		require.GreaterOrEqual(t, timing.StandstillAfter(), timing.Lease)
-		require.LessOrEqual(t, timing.StandstillAfter(), timing.Wait(clock.BootRaw, clock.BootRaw))
-		require.Less(t, 2*timing.SignOfLife(), timing.StandstillAfter(), "one liveness signal may be late")
+		require.GreaterOrEqual(t, timing.UnresponsiveAfter(), timing.Lease)
+		require.LessOrEqual(t, timing.UnresponsiveAfter(), timing.Wait(clock.BootRaw, clock.BootRaw))
+		require.Less(t, 2*timing.KeepalivePeriod(), timing.UnresponsiveAfter(), "one liveness signal may be late")
 	}
 }

@@ -20,9 +20,19 @@ type TrackerConfig struct {
 	Appends *Appends
 }
 
-// Tracker is the server side of the protocol for one leader term. It reads no clock: callers pass the time. Create it after
-// the term's first entry is applied and discard it when leadership is lost; only the append times outlive it. All methods
-// are safe for concurrent use.
+// Tracker is the server side of the protocol for one leader term. It reads no clock: callers pass the time. Create it after the
+// term's first entry is applied and discard it when leadership is lost; only the append times outlive it. All methods are safe
+// for concurrent use.
+//
+// A leader cannot acknowledge a heartbeat at once. It may have been deposed without knowing it, and its successor would know
+// nothing of the lease that it has extended. Every ack is therefore backed by a log entry, and to keep the log small, one entry
+// covers all nodes. The leader repeats these steps:
+//
+//  1. RecordHeartbeat notes each heartbeat as it arrives.
+//  2. Capture collects the heartbeats since the last tick, and the leader proposes a tick that names their incarnations.
+//  3. Once that tick is applied, Release returns the acks for the incarnations that it accepted.
+//
+// Due finds the incarnations whose last tick is so old that their leases must have lapsed.
 type Tracker struct {
 	cfg TrackerConfig
 
@@ -32,16 +42,18 @@ type Tracker struct {
 
 // contact is the per-term state of one incarnation.
 type contact struct {
-	newest   uint64 // highest sequence number received
-	heardAt  clock.Reading
-	pending  bool   // a heartbeat arrived since the last Capture
-	rejected bool   // a tick's verdict rejected the incarnation, which is permanent
-	acked    uint64 // highest sequence number acknowledged
-	ackedAt  clock.Reading
+	newest     uint64 // highest sequence number received
+	receivedAt clock.Reading
+	pending    bool   // a heartbeat arrived since the last Capture
+	rejected   bool   // a tick's verdict rejected the incarnation, which is permanent
+	acked      uint64 // highest sequence number acknowledged
+	ackedAt    clock.Reading
 	health
 }
 
-// health tracks how long a node has been sending heartbeats with a closed gate or without progress on its orders.
+// health detects a node that sends heartbeats but does no work: its gate stays closed because acks do not reach it, or it makes
+// no progress on its orders. Renewing its lease would leave its dispatchers stalled forever. After the limit, ticks therefore
+// omit the node, and it expires like one that is silent.
 type health struct {
 	closedSince, stalledSince clock.Reading
 	closed, stalled           bool
@@ -60,30 +72,30 @@ type Heartbeat struct {
 	Lease time.Duration
 }
 
-// HeardResult is the effect of a heartbeat.
-type HeardResult uint8
+// HeartbeatResult is the effect of a heartbeat.
+type HeartbeatResult uint8
 
 const (
-	// HeardCounted: the next tick will name the incarnation.
-	HeardCounted HeardResult = iota + 1
-	// HeardOld: the heartbeat is a duplicate or out of order; ignored.
-	HeardOld
-	// HeardSilenced: the node has been closed or stalled for too long. Ticks omit it until it recovers.
-	HeardSilenced
-	// HeardRefused: rejected because the incarnation is fenced. The node must register again.
-	HeardRefused
+	// HeartbeatCounted: the next tick will name the incarnation.
+	HeartbeatCounted HeartbeatResult = iota + 1
+	// HeartbeatOld: the heartbeat is a duplicate or out of order; ignored.
+	HeartbeatOld
+	// HeartbeatSilenced: the node has been closed or stalled for too long. Ticks omit it until it recovers.
+	HeartbeatSilenced
+	// HeartbeatRejected: a tick has rejected the incarnation as fenced or ended. The node must register again.
+	HeartbeatRejected
 )
 
 // String names the result.
-func (h HeardResult) String() string {
+func (h HeartbeatResult) String() string {
 	switch h {
-	case HeardCounted:
+	case HeartbeatCounted:
 		return "counted"
-	case HeardOld:
+	case HeartbeatOld:
 		return "old"
-	case HeardSilenced:
+	case HeartbeatSilenced:
 		return "silenced"
-	case HeardRefused:
+	case HeartbeatRejected:
 		return "refused"
 	default:
 		return fmt.Sprintf("heard(%d)", uint8(h))
@@ -103,8 +115,8 @@ func NewTracker(cfg TrackerConfig) (*Tracker, error) {
 	return &Tracker{cfg: cfg, contacts: make(map[uint64]*contact)}, nil
 }
 
-// Heard records a heartbeat and its arrival time.
-func (t *Tracker) Heard(hb Heartbeat, at clock.Reading) HeardResult {
+// RecordHeartbeat records a heartbeat and its arrival time.
+func (t *Tracker) RecordHeartbeat(hb Heartbeat, at clock.Reading) HeartbeatResult {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.contacts[hb.Incarnation]
@@ -114,18 +126,18 @@ func (t *Tracker) Heard(hb Heartbeat, at clock.Reading) HeardResult {
 	}
 	switch {
 	case c.rejected:
-		return HeardRefused
+		return HeartbeatRejected
 	case hb.Seq <= c.newest:
-		return HeardOld
+		return HeartbeatOld
 	}
-	c.newest, c.heardAt = hb.Seq, at
+	c.newest, c.receivedAt = hb.Seq, at
 	c.observe(hb, at)
 	if c.silenced(at) {
 		c.pending = false
-		return HeardSilenced
+		return HeartbeatSilenced
 	}
 	c.pending = true
-	return HeardCounted
+	return HeartbeatCounted
 }
 
 func (s *health) observe(hb Heartbeat, at clock.Reading) {
@@ -133,9 +145,9 @@ func (s *health) observe(hb Heartbeat, at clock.Reading) {
 	if closed := !hb.Open; closed != s.closed {
 		s.closed, s.closedSince = closed, at
 	}
-	still := hb.Done < hb.Due
-	if still != s.stalled || hb.Done != s.done {
-		s.stalled, s.done, s.stalledSince = still, hb.Done, at
+	behind := hb.Done < hb.Due
+	if behind != s.stalled || hb.Done != s.done {
+		s.stalled, s.done, s.stalledSince = behind, hb.Done, at
 	}
 }
 
@@ -151,7 +163,7 @@ type Batch struct {
 
 type captured struct {
 	incarnation, seq uint64
-	heardAt          clock.Reading
+	receivedAt       clock.Reading
 }
 
 // Incarnations returns the incarnations to name in the tick, in ascending order.
@@ -173,7 +185,7 @@ func (t *Tracker) Capture() *Batch {
 	for inc, c := range t.contacts {
 		if c.pending {
 			c.pending = false
-			b.heartbeats = append(b.heartbeats, captured{inc, c.newest, c.heardAt})
+			b.heartbeats = append(b.heartbeats, captured{inc, c.newest, c.receivedAt})
 		}
 	}
 	slices.SortFunc(b.heartbeats, func(x, y captured) int { return cmp.Compare(x.incarnation, y.incarnation) })
@@ -209,7 +221,7 @@ func (t *Tracker) Release(b *Batch, term uint64, rejected []uint64, now clock.Re
 		if c.acked > 0 {
 			ack.Elapsed = max(0, clock.MaxElapsed(c.ackedAt, now))
 		}
-		c.acked, c.ackedAt = h.seq, clock.Later(h.heardAt, now)
+		c.acked, c.ackedAt = h.seq, clock.Later(h.receivedAt, now)
 		acks = append(acks, ack)
 	}
 	return acks

@@ -47,13 +47,13 @@ func seqs(acks []fence.Ack) map[uint64]uint64 {
 
 func TestAcksAreOfExactlyTheHeartbeatsCaptured(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
-	tr.Heard(beat(9, 1), at(0))
-	tr.Heard(beat(5, 1), at(0))
-	tr.Heard(beat(5, 2), at(0))
+	tr.RecordHeartbeat(beat(9, 1), at(0))
+	tr.RecordHeartbeat(beat(5, 1), at(0))
+	tr.RecordHeartbeat(beat(5, 2), at(0))
 	first := tr.Capture()
 	require.Equal(t, []uint64{5, 9}, first.Incarnations())
 
-	tr.Heard(beat(5, 3), at(10*time.Millisecond)) // before the tick is applied: waits for the next
+	tr.RecordHeartbeat(beat(5, 3), at(10*time.Millisecond)) // before the tick is applied: waits for the next
 	require.Equal(t, map[uint64]uint64{5: 2, 9: 1}, seqs(tr.Release(first, testTerm, nil, at(20*time.Millisecond))))
 	require.Empty(t, tr.Release(first, testTerm, nil, at(21*time.Millisecond)), "each ack goes out once")
 
@@ -65,7 +65,7 @@ func TestAcksAreOfExactlyTheHeartbeatsCaptured(t *testing.T) {
 
 func TestAnEntryOfAnotherTermAtTheSameIndexReleasesNothing(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
-	tr.Heard(beat(5, 1), at(0))
+	tr.RecordHeartbeat(beat(5, 1), at(0))
 	b := tr.Capture()
 	require.Empty(t, tr.Release(b, testTerm+1, nil, at(1)))
 	require.Len(t, tr.Release(b, testTerm, nil, at(2)), 1)
@@ -74,7 +74,7 @@ func TestAnEntryOfAnotherTermAtTheSameIndexReleasesNothing(t *testing.T) {
 func TestAcksCarryTermClassAndTimeSinceTheLast(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	for i, want := range []time.Duration{0, 300 * time.Millisecond, 200 * time.Millisecond} {
-		tr.Heard(beat(5, uint64(i+1)), at(0))
+		tr.RecordHeartbeat(beat(5, uint64(i+1)), at(0))
 		now := at([]time.Duration{100, 400, 600}[i] * time.Millisecond)
 		acks := tr.Release(tr.Capture(), testTerm, nil, now)
 		require.Equal(t, []fence.Ack{{
@@ -88,12 +88,12 @@ func TestLeaderPauseIsNotANodeStall(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	l := newLease(t)
 	seq := send(t, l, 2900*time.Millisecond)
-	tr.Heard(beat(testNode, seq), at(3*time.Second))
+	tr.RecordHeartbeat(beat(testNode, seq), at(3*time.Second))
 	for _, a := range tr.Release(tr.Capture(), testTerm, nil, at(0)) {
 		require.Equal(t, fence.AckOpened, l.Acked(a, at(3010*time.Millisecond)))
 	}
 	seq = send(t, l, 3150*time.Millisecond)
-	tr.Heard(beat(testNode, seq), at(3160*time.Millisecond))
+	tr.RecordHeartbeat(beat(testNode, seq), at(3160*time.Millisecond))
 	acks := tr.Release(tr.Capture(), testTerm, nil, at(3200*time.Millisecond))
 	require.Len(t, acks, 1)
 	require.Equal(t, 200*time.Millisecond, acks[0].Elapsed)
@@ -102,9 +102,9 @@ func TestLeaderPauseIsNotANodeStall(t *testing.T) {
 
 func TestTicksAppliedOutOfOrderNeverAckBackwards(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
-	tr.Heard(beat(5, 1), at(0))
+	tr.RecordHeartbeat(beat(5, 1), at(0))
 	older := tr.Capture()
-	tr.Heard(beat(5, 2), at(0))
+	tr.RecordHeartbeat(beat(5, 2), at(0))
 	newer := tr.Capture()
 	require.Len(t, tr.Release(newer, testTerm, nil, at(1)), 1)
 	require.Empty(t, tr.Release(older, testTerm, nil, at(2)))
@@ -112,14 +112,14 @@ func TestTicksAppliedOutOfOrderNeverAckBackwards(t *testing.T) {
 
 func TestHazard_TickAcksOnlyAcceptedIncarnations(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
-	tr.Heard(beat(5, 1), at(0))
-	tr.Heard(beat(6, 1), at(0))
+	tr.RecordHeartbeat(beat(5, 1), at(0))
+	tr.RecordHeartbeat(beat(6, 1), at(0))
 	b := tr.Capture()
-	tr.Heard(beat(5, 2), at(1))
+	tr.RecordHeartbeat(beat(5, 2), at(1))
 	inFlight := tr.Capture()
 	require.Equal(t, map[uint64]uint64{6: 1}, seqs(tr.Release(b, testTerm, []uint64{5}, at(2))))
 	require.Empty(t, tr.Release(inFlight, testTerm, nil, at(3)), "nor does a later tick in flight acknowledge it")
-	require.Equal(t, fence.HeardRefused, tr.Heard(beat(5, 3), at(4)))
+	require.Equal(t, fence.HeartbeatRejected, tr.RecordHeartbeat(beat(5, 3), at(4)))
 	require.Empty(t, tr.Capture().Incarnations(), "it is not named again")
 }
 
@@ -165,7 +165,7 @@ func TestNodeWithAPendingHeartbeatIsNotDue(t *testing.T) {
 	a := fence.NewAppends()
 	a.NoteAppend(10, at(0))
 	tr := newTracker(t, a)
-	tr.Heard(beat(5, 1), at(testWait))
+	tr.RecordHeartbeat(beat(5, 1), at(testWait))
 	require.Empty(t, tr.Due(at(testWait), []fence.Node{node(5, 10)}))
 	fenced := node(5, 10)
 	fenced.Fenced = true
@@ -286,13 +286,13 @@ func TestHazard_TicksOmitANodeWhoseGateStaysClosed(t *testing.T) {
 		hb.Open = false
 		return hb
 	}
-	require.Equal(t, fence.HeardCounted, tr.Heard(closed(1), at(0)))
-	require.Equal(t, fence.HeardCounted, tr.Heard(closed(2), at(2*testLease)), "twice the lease is allowed")
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(closed(1), at(0)))
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(closed(2), at(2*testLease)), "twice the lease is allowed")
 	require.Equal(t, []uint64{5}, tr.Capture().Incarnations())
-	require.Equal(t, fence.HeardSilenced, tr.Heard(closed(3), at(2*testLease+1)))
+	require.Equal(t, fence.HeartbeatSilenced, tr.RecordHeartbeat(closed(3), at(2*testLease+1)))
 	require.Empty(t, tr.Capture().Incarnations())
 	require.Equal(t, []uint64{5}, tr.Silenced(at(2*testLease+1)))
-	require.Equal(t, fence.HeardCounted, tr.Heard(beat(5, 4), at(2*testLease+2)), "an ack in flight has opened the gate")
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(beat(5, 4), at(2*testLease+2)), "an ack in flight has opened the gate")
 	require.Empty(t, tr.Silenced(at(2*testLease+2)))
 }
 
@@ -300,9 +300,9 @@ func TestHazard_SilencedWhileItWaitsForATick(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	hb := beat(5, 1)
 	hb.Open = false
-	tr.Heard(hb, at(0))
+	tr.RecordHeartbeat(hb, at(0))
 	hb.Seq = 2
-	require.Equal(t, fence.HeardSilenced, tr.Heard(hb, at(2*testLease+1)))
+	require.Equal(t, fence.HeartbeatSilenced, tr.RecordHeartbeat(hb, at(2*testLease+1)))
 	require.Empty(t, tr.Capture().Incarnations())
 }
 
@@ -313,33 +313,33 @@ func TestHazard_TicksOmitANodeThatIgnoresItsOrders(t *testing.T) {
 		hb.Done, hb.Due = done, due
 		return hb
 	}
-	require.Equal(t, fence.HeardCounted, tr.Heard(orders(1, 10, 10), at(0)))
-	require.Equal(t, fence.HeardCounted, tr.Heard(orders(2, 10, 10), at(time.Hour)), "a node without orders may stay idle")
-	require.Equal(t, fence.HeardCounted, tr.Heard(orders(3, 10, 20), at(time.Hour)))
-	require.Equal(t, fence.HeardCounted, tr.Heard(orders(4, 12, 20), at(time.Hour+2*testLease)), "slow progress is progress")
-	require.Equal(t, fence.HeardCounted, tr.Heard(orders(5, 12, 20), at(time.Hour+4*testLease)))
-	require.Equal(t, fence.HeardSilenced, tr.Heard(orders(6, 12, 25), at(time.Hour+4*testLease+1)))
-	require.Equal(t, fence.HeardCounted, tr.Heard(orders(7, 20, 25), at(time.Hour+5*testLease)), "the node makes progress again")
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(orders(1, 10, 10), at(0)))
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(orders(2, 10, 10), at(time.Hour)), "a node without orders may stay idle")
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(orders(3, 10, 20), at(time.Hour)))
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(orders(4, 12, 20), at(time.Hour+2*testLease)), "slow progress is progress")
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(orders(5, 12, 20), at(time.Hour+4*testLease)))
+	require.Equal(t, fence.HeartbeatSilenced, tr.RecordHeartbeat(orders(6, 12, 25), at(time.Hour+4*testLease+1)))
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(orders(7, 20, 25), at(time.Hour+5*testLease)), "the node makes progress again")
 }
 
 func TestHeardCountsOnlyNewHeartbeats(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
-	require.Equal(t, fence.HeardCounted, tr.Heard(beat(5, 7), at(0)))
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(beat(5, 7), at(0)))
 	tr.Capture()
-	require.Equal(t, fence.HeardOld, tr.Heard(beat(5, 7), at(1)))
-	require.Equal(t, fence.HeardOld, tr.Heard(beat(5, 6), at(1)))
+	require.Equal(t, fence.HeartbeatOld, tr.RecordHeartbeat(beat(5, 7), at(1)))
+	require.Equal(t, fence.HeartbeatOld, tr.RecordHeartbeat(beat(5, 6), at(1)))
 	require.Empty(t, tr.Capture().Incarnations())
 }
 
 func TestDueForgetsIncarnationsThatAreGone(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
-	tr.Heard(beat(5, 7), at(0))
-	tr.Heard(beat(6, 7), at(0))
+	tr.RecordHeartbeat(beat(5, 7), at(0))
+	tr.RecordHeartbeat(beat(6, 7), at(0))
 	tr.Capture()
-	tr.Heard(beat(6, 8), at(0))
+	tr.RecordHeartbeat(beat(6, 8), at(0))
 	tr.Due(at(0), nil)
-	require.Equal(t, fence.HeardCounted, tr.Heard(beat(5, 7), at(1)), "5 is unknown again")
-	require.Equal(t, fence.HeardOld, tr.Heard(beat(6, 8), at(1)), "6 has just sent a heartbeat, so the state may be stale")
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(beat(5, 7), at(1)), "5 is unknown again")
+	require.Equal(t, fence.HeartbeatOld, tr.RecordHeartbeat(beat(6, 8), at(1)), "6 has just sent a heartbeat, so the state may be stale")
 }
 
 func TestDueForgetsTheWaitOfAnEndedIncarnation(t *testing.T) {

@@ -14,8 +14,8 @@ const (
 	announceLater = time.Second
 )
 
-// announce keeps this server's addresses and supported feature level current in the replicated state. A leader proposes the
-// update itself; a follower sends it through [Config.Forward].
+// announce keeps this server's addresses and supported feature level current in the replicated state, where other servers look
+// them up. A leader proposes the update itself; a follower sends it through [Config.Forward].
 func (n *Node) announce(ctx context.Context) {
 	if n.cfg.GRPCAddress == "" {
 		return

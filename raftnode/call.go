@@ -118,7 +118,8 @@ func (c *call) end(item *pending) {
 	}
 }
 
-// withdraw ends the call when its context has ended. Commands still in the queue will not be proposed.
+// withdraw ends the call when its context has ended. Commands that are still queued will not be proposed, and fail as such.
+// Commands that the proposer has claimed may be in the log, so their outcome is unknown.
 func (c *call) withdraw(ctx context.Context) ([]fsm.Verdict, error) {
 	c.mu.Lock()
 	for i := range c.items {

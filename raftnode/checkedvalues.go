@@ -19,16 +19,19 @@ const (
 	keyVoteCandidate = "LastVoteCand"
 )
 
-// A stored value is followed by a zero byte and the checksum of its key and itself. After a rollback, an earlier release reads
-// only the first 8 bytes of a number, and takes the candidate for one that never asks again. Both are safe.
+// A stored value is followed by a zero byte and the checksum of its key and itself.
+//
+// Releases 40eab12 and 6a412ac do not know this trailer, but a rollback to them is safe. They read only the first 8 bytes of a
+// number. They read the trailer as part of a vote's candidate, which then matches no server, so they grant no further vote in
+// that term.
 const valueTrailerSize = 5
 
 func sealValue(key, value []byte) []byte {
 	return slices.Concat(value, []byte{0}, checksum(key, value))
 }
 
-// unsealValue verifies a stored value. Those of earlier releases have no checksum: a number has 8 bytes, and a candidate is text
-// without a term.
+// unsealValue verifies a stored value and removes its trailer. It also accepts the values of releases 40eab12 and 6a412ac, which
+// have no checksum: a number of exactly 8 bytes, or a candidate without a term.
 func unsealValue(key, stored []byte) ([]byte, error) {
 	end := len(stored) - valueTrailerSize
 	if end >= 0 && bytes.Equal(stored, sealValue(key, stored[:end])) {

@@ -536,8 +536,8 @@ func TestALevelThatThisVersionDoesNotUnderstandStopsTheServer(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, fsm.FeatureLevel, verdicts[0].Reason)
 
-		said := fsm.Proposal{Command: &fsm.AnnounceServer{Server: s.ID, Address: "127.0.0.1:1", HighestLevel: raftnode.HighestLevel + 1}}
-		_, err = node.Propose(t.Context(), said, level)
+		announcement := fsm.Proposal{Command: &fsm.AnnounceServer{Server: s.ID, Address: "127.0.0.1:1", HighestLevel: raftnode.HighestLevel + 1}}
+		_, err = node.Propose(t.Context(), announcement, level)
 		require.ErrorIs(t, err, raftnode.ErrUnknownOutcome)
 		<-node.Fault()
 		_, _, ok := node.Local()

@@ -45,8 +45,9 @@ func (t Timing) Heartbeat() time.Duration { return t.times(baseHeartbeat) }
 // Election is how long a candidate waits for votes.
 func (t Timing) Election() time.Duration { return t.times(baseElection) }
 
-// Lease is how long a leader remains leader without contact with a quorum. Servers do not respond to heartbeats during a
-// disk write, so with a shorter lease every leader would step down in turn when all disks are slow.
+// Lease is how long a leader remains leader without contact with a quorum. It is as long as the library allows. A server does not
+// respond to heartbeats while it writes to its disk, so with a shorter lease, slow disks would make one leader after another step
+// down.
 func (t Timing) Lease() time.Duration { return t.times(baseLease) }
 
 // Commit is how often an idle leader sends its commit index to the followers.
@@ -245,8 +246,10 @@ func (c *Config) raftConfig() *raft.Config {
 	rc.LeaderLeaseTimeout = c.Timing.Lease()
 	rc.CommitTimeout = max(c.CommitIndexDelay, c.Timing.Commit())
 	rc.MaxAppendEntries = maxAppendEntries
-	rc.BatchApplyCh = false     // it breaks the meaning of the enqueue timeout
-	rc.ShutdownOnRemove = false // Raft would stop quietly inside a process that looks alive
+	// With a buffered channel, an entry could wait in the buffer for longer than the timeout that is passed to Apply.
+	rc.BatchApplyCh = false
+	// The library would otherwise stop Raft when this server is removed, and leave a process that looks alive.
+	rc.ShutdownOnRemove = false
 	rc.SnapshotThreshold = c.SnapshotThreshold
 	rc.SnapshotInterval = c.SnapshotInterval
 	rc.TrailingLogs = uint64(max(0, c.TrailingLogs))

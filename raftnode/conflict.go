@@ -28,8 +28,9 @@ func (n *Node) DirectoryConflict(id fsm.ServerID) (reason, detail string) {
 	return conflict.reason, conflict.detail
 }
 
-// noteConflict records or clears the conflict that a handshake shows. Differing clusters take precedence, because the cluster
-// that emptied servers have founded would see the original directories as the wrong ones.
+// noteConflict records or clears the conflict that a peer's handshake shows. If both the cluster and the directory differ, it
+// records the cluster. Servers that lost their directories may have founded a new cluster, and they would otherwise report that
+// the survivor, which has the real data, has lost its directory.
 func (n *Node) noteConflict(other hello) {
 	own := n.identity.self()
 	switch {
@@ -50,16 +51,16 @@ func (n *Node) noteConflict(other hello) {
 // knowsOtherDirectory reports whether the state or an earlier handshake has another data directory for the peer.
 func (n *Node) knowsOtherDirectory(peer hello) bool {
 	known := []string{n.currentRow(peer.Server).Directory, n.identity.stored().Peers[peer.Server]}
-	return slices.ContainsFunc(known, func(directory string) bool { return directory != "" && directory != peer.Folder })
+	return slices.ContainsFunc(known, func(directory string) bool { return directory != "" && directory != peer.DirectoryID })
 }
 
 func (n *Node) inConfiguration(id fsm.ServerID) bool {
 	return slices.ContainsFunc(n.configuration(), func(s raft.Server) bool { return s.ID == raft.ServerID(id) })
 }
 
-// rememberDirectories copies the members' directory ids from the state to the identity file. Two followers may never have
-// exchanged a handshake, and a server that restarts without a leader does not apply its log. Without the copy, such a survivor
-// would not recognize an emptied peer.
+// rememberDirectories copies the members' directory ids from the state to the identity file, so that this server recognizes a
+// peer that returns with an empty directory. Neither of the other sources is enough: two followers may never have exchanged a
+// handshake, and a server that restarts without a leader cannot apply its log, so its state may lack the ids.
 func (n *Node) rememberDirectories() {
 	for _, s := range n.configuration() {
 		id := fsm.ServerID(s.ID)

@@ -30,11 +30,13 @@ func (b *inbox) corrected(command any) any {
 
 // correctedAppend adapts a request to a follower whose newest snapshot ends at the index covered.
 func correctedAppend(q raft.AppendEntriesRequest, covered uint64) *raft.AppendEntriesRequest {
-	// The library commits up to the end of the follower's log, even where this request has not shown that it matches the leader's.
+	// The library advances the commit index up to the end of the follower's log. Entries after those of this request have not
+	// been compared with the leader's, and may come from a deposed leader, so they must not be committed yet.
 	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
-	// The library looks for the previous entry in its log, but not in its snapshot. After a lost response it therefore rejects
-	// every request, and is sent the same snapshot in a loop. A snapshot holds only committed entries, which every later leader
-	// has too, so there is nothing to compare.
+	// The library looks for the entry before the request's in its log, but not in its snapshot. If the response to an
+	// InstallSnapshot is lost, the follower therefore rejects every request and is sent the same snapshot forever. A snapshot
+	// holds only committed entries, which every later leader has too, so the check is unnecessary. A previous index of 0 makes
+	// the library skip it.
 	if q.PrevLogEntry <= covered {
 		q.Entries = q.Entries[min(uint64(len(q.Entries)), covered-q.PrevLogEntry):]
 		q.PrevLogEntry, q.PrevLogTerm = 0, 0
@@ -42,9 +44,11 @@ func correctedAppend(q raft.AppendEntriesRequest, covered uint64) *raft.AppendEn
 	return &q
 }
 
-// anyVoter returns the id of a voter in this server's configuration. The library rejects a candidate that is not one, but a server
-// that was down during a membership change must be able to vote for the new members, or a majority may be unable to elect a
-// leader (Ongaro's thesis, section 4.1). The library uses the id only for that check, and records the vote under the address.
+// anyVoter returns the id of a voter in this server's configuration, to be used in place of a candidate's id.
+//
+// The library refuses to vote for a candidate that is not in its configuration. A server that was down during a membership change
+// must be able to vote for the new members, though, or a majority may be unable to elect a leader (Ongaro's thesis, section 4.1).
+// Replacing the id is safe because the library uses it only for that check, and records the vote under the candidate's address.
 func (b *inbox) anyVoter(candidate []byte) []byte {
 	members := b.n.configuration()
 	i := slices.IndexFunc(members, func(s raft.Server) bool { return s.Suffrage == raft.Voter })
@@ -54,8 +58,9 @@ func (b *inbox) anyVoter(candidate []byte) []byte {
 	return []byte(members[i].ID)
 }
 
-// respondToOldSnapshot responds to a snapshot that does not go beyond this server's own, and reports whether it did. The library
-// would install it, and then panic if the entries that lead back to its former state are compacted.
+// respondToOldSnapshot keeps a snapshot from the library unless it is newer than this server's own, and reports whether it has
+// responded to the request. The library would install an older snapshot, and then panic if the entries that follow it have been
+// compacted.
 func (b *inbox) respondToOldSnapshot(rpc raft.RPC) bool {
 	q, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	if !ok || q.LastLogIndex > b.n.watchdog.snaps.index.Load() {

@@ -12,6 +12,15 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
+// A disk can return other data than was written. Raft assumes that it does not, so every read is verified (checkedlog.go,
+// snapshotfiles.go), and the response depends on what is damaged:
+//
+//   - Applied entries or a snapshot of a running server: the state in memory is still correct, so a new snapshot replaces them
+//     (repairFromMemory).
+//   - An entry that a running server has yet to apply: the server stops (stopIfNeeded).
+//   - Needed entries or the newest snapshot, found at startup: the server replaces them with the leader's state (repair.go).
+//   - The term, the vote or the identity: no other server has a copy, so the server must be replaced.
+
 // damageExtent decides whether a server can repair its data directory.
 type damageExtent uint8
 

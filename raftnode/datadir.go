@@ -28,7 +28,7 @@ import (
 const (
 	formatFile   = "FORMAT"
 	formatText   = "weir-server 1\n"
-	formatText2  = "weir-server 2\n" // older versions would ignore the identity's lineage and reuse a generation
+	formatText2  = "weir-server 2\n" // release 40eab12 must reject it: it would ignore the lineage and reuse a generation
 	identityFile = "identity.json"
 	pidFile      = "server.pid"
 	databaseFile = "raft.db"
@@ -43,8 +43,8 @@ const (
 type identity struct {
 	Server  fsm.ServerID `json:"server"`
 	Cluster string       `json:"cluster"`
-	// Folder is the random id of the data directory. A server that returns with a different one has lost its log and votes.
-	Folder string `json:"folder"`
+	// DirectoryID is the random id of the data directory. A server that returns with a different one has lost its log and votes.
+	DirectoryID string `json:"folder"`
 	// Begun is set once the directory holds a log. A log that then disappears is not recreated, because the server's votes
 	// and acknowledged entries were lost with it.
 	Begun bool `json:"begun"`
@@ -62,8 +62,8 @@ type identity struct {
 	// Diverged is the index at which the state was found to differ from the majority's. It is 0 again after a repair.
 	Diverged uint64 `json:"diverged,omitempty"`
 
-	// checked means that the file had a checksum. Earlier releases rewrite the file without one whenever they start, so no such
-	// release has used the directory since this one did.
+	// checked means that the file had a checksum. Releases 40eab12 and 6a412ac rewrite the file without one whenever they start,
+	// so neither of them has used the directory since this version did.
 	checked bool
 }
 
@@ -124,7 +124,7 @@ func newIdentity(cfg *Config) (identity, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return identity{}, fmt.Errorf("read the data directory of server %s: %w", cfg.ID, err)
 	}
-	return identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID(), Joiner: cfg.Join}, nil
+	return identity{Server: cfg.ID, Cluster: cfg.Cluster, DirectoryID: randomID(), Joiner: cfg.Join}, nil
 }
 
 // identityChecksumKey begins the last member of identity.json, whose value covers all bytes before it.
@@ -149,7 +149,7 @@ func readIdentity(path string) (identity, error) {
 	if err == nil && checked && !bytes.Equal(data, sealIdentity(members)) {
 		err = errChecksum
 	}
-	if err != nil || id.Server == "" || id.Folder == "" {
+	if err != nil || id.Server == "" || id.DirectoryID == "" {
 		return identity{}, damaged(damagedVotes, "the identity file "+path+" is damaged", err)
 	}
 	id.checked = checked

@@ -85,7 +85,8 @@ func (d *disk) discardDamaged(entry *damagedEntryError, log hclog.Logger) error 
 	return err
 }
 
-// openLog closes the gaps in the log first, because a checkedLog takes a missing entry for damage.
+// openLog opens the log for the running server. It first deletes the entries below a gap that an installed snapshot has left (see
+// logRange), because a checkedLog treats a missing entry as damage.
 func (d *disk) openLog() error {
 	if err := discardBelowGap(d.bolt, d.snaps); err != nil {
 		return err
@@ -115,7 +116,7 @@ func openBolt(path string, readOnly bool) (store *raftboltdb.BoltStore, err erro
 	defer recoverDamage(&err)
 	return raftboltdb.New(raftboltdb.Options{
 		Path: path, BoltOptions: boltOptions(readOnly),
-		MsgpackUseNewTimeFormat: true, // from the first release on, here and in the transport
+		MsgpackUseNewTimeFormat: true, // part of the stored format, and the same as in the transport
 	})
 }
 

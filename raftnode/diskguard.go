@@ -39,8 +39,8 @@ type diskGuard struct {
 	stopped  <-chan struct{} // ends the wait for space
 
 	broken atomic.Bool
-	// waiting is the start of the write in progress. Only log compaction overlaps other writes, and is as good a sign of a
-	// hung disk.
+	// waiting is the start time of the write in progress. Log compaction can run at the same time as another write, and the later
+	// one then replaces the time. That is harmless, because either write shows whether the disk hangs.
 	waiting atomic.Pointer[clock.Reading]
 	// blocked counts the writes that are waiting for space.
 	blocked            atomic.Int32
@@ -158,8 +158,10 @@ func (g *diskGuard) attempt(what string, do func() error) error {
 	}
 }
 
-// retryable reports whether a write failed for lack of space and was rolled back. A failed sync never qualifies: the kernel
-// may have dropped the dirty pages. bbolt returns fdatasync's error bare, and truncate's as text.
+// retryable reports whether a write failed for lack of space and was rolled back. A failed sync never qualifies, because the
+// kernel may have dropped the dirty pages, and a second sync would then succeed without writing them. The form of bbolt's error
+// shows which call failed: a write gives an fs.PathError, growing the file gives a "file resize error", and fdatasync gives a
+// bare errno.
 func retryable(err error) bool {
 	if !diskspace.IsExhausted(err) {
 		return false

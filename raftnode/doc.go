@@ -1,4 +1,5 @@
-// Package raftnode runs the state machine on hashicorp/raft.
+// Package raftnode runs the state machine on hashicorp/raft. It is a part of the server that is not meant for users, and is
+// importable for compatibility only.
 //
 // It provides the log and snapshot stores, the transport between servers, bootstrap and identity, membership, leadership,
 // group commit, linearizable reads, and the checks that stop a failing, damaged or diverged server. It must not depend on gRPC
@@ -32,7 +33,8 @@
 //	github.com/hashicorp/raft-boltdb/v2 v2.3.0
 //	go.etcd.io/bbolt v1.5.0
 //
-// Each item gives the file, what it assumes about the library, and the test that fails if the assumption or the workaround breaks.
+// Each item gives the file with the workaround, the library behavior that it relies on or corrects, and the tests that fail if
+// either changes. In the items, "it" is the library. The files explain why each workaround is safe.
 //
 // Elections:
 //

@@ -22,7 +22,8 @@ func (n *Node) Entries(ctx context.Context, after, through uint64) iter.Seq2[fsm
 			return
 		}
 		var err error
-		// A retained hash proves that this process applied the later entries from its own log.
+		// If the hash at this index is retained, this process has applied the later entries from its own log, so they are
+		// committed. Otherwise a snapshot may have been installed over them.
 		if _, own := n.machine.HashAt(after); !own {
 			err = n.archive.checkCommitted(after)
 		}
@@ -51,8 +52,9 @@ func (n *Node) OldestIndex() (uint64, error) {
 	return n.archive.oldestFrom(first)
 }
 
-// checkCommitted fails with errCompacted unless the log agrees with every snapshot beyond after. A follower that installs a
-// snapshot keeps a log that reaches the snapshot's index, even if its entries come from a deposed leader.
+// checkCommitted verifies that the entries after an index are the committed ones, and fails with errCompacted otherwise. An index
+// below the applied one does not prove that: a follower may have installed a snapshot over uncommitted entries of a deposed
+// leader, and still have those entries. They are committed if the log has each later snapshot's last entry, with the same term.
 func (a *archive) checkCommitted(after uint64) error {
 	metas, err := a.snaps.List()
 	if err != nil {

@@ -7,12 +7,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// checkNotExpelled rejects a server that was removed or whose certificate is revoked.
-func (n *Node) checkNotExpelled(id fsm.ServerID) error {
+// checkNotRemovedOrRevoked rejects a server that was removed or whose certificate is revoked.
+func (n *Node) checkNotRemovedOrRevoked(id fsm.ServerID) error {
 	if n.currentRow(id).Removed {
 		return fmt.Errorf("%s: server %s was removed from the cluster", fsm.ServerRemoved, id)
 	}
-	// A member cannot be revoked, so the state is out of date if it says otherwise. This server needs that member to catch up.
+	// The state machine never revokes a member. If a member appears to be revoked, this server's state is out of date, and it may
+	// need that very member to catch up.
 	if n.conns.tls == nil || n.inConfiguration(id) {
 		return nil
 	}
@@ -26,10 +27,10 @@ func (n *Node) checkNotExpelled(id fsm.ServerID) error {
 	return nil
 }
 
-// closeExpelled closes the connections of servers that would no longer pass the handshake, which a connection performs only once.
-func (n *Node) closeExpelled() {
+// closeRemovedOrRevoked closes the connections of servers that would no longer pass the handshake, which a connection performs only once.
+func (n *Node) closeRemovedOrRevoked() {
 	for conn, peer := range n.conns.peers() {
-		if err := n.checkNotExpelled(peer); err != nil {
+		if err := n.checkNotRemovedOrRevoked(peer); err != nil {
 			n.peerLog.Info("closing a Raft connection", "server", peer, "error", err)
 			_ = conn.Close()
 		}

@@ -12,9 +12,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A server with --peer and an empty data directory cannot tell a first start from a lost volume. If a majority of the servers
-// lose their volumes together, Raft would let them elect each other and found a second, empty cluster. Such a server therefore
-// exchanges no Raft messages until it has tried a handshake with every peer, and none that has the cluster's log objects.
+// A server that starts with --peer and an empty data directory cannot tell whether the cluster is new or its own volume was lost.
+// If a majority of the servers lose their volumes together, Raft would let them elect each other and found a second, empty
+// cluster.
+//
+// Such a server therefore exchanges no Raft messages at first. It tries a handshake with every peer. A peer that still has the
+// cluster's log (a survivor) knows the server's former directory id, and objects by rejecting the handshake. The server takes
+// part in Raft only if no survivor objects.
 //
 // A peer that cannot be reached does not count as an objection, because a first start must work with a minority missing.
 
@@ -24,8 +28,8 @@ func (n *Node) mayFound() bool {
 	return !id.Joiner && id.Lineage == "" && n.raft.LastIndex() <= 1
 }
 
-// holdUntilNoObjection blocks Raft's traffic on a server that may found a cluster, until its peers allow that. It must be
-// called before the stream starts.
+// holdUntilNoObjection blocks Raft's traffic if this server may found a cluster. It must be called before the stream starts. The
+// caller then runs consult, which asks the peers and lifts the block if none objects.
 func (n *Node) holdUntilNoObjection() (consult func()) {
 	if !n.mayFound() {
 		return func() {}
@@ -45,8 +49,8 @@ func (n *Node) holdUntilNoObjection() (consult func()) {
 	}
 }
 
-// awaitNoObjection returns once the peer has accepted this server, or has failed to answer without ever having objected. A
-// survivor that objects and then fails still has the cluster's data.
+// awaitNoObjection returns once the peer has accepted this server, or has failed to respond without ever having objected. After
+// an objection, silence is not enough: a survivor that has become unreachable still has the cluster's data.
 func (n *Node) awaitNoObjection(peer raft.Server) {
 	for objected := false; ; {
 		conn, err := n.conns.dial(peer.Address, handshakeTimeout)
@@ -65,17 +69,19 @@ func (n *Node) awaitNoObjection(peer raft.Server) {
 	}
 }
 
-// isSurvivor reports whether a peer has the log of the cluster that this server is meant to be part of. A different --cluster
-// states that it is meant to be part of another.
+// isSurvivor reports whether a peer has the log of the cluster that this server is meant to be part of. If this server was given
+// a --cluster that differs from the peer's, the user intends it for another cluster, and the peer does not count.
 func (n *Node) isSurvivor(peer hello) bool {
 	hasLog := peer.Joined || (peer.Version == helloV1 && peer.Cluster != "") // version 1 does not send Joined
 	own := n.identity.self().Cluster
 	return hasLog && (own == "" || own == peer.Cluster)
 }
 
-// provesLostDirectory reports whether a rejection shows that this server has lost its data directory. Two servers can each know
-// the other with another directory, when a volume is mounted again after an emptied majority has run. The one that has a log
-// then does not believe its peer.
+// provesLostDirectory reports whether a rejection shows that this server has lost its data directory.
+//
+// The accusation can be mutual. Suppose that a majority has run with empty directories, and a server with its original directory
+// then returns: each side knows the other under another directory id. A server that has a log therefore ignores the accusation if
+// it comes from a peer whose own directory has changed.
 func (n *Node) provesLostDirectory(e *handshakeRejectedError) bool {
 	if !strings.HasPrefix(e.reason, lostDirectoryText(n.cfg.ID)) || !n.isSurvivor(e.by) {
 		return false

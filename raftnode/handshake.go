@@ -36,8 +36,8 @@ type hello struct {
 	Version byte
 	Cluster string // empty while it is not known
 	Server  fsm.ServerID
-	// Folder is the random id of the data directory.
-	Folder string
+	// DirectoryID is the random id of the data directory.
+	DirectoryID string
 }
 
 type helloExtension struct {
@@ -73,7 +73,7 @@ func writeHello(w io.Writer, h hello, version byte, fields ...string) error {
 	b := append([]byte(helloMagic), version)
 	b = appendField(b, h.Cluster)
 	b = appendField(b, string(h.Server))
-	b = appendField(b, h.Folder)
+	b = appendField(b, h.DirectoryID)
 	if version > helloV1 {
 		h.MinVersion = helloV1
 		extension, err := json.Marshal(h.helloExtension)
@@ -115,7 +115,7 @@ func readHello(r io.Reader) (hello, error) {
 			return hello{}, err
 		}
 	}
-	h := hello{Version: head[len(helloMagic)], Cluster: fields[0], Server: fsm.ServerID(fields[1]), Folder: fields[2]}
+	h := hello{Version: head[len(helloMagic)], Cluster: fields[0], Server: fsm.ServerID(fields[1]), DirectoryID: fields[2]}
 	if h.Version > helloV1 {
 		if err := readExtension(r, &h.helloExtension); err != nil {
 			return hello{}, fmt.Errorf("read the handshake: %w", err)

@@ -20,7 +20,9 @@ type identityStore struct {
 func (g *identityStore) self() hello {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return hello{Cluster: g.id.Cluster, Server: g.id.Server, Folder: g.id.Folder, helloExtension: helloExtension{Lineage: g.id.Lineage}}
+	return hello{
+		Cluster: g.id.Cluster, Server: g.id.Server, DirectoryID: g.id.DirectoryID, helloExtension: helloExtension{Lineage: g.id.Lineage},
+	}
 }
 
 func (g *identityStore) stored() identity {
@@ -33,12 +35,14 @@ func lostDirectory(id fsm.ServerID) error {
 	return fmt.Errorf("%s; %s", lostDirectoryText(id), repairRejoin)
 }
 
-// lostDirectoryText is part of the handshake: the rejected server recognizes it, and earlier releases send it too.
+// lostDirectoryText is part of the handshake and must not change. The rejected server recognizes it, and release 6a412ac sends it
+// too.
 func lostDirectoryText(id fsm.ServerID) string {
 	return fmt.Sprintf("server %s has lost the data directory that holds its votes", id)
 }
 
-// adopt stores the cluster that accepted a joiner. Peers met in another lineage may since have reused their ids.
+// adopt stores the cluster and lineage that have accepted this server as a joiner. It forgets the peers' directory ids, because
+// after a restore, the same server ids may be in use with new directories.
 func (g *identityStore) adopt(cluster string, l lineage) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -58,7 +62,7 @@ func (g *identityStore) checkPeer(other hello, expect fsm.ServerID) error {
 		return fmt.Errorf("server %s is in cluster %s but server %s is in cluster %s", other.Server, other.Cluster, g.id.Server, g.id.Cluster)
 	case g.id.Joiner && g.id.Cluster == "":
 		return fmt.Errorf("server %s has not joined a cluster yet", g.id.Server)
-	case other.Server == "" || other.Folder == "":
+	case other.Server == "" || other.DirectoryID == "":
 		return errors.New("the peer sent no server id or directory id")
 	case expect != "" && other.Server != expect:
 		return fmt.Errorf("the address belongs to server %s, not to %s", other.Server, expect)
@@ -66,13 +70,13 @@ func (g *identityStore) checkPeer(other hello, expect fsm.ServerID) error {
 		return fmt.Errorf("the other server has this server's id %s", g.id.Server)
 	}
 	known, met := g.id.Peers[other.Server]
-	if met && known != other.Folder {
+	if met && known != other.DirectoryID {
 		return lostDirectory(other.Server)
 	}
 	if met {
 		return nil
 	}
-	return g.update(func(id *identity) { id.Peers[other.Server] = other.Folder })
+	return g.update(func(id *identity) { id.Peers[other.Server] = other.DirectoryID })
 }
 
 // setCluster stores the cluster id found in the log.
@@ -120,8 +124,9 @@ func (g *identityStore) markHasLog() error {
 	return g.update(func(id *identity) { id.Begun = true })
 }
 
-// initialLevel returns the cluster's initial feature level. It first stores the level seen in the log, if any, because
-// that entry may be compacted before the last voter announces itself.
+// initialLevel returns the feature level of the version that created the cluster. seen is that level if this process has applied
+// the cluster's first entry, and zero otherwise. It is stored in the identity file, because the entry may be compacted before
+// every voter has announced itself and the level can be raised.
 func (g *identityStore) initialLevel(seen uint32) (uint32, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -14,8 +14,11 @@ import (
 // inboxSize exceeds the number of RPCs that peers have in flight, so RPCs are timestamped even while Raft is blocked.
 const inboxSize = 64
 
-// inbox timestamps incoming RPCs on their way to Raft's main loop, to measure how stale a follower is. The library's
-// LastContact is the time at which an RPC was processed, so after a stall old RPCs make a follower look fresh.
+// inbox sits between the transport and Raft's main loop. It corrects incoming RPCs (corrections.go), and records when they
+// arrived, which tells how stale a follower's state may be.
+//
+// The library's LastContact cannot tell that, because it is the time at which an RPC was processed. When a follower resumes after
+// a stall, it processes old RPCs from its queue, and would appear to be up to date.
 type inbox struct {
 	n    *Node
 	logs logReader
@@ -28,7 +31,7 @@ type inbox struct {
 	current atomic.Pointer[clock.Reading]
 
 	// The remaining fields belong to run.
-	awake           clock.Reading // the previous iteration
+	awake           clock.Reading // when run last woke up
 	paused, resumed clock.Reading // the bounds of the latest pause
 	commit          uint64        // the commit index being waited for, or 0
 	commitAt        clock.Reading

@@ -16,7 +16,7 @@ import (
 // entries; until then a server with [Config.Join] must send it to the cluster, and pass the response to [Node.Joined].
 func (n *Node) JoinRequest() *fsm.JoinServer {
 	return &fsm.JoinServer{
-		Server: n.cfg.ID, Address: n.cfg.GRPCAddress, RaftAddress: n.cfg.RaftAdvertise, Directory: n.identity.self().Folder,
+		Server: n.cfg.ID, Address: n.cfg.GRPCAddress, RaftAddress: n.cfg.RaftAdvertise, Directory: n.identity.self().DirectoryID,
 		HighestLevel: HighestLevel, Member: n.raft.LastIndex() > 0,
 	}
 }
@@ -53,10 +53,10 @@ func (n *Node) checkMember(self, other hello) error {
 		return fmt.Errorf("%s: server %s is not part of the restored cluster; start it with --join and an empty data directory",
 			reasonTooOld, older)
 	}
-	if err := n.checkNotExpelled(other.Server); err != nil {
+	if err := n.checkNotRemovedOrRevoked(other.Server); err != nil {
 		return err
 	}
-	if row := n.currentRow(other.Server); row.Directory != "" && row.Directory != other.Folder {
+	if row := n.currentRow(other.Server); row.Directory != "" && row.Directory != other.DirectoryID {
 		return lostDirectory(other.Server)
 	}
 	return nil
@@ -89,9 +89,14 @@ func Removed(id fsm.ServerID) *FaultError {
 	return &FaultError{Cause: FaultRemoved, What: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: id}}.Sentence()}
 }
 
-// probePeers dials the other members while this server has no leader. The handshake tells a removed server, which no longer
-// receives the log, of its removal. It also tells the peers of a new address, since a non-voter would never dial them.
-// With or without a leader, it also applies changes of the state to the peers that this server accepts.
+// probePeers runs once a second, and has two jobs.
+//
+// It updates the peers that this server accepts from the replicated state: it records their directory ids, and disconnects those
+// that were removed or revoked.
+//
+// While this server has no leader, it also dials the other members, for the sake of the handshake. A removed server no longer
+// receives the log, and learns of its removal only from a rejected handshake. The handshake also tells the peers if this server's
+// address has changed, which they would not otherwise learn from a non-voter, since it never starts an election.
 func (n *Node) probePeers(ctx context.Context) {
 	for n.conns != nil && clock.Sleep(ctx, n.cfg.Timers, announceLater) == nil {
 		if n.raft.LastIndex() > 0 && !n.identity.hasLog() { // a joiner now has a log to lose
@@ -100,7 +105,7 @@ func (n *Node) probePeers(ctx context.Context) {
 			}
 		}
 		n.rememberDirectories()
-		n.closeExpelled()
+		n.closeRemovedOrRevoked()
 		for _, s := range n.configuration() {
 			if ok, _ := n.Contact(); ok || ctx.Err() != nil || fsm.ServerID(s.ID) == n.cfg.ID {
 				continue

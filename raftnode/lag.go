@@ -7,7 +7,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// laggingAfter is measured in time, since any number of entries would be right for one request rate only.
+// laggingAfter is the age of an unacknowledged entry at which a follower counts as lagging. A threshold in entries would suit
+// only one request rate.
 const laggingAfter = 5 * time.Second
 
 // FollowerLag is how far a follower is behind the leader.

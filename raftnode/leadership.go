@@ -37,7 +37,15 @@ type leaderTerm struct {
 	ended   chan struct{}   // closed when Lead has returned
 }
 
-// leadership follows Raft's leader channel. It tears each leaderTerm down completely before it establishes the next.
+// leadership turns Raft's elections into leader terms that the rest of the server can rely on.
+//
+// Winning an election is not enough to serve: the new leader's state may lack committed entries of earlier terms. It first
+// commits and applies a BeginTerm, which proves that it has applied all of them (establish). Only then does it accept proposals
+// and reads, and start Config.Lead.
+//
+// A term ends when Raft reports the loss of leadership, or when this server resigns because its entries do not commit. One
+// goroutine handles all of these events, and it waits for Config.Lead to return before it establishes the next term, so the work
+// of two terms never overlaps.
 type leadership struct {
 	n        *Node
 	log      hclog.Logger
@@ -99,8 +107,9 @@ func (l *leadership) waitsForSpace() bool {
 	return l.n.singleServer() && l.n.guard.wasFull(l.commitLimit())
 }
 
-// commitLimit is how long an entry may take before the leader steps down. A single server can only step down by exiting, so
-// it waits out every write that the disk guard tolerates, for all entries in flight.
+// commitLimit is how long an entry may take before the leader steps down. A single server has no successor, and could step down
+// only by exiting. Its limit is therefore long enough for every entry in flight to take the longest write that the disk guard
+// allows.
 func (l *leadership) commitLimit() time.Duration {
 	if l.n.singleServer() {
 		return l.n.cfg.CommitTimeout + entriesInFlight*l.n.cfg.StoreDeadline
@@ -261,7 +270,8 @@ func (l *leadership) resign(ctx context.Context, reason string) {
 		if l.awaitStepDown(ctx, term) {
 			return
 		}
-		if !l.n.guard.isHanging() && !l.n.guard.wasFull(l.stepDownTimeout()) { // otherwise Raft has had no time to notice
+		// Raft cannot step down while its main loop waits for the disk, so keep waiting until it has had time to.
+		if !l.n.guard.isHanging() && !l.n.guard.wasFull(l.stepDownTimeout()) {
 			break
 		}
 	}

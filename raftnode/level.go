@@ -8,8 +8,9 @@ import (
 	"github.com/weir-project/weir/internal/featurelevel"
 )
 
-// bootstrapBy is the requester of a cluster's first BeginGeneration. It tells every server the feature level of the
-// version that created the cluster, in a field that servers at level 1 can decode.
+// bootstrapBy is the requester's name in a cluster's first BeginGeneration. A new cluster starts at level 1, and should rise to
+// the level of the version that created it. Every server must learn that level, because any of them may be the leader when the
+// last voter has announced itself. Release 40eab12 could not decode a new field, so the level is written into this display text.
 const bootstrapBy = "leader (feature level %d)"
 
 // initialLevel returns the level recorded by an entry that created the cluster, or 0.
@@ -17,7 +18,7 @@ func initialLevel(e fsm.Entry, verdicts []fsm.Verdict) (level uint32) {
 	for i := range e.Proposals {
 		p := &e.Proposals[i]
 		if c, ok := p.Command.(*fsm.BeginGeneration); ok && c.Why == fsm.GenerationBootstrap && verdicts[i].OK() {
-			_, _ = fmt.Sscanf(p.By, bootstrapBy, &level) // earlier releases record no level
+			_, _ = fmt.Sscanf(p.By, bootstrapBy, &level) // release 40eab12 records no level
 		}
 	}
 	return level
@@ -43,7 +44,7 @@ func (n *Node) reachInitialLevel(ctx context.Context) {
 		}
 		if err != nil {
 			n.log.Debug("cannot raise the feature level", "level", level, "error", err)
-			changed = nil // a rejected proposal is itself a change
+			changed = nil // a rejected proposal is itself a change, so waiting for one would retry without a pause
 		}
 		select {
 		case <-ctx.Done():

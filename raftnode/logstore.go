@@ -100,8 +100,9 @@ func (s *stableStore) Set(key, value []byte) error {
 	return s.write(key, func() error { return s.StableStore.Set(key, value) })
 }
 
-// Get returns a value. If the stored candidate does not belong to the stored term, or an earlier release stored it without a
-// term, the vote counts as given to a server that never asks.
+// Get returns a value. The stored candidate may not belong to the stored term (see Set), or have been stored without a term by
+// release 40eab12 or 6a412ac. It is then unknown who got this server's vote, so Get returns a name that matches no candidate, and
+// the library grants no further vote in that term.
 func (s *stableStore) Get(key []byte) ([]byte, error) {
 	value, err := s.StableStore.Get(key)
 	if err != nil || string(key) != keyVoteCandidate {

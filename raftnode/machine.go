@@ -152,8 +152,8 @@ func (m *machine) publish(index uint64) {
 	}
 }
 
-// StoreConfiguration moves the applied index past a membership entry; without it no snapshot can be taken until the next
-// command.
+// StoreConfiguration moves the applied index past a membership entry. The library takes no snapshot until the state machine has
+// seen the latest such entry, and without this method it would see nothing until the next command.
 func (m *machine) StoreConfiguration(index uint64, _ raft.Configuration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -135,7 +135,7 @@ func OpenWith(cfg Config, parts Parts) (*Node, error) {
 	if err := cfg.validateCommon(); err != nil {
 		return nil, err
 	}
-	known := &identityStore{id: identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID(), Joiner: cfg.Join}}
+	known := &identityStore{id: identity{Server: cfg.ID, Cluster: cfg.Cluster, DirectoryID: randomID(), Joiner: cfg.Join}}
 	if err := discardBelowGap(parts.Logs, parts.Snapshots); err != nil {
 		return nil, err
 	}

@@ -15,8 +15,8 @@ import (
 // The Raft configuration in the log decides which servers are members. Its addresses are never updated: they only identify
 // a server to the transport, and route finds where that server is now.
 
-// storedAddress is a joiner's address in the Raft configuration. The library requires unique addresses, and a joiner may
-// have one that a member has moved away from.
+// storedAddress is a joiner's address in the Raft configuration: its real address, followed by its id. The library requires
+// unique addresses, and the real one alone may not be: a member that has moved away from it is still stored under it.
 func storedAddress(p Peer) raft.ServerAddress {
 	return raft.ServerAddress(p.RaftAddress + "/" + string(p.ID))
 }
@@ -86,8 +86,12 @@ func (n *Node) self() hello {
 	return h
 }
 
-// checkPeer validates a peer's handshake. Each founding member writes its own peer list as entry 1 of term 1, so Raft would
-// never detect or repair a difference. A founding member may therefore take part only with the same list as the others.
+// checkPeer validates a peer's handshake.
+//
+// It also compares the peer lists of founding members. Each of them writes its own --peer list as entry 1 of term 1. Raft assumes
+// that entries with the same index and term are equal, so it would never detect or repair a difference. A founding member is
+// therefore rejected if its list differs, unless both servers have received entries since, in which case the log decides
+// membership.
 func (n *Node) checkPeer(other hello, expect fsm.ServerID) error {
 	self := n.self()
 	n.noteConflict(other)
@@ -169,7 +173,7 @@ func (namedWire) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte
 	return []byte(string(address) + "#" + string(id))
 }
 
-// DecodePeer returns the address; earlier releases send no id.
+// DecodePeer returns the address. It also accepts one without an id, as release 40eab12 sends it.
 func (namedWire) DecodePeer(b []byte) raft.ServerAddress {
 	address, _, _ := bytes.Cut(b, []byte("#"))
 	return raft.ServerAddress(address)

@@ -35,8 +35,22 @@ const (
 	levelRetries    = 3 // retries after a FEATURE_LEVEL rejection
 )
 
-// proposer implements group commit. One goroutine batches queued commands into entries, and one per in-flight entry waits
-// for the result. An entry costs far more than a command, so commands wait for the entry in flight unless they fill another.
+// proposer implements group commit. A log entry costs a disk sync on every server and a network round trip, while one more
+// command in an entry costs almost nothing. The proposer therefore puts as many commands into each entry as it can without
+// leaving the log idle:
+//
+//  1. propose appends a call's commands to a queue, and waits.
+//  2. run takes a batch from the queue as soon as no entry is in flight. While one is, commands accumulate, unless they are
+//     urgent or enough to fill another entry (see ready).
+//  3. dispatch stamps the batch with the leader's term and submits it to Raft as one entry.
+//  4. One goroutine per entry waits for the verdicts, and complete delivers them to the callers.
+//
+// Under a light load a command is thus proposed at once, and batches grow with the load. A fixed batching interval would instead
+// delay every command.
+//
+// Two invariants hold. A command is submitted only in the term in which it was queued, or in which it was queued again after a
+// transient rejection. And a caller is told "not proposed" only if its command cannot be in the log: the proposer and a caller
+// that gives up both have to claim the command first (see call).
 type proposer struct {
 	cfg *Config
 	// apply submits an entry to Raft. It blocks until the main loop accepts the entry or the timeout expires.
@@ -52,7 +66,7 @@ type proposer struct {
 	mu            sync.Mutex
 	urgent, queue []*pending
 	queuedBytes   int // in queue
-	awaited       int // see linger
+	awaited       int // calls that the next entry waits for; see linger
 	lingeringFor  *inFlightEntry
 	closed        bool
 	inFlight      map[*inFlightEntry]struct{}
@@ -293,9 +307,11 @@ func (p *proposer) complete(ctx context.Context, f *inFlightEntry, verdicts []fs
 	}
 }
 
-// linger delays the next entry until as many calls have arrived as f responds to, or for maxLinger. Busy clients send their
-// next request as soon as they have a response. Without the delay they would split into two groups that take turns, each
-// waiting for the other's commit and paying for an entry of its own. Requires p.mu.
+// linger delays the next entry briefly after the entry f has been applied. Requires p.mu.
+//
+// Busy clients send their next request as soon as they have a response. If the next entry left at once, it would miss all clients
+// of f, and the clients would settle into two groups that take turns, each waiting for the other's commit. The proposer therefore
+// waits until as many new calls have arrived as f had, but for no longer than maxLinger.
 func (p *proposer) linger(ctx context.Context, f *inFlightEntry) {
 	calls := 0
 	for _, item := range f.batch {

@@ -38,7 +38,7 @@ func (c *quorumCheck) run(ctx context.Context, t *leaderTerm) bool {
 		if s.ID == raft.ServerID(c.n.cfg.ID) {
 			confirmations <- struct{}{}
 		} else {
-			c.routines.Go(func() { c.ask(ctx, s, t.term, confirmations) })
+			c.routines.Go(func() { c.query(ctx, s, t.term, confirmations) })
 		}
 	}
 	for range voters/2 + 1 {
@@ -53,8 +53,8 @@ func (c *quorumCheck) run(ctx context.Context, t *leaderTerm) bool {
 	return true
 }
 
-// ask sends heartbeats to a voter until it responds or the check ends.
-func (c *quorumCheck) ask(ctx context.Context, voter raft.Server, term uint64, confirmations chan<- struct{}) {
+// query sends heartbeats to a voter until it responds or the check ends.
+func (c *quorumCheck) query(ctx context.Context, voter raft.Server, term uint64, confirmations chan<- struct{}) {
 	value, _ := c.slots.LoadOrStore(voter.ID, make(chan struct{}, 1))
 	slot, _ := value.(chan struct{})
 	select {

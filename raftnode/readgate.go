@@ -7,8 +7,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// readGate batches linearizable reads into rounds. A reader joins the next round, never the one in progress. Each round runs
-// one quorum check, and all its readers share a view taken afterwards.
+// readGate serves linearizable reads. A read must see every command that was acknowledged before it began, and a leader's state
+// is only known to have them if no newer leader exists. The leader therefore checks with a quorum after the read has arrived (see
+// quorumCheck), and then takes a view of its state.
+//
+// To share the cost, reads are served in rounds: each round runs one quorum check, and all its readers get the same view. A
+// reader joins the next round, never the one in progress, whose check may have begun before the reader arrived.
 type readGate struct {
 	n      *Node
 	quorum quorumCheck
@@ -98,9 +102,11 @@ func (g *readGate) begin() *round {
 	return r
 }
 
-// confirm returns a view that includes every entry submitted to Raft before the round began. Earlier terms' entries precede
-// this term's BeginTerm, and the quorum check rules out later terms. Waiting for the entries in flight, and not only for the
-// committed ones, lets a retry see an attempt whose caller has timed out.
+// confirm returns a view that includes every entry submitted to Raft before the round began. Entries of earlier terms were
+// applied before this term's BeginTerm, and the quorum check shows that there is no later term.
+//
+// It waits for this term's entries in flight, although linearizability requires only the acknowledged ones. A client whose
+// request has timed out can thus find out with one read whether the request was applied.
 func (g *readGate) confirm(ctx context.Context) (*fsm.View, *Error) {
 	t := g.n.lead.current.Load()
 	if t == nil {

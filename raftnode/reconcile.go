@@ -17,9 +17,15 @@ const (
 	promoteAfter = 2 * time.Second
 )
 
-// reconciler makes the Raft configuration match the state's server rows during one leader term. It is the only caller of the
-// library's configuration changes and makes one at a time, because the library's prevIndex check cannot be used: the index of
-// GetConfiguration is always 0.
+// reconciler makes the Raft configuration match the state's server rows during one leader term. A join or removal takes several
+// steps, and the leader may change between any two. The request is therefore only recorded in the state, and each leader derives
+// the next step from the difference between the state and the configuration:
+//
+//   - A joining server is added as a non-voter, and promoted once it has stayed caught up for promoteAfter.
+//   - A leaving server is removed from the configuration, and only then marked as removed in the state.
+//
+// The reconciler is the only caller of the library's configuration changes, and makes one at a time. That is what keeps two
+// changes from racing: the library's own prevIndex check cannot be used, because GetConfiguration always returns the index 0.
 type reconciler struct {
 	n    *Node
 	term uint64
@@ -94,7 +100,8 @@ func (r *reconciler) stable(m Member) bool {
 }
 
 func (r *reconciler) mayPromote(members []Member) bool {
-	// A voter that runs an earlier release rejects candidates that its own configuration lacks.
+	// Releases 40eab12 and 6a412ac refuse to vote for a candidate that their own configuration lacks (see anyVoter). Wait until
+	// the voters that are reachable have received the previous change.
 	if slices.ContainsFunc(members, func(m Member) bool { return m.Voter && m.CaughtUp && m.Matched < r.changed }) {
 		return false
 	}

@@ -34,12 +34,12 @@ import (
 // The request is a handshake with the field Repair. The leader responds with lines of JSON, and then with the snapshot's data.
 
 const (
-	// repairPatience is how long a damaged server looks for a leader, in election timeouts.
-	repairPatience = 40
-	// repairSilence ends a transfer on which nothing arrives. The leader sends an empty line at a shorter interval while it
-	// takes the snapshot. An earlier release sends nothing.
-	repairSilence   = 3 * time.Second
-	repairKeepalive = time.Second
+	// repairElections is how long a damaged server looks for a leader, in election timeouts.
+	repairElections = 40
+	// repairIdleTimeout ends a transfer on which nothing arrives. The leader sends an empty line at a shorter interval while it
+	// takes the snapshot. Releases 40eab12 and 6a412ac cannot repair a server, and send nothing.
+	repairIdleTimeout = 3 * time.Second
+	repairKeepalive   = time.Second
 
 	// repairDir holds the new stores until they are complete.
 	repairDir = "repair.tmp"
@@ -120,7 +120,7 @@ func (r *repairer) download(staging string) error {
 	}
 	defer func() { _ = conns.Close() }() // the outcome does not depend on it
 	conns.start(r)
-	patience, cancel := context.WithTimeout(context.Background(), repairPatience*r.cfg.Timing.Election())
+	searching, cancel := context.WithTimeout(context.Background(), repairElections*r.cfg.Timing.Election())
 	defer cancel()
 	for {
 		failures := []string{}
@@ -134,14 +134,14 @@ func (r *repairer) download(staging string) error {
 		if len(failures) == 0 {
 			failures = append(failures, "no other server has called")
 		}
-		if clock.Sleep(patience, r.cfg.Timers, r.cfg.Timing.Election()) != nil {
+		if clock.Sleep(searching, r.cfg.Timers, r.cfg.Timing.Election()) != nil {
 			return errors.New(strings.Join(failures, "; "))
 		}
 	}
 }
 
 func (r *repairer) downloadFrom(conns *stream, peer fsm.ServerID, staging string) error {
-	conn, err := conns.Dial(raft.ServerAddress(peer), repairSilence)
+	conn, err := conns.Dial(raft.ServerAddress(peer), repairIdleTimeout)
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,8 @@ func (r *repairer) self() hello {
 	return h
 }
 
-// checkPeer accepts the servers that this one dials. Of those that dial it, it only notes the address.
+// checkPeer accepts the servers that this one dials. It rejects those that dial it, since Raft is not running, but notes their
+// addresses, because one of them may be the leader.
 func (r *repairer) checkPeer(other hello, expect fsm.ServerID) error {
 	self := r.known.self()
 	if other.Cluster != self.Cluster || other.Lineage != self.Lineage {
@@ -255,7 +256,8 @@ func (r *repairer) checkPeer(other hello, expect fsm.ServerID) error {
 
 func (*repairer) rejected(*handshakeRejectedError) {}
 
-// route takes a server id for the stored address, since the Raft configuration is part of the damaged data.
+// route resolves an address for the stream. The Raft configuration is part of the damaged data, so the repairer dials servers by
+// id, and stored is such an id.
 func (r *repairer) route(stored string) (fsm.ServerID, []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -265,18 +267,18 @@ func (r *repairer) route(stored string) (fsm.ServerID, []string) {
 // serveRepair is never called, because checkPeer rejects every caller.
 func (*repairer) serveRepair(net.Conn, fsm.ServerID) {}
 
-// activeConn fails a read or write that makes no progress for repairSilence.
+// activeConn fails a read or write that makes no progress for repairIdleTimeout.
 type activeConn struct{ net.Conn }
 
 func (c activeConn) Read(p []byte) (int, error) {
-	if err := c.SetReadDeadline(clock.Wall().Add(repairSilence)); err != nil {
+	if err := c.SetReadDeadline(clock.Wall().Add(repairIdleTimeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(p)
 }
 
 func (c activeConn) Write(p []byte) (int, error) {
-	if err := c.SetWriteDeadline(clock.Wall().Add(repairSilence)); err != nil {
+	if err := c.SetWriteDeadline(clock.Wall().Add(repairIdleTimeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Write(p)

@@ -48,9 +48,9 @@ const generationStep = 1 << 20
 // GenerationOffset returns how many minutes the restored cluster adds to the clock to get its generation. It is zero unless
 // the previous generation is ahead of the clock, because a clock was wrong then or is wrong now.
 //
-// Adding one to the previous generation would not do: two restores of the same backup would then issue the same tokens. The
-// offset is a whole number of large steps, so that later restores arrive at the same offset, and their generations rise with
-// the clock as usual.
+// The new generation must exceed the previous one. Adding one to that would not be enough, because two restores of the same
+// backup would then get the same generation and issue the same tokens. The offset is instead a whole number of large steps. Later
+// restores arrive at the same offset, so their generations differ by the time between them, as usual.
 func (c *RestoreConfig) GenerationOffset() fsm.Generation {
 	ahead := int64(max(c.State.Meta().Generation, c.AfterGeneration)) - c.minute()
 	steps := (max(ahead, 0) + generationStep - 1) / generationStep
@@ -98,7 +98,8 @@ func Restore(c RestoreConfig) error {
 	if err := os.MkdirAll(c.DataDir, dirMode); err != nil {
 		return err
 	}
-	// Claiming the log file excludes a concurrent restore. FORMAT comes last, so an interrupted restore cannot be started.
+	// Creating the log file exclusively keeps out a concurrent restore. The FORMAT file is written last, so no server can start
+	// from the directory of an interrupted restore.
 	db, err := os.OpenFile(filepath.Join(c.DataDir, databaseFile), os.O_CREATE|os.O_EXCL|os.O_WRONLY, fileMode)
 	if err != nil {
 		return err
@@ -129,7 +130,7 @@ func (c *RestoreConfig) write() error {
 	offset := c.GenerationOffset()
 	restoredAt := c.Now.Add(time.Duration(offset) * time.Minute)
 	return initDataDir(c.DataDir, identity{
-		Server: c.ID, Cluster: m.Cluster, Folder: randomID(), Begun: true, InitialLevel: HighestLevel, Restored: c.Why,
+		Server: c.ID, Cluster: m.Cluster, DirectoryID: randomID(), Begun: true, InitialLevel: HighestLevel, Restored: c.Why,
 		Lineage: lineage(fmt.Sprintf("%013d-%d-%s", restoredAt.UnixMilli(), m.Index, randomID())), GenerationOffset: offset,
 	})
 }

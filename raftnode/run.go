@@ -47,7 +47,8 @@ func (n *Node) Run(parent context.Context) error {
 	case <-n.latch.done:
 	}
 	cancel()
-	// Lead may be slow to close the session of a frozen node. No leases are renewed meanwhile, so the transfer goes ahead.
+	// Config.Lead may take a while to return, for example to close the session of a frozen node. No leases are renewed during
+	// that time, so wait only briefly before transferring leadership.
 	n.waitIdle(&tasks, n.cfg.Timing.Commit())
 	stopProposing()
 	batcher.Wait()
@@ -109,8 +110,9 @@ func (n *Node) take() bool {
 	return true
 }
 
-// drainInFlight waits for outstanding Raft futures. They resolve within the leader lease, since a leader without a quorum
-// steps down. After Raft's shutdown, the futures of entries queued for the state machine would never resolve.
+// drainInFlight waits for the results of the entries in flight. It must run before Raft is shut down, because the library then
+// never resolves the futures of entries that are queued for the state machine. The wait is short: an entry either commits, or
+// fails when the leader loses its quorum and steps down.
 func (n *Node) drainInFlight() {
 	limit := 2*n.cfg.Timing.Election() + n.cfg.Timing.Lease()
 	if !n.waitIdle(&n.proposer.routines, limit) {

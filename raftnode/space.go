@@ -23,8 +23,9 @@ type spaceReading struct {
 	low                      bool
 }
 
-// spaceMonitor decides whether the server is low on space, and maintains the reserve file. It has no lock, because any of
-// its system calls may hang with the disk.
+// spaceMonitor decides whether the server is low on space, and maintains the reserve file. That file holds preallocated space,
+// and is deleted when the disk is full, so that the server can keep committing while an operator frees space. The monitor has no
+// lock, because any of its system calls may hang with the disk.
 type spaceMonitor struct {
 	cfg  *Config
 	log  hclog.Logger

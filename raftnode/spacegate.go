@@ -14,8 +14,8 @@ func (n *Node) checkSpace(ctx context.Context, proposals []fsm.Proposal) error {
 	if low == nil || !slices.ContainsFunc(proposals, isNewWork) {
 		return nil
 	}
-	// A retry must get its first result. Only a linearizable read includes an attempt that is in flight, or that a newer
-	// leader has applied.
+	// A retry of a request that was already applied must get its original verdict instead of this error. Only a linearizable read
+	// is sure to include an attempt that is still in flight, or that a newer leader has applied.
 	view, err := n.Read(ctx)
 	if err != nil {
 		return err
@@ -28,7 +28,8 @@ func (n *Node) checkSpace(ctx context.Context, proposals []fsm.Proposal) error {
 	return classError(ClassDiskSpaceLow, "the disk of server "+strings.Join(*low, " and of server ")+" is nearly full")
 }
 
-// isNewWork reports whether a proposal can wait for disk space. The scheduler's operators, which have no request id, cannot.
+// isNewWork reports whether a proposal is a user's request for more work, which can wait until there is disk space. The
+// scheduler's operators, which have no request id, keep existing work running and are never held back.
 func isNewWork(p fsm.Proposal) bool {
 	switch c := p.Command.(type) {
 	case *fsm.CreateChangefeed, *fsm.ReserveChangefeed, *fsm.AddTables, *fsm.ResumeChangefeed:

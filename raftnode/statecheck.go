@@ -17,8 +17,8 @@ import (
 
 const (
 	comparePeriod = time.Second
-	// confirmPatience bounds the wait for a confirmation. A client tries another server if a backup does not begin within a second.
-	confirmPatience = 500 * time.Millisecond
+	// confirmTimeout bounds the wait for a confirmation. A client tries another server if a backup does not begin within a second.
+	confirmTimeout = 500 * time.Millisecond
 	// confirmPeriod is the pause between comparisons while a caller waits for the followers to apply an entry.
 	confirmPeriod = 25 * time.Millisecond
 	// divergedLinger is how long a diverged server still reports its hashes after it has stopped Raft. Every other server compares
@@ -41,7 +41,12 @@ type StateComparison struct {
 
 // stateCheck compares this server's state hash with those of the other members. Raft guarantees equal logs, but not equal states:
 // faulty memory, a nondeterministic rule or damage to an entry without a checksum changes the state of one server silently.
-// Each server judges only itself, so a faulty one cannot stop the others.
+//
+// Once a second, the server asks the others how far they have applied the log, and then for their hashes at an index that they
+// share. If a majority of the voters has its hash, its state is confirmed up to that index. If a majority has another hash, it
+// stops and marks its data directory for a repair. Without a majority it only reports the difference.
+//
+// Each server judges only itself. If the leader judged the others instead, one diverged leader could stop every correct server.
 type stateCheck struct {
 	n *Node
 
@@ -100,7 +105,7 @@ func (n *Node) ConfirmState(ctx context.Context, index uint64) error {
 // awaitMajority compares until the state at index is confirmed, or time runs out. It leaves out the servers that were silent in the
 // last periodic round, because waiting for one of them would take all of that time.
 func (c *stateCheck) awaitMajority(ctx context.Context, index uint64) {
-	ctx, cancel := context.WithTimeout(ctx, confirmPatience)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	c.mu.Lock()
 	silent := c.silent
@@ -129,16 +134,18 @@ func (c *stateCheck) run(ctx context.Context) {
 	}
 }
 
-// compare runs one round with some of the members, and returns the status of those that responded. It starts at the highest index
-// that it shares with one of them. Lower ones, which more servers have applied, follow until a majority has one hash and every
-// peer has been compared.
+// compare runs one round with some of the members, and returns the status of those that responded.
+//
+// Servers have applied the log to different indexes, and hashes are comparable only at the same one. The round starts at the
+// highest index that this server shares with any peer. It then moves down to indexes that more peers have reached, until a
+// majority has one hash and every peer has been compared.
 func (c *stateCheck) compare(ctx context.Context, peers []raft.Server) map[fsm.ServerID]PeerStatus {
 	n := c.n
 	view, fault := n.machine.View()
 	if fault != nil {
 		return nil
 	}
-	statuses := askAll(ctx, n, peers, n.cfg.Prober.Status)
+	statuses := queryAll(ctx, n, peers, n.cfg.Prober.Status)
 	// Another cluster may use the same ids and addresses.
 	maps.DeleteFunc(statuses, func(_ fsm.ServerID, s PeerStatus) bool { return s.Cluster != "" && s.Cluster != view.Meta().Cluster })
 	applied := n.machine.Applied()
@@ -157,7 +164,7 @@ func (c *stateCheck) compare(ctx context.Context, peers []raft.Server) map[fsm.S
 			break
 		}
 		ahead := slices.DeleteFunc(slices.Clone(peers), func(m raft.Server) bool { return statuses[fsm.ServerID(m.ID)].Applied < index })
-		hashes := askAll(ctx, n, ahead, func(ctx context.Context, id fsm.ServerID) (fsm.Digest, error) {
+		hashes := queryAll(ctx, n, ahead, func(ctx context.Context, id fsm.ServerID) (fsm.Digest, error) {
 			return n.cfg.Prober.HashAt(ctx, id, index)
 		})
 		for id, hash := range hashes {
@@ -165,16 +172,16 @@ func (c *stateCheck) compare(ctx context.Context, peers []raft.Server) map[fsm.S
 			compared[id] = true
 		}
 		hashes[n.cfg.ID] = own
-		if c.judge(index, hashes) && len(compared) == len(statuses) {
+		if c.applyMajority(index, hashes) && len(compared) == len(statuses) {
 			break
 		}
 	}
 	return statuses
 }
 
-// askAll calls the other servers among members concurrently, and returns the responses that arrive in time.
-func askAll[T any](
-	ctx context.Context, n *Node, members []raft.Server, ask func(context.Context, fsm.ServerID) (T, error),
+// queryAll calls the other servers among members concurrently, and returns the responses that arrive in time.
+func queryAll[T any](
+	ctx context.Context, n *Node, members []raft.Server, query func(context.Context, fsm.ServerID) (T, error),
 ) map[fsm.ServerID]T {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.cfg.Timing.Heartbeat())
 	defer cancel()
@@ -189,7 +196,7 @@ func askAll[T any](
 			continue
 		}
 		calls.Go(func() {
-			if response, err := ask(ctx, id); err == nil {
+			if response, err := query(ctx, id); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				responses[id] = response
@@ -213,8 +220,8 @@ func (c *stateCheck) record(id fsm.ServerID, result comparison) {
 	}
 }
 
-// judge acts on the hash that a majority of the voters has at an index, and reports whether there is one.
-func (c *stateCheck) judge(index uint64, hashes map[fsm.ServerID]fsm.Digest) bool {
+// applyMajority acts on the hash that a majority of the voters has at an index, and reports whether there is one.
+func (c *stateCheck) applyMajority(index uint64, hashes map[fsm.ServerID]fsm.Digest) bool {
 	n := c.n
 	holders, voters := map[fsm.Digest][]fsm.ServerID{}, 0
 	for _, m := range n.configuration() {
@@ -235,7 +242,8 @@ func (c *stateCheck) judge(index uint64, hashes map[fsm.ServerID]fsm.Digest) boo
 			c.confirmed = max(c.confirmed, index)
 			c.mu.Unlock()
 		} else if inContact, _ := n.Contact(); inContact || n.raft.State() == raft.Leader {
-			// If this server neither leads nor follows a leader, the majority may be a restored cluster with the same id, whose log differs.
+			// Stop only if this server is part of the same Raft cluster as that majority, which contact with a leader shows.
+			// Otherwise the majority may be a restored cluster, which has the same id but a different log.
 			n.stopDiverged(index, ids)
 		}
 		return true

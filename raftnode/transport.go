@@ -75,9 +75,12 @@ func (t *transport) heartbeat(self fsm.ServerID, term uint64) *raft.AppendEntrie
 	}}
 }
 
-// holdFailure withholds a replication error until the follower responds to a heartbeat again, or replication to it ends. The
-// library doubles an uninterruptible backoff with each error, up to 10 s, during which a follower that has returned gets no
-// entries. This way an outage counts as one error. Heartbeats have their own, short backoff, and log the outage.
+// holdFailure delays the return of a replication error until the follower responds to a heartbeat again, or replication to it
+// ends.
+//
+// After each error the library sleeps, for twice as long each time and up to 10 s, and nothing can interrupt that sleep. A
+// follower that returns after an outage would get no entries until it ends. By holding the first error back, a whole outage
+// counts as one error. Heartbeats are not affected: they have their own, short backoff, and their failures are logged.
 func (t *transport) holdFailure(id raft.ServerID, term uint64, err error) error {
 	n, peer := t.node.Load(), fsm.ServerID(id)
 	if err == nil || n == nil {
@@ -127,7 +130,7 @@ func (t *transport) InstallSnapshot(
 		return errSteppedDown
 	}
 	if n := t.node.Load(); n != nil {
-		if err := n.ConfirmState(context.Background(), q.LastLogIndex); err != nil { // bounded by confirmPatience
+		if err := n.ConfirmState(context.Background(), q.LastLogIndex); err != nil { // bounded by confirmTimeout
 			return err
 		}
 	}

@@ -145,7 +145,7 @@ func TestField_B46_FailedTermLeavesNoTimers(t *testing.T) {
 			h.log.hook(hooks{reject: func(fsm.Proposal) error { return errUnknown }})
 			h.lead(h.log.begin("s1"))
 			n.open()
-			h.pass(h.timing.LeaderGivesUpAfter() + 2*h.timing.Tick)
+			h.pass(h.timing.StepDownAfter() + 2*h.timing.Tick)
 			require.GreaterOrEqual(t, len(h.gaveUp()), i+1, "a leader whose ticks do not commit steps down")
 			require.ErrorIs(t, h.depose(), errCanceled)
 			entries := len(h.log.entries)

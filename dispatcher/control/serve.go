@@ -118,10 +118,10 @@ func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 	r.health.countTroubles(hb.Progress)
 	k.peer.recordHeartbeat(hb, at, setEqual, empty)
 	if node.Status == fsm.NodeStatusLive {
-		heard := r.tracker.Heard(fence.Heartbeat{
+		heard := r.tracker.RecordHeartbeat(fence.Heartbeat{
 			Incarnation: uint64(k.inc), Seq: hb.Seq, Open: hb.GateOpen, Done: hb.OrdersIndex, Due: k.due(), Lease: leaseOf(node),
 		}, at)
-		if heard == fence.HeardSilenced {
+		if heard == fence.HeartbeatSilenced {
 			r.counters.silenced.Add(1)
 		}
 	}

@@ -176,7 +176,7 @@ func (s *simServer) Propose(_ context.Context, proposals ...fsm.Proposal) (verdi
 		verdicts, err = v, e
 		k.wake()
 	}}
-	s.on(s.w.timing.LeaderGivesUpAfter(), func() { p.end(nil, errSimUnknown) })
+	s.on(s.w.timing.StepDownAfter(), func() { p.end(nil, errSimUnknown) })
 	if s.w.oneIn(6) { // it waits in a queue
 		s.on(s.w.upTo(20*time.Millisecond), func() { s.append(p, proposals) })
 	} else if !s.append(p, proposals) {

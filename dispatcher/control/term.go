@@ -223,7 +223,7 @@ func (r *leaderTerm) owns(v *fsm.View) bool { return v.Meta().Term == r.term }
 
 // propose proposes commands under this term. It returns ErrTermOver if the term is closed.
 func (r *leaderTerm) propose(ctx context.Context, by string, commands ...fsm.Command) ([]fsm.Verdict, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.LeaderGivesUpAfter())
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.StepDownAfter())
 	defer cancel()
 	defer loopOf(ctx).progress() // a round may make many proposals, each of which may time out
 	if r.isClosed() {

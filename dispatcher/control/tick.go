@@ -34,7 +34,7 @@ func (r *leaderTerm) tickLoop(ctx context.Context) error {
 // capture, because acks carry the time between captures.
 func (r *leaderTerm) tick(ctx context.Context, now clock.Reading, elapsed time.Duration) {
 	batch := r.tracker.Capture()
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.LeaderGivesUpAfter())
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.StepDownAfter())
 	defer cancel()
 	if r.isClosed() {
 		return
@@ -125,7 +125,7 @@ func (r *leaderTerm) stepDownLoop(ctx context.Context) error {
 		r.mu.Lock()
 		last := r.committed
 		r.mu.Unlock()
-		now, limit := r.cfg.Clock.Now(), r.cfg.Timing.LeaderGivesUpAfter()
+		now, limit := r.cfg.Clock.Now(), r.cfg.Timing.StepDownAfter()
 		stuck := clock.MaxElapsed(last, now)
 		if stuck < limit {
 			return nil

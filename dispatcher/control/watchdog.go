@@ -96,7 +96,7 @@ func (w *watchdog) await(wait func()) error {
 	}()
 	checks := w.cfg.Timers.NewTicker(watchEvery)
 	defer checks.Stop()
-	limit := stuckAfter + w.cfg.Timing.LeaderGivesUpAfter()
+	limit := stuckAfter + w.cfg.Timing.StepDownAfter()
 	for {
 		select {
 		case <-ended:

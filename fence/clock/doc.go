@@ -1,5 +1,6 @@
-// Package clock provides the clocks, drift bounds and timers that leases are measured with. It does not depend on leases.
-// Readings have an arbitrary origin and are comparable only within one process.
+// Package clock provides the clocks, drift bounds and timers that leases are measured with. It is meant for users: a program that
+// embeds a node passes it [System] and [SystemTimers], and its tests can pass a fake clock instead. Readings have an arbitrary
+// origin and are comparable only within one process.
 //
 // A [Reading] samples two clocks. CLOCK_BOOTTIME includes suspend but is slewed by time daemons; CLOCK_MONOTONIC_RAW is not
 // slewed but excludes suspend. A lease holder must stop in time, so it takes the larger elapsed time ([MaxElapsed]). A

@@ -26,7 +26,8 @@ func (SystemClock) Now() Reading {
 // stopping is the only safe option.
 func read(id int32) time.Duration {
 	var ts unix.Timespec
-	// Unlike unix.ClockGettime, a raw call does not wake the Go runtime's monitor thread, which costs more than the call.
+	// unix.ClockGettime would notify the Go runtime of the system call, which may wake its monitor thread and costs more than the
+	// call itself. The call cannot block, so a raw one is safe.
 	_, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(id), uintptr(unsafe.Pointer(&ts)), 0) //nolint:gosec // the kernel fills ts
 	if errno != 0 {
 		panic("clock: clock_gettime failed: " + errno.Error())

@@ -23,9 +23,11 @@ type Dialect struct {
 	schemaOutsideTx bool
 	// maxKey is the maximum key length in bytes, or 0 for no limit.
 	maxKey int
-	// mark, if set, stores the writer's session id in its fence row before the writer reads the row.
+	// mark, if set, is a statement that stores the writer's session id in its fence row. It runs before the writer reads the row,
+	// and lets a blocked claim find the session to terminate.
 	mark string
-	// advance, if set, is the statement of Guard.Pipelined.
+	// advance, if set, is a statement that checks the fence row and stores a new resume position in one step; see
+	// Guard.Pipelined.
 	advance string
 	// limits are the session timeouts; see Connector.
 	limits limits

@@ -1,8 +1,20 @@
 // Package sqltoken implements fencing tokens for SQL sinks, so that a sink rejects a stale owner regardless of clocks.
 //
-// A fence row holds a key range of a downstream table, its owner's token and its resume position. A claim inserts a row and
-// trims those that it overlaps; a write is conditional on the writer's row. The package must not depend on the data written,
-// the scheduler or a database/sql driver. A [Dialect] holds the differences between databases.
+// It is meant for users who write a sink for a SQL database.
+//
+// A lease cannot stop a process that is paused between its lease check and its write. The database itself must therefore refuse
+// that write. It holds a table of fence rows, each with a key range of a downstream table, the token of the range's owner, and
+// the position up to which the range is written (its resume position). An owner uses them in two steps:
+//
+//  1. [Guard.Claim] takes the range from all overlapping rows with lower tokens, trimming or deleting them, and inserts the
+//     owner's row. It returns the position at which the earlier owners stopped.
+//  2. [Guard.Guarded] runs each write in a transaction that first locks the owner's row and checks that it is unchanged.
+//
+// Rows are keyed by range and not by dispatcher, because a split or merge gives the same keys to a new dispatcher, which must
+// fence the old one.
+//
+// The package must not depend on the data written, the scheduler or a database/sql driver. A [Dialect] holds the differences
+// between databases.
 //
 // # Invariants
 //

@@ -71,7 +71,7 @@ type Guard struct {
 	token       Token
 	claimed     bool
 	schemaReady bool     // the guard's tables and the lock row exist
-	stored      progress // by the last claim or write that is known to have committed
+	stored      progress // what the last claim or write that is known to have committed has stored
 	lost        bool     // a claim has found that commits are lost, and no claim has succeeded since
 }
 
@@ -135,8 +135,9 @@ func (f Found) LaterOf(start Position) Position {
 // transaction, after the earlier owners of the range have finished their writes.
 type ChooseResume func(ctx context.Context, tx Tx, found Found) (Position, error)
 
-// ClaimFrom is [Guard.Claim] for an owner that knows how far the range has been written. Claim would store that position
-// even in a database that has gone back, and so hide the loss.
+// ClaimFrom is like [Guard.Claim], but lets choose decide on the resume position. Use it if the owner knows how far the range has
+// been written. If the database has lost commits, its fence rows are behind that position. Claim would simply store the later
+// position, and the missing changes would never be written, whereas choose can detect the loss.
 func (g *Guard) ClaimFrom(ctx context.Context, token Token, allow func() error, choose ChooseResume) (Position, error) {
 	if token.Epoch > math.MaxInt64 || token.Claim > math.MaxInt64 || token.Epoch == 0 {
 		return Position{}, fmt.Errorf("sqltoken: token %s is not between 1 and 2^63", token)
@@ -219,7 +220,8 @@ func (g *Guard) claimTx(ctx context.Context, s store, token Token, choose Choose
 			return Position{}, err
 		}
 	}
-	// The claim overwrites the evidence, and its commit may take effect although it returns an error.
+	// This claim replaces the rows that show a loss, and its commit may take effect even if it returns an error. A retry would
+	// then find nothing wrong, so the guard remembers the loss until a claim has succeeded.
 	g.lost = g.lost || g.hasLost(rows)
 	found := findResume(own, rows)
 	found.Lost = g.lost

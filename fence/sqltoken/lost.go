@@ -45,8 +45,8 @@ func (p progress) next(resume Position) progress {
 	return progress{resume: resume}
 }
 
-// repeatsSeparator precedes progress.repeats in the session column. Earlier releases only display that column, so they can
-// share the table, and an account that may not alter tables needs no migration.
+// repeatsSeparator precedes progress.repeats in the session column. A column of its own would need a migration, which the sink's
+// account may not be allowed to run. Releases 40eab12 and 6a412ac only display the session column, so they can share the table.
 const repeatsSeparator = " +"
 
 func encodeSession(session string, repeats uint64) string {

@@ -16,10 +16,12 @@ type Statement struct {
 // Pipelined is [Guard.Guarded] in two round trips, for a driver that can send several statements at once. It needs the
 // PostgreSQL dialect.
 //
-// send must run the statements in first, followed by its own. They begin the transaction, lock the fence row and store resume.
-// If the row is not as the guard last stored it, or resume would go back, they fail with a data exception, which keeps the
-// server from running the rest; Guarded then tells why. allow is called before send and again just before the commit. Nothing is
-// retried.
+// send must send the statements in first, followed by the caller's own, as one batch. The statements in first begin the
+// transaction, lock the fence row and store resume. They fail with a data exception if the row is not as the guard last stored
+// it, or if resume would go back, and the server then skips the rest of the batch. That error does not say what is wrong, so the
+// caller should repeat the write with Guarded, which does.
+//
+// allow is called before send and again just before the commit. Nothing is retried.
 func (g *Guard) Pipelined(
 	ctx context.Context, allow func() error, resume Position, send func(ctx context.Context, conn *sql.Conn, first []Statement) error,
 ) error {

@@ -64,7 +64,9 @@ func remainders(r row, cut Range) []row {
 	return left
 }
 
-// findResume returns how far the run has written the whole span.
+// findResume returns the position up to which the owner's run has written all of its range. That is the lowest resume position of
+// the overlapping rows, provided that they cover the range without a gap. Rows that are released or belong to another run count
+// as gaps.
 func findResume(own row, overlapping []row) Found {
 	lowest, first := Position{}, true
 	cursor, covered := own.span.Start, false

@@ -45,7 +45,8 @@ func PostgreSQL() Dialect {
 		},
 		schemaOutsideTx: true, // concurrent CREATE TABLE IF NOT EXISTS fails in one of the transactions
 		maxKey:          2000, // an index entry has at most 2704 bytes
-		// Plain SQL cannot raise an error, so the statement casts a message to a number.
+		// The statement must fail unless it has updated the row. Plain SQL cannot raise an error, so it casts a message to a
+		// number.
 		advance: "WITH own AS (UPDATE " + FenceTable + ` SET resume_ts = $6::text, resume_stage = $7, session = $8
 	WHERE table_name = $1 AND start_key = $2 AND coalesce(end_key, '') = $3 AND epoch = $4 AND claim = $5 AND released = 0
 		AND resume_ts = $9 AND resume_stage = $10 AND session = $11
@@ -54,7 +55,8 @@ SELECT CASE count(*) WHEN 1 THEN '0' ELSE 'the fence row has changed; Weir rejec
 		limits: limits{
 			set: func(lease time.Duration) []string {
 				ms := max(lease.Milliseconds(), 1)
-				// A wait for a lock times out first, so that the error tells a blocked statement from a slow one.
+				// The lock timeout is slightly shorter than the statement timeout, so that a blocked statement and a slow one
+				// fail with different errors.
 				return []string{fmt.Sprintf("SELECT set_config('statement_timeout', '%[1]d', false), set_config('lock_timeout', '%[2]d', false), "+
 					"set_config('idle_in_transaction_session_timeout', '%[1]d', false)", ms, ms-ms/10)}
 			},

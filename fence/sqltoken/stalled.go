@@ -103,8 +103,9 @@ func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blocked
 		blocked.Err = err
 		return blocked
 	}
-	// The unblocked claim may cancel ctx before the server responds. The self-test's lease alone is too short for a busy
-	// server, and the test needs the response.
+	// Terminating the holder unblocks the claim, which then cancels ctx, possibly before the server has responded to the
+	// termination. Prove needs that response, so the statement gets its own timeout. It is at least 2 s, because the lease that
+	// Prove uses is too short for a busy server.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(g.cfg.Lease, 2*time.Second))
 	defer cancel()
 	for _, holder := range blocked.Sessions {

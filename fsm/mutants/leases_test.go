@@ -45,7 +45,7 @@ func bySimulation(rules ...string) shown {
 	return shown{pkg: "./dispatcher/control", test: simulation, rules: rules}
 }
 
-func byTestOf(pkg, name string) shown { return shown{pkg: pkg, test: name} }
+func byNamedTest(pkg, name string) shown { return shown{pkg: pkg, test: name} }
 
 func leaseMutants() []leaseMutant {
 	all := slices.Concat(deadlineMutants(), expiryMutants(), orderMutants(), tokenMutants())
@@ -81,7 +81,7 @@ func deadlineMutants() []leaseMutant {
 		},
 		{
 			mutant: mutant{
-				id: "ack-of-a-refused-name", rules: []string{"rejected-tick"},
+				id: "ack-of-a-rejected-incarnation", rules: []string{"rejected-tick"},
 				breaks: "a tick releases acks for incarnations that it rejected",
 				file:   "dispatcher/control/tick.go",
 				old:    "out = append(out, uint64(inc))",
@@ -119,7 +119,7 @@ func deadlineMutants() []leaseMutant {
 				old:    "return g.lease.Check(g.clock.Now(), w)",
 				new:    "g.mu.Lock()\n\tdefer g.mu.Unlock()\n\tif !g.open {\n\t\treturn ErrLapsed\n\t}\n\treturn nil",
 			},
-			shown: byTestOf("./fence", "TestHazard_TheWriteItselfComparesTheClock"),
+			shown: byNamedTest("./fence", "TestHazard_TheWriteItselfComparesTheClock"),
 		},
 	}
 }
@@ -133,9 +133,9 @@ func expiryMutants() []leaseMutant {
 				breaks: "a leader waits from when it heard the node itself, or from its election",
 				file:   "fence/tracker.go",
 				old:    "silent := clock.MinElapsed(t.cfg.Appends.LearnTick(n.Incarnation, n.LastTick, now), now)",
-				new: "soft := t.contacts[n.Incarnation]\n\t\tif soft == nil {\n\t\t\tsoft = &contact{heardAt: now}\n" +
+				new: "soft := t.contacts[n.Incarnation]\n\t\tif soft == nil {\n\t\t\tsoft = &contact{receivedAt: now}\n" +
 					"\t\t\tt.contacts[n.Incarnation] = soft\n\t\t}\n" +
-					"\t\tsilent := clock.MinElapsed(soft.heardAt, now)",
+					"\t\tsilent := clock.MinElapsed(soft.receivedAt, now)",
 			},
 			shown: bySimulation(deadExpires),
 		},
@@ -167,7 +167,7 @@ func expiryMutants() []leaseMutant {
 				old:    "m.LockDevice == old.LockDevice && m.LockInode == old.LockInode",
 				new:    "m.LockInode == old.LockInode",
 			},
-			shown: byTestOf("./fsm", "TestHazard_OnlyTheLocksNextHolderProvesAnExit"),
+			shown: byNamedTest("./fsm", "TestHazard_OnlyTheLocksNextHolderProvesAnExit"),
 		},
 		{
 			mutant: mutant{
@@ -207,7 +207,7 @@ func expiryMutants() []leaseMutant {
 				old:    "Status: NodeStatusLive, LastTick: x.index,",
 				new:    "Status: NodeStatusLive,",
 			},
-			shown: byTestOf("./fsm", "TestHazard_RegistrationIsTheFirstTick"),
+			shown: byNamedTest("./fsm", "TestHazard_RegistrationIsTheFirstTick"),
 		},
 		{
 			mutant: mutant{
@@ -227,7 +227,7 @@ func expiryMutants() []leaseMutant {
 				old:    "return s.closed && clock.MinElapsed(s.closedSince, now) > s.limit ||",
 				new:    "return s.limit < 0 ||",
 			},
-			shown: byTestOf("./fence", "TestHazard_TicksOmitANodeWhoseGateStaysClosed"),
+			shown: byNamedTest("./fence", "TestHazard_TicksOmitANodeWhoseGateStaysClosed"),
 		},
 	}
 }
@@ -274,7 +274,7 @@ func tokenMutants() []leaseMutant {
 				old:    "if exists && own.token == g.token && own.span == g.cfg.Range {",
 				new:    "if !exists || own.span != g.cfg.Range || own.token == g.token {",
 			},
-			shown: byTestOf("./fence/sqltoken", "TestHazard_ZombieParentIsRejected"),
+			shown: byNamedTest("./fence/sqltoken", "TestHazard_ZombieParentIsRejected"),
 		},
 		{
 			mutant: mutant{
@@ -284,7 +284,7 @@ func tokenMutants() []leaseMutant {
 				old:    "g.lockRows(ctx, s, session, rows)",
 				new:    "g.lockRows(ctx, s, session, append([]row(nil), rows...))",
 			},
-			shown: byTestOf("./fence/sqltoken", "TestRaceOfClaimsAndWrites"),
+			shown: byNamedTest("./fence/sqltoken", "TestRaceOfClaimsAndWrites"),
 		},
 		{
 			mutant: mutant{
@@ -294,7 +294,7 @@ func tokenMutants() []leaseMutant {
 				old:    "if b == nil || g.cfg.Lease <= 0 {",
 				new:    "if b == nil || g.cfg.Lease >= 0 {",
 			},
-			shown: byTestOf("./fence/sqltoken", "TestHazard_StalledOwnerIsOvertaken"),
+			shown: byNamedTest("./fence/sqltoken", "TestHazard_StalledOwnerIsOvertaken"),
 		},
 		{
 			mutant: mutant{
@@ -304,7 +304,7 @@ func tokenMutants() []leaseMutant {
 				old:    "if exists && own.token == g.token && own.span == g.cfg.Range {",
 				new:    "if exists && own.token.Epoch == g.token.Epoch && own.span == g.cfg.Range {",
 			},
-			shown: byTestOf("./fence/sqltoken", "TestHazard_ClaimNumberFencesTheOwnLateWrite"),
+			shown: byNamedTest("./fence/sqltoken", "TestHazard_ClaimNumberFencesTheOwnLateWrite"),
 		},
 		{
 			mutant: mutant{
@@ -314,7 +314,7 @@ func tokenMutants() []leaseMutant {
 				old:    "w.claimed++",
 				new:    "w.claimed = 1",
 			},
-			shown: byTestOf("./dispatcher", "TestHazard_AClaimIsRepeatedAndAnUnfencedSinkWaits"),
+			shown: byNamedTest("./dispatcher", "TestHazard_AClaimIsRepeatedAndAnUnfencedSinkWaits"),
 		},
 	}
 }

@@ -94,7 +94,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	if cfg.Keepalives != nil {
 		keepaliveCtx, end := context.WithCancel(context.WithoutCancel(ctx)) // the supervisor must also detect a stalled shutdown
 		defer end()
-		go sendKeepalives(keepaliveCtx, cfg.Keepalives, node, timing.SignOfLife(), logger, stop)
+		go sendKeepalives(keepaliveCtx, cfg.Keepalives, node, timing.KeepalivePeriod(), logger, stop)
 	}
 	defer probes.follow(ctx, node.Ready)()
 	defer serveTasks(ctx, node, api, logger)()

@@ -226,7 +226,7 @@ func (s *supervisor) runChild() (*childRun, error) {
 // watch forwards signals until the child exits, and kills it if it stalls. It counts ticks instead of elapsed time, so that
 // a pause of the supervisor is not mistaken for a stall of the child.
 func (s *supervisor) watch(l *childRun, child *os.Process, keepalives <-chan fsm.Incarnation, done <-chan struct{}) {
-	period := s.timing.SignOfLife()
+	period := s.timing.KeepalivePeriod()
 	ticks := time.NewTicker(period)
 	defer ticks.Stop()
 	missed, limit := 0, int(firstKeepalive/period)
@@ -238,7 +238,7 @@ func (s *supervisor) watch(l *childRun, child *os.Process, keepalives <-chan fsm
 				continue
 			}
 			s.noteKeepalive(l, child)
-			l.inc, missed, limit = max(l.inc, inc), 0, int(s.timing.StandstillAfter()/period)
+			l.inc, missed, limit = max(l.inc, inc), 0, int(s.timing.UnresponsiveAfter()/period)
 		case <-ticks.C:
 			missed++
 			if missed == limit+1 {
