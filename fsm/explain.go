@@ -256,7 +256,8 @@ func (d *data) explainOpen(e *Explanation, b Barrier, feed Changefeed) {
 	case b.Spec.TriggerTakesPart() && !b.TriggerSaid:
 		e.addf(b.OpenedAt, "", "all dispatchers have reached it except the trigger, dispatcher %d, which reports barriers in order", feed.Trigger)
 	case feed.Status != ChangefeedRunning:
-		e.addf(feed.StatusAt, feed.StatusBy, "all dispatchers have reached it; it is not written while changefeed %s is %s", feed.Name, feed.Status)
+		e.addf(feed.StatusAt, feed.StatusBy, "all dispatchers have reached it; it is not written while changefeed %s is %s",
+			feed.Name, feed.Status)
 	default:
 		e.addf(b.OpenedAt, "", "all dispatchers have reached it; it needs a writer that is running, blocked at it and free of operators")
 	}

@@ -461,7 +461,7 @@ func TestField_B32_OnlyTheHolderCanReportWritten(t *testing.T) {
 	})
 	require.Equal(t, fsm.ReportCounted, e.writes(first))
 	e.unchanged(func() {
-		require.Equal(t, fsm.ReportInert, e.reportAsOwner(e.trigger, written(first, 1)), "said twice")
+		require.Equal(t, fsm.ReportInert, e.reportAsOwner(e.trigger, written(first, 1)), "reported twice")
 	})
 	e.passAll(first)
 	require.Equal(t, fsm.ReportCounted, e.waits(1, second, alter()))
@@ -534,7 +534,7 @@ func TestField_B34_UnwrittenBarrierIsNeverPassed(t *testing.T) {
 	require.Equal(t, fsm.ReportCounted, e.waits(1, key, truncating()))
 	merged := e.merge(3, 4).Facts.Operator
 	e.ok(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 2, FromAny: true, To: "n3"})
-	require.Equal(t, fsm.ReportInert, e.waits(1, key, truncating()), "said again")
+	require.Equal(t, fsm.ReportInert, e.waits(1, key, truncating()), "reported again")
 	for _, d := range []fsm.DispatcherID{2, 3, 4} {
 		require.Equal(t, fsm.ReportInert, e.waits(d, key, truncating()), "it is stopping")
 		require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, d, 15))

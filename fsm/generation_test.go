@@ -41,7 +41,7 @@ func TestHazard_NoNumberIsIssuedInTwoGenerations(t *testing.T) {
 		require.Empty(t, seen[number], "%s %d was a %s before", what, number, seen[number])
 		seen[number] = what
 	}
-	lives := func() {
+	issueNumbers := func() {
 		c.expireIfLive("n2")
 		inc := c.register("n2")
 		c.waitOutHold()
@@ -57,11 +57,11 @@ func TestHazard_NoNumberIsIssuedInTwoGenerations(t *testing.T) {
 		use("incarnation", uint64(inc)|1<<63)
 		use("run", feed.Run|1<<62)
 	}
-	lives()
+	issueNumbers()
 	c.restoreBackup(backup, 2, fsm.GenerationRestore)
-	lives()
+	issueNumbers()
 	c.restoreBackup(backup, 3, fsm.GenerationRestore)
-	lives()
+	issueNumbers()
 }
 
 func (c *cluster) expireIfLive(n fsm.NodeName) {

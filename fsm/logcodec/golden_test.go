@@ -191,7 +191,7 @@ func goldenState(t *testing.T) *fsm.State {
 	do(&fsm.ReportPlacements{Node: "n1", Incarnation: inc, Reports: []fsm.PlacementReport{{
 		PlacementPosition: fsm.PlacementPosition{Dispatcher: 5, Epoch: trigger.Epoch}, What: fsm.ReportRunning,
 	}}})
-	said := func(what fsm.BarrierReportKind, permission uint64, at, earlier fsm.Position, spec fsm.BarrierSpec) {
+	report := func(what fsm.BarrierReportKind, permission uint64, at, earlier fsm.Position, spec fsm.BarrierSpec) {
 		v := do(&fsm.ReportBarrier{Node: "n1", Incarnation: inc, Reports: []fsm.BarrierReport{{
 			Key:  fsm.BarrierKey{Changefeed: 1, Run: 1, At: at},
 			What: what, Pairs: []fsm.Pair{{Dispatcher: 5, Epoch: trigger.Epoch}}, Permission: permission, Earlier: earlier, Spec: spec,
@@ -203,10 +203,10 @@ func goldenState(t *testing.T) *fsm.State {
 		Influence: fsm.InfluenceTables, Add: []fsm.TableSpec{{Schema: "public", Name: "c", SplitKeys: []string{"\x20k"}}},
 		Statement: "CREATE TABLE c (k int)",
 	}
-	said(fsm.BarrierReportWaiting, 0, first, fsm.At(10), create)
-	said(fsm.BarrierReportWritten, 1, first, fsm.Position{}, fsm.BarrierSpec{})
+	report(fsm.BarrierReportWaiting, 0, first, fsm.At(10), create)
+	report(fsm.BarrierReportWritten, 1, first, fsm.Position{}, fsm.BarrierSpec{})
 	b := fsm.TableRef{Name: "b"}
-	said(fsm.BarrierReportWaiting, 0, second, first, fsm.BarrierSpec{
+	report(fsm.BarrierReportWaiting, 0, second, first, fsm.BarrierSpec{
 		Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{b}, Rename: []fsm.TableRename{{From: b, To: fsm.TableRef{Name: "d"}}},
 		Statement: "ALTER TABLE b RENAME TO d",
 	})

@@ -10,7 +10,7 @@ func barrierMutants() []mutant {
 	)
 	return []mutant{
 		{
-			id: "word-of-a-former-owner", rules: []string{"invariant 8", "invariant 11", "B28"},
+			id: "report-of-a-former-owner", rules: []string{"invariant 8", "invariant 11", "B28"},
 			breaks:   "a barrier report of an ended placement is accepted",
 			file:     reports,
 			old:      "if !ok || !matches(row, inc, p.Epoch) {\n\t\treturn ReportStale",
@@ -42,7 +42,7 @@ func barrierMutants() []mutant {
 			catchers: []catcher{invariant("a permission needs all participants at the barrier"), test("TestField_B28")},
 		},
 		{
-			id: "event-before-the-last-rows", rules: []string{"B40"},
+			id: "barrier-before-the-last-rows", rules: []string{"B40"},
 			breaks:   "a barrier is written while an owner that is being removed still writes earlier rows",
 			file:     "fsm/index.go",
 			old:      "if row.Position.Less(t.key.Before()) {",
@@ -50,7 +50,7 @@ func barrierMutants() []mutant {
 			catchers: []catcher{test("TestField_B40")},
 		},
 		{
-			id: "writer-that-does-not-stand-there", rules: []string{"invariant 11", "B34"},
+			id: "writer-that-is-not-waiting", rules: []string{"invariant 11", "B34"},
 			breaks:   "a placement that has not reported the barrier is ordered to write it",
 			file:     file,
 			old:      "return d.Phase == Running && d.Waits && !d.Leaving",
@@ -74,7 +74,7 @@ func barrierMutants() []mutant {
 			catchers: []catcher{test("TestField_B40")},
 		},
 		{
-			id: "written-by-anybody", rules: []string{"invariant 11", "B32"},
+			id: "written-without-permission", rules: []string{"invariant 11", "B32"},
 			breaks:   "\"written\" counts from a dispatcher that has no permission",
 			file:     reports,
 			old:      "case !b.heldBy(row) || r.Permission != b.Permission:",
@@ -146,7 +146,7 @@ func barrierMutants() []mutant {
 			catchers: []catcher{test("TestField_B28"), test("TestField_B40"), test("TestHazard_AParticipantThatIsLostStartsAtTheBarrier")},
 		},
 		{
-			id: "waiting-raises-past-the-event", rules: []string{"lost-participant", "barrier-watermark", "invariant 14"},
+			id: "waiting-advances-past-the-barrier", rules: []string{"lost-participant", "barrier-watermark", "invariant 14"},
 			breaks:   "a participant that waits counts as past the barrier",
 			file:     reports,
 			old:      "row.Position, row.Waits = row.Position.Max(key.Before()), true",
@@ -170,7 +170,7 @@ func barrierMutants() []mutant {
 			catchers: []catcher{test("TestField_B32"), test("TestHazard_RetransmittedReportsCountOnce")},
 		},
 		{
-			id: "events-overtake", rules: []string{"invariant 12", "barrier-order", "B37"},
+			id: "barriers-overtake", rules: []string{"invariant 12", "barrier-order", "B37"},
 			breaks:   "a dispatcher that has not passed an earlier barrier is counted at a later one",
 			file:     reports,
 			old:      "if row.Position.Less(open.At) {\n\t\t\treturn true",
@@ -218,7 +218,7 @@ func barrierMutants() []mutant {
 			catchers: []catcher{invariant("barriers end"), test("TestField_B40"), script("barrier_drop")},
 		},
 		{
-			id: "holder-of-an-event-without-trigger", rules: []string{"barrier-order", "B33"},
+			id: "global-barrier-without-trigger", rules: []string{"barrier-order", "B33"},
 			breaks:   "a barrier that affects all tables is written without the trigger's report",
 			file:     "fsm/barrier_types.go",
 			old:      "return s.Trigger || s.HasEffects() || s.Influence != InfluenceTables",
@@ -250,7 +250,7 @@ func barrierMutants() []mutant {
 			catchers: []catcher{test("TestField_B40"), test("TestHazard_PauseResumeAndRemoveHaveRules"), script("barrier_pause")},
 		},
 		{
-			id: "word-of-another-run", rules: []string{"pause-resume", "runs", "invariant 8"},
+			id: "report-of-another-run", rules: []string{"pause-resume", "runs", "invariant 8"},
 			breaks:   "a barrier report from an older run is accepted",
 			file:     reports,
 			old:      "if t.Changefeed != feed.ID || feed.Run != r.Key.Run {",
@@ -274,7 +274,7 @@ func barrierMutants() []mutant {
 			catchers: []catcher{test("TestHazard_AggregateReportIsOneSmallEntry"), script("barrier_all")},
 		},
 		{
-			id: "decided-while-somebody-writes", rules: []string{"unknown-outcome", "invariant 11"},
+			id: "decided-during-a-write", rules: []string{"unknown-outcome", "invariant 11"},
 			breaks: "a barrier is decided while a permission is live",
 			file:   file,
 			old: "case b.Status == BarrierInWriting:\n\t\treturn rejected(BarrierWriting, f)\n\tcase m.Permission != " +
@@ -319,7 +319,7 @@ func barrierMutants() []mutant {
 			catchers: []catcher{test("TestField_B16")},
 		},
 		{
-			id: "watermark-past-an-open-event", rules: []string{"invariant 13", "barrier-watermark", "B38"},
+			id: "watermark-past-an-open-barrier", rules: []string{"invariant 13", "barrier-watermark", "B38"},
 			breaks:   "the watermark passes a barrier that has not been written",
 			file:     mark,
 			old:      "before.Less(bound) {",

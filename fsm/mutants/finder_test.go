@@ -63,9 +63,9 @@ func (f *finder) level() string {
 
 // detection is the result of searching for a seeded bug.
 type detection struct {
-	// By is the test or checker that detected the bug, and Said is its first message.
-	By   string `json:"by"`
-	Said string `json:"said"`
+	// By is the test or checker that detected the bug, and Message is its first message.
+	By      string `json:"by"`
+	Message string `json:"message"`
 	// Seed is the failing schedule, counted from 1.
 	Seed    int     `json:"seed,omitempty"`
 	Seconds float64 `json:"seconds"`
@@ -109,9 +109,9 @@ func (l *runner) schedules(b *seededBug) detection {
 			return detection{Seed: seed, Why: fmt.Sprintf("schedule %d fails without the bug, too: %s (%v)", seed, clean, err)}
 		}
 		if !b.show.expects(msg) {
-			return detection{Seed: seed, Said: msg, Why: "the first failure is unrelated to the bug"}
+			return detection{Seed: seed, Message: msg, Why: "the first failure is unrelated to the bug"}
 		}
-		return detection{By: "random schedules", Said: msg, Seed: seed}
+		return detection{By: "random schedules", Message: msg, Seed: seed}
 	}
 	return detection{Why: fmt.Sprintf("not detected in %d schedules", maxSchedules)}
 }
@@ -162,7 +162,7 @@ func (l *runner) single(b *seededBug) detection {
 	case len(run.failures) == 0:
 		return detection{Why: "the test passes"}
 	default:
-		return detection{By: "`" + b.show.test + "`", Said: failureMessage(&run.failures[0])}
+		return detection{By: "`" + b.show.test + "`", Message: failureMessage(&run.failures[0])}
 	}
 }
 
@@ -205,7 +205,7 @@ func (l *runner) process(b *seededBug) detection {
 	checks, msg := found.verdicts()
 	for i, check := range checks {
 		if b.show.expects(check) {
-			return detection{By: check, Said: msg[i]}
+			return detection{By: check, Message: msg[i]}
 		}
 	}
 	return detection{Why: fmt.Sprintf("the run fails for an unrelated reason: %v %v", checks, msg)}

@@ -5,7 +5,7 @@ func generationMutants() []mutant {
 	const file = "fsm/generation.go"
 	return []mutant{
 		{
-			id: "new-life-places-at-once", rules: []string{"restore"},
+			id: "no-hold-after-restore", rules: []string{"restore"},
 			breaks:   "a restored cluster places work while nodes that it does not know still write",
 			file:     file,
 			old:      "s.meta.HoldUntilMS = s.meta.TimeMS + HoldMS\n",
@@ -21,7 +21,7 @@ func generationMutants() []mutant {
 			catchers: []catcher{test("TestHazard_NothingIsPlacedUntilUnknownNodesMustHaveStopped"), script("generations")},
 		},
 		{
-			id: "epochs-of-two-lives", rules: []string{"restore", "invariant 3"},
+			id: "epochs-reused-after-restore", rules: []string{"restore", "invariant 3"},
 			breaks:   "a restored cluster reuses epochs of the lost generation",
 			file:     file,
 			old:      "s.meta.LastEpoch = Epoch(token(m.Generation, 0))",
@@ -29,7 +29,7 @@ func generationMutants() []mutant {
 			catchers: []catcher{test("TestHazard_NoNumberIsIssuedInTwoGenerations"), script("generations")},
 		},
 		{
-			id: "incarnations-of-two-lives", rules: []string{"restore", "invariant 9"},
+			id: "incarnations-reused-after-restore", rules: []string{"restore", "invariant 9"},
 			breaks:   "a restored cluster reuses an incarnation issued since the backup",
 			file:     file,
 			old:      "s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))",
@@ -37,7 +37,7 @@ func generationMutants() []mutant {
 			catchers: []catcher{test("TestHazard_NoNumberIsIssuedInTwoGenerations"), script("generations")},
 		},
 		{
-			id: "runs-of-two-lives", rules: []string{"restore"},
+			id: "runs-reused-after-restore", rules: []string{"restore"},
 			breaks:   "a new changefeed inherits the sink records of one from the lost generation",
 			file:     file,
 			old:      "s.meta.LastRun = token(s.meta.Generation, 0)",
@@ -53,7 +53,7 @@ func generationMutants() []mutant {
 			catchers: []catcher{test("TestHazard_AGenerationIsAboveEveryEarlierOne"), script("generations")},
 		},
 		{
-			id: "request-of-a-lost-life", rules: []string{"restore", "late-retry", "invariant 16"},
+			id: "request-of-a-lost-generation", rules: []string{"restore", "late-retry", "invariant 16"},
 			breaks:   "a request from the lost generation is applied again when retried",
 			file:     file,
 			old:      "s.meta.RequestFloorMS = now",

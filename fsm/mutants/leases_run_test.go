@@ -23,18 +23,21 @@ var (
 // missing.
 const minDetectionPercent = 1
 
-// found is the result for a lease mutant.
-type found struct {
+// testPasses is the Why of a run without any failure.
+const testPasses = "it passes"
+
+// leaseResult is the result for a lease mutant.
+type leaseResult struct {
 	mutant *leaseMutant
-	// First is the first failing schedule, and Showing of All fail. They are zero for a plain test.
-	First, Showing, All int
-	Said                string
+	// First is the first failing schedule. Failing counts the schedules that fail, out of All. They are zero for a plain test.
+	First, Failing, All int
+	Message             string
 	Why                 string // set if the mutant survived
 	Seconds             float64
 }
 
 // detectionPercent returns the percentage of schedules that detect the mutant.
-func (f *found) detectionPercent() float64 { return 100 * float64(f.Showing) / float64(f.All) }
+func (f *leaseResult) detectionPercent() float64 { return 100 * float64(f.Failing) / float64(f.All) }
 
 func TestLeaseMutantsAreCaught(t *testing.T) {
 	if *leasesFlag == "" {
@@ -44,54 +47,53 @@ func TestLeaseMutantsAreCaught(t *testing.T) {
 	chosen := chooseFrom(*leasesFlag, plain(all))
 	require.NotEmpty(t, chosen, "no mutant has %s in its id or rules", *leasesFlag)
 	l := newRunner(t)
-	known, err := readResults[found](*keepFlag)
-	require.NoError(t, err)
-	var tried []*leaseMutant
+	var results []leaseResult
+	var untried []*leaseMutant
 	var stages []stage
 	for _, m := range chosen {
 		m := &all[m.number-1]
-		tried = append(tried, m)
-		if f, is := known[l.digestOf(m)]; is && f.Why == "" {
+		earlier := leaseResult{mutant: m}
+		if l.results.get(l.leaseKey(m), &earlier) && earlier.Why == "" {
+			results = append(results, earlier)
 			continue
 		}
+		untried = append(untried, m)
 		if !slices.ContainsFunc(stages, func(s stage) bool { return s.pkg == m.shown.pkg }) {
 			stages = append(stages, stage{pkg: m.shown.pkg})
 		}
 	}
 	l.build(plain(all), stages)
-	var results []found
-	for _, m := range tried {
-		if f, is := known[l.digestOf(m)]; is && f.Why == "" {
-			f.mutant = m
-			results = append(results, f)
-			continue
+	passesUnmutated := map[string]bool{}
+	for _, m := range untried {
+		if !passesUnmutated[m.shown.test] {
+			baseline := l.show(m, 0)
+			require.Equal(t, testPasses, baseline.Why, "%s fails without any mutant: %s", m.shown.test, baseline.Message)
+			passesUnmutated[m.shown.test] = true
 		}
 		began := time.Now()
-		baseline := l.show(m, 0)
-		require.NotEmpty(t, baseline.Why, "%s fails without any mutant: %s", m.shown.test, baseline.Said)
 		f := l.show(m, m.number)
 		f.Seconds = time.Since(began).Seconds()
 		results = append(results, f)
-		known[l.digestOf(m)] = f
-		require.NoError(t, writeResults(*keepFlag, known))
-		t.Logf("%-26s %5.1f s  %s %s%s", m.id, f.Seconds, f.times(), f.Said, f.Why)
+		require.NoError(t, l.results.put(l.leaseKey(m), f))
+		t.Logf("%-26s %5.1f s  %s %s%s", m.id, f.Seconds, f.times(), f.Message, f.Why)
 		if f.Why != "" {
 			t.Errorf("mutant %s survives: %s\n  %s of %s: %s", m.id, m.breaks, m.shown.test, m.shown.pkg, f.Why)
 		}
 	}
+	slices.SortFunc(results, func(a, b leaseResult) int { return a.mutant.number - b.mutant.number })
 	t.Log("\n" + leaseTable(results))
 }
 
-// digestOf returns a mutant's key in the results file.
-func (l *runner) digestOf(m *leaseMutant) string {
+// leaseKey returns a mutant's key in the results file.
+func (l *runner) leaseKey(m *leaseMutant) string {
 	l.t.Helper()
-	return l.named(&m.mutant, fmt.Sprintf("%+v %d", m.shown, *schedulesFlag))
+	return l.resultKey(&m.mutant, fmt.Sprintf("%+v %d", m.shown, *schedulesFlag))
 }
 
-var showing = regexp.MustCompile(`simulation: (\d+) of (\d+) schedules are violated, the first is number (\d+): (.*)`)
+var violationCount = regexp.MustCompile(`simulation: (\d+) of (\d+) schedules are violated, the first is number (\d+): (.*)`)
 
 // show runs the test that must fail with a mutant, or without one for zero.
-func (l *runner) show(m *leaseMutant, number int) (f found) {
+func (l *runner) show(m *leaseMutant, number int) (f leaseResult) {
 	f.mutant = m
 	s := stage{pkg: m.shown.pkg, args: []string{"-test.run=^" + m.shown.test + "$"}}
 	if m.shown.test == simulation {
@@ -110,9 +112,9 @@ func (l *runner) show(m *leaseMutant, number int) (f found) {
 	case len(run.failures) == 0 && run.passed == 0:
 		l.t.Fatalf("%s runs no %s", m.shown.pkg, m.shown.test)
 	case len(run.failures) == 0:
-		f.Why = "it passes"
+		f.Why = testPasses
 	case m.shown.test != simulation:
-		f.Said = firstMessage(run.failures[0].output)
+		f.Message = firstMessage(run.failures[0].output)
 	default:
 		f.evaluate(run.failures[0].output)
 	}
@@ -120,34 +122,34 @@ func (l *runner) show(m *leaseMutant, number int) (f found) {
 }
 
 // evaluate parses the simulation's output. Only violations of the mutant's own rules count.
-func (f *found) evaluate(output string) {
-	m := showing.FindStringSubmatch(output)
+func (f *leaseResult) evaluate(output string) {
+	m := violationCount.FindStringSubmatch(output)
 	if m == nil {
 		f.Why = "the simulation fails, and shows no violation"
 		return
 	}
-	f.Showing, _ = strconv.Atoi(m[1])
+	f.Failing, _ = strconv.Atoi(m[1])
 	f.All, _ = strconv.Atoi(m[2])
 	f.First, _ = strconv.Atoi(m[3])
-	f.Said = m[4]
+	f.Message = m[4]
 	rule, _, _ := strings.Cut(m[4], ":")
 	switch {
 	case !slices.Contains(f.mutant.shown.rules, rule):
 		f.Why = "an unrelated rule was violated first: " + rule
 	case f.detectionPercent() < minDetectionPercent:
-		f.Why = fmt.Sprintf("only %d of %d schedules show it: add the one that does", f.Showing, f.All)
+		f.Why = fmt.Sprintf("only %d of %d schedules show it: add the one that does", f.Failing, f.All)
 	}
 }
 
 // times formats the first failing schedule and the detection rate.
-func (f *found) times() string {
+func (f *leaseResult) times() string {
 	if f.All == 0 {
 		return ""
 	}
 	return fmt.Sprintf("schedule %d, %.1f %%", f.First, f.detectionPercent())
 }
 
-func leaseTable(results []found) string {
+func leaseTable(results []leaseResult) string {
 	var b strings.Builder
 	shown := 0
 	for i := range results {
@@ -165,7 +167,7 @@ func leaseTable(results []found) string {
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s | `%s` | %s | %s | %s |\n",
 			f.mutant.id, strings.Join(f.mutant.rules, ", "), cell(f.mutant.breaks), f.mutant.file, f.mutant.shown.test,
-			first, detectionPercent, quoted(strings.TrimSpace(f.Said+" "+f.Why)))
+			first, detectionPercent, quoted(strings.TrimSpace(f.Message+" "+f.Why)))
 	}
 	fmt.Fprintf(&b, "\ncaught %d of %d mutants, with %d schedules per simulation", shown, len(results), *schedulesFlag)
 	return b.String()
@@ -180,7 +182,7 @@ func TestDetectionRateIsParsed(t *testing.T) {
 		"simulation: 20 of 1000 schedules are violated, the first is number 7: " + runsAgain + ": a and b":                      "an unrelated rule was violated first: " + runsAgain,
 		"something else": "the simulation fails, and shows no violation",
 	} {
-		f := found{mutant: m}
+		f := leaseResult{mutant: m}
 		f.evaluate(text)
 		require.Equal(t, why, f.Why, text)
 		require.Equal(t, 7, cmp.Or(f.First, 7))

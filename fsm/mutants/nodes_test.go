@@ -13,7 +13,7 @@ func nodeMutants() []mutant {
 			catchers: []catcher{test("TestHazard_TickRejectsIndividualIncarnations"), script("nodes")},
 		},
 		{
-			id: "tick-refused-as-a-whole", rules: []string{"rejected-tick"},
+			id: "tick-rejected-as-a-whole", rules: []string{"rejected-tick"},
 			breaks:   "one rejected incarnation ends the tick for those after it",
 			file:     file,
 			old:      "v.RefusedNames = append(v.RefusedNames, inc)",
@@ -88,7 +88,7 @@ func nodeMutants() []mutant {
 			},
 		},
 		{
-			id: "waited-is-asked-for", rules: []string{"exit-proof", "late-retry"},
+			id: "wait-is-part-of-the-request", rules: []string{"exit-proof", "late-retry"},
 			breaks: "a registration retried through another leader counts as a different request",
 			file:   "fsm/request.go",
 			old:    "c.Gone.WaitedMS = 0",

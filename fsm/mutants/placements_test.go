@@ -81,7 +81,7 @@ func placementMutants() []mutant {
 			catchers: []catcher{script("move"), script("reports"), test("TestField_B09b"), test("TestField_B17")},
 		},
 		{
-			id: "stop-past-an-event", rules: []string{"lost-participant", "passed-barrier", "invariant 11", "invariant 14"},
+			id: "stop-past-a-barrier", rules: []string{"lost-participant", "passed-barrier", "invariant 11", "invariant 14"},
 			breaks: "a stop report advances a span past an unwritten barrier",
 			file:   file,
 			old:    "&& b.Key.Before().Less(reported) {",
@@ -100,7 +100,7 @@ func placementMutants() []mutant {
 			catchers: []catcher{test("TestHazard_ARepeatedOrLateStartNeverRevivesAPlacement"), invariant("running operators are those in slots")},
 		},
 		{
-			id: "new-life-as-destination", rules: []string{"lost-destination", "B49"},
+			id: "fenced-move-destination", rules: []string{"lost-destination", "B49"},
 			breaks:   "a Move proceeds to a fenced destination",
 			file:     file,
 			old:      "if !ok || n.Status != NodeStatusLive {\n\t\ts.makeAbsent",
@@ -143,7 +143,7 @@ func placementMutants() []mutant {
 			catchers: []catcher{invariant("a start is not below the watermark"), test("TestField_B16")},
 		},
 		{
-			id: "hopeless", rules: []string{"failed changefeed"},
+			id: "failing-changefeed-retried", rules: []string{"failed changefeed"},
 			breaks:   "a failing changefeed is retried forever",
 			file:     file,
 			old:      "(!why.fatal && (ordered || after == 0 || row.Failures < after)) {",

@@ -5,7 +5,7 @@ func requestMutants() []mutant {
 	const file = "fsm/request.go"
 	return []mutant{
 		{
-			id: "answers-not-looked-up", rules: []string{"invariant 16", "B75"},
+			id: "verdicts-not-looked-up", rules: []string{"invariant 16", "B75"},
 			breaks: "a retried request is applied again",
 			file:   file,
 			old:    "known, ok := s.Request(p.Request); ok {",
@@ -60,7 +60,7 @@ func requestMutants() []mutant {
 			},
 		},
 		{
-			id: "refusals-not-remembered", rules: []string{"late-retry", "invariant 16"},
+			id: "rejections-not-stored", rules: []string{"late-retry", "invariant 16"},
 			breaks: "a retry of a rejected request is decided again, and may be admitted",
 			file:   file,
 			old:    "if p.Request == \"\" {\n\t\treturn\n\t}\n\ts.meta.LastRequest++",

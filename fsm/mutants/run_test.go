@@ -22,6 +22,7 @@ import (
 var (
 	runFlag      = flag.String("mutants.run", "", "all, sample, or comma-separated words from ids or rules; empty: only check the lists")
 	discoverFlag = flag.Bool("mutants.discover", false, "print everything that fails for each mutant, in every stage")
+	parallelFlag = flag.Int("mutants.parallel", 2, "number of state machine mutants to test at once")
 	dirFlag      = flag.String("mutants.dir", "", "directory in which to build and keep the mutated binaries; empty: a temporary one")
 )
 
@@ -47,8 +48,6 @@ const (
 	// Timeouts for the build and for one test process.
 	buildTimeout = 15 * time.Minute
 	runTimeout   = 5 * time.Minute
-	// parallelism is the number of mutants tested concurrently.
-	parallelism = 2
 	// sampleSize is how many mutants the short run takes.
 	sampleSize = 5
 )
@@ -69,9 +68,14 @@ func TestMutantsAreCaught(t *testing.T) {
 	chosen := choose(*runFlag)
 	require.NotEmpty(t, chosen, "no mutant has %s in its id or rules", *runFlag)
 	l := newRunner(t)
-	l.build(mutants(), stages())
-	l.control()
-	outcomes := l.all(chosen)
+	outcomes, untried := l.resume(chosen)
+	t.Logf("%d mutants, %d of them caught in earlier runs", len(chosen), len(outcomes))
+	if len(untried) > 0 {
+		l.build(mutants(), stages())
+		l.control()
+		outcomes = append(outcomes, l.all(untried)...)
+	}
+	slices.SortFunc(outcomes, func(a, b outcome) int { return a.mutant.number - b.mutant.number })
 	survivors := 0
 	for _, o := range outcomes {
 		if !o.ok {
@@ -80,6 +84,46 @@ func TestMutantsAreCaught(t *testing.T) {
 		}
 	}
 	t.Logf("\n%s\ncaught %d of %d mutants", table(outcomes), len(outcomes)-survivors, len(outcomes))
+}
+
+// storedCatch is a caught mutant in the results file.
+type storedCatch struct {
+	Kind    catcherKind `json:"kind"`
+	Catcher string      `json:"catcher"`
+	Test    string      `json:"test"`
+	Message string      `json:"message"`
+	Seconds float64     `json:"seconds"`
+}
+
+func (l *runner) mutantKey(m *mutant) string {
+	l.t.Helper()
+	return l.resultKey(m, strings.Join(names(m.catchers), ", "))
+}
+
+// resume separates the mutants that an earlier run has caught from those that have yet to be tried.
+func (l *runner) resume(chosen []*mutant) (earlier []outcome, untried []*mutant) {
+	l.t.Helper()
+	for _, m := range chosen {
+		var c storedCatch
+		if !l.results.get(l.mutantKey(m), &c) {
+			untried = append(untried, m)
+			continue
+		}
+		by := caught{by: catcher{c.Kind, c.Catcher}, test: c.Test, message: c.Message}
+		earlier = append(earlier, outcome{mutant: m, caught: by, ok: true, seconds: c.Seconds})
+	}
+	return earlier, untried
+}
+
+// record stores a caught mutant in the results file. A survivor is not stored, so the next run tries it again.
+func (l *runner) record(key string, o *outcome) {
+	if !o.ok {
+		return
+	}
+	c := storedCatch{Kind: o.caught.by.kind, Catcher: o.caught.by.name, Test: o.caught.test, Message: o.caught.message, Seconds: o.seconds}
+	if err := l.results.put(key, c); err != nil {
+		l.t.Error(err)
+	}
 }
 
 // choose selects all mutants, an even sample of the lists, or those that match one of the words.
@@ -122,7 +166,10 @@ type runner struct {
 	root     string
 	dir      string
 	binaries map[string]string // by package
-	// program has all seeded bugs in it, harness is the jepsen program.
+	results  *resultsFile
+	// test2json is the path of that tool. Running it through "go tool" each time would cost more than most mutants do.
+	test2json string
+	// program is weir with all seeded bugs compiled in, and harness is the jepsen program.
 	program, harness string
 }
 
@@ -135,7 +182,11 @@ func newRunner(t *testing.T) *runner {
 		dir = t.TempDir()
 	}
 	require.NoError(t, os.MkdirAll(dir, 0o750))
-	return &runner{t: t, root: abs, dir: dir, binaries: map[string]string{}}
+	results, err := openResults(*resultsFlag)
+	require.NoError(t, err)
+	tool, err := exec.CommandContext(t.Context(), "go", "tool", "-n", "test2json").Output()
+	require.NoError(t, err)
+	return &runner{t: t, root: abs, dir: dir, binaries: map[string]string{}, results: results, test2json: strings.TrimSpace(string(tool))}
 }
 
 // overlay writes the files with all mutants in them, and returns the file that go build -overlay takes.
@@ -186,13 +237,18 @@ func (l *runner) control() {
 
 func (l *runner) all(chosen []*mutant) []outcome {
 	outcomes := make([]outcome, len(chosen))
+	keys := make([]string, len(chosen))
+	for i, m := range chosen {
+		keys[i] = l.mutantKey(m)
+	}
 	work := make(chan int)
 	var workers sync.WaitGroup
-	for range parallelism {
+	for range max(1, *parallelFlag) {
 		workers.Go(func() {
 			for i := range work {
 				outcomes[i] = l.try(chosen[i])
 				o := &outcomes[i]
+				l.record(keys[i], o)
 				l.t.Logf("%-40s %5.1f s  %s %s%s", o.mutant.id, o.seconds, o.caught.by, o.caught.message, o.why)
 			}
 		})
@@ -215,7 +271,7 @@ func (l *runner) try(m *mutant) outcome {
 
 func (l *runner) evaluate(m *mutant) (o outcome) {
 	others := map[string]bool{}
-	for _, s := range append([]stage{named(m)}, stages()...) {
+	for _, s := range stagesFor(m) {
 		run, err := l.run(s, m.number)
 		if err != nil {
 			o.why = err.Error()
@@ -240,15 +296,25 @@ func (l *runner) evaluate(m *mutant) (o outcome) {
 	return o
 }
 
-// named returns the first stage: the scripts and the mutant's own tests.
-func named(m *mutant) stage {
-	run := []string{"TestScenarios$"}
+// stagesFor lists the stages in which to look for a mutant, cheapest first. Its own scripts and tests usually catch it. Any test
+// can violate an invariant, so the other scripts and the general stages follow.
+func stagesFor(m *mutant) []stage {
+	var own []string
 	for _, c := range m.catchers {
-		if c.kind == byTest {
-			run = append(run, c.name)
+		switch c.kind {
+		case byScript:
+			own = append(own, "^TestScenarios$/^"+c.name+`\.txt$`)
+		case byTest:
+			own = append(own, "^"+c.name)
+		case byInvariant:
 		}
 	}
-	return stage{pkg: stages()[0].pkg, args: []string{"-test.run=^(" + strings.Join(run, "|") + ")"}}
+	var first []stage
+	if len(own) > 0 {
+		first = append(first, stage{pkg: "./fsm", args: []string{"-test.run=" + strings.Join(own, "|")}})
+	}
+	first = append(first, stage{pkg: "./fsm", args: []string{"-test.run=^TestScenarios$"}})
+	return append(first, stages()...)
 }
 
 func (l *runner) discover(m *mutant, run testRun) {
@@ -264,9 +330,9 @@ func (l *runner) run(s stage, number int) (testRun, error) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), runTimeout)
 	defer cancel()
 	args := append([]string{
-		"tool", "test2json", "-t", l.binaries[s.pkg], "-test.v=test2json", "-test.short", "-test.timeout=" + runTimeout.String(),
+		"-t", l.binaries[s.pkg], "-test.v=test2json", "-test.short", "-test.timeout=" + runTimeout.String(),
 	}, s.args...)
-	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd := exec.CommandContext(ctx, l.test2json, args...)
 	cmd.Dir = filepath.Join(l.root, s.pkg)
 	cmd.Env = append(os.Environ(), "WEIR_SEED=1", fmt.Sprintf("%s=%d", mutantEnv, number))
 	var stderr bytes.Buffer

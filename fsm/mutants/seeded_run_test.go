@@ -24,23 +24,23 @@ func TestSeededBugsAreFound(t *testing.T) {
 	chosen := chooseSeeded(*seededFlag, all)
 	require.NotEmpty(t, chosen, "no seeded bug has %s in its id or level", *seededFlag)
 	l := newRunner(t)
-	known, err := readResults[detection](*keepFlag)
-	require.NoError(t, err)
-	missing := slices.DeleteFunc(slices.Clone(chosen), func(b *seededBug) bool { return known[l.digest(b)].By != "" })
+	missing := slices.DeleteFunc(slices.Clone(chosen), func(b *seededBug) bool {
+		var earlier detection
+		return l.results.get(l.seededKey(b), &earlier) && earlier.Why == ""
+	})
 	t.Logf("%d seeded bugs, %d of them found in earlier runs", len(chosen), len(chosen)-len(missing))
 	if len(missing) > 0 {
 		l.prepare(all, missing)
 	}
 	for _, b := range missing {
 		s := l.find(b)
-		t.Logf("%-32s %6.1f s  %s %s%s", b.id, s.Seconds, s.By, s.Said, s.Why)
+		t.Logf("%-32s %6.1f s  %s %s%s", b.id, s.Seconds, s.By, s.Message, s.Why)
 		if s.Why != "" {
 			t.Errorf("seeded bug %s survives: %s\n  %s", b.id, b.breaks, s.Why)
 		}
-		known[l.digest(b)] = s
-		require.NoError(t, writeResults(*keepFlag, known))
+		require.NoError(t, l.results.put(l.seededKey(b), s))
 	}
-	t.Log("\n" + l.seededTable(chosen, known))
+	t.Log("\n" + l.seededTable(chosen))
 	if *seededFlag == "all" {
 		t.Log(l.release())
 	}
@@ -79,10 +79,10 @@ func (l *runner) prepare(all []seededBug, missing []*seededBug) {
 	}
 }
 
-// digest returns a bug's key in the results file.
-func (l *runner) digest(b *seededBug) string {
+// seededKey returns a bug's key in the results file.
+func (l *runner) seededKey(b *seededBug) string {
 	l.t.Helper()
-	return l.named(&b.mutant, fmt.Sprintf("%+v", b.show))
+	return l.resultKey(&b.mutant, fmt.Sprintf("%+v", b.show))
 }
 
 // release checks that a normal build contains no mutant switch and passes a run.
@@ -116,13 +116,14 @@ func violationsLine(out string) string {
 	return "no violation count"
 }
 
-func (l *runner) seededTable(bugs []*seededBug, known map[string]detection) string {
+func (l *runner) seededTable(bugs []*seededBug) string {
 	l.t.Helper()
 	var b strings.Builder
 	found := 0
 	b.WriteString("| bug | description | level | workload | fault | found by | first schedule | s |\n|---|---|---|---|---|---|---|---|\n")
 	for _, bug := range bugs {
-		s := known[l.digest(bug)]
+		var s detection
+		require.True(l.t, l.results.get(l.seededKey(bug), &s), bug.id)
 		by, seed := s.By, "-"
 		if s.Why == "" {
 			found++
@@ -130,8 +131,8 @@ func (l *runner) seededTable(bugs []*seededBug, known map[string]detection) stri
 			by = "**survived**: " + s.Why
 		}
 		by = cell(by)
-		if s.Said != "" {
-			by += ": " + quoted(s.Said)
+		if s.Message != "" {
+			by += ": " + quoted(s.Message)
 		}
 		if s.Seed > 0 {
 			seed = fmt.Sprint(s.Seed)

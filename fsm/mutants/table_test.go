@@ -32,7 +32,7 @@ const maxMessage = 160
 var runDir = regexp.MustCompile(`(/[^ /]+)+/runs/[^ /]+/`)
 
 func quoted(message string) string {
-	message = runDir.ReplaceAllString(message, "FOLDER/")
+	message = runDir.ReplaceAllString(message, "DIR/")
 	message = strings.Join(strings.Fields(strings.ReplaceAll(message, "`", "'")), " ")
 	if len(message) > maxMessage {
 		message = message[:maxMessage] + "..."

@@ -103,7 +103,7 @@ func workMutants() []mutant {
 			},
 		},
 		{
-			id: "set-back-without-force", rules: []string{"pause-resume", "runs"},
+			id: "rewind-without-force", rules: []string{"pause-resume", "runs"},
 			breaks:   "a resume below the watermark rewinds without force",
 			file:     changefeed,
 			old:      "if rewinding && !m.Force {",
@@ -111,7 +111,7 @@ func workMutants() []mutant {
 			catchers: []catcher{test("TestHazard_PauseResumeAndRemoveHaveRules"), script("runs")},
 		},
 		{
-			id: "set-back-while-stopping", rules: []string{"pause-resume", "runs", "invariant 6"},
+			id: "rewind-while-stopping", rules: []string{"pause-resume", "runs", "invariant 6"},
 			breaks:   "a new run begins while dispatchers are still stopping",
 			file:     changefeed,
 			old:      "\tif rewinding {\n\t\tif v := s.checkAllStopped(feed); !v.OK() {",

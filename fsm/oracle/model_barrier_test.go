@@ -480,13 +480,13 @@ func (m *model) advance(c *fsm.AdvanceCheckpoint) modelVerdict {
 	case !before(f.watermark, c.To):
 		return reject(fsm.StaleCheckpoint)
 	}
-	crew := map[fsm.Incarnation]*dispatcher{}
+	byIncarnation := map[fsm.Incarnation]*dispatcher{}
 	for _, d := range m.dispatchersOf(f.id) {
 		if d.hasRun {
-			crew[d.inc] = d
+			byIncarnation[d.inc] = d
 		}
 	}
-	for _, d := range inOrder(crew) {
+	for _, d := range inOrder(byIncarnation) {
 		_, sum := m.setHash(f.id, d.inc)
 		i := slices.IndexFunc(c.Nodes, func(n fsm.NodeMinimum) bool { return n.Incarnation == d.inc })
 		switch {

@@ -26,8 +26,8 @@ func (a *args) key() fsm.BarrierKey {
 	return fsm.BarrierKey{Changefeed: feed.ID, Run: a.number("run", feed.Run, 64), At: at}
 }
 
-// buildSay builds the barrier report of the verb "say". The epoch, spec, permission, set hash and the trigger's previous position default to
-// what a correct node would send.
+// buildSay builds the barrier report of the verb "say". The epoch, spec, permission, set hash and the trigger's previous position
+// default to what a correct node would send.
 func buildSay(a *args) fsm.Command {
 	l := a.node()
 	r := fsm.BarrierReport{What: a.barrierReportKind()}

@@ -98,13 +98,13 @@ func audit(t *testing.T, m *machine, r *rand.Rand) int {
 type numbers map[uint64]uint8
 
 // check fails if a live node or a placement reuses a number from another generation.
-func (n numbers) check(t *testing.T, sh *shape, life uint8) {
+func (n numbers) check(t *testing.T, sh *shape, generation uint8) {
 	t.Helper()
 	use := func(number uint64, what string) {
 		if _, known := n[number]; !known {
-			n[number] = life
+			n[number] = generation
 		}
-		require.Equal(t, n[number], life, "%s %s is issued in two generations", what, fsm.Epoch(number))
+		require.Equal(t, n[number], generation, "%s %s is issued in two generations", what, fsm.Epoch(number))
 	}
 	for i := range sh.nodes {
 		if live(sh.nodes[i].status) {
