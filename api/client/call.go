@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 // errNoStream is returned by NewStream. NodeDialer, Backup and Watch open their streams directly.
@@ -61,7 +61,8 @@ func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration 
 		return agentWork
 	case *weirv1.DryRunRequest:
 		m := r.ProtoReflect()
-		if set := m.WhichOneof(m.Descriptor().Oneofs().ByName("request")); set != nil && planning.Needed(m.Get(set).Message().Interface()) {
+		set := m.WhichOneof(m.Descriptor().Oneofs().ByName("request"))
+		if set != nil && commands.Unresolved(m.Get(set).Message().Interface()) {
 			return agentWork
 		}
 	}

@@ -25,20 +25,6 @@ func (c *Client) Members(ctx context.Context, read *weirv1.ReadOptions) ([]*weir
 	return resp.GetMembers(), err
 }
 
-// membersFromStatus serves rolling upgrades from versions without ListMembers.
-func (c *Client) membersFromStatus(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.MemberState, error) {
-	const maxBehind = 64 // as documented for MemberState.caught_up
-	s, err := c.Status(ctx, true, read)
-	var members []*weirv1.MemberState
-	for _, m := range s.GetMembers() {
-		members = append(members, &weirv1.MemberState{
-			Id: m.GetId(), Address: m.GetAddress(), RaftAddress: m.GetRaftAddress(), Voter: m.GetVoter(), Leader: m.GetId() == s.GetLeader(),
-			MatchedIndex: m.GetAppliedIndex(), CaughtUp: m.GetInContact() && m.GetAppliedIndex()+maxBehind >= s.GetHeader().GetIndex(),
-		})
-	}
-	return members, err
-}
-
 // Join adds the calling server to the cluster. The header is optional.
 func (c *Client) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.JoinResponse, error) {
 	return c.members.Join(ctx, req)

@@ -4,7 +4,8 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -28,39 +29,6 @@ func (s *Server) AdmitOperator(
 	return &weirv1.AdmitOperatorResponse{Header: s.verdictHeader(v), Admission: admission(v)}, nil
 }
 
-func admitOperator(field string, spec *weirv1.OperatorSpec) (*fsm.AdmitOperator, error) {
-	if spec == nil {
-		return nil, malformed(field, "is missing")
-	}
-	if spec.GetKind() < 0 || spec.GetKind() > weirv1.OperatorKind_OPERATOR_KIND_MERGE {
-		return nil, malformed(field+".kind", "is not known")
-	}
-	if len(spec.GetSplitAt()) > 0 {
-		return nil, malformed(field+".split_at", "is not supported in a batch; convert it to split_keys with Sources.PlanTables")
-	}
-	command := &fsm.AdmitOperator{
-		Op: fsm.OperatorKind(spec.GetKind()), Dispatcher: fsm.DispatcherID(spec.GetDispatcher()),
-		From: fsm.NodeName(spec.GetFrom()), FromAny: spec.GetFromAny(), To: fsm.NodeName(spec.GetTo()),
-		ExpectEpoch: fsm.Epoch(spec.GetExpectEpoch()),
-	}
-	for _, id := range spec.GetSources() {
-		command.Sources = append(command.Sources, fsm.DispatcherID(id))
-	}
-	for _, name := range spec.GetTargets() {
-		command.Targets = append(command.Targets, fsm.NodeName(name))
-	}
-	for _, span := range spec.GetSpans() {
-		command.Spans = append(command.Spans, nodewire.ToSpan(span))
-	}
-	for _, key := range spec.GetSplitKeys() {
-		command.SplitKeys = append(command.SplitKeys, string(key))
-	}
-	if len(command.Spans) > 0 && len(command.SplitKeys) > 0 {
-		return nil, malformed(field+".split_keys", "and spans are mutually exclusive")
-	}
-	return command, nil
-}
-
 func admission(v fsm.Verdict) *weirv1.Admission {
 	return &weirv1.Admission{
 		OpId: uint64(v.Facts.Operator), Dispatcher: uint64(v.Facts.Dispatcher), Epoch: uint64(v.Facts.Epoch),
@@ -79,14 +47,14 @@ func (s *Server) AdmitBatch(ctx context.Context, req *weirv1.AdmitBatchRequest) 
 	last := fsm.Verdict{}
 	for len(proposals) > 0 {
 		n := min(len(proposals), maxEntryCommands)
-		verdicts, err := s.proposeAll(ctx, proposals[:n]...)
+		verdicts, err := s.host.ProposeAll(ctx, proposals[:n]...)
 		if err != nil {
-			return nil, partialFailure(err, len(resp.GetVerdicts()))
+			return nil, apierror.Partial(err, len(resp.GetVerdicts()))
 		}
 		for _, v := range verdicts {
 			// A transient rejection of one item fails the whole call, so that the client retries it.
-			if err := s.rejection(v); err != nil && reasonClass(v.Reason) == outcome.NotProposed {
-				return nil, partialFailure(err, len(resp.GetVerdicts()))
+			if err := s.host.Rejection(v); err != nil && apierror.ReasonClass(v.Reason) == outcome.NotProposed {
+				return nil, apierror.Partial(err, len(resp.GetVerdicts()))
 			}
 			resp.Verdicts = append(resp.Verdicts, s.itemVerdict(v))
 			if v.Index >= last.Index {
@@ -99,17 +67,6 @@ func (s *Server) AdmitBatch(ctx context.Context, req *weirv1.AdmitBatchRequest) 
 	return resp, nil
 }
 
-// partialFailure turns err into an unknown outcome if part of the request has already been decided.
-func partialFailure(err error, decided int) error {
-	if e := asError(err); decided == 0 || e != nil && e.Kind == UnknownOutcome {
-		return err
-	}
-	return &Error{
-		Kind: UnknownOutcome, Err: err,
-		Text: "only the first " + strconv.Itoa(decided) + " operators were decided; retry the batch with the same request id",
-	}
-}
-
 func (s *Server) batch(req *weirv1.AdmitBatchRequest) ([]fsm.Proposal, error) {
 	specs, id := req.GetOperators(), req.GetHeader().GetRequestId()
 	if err := s.checkBatch(len(specs), id, maxBatchID); err != nil {
@@ -117,11 +74,11 @@ func (s *Server) batch(req *weirv1.AdmitBatchRequest) ([]fsm.Proposal, error) {
 	}
 	proposals := make([]fsm.Proposal, len(specs))
 	for i, spec := range specs {
-		command, err := admitOperator("operators["+strconv.Itoa(i)+"]", spec)
+		command, err := commands.AdmitOperator("operators["+strconv.Itoa(i)+"]", spec)
 		if err != nil {
 			return nil, err
 		}
-		proposals[i] = s.proposal(req.GetHeader(), id+"#"+strconv.Itoa(i), command)
+		proposals[i] = s.host.Proposal(req.GetHeader(), id+"#"+strconv.Itoa(i), command)
 	}
 	return proposals, nil
 }
@@ -130,22 +87,22 @@ func (s *Server) batch(req *weirv1.AdmitBatchRequest) ([]fsm.Proposal, error) {
 func (s *Server) checkBatch(items int, id string, maxID int) error {
 	switch {
 	case items == 0:
-		return malformed("operators", "is empty")
+		return apierror.Malformed("operators", "is empty")
 	case items > s.limits.Batch:
-		return &Error{
-			Kind: TooLarge, Have: uint64(items), Want: uint64(s.limits.Batch),
+		return &apierror.Error{
+			Kind: apierror.TooLarge, Have: uint64(items), Want: uint64(s.limits.Batch),
 			Text: "a batch of " + strconv.Itoa(items) + " operators is too large; split it into batches of at most " +
 				strconv.Itoa(s.limits.Batch),
 		}
 	case len(id) > maxID:
-		return malformed("header.request_id", "of a batch may have at most "+strconv.Itoa(maxID)+" bytes")
+		return apierror.Malformed("header.request_id", "of a batch may have at most "+strconv.Itoa(maxID)+" bytes")
 	default:
 		return nil
 	}
 }
 
 func (s *Server) itemVerdict(v fsm.Verdict) *weirv1.AdmitVerdict {
-	err := s.rejection(v)
+	err := s.host.Rejection(v)
 	if err == nil {
 		return &weirv1.AdmitVerdict{Verdict: &weirv1.AdmitVerdict_Admission{Admission: admission(v)}}
 	}

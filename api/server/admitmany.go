@@ -4,6 +4,8 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -35,7 +37,7 @@ func (s *Server) admitChunks(ctx context.Context, req *weirv1.AdmitManyRequest) 
 	if err := s.checkBatch(len(specs), id, maxManyID); err != nil {
 		return nil, err
 	}
-	whole, err := admitMany(req)
+	whole, err := commands.AdmitMany(req)
 	if err != nil {
 		return nil, err
 	}
@@ -43,12 +45,12 @@ func (s *Server) admitChunks(ctx context.Context, req *weirv1.AdmitManyRequest) 
 	for chunk := req.GetFirstChunk(); len(whole.Items) > 0; chunk++ {
 		n := min(len(whole.Items), ChunkSize)
 		part := &fsm.AdmitMany{Items: whole.Items[:n]}
-		verdicts, err := s.proposeAll(ctx, s.proposal(req.GetHeader(), id+"#"+strconv.FormatUint(uint64(chunk), 10), part))
-		if err == nil && reasonClass(verdicts[0].Reason) == outcome.NotProposed {
-			err = s.rejection(verdicts[0])
+		verdicts, err := s.host.ProposeAll(ctx, s.host.Proposal(req.GetHeader(), id+"#"+strconv.FormatUint(uint64(chunk), 10), part))
+		if err == nil && apierror.ReasonClass(verdicts[0].Reason) == outcome.NotProposed {
+			err = s.host.Rejection(verdicts[0])
 		}
 		if err != nil {
-			return nil, partialFailure(err, len(resp.GetVerdicts()))
+			return nil, apierror.Partial(err, len(resp.GetVerdicts()))
 		}
 		last, whole.Items = verdicts[0], whole.Items[n:]
 		resp.Verdicts = append(resp.Verdicts, s.itemVerdicts(last, n)...)
@@ -68,16 +70,4 @@ func (s *Server) itemVerdicts(v fsm.Verdict, n int) []*weirv1.AdmitVerdict {
 		verdicts[i] = s.itemVerdict(item)
 	}
 	return verdicts
-}
-
-func admitMany(req *weirv1.AdmitManyRequest) (*fsm.AdmitMany, error) {
-	command := &fsm.AdmitMany{AllOrNothing: req.GetAllOrNothing(), Items: make([]fsm.AdmitOperator, 0, len(req.GetOperators()))}
-	for i, spec := range req.GetOperators() {
-		item, err := admitOperator("operators["+strconv.Itoa(i)+"]", spec)
-		if err != nil {
-			return nil, err
-		}
-		command.Items = append(command.Items, *item)
-	}
-	return command, nil
 }

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -21,11 +20,8 @@ import (
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/source/postgres"
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/connector/slotname"
-	"github.com/weir-project/weir/internal/tasks"
 )
 
 const (
@@ -63,24 +59,14 @@ func withSlotFixture(t *testing.T, run func(*testing.T, *slotFixture), options .
 	})
 }
 
-type taskNode struct {
-	fsm.Facts
-	denial error
-}
-
-func (n taskNode) Identity() (fsm.NodeName, fsm.Incarnation) { return n.Node, n.Incarnation }
-func (n taskNode) Authorize(string) error                    { return n.denial }
-
 func (w *slotFixture) register(name fsm.NodeName) fsm.Facts {
 	return w.Log.MustApply(w.t, &fsm.RegisterNode{Node: name, LeaseMS: 2000, ClockClass: 1, Protocol: 1}).Facts
 }
 
 func (w *slotFixture) agent(name fsm.NodeName, denial error) (kill func()) {
-	node := taskNode{w.register(name), denial}
+	node := w.register(name)
 	ctx, cancel := context.WithCancel(w.t.Context())
-	go (&tasks.Worker{
-		Node: node, Leader: weirv1.NewNodeTasksClient(w.Client()), Run: w.run, Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(),
-	}).Serve(ctx)
+	go (&apitest.Agent{Node: node, Leader: weirv1.NewNodeTasksClient(w.Client()), Run: w.run, Denial: denial}).Serve(ctx)
 	synctest.Wait()
 	return func() {
 		cancel()
@@ -88,7 +74,7 @@ func (w *slotFixture) agent(name fsm.NodeName, denial error) (kill func()) {
 	}
 }
 
-func (w *slotFixture) run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*weirv1.TaskResult, error) {
+func (w *slotFixture) run(ctx context.Context, task *weirv1.Task, confirm func(context.Context) error) (*weirv1.TaskResult, error) {
 	w.mu.Lock()
 	before, after := w.delay(), w.delay()
 	w.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 // AnnounceServer and JoinServer; other commands come from API callers with their own request ids. Both are idempotent, so
 // the caller retries until it succeeds. A nil error implies an accepted verdict.
 func (s *Server) Forward(ctx context.Context, p fsm.Proposal) (fsm.Verdict, error) {
-	view, _, ok := s.replica.Local()
-	if !ok {
-		return fsm.Verdict{}, &Error{Kind: NotReady}
+	view, err := s.host.LocalView()
+	if err != nil {
+		return fsm.Verdict{}, err
 	}
 	// The id includes the index, so an announcement that another has since overwritten takes effect again.
 	header := &weirv1.RequestHeader{

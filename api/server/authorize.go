@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -154,11 +155,11 @@ func (s *Server) checkForwarder(peer identity.Identity) error {
 	}
 	switch {
 	case row.Removed:
-		return &Error{Kind: LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", id)}
+		return &apierror.Error{Kind: apierror.LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", id)}
 	case row.Directory != "" || s.inConfiguration(id): // AnnounceServer alone creates a row without a directory
 		return nil
 	default:
-		return &Error{Kind: LeaderUnreachable, Text: fmt.Sprintf("server %s is not a member of the cluster as far as the server that it "+
+		return &apierror.Error{Kind: apierror.LeaderUnreachable, Text: fmt.Sprintf("server %s is not a member of the cluster as far as the server that it "+
 			"called knows, and cannot call on behalf of others; use a member, from: weir cluster members", id)}
 	}
 }
@@ -175,11 +176,11 @@ func (s *Server) checkNotWithdrawn(id identity.Identity) error {
 	}
 	isServer, server := id.Role == identity.Server, fsm.ServerID(id.Name)
 	if isServer && view.ServerRemoved(server) {
-		return &RejectedError{Verdict: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: server}}}
+		return &apierror.RejectedError{Verdict: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: server}}}
 	}
 	// A member cannot be revoked, so the state is out of date if it says otherwise. This server needs that member to catch up.
 	if v := view.CheckNotRevoked(id.String()); !v.OK() && (!isServer || !s.inConfiguration(server)) {
-		return &RejectedError{Verdict: v}
+		return &apierror.RejectedError{Verdict: v}
 	}
 	return nil
 }
@@ -223,5 +224,5 @@ func (s *Server) bindRequest(caller identity.Identity, method string, req any) e
 }
 
 func denied(format string, args ...any) error {
-	return &Error{Kind: PermissionDenied, Text: fmt.Sprintf(format, args...)}
+	return &apierror.Error{Kind: apierror.PermissionDenied, Text: fmt.Sprintf(format, args...)}
 }

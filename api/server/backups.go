@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm/logcodec"
 )
@@ -19,14 +20,14 @@ func (s *Server) CreateBackup(req *weirv1.CreateBackupRequest, stream grpc.Serve
 	s.calls.Add(1)
 	defer s.calls.Add(-1)
 	linearizable := req.GetRead().GetConsistency() != weirv1.Consistency_CONSISTENCY_STALE
-	if lead := s.replica.Leadership(); linearizable && s.mustRelay(stream.Context(), lead) {
+	if lead := s.host.Leadership(); linearizable && s.mustRelay(stream.Context(), lead) {
 		return s.relayBackup(req, stream, lead)
 	}
 	ctx, cancel := context.WithTimeout(stream.Context(), s.limits.Call)
 	defer cancel()
 	view, header, err := s.view(ctx, req)
 	if err == nil && view.Meta().Generation == 0 {
-		err = &Error{Kind: NotReady, Text: "this server has applied no entries yet; try again, or use another server"}
+		err = &apierror.Error{Kind: apierror.NotReady, Text: "this server has applied no entries yet; try again, or use another server"}
 	}
 	if err == nil {
 		err = s.confirmState(ctx, view)

@@ -3,10 +3,10 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 // CreateChangefeed implements weir.v1.
@@ -17,31 +17,31 @@ func (s *Server) CreateChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	resp := &weirv1.CreateChangefeedResponse{Header: s.verdictHeader(v), ChangefeedId: uint64(v.Facts.ChangefeedID), Warnings: s.warningsOf(req)}
-	if plugin, ok := s.plugins.Load(v.Facts.ChangefeedID); ok {
-		resp.Plugin, _ = plugin.(string)
-	}
-	return resp, nil
+	id := v.Facts.ChangefeedID
+	return &weirv1.CreateChangefeedResponse{
+		Header: s.verdictHeader(v), ChangefeedId: uint64(id), Warnings: s.jobs.Warnings(req), Plugin: s.jobs.Plugin(id),
+	}, nil
 }
 
-func createChangefeed(view *fsm.View, req *weirv1.CreateChangefeedRequest) (fsm.Command, error) {
-	start, err := nodewire.ToPosition(req.GetStart())
-	if err != nil {
-		return nil, malformed("start", err.Error())
-	}
-	if field, problem := planning.CheckScope(req); field != "" {
-		return nil, malformed(field, problem)
-	}
-	rules, err := placementRules(view, "placement", req.GetPlacement())
+// CheckChangefeed implements weir.v1.
+func (s *Server) CheckChangefeed(ctx context.Context, req *weirv1.CheckChangefeedRequest) (*weirv1.CheckChangefeedResponse, error) {
+	view, header, err := s.view(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	fenced := req.GetSinkFenced() || (req.GetSinkMaxWriteMs() == 0 && planning.BuiltInSink(req.GetSink()))
-	return &fsm.CreateChangefeed{
-		Name: req.GetName(), Source: req.GetSource(), Sink: req.GetSink(), SinkFenced: fenced,
-		SinkMaxWriteMS: req.GetSinkMaxWriteMs(), Start: start, Tables: nodewire.ToTableSpecs(req.GetTables()),
-		SyncPointEvery: req.GetSyncPointEvery(), Scope: scopeToStore(view, req.GetPatterns()), Placement: rules,
-	}, nil
+	var problems []*weirv1.Problem
+	switch {
+	case req.GetCreate() != nil:
+		problems, err = s.jobs.CheckNew(ctx, view, req.GetCreate())
+	case req.GetName() != "":
+		problems, err = s.jobs.CheckExisting(ctx, view, req.GetName())
+	default:
+		err = apierror.Malformed("name", "or create must be set")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.CheckChangefeedResponse{Header: header, Problems: problems}, nil
 }
 
 // UpdateChangefeed implements weir.v1.
@@ -52,25 +52,7 @@ func (s *Server) UpdateChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.UpdateChangefeedResponse{Header: s.verdictHeader(v), Warnings: s.warningsOf(req)}, nil
-}
-
-func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.Command, error) {
-	feed, _ := view.Changefeed(req.GetName())
-	update := fsm.UpdateChangefeed{
-		Name: req.GetName(), Source: planning.KeepScope(feed.Source, req.GetSource()), HasSyncPoints: req.SyncPointEvery != nil,
-		SyncPointEvery: req.GetSyncPointEvery(),
-	}
-	if req.GetSink() == "" {
-		return &update, nil
-	}
-	if !planning.BuiltInSink(req.GetSink()) {
-		return nil, malformed("sink", "must be a sqlite, postgres or mysql URI, because no other sink can be compared with the current one")
-	}
-	if level := view.RequireLevel(fsm.Level4); !level.OK() { // older servers cannot decode the command
-		return nil, &RejectedError{Verdict: level}
-	}
-	return &fsm.ReplaceSink{Update: update, Sink: req.GetSink(), StatusAt: feed.StatusAt}, nil
+	return &weirv1.UpdateChangefeedResponse{Header: s.verdictHeader(v), Warnings: s.jobs.Warnings(req)}, nil
 }
 
 // PauseChangefeed implements weir.v1.
@@ -95,16 +77,6 @@ func (s *Server) ResumeChangefeed(
 	return &weirv1.ResumeChangefeedResponse{Header: s.verdictHeader(v), Run: v.Facts.Run}, nil
 }
 
-func resumeChangefeed(req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
-	from, err := nodewire.ToPosition(req.GetFrom())
-	if err != nil {
-		return nil, malformed("from", err.Error())
-	}
-	return &fsm.ResumeChangefeed{
-		Name: req.GetName(), HasFrom: req.GetFrom() != nil, From: from, Force: req.GetForce(),
-	}, nil
-}
-
 // RemoveChangefeed implements weir.v1.
 func (s *Server) RemoveChangefeed(
 	ctx context.Context, req *weirv1.RemoveChangefeedRequest,
@@ -114,19 +86,6 @@ func (s *Server) RemoveChangefeed(
 		return nil, err
 	}
 	return &weirv1.RemoveChangefeedResponse{Header: s.verdictHeader(v)}, nil
-}
-
-func removeChangefeed(view *fsm.View, req *weirv1.RemoveChangefeedRequest) (fsm.Command, error) {
-	switch level := view.RequireLevel(fsm.Level3); {
-	case req.GetKeepSlot() && level.OK():
-		return &fsm.AbandonChangefeed{Name: req.GetName(), ID: fsm.ChangefeedID(req.GetExpectId())}, nil
-	case req.GetExpectId() == 0: // below level 3 every removal keeps the slot
-		return &fsm.RemoveChangefeed{Name: req.GetName()}, nil
-	case req.GetKeepSlot():
-		return nil, &RejectedError{Verdict: level}
-	default:
-		return nil, malformed("expect_id", "needs keep_slot")
-	}
 }
 
 // ListChangefeeds implements weir.v1.
@@ -171,7 +130,7 @@ func (s *Server) GetChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	feed, err := feedNamed(view, req.GetName())
+	feed, err := commands.ChangefeedNamed(view, req.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -190,14 +149,15 @@ func (s *Server) GetChangefeed(
 	for range view.Barriers(feed.ID) {
 		row.Barriers++
 	}
-	row.Hold = watermarkHold(view, feed)
+	row.Hold = render.WatermarkHold(view, feed)
 	return &weirv1.GetChangefeedResponse{Header: header, Changefeed: row}, nil
 }
 
-func feedNamed(view *fsm.View, name string) (fsm.Changefeed, error) {
-	feed, ok := view.Changefeed(name)
-	if !ok {
-		return feed, rejectedAt(fsm.UnknownChangefeed, fsm.Facts{Changefeed: name}, view.Meta().Index)
+// MigrateChangefeed implements weir.v1.
+func (s *Server) MigrateChangefeed(ctx context.Context, req *weirv1.MigrateChangefeedRequest) (*weirv1.MigrateChangefeedResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
 	}
-	return feed, nil
+	return &weirv1.MigrateChangefeedResponse{Header: s.verdictHeader(v)}, nil
 }

@@ -1,232 +1,101 @@
 package server
 
 import (
-	"cmp"
-	"iter"
-	"reflect"
-	"slices"
+	"context"
+	"fmt"
 
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/watch"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
 )
 
-// subject holds what a ChangeFilter tests.
-type subject struct {
-	kind        weirv1.ObjectKind
-	changefeed  string
-	nodes       []fsm.NodeName
-	dispatchers []fsm.DispatcherID
-	operators   [2]fsm.OpID
-	// watermarkOnly marks a change that only advances a changefeed's watermark.
-	watermarkOnly bool
-}
-
-func (s *subject) matches(f *weirv1.ChangeFilter) bool {
-	return (!s.watermarkOnly || f.GetWatermarks()) &&
-		(len(f.GetKinds()) == 0 || slices.Contains(f.GetKinds(), s.kind)) &&
-		(f.GetChangefeed() == "" || f.GetChangefeed() == s.changefeed) &&
-		(f.GetNode() == "" || slices.Contains(s.nodes, fsm.NodeName(f.GetNode()))) &&
-		(f.GetDispatcher() == 0 || slices.Contains(s.dispatchers, fsm.DispatcherID(f.GetDispatcher()))) &&
-		(f.GetOperator() == 0 || slices.Contains(s.operators[:], fsm.OpID(f.GetOperator())))
-}
-
-func checkFilter(f *weirv1.ChangeFilter) error {
-	if len(f.GetKinds()) > int(weirv1.ObjectKind_OBJECT_KIND_BARRIER) {
-		return malformed("filter.kinds", "has more elements than there are kinds")
-	}
-	for _, kind := range f.GetKinds() {
-		if kind <= 0 || kind > weirv1.ObjectKind_OBJECT_KIND_BARRIER {
-			return malformed("filter.kinds", "has a kind that is not known")
-		}
-	}
-	const longest = 1024 // far above any valid name; a watch holds its request in memory
-	if len(f.GetChangefeed()) > longest || len(f.GetNode()) > longest {
-		return malformed("filter", "has a name of more than 1,024 bytes")
+// requireLog rejects a call of the services Changes and Overview if the backend does not implement [Log].
+func (s *Server) requireLog() error {
+	if s.log == nil {
+		return &apierror.Error{Kind: apierror.BadRequest, Text: "this server's backend cannot read its log; use a server started with: weir server"}
 	}
 	return nil
 }
 
-// change is a change whose message has not been built yet, because a filter may discard it.
-type change struct {
-	subject
-	typ   weirv1.ChangeType
-	build func(*weirv1.Change)
-}
-
-func (c *change) message(index uint64) *weirv1.Change {
-	out := &weirv1.Change{Index: index, Type: c.typ}
-	c.build(out)
-	return out
-}
-
-// changesOf yields the changes between two states in the order of the API.
-func changesOf(d fsm.Diff) iter.Seq[*change] {
-	return func(yield func(*change) bool) {
-		_ = memberChanges(d, yield) && nodeChanges(d, yield) && changefeedChanges(d, yield) && dispatcherChanges(d, yield) &&
-			operatorChanges(d, yield) && barrierChanges(d, yield)
+// Watch implements weir.v1.
+func (s *Server) Watch(req *weirv1.WatchRequest, stream grpc.ServerStreamingServer[weirv1.WatchResponse]) error {
+	err := s.requireLog()
+	if err == nil {
+		err = s.watches.Serve(stream.Context(), req, stream.Send)
 	}
+	return s.toStatus(err, false).Err()
 }
 
-// latest returns the type of a change, the row's last state, and the view that holds it.
-func latest[R any](d fsm.Diff, delta *fsm.Delta[R]) (weirv1.ChangeType, R, *fsm.View) {
+// ListEntries implements weir.v1. The log holds neither verdicts nor changes, so each page replays a part of it. The page
+// token is the index of the border between the entries that have been listed and those that remain.
+func (s *Server) ListEntries(ctx context.Context, req *weirv1.ListEntriesRequest) (*weirv1.ListEntriesResponse, error) {
+	if err := s.requireLog(); err != nil {
+		return nil, err
+	}
+	f := req.GetFilter()
+	if err := watch.CheckFilter(f); err != nil {
+		return nil, err
+	}
+	filters := hashStrings("entries", f.GetChangefeed(), f.GetNode(), fmt.Sprint(
+		req.GetFromIndex(), req.GetToIndex(), req.GetDescending(), req.GetPeriodic(),
+		f.GetKinds(), f.GetDispatcher(), f.GetOperator(), f.GetWatermarks()))
+	border, err := parseNumberPage(req.GetPageToken(), filters)
+	if err != nil {
+		return nil, err
+	}
+	view, header, err := s.view(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	resp := &weirv1.ListEntriesResponse{Header: header}
+	resp.OldestIndex, err = s.log.OldestIndex()
+	if err != nil {
+		return nil, err
+	}
+	after, through, err := entryRange(req, border, resp.GetOldestIndex(), view.Meta().Index)
+	if err != nil || after >= through {
+		return resp, err
+	}
+	size := pageSize(req.GetPageSize())
+	if req.GetDescending() {
+		resp.Entries, border, err = s.watches.NewestEntries(ctx, req, size, after, through)
+	} else {
+		resp.Entries, border, err = s.watches.OldestEntries(ctx, req, size, after, through)
+	}
+	if after < border && border < through {
+		resp.NextPageToken = numberPage(filters, border)
+	}
+	return resp, err
+}
+
+// entryRange returns the entries that remain to be listed: from after+1 to through.
+func entryRange(req *weirv1.ListEntriesRequest, border, oldest, newest uint64) (after, through uint64, err error) {
+	from, to := req.GetFromIndex(), req.GetToIndex()
 	switch {
-	case !delta.Exists:
-		return weirv1.ChangeType_CHANGE_TYPE_DELETED, delta.Before, d.Before
-	case !delta.Existed:
-		return weirv1.ChangeType_CHANGE_TYPE_CREATED, delta.After, d.After
+	case to != 0 && to < from:
+		return 0, 0, apierror.Malformed("to_index", "is less than from_index")
+	case border > newest: // another server sent the previous page
+		return 0, 0, &apierror.Error{Kind: apierror.IndexNotReached, Have: newest, Want: border}
+	}
+	after, through = oldest, newest
+	if from != 0 {
+		after = max(from-1, 1) // entry 1 is Raft's configuration
+	}
+	if to != 0 {
+		through = min(to, newest)
+	}
+	switch {
+	case border == 0:
+	case req.GetDescending():
+		through = min(through, border)
 	default:
-		return weirv1.ChangeType_CHANGE_TYPE_UPDATED, delta.After, d.After
+		after = border
 	}
-}
-
-// memberChanges also reports a new leader, which is recorded outside the servers' rows.
-func memberChanges(d fsm.Diff, yield func(*change) bool) bool {
-	var ids []fsm.ServerID
-	for delta := range d.Servers() {
-		ids = append(ids, cmp.Or(delta.After.ID, delta.Before.ID))
+	if after < oldest {
+		return 0, 0, &apierror.Error{Kind: apierror.IndexTooOld, Have: oldest, Want: after + 1, Text: fmt.Sprintf(
+			"entry %d cannot be replayed: the log is compacted; use entry %d or later", after+1, oldest+1)}
 	}
-	if was, is := d.Before.Meta().Leader, d.After.Meta().Leader; was != is {
-		ids = append(ids, was, is)
-	}
-	slices.Sort(ids)
-	for _, id := range slices.Compact(ids) {
-		var delta fsm.Delta[fsm.Server]
-		delta.Before, delta.Existed = d.Before.Server(id)
-		delta.After, delta.Exists = d.After.Server(id)
-		delta.Existed, delta.Exists = delta.Existed && !delta.Before.Removed, delta.Exists && !delta.After.Removed
-		if !delta.Existed && !delta.Exists {
-			continue
-		}
-		typ, row, view := latest(d, &delta)
-		if !yield(&change{subject{kind: weirv1.ObjectKind_OBJECT_KIND_MEMBER}, typ, func(c *weirv1.Change) {
-			c.Object = &weirv1.Change_Member{Member: &weirv1.MemberRecord{
-				Id: string(id), Address: row.Address, RaftAddress: row.RaftAddress, HighestLevel: row.HighestLevel,
-				Leader: view.Meta().Leader == id, Leaving: row.Leaving,
-			}}
-		}}) {
-			return false
-		}
-	}
-	return true
-}
-
-func nodeChanges(d fsm.Diff, yield func(*change) bool) bool {
-	for delta := range d.Nodes() {
-		renewed := delta.Before
-		renewed.LastTick = delta.After.LastTick
-		if renewed == delta.After {
-			continue
-		}
-		typ, row, view := latest(d, &delta)
-		about := subject{kind: weirv1.ObjectKind_OBJECT_KIND_NODE, nodes: []fsm.NodeName{row.Name}}
-		if !yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Node{Node: replicatedNode(view, row)} }}) {
-			return false
-		}
-	}
-	return true
-}
-
-func changefeedChanges(d fsm.Diff, yield func(*change) bool) bool {
-	for delta := range d.Changefeeds() {
-		advanced := delta.Before
-		advanced.Watermark, advanced.WatermarkAt = delta.After.Watermark, delta.After.WatermarkAt
-		typ, row, _ := latest(d, &delta)
-		about := subject{
-			kind: weirv1.ObjectKind_OBJECT_KIND_CHANGEFEED, changefeed: row.Name, watermarkOnly: reflect.DeepEqual(advanced, delta.After),
-		}
-		if !yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Changefeed{Changefeed: replicatedChangefeed(row)} }}) {
-			return false
-		}
-	}
-	return true
-}
-
-func dispatcherChanges(d fsm.Diff, yield func(*change) bool) bool {
-	for delta := range dispatcherDeltas(d) {
-		typ, row, view := latest(d, &delta)
-		table, _ := view.Table(row.Table)
-		feed, _ := view.ChangefeedByID(table.Changefeed)
-		was, _ := d.Before.NodeOf(delta.Before.Incarnation)
-		is, _ := d.After.NodeOf(delta.After.Incarnation)
-		about := subject{
-			kind: weirv1.ObjectKind_OBJECT_KIND_DISPATCHER, changefeed: feed.Name, nodes: []fsm.NodeName{was.Name, is.Name},
-			dispatchers: []fsm.DispatcherID{row.ID}, operators: [2]fsm.OpID{delta.Before.Slot, delta.After.Slot},
-		}
-		previous := string(was.Name)
-		if !yield(&change{about, typ, func(c *weirv1.Change) {
-			c.Object, c.PreviousNode = &weirv1.Change_Dispatcher{Dispatcher: replicatedDispatcher(view, row)}, previous
-		}}) {
-			return false
-		}
-	}
-	return true
-}
-
-// dispatcherDeltas yields the changed dispatchers, and then those of which only the pin has changed. A pin is a row of its own in
-// the state, but a field of the dispatcher in the API.
-func dispatcherDeltas(d fsm.Diff) iter.Seq[fsm.Delta[fsm.Dispatcher]] {
-	return func(yield func(fsm.Delta[fsm.Dispatcher]) bool) {
-		for delta := range d.Dispatchers() {
-			if !yield(delta) {
-				return
-			}
-		}
-		for id := range d.Pins() {
-			before, _ := d.Before.Dispatcher(id)
-			after, _ := d.After.Dispatcher(id)
-			if before == after && !yield(fsm.Delta[fsm.Dispatcher]{Before: before, After: after, Existed: true, Exists: true}) {
-				return
-			}
-		}
-	}
-}
-
-// lifecycle merges the changes to the active rows of a kind with those to its records of ended rows. A new record is a
-// deletion, and so is a row that ends without a record. Evictions of records are no changes.
-func lifecycle[R any, K comparable](
-	d fsm.Diff, active, records iter.Seq[fsm.Delta[R]], key func(*R) K, yield func(weirv1.ChangeType, R, *fsm.View) bool,
-) bool {
-	ended := map[K]bool{}
-	for delta := range records {
-		if !delta.Exists {
-			continue
-		}
-		ended[key(&delta.After)] = true
-		if !yield(weirv1.ChangeType_CHANGE_TYPE_DELETED, delta.After, d.After) {
-			return false
-		}
-	}
-	for delta := range active {
-		if (delta.Exists || !ended[key(&delta.Before)]) && !yield(latest(d, &delta)) {
-			return false
-		}
-	}
-	return true
-}
-
-func operatorChanges(d fsm.Diff, yield func(*change) bool) bool {
-	key := func(op *fsm.Operator) fsm.OpID { return op.ID }
-	return lifecycle(d, d.Operators(), d.FinishedOperators(), key, func(typ weirv1.ChangeType, op fsm.Operator, view *fsm.View) bool {
-		about := subject{
-			kind: weirv1.ObjectKind_OBJECT_KIND_OPERATOR, changefeed: op.Changefeed, nodes: []fsm.NodeName{op.From, op.To},
-			dispatchers: slices.Concat([]fsm.DispatcherID{op.Dispatcher}, op.Sources, op.Made), operators: [2]fsm.OpID{op.ID},
-		}
-		for _, target := range op.Targets {
-			about.nodes = append(about.nodes, target.Node)
-		}
-		return yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Operator{Operator: operatorToProto(view, op)} }})
-	})
-}
-
-func barrierChanges(d fsm.Diff, yield func(*change) bool) bool {
-	key := func(b *fsm.Barrier) fsm.BarrierKey { return b.Key }
-	return lifecycle(d, d.Barriers(), d.BarrierRecords(), key, func(typ weirv1.ChangeType, b fsm.Barrier, view *fsm.View) bool {
-		feed, ok := view.ChangefeedByID(b.Key.Changefeed)
-		if !ok { // the entry removed the changefeed too
-			view = d.Before
-			feed, _ = view.ChangefeedByID(b.Key.Changefeed)
-		}
-		about := subject{kind: weirv1.ObjectKind_OBJECT_KIND_BARRIER, changefeed: feed.Name}
-		return yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Barrier{Barrier: barrierToProto(view, b)} }})
-	})
+	return after, through, nil
 }

@@ -7,7 +7,9 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/conns"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -29,9 +31,9 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	m, lead := view.Meta(), s.replica.Leadership()
+	m, lead := view.Meta(), s.host.Leadership()
 	resp := &weirv1.GetStatusResponse{
-		Header: header, Cluster: m.Cluster, Leader: string(lead.Leader), LeaderAddress: s.addressOf(lead.Leader),
+		Header: header, Cluster: m.Cluster, Leader: string(lead.Leader), LeaderAddress: s.host.AddressOf(lead.Leader),
 		Term: m.Term, Generation: uint64(m.Generation), Level: m.Level, Dispatchers: uint64(view.DispatcherCount()),
 		RunningOperators: uint32(view.OperatorCount()), Members: s.members(view),
 	}
@@ -153,7 +155,7 @@ func (s *Server) memberHash(ctx context.Context, m *weirv1.Member, index uint64)
 
 func (s *Server) peer(ctx context.Context, m *weirv1.Member) (weirv1.ClusterClient, error) {
 	if m.GetAddress() == "" {
-		return nil, &Error{Kind: NotReady, Text: "it has not announced its address yet"}
+		return nil, &apierror.Error{Kind: apierror.NotReady, Text: "it has not announced its address yet"}
 	}
 	cc, err := s.peers.Get(m.GetAddress())
 	if err != nil {
@@ -170,7 +172,7 @@ func (s *Server) GetServerStatus(
 	context.Context, *weirv1.GetServerStatusRequest,
 ) (*weirv1.GetServerStatusResponse, error) {
 	contact, age := s.replica.Contact()
-	lead := s.replica.Leadership()
+	lead := s.host.Leadership()
 	resp := &weirv1.GetServerStatusResponse{
 		Header: s.localHeader(), AppliedIndex: s.replica.AppliedIndex(), InContact: contact,
 		ContactAgeMs: uint64(max(age, 0).Milliseconds()), Version: s.config.Version,
@@ -194,9 +196,9 @@ func (s *Server) GetServerStatus(
 func (s *Server) HashAt(_ context.Context, req *weirv1.HashAtRequest) (*weirv1.HashAtResponse, error) {
 	hash, ok := s.replica.HashAt(req.GetIndex())
 	if !ok {
-		return nil, &Error{Kind: HashNotKept, Have: s.replica.AppliedIndex(), Want: req.GetIndex()}
+		return nil, &apierror.Error{Kind: apierror.HashNotKept, Have: s.replica.AppliedIndex(), Want: req.GetIndex()}
 	}
-	return &weirv1.HashAtResponse{Header: s.localHeader(), Hash: digestToProto(hash)}, nil
+	return &weirv1.HashAtResponse{Header: s.localHeader(), Hash: render.Digest(hash)}, nil
 }
 
 // localHeader returns the header of a response based on this server's local state.

@@ -11,8 +11,10 @@ import (
 
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/taskreason"
 	"github.com/weir-project/weir/internal/health"
 	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/internal/shellword"
@@ -139,15 +141,15 @@ func (c *concernList) checkNode(n fsm.Node) {
 }
 
 func (c *concernList) checkDrain(n fsm.Node) {
-	drain := drainToProto(c.view, n, c.server.mayRun)
+	drain := render.Drain(c.view, n, c.server.host.MayRun)
 	if drain.GetLeft() == 0 {
 		return
 	}
 	nextStep := "Start another agent, or end the drain."
-	_, unsupported := pinnedTo(c.view, n, c.server.mayRun)
+	_, unsupported := render.UnsupportedElsewhere(c.view, n, c.server.host.MayRun)
 	switch {
-	case !anyAvailable(c.view, func(fsm.Node) bool { return true }):
-	case ruleBlockingDrain(c.view, n) != "":
+	case !render.AnyAvailable(c.view, func(fsm.Node) bool { return true }):
+	case render.RuleBlockingDrain(c.view, n) != "":
 		nextStep = "Change the pin or the labels, or end the drain."
 	case !unsupported:
 		return
@@ -233,7 +235,7 @@ func (c *concernList) checkBarriers(feed fsm.Changefeed) (found bool) {
 		x := &weirv1.Concern{
 			Severity: actionRequired, Reason: health.ReasonBarrierStalled, Subject: fmt.Sprintf("barrier %s of changefeed %s", b.Key.At, feed.Name),
 			Changefeed: feed.Name, Barrier: nodewire.FromPosition(b.Key.At), SinceUnixMs: c.wall(b.OpenedMS), Index: b.StuckAt,
-			Detail:   "it is past its deadline, and waits for " + barrierToProto(c.view, b).GetWaitsFor(),
+			Detail:   "it is past its deadline, and waits for " + render.Barrier(c.view, b).GetWaitsFor(),
 			NextStep: "Check the dispatchers that it waits for.", Command: "weir barrier explain " + name,
 		}
 		if b.Status == fsm.BarrierUndecided {
@@ -261,7 +263,7 @@ func (c *concernList) checkOperators() {
 		x := &weirv1.Concern{
 			Severity: actionRequired, Reason: reasonOperatorStuck, Subject: fmt.Sprintf("%s operator %s", op.Kind, op.ID), Operator: uint64(op.ID),
 			Dispatcher: uint64(op.Dispatcher), Changefeed: op.Changefeed, Node: string(node.Name), SinceUnixMs: c.wall(op.DeadlineMS),
-			Index: op.StuckAt, Detail: "it is past its deadline, and waits for " + cmp.Or(waitsFor(c.view, op), "its dispatcher"),
+			Index: op.StuckAt, Detail: "it is past its deadline, and waits for " + cmp.Or(render.OperatorWaitsFor(c.view, op), "its dispatcher"),
 			NextStep: "Check the node's log and sink. Fence the node if it hangs, or cancel the operator.",
 			Command:  "weir operator explain " + op.ID.String(),
 		}
@@ -285,4 +287,29 @@ func suggestedStatement(detail string) string {
 		return m[1]
 	}
 	return ""
+}
+
+// checkReplicas lists the tables that differ, and a scheduled verification that was incomplete.
+func (c *concernList) checkReplicas(feed fsm.Changefeed) {
+	for t := range c.view.Tables(feed.ID) {
+		if t.Difference.At == 0 || t.Dropping {
+			continue
+		}
+		name := fsm.TableRef{Schema: t.Schema, Name: t.Name}.String()
+		c.all = append(c.all, &weirv1.Concern{
+			Severity: actionRequired, Reason: health.ReasonDiffers, Subject: "table " + name + " of changefeed " + feed.Name,
+			Changefeed: feed.Name, Table: &weirv1.TableRef{Schema: t.Schema, Name: t.Name}, Index: t.Difference.At,
+			SinceUnixMs: t.Difference.SinceMS,
+			Detail:      "its replica differs from the source", NextStep: "List the rows and find the cause; then add --repair to rewrite them.",
+			Command: health.VerifyCommand(feed.Name, name),
+		})
+	}
+	if v := feed.Verification; v.EveryMS != 0 && v.NotCompared > 0 {
+		c.all = append(c.all, &weirv1.Concern{
+			Severity: warning, Reason: taskreason.Incomplete, Subject: "changefeed " + feed.Name, Changefeed: feed.Name,
+			SinceUnixMs: v.FinishedMS,
+			Detail:      fmt.Sprintf("its last verification could not compare %d of its tables", v.NotCompared),
+			NextStep:    "Verify it again to see the reasons.", Command: "weir changefeed verify " + shellword.Quote(feed.Name),
+		})
+	}
 }

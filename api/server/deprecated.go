@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -59,7 +60,7 @@ func (a assembled) Contact() (bool, time.Duration) { return a.contact.Contact() 
 
 func (a assembled) StateAt(ctx context.Context, index uint64) (*fsm.View, error) {
 	if a.history == nil {
-		return nil, &Error{Kind: IndexTooOld, Have: a.AppliedIndex(), Want: index}
+		return nil, &apierror.Error{Kind: apierror.IndexTooOld, Have: a.AppliedIndex(), Want: index}
 	}
 	return a.history.StateAt(ctx, index)
 }

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -62,22 +65,22 @@ func (s *Server) ListDispatchers(
 func resolveFilter(view *fsm.View, req *weirv1.ListDispatchersRequest) (dispatcherFilter, error) {
 	f := dispatcherFilter{phase: fsm.Phase(req.GetPhase())}
 	if req.GetPhase() < 0 || req.GetPhase() > weirv1.Phase_PHASE_STOPPING {
-		return f, malformed("phase", "is not known")
+		return f, apierror.Malformed("phase", "is not known")
 	}
 	if name := req.GetNode(); name != "" {
 		node, ok := view.Node(fsm.NodeName(name))
 		if !ok {
-			return f, rejectedAt(fsm.UnknownNode, fsm.Facts{Node: fsm.NodeName(name)}, view.Meta().Index)
+			return f, apierror.RejectedAt(fsm.UnknownNode, fsm.Facts{Node: fsm.NodeName(name)}, view.Meta().Index)
 		}
 		f.node, f.incarnation = true, node.Incarnation
 	}
 	if req.GetChangefeed() == "" {
 		if req.GetTable() != "" {
-			return f, malformed("table", "requires changefeed")
+			return f, apierror.Malformed("table", "requires changefeed")
 		}
 		return f, nil
 	}
-	feed, err := feedNamed(view, req.GetChangefeed())
+	feed, err := commands.ChangefeedNamed(view, req.GetChangefeed())
 	if err != nil {
 		return f, err
 	}
@@ -88,7 +91,7 @@ func resolveFilter(view *fsm.View, req *weirv1.ListDispatchersRequest) (dispatch
 	table, ok := tableNamed(view, feed, req.GetSchema(), req.GetTable())
 	if !ok {
 		ref := fsm.TableRef{Schema: req.GetSchema(), Name: req.GetTable()}
-		return f, rejectedAt(fsm.UnknownTable, fsm.Facts{Changefeed: feed.Name, Table: ref.String()}, view.Meta().Index)
+		return f, apierror.RejectedAt(fsm.UnknownTable, fsm.Facts{Changefeed: feed.Name, Table: ref.String()}, view.Meta().Index)
 	}
 	f.table = table.ID
 	return f, nil
@@ -183,13 +186,9 @@ func (s *Server) GetDispatcher(
 	}
 	row, ok := view.Dispatcher(fsm.DispatcherID(req.GetDispatcher()))
 	if !ok {
-		return nil, unknownDispatcher(view, req.GetDispatcher())
+		return nil, apierror.UnknownDispatcher(view, req.GetDispatcher())
 	}
 	return &weirv1.GetDispatcherResponse{Header: header, Dispatcher: s.dispatcherToProto(view, row)}, nil
-}
-
-func unknownDispatcher(view *fsm.View, id uint64) error {
-	return rejectedAt(fsm.UnknownDispatcher, fsm.Facts{Dispatcher: fsm.DispatcherID(id)}, view.Meta().Index)
 }
 
 // GetHistory implements weir.v1.
@@ -201,13 +200,13 @@ func (s *Server) GetHistory(ctx context.Context, req *weirv1.GetHistoryRequest) 
 	id := fsm.DispatcherID(req.GetDispatcher())
 	resp := &weirv1.GetHistoryResponse{Header: header}
 	for r := range view.History(id) {
-		resp.Records = append(resp.Records, recordToProto(r))
+		resp.Records = append(resp.Records, render.PlacementRecord(r))
 	}
 	row, ok := view.Dispatcher(id)
 	if ok {
 		resp.Dispatcher = s.dispatcherToProto(view, row)
 	} else if len(resp.GetRecords()) == 0 {
-		return nil, unknownDispatcher(view, req.GetDispatcher())
+		return nil, apierror.UnknownDispatcher(view, req.GetDispatcher())
 	}
 	return resp, nil
 }

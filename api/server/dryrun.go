@@ -3,16 +3,19 @@ package server
 import (
 	"context"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // DryRun implements weir.v1.
 func (s *Server) DryRun(ctx context.Context, req *weirv1.DryRunRequest) (*weirv1.DryRunResponse, error) {
 	requested := dryRequest(req)
 	if requested == nil {
-		return nil, malformed("request", "is missing")
+		return nil, apierror.Malformed("request", "is missing")
 	}
 	view, header, err := s.viewAt(ctx, req, req.GetAtIndex())
 	if err != nil {
@@ -22,36 +25,26 @@ func (s *Server) DryRun(ctx context.Context, req *weirv1.DryRunRequest) (*weirv1
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.DryRunResponse{Header: header, AtIndex: view.Meta().Index, Verdict: verdictToProto(view, v)}, nil
+	return &weirv1.DryRunResponse{Header: header, AtIndex: view.Meta().Index, Verdict: render.Verdict(view, v)}, nil
 }
 
+// verdictFor is the dry run of [Server.mutate].
 func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation) (fsm.Verdict, error) {
-	if planning.Needed(req) {
-		return s.dryRunPlanned(ctx, view, req)
-	}
-	if s.needsAgent(view, req) {
-		if v, done := s.immediateVerdict(view, req); done {
-			return v, nil
+	// A reader may make dry runs. But resolving a request makes an agent open a URI with its own credentials, so that takes the
+	// same role as PlanTables.
+	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok && commands.Unresolved(req) {
+		if err := s.checkRole(caller, weirv1.Sources_PlanTables_FullMethodName); err != nil {
+			return fsm.Verdict{}, err
 		}
 	}
-	if task, err := taskOf(view, req); task != nil || err != nil {
-		return s.dryRunTask(view, req, err)
+	if commands.NeedsAgent(view, req) {
+		return s.jobs.DryRun(ctx, view, req)
 	}
-	command, err := commandOf(view, req)
+	command, err := commands.Of(view, req)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
-	proposal := s.proposal(req.GetHeader(), req.GetHeader().GetRequestId(), command)
-	if proposal.RequestTimeMS == 0 {
-		proposal.RequestTimeMS = view.RequestTimeMS()
-	}
-	return s.dryRun(view, proposal), nil
-}
-
-func (s *Server) dryRun(view *fsm.View, p fsm.Proposal) fsm.Verdict {
-	s.forking.Lock()
-	defer s.forking.Unlock()
-	return view.DryRun(p)
+	return s.host.DryRun(view, s.host.Proposal(req.GetHeader(), req.GetHeader().GetRequestId(), command)), nil
 }
 
 // dryRequest returns the wrapped request, or nil if there is none. A test checks that every field of the oneof is a
@@ -67,86 +60,4 @@ func dryRequest(req *weirv1.DryRunRequest) mutation {
 		return nil
 	}
 	return requested
-}
-
-// GetStateAt implements weir.v1.
-func (s *Server) GetStateAt(ctx context.Context, req *weirv1.GetStateAtRequest) (*weirv1.GetStateAtResponse, error) {
-	view, header, err := s.viewAt(ctx, req, req.GetIndex())
-	if err != nil {
-		return nil, err
-	}
-	return &weirv1.GetStateAtResponse{Header: header, State: Summary(view)}, nil
-}
-
-// viewAt is like view, but returns the historical state at a non-zero index. The header always describes the current state.
-func (s *Server) viewAt(ctx context.Context, q query, index uint64) (*fsm.View, *weirv1.ResponseHeader, error) {
-	view, header, err := s.view(ctx, q)
-	if err != nil {
-		return nil, nil, err
-	}
-	switch now := view.Meta().Index; {
-	case index == 0 || index == now:
-		return view, header, nil
-	case index > now:
-		return nil, nil, &Error{Kind: IndexNotYet, Have: now, Want: index}
-	}
-	view, err = s.replica.StateAt(ctx, index)
-	return view, header, err
-}
-
-// Summary returns the GetStateAt summary of a view. It scans every dispatcher.
-func Summary(view *fsm.View) *weirv1.StateSummary {
-	m := view.Meta()
-	out := &weirv1.StateSummary{
-		Index: m.Index, RaftTerm: m.RaftTerm, Hash: digestToProto(view.Hash()), Cluster: m.Cluster, Generation: uint64(m.Generation),
-		Level: m.Level, Term: m.Term, Leader: string(m.Leader), TimeMs: m.TimeMS,
-	}
-	for d := range view.Dispatchers() {
-		out.Dispatchers++
-		switch d.Phase {
-		case fsm.Absent:
-			out.Absent++
-		case fsm.Starting:
-			out.Starting++
-		case fsm.Running:
-			out.Running++
-		case fsm.Stopping:
-			out.Stopping++
-		default:
-		}
-	}
-	sumChangefeeds(view, out)
-	for op := range view.Operators() {
-		out.Operators++
-		if op.StuckAt != 0 {
-			out.StuckOperators++
-		}
-	}
-	for n := range view.Nodes() {
-		out.Nodes++
-		if n.Status == fsm.NodeStatusLive {
-			out.LiveNodes++
-		}
-	}
-	return out
-}
-
-func sumChangefeeds(view *fsm.View, out *weirv1.StateSummary) {
-	for feed := range view.Changefeeds() {
-		out.Changefeeds++
-		for t := range view.Tables(feed.ID) {
-			if !t.Trigger {
-				out.Tables++
-			}
-		}
-		for b := range view.Barriers(feed.ID) {
-			out.Barriers++
-			if b.StuckAt != 0 {
-				out.StuckBarriers++
-			}
-			if b.Status == fsm.BarrierUndecided {
-				out.UndecidedBarriers++
-			}
-		}
-	}
 }

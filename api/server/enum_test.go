@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/slotname"
 )
 
 // The server converts enums by value, so both sides must define exactly the same values.
@@ -40,6 +41,12 @@ func TestEnumsMeanTheSameOnBothSides(t *testing.T) {
 			}
 			require.Contains(t, c.word(uint8(values.Len())), "unknown", "the state machine has more values than the API")
 		})
+	}
+	for state, wire := range map[slotname.State]weirv1.SlotState{
+		slotname.Anchor: weirv1.SlotState_SLOT_STATE_ANCHOR, slotname.Reading: weirv1.SlotState_SLOT_STATE_READING,
+		slotname.Leaked: weirv1.SlotState_SLOT_STATE_LEAKED, slotname.OtherCluster: weirv1.SlotState_SLOT_STATE_OTHER_CLUSTER,
+	} {
+		require.Equal(t, wire, weirv1.SlotState(state))
 	}
 	// Stages are shifted by one, since a missing stage has a meaning of its own.
 	require.Equal(t, int(fsm.StageNone)+1, int(weirv1.Stage_STAGE_NONE))

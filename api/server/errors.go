@@ -1,329 +1,75 @@
 package server
 
-import (
-	"errors"
-	"strconv"
-	"time"
+import "github.com/weir-project/weir/api/internal/apierror"
 
-	"google.golang.org/grpc/codes"
+// Error is an error of the API layer, as opposed to a verdict. A [Backend] returns one to choose the response. All fields but
+// Kind are optional:
+//
+//   - Text overrides the kind's default message, and RetryAfter its retry delay.
+//   - Leader and Address are the leader hint.
+//   - Field names the invalid field of a BadRequest.
+//   - Have and Want are the actual and the required size, index or generation.
+//   - Err is the cause. It is not sent to the client.
+type Error = apierror.Error
 
-	"github.com/weir-project/weir/api/internal/outcome"
-	"github.com/weir-project/weir/fsm"
-)
+// RejectedError wraps the Verdict of a rejected request, which changed nothing. Its TimeLeft is the suggested retry delay.
+type RejectedError = apierror.RejectedError
 
 // Kind identifies the cause of an [Error].
-type Kind uint8
+type Kind = apierror.Kind
 
 // Error kinds. "Not proposed" guarantees that the request never reached the log.
 const (
 	// NotLeader: not proposed; another server is the leader.
-	NotLeader Kind = iota + 1
+	NotLeader = apierror.NotLeader
 	// NoLeader: not proposed; no leader is known right now.
-	NoLeader
+	NoLeader = apierror.NoLeader
 	// LeaderUnreachable: not proposed; this server cannot reach the leader.
-	LeaderUnreachable
+	LeaderUnreachable = apierror.LeaderUnreachable
 	// Overloaded: not proposed; too many requests are queued.
-	Overloaded
+	Overloaded = apierror.Overloaded
 	// Transferring: not proposed; a leadership transfer is in progress.
-	Transferring
+	Transferring = apierror.Transferring
 	// UnknownOutcome: the request may have been proposed, and may still be applied.
-	UnknownOutcome
+	UnknownOutcome = apierror.UnknownOutcome
 	// ShuttingDown: not proposed; the server is stopping.
-	ShuttingDown
+	ShuttingDown = apierror.ShuttingDown
 	// Fenced: not proposed; the server has lost contact with the leader.
-	Fenced
+	Fenced = apierror.Fenced
 	// NotReady: not proposed; the server has no state to serve yet.
-	NotReady
+	NotReady = apierror.NotReady
 	// BadRequest: not proposed; the request is malformed.
-	BadRequest
+	BadRequest = apierror.BadRequest
 	// TooLarge: not proposed; the request exceeds a size limit.
-	TooLarge
+	TooLarge = apierror.TooLarge
 	// WrongCluster: not proposed; the caller belongs to another cluster.
-	WrongCluster
+	WrongCluster = apierror.WrongCluster
 	// GenerationTooOld: not proposed; the caller has seen a newer cluster generation than this server's.
-	GenerationTooOld
+	GenerationTooOld = apierror.GenerationTooOld
 	// IndexNotReached: the state did not reach the read's min_index in time.
-	IndexNotReached
+	IndexNotReached = apierror.IndexNotReached
 	// HashNotKept: the state hash at the requested index is not retained.
-	HashNotKept
+	HashNotKept = apierror.HashNotKept
 	// IndexTooOld: the state at the requested index can no longer be rebuilt.
-	IndexTooOld
+	IndexTooOld = apierror.IndexTooOld
 	// IndexNotYet: the requested index is beyond the end of the log.
-	IndexNotYet
+	IndexNotYet = apierror.IndexNotYet
 	// UnknownRequest: no response is cached for the request id.
-	UnknownRequest
+	UnknownRequest = apierror.UnknownRequest
 	// Deadline: a read timed out.
-	Deadline
+	Deadline = apierror.Deadline
 	// Internal: an unexpected server error.
-	Internal
+	Internal = apierror.Internal
 	// PermissionDenied: not proposed; the caller's certificate does not permit the call.
-	PermissionDenied
+	PermissionDenied = apierror.PermissionDenied
 	// DiskSpaceLow: not proposed; the request adds work, and no majority of the servers has disk space.
-	DiskSpaceLow
+	DiskSpaceLow = apierror.DiskSpaceLow
 	// QuorumAtRisk: not proposed; too few of the remaining voters are caught up.
-	QuorumAtRisk
+	QuorumAtRisk = apierror.QuorumAtRisk
 	// TransferFailed: leadership was not transferred.
-	TransferFailed
+	TransferFailed = apierror.TransferFailed
 	// WatchExpired: the server cannot supply the next change of a watch.
-	WatchExpired
+	WatchExpired = apierror.WatchExpired
 	// StateDiffers: the servers' states differ, and no majority shows which is correct.
-	StateDiffers
+	StateDiffers = apierror.StateDiffers
 )
-
-// kindInfo is the wire representation of a Kind.
-type kindInfo struct {
-	reason string
-	code   codes.Code
-	class  outcome.Class
-	retry  time.Duration // suggested retry delay; zero for none
-	text   string        // default message
-}
-
-// transientRetryDelay is the retry delay suggested for transient errors.
-const transientRetryDelay = 100 * time.Millisecond
-
-// kinds assigns each reason code its outcome class, which decides the client's retries and the CLI's exit code. For the reason
-// codes of verdicts, see reasonCode and reasonClass.
-var kinds = map[Kind]kindInfo{ //nolint:gochecknoglobals // a constant table
-	NotLeader: {
-		outcome.ReasonNotLeader, codes.FailedPrecondition, outcome.NotProposed, 0,
-		"this server is not the leader; retry at the leader",
-	},
-	NoLeader: {
-		outcome.ReasonNoLeader, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-		"no leader is elected; if this persists, quorum is lost: restore a majority of the servers",
-	},
-	LeaderUnreachable: {
-		outcome.ReasonLeaderUnreachable, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-		"this server cannot reach the leader; try another server",
-	},
-	Overloaded: {
-		outcome.ReasonOverloaded, codes.ResourceExhausted, outcome.NotProposed, transientRetryDelay,
-		"too many requests are waiting; try again in a moment",
-	},
-	Transferring: {
-		outcome.ReasonTransferring, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-		"a leadership transfer is in progress; try again in a moment",
-	},
-	UnknownOutcome: {
-		outcome.ReasonOutcomeUnknown, codes.Unavailable, outcome.Unknown, 0,
-		"the outcome is unknown; retry with the same request id to get the result",
-	},
-	ShuttingDown: {
-		outcome.ReasonShuttingDown, codes.Unavailable, outcome.NotProposed, 0,
-		"this server is shutting down; try another server",
-	},
-	Fenced: {
-		outcome.ReasonServerFenced, codes.Unavailable, outcome.NotProposed, 0,
-		"this server has no contact with a leader and serves only stale reads; " +
-			"if the other servers report the same or are down, quorum is lost: restore a majority of the servers",
-	},
-	NotReady: {
-		outcome.ReasonNotReady, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-		"this server is still starting; try again in a moment",
-	},
-	BadRequest: {
-		outcome.ReasonMalformed, codes.InvalidArgument, outcome.Invalid, 0,
-		"the request is malformed",
-	},
-	TooLarge: {
-		outcome.ReasonTooLarge, codes.InvalidArgument, outcome.Invalid, 0,
-		"the request exceeds the command size limit; split it",
-	},
-	StateDiffers: {
-		reasonStateDiffers, codes.FailedPrecondition, outcome.Rejected, 0,
-		"the servers' states differ, and no majority shows which is correct; see: weir cluster concerns",
-	},
-	WrongCluster: {
-		outcome.ReasonWrongCluster, codes.FailedPrecondition, outcome.Rejected, 0,
-		"the caller belongs to another cluster; check the addresses",
-	},
-	GenerationTooOld: {
-		outcome.ReasonGenerationTooOld, codes.FailedPrecondition, outcome.Rejected, 0,
-		"the caller has seen a newer cluster generation; this server's data is out of date",
-	},
-	PermissionDenied: {
-		outcome.ReasonPermissionDenied, codes.PermissionDenied, outcome.Rejected, 0,
-		"the caller's certificate does not permit this call",
-	},
-	DiskSpaceLow: {
-		outcome.ReasonDiskSpaceLow, codes.ResourceExhausted, outcome.Rejected, 0,
-		"too many servers are low on disk space; free space on them",
-	},
-	Internal: {
-		outcome.ReasonInternal, codes.Internal, outcome.Fault, 0,
-		"internal error; see the server's log",
-	},
-	IndexNotReached: {
-		outcome.ReasonIndexNotReached, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-		"the server has not applied the requested index yet; retry, or try another server",
-	},
-	HashNotKept: {
-		outcome.ReasonHashNotKept, codes.NotFound, outcome.Rejected, 0,
-		"the state hash at that index is not retained; use a newer index",
-	},
-	IndexTooOld: {
-		outcome.ReasonIndexTooOld, codes.OutOfRange, outcome.Rejected, 0,
-		"the state at that index is no longer retained; use a newer index",
-	},
-	IndexNotYet: {
-		outcome.ReasonIndexNotYet, codes.OutOfRange, outcome.Rejected, 0,
-		"the log has not reached that index; use an earlier index",
-	},
-	UnknownRequest: {
-		outcome.ReasonUnknownRequest, codes.NotFound, outcome.Rejected, 0,
-		"no response is cached for that request id",
-	},
-	QuorumAtRisk: {
-		outcome.ReasonQuorumAtRisk, codes.FailedPrecondition, outcome.Rejected, 0,
-		"the removal would put quorum at risk; restart or remove the servers that are down first",
-	},
-	TransferFailed: {
-		outcome.ReasonTransferFailed, codes.FailedPrecondition, outcome.Rejected, 0,
-		"leadership was not transferred; check the servers with: weir cluster members",
-	},
-	WatchExpired: {
-		outcome.ReasonWatchExpired, codes.OutOfRange, outcome.Rejected, 0,
-		"this server no longer has the changes that the watch needs; list again, and watch from the index of the list",
-	},
-	Deadline: {
-		outcome.ReasonDeadline, codes.DeadlineExceeded, outcome.NotProposed, 0,
-		"the request timed out; try again",
-	},
-}
-
-// Error is an error of the API layer, as opposed to a verdict. All fields but Kind are optional.
-type Error struct {
-	Kind Kind
-	// Text overrides the kind's default message.
-	Text string
-	// Leader and Address are the leader hint.
-	Leader  fsm.ServerID
-	Address string
-	// Field names the invalid field of a BadRequest.
-	Field string
-	// Have and Want are the actual and required size, index or generation.
-	Have, Want uint64
-	// RetryAfter overrides the kind's default retry delay.
-	RetryAfter time.Duration
-	// Err is the cause. It is not sent to the client.
-	Err error
-}
-
-// Error returns Text, or the kind's default message.
-func (e *Error) Error() string {
-	if e.Text != "" {
-		return e.Text
-	}
-	if row, ok := kinds[e.Kind]; ok {
-		return row.text
-	}
-	return "error of unknown kind " + strconv.Itoa(int(e.Kind))
-}
-
-// Unwrap returns the cause.
-func (e *Error) Unwrap() error { return e.Err }
-
-// reasonError is an error of the [Backend] that carries a reason code.
-type reasonError interface {
-	error
-	Reason() string
-}
-
-// asError returns the *Error in err's chain, or the one for its reason code, or nil.
-func asError(err error) *Error {
-	if e, ok := errors.AsType[*Error](err); ok {
-		return e
-	}
-	cause, ok := errors.AsType[reasonError](err)
-	if !ok {
-		return nil
-	}
-	for kind, row := range kinds {
-		switch {
-		case row.reason != cause.Reason():
-		case row.class == outcome.Rejected || row.class == outcome.Invalid: // the message names the limit and the remedy
-			return &Error{Kind: kind, Text: cause.Error(), Err: err}
-		default:
-			return &Error{Kind: kind, Err: err}
-		}
-	}
-	return nil
-}
-
-// malformed returns a BadRequest error for one field.
-func malformed(field, text string) error {
-	return &Error{Kind: BadRequest, Field: field, Text: field + " " + text}
-}
-
-// RejectedError wraps the verdict of a rejected request, which changed nothing.
-type RejectedError struct {
-	Verdict fsm.Verdict
-	// TimeLeft is the suggested retry delay, or zero if unknown. For NODE_LIVE it is the live incarnation's remaining lease;
-	// for EXIT_TOO_RECENT, how long the exited process's in-flight writes may still take effect.
-	TimeLeft time.Duration
-}
-
-// Error returns the verdict's message.
-func (e *RejectedError) Error() string {
-	text := e.Verdict.Sentence()
-	if at, _ := e.Verdict.Facts.RejectedItem(); e.Verdict.Reason == fsm.ItemRefused && at < uint64(len(e.Verdict.Items)) {
-		_, cause := e.Verdict.ItemOutcome(int(at))
-		text += ": " + cause
-	}
-	if e.TimeLeft > 0 && e.Verdict.Reason == fsm.NodeLive {
-		text += "; its lease expires in at most " + e.TimeLeft.Round(time.Millisecond).String()
-	}
-	return text
-}
-
-// rejectedAt returns a rejection based on the state at index, typically for an object that does not exist.
-func rejectedAt(reason fsm.Reason, facts fsm.Facts, index uint64) error {
-	return &RejectedError{Verdict: fsm.Verdict{Reason: reason, Facts: facts, Index: index}}
-}
-
-// reasonCode maps a verdict's reason to a gRPC code.
-func reasonCode(r fsm.Reason) codes.Code {
-	switch r {
-	case fsm.Accepted, fsm.ReportCounted, fsm.ReportInert, fsm.BarrierPass, fsm.BarrierRetry, fsm.BarrierForget,
-		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch: // never the rejection of a command
-		return codes.OK
-	case fsm.OperatorExists, fsm.AlreadyOwned, fsm.ChangefeedExists, fsm.TableExists, fsm.NodeLive,
-		fsm.AlreadyBootstrapped, fsm.RequestIDReused, fsm.ServerExists:
-		return codes.AlreadyExists
-	case fsm.StaleTerm, fsm.EpochMismatch, fsm.NotOwner, fsm.StaleIncarnation, fsm.StaleExpire, fsm.ReportStale,
-		fsm.StaleCheckpoint, fsm.CheckpointTooFar, fsm.StalePermission:
-		return codes.Aborted
-	case fsm.UnknownNode, fsm.UnknownChangefeed, fsm.UnknownTable, fsm.UnknownDispatcher, fsm.NoSuchOperator,
-		fsm.NodeExpired, fsm.UnknownBarrier, fsm.UnknownServer, fsm.NotRevoked:
-		return codes.NotFound
-	case fsm.CertRevoked:
-		return codes.PermissionDenied
-	case fsm.LimitReached:
-		return codes.ResourceExhausted
-	case fsm.Malformed:
-		return codes.InvalidArgument
-	case fsm.FeatureLevel, fsm.NotBootstrapped, fsm.RequestTooOld, fsm.RequestTooNew, fsm.NodeFenced,
-		fsm.ChangefeedPaused, fsm.ChangefeedNotPaused, fsm.ChangefeedRemoving, fsm.SameNode, fsm.RangeRemoving,
-		fsm.OperatorFinished, fsm.NotCancellable, fsm.NodeDraining, fsm.NodeNotDraining, fsm.NotDrained,
-		fsm.ChangefeedFailed, fsm.ChangefeedStopping, fsm.StartTooOld, fsm.NotRunning, fsm.SpansDoNotTile,
-		fsm.NotAdjacent, fsm.OtherChangefeed, fsm.TriggerDispatcher, fsm.BarrierWriting, fsm.ItemRefused,
-		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved,
-		fsm.RevocationUnsafe, fsm.DispatcherPinned, fsm.LabelsMissing:
-		return codes.FailedPrecondition
-	default:
-		return codes.Internal
-	}
-}
-
-// reasonClass maps a verdict's reason to a class. Transient rejections are not cached, so they count as NotProposed.
-func reasonClass(r fsm.Reason) outcome.Class {
-	switch r { //nolint:exhaustive // all other reasons are rejections
-	case fsm.StaleTerm, fsm.NotBootstrapped:
-		return outcome.NotProposed
-	case fsm.Malformed:
-		return outcome.Invalid
-	default:
-		return outcome.Rejected
-	}
-}

@@ -5,13 +5,19 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
 
 // ReportExit implements weir.v1.
 func (s *Server) ReportExit(ctx context.Context, req *weirv1.ReportExitRequest) (*weirv1.ReportExitResponse, error) {
-	command, err := nodeCommandOf(req)
+	view, err := s.host.LocalView()
+	if err != nil {
+		return nil, err
+	}
+	command, err := commands.Of(view, req)
 	if err != nil {
 		return nil, err
 	}
@@ -41,20 +47,20 @@ func (s *Server) proposeExit(
 	ctx context.Context, h *weirv1.RequestHeader, command fsm.Command, exit *fsm.Exit,
 ) (fsm.Verdict, error) {
 	if exit == nil || exit.Incarnation == 0 || s.config.Exits == nil {
-		return s.propose(ctx, h, command)
+		return s.host.Propose(ctx, h, command)
 	}
 	if !s.wouldAccept(command, exit) {
-		return s.propose(ctx, h, command)
+		return s.host.Propose(ctx, h, command)
 	}
 	waited, err := s.config.Exits.AwaitEffects(ctx, exit.Incarnation)
 	if err != nil {
-		return fsm.Verdict{}, &Error{
-			Kind: NotReady, Err: err,
+		return fsm.Verdict{}, &apierror.Error{
+			Kind: apierror.NotReady, Err: err,
 			Text: fmt.Sprintf("incarnation %s has exited, but its in-flight writes may still take effect; retry", exit.Incarnation),
 		}
 	}
 	exit.WaitedMS = uint32(min(waited.Milliseconds(), math.MaxUint32))
-	return s.propose(ctx, h, command)
+	return s.host.Propose(ctx, h, command)
 }
 
 // wouldAccept reports whether the state machine would accept the command once the wait is complete.
@@ -64,7 +70,7 @@ func (s *Server) wouldAccept(command fsm.Command, exit *fsm.Exit) bool {
 		return false
 	}
 	exit.WaitedMS = math.MaxUint32
-	v := s.dryRun(view, fsm.Proposal{Command: command})
+	v := s.host.DryRun(view, fsm.Proposal{Command: command})
 	exit.WaitedMS = 0
 	return v.OK()
 }

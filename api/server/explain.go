@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -19,9 +22,9 @@ func (s *Server) ExplainDispatcher(
 	id := fsm.DispatcherID(req.GetDispatcher())
 	row, _ := view.Dispatcher(id)
 	table, _ := view.Table(row.Table)
-	e, ok := view.ExplainDispatcherIn(notationOf(view, table.Changefeed), id)
+	e, ok := view.ExplainDispatcherIn(render.Notation(view, table.Changefeed), id)
 	if !ok {
-		return nil, unknownDispatcher(view, req.GetDispatcher())
+		return nil, apierror.UnknownDispatcher(view, req.GetDispatcher())
 	}
 	return &weirv1.ExplainDispatcherResponse{Header: header, Explanation: explanationToProto(e), Placement: s.explainPlacement(id)}, nil
 }
@@ -36,7 +39,7 @@ func (s *Server) ExplainOperator(
 	}
 	e, ok := view.ExplainOperator(fsm.OpID(req.GetOpId()))
 	if !ok {
-		return nil, rejectedAt(fsm.NoSuchOperator, fsm.Facts{Operator: fsm.OpID(req.GetOpId())}, view.Meta().Index)
+		return nil, apierror.RejectedAt(fsm.NoSuchOperator, fsm.Facts{Operator: fsm.OpID(req.GetOpId())}, view.Meta().Index)
 	}
 	return &weirv1.ExplainOperatorResponse{Header: header, Explanation: explanationToProto(e)}, nil
 }
@@ -49,11 +52,11 @@ func (s *Server) ExplainBarrier(
 	if err != nil {
 		return nil, err
 	}
-	key, err := barrierKey(view, req.GetChangefeed(), req.GetRun(), req.GetAt())
+	key, err := commands.BarrierKey(view, req.GetChangefeed(), req.GetRun(), req.GetAt())
 	if err != nil {
 		return nil, err
 	}
-	e, ok := view.ExplainBarrierIn(notationOf(view, key.Changefeed), key)
+	e, ok := view.ExplainBarrierIn(render.Notation(view, key.Changefeed), key)
 	if !ok {
 		return nil, unknownBarrier(view, req.GetChangefeed(), key)
 	}
@@ -71,17 +74,17 @@ func (s *Server) ExplainRequest(
 	id := req.GetRequestId()
 	r, ok := view.Request(fsm.RequestID(id))
 	if _, inParts := view.Request(fsm.RequestID(id + "#0")); !ok && inParts {
-		return nil, &Error{Kind: UnknownRequest, Text: fmt.Sprintf(
+		return nil, &apierror.Error{Kind: apierror.UnknownRequest, Text: fmt.Sprintf(
 			"request %[1]s was a batch that was decided in parts; explain the request ids %[1]s#0, %[1]s#1 and so on", id)}
 	}
 	if !ok {
 		m := view.Meta()
-		return nil, &Error{Kind: UnknownRequest, Have: view.RequestTimeMS(), Want: m.RequestFloorMS, Text: fmt.Sprintf(
+		return nil, &apierror.Error{Kind: apierror.UnknownRequest, Have: view.RequestTimeMS(), Want: m.RequestFloorMS, Text: fmt.Sprintf(
 			"no response is cached for request id %s: it was never applied, or it predates log time %d ms and has been evicted",
 			id, m.RequestFloorMS)}
 	}
 	return &weirv1.ExplainRequestResponse{
-		Header: header, Verdict: verdictToProto(view, r.Verdict), RequestTimeMs: r.TimeMS, AnsweredMs: r.KeptMS,
+		Header: header, Verdict: render.Verdict(view, r.Verdict), RequestTimeMs: r.TimeMS, AnsweredMs: r.KeptMS,
 	}, nil
 }
 
@@ -89,22 +92,6 @@ func explanationToProto(e fsm.Explanation) *weirv1.Explanation {
 	out := &weirv1.Explanation{Subject: e.Subject}
 	for _, l := range e.Lines {
 		out.Lines = append(out.Lines, &weirv1.ExplanationLine{Index: l.Index, By: l.By, Text: l.Text})
-	}
-	return out
-}
-
-func verdictToProto(view *fsm.View, v fsm.Verdict) *weirv1.Verdict {
-	code, _ := classify(v)
-	out := &weirv1.Verdict{
-		Accepted: v.OK(), Reason: v.Code(), Message: validText((&RejectedError{Verdict: v}).Error()), Facts: verdictFacts(v),
-		Code: int32(code), Index: v.Index, Replayed: v.Replayed,
-	}
-	addWinnerFacts(out.GetFacts(), view, &v)
-	for i := range v.Items {
-		item, sentence := v.ItemOutcome(i)
-		row := verdictToProto(view, fsm.Verdict{Reason: item.Reason, Facts: item.Facts, Index: v.Index, Replayed: v.Replayed})
-		row.Message = sentence
-		out.Items = append(out.Items, row)
 	}
 	return out
 }

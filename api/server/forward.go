@@ -11,17 +11,16 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/conns"
+	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
 )
 
 // connectWait bounds a forwarded call's wait for a connection, to leave the caller time to try another server.
 const connectWait = 500 * time.Millisecond
-
-const termNotBegun = "this server has been elected but its term has not begun, which takes up to 60 s after a restore; retry"
 
 // relayedError is a finished status, such as the leader's response to a forwarded call. It is sent unchanged.
 type relayedError struct{ status *status.Status }
@@ -32,7 +31,7 @@ func (e *relayedError) Error() string { return e.status.Message() }
 func (e *relayedError) GRPCStatus() *status.Status { return e.status }
 
 // forward proxies a call to the leader. The deadline and request id are propagated; the proposing server stamps the term.
-func (s *Server) forward(ctx context.Context, req any, method string, lead Leadership) (any, error) {
+func (s *Server) forward(ctx context.Context, req any, method string, lead host.Leadership) (any, error) {
 	cc, out, err := s.dialLeader(ctx, lead)
 	if err != nil {
 		return nil, err
@@ -47,17 +46,17 @@ func (s *Server) forward(ctx context.Context, req any, method string, lead Leade
 // dialLeader returns the connection to the leader, and the context in which to pass on the call of ctx. A call that has
 // already been forwarded gets a leader hint instead, which prevents a loop between two servers that each consider the other
 // the leader.
-func (s *Server) dialLeader(ctx context.Context, lead Leadership) (*conns.Conn, context.Context, error) {
-	address := s.addressOf(lead.Leader)
+func (s *Server) dialLeader(ctx context.Context, lead host.Leadership) (*conns.Conn, context.Context, error) {
+	address := s.host.AddressOf(lead.Leader)
 	if forwarded(ctx) {
-		return nil, nil, s.notLeader(lead)
+		return nil, nil, s.host.NotLeader(lead)
 	}
 	switch {
 	case lead.Leader == "" || lead.Leader == s.config.ID:
-		return nil, nil, s.notLeader(lead)
+		return nil, nil, s.host.NotLeader(lead)
 	case address == "":
-		return nil, nil, &Error{
-			Kind: NoLeader, Leader: lead.Leader,
+		return nil, nil, &apierror.Error{
+			Kind: apierror.NoLeader, Leader: lead.Leader,
 			Text: fmt.Sprintf("the leader %s has not announced its address yet; try again in a moment", lead.Leader),
 		}
 	}
@@ -68,8 +67,8 @@ func (s *Server) dialLeader(ctx context.Context, lead Leadership) (*conns.Conn, 
 		err = conns.Ready(ready, cc)
 	}
 	if err != nil {
-		return nil, nil, &Error{
-			Kind: LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err,
+		return nil, nil, &apierror.Error{
+			Kind: apierror.LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err,
 			Text: fmt.Sprintf("server %s cannot forward to the leader %s (%v); try another server", s.config.ID, lead.Leader, err),
 		}
 	}
@@ -85,49 +84,15 @@ func (s *Server) dialLeader(ctx context.Context, lead Leadership) (*conns.Conn, 
 
 // forwardingError passes the leader's errors through and classifies transport errors, after which a mutation's outcome is
 // unknown.
-func forwardingError(err error, req any, lead Leadership, address string) error {
+func forwardingError(err error, req any, lead host.Leadership, address string) error {
 	st := status.Convert(err)
 	if hasWeirErrorInfo(st) || st.Code() == codes.Unimplemented {
 		return &relayedError{status: st}
 	}
 	if _, mutates := req.(mutation); mutates {
-		return &Error{Kind: UnknownOutcome, Leader: lead.Leader, Address: address, Err: err}
+		return &apierror.Error{Kind: apierror.UnknownOutcome, Leader: lead.Leader, Address: address, Err: err}
 	}
-	return &Error{Kind: LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err}
-}
-
-// notLeader returns a NotLeader error with a leader hint, or NoLeader if no other server is known to be the leader.
-func (s *Server) notLeader(lead Leadership) *Error {
-	if lead.Leader == s.config.ID && !lead.Leading {
-		return &Error{Kind: NoLeader, Text: termNotBegun}
-	}
-	if lead.Leader == "" || lead.Leader == s.config.ID {
-		return &Error{Kind: NoLeader}
-	}
-	address := s.addressOf(lead.Leader)
-	text := fmt.Sprintf("this server is not the leader; the leader is %s", lead.Leader)
-	if address != "" {
-		text += " at " + address
-	}
-	return &Error{Kind: NotLeader, Text: text, Leader: lead.Leader, Address: address}
-}
-
-// outOfContact is the error of a server that has no working leader.
-func (s *Server) outOfContact(lead Leadership) *Error {
-	if lead.Leader == s.config.ID && !lead.Leading {
-		return &Error{Kind: Fenced, Text: termNotBegun, Leader: lead.Leader}
-	}
-	return &Error{Kind: Fenced}
-}
-
-// addressOf returns a server's announced API address, or "" if it has none.
-func (s *Server) addressOf(id fsm.ServerID) string {
-	view, _, ok := s.replica.Local()
-	if !ok {
-		return ""
-	}
-	server, _ := view.Server(id)
-	return server.Address
+	return &apierror.Error{Kind: apierror.LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err}
 }
 
 // responseTypes maps full method names to response message types.

@@ -3,17 +3,15 @@ package server
 import (
 	"context"
 
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 // healthSource is an optional extension of SoftState.
 type healthSource interface {
 	Health(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (health.Health, bool)
-	Schemes(inc fsm.Incarnation) *session.Schemes
 }
 
 // healthToProto returns nil for a running changefeed on a follower, which receives no heartbeats.
@@ -37,7 +35,7 @@ func (s *Server) healthToProto(ctx context.Context, view *fsm.View, feed fsm.Cha
 		out.RowsPerSecond = new(h.RowsPerSecond)
 	}
 	if h.Source != nil {
-		out.Source = planning.EncodeReport(&h.Source.Report)
+		out.Source = render.SourceStatus(&h.Source.Report)
 		out.Source.ObservedUnixMs, out.Source.Stale = h.Source.ObservedMS, h.Source.Stale
 	}
 	for _, t := range h.Skipped {
@@ -56,11 +54,4 @@ func (s *Server) healthToProto(ctx context.Context, view *fsm.View, feed fsm.Cha
 		})
 	}
 	return out
-}
-
-func (s *Server) schemes(inc fsm.Incarnation) *session.Schemes {
-	if source, ok := s.config.Soft.(healthSource); ok {
-		return source.Schemes(inc)
-	}
-	return nil
 }

@@ -57,7 +57,7 @@ func (s *Server) startHTTP() (wait func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := s.gateway.Serve(s.config.HTTP.Listener, s.stopped, s.drained); err != nil {
+		if err := s.gateway.Serve(s.config.HTTP.Listener, s.host.Stopped(), s.drained); err != nil {
 			s.config.Logger.Error("the HTTP API has stopped; restart the server to serve it again", "error", err)
 		}
 	}()

@@ -9,16 +9,16 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
 
 // mutation is a request that changes state.
-type mutation interface {
-	proto.Message
-	GetHeader() *weirv1.RequestHeader
-}
+type mutation = commands.Request
 
 // query is a request that only reads.
 type query interface {
@@ -66,15 +66,15 @@ func (s *Server) toStatus(err error, mutates bool) *status.Status {
 	r := s.toWireError(err, mutates)
 	r.facts[outcome.FactServer] = string(s.config.ID)
 	if view, _, ok := s.replica.Local(); ok {
-		putNumber(r.facts, outcome.FactLogTime, view.RequestTimeMS())
+		render.PutNumber(r.facts, outcome.FactLogTime, view.RequestTimeMS())
 	}
 	return r.status()
 }
 
 // route handles a call locally or forwards it to the leader.
 func (s *Server) route(ctx context.Context, req any, method string, handler grpc.UnaryHandler) (any, error) {
-	if s.stopping.Load() {
-		return nil, &Error{Kind: ShuttingDown}
+	if s.host.Stopping() {
+		return nil, &apierror.Error{Kind: apierror.ShuttingDown}
 	}
 	if err := prepareURIs(req); err != nil {
 		return nil, err
@@ -87,16 +87,16 @@ func (s *Server) route(ctx context.Context, req any, method string, handler grpc
 	}
 	q, reads := req.(query)
 	if isTaskCall(method) {
-		if current := s.replica.Leadership(); s.mustRelay(ctx, current) {
+		if current := s.host.Leadership(); s.mustRelay(ctx, current) {
 			return s.forward(ctx, req, method, current)
 		}
 	}
 	if !mutates && (!reads || q.GetRead().GetConsistency() == weirv1.Consistency_CONSISTENCY_STALE) {
 		return handler(ctx, req)
 	}
-	lead := s.replica.Leadership()
+	lead := s.host.Leadership()
 	if ok, _ := s.replica.Contact(); !ok {
-		return nil, s.outOfContact(lead)
+		return nil, s.host.OutOfContact(lead)
 	}
 	if lead.Leading {
 		return handler(ctx, req)
@@ -108,10 +108,10 @@ func (s *Server) route(ctx context.Context, req any, method string, handler grpc
 func (s *Server) checkMutation(m mutation) error {
 	id := m.GetHeader().GetRequestId()
 	if id == "" {
-		return malformed("header.request_id", "is missing: without one a retry could be applied twice")
+		return apierror.Malformed("header.request_id", "is missing: without one a retry could be applied twice")
 	}
 	if len(id) > fsm.MaxRequestID {
-		return malformed("header.request_id", "is longer than 64 bytes")
+		return apierror.Malformed("header.request_id", "is longer than 64 bytes")
 	}
 	limit := s.limits.Command
 	switch m := m.(type) {
@@ -125,7 +125,7 @@ func (s *Server) checkMutation(m mutation) error {
 		}
 	}
 	if size := proto.Size(m); size > limit {
-		return &Error{Kind: TooLarge, Have: uint64(size), Want: uint64(limit)}
+		return &apierror.Error{Kind: apierror.TooLarge, Have: uint64(size), Want: uint64(limit)}
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -80,4 +81,15 @@ type LeaseState struct {
 type SoftState interface {
 	Progress(dispatcher fsm.DispatcherID) (session.Progress, bool)
 	Lease(incarnation fsm.Incarnation) (LeaseState, bool)
+}
+
+// Log is an optional interface of a [Backend] that reads the committed log. The services Changes and Overview need it.
+type Log interface {
+	// Entries yields the entries that hold commands, from after+1 to through, which must be applied. It stops after yielding
+	// an error, which is IndexTooOld if an entry has been compacted.
+	Entries(ctx context.Context, after, through uint64) iter.Seq2[fsm.Entry, error]
+	// OldestIndex returns the lowest index that [Backend.StateAt] accepts.
+	OldestIndex() (uint64, error)
+	// Changed returns a channel that is closed when the next entry or snapshot is applied.
+	Changed() <-chan struct{}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -26,7 +27,7 @@ func (s *Server) ListMembers(ctx context.Context, req *weirv1.ListMembersRequest
 	if err != nil {
 		return nil, err
 	}
-	members, leader := s.membership().MemberStates(), s.replica.Leadership().Leader
+	members, leader := s.membership().MemberStates(), s.host.Leadership().Leader
 	for _, m := range members {
 		row, _ := view.Server(fsm.ServerID(m.GetId()))
 		m.Address, m.Leader = row.Address, m.GetId() == string(leader)
@@ -42,12 +43,12 @@ func (s *Server) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.Joi
 	}
 	cluster := view.Meta().Cluster
 	if want := req.GetCluster(); want != "" && want != cluster {
-		return nil, &Error{Kind: WrongCluster, Text: fmt.Sprintf("this is cluster %s, not %s; check --join and --cluster", cluster, want)}
+		return nil, &apierror.Error{Kind: apierror.WrongCluster, Text: fmt.Sprintf("this is cluster %s, not %s; check --join and --cluster", cluster, want)}
 	}
 	if !req.GetMember() && req.GetServer() == string(s.config.ID) { // a restored leader may have no row yet
-		return nil, s.rejection(fsm.Verdict{Reason: fsm.ServerExists, Facts: fsm.Facts{Server: s.config.ID}})
+		return nil, s.host.Rejection(fsm.Verdict{Reason: fsm.ServerExists, Facts: fsm.Facts{Server: s.config.ID}})
 	}
-	v, err := s.propose(ctx, req.GetHeader(), &fsm.JoinServer{
+	v, err := s.host.Propose(ctx, req.GetHeader(), &fsm.JoinServer{
 		Server: fsm.ServerID(req.GetServer()), Address: req.GetAddress(), RaftAddress: req.GetRaftAddress(),
 		Directory: req.GetDirectory(), HighestLevel: req.GetHighestLevel(), Member: req.GetMember(),
 	})
@@ -68,7 +69,7 @@ func (s *Server) RemoveServer(ctx context.Context, req *weirv1.RemoveServerReque
 	if err := s.membership().CheckRemoval(ctx, id); err != nil {
 		return nil, err
 	}
-	v, err := s.propose(ctx, req.GetHeader(), &fsm.RemoveServer{Server: id})
+	v, err := s.host.Propose(ctx, req.GetHeader(), &fsm.RemoveServer{Server: id})
 	if err != nil {
 		return nil, err
 	}
@@ -88,11 +89,11 @@ func (s *Server) TransferLeadership(
 
 // membershipView returns the leader's state if every server can decode membership commands.
 func (s *Server) membershipView() (*fsm.View, error) {
-	view, _, ok := s.replica.Local()
-	if !ok {
-		return nil, &Error{Kind: NotReady}
+	view, err := s.host.LocalView()
+	if err != nil {
+		return nil, err
 	}
-	return view, s.rejection(view.RequireLevel(fsm.Level3))
+	return view, s.host.Rejection(view.RequireLevel(fsm.Level3))
 }
 
 func (s *Server) membership() Membership {
@@ -114,7 +115,7 @@ func (f fixedMembership) MemberStates() []*weirv1.MemberState {
 }
 
 func (fixedMembership) CheckRemoval(context.Context, fsm.ServerID) error {
-	return &Error{Kind: BadRequest, Text: "this server's membership is fixed"}
+	return &apierror.Error{Kind: apierror.BadRequest, Text: "this server's membership is fixed"}
 }
 
 func (f fixedMembership) TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error) {

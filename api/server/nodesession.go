@@ -12,6 +12,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
+	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
@@ -21,11 +24,11 @@ import (
 
 // Register implements weir.v1.
 func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*weirv1.RegisterResponse, error) {
-	view, _, ok := s.replica.Local()
-	if !ok {
-		return nil, &Error{Kind: NotReady}
+	view, err := s.host.LocalView()
+	if err != nil {
+		return nil, err
 	}
-	command, err := registerNode(view, req)
+	command, err := commands.Of(view, req)
 	if err != nil {
 		return nil, err
 	}
@@ -33,8 +36,8 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 		return nil, err
 	}
 	if have, want := view.Meta().Generation, fsm.Generation(req.GetHighestGeneration()); want > have {
-		return nil, &Error{
-			Kind: GenerationTooOld, Have: uint64(have), Want: uint64(want),
+		return nil, &apierror.Error{
+			Kind: apierror.GenerationTooOld, Have: uint64(have), Want: uint64(want),
 			Text: fmt.Sprintf("node %s has seen generation %d, but this cluster is at the older generation %d; "+
 				"check the addresses, or recover the newer data", req.GetNode(), want, have),
 		}
@@ -56,8 +59,8 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 // checkCluster rejects a node of another cluster. An empty cluster id matches any cluster.
 func checkCluster(view *fsm.View, cluster string) error {
 	if have := view.Meta().Cluster; cluster != "" && have != "" && cluster != have {
-		return &Error{
-			Kind: WrongCluster,
+		return &apierror.Error{
+			Kind: apierror.WrongCluster,
 			Text: fmt.Sprintf("the node belongs to cluster %s and these servers are cluster %s; check the addresses", cluster, have),
 		}
 	}
@@ -121,7 +124,7 @@ func (s *Server) endSessions(ends func(term uint64) bool) {
 func (s *Server) Session(
 	stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse],
 ) error {
-	lead := s.replica.Leadership()
+	lead := s.host.Leadership()
 	if s.mustRelay(stream.Context(), lead) {
 		return s.relaySession(stream, lead)
 	}
@@ -170,7 +173,7 @@ func (s *Server) serve(ctx context.Context, stream *leaderStream, hello session.
 		select {
 		case err = <-done:
 		case <-timer.C():
-			err = &Error{Kind: NoLeader, Text: "the session's leader term has ended"}
+			err = &apierror.Error{Kind: apierror.NoLeader, Text: "the session's leader term has ended"}
 		}
 	}
 	if err == nil || errors.Is(err, io.EOF) {
@@ -196,32 +199,32 @@ func (s *Server) awaitHello(ctx context.Context, stream *leaderStream) (session.
 			return session.Hello{}, m.err
 		}
 		if m.message.Hello == nil {
-			return session.Hello{}, malformed("message", "must be a Hello at the start of a session")
+			return session.Hello{}, apierror.Malformed("message", "must be a Hello at the start of a session")
 		}
 		return *m.message.Hello, nil
 	case <-timer.C():
-		return session.Hello{}, &Error{Kind: Deadline, Text: "timed out waiting for the session's Hello"}
+		return session.Hello{}, &apierror.Error{Kind: apierror.Deadline, Text: "timed out waiting for the session's Hello"}
 	case <-ctx.Done():
 		return session.Hello{}, context.Cause(ctx)
 	}
 }
 
 // sessionRejection returns the Close that rejects the session, or nil if this server can serve it.
-func (s *Server) sessionRejection(lead Leadership, hello session.Hello) *session.Close {
-	if s.stopping.Load() {
+func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *session.Close {
+	if s.host.Stopping() {
 		return &session.Close{Reason: "SERVER_STOPPING", Text: "this server is shutting down; try another server"}
 	}
 	if contact, _ := s.replica.Contact(); !contact {
-		e := s.outOfContact(lead)
+		e := s.host.OutOfContact(lead)
 		return &session.Close{Reason: outcome.ReasonNotLeader, Text: e.Error()}
 	}
 	if !lead.Leading {
-		e := s.notLeader(lead)
+		e := s.host.NotLeader(lead)
 		return &session.Close{Reason: outcome.ReasonNotLeader, Text: e.Error(), Leader: e.Address}
 	}
-	view, _, ok := s.replica.Local()
-	if !ok {
-		return &session.Close{Reason: outcome.ReasonNotLeader, Text: (&Error{Kind: NotReady}).Error()}
+	view, err := s.host.LocalView()
+	if err != nil {
+		return &session.Close{Reason: outcome.ReasonNotLeader, Text: (err).Error()}
 	}
 	if err := checkCluster(view, hello.Cluster); err != nil {
 		return &session.Close{Reason: outcome.ReasonWrongCluster, Text: err.Error()}
@@ -258,7 +261,7 @@ func (l *leaderStream) recvLoop() {
 			r.message, r.err = nodewire.ToNode(m)
 		}
 		if r.err != nil && err == nil {
-			r.err = &Error{Kind: BadRequest, Field: "message", Text: r.err.Error()}
+			r.err = &apierror.Error{Kind: apierror.BadRequest, Field: "message", Text: r.err.Error()}
 		}
 		select {
 		case l.received <- r:

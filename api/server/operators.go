@@ -6,6 +6,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/host"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -31,13 +34,13 @@ func (s *Server) GetOperator(ctx context.Context, req *weirv1.GetOperatorRequest
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.GetOperatorResponse{Header: header, Operator: operatorToProto(view, op)}, nil
+	return &weirv1.GetOperatorResponse{Header: header, Operator: render.Operator(view, op)}, nil
 }
 
 func operatorOf(view *fsm.View, id uint64) (fsm.Operator, error) {
 	op, ok := view.Operator(fsm.OpID(id))
 	if !ok {
-		return op, rejectedAt(fsm.NoSuchOperator, fsm.Facts{Operator: fsm.OpID(id)}, view.Meta().Index)
+		return op, apierror.RejectedAt(fsm.NoSuchOperator, fsm.Facts{Operator: fsm.OpID(id)}, view.Meta().Index)
 	}
 	return op, nil
 }
@@ -71,7 +74,7 @@ func (s *Server) ListOperators(
 			resp.NextPageToken = numberPage(filters, resp.GetOperators()[n-1].GetId())
 			break
 		}
-		resp.Operators = append(resp.Operators, operatorToProto(view, op))
+		resp.Operators = append(resp.Operators, render.Operator(view, op))
 	}
 	return resp, nil
 }
@@ -102,7 +105,7 @@ func operatorsAfter(view *fsm.View, state weirv1.OperatorState, after uint64) (i
 			}
 		}, nil
 	default:
-		return nil, malformed("state", "is not known")
+		return nil, apierror.Malformed("state", "is not known")
 	}
 }
 
@@ -137,10 +140,10 @@ func (s *Server) WaitOperator(
 	defer over.Stop()
 	early, cancel := s.withResponseMargin(ctx)
 	defer cancel()
-	ticker := s.config.Timers.NewTicker(pollPeriod)
+	ticker := s.config.Timers.NewTicker(host.PollPeriod)
 	defer ticker.Stop()
 	respond := func() (*weirv1.WaitOperatorResponse, error) {
-		return &weirv1.WaitOperatorResponse{Header: header, Operator: operatorToProto(view, op), Ended: op.Result != 0}, nil
+		return &weirv1.WaitOperatorResponse{Header: header, Operator: render.Operator(view, op), Ended: op.Result != 0}, nil
 	}
 	for op.Result == 0 {
 		select {
@@ -148,8 +151,8 @@ func (s *Server) WaitOperator(
 			return respond()
 		case <-over.C():
 			return respond()
-		case <-s.stopped:
-			return nil, &Error{Kind: ShuttingDown}
+		case <-s.host.Stopped():
+			return nil, &apierror.Error{Kind: apierror.ShuttingDown}
 		case <-ticker.C():
 		}
 		view, header, err = s.refreshView(view, header)
@@ -178,7 +181,7 @@ func (s *Server) refreshView(
 	view *fsm.View, header *weirv1.ResponseHeader,
 ) (*fsm.View, *weirv1.ResponseHeader, error) {
 	if ok, _ := s.replica.Contact(); !ok && !header.GetStale() {
-		return nil, nil, &Error{Kind: Fenced}
+		return nil, nil, &apierror.Error{Kind: apierror.Fenced}
 	}
 	now, age, ok := s.replica.Local()
 	if !ok || now.Meta().Index <= view.Meta().Index {

@@ -8,20 +8,18 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
 
-const (
-	maxOwnershipPage = 100_000
-	// largePage ends a page below gRPC's default limit of 4 MiB.
-	largePage = 3 << 20
-)
+const maxOwnershipPage = 100_000
 
 // ListOwnership implements weir.v1. Its page token holds a log index and the number of rows listed so far.
 func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipRequest) (*weirv1.ListOwnershipResponse, error) {
-	log, err := s.log()
-	if err != nil {
+	if err := s.requireLog(); err != nil {
 		return nil, err
 	}
 	filters := hashStrings("ownership", req.GetChangefeed(), strconv.FormatUint(req.GetAtIndex(), 10))
@@ -32,7 +30,7 @@ func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipReq
 	index, skip := req.GetAtIndex(), uint64(0)
 	if !first {
 		if len(token) != 16 {
-			return nil, malformed("page_token", "is invalid")
+			return nil, apierror.Malformed("page_token", "is invalid")
 		}
 		index, skip = binary.BigEndian.Uint64([]byte(token)), binary.BigEndian.Uint64([]byte(token[8:]))
 	}
@@ -43,13 +41,13 @@ func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipReq
 	switch now := view.Meta().Index; {
 	case index == 0 || index == now:
 		index = now
-		s.states.put(cachedState{view: view, index: now})
+		s.watches.Remember(view)
 	case index > now && first:
-		return nil, &Error{Kind: IndexNotYet, Have: now, Want: index}
+		return nil, &apierror.Error{Kind: apierror.IndexNotYet, Have: now, Want: index}
 	case index > now: // another server sent the previous page
-		return nil, &Error{Kind: IndexNotReached, Have: now, Want: index}
+		return nil, &apierror.Error{Kind: apierror.IndexNotReached, Have: now, Want: index}
 	default:
-		view, err = s.stateAt(ctx, log, index)
+		view, err = s.watches.StateAt(ctx, index)
 		if err != nil {
 			return nil, err
 		}
@@ -63,13 +61,13 @@ func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipReq
 		resp.NextPageToken = pageToken{filters: filters, after: string(next)}.String()
 	}
 	resp.Header, resp.AtIndex = header, index
-	resp.OldestIndex, err = log.OldestIndex()
+	resp.OldestIndex, err = s.log.OldestIndex()
 	return resp, err
 }
 
 func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64) (*weirv1.ListOwnershipResponse, bool, error) {
 	if name := req.GetChangefeed(); name != "" {
-		if _, err := feedNamed(view, name); err != nil {
+		if _, err := commands.ChangefeedNamed(view, name); err != nil {
 			return nil, false, err
 		}
 	}
@@ -78,7 +76,7 @@ func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64
 		owners: map[fsm.Incarnation]uint32{}, omitKeys: req.GetOmitKeys(),
 	}
 	for n := range view.Nodes() {
-		p.resp.Nodes = append(p.resp.Nodes, replicatedNode(view, n))
+		p.resp.Nodes = append(p.resp.Nodes, render.Node(view, n))
 		p.owners[n.Incarnation] = uint32(len(p.resp.GetNodes()))
 	}
 	p.size = proto.Size(p.resp)
@@ -91,7 +89,7 @@ func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64
 			switch rows := len(p.resp.GetIds()); {
 			case skip > 0:
 				skip--
-			case rows == limit || (rows > 0 && p.size >= largePage):
+			case rows == limit || (rows > 0 && p.size >= render.LargePage):
 				return p.resp, true, nil
 			default:
 				p.add(feed, &table, &row)
@@ -152,9 +150,9 @@ func (p *ownershipColumns) add(feed string, table *fsm.Table, row *fsm.Dispatche
 func (p *ownershipColumns) addKeys(span fsm.Span) {
 	r, startText := p.resp, p.endText
 	if span.Start != p.end {
-		startText = keyText(span.Start)
+		startText = render.KeyText(span.Start)
 	}
-	p.end, p.endText = span.End, keyText(span.End)
+	p.end, p.endText = span.End, render.KeyText(span.End)
 	r.StartKeys = append(r.StartKeys, []byte(span.Start))
 	r.StartTexts, r.EndTexts = append(r.StartTexts, startText), append(r.EndTexts, p.endText)
 	p.size += len(span.Start) + len(startText) + len(p.endText)

@@ -4,6 +4,8 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"hash/fnv"
+
+	"github.com/weir-project/weir/api/internal/apierror"
 )
 
 const (
@@ -48,10 +50,10 @@ func parsePage(token string, filters uint64) (after string, first bool, err erro
 	}
 	b, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(b) < 8 {
-		return "", false, malformed("page_token", "is invalid")
+		return "", false, apierror.Malformed("page_token", "is invalid")
 	}
 	if binary.BigEndian.Uint64(b) != filters {
-		return "", false, malformed("page_token", "belongs to a list with other filters")
+		return "", false, apierror.Malformed("page_token", "belongs to a list with other filters")
 	}
 	return string(b[8:]), false, nil
 }
@@ -63,7 +65,7 @@ func parseNumberPage(token string, filters uint64) (uint64, error) {
 		return 0, err
 	}
 	if len(after) != 8 {
-		return 0, malformed("page_token", "is invalid")
+		return 0, apierror.Malformed("page_token", "is invalid")
 	}
 	return binary.BigEndian.Uint64([]byte(after)), nil
 }

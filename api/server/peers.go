@@ -11,7 +11,7 @@ const connectPeriod = 2 * time.Second
 func (s *Server) connectToMembers() {
 	var addresses []string
 	for _, m := range s.replica.Members() {
-		if address := s.addressOf(m.ID); address != "" && m.ID != s.config.ID {
+		if address := s.host.AddressOf(m.ID); address != "" && m.ID != s.config.ID {
 			addresses = append(addresses, address)
 		}
 	}

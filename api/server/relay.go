@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 )
@@ -19,13 +21,13 @@ import (
 // mustRelay reports whether to pass a session, backup or task call on to the leader instead of redirecting the client.
 // These calls are long, and a relayed one ends when either of two servers fails. They are therefore relayed only for a
 // client that came through a load balancer or NAT, and has already failed to reach the leader's advertised address.
-func (s *Server) mustRelay(ctx context.Context, lead Leadership) bool {
+func (s *Server) mustRelay(ctx context.Context, lead host.Leadership) bool {
 	if lead.Leading || forwarded(ctx) {
 		return false
 	}
 	dialed := metadata.ValueFromIncomingContext(ctx, outcome.MetaDialed)
 	unreachable := metadata.ValueFromIncomingContext(ctx, outcome.MetaUnreachable)
-	return slices.Contains(unreachable, s.addressOf(lead.Leader)) && !slices.Contains(dialed, s.addressOf(s.config.ID)) && s.follows(lead)
+	return slices.Contains(unreachable, s.host.AddressOf(lead.Leader)) && !slices.Contains(dialed, s.host.AddressOf(s.config.ID)) && s.follows(lead)
 }
 
 func isTaskCall(method string) bool {
@@ -33,14 +35,14 @@ func isTaskCall(method string) bool {
 }
 
 // follows reports whether this server is still in contact with the leader of lead.
-func (s *Server) follows(lead Leadership) bool {
+func (s *Server) follows(lead host.Leadership) bool {
 	contact, _ := s.replica.Contact()
-	return contact && !s.stopping.Load() && s.replica.Leadership() == lead
+	return contact && !s.host.Stopping() && s.host.Leadership() == lead
 }
 
 // relaySession copies a session's messages between a node and the leader, until either ends it or the leader changes. It
 // only adds delay, which the lease protocol tolerates without bound: acknowledgements still come from the leader.
-func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse], lead Leadership) error {
+func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse], lead host.Leadership) error {
 	ctx, cancel := context.WithCancel(node.Context())
 	defer cancel()
 	cc, out, err := s.dialLeader(ctx, lead)
@@ -59,7 +61,7 @@ func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionReques
 		}
 	}()
 	go func() { ended <- s.relayResult(relayResponses(leader, node), lead) }()
-	ticker := s.config.Timers.NewTicker(watchPeriod)
+	ticker := s.config.Timers.NewTicker(host.SweepPeriod)
 	defer ticker.Stop()
 	for s.follows(lead) {
 		select {
@@ -68,7 +70,7 @@ func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionReques
 		case <-ticker.C():
 		}
 	}
-	return s.toStatus(&Error{Kind: NoLeader, Text: "the server that relayed the session has lost its leader, or is stopping"}, false).Err()
+	return s.toStatus(&apierror.Error{Kind: apierror.NoLeader, Text: "the server that relayed the session has lost its leader, or is stopping"}, false).Err()
 }
 
 // relayRequests returns the error of the node's stream. If the leader's stream ends first, relayResponses reports why.
@@ -118,7 +120,7 @@ func relayResponses[M any](leader grpc.ServerStreamingClient[M], client grpc.Ser
 
 // relayBackup copies the leader's backup to the client.
 func (s *Server) relayBackup(
-	req *weirv1.CreateBackupRequest, client grpc.ServerStreamingServer[weirv1.CreateBackupResponse], lead Leadership,
+	req *weirv1.CreateBackupRequest, client grpc.ServerStreamingServer[weirv1.CreateBackupResponse], lead host.Leadership,
 ) error {
 	ctx, cancel := context.WithCancel(client.Context())
 	defer cancel()
@@ -134,15 +136,15 @@ func (s *Server) relayBackup(
 }
 
 // relayResult converts the end of the leader's stream to the status for the client.
-func (s *Server) relayResult(err error, lead Leadership) error {
+func (s *Server) relayResult(err error, lead host.Leadership) error {
 	switch {
 	case errors.Is(err, io.EOF):
 		return nil
 	case status.Code(err) == codes.PermissionDenied:
 		// This server has authorized the caller. A leader of an earlier release takes the relay for the caller and denies it,
 		// which must not end the client's search.
-		return s.toStatus(s.notLeader(lead), false).Err()
+		return s.toStatus(s.host.NotLeader(lead), false).Err()
 	default:
-		return s.toStatus(forwardingError(err, nil, lead, s.addressOf(lead.Leader)), false).Err()
+		return s.toStatus(forwardingError(err, nil, lead, s.host.AddressOf(lead.Leader)), false).Err()
 	}
 }

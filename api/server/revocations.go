@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
@@ -18,10 +19,10 @@ func (s *Server) Revoke(ctx context.Context, req *weirv1.RevokeRequest) (*weirv1
 	// Apply protects the members that have a row. The first server of a restored cluster has none until it has announced itself.
 	for _, m := range s.replica.Members() {
 		if name := (identity.Identity{Name: string(m.ID), Role: identity.Server}).String(); slices.Contains(names, name) {
-			return nil, s.rejection(fsm.Verdict{Reason: fsm.RevocationUnsafe, Facts: fsm.Facts{Detail: name, Server: m.ID}})
+			return nil, s.host.Rejection(fsm.Verdict{Reason: fsm.RevocationUnsafe, Facts: fsm.Facts{Detail: name, Server: m.ID}})
 		}
 	}
-	v, err := s.propose(ctx, req.GetHeader(), &fsm.RevokeNames{Names: names, Why: req.GetWhy(), Caller: callerName(ctx)})
+	v, err := s.host.Propose(ctx, req.GetHeader(), &fsm.RevokeNames{Names: names, Why: req.GetWhy(), Caller: callerName(ctx)})
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +36,7 @@ func (s *Server) Unrevoke(ctx context.Context, req *weirv1.UnrevokeRequest) (*we
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.propose(ctx, req.GetHeader(), &fsm.UnrevokeNames{Names: names, Caller: callerName(ctx)})
+	v, err := s.host.Propose(ctx, req.GetHeader(), &fsm.UnrevokeNames{Names: names, Caller: callerName(ctx)})
 	if err != nil {
 		return nil, err
 	}
@@ -50,14 +51,14 @@ func (s *Server) namesToChange(name string) ([]string, error) {
 		names = append(names, id.String())
 	}
 	if len(names) == 0 {
-		return nil, malformed("name", "must be NAME, NAME.ROLE or NAME.ROLE.weir, where NAME has up to 128 letters, digits, "+
+		return nil, apierror.Malformed("name", "must be NAME, NAME.ROLE or NAME.ROLE.weir, where NAME has up to 128 letters, digits, "+
 			"hyphens, underscores and dots")
 	}
-	view, _, ok := s.replica.Local()
-	if !ok {
-		return nil, &Error{Kind: NotReady}
+	view, err := s.host.LocalView()
+	if err != nil {
+		return nil, err
 	}
-	return names, s.rejection(view.RequireLevel(fsm.Level4))
+	return names, s.host.Rejection(view.RequireLevel(fsm.Level4))
 }
 
 // callerName returns the full name in the caller's certificate, or "" without TLS.

@@ -17,8 +17,14 @@ import (
 
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/gateway"
+	"github.com/weir-project/weir/api/internal/host"
+	"github.com/weir-project/weir/api/internal/inspector"
+	"github.com/weir-project/weir/api/internal/jobs"
+	"github.com/weir-project/weir/api/internal/taskboard"
+	"github.com/weir-project/weir/api/internal/verification"
+	"github.com/weir-project/weir/api/internal/watch"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
@@ -27,8 +33,6 @@ const (
 	maxSend    = conns.MaxMessage
 	// streamWorkers goroutines are reused for calls, which saves growing a new stack each time. Further calls get their own.
 	streamWorkers = 256
-	// watchPeriod is how often the server polls for changes in leadership and leader contact.
-	watchPeriod = 100 * time.Millisecond
 )
 
 // Server serves weir.v1. Its methods are safe for concurrent use.
@@ -48,10 +52,14 @@ type Server struct {
 	weirv1.UnimplementedRevocationsServer
 	weirv1.UnimplementedSchedulingServer
 	weirv1.UnimplementedNodeSessionServer
-	agentWork
+	weirv1.UnimplementedSourcesServer
+	weirv1.UnimplementedSinksServer
+	weirv1.UnimplementedNodeTasksServer
+	weirv1.UnimplementedVerificationsServer
 
 	config        Config
 	replica       Backend
+	log           Log // nil if the backend cannot read its log
 	limits        Limits
 	peers         *conns.Pool
 	responseTypes map[string]protoreflect.MessageType // by full method name
@@ -62,19 +70,19 @@ type Server struct {
 	permissions map[string]permission
 	streams     openStreams
 
-	calls    atomic.Int64 // unary calls and backups in flight
-	stopping atomic.Bool
-	stopped  chan struct{} // closed when shutdown begins
-	// watchedAtStop is set before stopped is closed.
+	host      *host.Host
+	tasks     *taskboard.Board
+	jobs      *jobs.Manager
+	inspector *inspector.Inspector
+	verifier  *verification.Verifier
+	watches   *watch.Engine
+
+	calls atomic.Int64 // unary calls and backups in flight
+	// watchedAtStop says that watches were being served when the shutdown began. It is set before the host stops.
 	watchedAtStop bool
 
-	forking sync.Mutex // one goroutine at a time may fork a view
-
-	states  stateCache
-	watches watchRegistry
-
-	settingPolicy sync.Mutex // serializes policy changes; see SetPolicy
-	removing      sync.Mutex // makes a removal's quorum check see the previous removal
+	merging  sync.Mutex // see proposeMerged
+	removing sync.Mutex // makes a removal's quorum check see the previous removal
 
 	mu       sync.Mutex // guards sessions
 	sessions map[*sessionHandle]struct{}
@@ -87,10 +95,11 @@ func New(config Config) (*Server, error) {
 	}
 	s := &Server{
 		config: config, replica: config.backend(), limits: config.Limits.withDefaults(),
-		health: health.NewServer(), stopped: make(chan struct{}),
+		health:   health.NewServer(),
 		peers:    conns.New(conns.Config{Credentials: config.PeerCredentials, Dial: config.PeerDial}),
-		sessions: map[*sessionHandle]struct{}{}, states: stateCache{replaying: make(chan struct{}, 1)},
+		sessions: map[*sessionHandle]struct{}{},
 	}
+	s.assemble()
 	types, err := responseTypes()
 	if err != nil {
 		return nil, err
@@ -112,7 +121,10 @@ func New(config Config) (*Server, error) {
 	weirv1.RegisterRevocationsServer(s.grpc, s)
 	weirv1.RegisterSchedulingServer(s.grpc, s)
 	weirv1.RegisterNodeSessionServer(s.grpc, s)
-	s.registerAgentWork()
+	weirv1.RegisterVerificationsServer(s.grpc, s)
+	weirv1.RegisterSourcesServer(s.grpc, s)
+	weirv1.RegisterSinksServer(s.grpc, s)
+	weirv1.RegisterNodeTasksServer(s.grpc, s)
 	healthv1.RegisterHealthServer(s.grpc, s.health)
 	reflection.Register(s.grpc)
 	s.gateway, err = s.newGateway()
@@ -122,6 +134,29 @@ func New(config Config) (*Server, error) {
 	grpctls.Deny(config.Credentials, s.checkNotWithdrawn)
 	s.syncWithLeadership()
 	return s, nil
+}
+
+// assemble creates the parts to which the handlers delegate.
+func (s *Server) assemble() {
+	c := &s.config
+	s.log, _ = s.replica.(Log)
+	s.host = host.New(host.Config{
+		ID: c.ID, Replica: s.replica, Soft: c.Soft, Timers: c.Timers, Logger: c.Logger, Wall: c.Wall, Tick: c.Tick, TimeLeft: c.TimeLeft,
+		Leadership: func() host.Leadership { return host.Leadership(s.replica.Leadership()) },
+	})
+	s.tasks = taskboard.New(s.host)
+	s.jobs = jobs.New(jobs.Config{Host: s.host, Tasks: s.tasks, MaxCommand: s.limits.Command, HeardAge: s.heardAge})
+	s.inspector = inspector.New(s.host, s.tasks)
+	s.verifier = verification.New(s.host, s.tasks)
+	s.watches = watch.New(s.host, s.log, s.limits.Watchers, s.limits.WatchBuffer)
+}
+
+func (s *Server) heardAge(inc fsm.Incarnation) (time.Duration, bool) {
+	if s.config.Soft == nil {
+		return 0, false
+	}
+	lease, ok := s.config.Soft.Lease(inc)
+	return lease.HeardAge, ok
 }
 
 func (s *Server) options() []grpc.ServerOption {
@@ -150,15 +185,16 @@ func (s *Server) options() []grpc.ServerOption {
 // Run serves until the context is done, and returns after all the server's goroutines have exited. Call it only once.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.peers.Close()
-	defer s.watches.wait()
-	defer s.startAgentWork(ctx)()
+	defer s.watches.Wait()
+	defer s.host.Wait()
+	s.host.Detach(ctx, s.sweep)
 	defer s.startHTTP()()
 	served := make(chan error, 1)
 	go func() { served <- s.grpc.Serve(s.config.Listener) }()
-	watched := make(chan struct{})
+	monitored := make(chan struct{})
 	go func() {
-		defer close(watched)
-		s.watch()
+		defer close(monitored)
+		s.monitor()
 	}()
 	var err error
 	select {
@@ -171,7 +207,7 @@ func (s *Server) Run(ctx context.Context) error {
 	case err = <-served:
 		s.stop()
 	}
-	<-watched
+	<-monitored
 	if err != nil {
 		return fmt.Errorf("serve the API on %s: %w", s.config.Listener.Addr(), err)
 	}
@@ -180,9 +216,8 @@ func (s *Server) Run(ctx context.Context) error {
 
 // stop shuts down gracefully, and aborts calls that are still in flight after Limits.Stop.
 func (s *Server) stop() {
-	s.watchedAtStop = s.watches.active()
-	s.stopping.Store(true)
-	close(s.stopped)
+	s.watchedAtStop = s.watches.Active()
+	s.host.Stop()
 	s.health.Shutdown()
 	s.endSessions(func(uint64) bool { return true })
 	done := make(chan struct{})
@@ -199,7 +234,7 @@ func (s *Server) stop() {
 // drained reports whether done was closed within the grace period. A watcher that has stopped reading keeps its connection
 // open but loses nothing, so with watchers the wait ends soon after the last other call.
 func (s *Server) drained(done <-chan struct{}) bool {
-	timer, ticker := s.config.Timers.NewTimer(s.limits.Stop), s.config.Timers.NewTicker(watchPeriod)
+	timer, ticker := s.config.Timers.NewTimer(s.limits.Stop), s.config.Timers.NewTicker(host.SweepPeriod)
 	defer timer.Stop()
 	defer ticker.Stop()
 	for idle := 0; idle < 2; { // the second period lets the last response reach the network
@@ -218,23 +253,38 @@ func (s *Server) drained(done <-chan struct{}) bool {
 	return false
 }
 
-// watch updates the health status and cancels sessions as leadership and leader contact change.
-func (s *Server) watch() {
-	ticker := s.config.Timers.NewTicker(watchPeriod)
+// monitor updates the health status and cancels sessions as leadership and leader contact change.
+func (s *Server) monitor() {
+	ticker := s.config.Timers.NewTicker(host.SweepPeriod)
 	defer ticker.Stop()
 	connect := s.config.Timers.NewTicker(connectPeriod)
 	defer connect.Stop()
 	for {
 		select {
-		case <-s.stopped:
+		case <-s.host.Stopped():
 			return
 		case <-connect.C():
 			s.connectToMembers()
 		case <-ticker.C():
 			s.syncWithLeadership()
-			s.states.age(watchPeriod)
+			s.watches.Age(host.SweepPeriod)
 			s.streams.endUnauthorized()
 		}
+	}
+}
+
+// sweep starts the work that the leader derives from its state: cleanups, inspections and scheduled verifications.
+func (s *Server) sweep(ctx context.Context) {
+	for s.host.Sleep(ctx, host.SweepPeriod) == nil {
+		s.verifier.Age(host.SweepPeriod)
+		view, err := s.host.LeaderView()
+		if err != nil {
+			continue
+		}
+		s.tasks.ForgetEnded(view)
+		s.inspector.Sweep(ctx, view)
+		s.verifier.StartDue(ctx, view)
+		s.jobs.Sweep(ctx, view)
 	}
 }
 
@@ -247,7 +297,7 @@ const (
 )
 
 func (s *Server) syncWithLeadership() {
-	lead := s.replica.Leadership()
+	lead := s.host.Leadership()
 	contact, _ := s.replica.Contact()
 	s.setHealth(HealthReady, contact && (lead.Leading || (lead.Leader != "" && lead.Leader != s.config.ID)))
 	s.setHealth(HealthLeader, contact && lead.Leading)
@@ -260,14 +310,4 @@ func (s *Server) setHealth(name string, serving bool) {
 		status = healthv1.HealthCheckResponse_SERVING
 	}
 	s.health.SetServingStatus(name, status)
-}
-
-func (s *Server) sleep(ctx context.Context, d time.Duration) error {
-	if err := clock.Sleep(ctx, s.config.Timers, d); err != nil {
-		return err
-	}
-	if s.stopping.Load() {
-		return &Error{Kind: ShuttingDown}
-	}
-	return nil
 }

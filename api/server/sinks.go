@@ -4,17 +4,17 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 // ListLeftovers implements weir.v1.
 func (s *Server) ListLeftovers(ctx context.Context, req *weirv1.ListLeftoversRequest) (*weirv1.ListLeftoversResponse, error) {
-	view, err := s.leaderView()
+	view, err := s.host.LeaderView()
 	if err != nil {
 		return nil, err
 	}
-	result, _, header, err := s.inspect(ctx, req, planning.LeftoversTask(view.Meta().Cluster, req.GetChangefeed(), req.GetSink()))
+	result, _, header, err := s.inspect(ctx, req, &weirv1.Task{
+		Kind: weirv1.TaskKind_TASK_KIND_LIST_LEFTOVERS, Sink: req.GetSink(), Cluster: view.Meta().Cluster, Changefeed: req.GetChangefeed(),
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -23,21 +23,9 @@ func (s *Server) ListLeftovers(ctx context.Context, req *weirv1.ListLeftoversReq
 
 // CleanSink implements weir.v1.
 func (s *Server) CleanSink(ctx context.Context, req *weirv1.CleanSinkRequest) (*weirv1.CleanSinkResponse, error) {
-	v, err := s.runTaskJob(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	return &weirv1.CleanSinkResponse{Header: s.verdictHeader(v)}, nil
-}
-
-func cleanTask(view *fsm.View, req *weirv1.CleanSinkRequest) (*weirv1.Task, error) {
-	name := req.GetChangefeed()
-	if name == "" {
-		return nil, malformed("changefeed", "is missing")
-	}
-	if _, exists := view.Changefeed(name); exists {
-		return nil, jobFailure(fsm.ChangefeedExists.String(),
-			"changefeed %s exists and needs its metadata at the sink; remove it, and wait until it is gone", name)
-	}
-	return planning.CleanTask(view.Meta().Cluster, name, req.GetSink()), nil
 }

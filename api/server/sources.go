@@ -2,17 +2,15 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
+	"github.com/weir-project/weir/api/internal/jobs"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 // inspect runs a read-only task, and returns the state after it.
 func (s *Server) inspect(ctx context.Context, q query, task *weirv1.Task) (*weirv1.TaskResult, *fsm.View, *weirv1.ResponseHeader, error) {
-	result, err := s.runTask(ctx, task)
+	result, err := s.tasks.Run(ctx, task)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -46,36 +44,30 @@ func (s *Server) ListSlots(ctx context.Context, req *weirv1.ListSlotsRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	classifySlots(view, result.GetSlots()...)
-	return &weirv1.ListSlotsResponse{Header: header, Slots: result.GetSlots()}, nil
-}
-
-func classifySlots(view *fsm.View, slots ...*weirv1.Slot) {
-	var names []string
-	for feed := range view.Changefeeds() {
-		if len(feed.SlotSources()) > 0 {
-			names = append(names, feed.Name)
-		}
+	owners := jobs.SlotOwners(view)
+	for _, slot := range result.GetSlots() {
+		state, changefeed := owners.Classify(slot.GetName(), slot.GetState() == weirv1.SlotState_SLOT_STATE_READING)
+		slot.State, slot.Changefeed = weirv1.SlotState(state), changefeed
 	}
-	planning.Classify(view.Meta().Cluster, names, slots...)
+	return &weirv1.ListSlotsResponse{Header: header, Slots: result.GetSlots()}, nil
 }
 
 // InstallEventTrigger implements weir.v1.
 func (s *Server) InstallEventTrigger(
 	ctx context.Context, req *weirv1.InstallEventTriggerRequest,
 ) (*weirv1.InstallEventTriggerResponse, error) {
-	v, err := s.runTaskJob(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.InstallEventTriggerResponse{Header: s.verdictHeader(v), Warnings: s.warningsOf(req)}, nil
+	return &weirv1.InstallEventTriggerResponse{Header: s.verdictHeader(v), Warnings: s.jobs.Warnings(req)}, nil
 }
 
 // UninstallEventTrigger implements weir.v1.
 func (s *Server) UninstallEventTrigger(
 	ctx context.Context, req *weirv1.UninstallEventTriggerRequest,
 ) (*weirv1.UninstallEventTriggerResponse, error) {
-	v, err := s.runTaskJob(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -93,22 +85,7 @@ func (s *Server) ListBlockers(ctx context.Context, req *weirv1.ListBlockersReque
 
 // DropSlot implements weir.v1.
 func (s *Server) DropSlot(ctx context.Context, req *weirv1.DropSlotRequest) (*weirv1.DropSlotResponse, error) {
-	allowed := func(view *fsm.View) bool {
-		slot := &weirv1.Slot{Name: req.GetSlot()}
-		classifySlots(view, slot)
-		return req.GetForce() || slot.GetState() == weirv1.SlotState_SLOT_STATE_LEAKED
-	}
-	v, err := s.runJob(ctx, req, func(ctx context.Context, _ *fsm.View, commit func(fsm.Command) error) error {
-		switch _, err := s.runTaskIf(ctx, planning.DropTask(req.GetSource(), req.GetSlot()), allowed); {
-		case errors.Is(err, errObsolete):
-			return commit(fsm.RecordFailure(planning.ReasonSlotInUse,
-				fmt.Sprintf("slot %q belongs to a changefeed or to another cluster; remove the changefeed, or set force", req.GetSlot())))
-		case err != nil:
-			return err
-		default:
-			return commit(&fsm.RecordVerdict{Reason: fsm.Accepted})
-		}
-	})
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}

@@ -4,11 +4,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
-
-const reasonStateDiffers = "STATE_DIFFERS"
 
 // StateChecker is an optional interface of a [Backend] that compares its state with those of the other servers.
 type StateChecker interface {
@@ -21,7 +20,7 @@ type StateChecker interface {
 
 // PeerStatus calls GetServerStatus at another member.
 func (s *Server) PeerStatus(ctx context.Context, id fsm.ServerID) (*weirv1.GetServerStatusResponse, error) {
-	resp, err := s.memberStatus(ctx, &weirv1.Member{Id: string(id), Address: s.addressOf(id)})
+	resp, err := s.memberStatus(ctx, &weirv1.Member{Id: string(id), Address: s.host.AddressOf(id)})
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +29,7 @@ func (s *Server) PeerStatus(ctx context.Context, id fsm.ServerID) (*weirv1.GetSe
 
 // PeerHash calls HashAt at another member.
 func (s *Server) PeerHash(ctx context.Context, id fsm.ServerID, index uint64) (fsm.Digest, error) {
-	resp, err := s.memberHash(ctx, &weirv1.Member{Id: string(id), Address: s.addressOf(id)}, index)
+	resp, err := s.memberHash(ctx, &weirv1.Member{Id: string(id), Address: s.host.AddressOf(id)}, index)
 	if err != nil {
 		return fsm.Digest{}, err
 	}
@@ -65,7 +64,7 @@ func (c *concernList) checkState(id fsm.ServerID) bool {
 		return false
 	}
 	x := &weirv1.Concern{
-		Severity: actionRequired, Reason: reasonStateDiffers, Subject: "server " + string(id), Server: string(id), Index: index,
+		Severity: actionRequired, Reason: outcome.ReasonStateDiffers, Subject: "server " + string(id), Server: string(id), Index: index,
 		Detail: fmt.Sprintf("its state at entry %d differs from that of the majority, so it stops", index),
 		NextStep: "Copy its data directory for a bug report, and test its memory. " +
 			"Then start it again, which replaces its state with the leader's.",

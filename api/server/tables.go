@@ -3,10 +3,10 @@ package server
 import (
 	"context"
 
+	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 // AddTables implements weir.v1.
@@ -15,27 +15,7 @@ func (s *Server) AddTables(ctx context.Context, req *weirv1.AddTablesRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.AddTablesResponse{Header: s.verdictHeader(v), Start: nodewire.FromPosition(v.Facts.At), Warnings: s.warningsOf(req)}, nil
-}
-
-func addTables(view *fsm.View, req *weirv1.AddTablesRequest) (fsm.Command, error) {
-	start, err := nodewire.ToPosition(req.GetStart())
-	if err != nil {
-		return nil, malformed("start", err.Error())
-	}
-	return &fsm.AddTables{
-		Changefeed: req.GetChangefeed(), Start: start, Tables: nodewire.ToTableSpecs(req.GetTables()),
-		Scope: scopeToStore(view, req.GetPatterns()),
-	}, nil
-}
-
-// scopeToStore drops the patterns below level 4, whose servers cannot decode them. The request then selects only the tables that
-// exist, as it always has.
-func scopeToStore(view *fsm.View, patterns *weirv1.TablePatterns) fsm.Scope {
-	if !view.RequireLevel(fsm.Level4).OK() {
-		return fsm.Scope{}
-	}
-	return planning.DecodeScope(patterns)
+	return &weirv1.AddTablesResponse{Header: s.verdictHeader(v), Start: nodewire.FromPosition(v.Facts.At), Warnings: s.jobs.Warnings(req)}, nil
 }
 
 // DropTables implements weir.v1.
@@ -45,14 +25,6 @@ func (s *Server) DropTables(ctx context.Context, req *weirv1.DropTablesRequest) 
 		return nil, err
 	}
 	return &weirv1.DropTablesResponse{Header: s.verdictHeader(v), Watermark: nodewire.FromPosition(v.Facts.At)}, nil
-}
-
-func dropTables(req *weirv1.DropTablesRequest) fsm.Command {
-	command := &fsm.DropTables{Changefeed: req.GetChangefeed()}
-	for _, t := range req.GetTables() {
-		command.Tables = append(command.Tables, fsm.TableRef{Schema: t.GetSchema(), Name: t.GetName()})
-	}
-	return command
 }
 
 // ListTables implements weir.v1. A page ends early once it has counted more than Limits.Scan dispatchers.
@@ -66,7 +38,7 @@ func (s *Server) ListTables(ctx context.Context, req *weirv1.ListTablesRequest) 
 	if err != nil {
 		return nil, err
 	}
-	feed, err := feedNamed(view, req.GetChangefeed())
+	feed, err := commands.ChangefeedNamed(view, req.GetChangefeed())
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +56,16 @@ func (s *Server) ListTables(ctx context.Context, req *weirv1.ListTablesRequest) 
 			dispatchers++
 		}
 		counted += int(dispatchers)
-		resp.Tables = append(resp.Tables, tableToProto(feed, t, dispatchers))
+		resp.Tables = append(resp.Tables, render.Table(feed, t, dispatchers))
 	}
 	return resp, nil
+}
+
+// CopyTables implements weir.v1.
+func (s *Server) CopyTables(ctx context.Context, req *weirv1.CopyTablesRequest) (*weirv1.CopyTablesResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.CopyTablesResponse{Header: s.verdictHeader(v)}, nil
 }

@@ -11,18 +11,18 @@ import (
 
 // UpgradeCluster implements weir.v1.
 func (s *Server) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterRequest) (*weirv1.UpgradeClusterResponse, error) {
-	view, _, ok := s.replica.Local()
-	if !ok {
-		return nil, &Error{Kind: NotReady}
+	view, err := s.host.LocalView()
+	if err != nil {
+		return nil, err
 	}
 	level := cmp.Or(req.GetLevel(), fsm.HighestLevel)
 	// The state machine checks the servers that have announced a level.
 	if supported, voter := s.supportedLevel(view); supported == 0 {
-		return nil, s.rejection(fsm.Verdict{Reason: fsm.FeatureLevel, Facts: fsm.Facts{
+		return nil, s.host.Rejection(fsm.Verdict{Reason: fsm.FeatureLevel, Facts: fsm.Facts{
 			Server: voter, Limit: "announced level", Want: uint64(level),
 		}})
 	}
-	v, err := s.propose(ctx, req.GetHeader(), &fsm.SetFeatureLevel{Level: level})
+	v, err := s.host.Propose(ctx, req.GetHeader(), &fsm.SetFeatureLevel{Level: level})
 	if err != nil {
 		return nil, err
 	}

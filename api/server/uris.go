@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/dispatcher/address"
 )
 
@@ -48,10 +49,10 @@ func prepareURIsOf(message protoreflect.Message) error {
 func checkURI(field, uri string) error {
 	switch {
 	case address.HoldsPassword(uri):
-		return malformed(field, "contains a password, but URIs are replicated and displayed; configure the password on the agents instead. "+
+		return apierror.Malformed(field, "contains a password, but URIs are replicated and displayed; configure the password on the agents instead. "+
 			"If it has no password, write each @ after the host as %40")
 	case connectionString.MatchString(uri):
-		return malformed(field, "is not a URI; write it as SCHEME://USER@HOST:PORT/DATABASE or SCHEME:PATH")
+		return apierror.Malformed(field, "is not a URI; write it as SCHEME://USER@HOST:PORT/DATABASE or SCHEME:PATH")
 	default:
 		return nil
 	}

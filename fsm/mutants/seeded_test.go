@@ -174,8 +174,8 @@ func serverBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "refusal-told-as-success", breaks: "a handler checks a proposal's error but not its verdict",
-				file: "api/server/propose.go",
-				old:  "return verdicts[0], s.rejection(verdicts[0])",
+				file: "api/internal/host/propose.go",
+				old:  "return verdicts[0], h.Rejection(verdicts[0])",
 				new:  "return verdicts[0], nil",
 			},
 			workload: "Add against Move through two servers", fault: "the leader is lost between the two",
@@ -184,12 +184,12 @@ func serverBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "answered-before-it-commits", breaks: "a request gets its predicted verdict before it is committed",
-				file: "api/server/propose.go",
-				old:  "verdicts, err := s.replica.Propose(ctx, proposals...)",
-				new: "if view, _, ok := s.replica.Local(); ok && len(proposals) == 1 {\n\t\tif v := s.dryRun(view, proposals[0]); v.OK() {\n" +
-					"\t\t\tgo func() { _, _ = s.replica.Propose(context.WithoutCancel(ctx), proposals...) }()\n\t\t\treturn " +
+				file: "api/internal/host/propose.go",
+				old:  "verdicts, err := h.Replica.Propose(ctx, proposals...)",
+				new: "if view, _, ok := h.Replica.Local(); ok && len(proposals) == 1 {\n\t\tif v := h.DryRun(view, proposals[0]); v.OK() {\n" +
+					"\t\t\tgo func() { _, _ = h.Replica.Propose(context.WithoutCancel(ctx), proposals...) }()\n\t\t\treturn " +
 					"[]fsm.Verdict{v}, nil\n\t\t}\n\t}\n" +
-					"\tverdicts, err := s.replica.Propose(ctx, proposals...)",
+					"\tverdicts, err := h.Replica.Propose(ctx, proposals...)",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("the request was answered with"),
 		},
@@ -423,8 +423,8 @@ func processBugs() []seededBug {
 			mutant: mutant{
 				id: "deposed-leader-serves-reads", breaks: "a deposed leader serves linearizable reads until it learns of its successor",
 				file: "api/server/interceptor.go",
-				old:  "lead := s.replica.Leadership()",
-				new: "lead := s.replica.Leadership()\n\tif view, _, ok := s.replica.Local(); ok && !lead.Leading && lead.Leader == \"\" && " +
+				old:  "lead := s.host.Leadership()",
+				new: "lead := s.host.Leadership()\n\tif view, _, ok := s.replica.Local(); ok && !lead.Leading && lead.Leader == \"\" && " +
 					"view.Meta().Leader == s.config.ID && reads && q.GetRead() != nil {\n" +
 					"\t\tq.GetRead().Consistency = weirv1.Consistency_CONSISTENCY_STALE\n\t\treturn handler(ctx, req)\n\t}",
 			},

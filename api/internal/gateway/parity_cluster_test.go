@@ -12,7 +12,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
@@ -26,12 +25,9 @@ import (
 	"github.com/weir-project/weir/api/internal/apitest"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/source/postgres"
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity/grpctls"
 	"github.com/weir-project/weir/internal/identity/identitytest"
-	"github.com/weir-project/weir/internal/tasks"
 )
 
 // cluster has three servers with TLS, led by s1, and an agent whose tasks succeed unless they name brokenURI. Its changefeed
@@ -63,9 +59,8 @@ func newCluster(t *testing.T) *cluster {
 	c.Log.MustApply(t, &fsm.Goodbye{Node: "retired", Incarnation: c.Log.View().Meta().LastIncarnation})
 	node, _ := c.Log.View().Node("n1")
 	leader := c.ClientWith(client.Config{Addresses: []string{apitest.Address("s1")}, Credentials: grpctls.New(c.ca.Store("n1.agent"), nil)})
-	go (&tasks.Worker{
-		Node: agent(node.Incarnation), Leader: weirv1.NewNodeTasksClient(leader), Run: runTask, Timers: clock.SystemTimers{},
-		Logger: hclog.NewNullLogger(),
+	go (&apitest.Agent{
+		Node: fsm.Facts{Node: node.Name, Incarnation: node.Incarnation}, Leader: weirv1.NewNodeTasksClient(leader), Run: runTask,
 	}).Serve(t.Context())
 	synctest.Wait()
 	return c
@@ -103,12 +98,7 @@ func (membership) TransferLeadership(_ context.Context, id fsm.ServerID) (fsm.Se
 	return id, nil
 }
 
-type agent fsm.Incarnation
-
-func (a agent) Identity() (fsm.NodeName, fsm.Incarnation) { return "n1", fsm.Incarnation(a) }
-func (agent) Authorize(string) error                      { return nil }
-
-func runTask(_ context.Context, task *weirv1.Task, _ postgres.Confirm) (*weirv1.TaskResult, error) {
+func runTask(_ context.Context, task *weirv1.Task, _ func(context.Context) error) (*weirv1.TaskResult, error) {
 	if task.GetSource() == brokenURI || task.GetSink() == brokenURI {
 		return nil, errors.New("connection refused")
 	}

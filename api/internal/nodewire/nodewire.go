@@ -1,5 +1,5 @@
-// Package nodewire converts node session messages to and from weir.v1 protobufs. It contains no protocol logic. One invalid
-// field fails the whole message.
+// Package nodewire converts node session messages to and from weir.v1 protobufs, along with the values that other messages
+// share with them, such as positions and spans. It contains no protocol logic. One invalid field fails the whole message.
 package nodewire
 
 import (
@@ -9,27 +9,10 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/position"
 )
 
 // errEmpty means that a oneof is unset, or holds a field unknown to this version.
 var errEmpty = errors.New("message is empty or of an unknown type")
-
-// FromPosition encodes a position.
-func FromPosition(p fsm.Position) *weirv1.Position { return position.Encode(p) }
-
-// ToPosition decodes a position. Nil sorts before all positions, and a ts without a stage after everything at that ts.
-func ToPosition(p *weirv1.Position) (fsm.Position, error) { return position.Decode(p) }
-
-// FromSpan encodes a span.
-func FromSpan(s fsm.Span) *weirv1.Span {
-	return &weirv1.Span{Start: []byte(s.Start), End: []byte(s.End)}
-}
-
-// ToSpan decodes a span.
-func ToSpan(s *weirv1.Span) fsm.Span {
-	return fsm.Span{Start: string(s.GetStart()), End: string(s.GetEnd())}
-}
 
 // FromStopped encodes a placement and its position.
 func FromStopped(p fsm.PlacementPosition) *weirv1.PlacementPosition {

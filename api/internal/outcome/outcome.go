@@ -72,6 +72,7 @@ const (
 	ReasonTransferFailed    = "TRANSFER_FAILED"
 	ReasonWatchExpired      = "WATCH_EXPIRED"
 	ReasonSessionDuplicate  = "SESSION_DUPLICATE"
+	ReasonStateDiffers      = "STATE_DIFFERS"
 	ReasonDeadline          = "DEADLINE"
 	ReasonInternal          = "INTERNAL"
 )

@@ -12,9 +12,10 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/position"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/connector/feeduri"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -77,9 +78,13 @@ func (c *CreateFlags) request(name, source, sink string) (*weirv1.CreateChangefe
 		Tables: tables.GetTables(), Validation: tables.GetValidation(), Start: tables.GetStart(), StartMode: tables.GetStartMode(),
 		NewTables: map[string]weirv1.NewTables{"add": weirv1.NewTables_NEW_TABLES_ADD, "ignore": weirv1.NewTables_NEW_TABLES_IGNORE}[c.NewTables],
 		Exclude:   c.Exclude, ExistingRows: c.ExistingRows.encode(),
-		SinkFenced: true, // older servers do not infer it
+		SinkFenced: true, // servers of release 40eab12 do not infer it
 	}
-	if field, problem := planning.CheckScope(req); field != "" {
+	creation := feeduri.Creation{
+		Source: source, Sink: sink, NewTables: c.NewTables, Exclude: c.Exclude, HasStart: !position.IsZero(req.GetStart()),
+		ReplacesRows: req.GetExistingRows() == weirv1.ExistingRows_EXISTING_ROWS_REPLACE,
+	}
+	if field, problem := creation.CheckScope(); field != "" {
 		return nil, usage("--%s %s", strings.ReplaceAll(field, "_", "-"), problem)
 	}
 	return req, nil
@@ -102,7 +107,7 @@ func (c *changefeedCreate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	err = x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	err = x.mutatePlanned(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		explain := x.watchBlockers(ctx, req)
 		r, err := weirv1.NewChangefeedsClient(conn).CreateChangefeed(ctx, req)
 		err = explain(err)
@@ -365,21 +370,14 @@ func (c *changefeedUpdate) update(x *call) error {
 		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, Warnings: warnings},
 			"changefeed %s is updated; resume it with: weir changefeed resume %s", c.Name, shellword.Quote(c.Name))
 	}
-	if c.Sink == "" {
+	switch {
+	case c.Sink != "": // only the leader can have a new sink checked, so there is no fallback to this machine
+		return x.mutateAtLevel4(c.Mutation, req, send)
+	case c.Source != "":
+		return x.mutatePlanned(c.Mutation, req, send)
+	default:
 		return x.mutate(c.Mutation, req, send)
 	}
-	// Only the leader can have a new sink checked, so there is no fallback to this machine.
-	return x.mutateAtLevel4(c.Mutation, req, send)
-}
-
-// requireLevel rejects a command that older servers would accept, because they ignore the fields that they do not know.
-func requireLevel(ctx context.Context, api *client.Client, level uint32) error {
-	status, err := api.Status(ctx, false, nil)
-	if err != nil || status.GetLevel() >= level {
-		return err
-	}
-	v := fsm.Verdict{Reason: fsm.FeatureLevel, Facts: fsm.FeatureLevelFacts(status.GetLevel(), level)}
-	return &client.Error{Class: client.Rejected, Reason: v.Code(), Message: v.Sentence()}
 }
 
 type changefeedMigrate struct {
@@ -420,14 +418,15 @@ func (c *changefeedResume) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.ResumeChangefeedRequest{Header: header, Name: c.Name, Force: c.Force, Validate: c.From != ""}
+	mutate := x.mutate
 	if c.From != "" {
 		from, err := fsm.ParsePosition(c.From)
 		if err != nil {
 			return usage("--from: %v", err)
 		}
-		req.From = show.FromPosition(from)
+		req.From, mutate = show.FromPosition(from), x.mutatePlanned
 	}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewChangefeedsClient(conn).ResumeChangefeed(ctx, req)
 		if err != nil {
 			return err

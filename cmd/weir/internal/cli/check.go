@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -10,10 +9,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/slotname"
-	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/tasks"
+	"github.com/weir-project/weir/cmd/weir/internal/tasks"
+	"github.com/weir-project/weir/internal/connector/taskreason"
 )
 
 type changefeedCheck struct {
@@ -142,65 +139,14 @@ func (x *call) noteOtherErrors(req *weirv1.CreateChangefeedRequest, rejection er
 // check runs the preflight check on an agent or, if the cluster cannot, on this machine.
 func (x *call) check(ctx context.Context, api *client.Client, req *weirv1.CheckChangefeedRequest) ([]*weirv1.Problem, error) {
 	problems, err := api.CheckChangefeed(ctx, req)
-	if !cannotInspect(err) && client.Reason(err) != planning.ReasonSourceError { // the latter comes from an agent that is too old
+	// An agent of release 6a412ac reports the unknown task as SOURCE_ERROR.
+	if !cannotInspect(err) && client.Reason(err) != taskreason.SourceError {
 		return problems, err
 	}
 	x.note("weir: checking from this machine, because no agent could run the check")
-	var target planning.Target
-	if create := req.GetCreate(); create != nil {
-		target, err = x.targetOf(ctx, api, &weirv1.CreateChangefeedRequest{Name: cmp.Or(create.GetName(), planning.Unnamed)})
-	} else {
-		target, err = x.targetOf(ctx, api, &weirv1.AddTablesRequest{Changefeed: req.GetName()})
-	}
-	if err != nil {
-		return nil, err
-	}
-	target.Preflight, err = x.preflightOf(ctx, api, target)
-	if err != nil {
-		return nil, err
-	}
-	result, err := runLocally(ctx, planning.CheckTask(req.GetCreate(), target))
-	problems = tasks.ProblemsOf(err)
-	if problems != nil {
+	warnings, err := api.PlanLocally(ctx, req, client.LocalPlanning{Run: runLocally, Read: x.read()})
+	if problems := tasks.ProblemsOf(err); problems != nil {
 		return problems, nil
 	}
-	return result.GetWarnings(), err
-}
-
-// preflightOf collects what the leader would tell an agent about the cluster.
-func (x *call) preflightOf(ctx context.Context, api *client.Client, target planning.Target) (*weirv1.Preflight, error) {
-	facts := &weirv1.Preflight{}
-	nodes, err := api.Nodes(ctx, x.read())
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range nodes {
-		if n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE {
-			facts.Agents++
-		}
-	}
-	feeds, err := api.Changefeeds(ctx, x.read())
-	for _, feed := range feeds {
-		if !fsm.HasSlot(feed.GetSource()) || feed.GetStatus() == weirv1.ChangefeedStatus_CHANGEFEED_STATUS_REMOVING {
-			continue
-		}
-		other := &weirv1.OtherChangefeed{
-			Name: feed.GetName(), Source: feed.GetSource(), Sink: feed.GetSink(), Slot: slotname.Of(target.Cluster, feed.GetName()),
-			Creating: feed.GetStatus() == weirv1.ChangefeedStatus_CHANGEFEED_STATUS_CREATING, Patterns: feed.GetPatterns(),
-		}
-		tables, err := api.Tables(ctx, feed.GetName(), x.read())
-		if err != nil && client.Reason(err) != fsm.UnknownChangefeed.String() {
-			return nil, err
-		}
-		for _, t := range tables {
-			other.Dispatchers += t.GetDispatchers()
-			other.Tables = append(other.Tables, &weirv1.TableRef{Schema: t.GetSchema(), Name: t.GetName()})
-		}
-		if feed.GetName() == target.Changefeed {
-			facts.Dispatchers, facts.Patterns = other.GetDispatchers(), other.GetPatterns()
-		} else {
-			facts.Others = append(facts.Others, other)
-		}
-	}
-	return facts, err
+	return warnings, err
 }

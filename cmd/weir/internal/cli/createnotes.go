@@ -10,15 +10,15 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/position"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/cmd/weir/internal/tasks"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/connector/preflight"
 	"github.com/weir-project/weir/internal/connector/tablepattern"
-	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/shellword"
-	"github.com/weir-project/weir/internal/tasks"
 )
 
 const (
@@ -37,7 +37,7 @@ func abbreviate(items []string, separator string) string {
 // watchBlockers reports the transactions that hold up a request's slot. The returned function stops that, and adds them
 // to an error that is a timeout.
 func (x *call) watchBlockers(ctx context.Context, req *weirv1.CreateChangefeedRequest) (explain func(error) error) {
-	if !planning.NeedsSlot(req) {
+	if !fsm.HasSlot(req.GetSource()) || !position.IsZero(req.GetStart()) {
 		return func(err error) error { return err }
 	}
 	ctx, cancel := context.WithCancel(ctx)

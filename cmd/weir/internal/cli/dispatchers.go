@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/cmd/weir/internal/tasks"
 )
 
 type dispatcherGroup struct {
@@ -39,7 +39,7 @@ func (c *dispatcherList) Run(x *call) error {
 	}
 	filters := &weirv1.ListDispatchersRequest{Changefeed: c.Changefeed, Node: c.Node, Phase: phaseOf(c.Phase)}
 	if c.Table != "" {
-		table := planning.Qualify(c.Table)
+		table := tasks.Qualify(c.Table)
 		filters.Schema, filters.Table = table.GetSchema(), table.GetName()
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {

@@ -1,47 +1,16 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/fsm"
 )
-
-// sendFunc sends a mutation over conn and prints the response. For a repeated command, conn is a [replay].
-type sendFunc func(ctx context.Context, conn grpc.ClientConnInterface) error
-
-// mutate sends a request through do or, with --dry-run, prints the verdict that it would get.
-func (x *call) mutate(m Mutation, req proto.Message, do sendFunc) error {
-	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		if planning.Needed(req) {
-			return x.mutatePlanned(ctx, api, m, req, do)
-		}
-		return x.mutateWith(ctx, api, m, req, do)
-	})
-}
-
-func (x *call) mutateWith(ctx context.Context, api *client.Client, m Mutation, req proto.Message, do sendFunc) error {
-	if !m.DryRun {
-		return x.sent.send(ctx, api, do)
-	}
-	dry, err := dryRun(req)
-	if err != nil {
-		return err
-	}
-	dry.Read, dry.AtIndex = x.read(), m.At
-	r, err := weirv1.NewExplainClient(x.sent.via(api)).DryRun(ctx, dry)
-	if err != nil {
-		return err
-	}
-	return x.printDryRun(r)
-}
 
 // dryRun wraps req in the matching oneof field of a DryRunRequest.
 func dryRun(req proto.Message) (*weirv1.DryRunRequest, error) {
@@ -83,4 +52,16 @@ func (x *call) printDryRun(r *weirv1.DryRunResponse) error {
 		}
 	}
 	return nil
+}
+
+// verdictClass is the class of a rejection. Failures at a source or sink carry theirs as a fact.
+func verdictClass(v *weirv1.Verdict) client.Class {
+	switch class := v.GetFacts()["class"]; {
+	case v.GetReason() == fsm.Malformed.String() || class == client.Invalid.String():
+		return client.Invalid
+	case class == client.Fault.String():
+		return client.Fault
+	default:
+		return client.Rejected
+	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/taskreason"
 	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -51,7 +51,7 @@ func classify(err error) *client.Error {
 	}
 	if e, ok := errors.AsType[*dispatcher.StopError](err); ok {
 		class := client.Invalid
-		if e.Reason == planning.ReasonSlotInUse || e.Reason == fsm.TableExists.String() { // as when an agent reports them
+		if e.Reason == taskreason.SlotInUse || e.Reason == fsm.TableExists.String() { // as when an agent reports them
 			class = client.Rejected
 		}
 		return &client.Error{Class: class, Reason: e.Reason, Message: e.Text, Err: err}

@@ -40,16 +40,6 @@ func parseWeight(weight *uint32) (uint32, error) {
 	}
 }
 
-// mutateAtLevel4 is mutate for a request that older servers would misread, or fail without naming the remedy.
-func (x *call) mutateAtLevel4(m Mutation, req proto.Message, do sendFunc) error {
-	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		if err := requireLevel(ctx, api, fsm.Level4); err != nil {
-			return err
-		}
-		return x.mutateWith(ctx, api, m, req, do)
-	})
-}
-
 type nodeSet struct {
 	Mutation
 

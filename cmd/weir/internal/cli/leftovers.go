@@ -7,10 +7,10 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/tasks"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/connector/feeduri"
 	"github.com/weir-project/weir/internal/shellword"
-	"github.com/weir-project/weir/internal/tasks"
 )
 
 func cleanCommand(changefeed, sink string) string {
@@ -52,7 +52,7 @@ func (x *call) cleanSink(ctx context.Context, changefeed, sink string) error {
 			return err
 		}
 	}
-	_, err = tasks.Run(ctx, planning.CleanTask(status.GetCluster(), changefeed, sink), func(ctx context.Context) error {
+	_, err = tasks.Run(ctx, tasks.CleanTask(status.GetCluster(), changefeed, sink), func(ctx context.Context) error {
 		switch _, err := x.api.Changefeed(ctx, changefeed, nil); {
 		case err == nil:
 			return &client.Error{
@@ -90,7 +90,7 @@ func (x *call) noteLeftovers(name string, feed *weirv1.Changefeed, left *weirv1.
 
 // leftovers is only for notes, so it waits briefly for an unresponsive sink, and returns nothing for JSON output.
 func (x *call) leftovers(ctx context.Context, changefeed, sink string) (*weirv1.Leftovers, error) {
-	if x.asJSON() || !planning.BuiltInSink(sink) {
+	if x.asJSON() || !feeduri.BuiltInSink(sink) {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(x.flags.Timeout/3, 5*time.Second))
@@ -103,6 +103,6 @@ func (x *call) leftovers(ctx context.Context, changefeed, sink string) (*weirv1.
 	if err != nil {
 		return nil, err
 	}
-	result, err := runLocally(ctx, planning.LeftoversTask(status.GetCluster(), changefeed, sink))
+	result, err := runLocally(ctx, tasks.LeftoversTask(status.GetCluster(), changefeed, sink))
 	return result.GetLeftovers(), err
 }

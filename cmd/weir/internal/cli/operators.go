@@ -65,7 +65,11 @@ func (a *admission) prepare(x *call, spec *weirv1.OperatorSpec) (*weirv1.Request
 func (a *admission) send(x *call, header *weirv1.RequestHeader, spec *weirv1.OperatorSpec) error {
 	var admitted *weirv1.Admission
 	req := &weirv1.AdmitOperatorRequest{Header: header, Operator: spec}
-	err := x.mutate(a.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	mutate := x.mutate
+	if len(spec.GetSplitAt()) > 0 { // only the source knows the key's column types
+		mutate = x.mutatePlanned
+	}
+	err := mutate(a.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewOperatorsClient(conn).AdmitOperator(ctx, req)
 		admitted = r.GetAdmission()
 		return err

@@ -94,13 +94,6 @@ func (c *policySet) Run(x *call) error {
 	})
 }
 
-// supportsSetting reports whether the server that returned the policy knows a setting. An older one would ignore it.
-func supportsSetting(policy *weirv1.Policy, name string) bool {
-	m := policy.ProtoReflect()
-	f := m.Descriptor().Fields().ByName(protoreflect.Name(name))
-	return !f.HasPresence() || m.Has(f)
-}
-
 func setPolicy(policy *weirv1.Policy, setting string) error {
 	name, text, given := strings.Cut(setting, "=")
 	m := policy.ProtoReflect()

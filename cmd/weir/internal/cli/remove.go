@@ -10,8 +10,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/taskreason"
 	"github.com/weir-project/weir/internal/health"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 const cleanupPoll = 50 * time.Millisecond
@@ -77,7 +77,7 @@ func (x *call) cleanUp(ctx context.Context, feed *weirv1.Changefeed, agents bool
 		return
 	}
 	left := awaitCleanup(ctx, x.api, feed)
-	if left.GetReason() == planning.ReasonNoAgent && x.dropSlotLocally(ctx, x.api, feed.GetSource(), name) {
+	if left.GetReason() == taskreason.NoAgent && x.dropSlotLocally(ctx, x.api, feed.GetSource(), name) {
 		abandon := &weirv1.RemoveChangefeedRequest{Name: name, KeepSlot: true, ExpectId: feed.GetId()}
 		if _, err := weirv1.NewChangefeedsClient(x.api).RemoveChangefeed(ctx, abandon); err == nil {
 			return

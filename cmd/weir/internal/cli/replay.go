@@ -29,18 +29,6 @@ func (r replay) number(fact string) uint64 {
 	return n
 }
 
-// verdictClass is the class of a rejection. Failures at a source or sink carry theirs as a fact.
-func verdictClass(v *weirv1.Verdict) client.Class {
-	switch class := v.GetFacts()["class"]; {
-	case v.GetReason() == fsm.Malformed.String() || class == client.Invalid.String():
-		return client.Invalid
-	case class == client.Fault.String():
-		return client.Fault
-	default:
-		return client.Rejected
-	}
-}
-
 // err is the stored rejection, as the server would report it.
 func (r replay) err() error {
 	v, h := r.first.GetVerdict(), r.first.GetHeader()

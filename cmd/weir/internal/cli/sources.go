@@ -9,9 +9,9 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/cmd/weir/internal/tasks"
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 type sourceGroup struct {
@@ -151,7 +151,7 @@ func (c *sourceSlots) drop(ctx context.Context, x *call, api *client.Client) err
 			_, err := sources.DropSlot(ctx, &weirv1.DropSlotRequest{Source: c.Source, Slot: name, Force: i < len(c.Drop)})
 			return err
 		}, func() error {
-			_, err := runLocally(ctx, planning.DropTask(c.Source, name))
+			_, err := runLocally(ctx, tasks.DropTask(c.Source, name))
 			return err
 		}); err != nil {
 			return err

@@ -11,9 +11,9 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/cmd/weir/internal/tasks"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/connector/tablepattern"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 type tableGroup struct {
@@ -58,7 +58,7 @@ func (c *tableAdd) Run(x *call) error {
 			return err
 		}
 	}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutatePlanned(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewTablesClient(conn).AddTables(ctx, req)
 		if err != nil {
 			return err
@@ -102,7 +102,7 @@ func (c *tableCopy) Run(x *call) error {
 func tableRefs(names []string) []*weirv1.TableRef {
 	refs := make([]*weirv1.TableRef, len(names))
 	for i, name := range names {
-		refs[i] = planning.Qualify(name)
+		refs[i] = tasks.Qualify(name)
 	}
 	return refs
 }

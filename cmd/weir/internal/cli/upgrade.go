@@ -2,15 +2,12 @@ package cli
 
 import (
 	"context"
-	"fmt"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
 )
 
 // clusterUpgrade has no --dry-run: cluster status says whether an upgrade is available.
@@ -36,19 +33,4 @@ func (c *clusterUpgrade) Run(x *call) error {
 		}
 		return x.printDone(r.GetHeader(), Done{}, "the cluster is at feature level %d", r.GetLevel())
 	})
-}
-
-// outdatedServer builds the rejection that a server too old to know UpgradeCluster cannot send.
-func outdatedServer(ctx context.Context, api *client.Client, cause error) error {
-	s, err := api.Status(ctx, false, nil)
-	if err != nil {
-		return err
-	}
-	for _, m := range s.GetMembers() {
-		if m.GetVoter() && m.GetHighestLevel() < fsm.HighestLevel {
-			return &client.Error{Class: client.Rejected, Reason: fsm.FeatureLevel.String(), Message: fmt.Sprintf(
-				"server %s has not announced feature level %d; upgrade every server first", m.GetId(), fsm.HighestLevel)}
-		}
-	}
-	return cause
 }

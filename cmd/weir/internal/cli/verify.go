@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/connector/taskreason"
 	"github.com/weir-project/weir/internal/health"
-	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -108,7 +108,7 @@ func (c *changefeedVerify) outcome(r *show.Verification) error {
 		return &client.Error{Class: client.Rejected, Reason: health.ReasonDiffers, Message: fmt.Sprintf(
 			"the sink differs from the source in %s; %s", count(int(r.Different), "table"), remedy)}
 	case r.NotCompared > 0:
-		return &client.Error{Class: client.Fault, Reason: planning.ReasonIncomplete, Message: fmt.Sprintf(
+		return &client.Error{Class: client.Fault, Reason: taskreason.Incomplete, Message: fmt.Sprintf(
 			"no difference was found, but %s could not be compared completely", count(int(r.NotCompared), "table"))}
 	default:
 		return nil

@@ -11,12 +11,13 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/tasks"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/feeduri"
 	"github.com/weir-project/weir/internal/connector/slotname"
-	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/connector/taskreason"
 	"github.com/weir-project/weir/internal/shellword"
-	"github.com/weir-project/weir/internal/tasks"
 )
 
 const (
@@ -86,7 +87,7 @@ func (p *footprint) record(feeds []*weirv1.Changefeed) {
 			p.slots = append(p.slots, slot)
 		}
 		hasRun, deletedAnyway := feed.GetRun() > 0, strings.Contains(claim.uri, p.dir)
-		if hasRun && !deletedAnyway && planning.BuiltInSink(claim.uri) && !slices.Contains(p.claims, claim) {
+		if hasRun && !deletedAnyway && feeduri.BuiltInSink(claim.uri) && !slices.Contains(p.claims, claim) {
 			p.claims = append(p.claims, claim)
 		}
 	}
@@ -105,16 +106,16 @@ func (p *footprint) cleanups() (all []cleanup) {
 	for _, slot := range p.slots {
 		name := slotname.Of(p.cluster, slot.changefeed)
 		all = append(all, cleanup{
-			object: fmt.Sprintf("replication slot and publication %s at %s", name, slot.uri), task: planning.DropTask(slot.uri, name),
+			object: fmt.Sprintf("replication slot and publication %s at %s", name, slot.uri), task: tasks.DropTask(slot.uri, name),
 			needs: "the slot retains WAL until an administrator runs",
 			command: fmt.Sprintf(`psql %s -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '%s'" `+
-				`-c "DROP PUBLICATION IF EXISTS %[2]s"`, shellword.Quote(planning.ConnectionOf(slot.uri)), name),
+				`-c "DROP PUBLICATION IF EXISTS %[2]s"`, shellword.Quote(feeduri.ConnectionOf(slot.uri)), name),
 		})
 	}
 	for _, claim := range p.claims {
 		all = append(all, cleanup{
 			object: fmt.Sprintf("metadata of changefeed %s at %s", claim.changefeed, claim.uri),
-			task:   planning.CleanTask(p.cluster, claim.changefeed, claim.uri), needs: "before another cluster can write those tables, run with that cluster",
+			task:   tasks.CleanTask(p.cluster, claim.changefeed, claim.uri), needs: "before another cluster can write those tables, run with that cluster",
 			command: fmt.Sprintf("weir sink release %s --cluster %s --changefeed %s --force",
 				shellword.Quote(claim.uri), p.cluster, shellword.Quote(claim.changefeed)),
 		})
@@ -166,7 +167,7 @@ func (p *footprint) abandon(out *screen, why error) {
 
 func (c *cleanup) run(ctx context.Context) error {
 	_, err := tasks.Run(ctx, c.task, func(context.Context) error { return nil })
-	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok && stop.Reason == planning.ReasonInvalidSource {
+	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok && stop.Reason == taskreason.InvalidSource {
 		return nil // the database no longer exists, and PostgreSQL drops slots with their database
 	}
 	return err

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/connector/feeduri"
 )
 
 // NewTables has the patterns of the tables that join a changefeed when they are created. Include is empty if none does.
@@ -15,7 +15,7 @@ type NewTables struct {
 
 // NewTablesOf combines a changefeed's patterns with the options of its source URI.
 func NewTablesOf(c *weirv1.Changefeed) *NewTables {
-	include, exclude := planning.DescribeNewTables(c.GetSource(), c.GetPatterns())
+	include, exclude := feeduri.DescribeNewTables(c.GetSource(), c.GetPatterns())
 	return &NewTables{Include: append([]string{}, include...), Exclude: append([]string{}, exclude...)}
 }
 

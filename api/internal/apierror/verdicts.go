@@ -1,0 +1,106 @@
+package apierror
+
+import (
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/taskreason"
+	"github.com/weir-project/weir/internal/health"
+)
+
+// RejectedError wraps the verdict of a rejected request, which changed nothing.
+type RejectedError struct {
+	Verdict fsm.Verdict
+	// TimeLeft is the suggested retry delay, or zero if unknown. For NODE_LIVE it is the live incarnation's remaining lease;
+	// for EXIT_TOO_RECENT, how long the exited process's in-flight writes may still take effect.
+	TimeLeft time.Duration
+}
+
+// Error returns the verdict's message.
+func (e *RejectedError) Error() string {
+	text := e.Verdict.Sentence()
+	if at, _ := e.Verdict.Facts.RejectedItem(); e.Verdict.Reason == fsm.ItemRefused && at < uint64(len(e.Verdict.Items)) {
+		_, cause := e.Verdict.ItemOutcome(int(at))
+		text += ": " + cause
+	}
+	if e.TimeLeft > 0 && e.Verdict.Reason == fsm.NodeLive {
+		text += "; its lease expires in at most " + e.TimeLeft.Round(time.Millisecond).String()
+	}
+	return text
+}
+
+// RejectedAt returns a rejection based on the state at index, typically for an object that does not exist.
+func RejectedAt(reason fsm.Reason, facts fsm.Facts, index uint64) error {
+	return &RejectedError{Verdict: fsm.Verdict{Reason: reason, Facts: facts, Index: index}}
+}
+
+// Classify returns a verdict's status code and class. Most failures at a source or sink mean an invalid request.
+func Classify(v fsm.Verdict) (codes.Code, outcome.Class) {
+	switch v.Code() {
+	case taskreason.NoAgent, taskreason.SlotInUse, taskreason.NotComparable, health.ReasonTableSkipped:
+		return codes.FailedPrecondition, outcome.Rejected
+	case taskreason.SourceError, taskreason.Incomplete:
+		return codes.FailedPrecondition, outcome.Fault
+	}
+	// A job may reject a request for one of the state machine's reasons, with a message of its own.
+	for _, reason := range []fsm.Reason{fsm.ChangefeedNotPaused, fsm.ChangefeedExists, fsm.TableExists} {
+		if v.Code() == reason.String() {
+			v.Reason = reason
+		}
+	}
+	return reasonCode(v.Reason), ReasonClass(v.Reason)
+}
+
+// reasonCode maps a verdict's reason to a gRPC code.
+func reasonCode(r fsm.Reason) codes.Code {
+	switch r {
+	case fsm.Accepted, fsm.ReportCounted, fsm.ReportInert, fsm.BarrierPass, fsm.BarrierRetry, fsm.BarrierForget,
+		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch: // never the rejection of a command
+		return codes.OK
+	case fsm.OperatorExists, fsm.AlreadyOwned, fsm.ChangefeedExists, fsm.TableExists, fsm.NodeLive,
+		fsm.AlreadyBootstrapped, fsm.RequestIDReused, fsm.ServerExists:
+		return codes.AlreadyExists
+	case fsm.StaleTerm, fsm.EpochMismatch, fsm.NotOwner, fsm.StaleIncarnation, fsm.StaleExpire, fsm.ReportStale,
+		fsm.StaleCheckpoint, fsm.CheckpointTooFar, fsm.StalePermission:
+		return codes.Aborted
+	case fsm.UnknownNode, fsm.UnknownChangefeed, fsm.UnknownTable, fsm.UnknownDispatcher, fsm.NoSuchOperator,
+		fsm.NodeExpired, fsm.UnknownBarrier, fsm.UnknownServer, fsm.NotRevoked:
+		return codes.NotFound
+	case fsm.CertRevoked:
+		return codes.PermissionDenied
+	case fsm.LimitReached:
+		return codes.ResourceExhausted
+	case fsm.Malformed:
+		return codes.InvalidArgument
+	case fsm.FeatureLevel, fsm.NotBootstrapped, fsm.RequestTooOld, fsm.RequestTooNew, fsm.NodeFenced,
+		fsm.ChangefeedPaused, fsm.ChangefeedNotPaused, fsm.ChangefeedRemoving, fsm.SameNode, fsm.RangeRemoving,
+		fsm.OperatorFinished, fsm.NotCancellable, fsm.NodeDraining, fsm.NodeNotDraining, fsm.NotDrained,
+		fsm.ChangefeedFailed, fsm.ChangefeedStopping, fsm.StartTooOld, fsm.NotRunning, fsm.SpansDoNotTile,
+		fsm.NotAdjacent, fsm.OtherChangefeed, fsm.TriggerDispatcher, fsm.BarrierWriting, fsm.ItemRefused,
+		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved,
+		fsm.RevocationUnsafe, fsm.DispatcherPinned, fsm.LabelsMissing:
+		return codes.FailedPrecondition
+	default:
+		return codes.Internal
+	}
+}
+
+// ReasonClass maps a verdict's reason to a class. Transient rejections are not cached, so they count as NotProposed.
+func ReasonClass(r fsm.Reason) outcome.Class {
+	switch r { //nolint:exhaustive // all other reasons are rejections
+	case fsm.StaleTerm, fsm.NotBootstrapped:
+		return outcome.NotProposed
+	case fsm.Malformed:
+		return outcome.Invalid
+	default:
+		return outcome.Rejected
+	}
+}
+
+// UnknownDispatcher rejects a request for a dispatcher that the view does not have.
+func UnknownDispatcher(view *fsm.View, id uint64) error {
+	return RejectedAt(fsm.UnknownDispatcher, fsm.Facts{Dispatcher: fsm.DispatcherID(id)}, view.Meta().Index)
+}

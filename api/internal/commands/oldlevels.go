@@ -1,0 +1,78 @@
+package commands
+
+import (
+	"slices"
+
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// A cluster below the highest feature level may contain servers of an earlier release: 40eab12 supports level 1, and 6a412ac
+// levels up to 3. This file keeps commands that they cannot decode out of the log, and performs the checks that their Apply lacks.
+
+// requireLevel4 must pass before a command of level 4 is proposed. A server of an earlier release would stop at that entry.
+func requireLevel4(view *fsm.View) error {
+	if level := view.RequireLevel(fsm.Level4); !level.OK() {
+		return &apierror.RejectedError{Verdict: level}
+	}
+	return nil
+}
+
+// scopeToStore drops a request's table patterns below level 4. The patterns then select only the tables that exist now.
+func scopeToStore(view *fsm.View, patterns *weirv1.TablePatterns) fsm.Scope {
+	if !view.RequireLevel(fsm.Level4).OK() {
+		return fsm.Scope{}
+	}
+	return nodewire.ToScope(patterns)
+}
+
+// checkedResume converts a request to resume a changefeed. At level 1, Apply accepts a rewind across a schema change, so the
+// check is made here. A retry skips it, so that it gets its cached verdict.
+func checkedResume(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
+	command, err := resumeChangefeed(req)
+	resume, ok := command.(*fsm.ResumeChangefeed)
+	_, repeated := view.Request(fsm.RequestID(req.GetHeader().GetRequestId()))
+	if !ok || repeated || view.Meta().Level >= fsm.Level2 {
+		return command, err
+	}
+	if v := view.CheckRewind(resume); !v.OK() {
+		v.Index = view.Meta().Index
+		return nil, &apierror.RejectedError{Verdict: v}
+	}
+	return command, nil
+}
+
+// updatePolicyBelowLevel4 leaves out the settings that the cluster's level lacks, because a server of an earlier release
+// would reject their names. Such a setting is zero, so a request may name it only to set it to zero.
+func updatePolicyBelowLevel4(view *fsm.View, settings []fsm.PolicySetting) (fsm.Command, error) {
+	if slices.ContainsFunc(settings, func(s fsm.PolicySetting) bool { return isSchedulingSetting(s) && s.Value != 0 }) {
+		return nil, requireLevel4(view)
+	}
+	settings = slices.DeleteFunc(settings, isSchedulingSetting)
+	if view.Meta().Level < fsm.Level3 { // see SetsSpanPolicy for the other values
+		settings = slices.DeleteFunc(settings, func(s fsm.PolicySetting) bool { return isSpanSetting(s) && s.Value == 0 })
+	}
+	update := &fsm.UpdatePolicy{Settings: settings}
+	if view.Meta().Level >= fsm.Level2 {
+		return update, nil
+	}
+	return update.Merge(view.Meta().Policy) // level 1 can only replace the whole policy
+}
+
+// SetsSpanPolicy reports whether the command gives a field of fsm.SpanPolicy a value other than zero, which needs level 3.
+func SetsSpanPolicy(command fsm.Command) bool {
+	switch c := command.(type) {
+	case *fsm.SetPolicy:
+		return c.Policy.Spans != fsm.SpanPolicy{}
+	case *fsm.UpdatePolicy:
+		return slices.ContainsFunc(c.Settings, func(s fsm.PolicySetting) bool { return isSpanSetting(s) && s.Value != 0 })
+	default:
+		return false
+	}
+}
+
+func isSpanSetting(s fsm.PolicySetting) bool {
+	return s.Name == "split_rows_per_second" || s.Name == "merge_rows_per_second" || s.Name == "load_window_ms"
+}

@@ -1,0 +1,60 @@
+package commands
+
+import (
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/labels"
+)
+
+func configureNode(view *fsm.View, req *weirv1.ConfigureNodeRequest) (fsm.Command, error) {
+	set, err := labels.FromMap(req.GetSetLabels())
+	if err != nil {
+		return nil, apierror.Malformed("set_labels", "is invalid: "+err.Error())
+	}
+	return &fsm.ConfigureNode{
+		Node: fsm.NodeName(req.GetName()), SetLabels: set, RemoveLabels: req.GetRemoveLabels(), Weight: req.GetWeight(),
+	}, requireLevel4(view)
+}
+
+func setPlacement(view *fsm.View, req *weirv1.SetPlacementRulesRequest) (fsm.Command, error) {
+	rules, err := placementRules(view, "rules", req.GetRules())
+	if err != nil {
+		return nil, err
+	}
+	return &fsm.SetPlacement{Changefeed: req.GetChangefeed(), Rules: rules}, requireLevel4(view)
+}
+
+// placementRules decodes the rules in a request's field.
+func placementRules(view *fsm.View, field string, r *weirv1.PlacementRules) (fsm.PlacementRules, error) {
+	required, err := labels.FromMap(r.GetRequire())
+	if err == nil && r.GetSpreadBy() != "" {
+		err = fsm.CheckLabelKey(r.GetSpreadBy())
+	}
+	rules := fsm.PlacementRules{Require: required, SpreadBy: r.GetSpreadBy()}
+	switch {
+	case err != nil:
+		return rules, apierror.Malformed(field, "is invalid: "+err.Error())
+	case rules == fsm.PlacementRules{}:
+		return rules, nil
+	default:
+		return rules, requireLevel4(view)
+	}
+}
+
+func registerNode(view *fsm.View, req *weirv1.RegisterRequest) (fsm.Command, error) {
+	command, err := nodewire.ToRegisterNode(req)
+	if err != nil {
+		return nil, apierror.Malformed("clock_class", err.Error())
+	}
+	declared, err := labels.FromMap(req.GetLabels())
+	if err != nil {
+		return nil, apierror.Malformed("labels", "is invalid: "+err.Error())
+	}
+	command.Declared = fsm.NodeSettings{Labels: declared, Weight: req.GetWeight()}
+	if command.Declared == (fsm.NodeSettings{}) {
+		return command, nil
+	}
+	return command, requireLevel4(view)
+}

@@ -1,0 +1,58 @@
+package nodewire
+
+import (
+	"fmt"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// FromPosition returns the API's form of a position.
+func FromPosition(p fsm.Position) *weirv1.Position {
+	return &weirv1.Position{Ts: p.TS, Stage: weirv1.Stage_STAGE_NONE + weirv1.Stage(p.Stage)}
+}
+
+// ToPosition reads a position. Without a stage it lies after everything at its ts, or before everything if the ts is 0.
+func ToPosition(p *weirv1.Position) (fsm.Position, error) {
+	switch stage := p.GetStage(); {
+	case stage == weirv1.Stage_STAGE_UNSPECIFIED && p.GetTs() == 0:
+		return fsm.Position{}, nil
+	case stage == weirv1.Stage_STAGE_UNSPECIFIED:
+		return fsm.At(p.GetTs()), nil
+	case stage < 0 || stage > weirv1.Stage_STAGE_SYNC_POINT:
+		return fsm.Position{}, fmt.Errorf("position has the unknown stage %d", stage)
+	default:
+		return fsm.Position{TS: p.GetTs(), Stage: fsm.Stage(stage - weirv1.Stage_STAGE_NONE)}, nil
+	}
+}
+
+// IsZeroPosition reports whether a position is unset or the very beginning.
+func IsZeroPosition(p *weirv1.Position) bool {
+	at, err := ToPosition(p)
+	return err == nil && at == fsm.Position{}
+}
+
+// FromSpan encodes a span.
+func FromSpan(s fsm.Span) *weirv1.Span {
+	return &weirv1.Span{Start: []byte(s.Start), End: []byte(s.End)}
+}
+
+// ToSpan decodes a span.
+func ToSpan(s *weirv1.Span) fsm.Span {
+	return fsm.Span{Start: string(s.GetStart()), End: string(s.GetEnd())}
+}
+
+// FromScope encodes a changefeed's table patterns. It returns nil if there are none.
+func FromScope(scope fsm.Scope) *weirv1.TablePatterns {
+	if scope == (fsm.Scope{}) {
+		return nil
+	}
+	return &weirv1.TablePatterns{Include: scope.Include.All(), Exclude: scope.Exclude.All()}
+}
+
+// ToScope decodes a changefeed's table patterns.
+func ToScope(p *weirv1.TablePatterns) (scope fsm.Scope) {
+	scope.Include = scope.Include.With(p.GetInclude()...)
+	scope.Exclude = scope.Exclude.With(p.GetExclude()...)
+	return scope
+}

@@ -1,0 +1,237 @@
+package watch
+
+import (
+	"cmp"
+	"iter"
+	"reflect"
+	"slices"
+
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// subject holds what a ChangeFilter tests.
+type subject struct {
+	kind        weirv1.ObjectKind
+	changefeed  string
+	nodes       []fsm.NodeName
+	dispatchers []fsm.DispatcherID
+	operators   [2]fsm.OpID
+	// watermarkOnly marks a change that only advances a changefeed's watermark.
+	watermarkOnly bool
+}
+
+func (s *subject) matches(f *weirv1.ChangeFilter) bool {
+	return (!s.watermarkOnly || f.GetWatermarks()) &&
+		(len(f.GetKinds()) == 0 || slices.Contains(f.GetKinds(), s.kind)) &&
+		(f.GetChangefeed() == "" || f.GetChangefeed() == s.changefeed) &&
+		(f.GetNode() == "" || slices.Contains(s.nodes, fsm.NodeName(f.GetNode()))) &&
+		(f.GetDispatcher() == 0 || slices.Contains(s.dispatchers, fsm.DispatcherID(f.GetDispatcher()))) &&
+		(f.GetOperator() == 0 || slices.Contains(s.operators[:], fsm.OpID(f.GetOperator())))
+}
+
+// CheckFilter rejects a malformed filter.
+func CheckFilter(f *weirv1.ChangeFilter) error {
+	if len(f.GetKinds()) > int(weirv1.ObjectKind_OBJECT_KIND_BARRIER) {
+		return apierror.Malformed("filter.kinds", "has more elements than there are kinds")
+	}
+	for _, kind := range f.GetKinds() {
+		if kind <= 0 || kind > weirv1.ObjectKind_OBJECT_KIND_BARRIER {
+			return apierror.Malformed("filter.kinds", "has a kind that is not known")
+		}
+	}
+	const longest = 1024 // far above any valid name; a watch holds its request in memory
+	if len(f.GetChangefeed()) > longest || len(f.GetNode()) > longest {
+		return apierror.Malformed("filter", "has a name of more than 1,024 bytes")
+	}
+	return nil
+}
+
+// change is a change whose message has not been built yet, because a filter may discard it.
+type change struct {
+	subject
+	typ   weirv1.ChangeType
+	build func(*weirv1.Change)
+}
+
+func (c *change) message(index uint64) *weirv1.Change {
+	out := &weirv1.Change{Index: index, Type: c.typ}
+	c.build(out)
+	return out
+}
+
+// changesOf yields the changes between two states in the order of the API.
+func changesOf(d fsm.Diff) iter.Seq[*change] {
+	return func(yield func(*change) bool) {
+		_ = memberChanges(d, yield) && nodeChanges(d, yield) && changefeedChanges(d, yield) && dispatcherChanges(d, yield) &&
+			operatorChanges(d, yield) && barrierChanges(d, yield)
+	}
+}
+
+// latest returns the type of a change, the row's last state, and the view that holds it.
+func latest[R any](d fsm.Diff, delta *fsm.Delta[R]) (weirv1.ChangeType, R, *fsm.View) {
+	switch {
+	case !delta.Exists:
+		return weirv1.ChangeType_CHANGE_TYPE_DELETED, delta.Before, d.Before
+	case !delta.Existed:
+		return weirv1.ChangeType_CHANGE_TYPE_CREATED, delta.After, d.After
+	default:
+		return weirv1.ChangeType_CHANGE_TYPE_UPDATED, delta.After, d.After
+	}
+}
+
+// memberChanges also reports a new leader, which is recorded outside the servers' rows.
+func memberChanges(d fsm.Diff, yield func(*change) bool) bool {
+	var ids []fsm.ServerID
+	for delta := range d.Servers() {
+		ids = append(ids, cmp.Or(delta.After.ID, delta.Before.ID))
+	}
+	if was, is := d.Before.Meta().Leader, d.After.Meta().Leader; was != is {
+		ids = append(ids, was, is)
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		var delta fsm.Delta[fsm.Server]
+		delta.Before, delta.Existed = d.Before.Server(id)
+		delta.After, delta.Exists = d.After.Server(id)
+		delta.Existed, delta.Exists = delta.Existed && !delta.Before.Removed, delta.Exists && !delta.After.Removed
+		if !delta.Existed && !delta.Exists {
+			continue
+		}
+		typ, row, view := latest(d, &delta)
+		if !yield(&change{subject{kind: weirv1.ObjectKind_OBJECT_KIND_MEMBER}, typ, func(c *weirv1.Change) {
+			c.Object = &weirv1.Change_Member{Member: &weirv1.MemberRecord{
+				Id: string(id), Address: row.Address, RaftAddress: row.RaftAddress, HighestLevel: row.HighestLevel,
+				Leader: view.Meta().Leader == id, Leaving: row.Leaving,
+			}}
+		}}) {
+			return false
+		}
+	}
+	return true
+}
+
+func nodeChanges(d fsm.Diff, yield func(*change) bool) bool {
+	for delta := range d.Nodes() {
+		renewed := delta.Before
+		renewed.LastTick = delta.After.LastTick
+		if renewed == delta.After {
+			continue
+		}
+		typ, row, view := latest(d, &delta)
+		about := subject{kind: weirv1.ObjectKind_OBJECT_KIND_NODE, nodes: []fsm.NodeName{row.Name}}
+		if !yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Node{Node: render.Node(view, row)} }}) {
+			return false
+		}
+	}
+	return true
+}
+
+func changefeedChanges(d fsm.Diff, yield func(*change) bool) bool {
+	for delta := range d.Changefeeds() {
+		advanced := delta.Before
+		advanced.Watermark, advanced.WatermarkAt = delta.After.Watermark, delta.After.WatermarkAt
+		typ, row, _ := latest(d, &delta)
+		about := subject{
+			kind: weirv1.ObjectKind_OBJECT_KIND_CHANGEFEED, changefeed: row.Name, watermarkOnly: reflect.DeepEqual(advanced, delta.After),
+		}
+		if !yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Changefeed{Changefeed: render.Changefeed(row)} }}) {
+			return false
+		}
+	}
+	return true
+}
+
+func dispatcherChanges(d fsm.Diff, yield func(*change) bool) bool {
+	for delta := range dispatcherDeltas(d) {
+		typ, row, view := latest(d, &delta)
+		table, _ := view.Table(row.Table)
+		feed, _ := view.ChangefeedByID(table.Changefeed)
+		was, _ := d.Before.NodeOf(delta.Before.Incarnation)
+		is, _ := d.After.NodeOf(delta.After.Incarnation)
+		about := subject{
+			kind: weirv1.ObjectKind_OBJECT_KIND_DISPATCHER, changefeed: feed.Name, nodes: []fsm.NodeName{was.Name, is.Name},
+			dispatchers: []fsm.DispatcherID{row.ID}, operators: [2]fsm.OpID{delta.Before.Slot, delta.After.Slot},
+		}
+		previous := string(was.Name)
+		if !yield(&change{about, typ, func(c *weirv1.Change) {
+			c.Object, c.PreviousNode = &weirv1.Change_Dispatcher{Dispatcher: render.Dispatcher(view, row)}, previous
+		}}) {
+			return false
+		}
+	}
+	return true
+}
+
+// dispatcherDeltas yields the changed dispatchers, and then those of which only the pin has changed. A pin is a row of its own in
+// the state, but a field of the dispatcher in the API.
+func dispatcherDeltas(d fsm.Diff) iter.Seq[fsm.Delta[fsm.Dispatcher]] {
+	return func(yield func(fsm.Delta[fsm.Dispatcher]) bool) {
+		for delta := range d.Dispatchers() {
+			if !yield(delta) {
+				return
+			}
+		}
+		for id := range d.Pins() {
+			before, _ := d.Before.Dispatcher(id)
+			after, _ := d.After.Dispatcher(id)
+			if before == after && !yield(fsm.Delta[fsm.Dispatcher]{Before: before, After: after, Existed: true, Exists: true}) {
+				return
+			}
+		}
+	}
+}
+
+// lifecycle yields the changes to operators or barriers. The state keeps those in two tables: the active rows, and records
+// of ended rows. The API has one object, which is deleted when it ends. So a new record counts as the deletion, because it
+// has the result. An active row that disappears without a record is a deletion too, and the eviction of a record is no
+// change at all.
+func lifecycle[R any, K comparable](
+	d fsm.Diff, active, records iter.Seq[fsm.Delta[R]], key func(*R) K, yield func(weirv1.ChangeType, R, *fsm.View) bool,
+) bool {
+	ended := map[K]bool{}
+	for delta := range records {
+		if !delta.Exists {
+			continue
+		}
+		ended[key(&delta.After)] = true
+		if !yield(weirv1.ChangeType_CHANGE_TYPE_DELETED, delta.After, d.After) {
+			return false
+		}
+	}
+	for delta := range active {
+		if (delta.Exists || !ended[key(&delta.Before)]) && !yield(latest(d, &delta)) {
+			return false
+		}
+	}
+	return true
+}
+
+func operatorChanges(d fsm.Diff, yield func(*change) bool) bool {
+	key := func(op *fsm.Operator) fsm.OpID { return op.ID }
+	return lifecycle(d, d.Operators(), d.FinishedOperators(), key, func(typ weirv1.ChangeType, op fsm.Operator, view *fsm.View) bool {
+		about := subject{
+			kind: weirv1.ObjectKind_OBJECT_KIND_OPERATOR, changefeed: op.Changefeed, nodes: []fsm.NodeName{op.From, op.To},
+			dispatchers: slices.Concat([]fsm.DispatcherID{op.Dispatcher}, op.Sources, op.Made), operators: [2]fsm.OpID{op.ID},
+		}
+		for _, target := range op.Targets {
+			about.nodes = append(about.nodes, target.Node)
+		}
+		return yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Operator{Operator: render.Operator(view, op)} }})
+	})
+}
+
+func barrierChanges(d fsm.Diff, yield func(*change) bool) bool {
+	key := func(b *fsm.Barrier) fsm.BarrierKey { return b.Key }
+	return lifecycle(d, d.Barriers(), d.BarrierRecords(), key, func(typ weirv1.ChangeType, b fsm.Barrier, view *fsm.View) bool {
+		feed, ok := view.ChangefeedByID(b.Key.Changefeed)
+		if !ok { // the entry removed the changefeed too
+			view = d.Before
+			feed, _ = view.ChangefeedByID(b.Key.Changefeed)
+		}
+		about := subject{kind: weirv1.ObjectKind_OBJECT_KIND_BARRIER, changefeed: feed.Name}
+		return yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Barrier{Barrier: render.Barrier(view, b)} }})
+	})
+}

@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+)
+
+// sendFunc sends a mutation over conn and prints the response. For a repeated command, conn is a [replay].
+type sendFunc func(ctx context.Context, conn grpc.ClientConnInterface) error
+
+// mutate sends a request through do or, with --dry-run, prints the verdict that it would get.
+func (x *call) mutate(m Mutation, req proto.Message, do sendFunc) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error { return x.mutateWith(ctx, api, m, req, do) })
+}
+
+// mutatePlanned is mutate for a request that has to be planned at its source or sink. The cluster does that if it can.
+func (x *call) mutatePlanned(m Mutation, req proto.Message, do sendFunc) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		if x.sent.repeated() {
+			return x.mutateWith(ctx, api, m, req, do)
+		}
+		agents, err := agentsRunTasks(ctx, api, x.read())
+		if err != nil {
+			return err
+		}
+		if agents && (!m.DryRun || !x.flags.Stale) { // only the leader reaches agents
+			err = x.checkFirst(ctx, api, m, req)
+			if err == nil {
+				err = x.mutateWith(ctx, api, m, req, do)
+			}
+			if !needsFallback(err) {
+				return err
+			}
+			x.noAgent = classify(err).Message
+		}
+		return x.planLocally(ctx, api, m, req, agents, do)
+	})
+}
+
+// checkFirst makes a dry run of a request whose id the user chose, and returns a failure at the source or sink. The real
+// request would store that failure as its verdict, and the user could not repeat the command with the same id after fixing a
+// table name.
+func (x *call) checkFirst(ctx context.Context, api *client.Client, m Mutation, req proto.Message) error {
+	if m.DryRun || x.sent.bound || x.sent.decided() {
+		return nil
+	}
+	dry, err := dryRun(req)
+	if err != nil {
+		return err
+	}
+	resp, err := api.DryRun(ctx, dry)
+	if v := resp.GetVerdict(); v.GetFacts()["class"] != "" {
+		return &client.Error{
+			Class: verdictClass(v), Reason: v.GetReason(), Message: v.GetMessage(), Facts: map[string]string{"node": v.GetFacts()["node"]},
+		}
+	}
+	return err
+}
+
+func (x *call) mutateWith(ctx context.Context, api *client.Client, m Mutation, req proto.Message, do sendFunc) error {
+	if !m.DryRun {
+		return x.sent.send(ctx, api, do)
+	}
+	dry, err := dryRun(req)
+	if err != nil {
+		return err
+	}
+	dry.Read, dry.AtIndex = x.read(), m.At
+	r, err := weirv1.NewExplainClient(x.sent.via(api)).DryRun(ctx, dry)
+	if err != nil {
+		return err
+	}
+	return x.printDryRun(r)
+}

@@ -1,0 +1,58 @@
+package feeduri
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// A changefeed's scope decides which tables join it when they are created at the source. One part of the scope is stored in
+// the changefeed, as patterns. The other part is stored in these options of a PostgreSQL source URI, where the agents read it.
+const optionNewTables, optionExclude = "new_tables", "exclude"
+
+// Patterns are the table patterns that a changefeed stores. The API's message implements the interface, even if it is nil.
+type Patterns interface {
+	GetInclude() []string
+	GetExclude() []string
+}
+
+// AcceptsNewTables reports whether tables that are created at a PostgreSQL source may join its changefeed.
+func AcceptsNewTables(source string) bool { return optionsOf(source).Get(optionNewTables) != "ignore" }
+
+// ExcludesTables reports whether a source URI has patterns of tables to leave out.
+func ExcludesTables(source string) bool { return optionsOf(source).Has(optionExclude) }
+
+// WouldJoin reports whether a table that is created at a PostgreSQL source may join its changefeed.
+func WouldJoin(source string, patterns Patterns, table fsm.TableRef) bool {
+	feed := fsm.Changefeed{Source: source}
+	feed.Scope.Include = feed.Scope.Include.With(patterns.GetInclude()...)
+	feed.Scope.Exclude = feed.Scope.Exclude.With(patterns.GetExclude()...)
+	return feed.Joins(table)
+}
+
+// DescribeNewTables returns the patterns that a table must match, and must not match, to join a changefeed when it is
+// created at the source. Both are empty if no table joins.
+func DescribeNewTables(source string, patterns Patterns) (include, exclude []string) {
+	options := optionsOf(source)
+	announced, _ := strconv.ParseBool(cmp.Or(options.Get("ddl"), "true")) // only the event triggers announce new tables
+	if !AcceptsNewTables(source) || (fsm.HasSlot(source) && !announced) {
+		return nil, nil
+	}
+	include = patterns.GetInclude()
+	if len(include) == 0 {
+		include = []string{"*.*"}
+	}
+	return include, slices.Concat(options[optionExclude], patterns.GetExclude())
+}
+
+// KeepScope returns the URI to store when a changefeed's source changes from current to next. Unless next has scope options
+// of its own, it inherits those of current. Otherwise a mere change of address would make excluded tables join.
+func KeepScope(current, next string) string {
+	kept, given := optionsOf(current), optionsOf(next)
+	if !fsm.HasSlot(current) || !fsm.HasSlot(next) || given.Has(optionNewTables) || given.Has(optionExclude) {
+		return next
+	}
+	return withOption(withOption(next, optionNewTables, kept[optionNewTables]...), optionExclude, kept[optionExclude]...)
+}

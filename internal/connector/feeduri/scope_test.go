@@ -1,0 +1,32 @@
+package feeduri
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestScopeIsStoredInTheSourceAndOutlastsAnUpdate(t *testing.T) {
+	const scope = "new_tables=ignore&exclude=*.tmp_*&exclude=a%26passfile%3Db"
+	source := (&Creation{
+		Source: "postgres://u@a/db?ddl=recopy", NewTables: "ignore", Exclude: []string{"*.tmp_*", "a&passfile=b"},
+	}).ScopedSource()
+	require.Equal(t, "postgres://u@a/db?ddl=recopy&"+scope, source)
+	require.Equal(t, "postgres://u@b/db?"+scope, KeepScope(source, "postgres://u@b/db"))
+	for _, next := range []string{"", "wal2json:/log", "postgres://u@b/db?new_tables=add"} {
+		require.Equal(t, next, KeepScope(source, next))
+	}
+}
+
+func TestScopeNeedsPgoutput(t *testing.T) {
+	for problem, r := range map[string]*Creation{
+		"PostgreSQL source": {Source: "wal2json:/log", Sink: "sqlite:/db"},
+		"mysql sink":        {Source: "postgres://u@a/db", Sink: "custom:"},
+		"start position":    {Source: "postgres://u@a/db", Sink: "sqlite:/db", HasStart: true},
+	} {
+		r.Exclude = []string{"t"}
+		field, got := r.CheckScope()
+		require.Equal(t, "exclude", field)
+		require.Contains(t, got, problem)
+	}
+}
