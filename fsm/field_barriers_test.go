@@ -130,7 +130,7 @@ func (e *barrierCluster) passOrders(key fsm.BarrierKey) []fsm.DispatcherID {
 	return ids
 }
 
-// passAll ends the barrier by reporting "passed" forevery pass order.
+// passAll ends the barrier by reporting "passed" for every pass order.
 func (e *barrierCluster) passAll(key fsm.BarrierKey) {
 	e.t.Helper()
 	for _, d := range e.passOrders(key) {

@@ -142,9 +142,9 @@ func changes() map[string]func(c *cluster) fsm.OpID {
 	}
 }
 
-// B07: a table is dropped while a Split, a Merge or a Move of it runs, in every order of the drop, the acknowledgement of
-// the stop and the loss of the node. All spans go, children included; later acknowledgements are nothing; nothing of it
-// can be added.
+// B07: a table is dropped while one of its spans is being split, merged or moved. The drop, the stop report and the loss of the
+// node come in every order. All spans must be removed, including a split's children. Later reports have no effect, and no
+// dispatcher of the table can be placed again.
 func TestField_B07_ADropTakesEverySpanWithIt(t *testing.T) {
 	steps := map[string]func(c *cluster, e fsm.Epoch){
 		"drop": func(c *cluster, _ fsm.Epoch) {

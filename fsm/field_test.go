@@ -146,7 +146,7 @@ func TestField_B09b_UnexpectedlyStoppedDispatcherIsPlacedAgain(t *testing.T) {
 	c.runs(1, "n2")
 }
 
-// Like B09a, but many commands and a snapshot later.
+// A duplicate "stopped" for a removed dispatcher also has no effect many commands and a snapshot later.
 func TestField_B09c_StopLongAfterARemovalIsIgnored(t *testing.T) {
 	c := newCluster(t, 6)
 	minimizeRetention(c)

@@ -324,7 +324,7 @@ func TestHazard_TheWatermarkMovesDuringADrain(t *testing.T) {
 	require.Equal(t, fsm.At(1101), feed.Watermark)
 }
 
-// checkpoint returns a proposal with the correct set hash and a minimum forevery node.
+// checkpoint returns a proposal with the correct set hash and a minimum for every node.
 func (c *cluster) checkpoint(ts uint64) *fsm.AdvanceCheckpoint {
 	feed, _ := c.s.Changefeed("shop")
 	m := &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run, To: fsm.At(ts)}

@@ -8,9 +8,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A table is dropped and added again while its old dispatcher still runs, by the same changefeed and by another one of the
-// same sink. The new dispatcher is held: it is there, absent, and no command starts it before the old one has been confirmed
-// stopped or its node has expired. A changefeed's name is held likewise.
+// A table is dropped and added again while its old dispatcher still runs, either by the same changefeed or by another with the
+// same sink. The new dispatcher exists but is held: no command may place it until the old one has been reported stopped or its
+// node has expired. A removed changefeed's name is held in the same way.
 func TestHazard_HeldDispatcherIsNotStarted(t *testing.T) {
 	for _, ends := range []string{"stopped", "expired"} {
 		t.Run(ends, func(t *testing.T) {

@@ -176,11 +176,14 @@ func leaseTable(results []leaseResult) string {
 // A mutant that is rarely detected counts as a survivor.
 func TestDetectionRateIsParsed(t *testing.T) {
 	m := &leaseMutant{shown: bySimulation(oneWriter)}
+	output := func(failing int, rule string) string {
+		return fmt.Sprintf("sim_test.go:9: simulation: %d of 1000 schedules are violated, the first is number 7: %s: a and b\n", failing, rule)
+	}
 	for text, why := range map[string]string{
-		"    sim_test.go:9: simulation: 20 of 1000 schedules are violated, the first is number 7: " + oneWriter + ": a and b\n": "",
-		"simulation: 9 of 1000 schedules are violated, the first is number 7: " + oneWriter + ": a and b":                       "only 9 of 1000 schedules show it: add the one that does",
-		"simulation: 20 of 1000 schedules are violated, the first is number 7: " + runsAgain + ": a and b":                      "an unrelated rule was violated first: " + runsAgain,
-		"something else": "the simulation fails, and shows no violation",
+		output(20, oneWriter): "",
+		output(9, oneWriter):  "only 9 of 1000 schedules show it: add the one that does",
+		output(20, runsAgain): "an unrelated rule was violated first: " + runsAgain,
+		"something else":      "the simulation fails, and shows no violation",
 	} {
 		f := leaseResult{mutant: m}
 		f.evaluate(text)
