@@ -63,7 +63,8 @@ func overrideHosts(original, hostList, portList string) string {
 		if err != nil {
 			host, port = strings.Trim(entry, "[]"), ""
 		}
-		hosts, ports = append(hosts, unescape(host)), append(ports, port)
+		hosts = append(hosts, unescape(host))
+		ports = append(ports, port)
 	}
 	if hostList != "" {
 		hosts = strings.Split(hostList, ",")

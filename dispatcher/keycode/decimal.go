@@ -83,7 +83,8 @@ func parseDecimal(text string) (decimal, error) {
 	bad := fmt.Errorf("%q is not a decimal number", text)
 	rest, negative := text, false
 	if rest != "" && (rest[0] == '-' || rest[0] == '+') {
-		negative, rest = rest[0] == '-', rest[1:]
+		negative = rest[0] == '-'
+		rest = rest[1:]
 	}
 	var exponent int64
 	if at := strings.IndexAny(rest, "eE"); at >= 0 {

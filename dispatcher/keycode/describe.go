@@ -19,7 +19,8 @@ func Describe(key string) string {
 		if err != nil {
 			return "invalid:" + hex.EncodeToString([]byte(key))
 		}
-		parts, rest = append(parts, part), next
+		parts = append(parts, part)
+		rest = next
 	}
 	return "(" + strings.Join(parts, ",") + ")"
 }

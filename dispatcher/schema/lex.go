@@ -287,7 +287,8 @@ func decodeUnicode(text string, escape byte) (string, error) {
 			at += 2
 			continue
 		case from < len(text) && text[from] == '+':
-			from, digits = from+1, 6
+			from++
+			digits = 6
 		}
 		if from+digits > len(text) {
 			return "", errors.New("a unicode escape is incomplete")

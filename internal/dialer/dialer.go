@@ -172,7 +172,9 @@ func (d *Dialer) startLookup(name string, h *host) {
 	lookup, endLookup := context.WithTimeout(d.lifetime, lookupTimeout)
 	early, endHeadStart := context.WithTimeout(lookup, headStart)
 	done := make(chan struct{})
-	h.busy, h.done, h.usable = true, done, early.Done()
+	h.busy = true
+	h.done = done
+	h.usable = early.Done()
 	go func() {
 		addresses, err := d.lookup(lookup, name)
 		d.mu.Lock()

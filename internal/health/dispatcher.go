@@ -69,7 +69,9 @@ func (e *evaluation) checkDispatcher(table fsm.Table, row fsm.Dispatcher, tally 
 	case progress.StallReason != "":
 		f.severity, f.reason, f.detail, f.sinceMS = failing, progress.StallReason, progress.StallDetail, reportedSinceMS
 	case row.Phase != fsm.Running && !e.inHandover(table, row):
-		f.severity, f.reason, f.detail = notRunning, ReasonNotRunning, e.restoreHold()
+		f.severity = notRunning
+		f.reason = ReasonNotRunning
+		f.detail = e.restoreHold()
 	case progress.Copying:
 		f.severity, f.reason, f.detail, f.sinceMS = copying, ReasonInitialCopy, copyDetail, reportedSinceMS
 	case startsCopy:

@@ -178,7 +178,8 @@ func (e *evaluation) result() Health {
 	}
 	h.Source, h.Verification, h.DifferingCount = e.inspected, e.feed.Verification, e.differing
 	h.Suspects = e.Suspects[:min(len(e.Suspects), maxSuspects)]
-	h.atMS, h.SinceMS = e.NowMS, min(h.SinceMS, e.NowMS)
+	h.atMS = e.NowMS
+	h.SinceMS = min(h.SinceMS, e.NowMS)
 	// Some span is stalled, so it falls further behind even if no report says so.
 	if h.State != OK && h.State != Degraded && f.severity != missing {
 		h.LagMS = max(h.LagMS, e.NowMS-h.SinceMS)
@@ -187,7 +188,8 @@ func (e *evaluation) result() Health {
 		}
 	}
 	// The state machine truncates text at a byte count, and protobuf and Prometheus reject a split character.
-	h.Reason, h.Detail = strings.ToValidUTF8(h.Reason, ""), strings.ToValidUTF8(h.Detail, "")
+	h.Reason = strings.ToValidUTF8(h.Reason, "")
+	h.Detail = strings.ToValidUTF8(h.Detail, "")
 	return h
 }
 

@@ -39,7 +39,8 @@ type tableTally struct {
 
 func (t *tableTally) add(p *session.Progress, copying bool) {
 	if t.skipped.Reason == "" {
-		t.skipped.Reason, t.skipped.Detail = truncate(p.SkipReason, maxReason), truncate(p.SkipDetail, maxDetail)
+		t.skipped.Reason = truncate(p.SkipReason, maxReason)
+		t.skipped.Detail = truncate(p.SkipDetail, maxDetail)
 	}
 	t.copy.Rows += p.CopiedRows
 	t.copy.Total += max(p.CopiedRows, p.CopyTotal)

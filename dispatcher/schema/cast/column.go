@@ -23,7 +23,8 @@ func typeOf(declared string) column {
 	c.base, c.array = strings.CutSuffix(c.base, "[]")
 	if head, rest, ok := strings.Cut(c.base, "("); ok {
 		if modifier, tail, ok := strings.Cut(rest, ")"); ok {
-			c.base, c.modifier = strings.TrimSpace(strings.TrimSpace(head)+tail), strings.ReplaceAll(modifier, " ", "")
+			c.base = strings.TrimSpace(strings.TrimSpace(head) + tail)
+			c.modifier = strings.ReplaceAll(modifier, " ", "")
 		}
 	}
 	if !strings.ContainsAny(c.base, `".`) {

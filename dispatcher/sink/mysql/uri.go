@@ -52,7 +52,10 @@ func parse(uri string) (location, error) {
 		return reject("missing user")
 	}
 	c := driver.NewConfig()
-	c.Net, c.Addr, c.User, c.DBName = "tcp", net.JoinHostPort(host, port), d.User, d.Name
+	c.Net = "tcp"
+	c.Addr = net.JoinHostPort(host, port)
+	c.User = d.User
+	c.DBName = d.Name
 	c.InterpolateParams, c.ClientFoundRows, c.Logger = true, true, &driver.NopLogger{} // logged errors are also returned
 	// Zero makes the driver use the server's limit instead of its own.
 	c.MaxAllowedPacket = 0

@@ -50,7 +50,8 @@ type copyText struct {
 // Read implements [io.Reader].
 func (c *copyText) Read(p []byte) (int, error) {
 	if c.read == len(c.buffer) {
-		c.buffer, c.read = c.buffer[:0], 0
+		c.buffer = c.buffer[:0]
+		c.read = 0
 		for ; len(c.changes) > 0 && len(c.buffer) < len(p)/2; c.changes = c.changes[1:] {
 			if slices.ContainsFunc(c.changes[0].Columns, isLarge) {
 				c.tooLarge.Store(true)

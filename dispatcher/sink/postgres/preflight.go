@@ -140,7 +140,8 @@ type tablePrivileges struct {
 func (c *privilegeCheck) checkTables(ctx context.Context, conn *sql.Conn, tables []dispatcher.TableName) (err error) {
 	var schemas, names []string
 	for _, t := range tables {
-		schemas, names = append(schemas, t.Ref().Schema), append(names, t.Name)
+		schemas = append(schemas, t.Ref().Schema)
+		names = append(names, t.Name)
 	}
 	rows, err := conn.QueryContext(ctx, privilegesQuery, schemas, names)
 	if err != nil {

@@ -108,7 +108,8 @@ func unnest(tbl *replica.Layout, rows [][]dispatcher.Column) valueList {
 		} else {
 			l.args = append(l.args, textsOf(rows, i))
 		}
-		params, names = append(params, "$"+strconv.Itoa(i+1)+"::"+kind+"[]"), append(names, name)
+		params = append(params, "$"+strconv.Itoa(i+1)+"::"+kind+"[]")
+		names = append(names, name)
 		l.values = append(l.values, "v."+name+"::"+tbl.Find(l.columns[i].Name).Cast)
 	}
 	l.from = "unnest(" + strings.Join(params, ", ") + ") AS v (" + strings.Join(names, ", ") + ")"

@@ -20,7 +20,8 @@ type tables struct{}
 func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
 	last, statements := replica.SyncPointTable, slices.Concat(sqltoken.PostgreSQL().Schema, metadataTables(), []string{createBarriers})
 	if ledger {
-		last, statements = replica.LedgerTable, append(statements, createLedger)
+		last = replica.LedgerTable
+		statements = append(statements, createLedger)
 	}
 	if err := createMissing(ctx, conn, last, statements...); err != nil {
 		return err

@@ -94,7 +94,8 @@ func (r rebuilder) copyRows(ctx context.Context, old, next *replica.Layout, c *c
 	into, from := "", ""
 	for i, col := range next.Columns {
 		if i > 0 {
-			into, from = into+", ", from+", "
+			into += ", "
+			from += ", "
 		}
 		into += quote(col.Name)
 		value := "t." + quote(col.Name)

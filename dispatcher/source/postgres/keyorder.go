@@ -81,7 +81,8 @@ func (k keyOrder) after(values []string) (ranges []string) {
 	if !slices.ContainsFunc(k, func(p keyPart) bool { return p.Schema != k[0].Schema }) {
 		var left, right []string
 		for i := range k {
-			left, right = append(left, k[i].operand()), append(right, k[i].value(values[i]))
+			left = append(left, k[i].operand())
+			right = append(right, k[i].value(values[i]))
 		}
 		return []string{"(" + strings.Join(left, ", ") + ")" + k[0].operator(">") + "(" + strings.Join(right, ", ") + ")"}
 	}

@@ -45,7 +45,8 @@ func (s *sizeLimiter) Read(p []byte) (n int, err error) {
 		switch {
 		case len(s.replay) > 0:
 			moved = copy(p[n:], s.replay)
-			s.replay, n = s.replay[moved:], n+moved
+			s.replay = s.replay[moved:]
+			n += moved
 			continue
 		case len(s.unread) == 0 && n > 0:
 			return n, nil
@@ -58,7 +59,8 @@ func (s *sizeLimiter) Read(p []byte) (n int, err error) {
 			continue
 		case s.pass > 0:
 			moved = copy(p[n:], s.unread[:min(s.pass, len(s.unread))])
-			s.pass, n = s.pass-moved, n+moved
+			s.pass -= moved
+			n += moved
 		case s.discard > 0:
 			moved = min(s.discard, len(s.unread))
 			s.discard -= moved

@@ -163,7 +163,9 @@ const maxStatements = 20
 
 func (n *netChange) add(c *tableChange) (outdates bool) {
 	if c.truncate {
-		n.after, n.truncated, n.hasRows = cmp.Or(n.after, c.After), true, false
+		n.after = cmp.Or(n.after, c.After)
+		n.truncated = true
+		n.hasRows = false
 		return true
 	}
 	if !n.altered && n.before != nil { // a TRUNCATE has left only the table's oid and name here
@@ -172,7 +174,9 @@ func (n *netChange) add(c *tableChange) (outdates bool) {
 	if c.Created { // a rewrite within CREATE TABLE is logged first
 		n.before = nil
 	}
-	n.after, n.altered, n.mode = c.After, true, max(n.mode, c.Mode)
+	n.after = c.After
+	n.altered = true
+	n.mode = max(n.mode, c.Mode)
 	maps.Copy(n.fill, c.Fill)
 	outdates = c.Copy || c.Sibling || c.Before == nil || c.After == nil || !sameRows(c.Before, c.After)
 	// Test each message, and not the net change. If the transaction has added the column earlier, with a value in the old

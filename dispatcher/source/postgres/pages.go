@@ -131,12 +131,15 @@ func (c *pagedCopy) next(ctx context.Context) (changes []dispatcher.Change, prog
 		return nil, nil, err
 	}
 	cursor, _ := json.Marshal(pageCursor{Key: p.last, Base: c.base}) // it cannot fail
-	gap.After, gap.Rows = string(cursor), gap.Rows+uint64(len(p.changes))
+	gap.After = string(cursor)
+	gap.Rows += uint64(len(p.changes))
 	progress = &dispatcher.CopyProgress{Gap: gap, Done: p.done, ReadUpTo: p.readUpTo, Table: c.definition, Total: max(c.total, gap.Rows)}
 	c.limit = min(max(p.rows*pageBytes/max(p.bytes, 1), 1), 4*c.limit, maxPageRows)
 	c.gaps[0] = gap
 	if p.done {
-		c.gaps, c.total, c.limit = c.gaps[1:], 0, minPageRows
+		c.gaps = c.gaps[1:]
+		c.total = 0
+		c.limit = minPageRows
 	}
 	return p.changes, progress, nil
 }
@@ -209,7 +212,8 @@ func (p *page) add(c *pagedCopy, shape *rowShape, gap *dispatcher.Gap, values []
 		p.columns = make([]dispatcher.Column, rowsPerBlock*len(values))
 	}
 	columns := p.columns[:len(values):len(values)]
-	p.columns, p.bytes = p.columns[len(values):], p.bytes+changeOverhead
+	p.columns = p.columns[len(values):]
+	p.bytes += changeOverhead
 	for i, raw := range values {
 		var problem *changelog.Problem
 		columns[i], problem = shape.value(i, raw, &p.text)

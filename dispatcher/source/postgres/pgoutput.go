@@ -110,7 +110,9 @@ func (d *pgoutputDecoder) fill(line *bufferedLine, data []byte) (needed bool, er
 		d.open, d.xid = &changelog.Transaction{TS: uint64(p.FinalLSN) + commitOffset}, p.Xid
 		line.open, line.begin = d.open, true
 	case *pglogrepl.CommitMessage:
-		m.xid, m.timeMS, m.end = d.xid, p.CommitTime.UnixMilli(), uint64(p.TransactionEndLSN)
+		m.xid = d.xid
+		m.timeMS = p.CommitTime.UnixMilli()
+		m.end = uint64(p.TransactionEndLSN)
 		line.commit, d.open = true, nil
 	case *pglogrepl.RelationMessage:
 		d.relations[p.RelationID] = p

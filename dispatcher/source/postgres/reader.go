@@ -144,7 +144,8 @@ func (r *reader) finish() error {
 // switchCursor continues from c. If c is nil, the next step joins a stream.
 func (r *reader) switchCursor(c *cursor) {
 	r.upstream.leave(r.cursor)
-	r.cursor, r.assembler = c, r.assembler.Restart()
+	r.cursor = c
+	r.assembler = r.assembler.Restart()
 }
 
 // allowsMissingWAL reports whether the reader can do without the WAL between its position and the anchor. That is so while

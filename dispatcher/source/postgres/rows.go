@@ -90,7 +90,8 @@ func (d *rowDecoder) add(ctx context.Context, shape *rowShape, row []byte) error
 			return err
 		}
 	}
-	d.shape, d.bytes = shape, d.bytes+len(row)
+	d.shape = shape
+	d.bytes += len(row)
 	oldTuple, newTuple, err := parseRow(row)
 	if err != nil {
 		return err
@@ -185,7 +186,8 @@ func (d *rowDecoder) flush(ctx context.Context) error {
 		if c := &chunk[i]; slices.ContainsFunc(c.Columns, isAbsent) {
 			// Either the row stays in place, or the lookup did not find it because a later change deletes it. In both cases
 			// it is enough to update the known columns, if the sink has the row.
-			c.Columns, c.Update = slices.DeleteFunc(c.Columns, isAbsent), true
+			c.Columns = slices.DeleteFunc(c.Columns, isAbsent)
+			c.Update = true
 		}
 	}
 	return d.yield(chunk)
@@ -209,7 +211,8 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 		for j := range c.PK {
 			values[j] = printValue(c.PK[j].Value)
 		}
-		byKey[c.Key], keys[n] = append(byKey[c.Key], i), values
+		byKey[c.Key] = append(byKey[c.Key], i)
+		keys[n] = values
 	}
 	names := make([]string, len(wanted))
 	for n, at := range wanted {

@@ -62,7 +62,8 @@ func New(cfg Config) (*Source, error) {
 	if cfg.KeepBytes < 0 || cfg.MaxRowBytes < 0 || cfg.ReplayWindow < 0 {
 		return nil, errors.New("postgres: Config.KeepBytes, Config.MaxRowBytes or Config.ReplayWindow is negative")
 	}
-	cfg.KeepBytes, cfg.MaxRowBytes = cmp.Or(cfg.KeepBytes, DefaultKeepBytes), cmp.Or(cfg.MaxRowBytes, DefaultMaxRowBytes)
+	cfg.KeepBytes = cmp.Or(cfg.KeepBytes, DefaultKeepBytes)
+	cfg.MaxRowBytes = cmp.Or(cfg.MaxRowBytes, DefaultMaxRowBytes)
 	return &Source{cfg: cfg, upstreams: make(map[upstreamKey]*upstream)}, nil
 }
 

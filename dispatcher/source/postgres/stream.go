@@ -367,7 +367,8 @@ func (s *stream) put(t bufferedLine, needed bool, err error) error {
 		s.lines[drop] = bufferedLine{}
 		drop++
 	}
-	s.lines, s.first = s.lines[drop:], s.first+uint64(drop)
+	s.lines = s.lines[drop:]
+	s.first += uint64(drop)
 	if t.commit {
 		s.end = t.open.TS
 		if t.message != nil {

@@ -151,7 +151,9 @@ func (p *page) read(file io.ReaderAt) error {
 		if head, ok := changelog.Head(l.text); ok {
 			l.head = head
 		}
-		p.lines, p.next, p.partial = append(p.lines, l), s.end(), 0
+		p.lines = append(p.lines, l)
+		p.next = s.end()
+		p.partial = 0
 	}
 	return nil
 }

@@ -33,7 +33,8 @@ func newScanner(r io.Reader, offset int64) *scanner {
 func (s *scanner) next() ([]byte, error) {
 	if s.ended {
 		s.start += int64(len(s.buf))
-		s.buf, s.ended = s.buf[:0], false
+		s.buf = s.buf[:0]
+		s.ended = false
 	}
 	for {
 		chunk, err := s.r.ReadSlice('\n')

@@ -73,7 +73,8 @@ FROM chain JOIN pg_type t ON t.oid = type_oid AND typtype <> 'd' LEFT JOIN key U
 // identify returns a PostgreSQL table's layout without its columns, and its oid.
 func identify(ctx context.Context, conn Conn, table fsm.TableRef) (l *Layout, oid string, err error) {
 	err = conn.Query(ctx, versionQuery, []any{table.Schema, table.Name}, func(values [][]byte) (err error) {
-		l, oid = &Layout{From: "ONLY " + quoteTable(table), version: string(values[0])}, string(values[1])
+		l = &Layout{From: "ONLY " + quoteTable(table), version: string(values[0])}
+		oid = string(values[1])
 		if string(values[2]) == "p" { // the user has partitioned the replica of an ordinary table
 			l.From = quoteTable(table)
 		}

@@ -20,7 +20,8 @@ func appendValue(to, value []byte) []byte {
 func (k key) values() (values []string) {
 	for rest := string(k); len(rest) >= lengthBytes; {
 		end := min(lengthBytes+int(binary.BigEndian.Uint32([]byte(rest[:lengthBytes]))), len(rest))
-		values, rest = append(values, rest[lengthBytes:end]), rest[end:]
+		values = append(values, rest[lengthBytes:end])
+		rest = rest[end:]
 	}
 	return values
 }

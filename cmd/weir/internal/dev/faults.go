@@ -182,7 +182,9 @@ func (d *demo) move(ctx context.Context, r *faultResults) error {
 	if o.GetResult() != weirv1.OperatorResult_OPERATOR_RESULT_DONE {
 		return fmt.Errorf("operator %s ended %s: %s %s", show.Token(o.GetId()), show.OperatorRow(o).Result, o.GetReason(), o.GetDetail())
 	}
-	r.moved, r.from, r.to = chosen.GetId(), chosen.GetEpoch(), o.GetEpoch()
+	r.moved = chosen.GetId()
+	r.from = chosen.GetEpoch()
+	r.to = o.GetEpoch()
 	text := fmt.Sprintf("dispatcher %d was moved from %s to %s in %s", chosen.GetId(), chosen.GetNode(), to, since(began))
 	r.summaries = append(r.summaries, text)
 	d.logf("%s, epoch %s -> %s", text, show.Token(r.from), show.Token(r.to))

@@ -89,7 +89,9 @@ func (d *demo) row(one *weirv1.Dispatcher) row {
 	r := row{Dispatcher: show.DispatcherRow(one)}
 	if p := one.GetProgress(); p != nil {
 		position := show.ToPosition(p.GetPosition())
-		r.known, r.reached, r.lag = true, d.feed.reached(position), d.feed.lag(position, time.Now())
+		r.known = true
+		r.reached = d.feed.reached(position)
+		r.lag = d.feed.lag(position, time.Now())
 	}
 	return r
 }

@@ -49,8 +49,11 @@ func (c *Changefeed) setHealth(h *weirv1.ChangefeedHealth) {
 		c.LagMS = -1
 		return
 	}
-	c.Health, c.HealthReason, c.HealthDetail = Word(h.GetState().String(), "HEALTH_STATE_"), h.GetReason(), h.GetDetail()
-	c.HealthSince, c.LagMS = time.UnixMilli(h.GetSinceUnixMs()).UTC().Format(time.RFC3339), h.GetLagMs()
+	c.Health = Word(h.GetState().String(), "HEALTH_STATE_")
+	c.HealthReason = h.GetReason()
+	c.HealthDetail = h.GetDetail()
+	c.HealthSince = time.UnixMilli(h.GetSinceUnixMs()).UTC().Format(time.RFC3339)
+	c.LagMS = h.GetLagMs()
 	if h.RowsPerSecond != nil {
 		c.RowsPerSecond = new(h.GetRowsPerSecond())
 	}

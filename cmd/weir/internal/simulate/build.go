@@ -33,7 +33,8 @@ func build(ctx context.Context, s settings, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		args, env = append(args, "-overlay", overlay), append(env, experiment, noC)
+		args = append(args, "-overlay", overlay)
+		env = append(env, experiment, noC)
 	}
 	began := time.Now()
 	printf(out, "building %s; the first build with a patched runtime recompiles the standard library\n", tests)

@@ -103,10 +103,15 @@ func (t *tally) add(seed uint64, p runResult) {
 		t.total.Smallest, t.smallestAt = p.Smallest, seed
 	}
 	a := &t.total
-	a.Recovery, a.Drained = max(a.Recovery, p.Recovery), max(a.Drained, p.Drained)
-	a.States, a.Verdicts = a.States+p.States, a.Verdicts+p.Verdicts
-	a.Accepted, a.Rejected, a.Handovers = a.Accepted+p.Accepted, a.Rejected+p.Rejected, a.Handovers+p.Handovers
-	a.Written, a.Known = a.Written+p.Written, a.Known+p.Known
+	a.Recovery = max(a.Recovery, p.Recovery)
+	a.Drained = max(a.Drained, p.Drained)
+	a.States += p.States
+	a.Verdicts += p.Verdicts
+	a.Accepted += p.Accepted
+	a.Rejected += p.Rejected
+	a.Handovers += p.Handovers
+	a.Written += p.Written
+	a.Known += p.Known
 }
 
 func (t *tally) report() {

@@ -69,7 +69,8 @@ func (s gapStore) overlapping(ctx context.Context, span fsm.Span) (list []dispat
 		" WHERE id = ? AND (end_key IS NULL OR end_key > ?)"
 	args := []any{s.id(), []byte(span.Start)}
 	if span.End != "" {
-		query, args = query+" AND start_key < ?", append(args, []byte(span.End))
+		query += " AND start_key < ?"
+		args = append(args, []byte(span.End))
 	}
 	err = s.db.eachRow(ctx, s.tx, query+" ORDER BY start_key", args, func(rows *sql.Rows) (err error) {
 		var g dispatcher.Gap

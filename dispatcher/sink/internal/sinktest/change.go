@@ -230,7 +230,8 @@ func changesOfATable(t *testing.T, p *Fixture) {
 			for run := uint64(1); run <= 2; run++ {
 				f.Must(10, statement)
 				p.check(t, name, edit(before(), c.edits...))
-				f.Run, f.Epoch = run+1, f.Epoch+10
+				f.Run = run + 1
+				f.Epoch += 10
 				f.OpenTrigger()
 			}
 		})

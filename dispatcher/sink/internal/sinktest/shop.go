@@ -46,7 +46,8 @@ func (r *replay) step(t *testing.T) {
 			break
 		}
 		require.NoError(t, err)
-		batch.Changes, batch.Resume = append(batch.Changes, tx.Changes...), tx.Position
+		batch.Changes = append(batch.Changes, tx.Changes...)
+		batch.Resume = tx.Position
 	}
 	if batch.Resume != (fsm.Position{}) {
 		require.NoError(t, r.writer.Write(t.Context(), batch, Always))
@@ -198,7 +199,8 @@ func (r *replay) toEvent(t *testing.T) *dispatcher.Transaction {
 			flush()
 			return &tx
 		}
-		batch.Changes, batch.Resume = append(batch.Changes, tx.Changes...), tx.Position
+		batch.Changes = append(batch.Changes, tx.Changes...)
+		batch.Resume = tx.Position
 		if n%most == 0 {
 			flush()
 		}
@@ -222,7 +224,8 @@ func (p *Fixture) equalsFinal(t *testing.T, table string) {
 	var names, types []string
 	for _, c := range finals()[table] {
 		name, declared, _ := strings.Cut(c, " ")
-		names, types = append(names, name), append(types, declared)
+		names = append(names, name)
+		types = append(types, declared)
 	}
 	var want []string
 	for _, record := range finalTable(t, table) {

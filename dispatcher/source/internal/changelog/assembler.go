@@ -241,7 +241,10 @@ func (a *Assembler) commit() error {
 	for i := range a.parts {
 		a.finish(&a.parts[i], a.parts.TS(i, open.TS))
 	}
-	a.last, a.newest, a.prevTS, a.parts = open.Position(), open, open.TS, nil
+	a.last = open.Position()
+	a.newest = open
+	a.prevTS = open.TS
+	a.parts = nil
 	if len(a.ready) == 0 {
 		a.emptyTxns++
 		if a.emptyTxns >= progressEvery {

@@ -85,7 +85,8 @@ func (s *Sequence) commit(l *Line) string {
 	if ts, err := ParseLSN(l.NextLSN); l.NextLSN != "" && (err != nil || ts != s.Open.TS) {
 		return fmt.Sprintf("nextlsn %q of the C line does not match its B line (%d)", Clip(l.NextLSN), s.Open.TS)
 	}
-	s.LastGood, s.committed = s.LastGood.Max(s.Open.Position()), true
+	s.LastGood = s.LastGood.Max(s.Open.Position())
+	s.committed = true
 	return ""
 }
 
