@@ -266,8 +266,8 @@ func (r *replication) fails(t *testing.T, ts uint64, statement, why string) {
 	})
 	require.Equal(t, sqlite.ReasonDDL, c.GetReason())
 	require.Equal(t, c.GetTrigger(), c.GetFailedBy())
-	for _, said := range []string{statement, fsm.Position{TS: ts, Stage: fsm.StageDDL}.String(), why, "resume the changefeed"} {
-		require.Contains(t, c.GetDetail(), said)
+	for _, part := range []string{statement, fsm.Position{TS: ts, Stage: fsm.StageDDL}.String(), why, "resume the changefeed"} {
+		require.Contains(t, c.GetDetail(), part)
 	}
 	wait(t, "these have not stopped", func(ctx context.Context) string {
 		all, err := r.dispatchers(ctx, refusedFeed)

@@ -39,7 +39,7 @@ var displayWidths = regexp.MustCompile(`(smallint|\bint|bigint)\(\d+\)`)
 
 func fixtureOf(t testing.TB, d database.Database) *sinktest.Fixture {
 	t.Helper()
-	ask := func(t testing.TB, text string) []string {
+	runQuery := func(t testing.TB, text string) []string {
 		t.Helper()
 		return query(t, d, text)
 	}
@@ -50,7 +50,7 @@ func fixtureOf(t testing.TB, d database.Database) *sinktest.Fixture {
 	}
 	columns := func(t testing.TB, name, what string) []string {
 		t.Helper()
-		return ask(t, "SELECT "+what+" FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() "+
+		return runQuery(t, "SELECT "+what+" FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() "+
 			"AND BINARY TABLE_NAME = "+literal([]byte(name))+" ORDER BY ORDINAL_POSITION")
 	}
 	return &sinktest.Fixture{
@@ -62,7 +62,7 @@ func fixtureOf(t testing.TB, d database.Database) *sinktest.Fixture {
 		New: func(h sinktest.Hooks) (dispatcher.Sink, error) {
 			return New(Config{Clock: h.Clock, OnWrite: h.OnWrite, OnRefused: h.OnRefused})
 		},
-		Query: ask, Table: func(name dispatcher.TableName) string { return quote(table(name)) }, Quote: quote,
+		Query: runQuery, Table: func(name dispatcher.TableName) string { return quote(table(name)) }, Quote: quote,
 		Columns: func(t testing.TB, name dispatcher.TableName) []string {
 			t.Helper()
 			return columns(t, table(name), "CONCAT(COLUMN_NAME, IF(COLUMN_KEY = 'PRI', ' key', ''))")

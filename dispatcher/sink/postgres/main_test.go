@@ -22,9 +22,9 @@ func TestMain(m *testing.M) {
 func newFixture(t testing.TB) *sinktest.Fixture {
 	t.Helper()
 	d := database.New(t, database.PostgreSQL)
-	ask := func(t testing.TB, text string) []string { return query(t, d.URL(), text) }
+	runQuery := func(t testing.TB, text string) []string { return query(t, d.URL(), text) }
 	// The grant keeps public out of the sink's search path, so every test shows that Weir's statements do not depend on it.
-	ask(t, "GRANT CREATE ON SCHEMA public TO pg_monitor")
+	runQuery(t, "GRANT CREATE ON SCHEMA public TO pg_monitor")
 	table := func(name dispatcher.TableName) string {
 		known, err := sinkTable(name)
 		require.NoError(t, err)
@@ -35,15 +35,15 @@ func newFixture(t testing.TB) *sinktest.Fixture {
 		New: func(h sinktest.Hooks) (dispatcher.Sink, error) {
 			return New(Config{Clock: h.Clock, OnWrite: h.OnWrite, OnRefused: h.OnRefused})
 		},
-		Query: ask, Table: table, Quote: quote,
+		Query: runQuery, Table: table, Quote: quote,
 		Columns: func(t testing.TB, name dispatcher.TableName) []string {
-			return ask(t, `SELECT a.attname || CASE WHEN a.attnum = ANY (i.indkey) THEN ' key' ELSE '' END FROM pg_attribute a
+			return runQuery(t, `SELECT a.attname || CASE WHEN a.attnum = ANY (i.indkey) THEN ' key' ELSE '' END FROM pg_attribute a
 				LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
 				WHERE a.attrelid = to_regclass('`+strings.ReplaceAll(table(name), "'", "''")+`')
 				AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`)
 		},
 		Layout: func(t testing.TB, table string) string {
-			return strings.Join(ask(t, "SELECT attname, format_type(atttypid, atttypmod), attnotnull FROM pg_attribute WHERE "+
+			return strings.Join(runQuery(t, "SELECT attname, format_type(atttypid, atttypmod), attnotnull FROM pg_attribute WHERE "+
 				"attrelid = to_regclass('"+table+"') AND attnum > 0 AND NOT attisdropped ORDER BY attnum"), ", ")
 		},
 		Hex: func(column string) string { return "encode(" + column + ", 'hex')" },

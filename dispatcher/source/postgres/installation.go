@@ -21,8 +21,8 @@ type triggers struct {
 	catalog    bool // for pgoutput
 }
 
-// installation describes the objects that weir source install has created in a database, possibly with an older release's
-// script.
+// installation describes the objects that weir source install has created in a database. They may be those of release
+// 40eab12 or 6a412ac.
 type installation struct {
 	triggers
 

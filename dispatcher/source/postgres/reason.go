@@ -40,7 +40,7 @@ const (
 	ReasonCopyOutdated = "COPY_OUTDATED"
 	// ReasonNoEventTrigger: the event trigger that logs schema changes is missing or disabled.
 	ReasonNoEventTrigger = "NO_EVENT_TRIGGER"
-	// ReasonInstallOutdated: the event triggers work, but are those of an earlier release.
+	// ReasonInstallOutdated: the event triggers work, but are those of release 40eab12 or 6a412ac.
 	ReasonInstallOutdated = "SOURCE_INSTALL_OUTDATED"
 	// ReasonForeignSchema: a role that is not an administrator owns the schema weir_source, or something in it.
 	ReasonForeignSchema = "SOURCE_SCHEMA_UNSAFE"

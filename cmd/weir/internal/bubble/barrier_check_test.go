@@ -20,8 +20,8 @@ type barrierHistory struct {
 	known      int                             // repeated writes that the sink deduplicated
 	violations []string
 
-	events map[string][]*dispatcher.DDL // in the order of their effects
-	stands map[place]spanProgress
+	events   map[string][]*dispatcher.DDL // in the order of their effects
+	progress map[place]spanProgress
 }
 
 // spanProgress is the progress of one place.
@@ -33,10 +33,10 @@ type spanProgress struct {
 // checkBarriers checks that barriers take effect once, in log order, and in order with their tables' rows. late identifies
 // tables added by users: one added during a barrier's write starts after the barrier and does not participate.
 func checkBarriers(calls []effect, late func(dispatcher.TableName) bool) *barrierHistory {
-	h := &barrierHistory{written: map[string]map[fsm.Position]int{}, events: map[string][]*dispatcher.DDL{}, stands: map[place]spanProgress{}}
+	h := &barrierHistory{written: map[string]map[fsm.Position]int{}, events: map[string][]*dispatcher.DDL{}, progress: map[place]spanProgress{}}
 	for i := range calls {
 		e := &calls[i]
-		at := h.stands[e.place]
+		at := h.progress[e.place]
 		switch {
 		case !e.accepted:
 			continue
@@ -50,7 +50,7 @@ func checkBarriers(calls []effect, late func(dispatcher.TableName) bool) *barrie
 			h.rows(e)
 			at.row = max(at.row, e.last)
 		}
-		h.stands[e.place] = at
+		h.progress[e.place] = at
 	}
 	return h
 }
@@ -67,12 +67,12 @@ func (h *barrierHistory) event(e *effect, late func(dispatcher.TableName) bool) 
 		h.written[feed] = map[fsm.Position]int{}
 	}
 	h.written[feed][key]++
-	for at, stands := range h.stands {
+	for at, progress := range h.progress {
 		switch {
-		case at.feed != feed || !concerns(feed, &e.event, at.table), stands.row <= key.TS:
-		case late(at.table) && !stands.start.Less(key):
+		case at.feed != feed || !concerns(feed, &e.event, at.table), progress.row <= key.TS:
+		case late(at.table) && !progress.start.Less(key):
 		default:
-			h.violations = append(h.violations, fmt.Sprintf("the barrier at %v took effect when %+v had rows up to %d", key, at, stands.row))
+			h.violations = append(h.violations, fmt.Sprintf("the barrier at %v took effect when %+v had rows up to %d", key, at, progress.row))
 		}
 	}
 }

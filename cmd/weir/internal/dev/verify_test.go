@@ -134,8 +134,8 @@ func TestScreen(t *testing.T) {
 	out.Reset()
 	s = newScreen(&out, true)
 	s.draw([]string{"v1", "v2"})
-	s.line("said")
-	require.Equal(t, noWrap+"v1\nv2\n"+wrap+"\x1b[2A\r"+eraseDown+"said\n"+noWrap+"v1\nv2\n"+wrap, out.String())
+	s.line("note")
+	require.Equal(t, noWrap+"v1\nv2\n"+wrap+"\x1b[2A\r"+eraseDown+"note\n"+noWrap+"v1\nv2\n"+wrap, out.String())
 	s.settle()
 	out.Reset()
 	s.line("more")
@@ -208,13 +208,13 @@ func TestOutcome(t *testing.T) {
 	interrupted, cancel := context.WithCancel(t.Context())
 	cancel()
 	reported, odd := interrupted.Err(), errors.New("odd")
-	proving, playing := &Config{Exit: true}, &Config{}
-	require.NoError(t, playing.outcome(interrupted, reported))
-	require.NoError(t, proving.outcome(t.Context(), nil))
-	require.ErrorIs(t, proving.outcome(interrupted, reported), errInterrupted)
-	require.ErrorIs(t, playing.outcome(interrupted, odd), odd)
-	require.ErrorIs(t, proving.outcome(t.Context(), odd), odd)
-	require.ErrorIs(t, playing.outcome(t.Context(), reported), reported, "this run was not asked to exit")
+	exiting, staying := &Config{Exit: true}, &Config{}
+	require.NoError(t, staying.outcome(interrupted, reported))
+	require.NoError(t, exiting.outcome(t.Context(), nil))
+	require.ErrorIs(t, exiting.outcome(interrupted, reported), errInterrupted)
+	require.ErrorIs(t, staying.outcome(interrupted, odd), odd)
+	require.ErrorIs(t, exiting.outcome(t.Context(), odd), odd)
+	require.ErrorIs(t, staying.outcome(t.Context(), reported), reported, "this run was not asked to exit")
 }
 
 // A barrier must be applied once, after all earlier rows and before all later ones.

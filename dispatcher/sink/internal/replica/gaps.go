@@ -18,7 +18,7 @@ import (
 // That state must survive moves, splits and crashes, and must always agree with the table's rows. It is therefore stored at
 // the sink, in the same transactions as the rows, and not in the control plane.
 //
-// A gap is an incomplete key range; see [dispatcher.Gap]. Its life is:
+// A gap is an incomplete key range; see [dispatcher.Gap]. It goes through these steps:
 //
 //  1. The first claim of a copy (tracking.go) or a barrier that resets the table (migration.go) opens one over the whole
 //     table.
@@ -101,7 +101,8 @@ func (s gapStore) within(ctx context.Context, span fsm.Span) (list []dispatcher.
 		}
 		if n := len(list) - 1; n >= 0 && list[n].Span.End == g.Span.Start &&
 			list[n].After == g.After && list[n].Reason == g.Reason && list[n].Detail == g.Detail {
-			list[n].Span.End, list[n].Rows = g.Span.End, list[n].Rows+g.Rows
+			list[n].Span.End = g.Span.End
+			list[n].Rows += g.Rows
 		} else {
 			list = append(list, g)
 		}
