@@ -1,6 +1,11 @@
 package schema
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"slices"
+	"strings"
+
+	"github.com/weir-project/weir/fsm"
+)
 
 func parseAlter(c *cursor) (statement, error) {
 	switch {
@@ -185,7 +190,7 @@ func (c *cursor) alterColumn(change *Change) error {
 	}
 	action := Action{Kind: ActionAlterType, Column: Column{Name: name, Type: declared}}
 	if c.accept("using") {
-		action.Using = !isCastOf(c.tokens[c.at:], name)
+		action.Using = !isCastOf(c.tokens[c.at:], name, declared)
 		if action.Using && !c.done() {
 			action.Expression = c.text[c.peek(0).start:c.tokens[len(c.tokens)-1].end]
 		}
@@ -195,8 +200,26 @@ func (c *cursor) alterColumn(change *Change) error {
 	return c.end()
 }
 
-// isCastOf reports whether an expression is just the column, ignoring casts and parentheses.
-func isCastOf(tokens []token, column string) bool {
-	tokens = unwrap(tokens)
-	return len(tokens) == 1 && tokens[0].kind == tokenWord && tokens[0].text == column
+// isCastOf reports whether an expression only casts the column to its new type, which a sink can do without the expression.
+func isCastOf(tokens []token, column, newType string) bool {
+	tokens, casts := unwrap(tokens)
+	return len(tokens) == 1 && tokens[0].kind == tokenWord && tokens[0].text == column &&
+		!slices.ContainsFunc(casts, func(cast string) bool { return mayChangeValues(cast, newType) })
+}
+
+// mayChangeValues reports whether casting a column to one type on the way to its new type can give another result than the
+// direct conversion. For example, TYPE numeric USING price::integer rounds every price. Only casts that are known to be
+// harmless return false.
+func mayChangeValues(cast, newType string) bool {
+	cast, newType = strings.TrimPrefix(cast, "public."), strings.TrimPrefix(newType, "public.")
+	unbounded, _, _ := strings.Cut(newType, "(")
+	integers := []string{"smallint", "integer", "bigint"}
+	switch {
+	case cast == newType, cast == unbounded:
+		return false
+	case slices.Contains(integers, cast): // a narrower integer fails instead of changing a value
+		return newType != "boolean" && !slices.Contains(integers, newType)
+	default: // text is the usual way from one enum to another
+		return !slices.Contains([]string{"text", "character varying"}, strings.TrimSuffix(cast, "[]"))
+	}
 }

@@ -5,7 +5,7 @@ import "unicode/utf8"
 // constant parses a literal with an optional sign, parentheses and casts. It ignores the casts, because the column's type
 // determines the stored value.
 func constant(tokens []token) (Literal, bool) {
-	tokens = unwrap(tokens)
+	tokens, _ = unwrap(tokens)
 	sign := ""
 	if len(tokens) == 2 && (tokens[0].punct("-") || tokens[0].punct("+")) && tokens[1].kind == tokenNumber {
 		if tokens[0].punct("-") {
@@ -33,28 +33,28 @@ func constant(tokens []token) (Literal, bool) {
 	}
 }
 
-// unwrap strips the parentheses and casts around an expression, up to a fixed depth.
-func unwrap(tokens []token) []token {
-	tokens = withoutCasts(tokens)
-	for depth := 0; depth < 8 && len(tokens) > 2 && tokens[0].punct("(") && isParenthesized(tokens); depth++ {
-		tokens = withoutCasts(tokens[1 : len(tokens)-1])
+// unwrap strips the parentheses and casts around an expression, up to a fixed depth. It also returns the types of the casts.
+func unwrap(tokens []token) (inner []token, casts []string) {
+	inner, casts = withoutCasts(tokens, nil)
+	for depth := 0; depth < 8 && len(inner) > 2 && inner[0].punct("(") && isParenthesized(inner); depth++ {
+		inner, casts = withoutCasts(inner[1:len(inner)-1], casts)
 	}
-	return tokens
+	return inner, casts
 }
 
-// withoutCasts strips trailing ::type casts.
-func withoutCasts(tokens []token) []token {
+// withoutCasts strips trailing ::type casts, and appends their types to casts.
+func withoutCasts(tokens []token, casts []string) ([]token, []string) {
 	for at := len(tokens) - 1; at > 0; at-- {
 		if !tokens[at].punct("::") {
 			continue
 		}
 		c := cursor{tokens: tokens, at: at + 1}
-		if _, serial, err := c.dataType(); err == nil && !serial && c.done() {
-			return withoutCasts(tokens[:at])
+		if name, serial, err := c.dataType(); err == nil && !serial && c.done() {
+			return withoutCasts(tokens[:at], append(casts, name))
 		}
-		return tokens
+		return tokens, casts
 	}
-	return tokens
+	return tokens, casts
 }
 
 // isParenthesized reports whether the last token closes the opening parenthesis.
