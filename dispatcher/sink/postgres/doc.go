@@ -28,7 +28,7 @@
 // DDL is generated from the description of a change, and is not copied from the source. Some changes compute new values for
 // existing rows, for example with now() or a sequence, which would give other results at the sink. With pgoutput, the table
 // is then copied again. With wal2json, the change is rejected unless the table is empty, or the values come from an
-// immutable USING expression, which is the only SQL text from the source that the sink runs.
+// immutable USING expression. That is the only kind of expression from the source that the sink runs.
 //
 // # Limits
 //

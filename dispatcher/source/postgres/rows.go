@@ -36,8 +36,8 @@ type rowDecoder struct {
 	access *tableAccess
 	span   fsm.Span
 	xid    uint32
-	// lookupAt is the position of the rows. A lookup fails if the table was altered after it, and so always fails if it is
-	// 0.
+	// lookupAt is the position of the rows. A lookup fails if the event triggers have logged a change of the table after
+	// it.
 	lookupAt uint64
 	yield    func([]dispatcher.Change) error
 

@@ -332,8 +332,9 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 		r.queue(tx) // the trigger records sync points, so it must see where the transaction ends
 		return nil
 	}
-	// These rows precede the table's schema change, so the source's table no longer has their definition. Passing 0 as
-	// lookupAt makes any lookup fail. If the transaction truncates the table, the rows need not be written at all.
+	// These rows precede the table's schema change, so the source's table may no longer have their definition. With 0 as
+	// lookupAt, any logged change makes a lookup fail. If the transaction truncates the table, the rows need not be written
+	// at all.
 	if !steps[own].Truncate {
 		if err := r.queueRows(ctx, early, &r.before, m.xid, 0); err != nil {
 			return err

@@ -33,7 +33,9 @@ type spanProgress struct {
 // checkBarriers checks that barriers take effect once, in log order, and in order with their tables' rows. late identifies
 // tables added by users: one added during a barrier's write starts after the barrier and does not participate.
 func checkBarriers(calls []effect, late func(dispatcher.TableName) bool) *barrierHistory {
-	h := &barrierHistory{written: map[string]map[fsm.Position]int{}, events: map[string][]*dispatcher.DDL{}, progress: map[place]spanProgress{}}
+	h := &barrierHistory{
+		written: map[string]map[fsm.Position]int{}, events: map[string][]*dispatcher.DDL{}, progress: map[place]spanProgress{},
+	}
 	for i := range calls {
 		e := &calls[i]
 		at := h.progress[e.place]

@@ -2,6 +2,6 @@
 // rules.
 //
 // JSON field names and meanings are stable. Epochs, operator ids and incarnations are strings GENERATION.SEQUENCE, and
-// positions are strings TS or TS/STAGE. A field such as OpenedAt or StuckAt is the index of the log entry at which that
+// positions are strings TS or TS/STAGE. A number such as OpenedAt or StuckAt is the index of the log entry at which that
 // happened, or 0.
 package show

@@ -17,8 +17,8 @@ import (
 // together with its record, nor run under the lock on a fence row. A session-level lock and a journal take the place of the
 // transaction:
 //
-//  1. Acquire the changefeed's DDL lock, in the session that will run the DDL. The server releases it only when that
-//     session has finished or ended, so no statement of a predecessor is still running.
+//  1. Acquire the changefeed's DDL lock, in the session that will run the DDL. The lock is released only when its holder's
+//     session ends, so no statement of a predecessor is still running.
 //  2. In a fenced transaction, look for the barrier's record. If there is none, add the barrier to the journal, or load the
 //     entry of an interrupted attempt.
 //  3. Apply the change. Before each DDL statement, store its text in the journal entry and check the lease.
