@@ -57,7 +57,8 @@ func announcedChange(l *Line) *Change {
 	if d.Subject != nil || MayHoldPassword(statement) {
 		statement = message.Statement()
 	}
-	return &Change{Parsed: d.withChildren(change), statement: statement, sent: d.Sent, drop: d.Subject != nil && change.Kind == schema.KindDrop}
+	drop := d.Subject != nil && change.Kind == schema.KindDrop
+	return &Change{Parsed: d.withChildren(change), statement: statement, sent: d.Sent, drop: drop}
 }
 
 var passwordSyntax = regexp.MustCompile(`(?i)\b(ssl)?password\s*(=|%|--|/\*|(e|u&)?['$])|://[^\s/@]*:[^\s@]*@`)
