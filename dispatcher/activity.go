@@ -44,28 +44,30 @@ func (s *stopwatch) elapsed(now time.Duration) time.Duration {
 	return max(0, now-s.since)
 }
 
-// activity records what a worker is doing. Lag and stalls are derived when it is read, because a blocked worker cannot
-// report anything itself. Times are readings of Node.elapsed.
+// activity records what a worker is doing, and derives its lag and the reason of a stall from that.
+//
+// A worker that hangs in a call cannot report that it is stalled. It therefore only starts and stops stopwatches, and the
+// heartbeat reads them. All times are readings of Node.elapsed.
 type activity struct {
 	mu     sync.Mutex
 	source SilenceReporter      // nil if the reader does not implement it
 	table  MissingTableReporter // likewise
 
-	streaming stopwatch // since the last copy or stall
+	streaming stopwatch // since the end of the last copy or stall
 	copying   stopwatch
 	writing   stopwatch // the current batch
 	statement stopwatch // since the sink last began a statement or commit of that batch
 	waiting   stopwatch // at a barrier
 	altering  stopwatch // the current sink call that applies a schema change
-	failing   stopwatch
-	failure   string
+	failing   stopwatch // since the first of the consecutive sink errors
+	failure   string    // the latest of those errors
 
 	suspected               stopwatch // the sink is incomplete, or may be the wrong one
 	suspicion, suspicionWhy string
 
 	quiet     stopwatch     // since the last new commit was written
 	commitMS  int64         // source time of the newest commit that was read
-	measured  bool          // lag is known
+	measured  bool          // that commit had a source time, so lag is known
 	lag       time.Duration // of that commit
 	unwritten bool          // that commit is in the current batch
 
@@ -81,7 +83,8 @@ func (a *activity) opened(now time.Duration, r Reader) {
 	a.failing, a.streaming, a.quiet = stopwatch{}, stopwatch{true, now}, stopwatch{true, now}
 }
 
-// write records the start of a batch. An idle source repeats its last commit time in its progress, which is not lag.
+// write records the start of a batch, and measures the lag of its newest commit. It ignores a transaction without rows that has
+// no new commit time: an idle source repeats the time of its last commit, and the age of that is not lag.
 func (a *activity) write(now time.Duration, wallMS int64, batch []Transaction) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -119,7 +122,8 @@ func (a *activity) alter(now time.Duration) (end func()) {
 	}
 }
 
-// wait records the arrival at a barrier. Time spent there does not show that the source is idle.
+// wait records the arrival at a barrier. It stops the quiet stopwatch, because a worker that is blocked reads no commits even
+// if the source has some.
 func (a *activity) wait(now time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -193,7 +197,8 @@ func (a *activity) copyTime(now time.Duration) (time.Duration, bool) {
 	return a.copying.elapsed(now), a.copying.running
 }
 
-// finishCopy records the end of the copy. The changes made during it are still to be read.
+// finishCopy records the end of the copy. The changes that were made during the copy have yet to be read, so its duration
+// becomes the lag.
 func (a *activity) finishCopy(now time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -246,7 +251,8 @@ func (a *activity) report(now time.Duration) session.Progress {
 	return p
 }
 
-// lagMS needs a.mu.
+// lagMS returns the lag of the newest commit plus the time for which the worker has been blocked since, or -1 if the lag is
+// unknown. a.mu must be held.
 func (a *activity) lagMS(now time.Duration) int64 {
 	blocked := a.writing.elapsed(now) + a.waiting.elapsed(now)
 	switch {

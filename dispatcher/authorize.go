@@ -8,7 +8,8 @@ import (
 // ReasonNotAllowed is the reason code of a source or sink that Config.Authorize denies.
 const ReasonNotAllowed = "URI_NOT_ALLOWED"
 
-// authorize returns the first denial. It is never fatal, because another node may have access.
+// authorize returns the denial of the first URI that the node may not use, or nil. A denial never fails the changefeed, because
+// another node may have access.
 func (c *Config) authorize(uris ...string) *StopError {
 	for _, uri := range uris {
 		if c.Authorize == nil || uri == "" {

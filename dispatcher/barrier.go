@@ -9,6 +9,20 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// A schema change must reach the sink after every row that precedes it in the source's log, and before every row that follows
+// it. A sync point needs the same order. Those rows are written by dispatchers on many nodes, so the state machine coordinates
+// them with a barrier. This file has one worker's part:
+//
+//  1. The worker reads up to the barrier, and writes everything before it (detectBarrier).
+//  2. It reports "waiting", and blocks (waitAtBarrier).
+//  3. When all participants are waiting, the leader gives one of them a write permission. That worker applies the change at the
+//     sink and reports "written" (writeBarrier). The others get an order to pass, and report "passed".
+//  4. Each worker continues only when the leader has acknowledged its report. If it continued earlier, its position could
+//     advance the watermark past a barrier that the state machine still considers open.
+//
+// The sink records each barrier that it applies, so repeating a write is harmless. barrier_tracker.go keeps the state of each
+// wait, and barrier_reports.go sends the reports.
+
 // barrier is a schema change or sync point that the worker has read up to. Nothing beyond it is written until it is passed.
 type barrier struct {
 	key   fsm.BarrierKey
@@ -28,14 +42,15 @@ func (w *worker) barrierKey(at fsm.Position) fsm.BarrierKey {
 	return fsm.BarrierKey{Changefeed: w.work.ChangefeedID, Run: w.work.Run, At: at}
 }
 
-// detectBarrier blocks the worker if tx is a schema change or follows a sync point. It returns true if it has consumed tx or
-// saved it as the lookahead.
+// detectBarrier blocks the worker if tx is a schema change, or lies beyond the next sync point. Sync points are not in the
+// source's log: they are at fixed intervals of the position, and the first transaction beyond one reveals it. detectBarrier
+// returns true if it has consumed tx or saved it as the lookahead.
 //
-// Every barrier after the ordered start position counts, even one before the sink's resume position, because the state
-// machine may not have seen it yet.
+// Every barrier after the ordered start position counts, even one before the sink's resume position, because the state machine
+// may not have seen it yet.
 func (w *worker) detectBarrier(tx *Transaction) bool {
 	work := w.work
-	if at, any := fsm.NextSyncPoint(work.SyncPointEvery, w.lastBarrier.Max(work.SyncPointAfter)); any && at.Less(tx.Position) {
+	if at, ok := fsm.NextSyncPoint(work.SyncPointEvery, w.lastBarrier.Max(work.SyncPointAfter)); ok && at.Less(tx.Position) {
 		w.lookahead = tx
 		w.blockAt(&barrier{key: w.barrierKey(at), midTransaction: tx.FirstTS != 0 && tx.FirstTS <= at.TS})
 		return true
@@ -82,7 +97,7 @@ func (w *worker) waitAtBarrier(hard, soft context.Context) *exitStatus {
 				w.inc.leaveBarrier(bw)
 				return nil
 			}
-		case state == StandPast:
+		case state == WaitStatePast:
 			w.inc.leaveBarrier(bw)
 			schemaChange := w.barrier.event != nil
 			w.passBarrier(bw.key)
@@ -91,7 +106,7 @@ func (w *worker) waitAtBarrier(hard, soft context.Context) *exitStatus {
 				return w.refreshGaps(soft)
 			}
 			return nil
-		case state == StandForgotten:
+		case state == WaitStateForgotten:
 			return failed(ReasonForgotten, "the state machine has no barrier at "+bw.key.At.String()+" of changefeed "+
 				w.work.Changefeed+" in this run; the dispatcher will restart from its current position")
 		}
@@ -122,7 +137,8 @@ func (w *worker) writeBarrier(hard, soft context.Context, bw *barrierWait, p per
 		return nil
 	}
 	if w.barrier.event == nil && bw.key.At.Less(w.sinkPos) {
-		// Replayed after a restore. If the sync point has no record, it must not get one now that the sink is past it.
+		// The sink is already past this sync point, as after a restore of the cluster. If the sync point has no record yet, it
+		// must not get one now, because the sink no longer holds the state that the record would describe.
 		w.inc.reportWrite(bw, fsm.BarrierReportWritten)
 		return nil
 	}
@@ -133,9 +149,9 @@ func (w *worker) writeBarrier(hard, soft context.Context, bw *barrierWait, p per
 	return end
 }
 
-// noOutcome is the outcome of an interrupted write that the next attempt can resume. It is not reported, so the permission
-// ends with the placement, as after a crash, and is granted again. "Not begun" would be wrong, because the state machine
-// would conclude that the sink is unchanged.
+// noOutcome stands for an interrupted write at a sink that can resume it. The worker then reports no outcome. The permission
+// ends with the placement, as it would after a crash, and the state machine grants it again. Reporting "not begun" would be
+// wrong, because the state machine would conclude that the sink is unchanged.
 const noOutcome fsm.BarrierReportKind = 0
 
 // outcomeAfter returns the outcome of a barrier's write after a failed call, given the outcome before it.
@@ -164,7 +180,8 @@ func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.
 			return outcome, end
 		}
 		ddl, recorded := w.ddl(p), false
-		c := w.call(hard, SinkCall{Kind: CallBarrier, Event: w.barrier.key, Permission: p.number}, func(ctx context.Context, a *attempt) error {
+		call := SinkCall{Kind: CallBarrier, Event: w.barrier.key, Permission: p.number}
+		c := w.call(hard, call, func(ctx context.Context, a *attempt) error {
 			if w.barrier.event != nil {
 				defer w.activity.alter(w.node.elapsed())()
 			}
@@ -184,8 +201,8 @@ func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.
 	}
 }
 
-// ensureClaim returns once the worker has a claim under the gate's current opening. If claiming reopens the source,
-// w.barrier is nil afterwards.
+// ensureClaim returns once the worker has a claim under the gate's current opening. A claim may show that the sink has lost
+// writes. The worker then reopens the source at an earlier position, and w.barrier is nil afterwards.
 func (w *worker) ensureClaim(hard, soft context.Context) *exitStatus {
 	for soft.Err() == nil && w.barrier != nil {
 		if w.opening != 0 && w.opening == w.inc.Gate.State().Opening {
@@ -238,9 +255,9 @@ func (w *worker) recordBarrier(kind BarrierStepKind, key fsm.BarrierKey, permiss
 
 // rejectionText explains a rejected barrier report to the user.
 func rejectionText(bw *barrierWait) string {
-	what := "is invalid for the changefeed: check the sync point interval and the DDL event in the source"
+	problem := "is invalid for the changefeed: check the sync point interval and the DDL event in the source"
 	if bw.rejection == fsm.SpecMismatch {
-		what = "differs from the one that other dispatchers report: use the same build and the same source log on every node"
+		problem = "differs from the one that other dispatchers report: use the same build and the same source log on every node"
 	}
-	return fmt.Sprintf("%v: the barrier at %v %s", bw.rejection, bw.key.At, what)
+	return fmt.Sprintf("%v: the barrier at %v %s", bw.rejection, bw.key.At, problem)
 }

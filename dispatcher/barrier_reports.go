@@ -11,6 +11,18 @@ import (
 	"github.com/weir-project/weir/internal/noderuntime/placement"
 )
 
+// A sync point concerns every dispatcher of a changefeed, and there can be 100,000. Their reports go into the Raft log, so this
+// file packs them as tightly as it can:
+//
+//  1. The pending reports that say the same about the same barrier form a group, which is sent as one report with a list of
+//     placements.
+//  2. If a group covers most of the changefeed's running set on this node, an aggregate report replaces the list with the hash
+//     of that set and the exceptions.
+//  3. The leader responds with one result per listed placement, or one per aggregate. It rejects an aggregate if its own hash
+//     of the set differs, for example during a move, and the node then falls back to lists for that barrier.
+//
+// A report stays pending, and is sent again, until a result settles it.
+
 const (
 	// maxPairs and maxBarrierBytes limit a message so that it fits into one Raft entry.
 	maxPairs        = 500
@@ -24,7 +36,7 @@ const (
 
 // sentReport records a report in flight, to match it with its results in the response.
 type sentReport struct {
-	what       fsm.BarrierReportKind
+	kind       fsm.BarrierReportKind
 	permission uint64
 	key        fsm.BarrierKey
 	pairs      []session.Pair
@@ -34,7 +46,7 @@ type sentReport struct {
 // reportGroup identifies the pending reports that can be sent as one fsm.BarrierReport.
 type reportGroup struct {
 	key        fsm.BarrierKey
-	what       fsm.BarrierReportKind
+	kind       fsm.BarrierReportKind
 	permission uint64
 	single     session.Pair // set for a writer or a trigger, whose reports are never grouped
 	variant    int          // separates conflicting specs of one barrier, so that the state machine sees the mismatch
@@ -43,7 +55,7 @@ type reportGroup struct {
 func compareGroups(x, y reportGroup) int {
 	return cmp.Or(
 		cmp.Compare(x.key.Changefeed, y.key.Changefeed), cmp.Compare(x.key.Run, y.key.Run), x.key.At.Compare(y.key.At),
-		cmp.Compare(y.what, x.what), cmp.Compare(x.permission, y.permission), placement.ComparePairs(x.single, y.single),
+		cmp.Compare(y.kind, x.kind), cmp.Compare(x.permission, y.permission), placement.ComparePairs(x.single, y.single),
 		cmp.Compare(x.variant, y.variant),
 	)
 }
@@ -96,15 +108,15 @@ func (r *barrierTracker) due(now, repeat time.Duration, placements *placement.Ta
 }
 
 func newSentReport(report *fsm.BarrierReport, members []*pendingReport) sentReport {
-	s := sentReport{what: report.What, permission: report.Permission, key: report.Key, all: report.All}
+	s := sentReport{kind: report.What, permission: report.Permission, key: report.Key, all: report.All}
 	for _, rep := range members {
 		s.pairs = append(s.pairs, rep.pair)
 	}
 	return s
 }
 
-// sendable reports whether the leader knows that the placement is running: it has acknowledged the "running" report, or
-// granted a write permission.
+// sendable reports whether the leader knows that the placement is running, and so would count its barrier reports. That is the
+// case once the leader has acknowledged the "running" report, or has granted a write permission.
 func (rep *pendingReport) sendable(placements *placement.Table) bool {
 	return rep.writer || placements.InSet(rep.pair)
 }
@@ -117,12 +129,12 @@ func (r *barrierTracker) groupDue(now time.Duration, placements *placement.Table
 		if now+coalesceDelay < rep.due || !rep.sendable(placements) {
 			continue
 		}
-		g := reportGroup{key: rep.key, what: rep.what, permission: rep.permission}
+		g := reportGroup{key: rep.key, kind: rep.kind, permission: rep.permission}
 		bw := r.waits[rep.pair]
 		switch {
 		case rep.writer || bw == nil || bw.trigger:
 			g.single = rep.pair
-		case rep.what == fsm.BarrierReportWaiting:
+		case rep.kind == fsm.BarrierReportWaiting:
 			known := specs[rep.key]
 			g.variant = slices.IndexFunc(known, bw.spec.Equal)
 			if g.variant < 0 {
@@ -149,8 +161,8 @@ func (r *barrierTracker) updateNextDue(placements *placement.Table) {
 
 // newReport returns a group's report, without its pairs.
 func (r *barrierTracker) newReport(g reportGroup, first *pendingReport) fsm.BarrierReport {
-	report := fsm.BarrierReport{Key: g.key, What: g.what, Permission: g.permission}
-	if bw := r.waits[first.pair]; g.what == fsm.BarrierReportWaiting && bw != nil {
+	report := fsm.BarrierReport{Key: g.key, What: g.kind, Permission: g.permission}
+	if bw := r.waits[first.pair]; g.kind == fsm.BarrierReportWaiting && bw != nil {
 		report.Spec = bw.spec
 		if bw.trigger {
 			report.Earlier = bw.earlier
@@ -165,15 +177,15 @@ func (r *barrierTracker) aggregate(report *fsm.BarrierReport, g reportGroup, mem
 	if len(members) < aggregateMin || g.single != (session.Pair{}) || r.noAggregate[g.key] {
 		return false
 	}
-	state := StandWaiting
-	if g.what == fsm.BarrierReportPassed {
-		state = StandPassing
+	state := WaitStateWaiting
+	if g.kind == fsm.BarrierReportPassed {
+		state = WaitStatePassing
 	}
 	c := placements.RunningSet(g.key.Changefeed)
 	var except []fsm.DispatcherID
 	for p, e := range c.Members {
 		bw := r.waits[p]
-		if e.Trigger || (bw != nil && bw.key == g.key && bw.state == state && (state == StandPassing || bw.spec.Equal(&report.Spec))) {
+		if e.Trigger || (bw != nil && bw.key == g.key && bw.state == state && (state == WaitStatePassing || bw.spec.Equal(&report.Spec))) {
 			continue
 		}
 		except = append(except, p.Dispatcher)
@@ -209,7 +221,8 @@ func (r *barrierTracker) handleResponse(seq uint64, results []fsm.Reason, now, r
 		s := &sent[i]
 		for j, p := range s.pairs {
 			res := results[min(j, s.resultCount()-1)]
-			if rep := r.lookup(reportKey{p, s.key, isWriterReport(s.what)}); rep != nil && rep.what == s.what && rep.permission == s.permission {
+			rep := r.lookup(reportKey{p, s.key, isWriterReport(s.kind)})
+			if rep != nil && rep.kind == s.kind && rep.permission == s.permission {
 				r.handleResult(rep, res, s.all, now, repeat)
 			}
 		}
@@ -244,13 +257,13 @@ func (r *barrierTracker) handleResult(rep *pendingReport, res fsm.Reason, all bo
 	case bw == nil || bw.key != rep.key:
 		r.remove(rep.reportKey)
 	case res == fsm.BarrierForget:
-		r.finish(rep, bw, StandForgotten)
-	case accepted && rep.what == fsm.BarrierReportPassed:
-		r.finish(rep, bw, StandPast)
+		r.finish(rep, bw, WaitStateForgotten)
+	case accepted && rep.kind == fsm.BarrierReportPassed:
+		r.finish(rep, bw, WaitStatePast)
 	case accepted:
 		bw.rejection = 0
 		r.remove(rep.reportKey)
-	case res == fsm.BarrierPass && rep.what == fsm.BarrierReportWaiting:
+	case res == fsm.BarrierPass && rep.kind == fsm.BarrierReportWaiting:
 		r.remove(rep.reportKey)
 		r.pass(bw, rep.key, now)
 	default:
@@ -259,14 +272,14 @@ func (r *barrierTracker) handleResult(rep *pendingReport, res fsm.Reason, all bo
 }
 
 // finish removes the report, sets the state of the wait and wakes the worker.
-func (r *barrierTracker) finish(rep *pendingReport, bw *barrierWait, state StandState) {
+func (r *barrierTracker) finish(rep *pendingReport, bw *barrierWait, state WaitState) {
 	r.remove(rep.reportKey)
 	bw.state, bw.rejection = state, 0
 	signal(bw.changed)
 }
 
-// retry schedules the retransmission of a rejected report. The delay is long if a retry is unlikely to help: a bad spec
-// needs manual intervention, and a stale placement is about to be stopped.
+// retry schedules the retransmission of a rejected report. The delay is long if a retry is unlikely to help: an invalid
+// description of the barrier needs an administrator, and a stale placement is about to be stopped.
 func (r *barrierTracker) retry(rep *pendingReport, bw *barrierWait, res fsm.Reason, now, repeat time.Duration) {
 	wait := repeat
 	if res == fsm.BarrierRetry {
@@ -290,7 +303,7 @@ func (r *barrierTracker) reschedule(rep *pendingReport, due time.Duration) {
 // delivered. The result of "written" decides how the dispatcher continues.
 func (r *barrierTracker) handleWriterResult(rep *pendingReport, res fsm.Reason, now, repeat time.Duration) {
 	bw := r.waits[rep.pair]
-	if rep.what != fsm.BarrierReportWritten || bw == nil || bw.key != rep.key {
+	if rep.kind != fsm.BarrierReportWritten || bw == nil || bw.key != rep.key {
 		r.remove(rep.reportKey)
 		if bw != nil {
 			signal(bw.changed)
@@ -299,15 +312,15 @@ func (r *barrierTracker) handleWriterResult(rep *pendingReport, res fsm.Reason, 
 	}
 	switch inert := res == fsm.ReportInert; {
 	case inert: // already recorded as written, perhaps by an earlier copy of this report
-		r.finish(rep, bw, StandWaiting)
+		r.finish(rep, bw, WaitStateWaiting)
 		r.pass(bw, rep.key, now)
 	case res == fsm.ReportCounted:
-		r.finish(rep, bw, StandPast)
+		r.finish(rep, bw, WaitStatePast)
 		r.remove(reportKey{rep.pair, rep.key, false})
 	case res == fsm.BarrierForget:
-		r.finish(rep, bw, StandForgotten)
+		r.finish(rep, bw, WaitStateForgotten)
 	case res == fsm.StalePermission: // the next writer will find this write's record at the sink
-		r.finish(rep, bw, StandWaiting)
+		r.finish(rep, bw, WaitStateWaiting)
 		r.enqueue(bw.pair, bw.key, fsm.BarrierReportWaiting, 0, now+coalesceDelay)
 	default:
 		r.retry(rep, bw, res, now, repeat)

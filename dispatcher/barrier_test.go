@@ -73,7 +73,7 @@ func TestDispatcherBlocksUntilItsPassedReportIsAcknowledged(t *testing.T) {
 			Key: ddlAt(30), What: fsm.BarrierReportWaiting, Pairs: []session.Pair{pairOf(1, 50)}, Spec: alter(30).Event.Spec,
 		}, received[0])
 		s := r.waitState(1)
-		require.Equal(t, StandWaiting, s.Standing)
+		require.Equal(t, WaitStateWaiting, s.Standing)
 		require.Equal(t, ddlAt(30), s.Event)
 		require.Equal(t, rowsAt(30), s.Position)
 
@@ -81,7 +81,7 @@ func TestDispatcherBlocksUntilItsPassedReportIsAcknowledged(t *testing.T) {
 		r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 		pass(2 * time.Second)
 		require.Equal(t, []string{"passed"}, unique(steps(r.leader.takeBarrierReports())))
-		require.Equal(t, StandPassing, r.waitState(1).Standing)
+		require.Equal(t, WaitStatePassing, r.waitState(1).Standing)
 		require.Equal(t, 3, rowsOf(r.world.writes()), "nothing beyond the event is written before the acknowledgement")
 		require.Equal(t, rowsAt(30), r.reportedSet().Minimum)
 
@@ -158,7 +158,7 @@ func TestHazard_WrittenIsRetransmittedUntilAcknowledged(t *testing.T) {
 		require.GreaterOrEqual(t, len(r.leader.takeBarrierReports()), 3, "and unasked")
 		require.Len(t, w.events(), 1, "a duplicate order writes nothing")
 		require.Equal(t, rowsAt(30), r.reportedSet().Minimum)
-		require.Equal(t, StandWritten, r.waitState(2).Standing)
+		require.Equal(t, WaitStateWritten, r.waitState(2).Standing)
 
 		// A new session retransmits it immediately.
 		r.leader.set(func() { r.leader.current.Close() })
@@ -500,7 +500,7 @@ func TestMismatchedBarrierOrdersAreIgnored(t *testing.T) {
 		)
 		pass(time.Second)
 		require.Empty(t, r.leader.takeBarrierReports())
-		require.Equal(t, StandWaiting, r.waitState(2).Standing)
+		require.Equal(t, WaitStateWaiting, r.waitState(2).Standing)
 
 		// A permission for another barrier, run or epoch is reported as "not begun".
 		r.leader.orderBarriers(writeOrder(ddlAt(31), 4, pairOf(2, 51)))

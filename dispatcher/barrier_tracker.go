@@ -11,33 +11,33 @@ import (
 	"github.com/weir-project/weir/internal/noderuntime/placement"
 )
 
-// StandState is the state of a dispatcher that is blocked at a barrier.
-type StandState uint8
+// WaitState is the state of a dispatcher that is blocked at a barrier.
+type WaitState uint8
 
 // The barrier wait states. A blocked dispatcher writes nothing beyond the barrier.
 const (
-	StandWaiting   StandState = iota + 1 // flushed up to the barrier; waiting for the other dispatchers
-	StandWriting                         // holds the write permission
-	StandWritten                         // wrote the barrier; waiting for the acknowledgement
-	StandPassing                         // the barrier is written; waiting for the acknowledgement of "passed"
-	StandPast                            // acknowledged; the dispatcher continues
-	StandForgotten                       // the barrier is unknown to the state machine
+	WaitStateWaiting   WaitState = iota + 1 // flushed up to the barrier; waiting for the other dispatchers
+	WaitStateWriting                        // holds the write permission
+	WaitStateWritten                        // wrote the barrier; waiting for the acknowledgement
+	WaitStatePassing                        // the barrier is written; waiting for the acknowledgement of "passed"
+	WaitStatePast                           // acknowledged; the dispatcher continues
+	WaitStateForgotten                      // the barrier is unknown to the state machine
 )
 
 // String returns the name of the state.
-func (s StandState) String() string {
+func (s WaitState) String() string {
 	switch s {
-	case StandWaiting:
+	case WaitStateWaiting:
 		return "waiting"
-	case StandWriting:
+	case WaitStateWriting:
 		return "writing"
-	case StandWritten:
+	case WaitStateWritten:
 		return "written"
-	case StandPassing:
+	case WaitStatePassing:
 		return "passing"
-	case StandPast:
+	case WaitStatePast:
 		return "past"
-	case StandForgotten:
+	case WaitStateForgotten:
 		return "forgotten"
 	default:
 		return "unset"
@@ -50,10 +50,10 @@ type barrierWait struct {
 	key     fsm.BarrierKey
 	spec    fsm.BarrierSpec
 	trigger bool
-	earlier fsm.Position  // for a trigger, the previous barrier or the start position
+	earlier fsm.Position  // the previous barrier or the start position; a trigger reports it, so that a missed barrier shows
 	changed chan struct{} // signalled when the worker should check the fields below
 
-	state      StandState
+	state      WaitState
 	permission permission // the latest one granted
 	begun      bool       // the worker has taken the permission
 	closed     bool       // the worker is stopping and must not begin a write
@@ -68,13 +68,25 @@ type permission struct {
 }
 
 // barrierTracker records which barrier each local dispatcher is blocked at, and retransmits its reports until the leader
-// responds. A dispatcher stays blocked until its "written" or "passed" is acknowledged, and so known to be committed. The
-// tracker does no I/O and is guarded by incarnation.mu.
+// responds. It does no I/O, and is guarded by the incarnation's lock.
+//
+// Orders and responses can be lost, duplicated or delayed, and the leader can change at any time. The tracker maintains two
+// invariants despite that. A dispatcher stays blocked until its "written" or "passed" is acknowledged, and so is known to be
+// committed. A worker writes a barrier only in WaitStateWriting, which only a write order for its own placement and barrier
+// brings about.
+//
+// A wait begins in WaitStateWaiting, and then takes one of two paths:
+//
+//   - A pass order leads to WaitStatePassing, and the acknowledgement of "passed" to WaitStatePast.
+//   - A write order leads to WaitStateWriting, a successful write to WaitStateWritten, and the acknowledgement of "written" to
+//     WaitStatePast. If the write fails, or its permission has been superseded, the wait returns to WaitStateWaiting.
+//
+// If the leader responds that the barrier is unknown, the wait ends in WaitStateForgotten, and the dispatcher fails.
 type barrierTracker struct {
 	waits   map[session.Pair]*barrierWait
 	pending map[session.Pair][]*pendingReport
-	// waiters counts the dispatchers at each barrier, and expected the local participants when the first of them arrived.
-	// noAggregate marks barriers whose aggregate report was rejected.
+	// waiters counts the dispatchers that are blocked at each barrier. expected is the number of local dispatchers that the
+	// barrier concerned when the first one arrived. noAggregate marks the barriers whose aggregate report was rejected.
 	waiters     map[fsm.BarrierKey]int
 	expected    map[fsm.BarrierKey]int
 	noAggregate map[fsm.BarrierKey]bool
@@ -95,7 +107,7 @@ type reportKey struct {
 // pendingReport is an unacknowledged barrier report.
 type pendingReport struct {
 	reportKey
-	what       fsm.BarrierReportKind
+	kind       fsm.BarrierReportKind
 	permission uint64
 	due        time.Duration
 }
@@ -119,10 +131,11 @@ func newBarrierTracker() *barrierTracker {
 	}
 }
 
-// enter registers a wait and queues its "waiting" report. The report of the last local participant is due at once, and
-// takes the others along.
+// enter registers a wait and queues its "waiting" report. The report is delayed while other local participants have yet to
+// arrive, so that one message and one log entry cover them all. The report of the last one is due at once, and groupDue sends
+// the delayed ones with it.
 func (r *barrierTracker) enter(bw *barrierWait, now time.Duration, participants func(*barrierWait) int) {
-	bw.state = StandWaiting
+	bw.state = WaitStateWaiting
 	r.waits[bw.pair] = bw
 	r.waiters[bw.key]++
 	if r.waiters[bw.key] == 1 {
@@ -157,15 +170,15 @@ func (r *barrierTracker) forget(p session.Pair) {
 	delete(r.pending, p)
 }
 
-func isWriterReport(what fsm.BarrierReportKind) bool {
-	return what == fsm.BarrierReportWritten || what == fsm.BarrierReportNotBegun || what == fsm.BarrierReportUnknown
+func isWriterReport(kind fsm.BarrierReportKind) bool {
+	return kind == fsm.BarrierReportWritten || kind == fsm.BarrierReportNotBegun || kind == fsm.BarrierReportUnknown
 }
 
 // enqueue adds a pending report, replacing any with the same key.
-func (r *barrierTracker) enqueue(p session.Pair, key fsm.BarrierKey, what fsm.BarrierReportKind, permission uint64, due time.Duration) {
-	k := reportKey{p, key, isWriterReport(what)}
+func (r *barrierTracker) enqueue(p session.Pair, key fsm.BarrierKey, kind fsm.BarrierReportKind, permission uint64, due time.Duration) {
+	k := reportKey{p, key, isWriterReport(kind)}
 	r.remove(k)
-	r.pending[p] = append(r.pending[p], &pendingReport{reportKey: k, what: what, permission: permission, due: due})
+	r.pending[p] = append(r.pending[p], &pendingReport{reportKey: k, kind: kind, permission: permission, due: due})
 	r.next = min(r.next, due)
 }
 
@@ -201,11 +214,12 @@ func (r *barrierTracker) all() iter.Seq[*pendingReport] {
 	}
 }
 
-// retransmit makes the reports about a barrier due now, and requeues "waiting" reports that were already acknowledged. The
-// zero key makes all pending reports due and requeues none.
+// retransmit makes the reports about a barrier due now. It also queues "waiting" again for dispatchers whose report has been
+// acknowledged, because the leader asks only if it lacks one. With the zero key, it makes all pending reports due and queues no
+// new ones.
 func (r *barrierTracker) retransmit(key fsm.BarrierKey, now time.Duration) {
 	for _, bw := range r.waits {
-		if bw.key != key || bw.state != StandWaiting {
+		if bw.key != key || bw.state != WaitStateWaiting {
 			continue
 		}
 		if r.lookup(reportKey{bw.pair, key, false}) == nil {
@@ -227,8 +241,8 @@ func (r *barrierTracker) resend(now time.Duration) {
 	r.retransmit(fsm.BarrierKey{}, now)
 }
 
-// applyOrder applies a barrier order to the listed placements. An aggregate order applies only if its hash matches the local
-// running set.
+// applyOrder applies a barrier order to the placements that it lists. An aggregate order lists none, and means the changefeed's
+// whole running set on this node. It applies only if its hash shows that the leader and the node agree on that set.
 func (r *barrierTracker) applyOrder(o *fsm.BarrierOrder, placements *placement.Table, now time.Duration) {
 	switch {
 	case o.Action == fsm.ActionWrite:
@@ -251,16 +265,17 @@ func (r *barrierTracker) applyOrder(o *fsm.BarrierOrder, placements *placement.T
 	}
 }
 
-// permit grants a write permission to a dispatcher that waits at the barrier. A duplicate order retransmits the outcome, or
-// is ignored during the write. A permission that cannot be used is reported as "not begun".
+// permit handles a write order, which the leader repeats until it knows the outcome. If the outcome is already queued, permit
+// retransmits it. If the dispatcher is waiting at the barrier, it gets the permission. If the dispatcher cannot use the
+// permission, permit reports "not begun", so that the leader can grant it to another one.
 func (r *barrierTracker) permit(p session.Pair, o *fsm.BarrierOrder, placements *placement.Table, now time.Duration) {
 	bw := r.waits[p]
 	atBarrier := bw != nil && bw.key == o.Key
 	switch rep := r.lookup(reportKey{p, o.Key, true}); {
 	case rep != nil && rep.permission == o.Permission:
 		rep.due, r.next = min(rep.due, now), min(r.next, now)
-	case atBarrier && bw.state == StandWaiting && !bw.closed && bw.permission.number <= o.Permission:
-		bw.state, bw.begun = StandWriting, false
+	case atBarrier && bw.state == WaitStateWaiting && !bw.closed && bw.permission.number <= o.Permission:
+		bw.state, bw.begun = WaitStateWriting, false
 		bw.permission = permission{o.Permission, o.Tables, o.Spared}
 		r.remove(reportKey{p, o.Key, false}) // the permission implies that "waiting" was received
 		signal(bw.changed)
@@ -273,17 +288,17 @@ func (r *barrierTracker) permit(p session.Pair, o *fsm.BarrierOrder, placements 
 
 // pass queues the "passed" report of a dispatcher that waits at the barrier.
 func (r *barrierTracker) pass(bw *barrierWait, key fsm.BarrierKey, now time.Duration) {
-	if bw.key != key || bw.state != StandWaiting || bw.closed {
+	if bw.key != key || bw.state != WaitStateWaiting || bw.closed {
 		return
 	}
-	bw.state, bw.rejection = StandPassing, 0
+	bw.state, bw.rejection = WaitStatePassing, 0
 	r.enqueue(bw.pair, key, fsm.BarrierReportPassed, 0, now)
 	signal(bw.changed)
 }
 
 // takePermission hands a granted permission to the worker, at most once.
 func (r *barrierTracker) takePermission(bw *barrierWait) (p permission, ok bool) {
-	if bw.state != StandWriting || bw.begun || bw.closed {
+	if bw.state != WaitStateWriting || bw.begun || bw.closed {
 		return permission{}, false
 	}
 	bw.begun = true
@@ -292,9 +307,9 @@ func (r *barrierTracker) takePermission(bw *barrierWait) (p permission, ok bool)
 
 // reportWrite records the outcome of a barrier write and queues its report.
 func (r *barrierTracker) reportWrite(bw *barrierWait, outcome fsm.BarrierReportKind, now time.Duration) {
-	bw.state = StandWaiting
+	bw.state = WaitStateWaiting
 	if outcome == fsm.BarrierReportWritten {
-		bw.state = StandWritten
+		bw.state = WaitStateWritten
 	}
 	r.enqueue(bw.pair, bw.key, outcome, bw.permission.number, now)
 }
@@ -302,7 +317,7 @@ func (r *barrierTracker) reportWrite(bw *barrierWait, outcome fsm.BarrierReportK
 // close marks the wait of a stopping dispatcher. An unused permission is reported as "not begun".
 func (r *barrierTracker) close(bw *barrierWait, now time.Duration) {
 	bw.closed = true
-	if bw.state == StandWriting && !bw.begun {
+	if bw.state == WaitStateWriting && !bw.begun {
 		r.reportWrite(bw, fsm.BarrierReportNotBegun, now)
 	}
 }

@@ -10,6 +10,21 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// Every change to a sink goes through worker.call. The difficulty is that a call can be delayed for any length of time, in this
+// process, in the network or in the database, and must not take effect once a later owner or a later call has written the span.
+//
+//  1. A claim stores a token (epoch, claim number) over the span at the sink, and returns the position up to which the sink has
+//     the span's rows. From then on, a fenced sink rejects calls with a lower token.
+//  2. Writes are made under that token. Before each side effect the sink calls allow, which checks the lease. For a sink that
+//     checks no tokens, allow also requires enough of the lease to be left for the slowest write.
+//  3. A claim is valid for one opening of the gate, which is a period in which the lease holds without a break. After a lapse
+//     or a sink error the worker does not know whether its last write took effect, or still will. It therefore claims again
+//     with the next claim number. That fences its own delayed write, and tells it which of its pending transactions the sink
+//     has.
+//
+// The context of a call is cancelled when the gate closes, but only so that the call returns sooner. Safety does not depend on
+// it.
+
 // result is the action to take after a sink call.
 type result uint8
 
@@ -92,8 +107,8 @@ type callResult struct {
 	err     error
 }
 
-// call makes one sink call, with a context that is cancelled when the gate closes. Calls other than claims require a claim
-// made under the gate's current opening.
+// call makes one sink call, records it in the ledger, and classifies its result. It does not reach the sink while the gate is
+// closed, or if the call is a write and the gate has reopened since the last claim.
 func (w *worker) call(hard context.Context, c SinkCall, do func(ctx context.Context, a *attempt) error) callResult {
 	n := w.node
 	ctx, opening, release, err := w.inc.Gate.Bind(hard)
@@ -163,7 +178,8 @@ func (w *worker) countCall(c SinkCall) {
 	}
 }
 
-// classify maps the errors of a call to the next action.
+// classify maps the errors of a call to the next action. bound is the context that the call had, and denied the last error of
+// its allow function. Both are consulted because a sink may wrap or replace the error that made it give up.
 func (w *worker) classify(hard, bound context.Context, err, denied error) result {
 	var (
 		stop    *StopError
@@ -238,7 +254,8 @@ func (w *worker) claim(hard, soft context.Context) *exitStatus {
 	}
 }
 
-// handleFailure waits as a failed call requires. It returns nil if the caller should retry.
+// handleFailure reacts to a failed call: it waits for the gate, a renewal or a backoff, and notes whether a new claim is
+// needed. It returns nil if the caller should retry.
 func (w *worker) handleFailure(soft context.Context, kind CallKind, c callResult) *exitStatus {
 	switch c.result {
 	case resultPaused:

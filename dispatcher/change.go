@@ -111,9 +111,10 @@ type Change struct {
 // Transaction is one span's view of a source transaction, or of a part of one. It holds rows, one schema change, or neither
 // (progress only). Every change of the span up to Position is in this or an earlier Transaction.
 //
-// A source transaction without schema changes becomes one Transaction at its ts. Otherwise it is split after each schema
-// change. The last part has the transaction's ts and the earlier parts count down from it. All readers of a log must number
-// the parts identically.
+// The ts of a position is an offset in the source's log. A source transaction without schema changes becomes one Transaction at
+// its ts. Any other is split after each schema change, because each change is a barrier and needs a position of its own. The
+// last part has the transaction's ts, and the earlier parts count down from it. All readers of a log must number the parts
+// identically.
 type Transaction struct {
 	// Position is the span's position once the transaction is written: its ts with stage rows, or with stage ddl for a
 	// schema change.

@@ -47,19 +47,22 @@ type Config struct {
 	Cluster string
 	// Address is for display only.
 	Address string
-	Lock    LockIdentity
-	Dialer  Dialer
+	// Lock, if set, lets the next process with this name take over at once after a crash, without waiting for the lease.
+	Lock LockIdentity
+	// Dialer connects the node to the cluster.
+	Dialer Dialer
 	// Sources and Sinks return the implementation for a URI. They are called for each dispatcher and must be safe for
 	// concurrent use.
 	Sources func(uri string) (Source, error)
 	Sinks   func(uri string) (Sink, error)
 	// SourceSchemes and SinkSchemes are the URI schemes that Sources and Sinks support, such as "postgres". The scheduler
-	// assigns the node only changefeeds that match both. An empty list matches every scheme. A node with two empty lists gets
-	// only the changefeeds that no node with a list supports.
+	// assigns the node only changefeeds that match both. An empty list matches every scheme. If both lists are empty, then from
+	// feature level 4 on the node gets only the changefeeds that no node with a list supports.
 	SourceSchemes, SinkSchemes []string
-	// Labels and Weight describe the node to the scheduler. Every registration applies them before the node gets work, and so
-	// overrides what an operator has set for the same keys, or as the weight. Other labels are kept, and so is the weight if
-	// Weight is zero. They need feature level 4: below it the registration is retried until the cluster is upgraded.
+	// Labels and Weight describe the node to the scheduler. Every registration applies them before the node gets work. A label
+	// therefore overrides one that an administrator has set under the same key, and a nonzero Weight overrides the
+	// administrator's weight. Both need feature level 4: below it, the node retries its registration until the cluster is
+	// upgraded.
 	Labels map[string]string
 	Weight uint32
 	// Authorize is called with the URI of a source or sink before the node touches it; an error denies access. A
@@ -97,9 +100,9 @@ type Limits struct {
 	StartPatience    time.Duration
 	// StartTimeout bounds the startup of a dispatcher.
 	StartTimeout time.Duration
-	// A batch is flushed when it reaches BatchRows or after BatchDelay, or after ProgressDelay if it has no rows. It always
-	// holds whole transactions. BatchDelay is zero by default: rows are written at once, and those that arrive meanwhile form
-	// the next batch.
+	// A batch always holds whole transactions. It is written when it has BatchRows rows, or BatchDelay after its first row.
+	// BatchDelay is zero by default: rows are written at once, and those that arrive during a write form the next batch. A
+	// batch without rows only advances the sink's resume position, and is written after ProgressDelay.
 	BatchRows     int
 	BatchDelay    time.Duration
 	ProgressDelay time.Duration
@@ -109,7 +112,8 @@ type Limits struct {
 	BackoffMin, BackoffMax time.Duration
 	// StopGrace is how long a sink call may continue after a stop order before it is cancelled.
 	StopGrace time.Duration
-	// LastWord is how long a stopping dispatcher waits for the acknowledgement of its report about a barrier write.
+	// LastWord applies to a dispatcher that is stopped while it holds the permission to write a barrier. It is how long the
+	// dispatcher waits for the leader to acknowledge the outcome of that write, before it reports that it has stopped.
 	LastWord time.Duration
 	// StopDeadline is how long a graceful shutdown waits for dispatchers to close.
 	StopDeadline time.Duration

@@ -7,7 +7,8 @@ import (
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
-// copyMeter measures the rate of a copy from its first observation on, which may include rows of earlier placements.
+// copyMeter estimates the remaining time of a copy. A copy that has moved here begins with the row count of earlier placements,
+// so the rate is measured from the first observation instead of from zero.
 type copyMeter struct {
 	elapsed            stopwatch
 	first, rows, total uint64
@@ -37,7 +38,9 @@ func (a *activity) reportGaps(now time.Duration, s *WorkerStatus, p *session.Pro
 		p.CopyETAMS = a.meter.observe(now, s.CopiedRows, s.CopyTotal).Milliseconds()
 	case p.Copying || s.SkipReason != "":
 		a.meter = copyMeter{}
-	default: // a span that is done keeps counting, so that its table's progress does not go back
+	default:
+		// A table's progress is the sum over its spans. A span that has finished keeps reporting its count, so that the sum
+		// does not fall.
 		a.meter.elapsed = stopwatch{}
 		p.CopiedRows = max(a.meter.rows, a.meter.total)
 	}

@@ -25,3 +25,20 @@ const (
 //
 // Deprecated: Use [CallBarrier].
 const CallEvent = CallBarrier
+
+// StandState is the state of a dispatcher that is blocked at a barrier.
+//
+// Deprecated: Use [WaitState].
+type StandState = WaitState
+
+// The states of a dispatcher that is blocked at a barrier.
+//
+// Deprecated: Use [WaitStateWaiting] and the other constants of [WaitState].
+const (
+	StandWaiting   = WaitStateWaiting
+	StandWriting   = WaitStateWriting
+	StandWritten   = WaitStateWritten
+	StandPassing   = WaitStatePassing
+	StandPast      = WaitStatePast
+	StandForgotten = WaitStateForgotten
+)

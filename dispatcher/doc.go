@@ -1,37 +1,36 @@
-// Package dispatcher is the node runtime. It runs the dispatchers that the leader assigns to a worker process, and
-// allows writes only under a valid lease.
+// Package dispatcher turns a Go program into a Weir worker that replicates rows. It is meant for users who bring their own
+// source or sink; the command "weir agent" is built on it too.
 //
-// The package must not depend on Raft or on a database driver. Implementations of [Source] and [Sink] live under
-// dispatcher/source and dispatcher/sink.
+// A program creates a [Node] with a [Dialer] from package api/client, and with functions that return a [Source] and a [Sink]
+// for a URI. The node then runs the dispatchers that the leader assigns to it. Each dispatcher reads one key range of one table
+// from a [Reader], and writes it through a [SpanWriter]. The built-in sources and sinks are in the packages under
+// dispatcher/source and dispatcher/sink, so importing this package links no database driver. examples/embed is a complete
+// program.
 //
-// # Structure
+// # What a sink must do
 //
-// A [Node] runs one incarnation at a time. An incarnation has a gate, which enforces its lease; a session with the leader,
-// which reconnects on failure; a placement table, which deduplicates orders and tracks unacknowledged reports; and one
-// worker per placement.
+// A dispatcher can be reassigned at any time, even while its old owner is paused in the middle of a write. Two checks keep the
+// old owner from writing afterwards:
 //
-// A worker opens the sink, claims its span, opens the source and writes batches. When the lease lapses, the gate closes and
-// workers pause, keeping their pending batches. When it reopens, they claim again before writing. Fencing the gate ends
-// the incarnation: its workers close independently, and each holds its key range until its sink has returned.
+//   - Every method of a SpanWriter that changes the sink receives a function allow, which checks the node's lease. The sink
+//     must call it immediately before each side effect.
+//   - A sink that can do so also stores the [Token] of the latest claim, and rejects older tokens in the same transaction as
+//     the write. That holds even if the clocks are wrong. Any other sink must declare how long a write can take; see
+//     [SinkProperties].
 //
-// # Barriers
+// # Guarantees
 //
-// A dispatcher blocks at every sync point and at every schema change that affects it. It writes everything before the
-// barrier, and nothing beyond it until the leader acknowledges its "written" or "passed" report. The barrier tracker
-// batches and retransmits these reports. Every barrier after a placement's start position is reported, even if the sink
-// is already past it.
+//   - An incarnation of a node starts a (dispatcher, epoch) pair at most once.
+//   - allow succeeds only if the lease is valid according to a clock reading that it takes itself.
+//   - A dispatcher is reported as stopped only after its sink has returned and no write can start.
+//   - A dispatcher blocks at every sync point, and at every schema change that affects it. These are its barriers. It writes no
+//     row and reports no position beyond a barrier until the leader has acknowledged that the dispatcher has written or passed
+//     it.
+//   - A barrier is written only under a permission for that exact barrier, dispatcher and epoch.
 //
-// # Locking
+// # Reading the code
 //
-// The incarnation's lock is taken before that of a worker, the node or the gate. The gate's transition callback runs under
-// the gate's lock, so it only records the transition and signals a channel.
-//
-// # Invariants
-//
-//   - An incarnation starts a (dispatcher, epoch) pair at most once.
-//   - A write starts only if the lease is valid according to a clock reading taken in the same call.
-//   - "Stopped" is reported only after the sink has returned and no write can start.
-//   - No row beyond a barrier is written, and no position beyond it is reported, before the acknowledgement.
-//   - A barrier is written only under a permission for that exact (barrier, dispatcher, epoch). A writer that stops
-//     reports the outcome of the write first.
+// Registration, the lease, orders and reports are in internal/noderuntime, which knows nothing about rows. workload.go plugs
+// replication into it. Then read worker.go for the life of a dispatcher, call.go for one fenced call to the sink, write.go for
+// the main loop, and barrier.go for schema changes and sync points.
 package dispatcher

@@ -80,7 +80,7 @@ func TestField_B32_StaleBarrierOrderIsNotReportedAsDone(t *testing.T) {
 		r.leader.orderBarriers(writeOrder(ddlAt(10), 3, pairOf(1, 50)), writeOrder(ddlAt(20), 4, pairOf(2, 50)))
 		pass(time.Second)
 		require.Equal(t, []string{"not begun", "not begun"}, steps(r.leader.takeBarrierReports()), "both write orders are declined")
-		require.Equal(t, StandWaiting, r.waitState(1).Standing)
+		require.Equal(t, WaitStateWaiting, r.waitState(1).Standing)
 		require.Empty(t, w.events())
 		require.Equal(t, 1, rowsOf(w.writes()), "nothing beyond the event is written")
 

@@ -9,17 +9,23 @@ import (
 
 // Reasons of a [Gap] that sinks and the runtime share.
 const (
-	// ReasonSinkHasRows: the sink's table has rows that the changefeed did not write. Nothing touches the table until a
+	// ReasonSinkHasRows means that the sink's table has rows that the changefeed did not write. The table is left alone until a
 	// migration step has [schema.CopyReplace] or [schema.CopyMerge].
 	ReasonSinkHasRows = "SINK_HAS_ROWS"
-	// ReasonCopyNeeded: the sink's table is outdated, and a barrier that resets it has yet to be requested.
+	// ReasonCopyNeeded means that the sink's table is outdated and must be copied again. The barrier that starts the copy has
+	// yet to be requested.
 	ReasonCopyNeeded = "COPY_NEEDED"
-	// ReasonCopyDeferred: a barrier that resets the table is ahead in the log.
+	// ReasonCopyDeferred means that the barrier that starts the copy is in the source's log, and the dispatcher has yet to
+	// reach it.
 	ReasonCopyDeferred = "COPY_DEFERRED"
 )
 
-// Gap is a key range that is incomplete at the sink. Without a reason, it must be copied before its span's position
-// advances. With a reason it is skipped: the span discards its rows until a barrier resets the table.
+// Gap is a key range that is incomplete at the sink. The sink stores its gaps together with its rows, so they survive a move or
+// a crash of the dispatcher.
+//
+// A gap without a reason is being copied, and its span's position does not advance until the copy is done. A gap with a reason
+// is skipped: the dispatcher advances but discards the span's rows. That lasts until a barrier resets the table, which empties
+// it at the sink and opens a gap without a reason.
 type Gap struct {
 	Span fsm.Span
 	// After is the source's cursor: the rows up to it have been copied. It is opaque text, and empty at the beginning. It
@@ -35,8 +41,9 @@ type CopyProgress struct {
 	Gap Gap
 	// Done removes the gap instead.
 	Done bool
-	// ReadUpTo is, with Done, a ts that no change in the copied rows exceeds, or 0 if the source knows none. Until the span has
-	// reached it, the table holds a mix of older and newer rows, so a sink must not record an earlier sync point.
+	// ReadUpTo is set only with Done. A copy reads the table later than the span's position, so the copied rows may contain
+	// changes up to this ts. Until the span has reached it, the table holds a mix of older and newer rows, and a sink must not
+	// record an earlier sync point. It is 0 if the source knows no such bound.
 	ReadUpTo uint64
 	// Table, unless nil, defines the table, so that the sink can create it even if it has no rows.
 	Table *schema.Table
@@ -45,8 +52,8 @@ type CopyProgress struct {
 }
 
 // ChangeStream passes changes that do not fit in memory to yield, chunk by chunk, and stops at its first error. It can be
-// called again for a retry. A chunk is valid only during the call. It is empty if the source has read only rows of other
-// spans, so that the sink can keep its transaction from timing out.
+// called again for a retry. A chunk is valid only during the call. While the source is reading only rows of other spans, it
+// yields empty chunks, which let the sink keep its transaction from timing out.
 type ChangeStream func(yield func([]Change) error) error
 
 // CopyTracker is a [SpanWriter] that records the gaps of its table, so that a copy survives its dispatcher and a table that
@@ -66,15 +73,15 @@ type CopyTracker interface {
 
 // CopySource is a [Source] that can copy any part of a table at any position.
 type CopySource interface {
-	// TracksCopies reports whether it can for this changefeed, given a sink that is a [CopyTracker]. It is called before
-	// the claim, so spec.Written is unset.
+	// TracksCopies reports whether the source can do so for this changefeed. It is called only if the sink is a [CopyTracker],
+	// and before the claim, so spec.Written is unset.
 	TracksCopies(ctx context.Context, spec SourceSpec) (bool, error)
 }
 
 // CopyRequester is a [Reader] that can append a barrier to its log that resets its table.
 type CopyRequester interface {
-	// RequestCopy does so if a new copy would remove the cause for which the span is about to be skipped. It may be called
-	// concurrently with Next.
+	// RequestCopy is called when the span is about to be skipped because of cause. If a new copy would remove that cause, it
+	// appends such a barrier and returns true. It may be called concurrently with Next.
 	RequestCopy(ctx context.Context, cause *StopError) (requested bool, err error)
 }
 

@@ -20,8 +20,8 @@ type History struct {
 	Barriers []RecordedBarrier
 	// Complete is the trigger's resume position: every schema change up to it has been written.
 	Complete fsm.Position
-	// Unclaimed maps the tables with a span that was last claimed in an earlier generation to the highest resume position
-	// of those spans. It is set for the trigger only.
+	// Unclaimed lists the tables with a span that no dispatcher has claimed since the cluster was restored, each with the
+	// highest resume position of such spans. It is set for the trigger only.
 	Unclaimed map[TableName]fsm.Position
 }
 

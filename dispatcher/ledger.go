@@ -17,7 +17,7 @@ type Ledger interface {
 	// Outcome records the result of the call.
 	Outcome(call SinkCall)
 	// Event records a dispatcher's step at a barrier.
-	Event(note BarrierStep)
+	Event(step BarrierStep)
 }
 
 // BarrierStepKind is a step that a dispatcher takes at a barrier.

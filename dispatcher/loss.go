@@ -11,9 +11,20 @@ import (
 	"github.com/weir-project/weir/internal/shellword"
 )
 
-// A sink can lose commits that it has acknowledged, or be exchanged for another database under the same URI. The cluster
-// has moved on by then, so a dispatcher that simply continued would leave a hole. Each dispatcher replays the lost rows from
-// the source's log. It cannot replay a schema change on its own, because the barrier at which the others waited has ended.
+// A sink can lose commits that it has acknowledged, for example in a failover to an asynchronous standby. It can also be
+// exchanged for another database under the same URI. The cluster has moved on by then, so a dispatcher that simply continued
+// would leave a hole while it reported no error.
+//
+// The sink's resume position goes back in time together with its rows, so it always shows what the sink has:
+//
+//  1. A write fails unless the sink has all of the writer's earlier writes. A dispatcher that has nothing to write probes the
+//     sink instead.
+//  2. After a failure the dispatcher claims again, and states the highest position that it has reached. A sink that has less
+//     returns its own position.
+//  3. The dispatcher reopens the source there, and writes the lost rows again. It reports a stall until it has caught up.
+//
+// A dispatcher cannot replay a schema change on its own, because the barrier at which the other dispatchers waited has ended.
+// If the sink has lost one, or the source no longer has the lost rows, the changefeed fails.
 
 // Reasons of a dispatcher whose sink lacks what it has written. If a replay is impossible, the reason is [ReasonSinkDiverged].
 const (
@@ -22,9 +33,11 @@ const (
 )
 
 // LossDetector is a [SpanWriter] that notices when its sink has gone back in time or has been replaced. Its Write and WriteDDL
-// fail, without a [StopError], unless the sink has all its earlier writes and [Batch.SchemaChange].
+// must fail if the sink lacks one of the writer's earlier writes, or the schema change at [Batch.SchemaChange]. That error must
+// not be a [StopError], so that the dispatcher claims again and replays what was lost.
 //
-// The sink's identity is the trigger's claim: the sink of a run is the database in which its trigger has claimed first.
+// A sink is identified by the claim of the changefeed's trigger. The database in which the trigger has first claimed is the
+// sink of that run, and is said to have the run's identity.
 type LossDetector interface {
 	// Resume replaces Claim. If the sink lacks positions of want, it returns and keeps the sink's own position. It fails with
 	// [ReasonSinkReplaced] if the sink must have the run's identity and does not, and with [ReasonSinkDiverged] if the sink is
@@ -102,7 +115,8 @@ func (w *worker) claimAtSink(ctx context.Context, token Token, allow func() erro
 	work := w.work
 	if w.loss.detector == nil {
 		resume, err := w.writer.Claim(ctx, token, work.Start, allow)
-		// The sink does not record a barrier that was just passed, so its position may be lower than the worker's.
+		// Without a detector, a loss shows only if a later claim of this worker returns less than the sink had confirmed. A
+		// position below the worker's is not enough, because the sink learns of a passed barrier only with the next write.
 		lost := w.prefetch != nil && resume.Less(w.Position()) && resume.Less(w.sinkPos)
 		return Resumed{Position: resume, Lost: lost}, err
 	}
@@ -183,9 +197,11 @@ func (w *worker) clearLastError() {
 	}
 }
 
-// awaitIdentity keeps a new span from writing until the trigger has claimed in the same sink. Otherwise agents on two hosts
-// would each fill their own SQLite file. The worker is reported as running first, because the scheduler limits concurrent starts
-// and may place the trigger last.
+// awaitIdentity keeps a new span from writing until the trigger has claimed in the same sink. One URI can name different
+// databases on different hosts, and two agents would otherwise each fill their own SQLite file.
+//
+// The worker has been reported as running before this wait. The scheduler limits concurrent starts and may place the trigger
+// last, so spans that waited while starting could keep the trigger from ever starting.
 func (w *worker) awaitIdentity(hard, soft context.Context) *exitStatus {
 	n := w.node
 	began := n.elapsed()

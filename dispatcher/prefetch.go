@@ -17,7 +17,8 @@ type prefetcher struct {
 	done   sync.WaitGroup
 	reader Reader
 
-	// For the trigger's checkUnclaimed.
+	// Only a trigger uses these, for checkUnclaimed. watermarks holds the newest watermark from the leader, and unclaimed is
+	// History.Unclaimed.
 	watermarks chan fsm.Position // holds the newest one
 	unclaimed  map[TableName]fsm.Position
 }

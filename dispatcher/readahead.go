@@ -19,7 +19,11 @@ type readResult struct {
 	err error
 }
 
-// readQueue holds what has been read during a write, up to one batch. It has one producer and one consumer.
+// readQueue holds what a dispatcher has read from its source during a write. It has one producer and one consumer.
+//
+// Large batches make a busy dispatcher fast, so the producer may read up to a full batch ahead. A node can have thousands of
+// dispatchers, though, and a full batch for each would not fit in memory. All queues therefore charge their bytes to one
+// counter of the node. While that is above nodeReadAhead, each producer stops at minReadAhead.
 type readQueue struct {
 	maxRows int
 	node    *atomic.Int64 // the memory that all of the node's queues are charged for
@@ -47,7 +51,7 @@ func (q *readQueue) put(ctx context.Context, r readResult) bool {
 		signal(q.filled)
 	}
 	select {
-	case <-q.drained: // from before r
+	case <-q.drained: // discard a signal from before r was added, which would end the wait below too early
 	default:
 	}
 	q.mu.Unlock()

@@ -12,9 +12,18 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A control plane that was restored from a backup starts dispatchers at positions that the source may have discarded.
-// The sink has the rows of that gap, but the state machine must still see its barriers, which add, rename and drop
-// tables. Dispatchers therefore replay them from the sink's history, and the sink's records make the writes no-ops.
+// After the cluster has been restored from a backup, it starts dispatchers at the positions of that backup. The source may have
+// discarded that part of its log. The sink already has its rows, but the restored state machine must still see its barriers,
+// because they add, rename and drop tables.
+//
+// The sink keeps a history of the barriers that it has applied, so a dispatcher takes the missing ones from there:
+//
+//  1. It verifies that its span took part in each recorded schema change that concerns it (checkSpan).
+//  2. If the source rejects the start position, the dispatcher verifies that both the trigger and its own span had written
+//     everything up to the source's earliest position. Otherwise changes would be missing, and it fails.
+//  3. It waits at each recorded barrier up to that position as if it had read it from the source. Writing one has no effect,
+//     because the sink has its record.
+//  4. It continues with the source from that position.
 
 // Reasons for which a changefeed cannot continue after a restore of the control plane.
 const (
@@ -116,14 +125,17 @@ func (h *History) replay(work *fsm.Work, written, until fsm.Position) (barriers 
 		}
 		if b.Spec == nil {
 			return nil, false, SinkDiverged(work.Changefeed, fmt.Sprintf("the source has discarded the schema change at %v, "+
-				"and the sink has no barrier spec for it (an older agent applied it, or the sink account cannot use weir_barriers)", b.Position))
+				"and the sink has no barrier spec for it (an agent of release 40eab12 applied it, or the sink account cannot use "+
+				"weir_barriers)", b.Position))
 		}
 		if !b.blocks(work) {
 			continue
 		}
-		// The sink looks at Change only if it has lost the record since.
+		// The history does not hold the parsed change. The sink finds its record of the barrier and ignores Change, so this
+		// placeholder matters only if the record has been lost since.
 		lost := schema.Change{Kind: schema.KindUnsupported, Why: "its record has disappeared from the sink"}
-		barriers = append(barriers, Transaction{Position: b.Position, Event: &Event{Statement: b.Spec.Statement, Change: lost, Spec: *b.Spec}})
+		event := &Event{Statement: b.Spec.Statement, Change: lost, Spec: *b.Spec}
+		barriers = append(barriers, Transaction{Position: b.Position, Event: event})
 		if b.Removes(tableOf(work)) {
 			return barriers, true, nil
 		}
@@ -140,8 +152,10 @@ type emptyReader struct{}
 func (emptyReader) Next(context.Context) (Transaction, error) { return Transaction{}, io.EOF }
 func (emptyReader) Close() error                              { return nil }
 
-// checkUnclaimed stops the changefeed if its watermark has passed tables that no dispatcher has claimed since the restore.
-// It does so once: after a resume the trigger starts beyond their positions.
+// checkUnclaimed runs on the trigger. A table that was added after the backup has a replica at the sink, but no dispatcher in
+// the restored changefeed, so it would silently go stale. Such a table shows as one that no dispatcher has claimed since the
+// restore, although the watermark has passed its position. checkUnclaimed then fails the changefeed. That happens only once,
+// because after a resume the trigger starts beyond the table's position.
 func (w *worker) checkUnclaimed(ctx context.Context, watermark fsm.Position) *exitStatus {
 	if !allBefore(w.prefetch.unclaimed, watermark) {
 		return nil

@@ -137,10 +137,11 @@ type SpanWriter interface {
 	// WriteDDL applies and records a schema change, or just records a sync point. done is true if the record already existed
 	// and nothing was changed.
 	//
-	// WriteDDL must detect and complete, not repeat, the effects of the same change in an earlier run: a table or column
-	// that already has the target definition, or a table that is already dropped or renamed. It must not touch tables that
-	// are not replicas of this changefeed. For an unsupported change it returns a *StopError with ReasonDDLUnsupported that
-	// gives the statement, position, cause and remedy.
+	// After a rewind, a new run repeats schema changes that the sink has applied in an earlier run, and under another key.
+	// WriteDDL must therefore accept a table or column that already has the target definition, and a table that is already
+	// dropped or renamed, and apply only what is missing. It must not touch tables that are not replicas of this changefeed.
+	// For an unsupported change it returns a *StopError with ReasonDDLUnsupported that gives the statement, position, cause and
+	// remedy.
 	WriteDDL(ctx context.Context, ddl DDL, allow func() error) (done bool, err error)
 	// Delete removes the span's rows and resume position, to clean up after a table is deliberately dropped.
 	Delete(ctx context.Context, allow func() error) error
@@ -154,13 +155,13 @@ type RowsOnly struct{}
 
 // WriteDDL always returns a *StopError.
 func (RowsOnly) WriteDDL(_ context.Context, ddl DDL, _ func() error) (bool, error) {
-	what := "a sync point"
+	subject := "a sync point"
 	if ddl.Statement != "" {
-		what = ddl.Statement
+		subject = ddl.Statement
 	}
 	return false, &StopError{
 		Reason: ReasonDDLUnsupported,
-		Text: what + " at " + ddl.Key.Position.String() + ": this sink supports only rows; use one that supports barriers, or a " +
+		Text: subject + " at " + ddl.Key.Position.String() + ": this sink supports only rows; use one that supports barriers, or a " +
 			"changefeed without schema changes and sync points",
 	}
 }
@@ -179,11 +180,12 @@ type FencedError struct {
 	OtherCluster bool
 }
 
-// Error returns a message with both tokens. The leader reads this cluster's newer token from it, to detect a rollback of its state.
+// Error returns a message with both tokens. Its wording is part of the worker protocol: the leader parses the newer token from
+// it, to detect that the servers' state has been rolled back.
 func (e *FencedError) Error() string {
 	if e.OtherCluster {
-		return "FENCED: the sink rejected token " + e.Own.String() + " for " + e.Table.String() + ": another cluster has left the higher token " +
-			e.Found.String() + "; this node stops the dispatcher"
+		return "FENCED: the sink rejected token " + e.Own.String() + " for " + e.Table.String() +
+			": another cluster has left the higher token " + e.Found.String() + "; this node stops the dispatcher"
 	}
 	return "FENCED: the sink rejected token " + e.Own.String() + " for " + e.Table.String() + ": token " + e.Found.String() +
 		" of " + orUnknown(e.Holder) + " is newer; this node stops the dispatcher"

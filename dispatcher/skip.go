@@ -9,6 +9,11 @@ import (
 	"github.com/weir-project/weir/internal/shellword"
 )
 
+// One table that cannot be replicated should not stop a changefeed with thousands. If both the source and the sink support
+// gaps, a permanent error of one table therefore only skips its span: the worker records a gap with the error's reason at the
+// sink, and continues without the span's rows. It still passes barriers and advances its position, and the changefeed's health
+// shows the reason. A later barrier resets the table, and the worker then copies it again.
+
 // tracksCopies reports whether both the source and the sink support gaps.
 func (w *worker) tracksCopies(ctx context.Context, sink SinkProperties) (bool, *exitStatus) {
 	if !sink.TracksCopies {
@@ -45,7 +50,8 @@ func (w *worker) readGaps(ctx context.Context) ([]Gap, *exitStatus) {
 	}
 }
 
-// refreshGaps follows a schema change, which may have reset the table.
+// refreshGaps is called after a schema change, which may have reset the table. If the span now has gaps, or had been skipped,
+// it reopens the source, which copies according to the gaps that it is opened with.
 func (w *worker) refreshGaps(soft context.Context) *exitStatus {
 	gaps, end := w.readGaps(soft)
 	if end != nil || (len(gaps) == 0 && SkipOf(w.gaps) == nil) {
@@ -82,7 +88,8 @@ func (w *worker) reportGaps() {
 func (w *worker) skip(hard, soft context.Context, cause *StopError) *exitStatus {
 	gap := Gap{Span: w.work.Span, Reason: cause.Reason, Detail: cause.Text}
 	if _, copying := w.activity.copyTime(w.node.elapsed()); !copying || cause.Reason == ReasonCopyNeeded {
-		// The request comes first: after a crash, a second one does less harm than none.
+		// Request the copy before recording the gap. A crash in between then causes a second request, which is harmless. In the
+		// other order, the span would wait forever for a copy that was never requested.
 		if r, ok := w.prefetch.reader.(CopyRequester); ok {
 			requested, err := r.RequestCopy(soft, cause)
 			if err != nil {

@@ -22,7 +22,8 @@ func (w *worker) recordSlack(c *SinkCall) {
 		return
 	}
 	left := w.inc.Gate.Left(c.Returned)
-	renewed := w.inc.Gate.State().Opening != c.Opening // the deadline that applied to the call is no longer known
+	// If the lease has lapsed and been renewed during the call, the call was late, but left refers to the new deadline.
+	renewed := w.inc.Gate.State().Opening != c.Opening
 	n := w.node
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -25,8 +25,9 @@ type SourceSpec struct {
 	// Written is the sink's resume position, which may be after Start. The reader may skip the rows up to it, but must
 	// deliver the schema changes.
 	Written fsm.Position
-	// Replay is set if the sink has lost changes and Start is its position. The source then needs its log from Start on even
-	// for an initial copy, because the rows that the sink has kept are as old as Start.
+	// Replay is set if the sink has lost changes, and Start is the position that it has gone back to. The source must then
+	// deliver its log from Start on, even if it begins with a copy. The rows that the sink has kept are as old as Start, and
+	// would otherwise miss the changes since.
 	Replay bool
 	// Lease, unless nil, lets a source check that the dispatcher is still current before it creates anything lasting.
 	Lease Lease
@@ -34,11 +35,12 @@ type SourceSpec struct {
 	Tracked *Tracked
 }
 
-// Tracked is what a sink has recorded about a span's copies. The reader copies exactly the gaps, instead of the whole span at
-// stage none. If one of them has a reason, it delivers no rows at all.
+// Tracked is what a sink has recorded about a span's copies. Without it, a reader copies the whole span if its start position
+// has the stage none. With it, the reader copies exactly the gaps. If one of them has a reason, the span is skipped, and the
+// reader delivers no rows at all.
 type Tracked struct{ Gaps []Gap }
 
-// Lease is a node's permission to act; [fence.Gate] implements it.
+// Lease tells a source whether its node may still act. The node's fence.Gate implements it.
 type Lease interface {
 	// WaitOpen returns as soon as the lease is valid, and fails if it never will be again.
 	WaitOpen(ctx context.Context) (opening uint64, err error)

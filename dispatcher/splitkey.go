@@ -16,20 +16,25 @@ const (
 	maxSplitKey = 256
 )
 
-// SplitChecker is a [SpanWriter] that knows whether its table can have several spans. It cannot if the sink treats two keys as
-// equal whose encodings differ, because the dispatchers of two spans would then write one row.
+// SplitChecker is a [SpanWriter] that knows whether its table can have several spans. A table cannot if the sink treats two
+// keys as equal although their encodings differ, as a case-insensitive collation does. The two keys could then fall into
+// different spans, whose dispatchers would write the same row.
 type SplitChecker interface {
 	// CanSplit is called after a successful write. If it returns false, the span is not split automatically.
 	CanSplit() bool
 }
 
-// splitFinder looks for a key that divides a span's writes evenly. The median of one round's sample is tested against the
-// writes of the next round, and accepted if each side gets at least a quarter. A single hot row or ascending keys therefore
-// yield no key: a split would leave their whole load in one child.
+// splitFinder looks for a key that divides a span's writes evenly, which the scheduler needs to split a busy span.
+//
+// It works in rounds. Each round takes a random sample of the written keys, and the sample's median becomes the candidate. The
+// next round counts the writes on either side of the candidate, and accepts it if each side gets at least a quarter.
+//
+// The median alone would not do. With a single hot row, or with ascending keys, a split at the median leaves the whole load in
+// one child. The second round rejects such a candidate.
 type splitFinder struct {
 	accepted atomic.Pointer[string]
 
-	// Owned by the worker's run goroutine.
+	// Owned by the goroutine of worker.Run.
 	random      rand.PCG // the zero seed keeps simulations reproducible
 	round       stopwatch
 	sample      []string // reservoir sample of the round's keys

@@ -74,8 +74,9 @@ func (w *worker) start(hard, soft context.Context) *exitStatus {
 	}
 }
 
-// checkSchemes rejects a placement that the node cannot run, before it claims anything. A manual operator or an older
-// server can order one. The failure is not fatal, because another node may support the changefeed.
+// checkSchemes rejects a placement that the node cannot run, before it claims anything. The scheduler avoids such placements,
+// but an administrator can request one, and a server of release 40eab12 does not know the schemes. The failure is not fatal,
+// because another node may support the changefeed.
 func (w *worker) checkSchemes() *exitStatus {
 	const format = "node %s does not support %s scheme %q, only %q; use a node that does"
 	cfg, work := &w.node.cfg, w.work
@@ -155,8 +156,8 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	return nil
 }
 
-// checkSinkProperties verifies that the sink has the properties recorded in the changefeed. The servers rely on them to
-// decide how long to wait before reassigning a span.
+// checkSinkProperties verifies that the sink is at least as safe as the changefeed records. The servers rely on that record to
+// decide how long to wait before they reassign a span, but each node has its own implementation of the sink.
 func (w *worker) checkSinkProperties(p SinkProperties) *exitStatus {
 	if p.Fenced {
 		return nil
@@ -180,7 +181,7 @@ func (w *worker) checkSinkProperties(p SinkProperties) *exitStatus {
 }
 
 // openSource starts reading at the worker's position. That may precede the sink's resume position, because the barriers in
-// between must still be reported. timed bounds opening, and soft bounds reading.
+// between must still be reported. The context timed limits the opening, and soft the reading.
 func (w *worker) openSource(timed, soft context.Context) *exitStatus {
 	work := w.work
 	source, err := w.node.cfg.Sources(work.Source)

@@ -53,9 +53,9 @@ type WorkerStatus struct {
 	Idle bool
 	// LastError is the latest sink error since the last successful write, or the reason why a barrier report was rejected.
 	LastError string
-	// Standing is the barrier wait state, Event the barrier, Statement its DDL (empty for a sync point), and Permission the
-	// latest write permission. All are zero unless the dispatcher is blocked at a barrier.
-	Standing   StandState
+	// The next four fields are zero unless the dispatcher is blocked at a barrier. Standing is the state of that wait, Event
+	// the barrier, Statement its DDL (empty for a sync point), and Permission the number of the latest write permission.
+	Standing   WaitState
 	Event      fsm.BarrierKey
 	Statement  string
 	Permission uint64
@@ -75,6 +75,7 @@ type SessionStatus struct {
 
 // Counters holds totals since the start of the process.
 type Counters struct {
+	// OrdersRefused counts the messages of orders that were stale, or arrived while the incarnation was ending.
 	Sessions, Heartbeats, OrdersRefused uint64
 	// Claims, Writes and Events (barrier writes) count sink calls. Rows counts the rows of accepted writes.
 	Claims, Writes, Events, Rows uint64

@@ -16,8 +16,23 @@ import (
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
-// worker runs one placement until it is stopped, is dropped or fails. One goroutine opens the sink, claims the span, opens
-// the source and writes batches. A second one, supervise, closes the writer to interrupt the first.
+// worker replicates one placement. It implements noderuntime.Runner.
+//
+// The leader starts a successor as soon as a worker is reported as stopped. Run may therefore return only when none of the
+// worker's writes can still take effect, although a sink may hang in any call and ignore its context. A worker ends in these
+// steps:
+//
+//  1. A stop cancels the soft context. The worker writes no further batch, but a call in progress gets Limits.StopGrace to
+//     finish.
+//  2. When that time is up, or at once if the incarnation has ended, the hard context is cancelled and writes are disabled, so
+//     that every further lease check of the sink fails. The supervise goroutine closes the writer, which must interrupt the
+//     call.
+//  3. Run waits for the call and for Close to return, however long they take.
+//  4. If the sink checks no tokens and the outcome of a write is unknown, Run also waits for the sink's maximum write time.
+//  5. If the worker holds the permission to write a barrier, Run waits briefly for the leader to acknowledge the outcome.
+//
+// Throughout the package, hard is the context of calls that change the sink, and soft that of waits and reads. A function that
+// returns an *exitStatus returns nil if the worker should go on.
 type worker struct {
 	node      *Node
 	inc       *workload
@@ -28,10 +43,10 @@ type worker struct {
 	margin    time.Duration // maximum write time of an unfenced sink; 0 for a fenced one
 
 	closed chan struct{} // closed when closeWriter has finished
-	idle   chan struct{} // closed when work has returned
+	idle   chan struct{} // closed when replicate has returned
 	done   chan struct{} // closed when the writer and the reader are closed
 
-	// Owned by the run goroutine.
+	// Owned by the goroutine of Run.
 	prefetch     *prefetcher
 	pending      []Transaction  // the current batch; never extends beyond barrier
 	lookahead    *Transaction   // read, but beyond barrier
@@ -41,12 +56,12 @@ type worker struct {
 	lastChange   fsm.Position   // the last schema change passed
 	rows, bytes  int            // in pending
 	claimed      uint64         // number of the latest claim
-	opening      uint64         // the gate's opening at that claim; 0 forces a new claim
+	opening      uint64         // the gate's opening at that claim (see call.go); 0 forces a new claim
 	failures     int            // consecutive sink errors
 	inDoubtSince *clock.Reading // return time of a call to an unfenced sink that may still take effect
 	copied       int            // rows read by the copy
 	tracker      CopyTracker    // the writer, if copies are tracked
-	gaps         []Gap          // when the source was opened
+	gaps         []Gap          // the span's gaps as of the time when the source was opened
 	gapTimer     clock.Timer    // see gapCheckDue
 
 	resumesBarriers bool // see SinkProperties.ResumesBarriers
@@ -55,7 +70,7 @@ type worker struct {
 	activity activity
 	splits   splitFinder
 
-	writesDisabled atomic.Bool
+	writesDisabled atomic.Bool // once set, every lease check of the sink fails
 
 	released chan fsm.Position // the latest watermark, up to which the source may discard its log
 
@@ -91,7 +106,7 @@ type exitStatus struct {
 	reason, detail string
 	// fatal means that placing the dispatcher again would not help.
 	fatal bool
-	// ofTable means that other tables are unaffected.
+	// ofTable means that the failure concerns only this table, which can then be skipped; see skip.go.
 	ofTable bool
 }
 
@@ -99,8 +114,7 @@ func stopped() *exitStatus { return &exitStatus{} }
 
 func failed(reason, detail string) *exitStatus { return &exitStatus{reason: reason, detail: detail} }
 
-// run is the worker's main goroutine. The leader takes its final report as proof that nothing can write under the epoch any
-// more.
+// Run implements noderuntime.Runner. It replicates until the worker is stopped or fails, and then closes it as described above.
 func (w *worker) Run(hard, soft context.Context) noderuntime.FinalReport {
 	var wg sync.WaitGroup
 	wg.Go(func() { w.supervise(hard, soft) })
@@ -177,7 +191,8 @@ func (w *worker) overdueMessage(since string) string {
 		"the process stops it", w.work.Sink, w.pair.Dispatcher, w.pair.Epoch, w.node.cfg.Limits.CloseBound, since)
 }
 
-// setWriter installs the writer. If the worker is already closing, it closes the writer unused and returns false.
+// setWriter installs the writer. A sink's Open may return after the worker has been told to close. setWriter then closes the
+// writer unused, because nothing else would, and returns false.
 func (w *worker) setWriter(sw SpanWriter) bool {
 	w.mu.Lock()
 	late := w.closing
@@ -213,7 +228,8 @@ func (w *worker) closeWriter() {
 	close(w.closed)
 }
 
-// quiesce waits until no write to an unfenced sink can still take effect. A failed Close counts as a write in doubt.
+// quiesce waits until no write to an unfenced sink can still take effect. If Close has failed, the sink may still be executing
+// a write, so the wait counts from now.
 func (w *worker) quiesce(end *exitStatus) {
 	w.mu.Lock()
 	err := w.closeErr
@@ -231,8 +247,8 @@ func (w *worker) quiesce(end *exitStatus) {
 	_ = w.awaitEffect(context.Background())
 }
 
-// awaitEffect waits until the sink's maximum write time has passed since an in-doubt call returned, allowing for clock
-// drift.
+// awaitEffect waits for a call to an unfenced sink whose outcome is unknown. Such a call can take effect until the sink's
+// maximum write time after it has returned, and would then overwrite later writes. The wait is lengthened by the clock's drift.
 func (w *worker) awaitEffect(ctx context.Context) error {
 	if w.inDoubtSince == nil {
 		return nil
@@ -288,7 +304,8 @@ func (w *worker) setPhase(p WorkerPhase) {
 	w.state.Phase = p
 }
 
-// updateStatus changes the worker's status and schedules it for the next heartbeat.
+// updateStatus changes the worker's status and schedules it for a heartbeat. It releases w.mu first, because the incarnation's
+// lock must be taken before a worker's.
 func (w *worker) updateStatus(change func(s *WorkerStatus)) {
 	w.mu.Lock()
 	change(&w.state)

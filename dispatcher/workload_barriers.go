@@ -28,7 +28,8 @@ func (l *workload) enterBarrier(w *worker) *barrierWait {
 func (l *workload) participants(bw *barrierWait) (n int) {
 	for r := range l.Runners() {
 		work := workerOf(r).work
-		if work.ChangefeedID == bw.key.Changefeed && bw.spec.Concerns(fsm.Table{Schema: work.Schema, Name: work.Table, Trigger: work.Trigger}) {
+		table := fsm.Table{Schema: work.Schema, Name: work.Table, Trigger: work.Trigger}
+		if work.ChangefeedID == bw.key.Changefeed && bw.spec.Concerns(table) {
 			n++
 		}
 	}
@@ -37,7 +38,7 @@ func (l *workload) participants(bw *barrierWait) (n int) {
 
 // pollBarrier returns the state of a wait. If ordered is true, the caller has taken write permission p and must report the
 // outcome.
-func (l *workload) pollBarrier(bw *barrierWait) (s StandState, p permission, ordered bool) {
+func (l *workload) pollBarrier(bw *barrierWait) (s WaitState, p permission, ordered bool) {
 	l.Lock()
 	defer l.Unlock()
 	p, ordered = l.barriers.takePermission(bw)
@@ -57,8 +58,9 @@ func (l *workload) leaveBarrier(bw *barrierWait) {
 	l.barriers.leave(bw)
 }
 
-// awaitWriterAck closes the barrier wait of a stopping dispatcher, and waits up to Limits.LastWord for the response to its
-// writer report. That report counts only while the placement is current, so it must be applied before "stopped".
+// awaitWriterAck ends the barrier wait of a stopping dispatcher. If the dispatcher has reported the outcome of a barrier's
+// write, it waits up to Limits.LastWord for the response. The state machine counts that report only while the placement is
+// current, so it must be applied before the final report.
 func (l *workload) awaitWriterAck(p session.Pair) {
 	l.Lock()
 	bw := l.barriers.waits[p]

@@ -12,6 +12,23 @@ import (
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
+// This file has a worker's main loop. Each step fills a batch from the source, writes it, and then waits at the barrier that
+// has ended the batch, if there is one. The source is read ahead in the background (prefetch.go), so a batch normally holds
+// what has arrived during the previous write.
+//
+// A worker tracks two positions:
+//
+//   - sinkPos is the resume position that the sink has stored, in the same transaction as the rows. Transactions up to it are
+//     not written again.
+//   - Position is what the worker reports to the leader. All rows up to it are at the sink, and all barriers up to it are
+//     passed.
+//
+// A new placement starts with the Position of its start order, while the sink may be further ahead, because the previous owner
+// kept writing after its last report. The worker still reads the source from Position. It skips the rows that the sink has, but
+// stops at each barrier, because the state machine may not have heard of it.
+//
+// A batch stays in pending until the sink has confirmed it. After a failure, the next claim shows how much of it to keep.
+
 // replicate starts the worker and replicates batches until it is stopped or fails. After it returns, no claim or write is in
 // progress and none will start.
 func (w *worker) replicate(hard, soft context.Context) *exitStatus {
@@ -111,7 +128,8 @@ func (w *worker) fillBatch(hard, soft context.Context) (end *exitStatus, readErr
 	}
 }
 
-// addTaken moves transactions to the batch until it ends or none is left.
+// addTaken moves transactions from the prefetcher to the batch, until the batch is full, reaches a barrier or none is left. It
+// returns the error of the source once all transactions before that error have been moved.
 func (w *worker) addTaken() error {
 	f := w.prefetch
 	for w.addLookahead(); len(f.taken) > 0 && w.barrier == nil && !w.batchIsFull(); {
@@ -139,7 +157,8 @@ func (w *worker) batchIsFull() bool {
 	return w.rows >= w.node.cfg.Limits.BatchRows || w.bytes >= maxBatchBytes || (n > 0 && w.pending[n-1].endsBatch())
 }
 
-// addLookahead adds the transaction that was read beyond the barrier just passed.
+// addLookahead adds the transaction that was read before the last sync point was passed, and lies beyond it. The transaction
+// may lie beyond the next sync point too, and then becomes the lookahead again.
 func (w *worker) addLookahead() {
 	for w.lookahead != nil && w.barrier == nil {
 		tx := *w.lookahead
@@ -188,7 +207,8 @@ func (w *worker) flush(hard, soft context.Context) *exitStatus {
 		return end
 	}
 	w.activity.done(n.elapsed())
-	if !copying && w.prefetch == from { // a reopened source may have begun another copy
+	// The first batch without copied rows ends a copy, unless the write has reopened the source, which may have begun a new one.
+	if !copying && w.prefetch == from {
 		w.finishCopy()
 	}
 	return nil
@@ -223,7 +243,8 @@ func (w *worker) write(hard, soft context.Context) *exitStatus {
 			continue
 		}
 		if end := w.handleFailure(soft, CallWrite, c); end != nil {
-			end.ofTable = end.reason != ReasonSinkIsSource // a write touches only one table
+			// A write touches one table, so its failure leaves the others alone, unless the whole sink is the wrong database.
+			end.ofTable = end.reason != ReasonSinkIsSource
 			return end
 		}
 	}
@@ -231,7 +252,7 @@ func (w *worker) write(hard, soft context.Context) *exitStatus {
 }
 
 func (w *worker) batch() Batch {
-	if tx := &w.pending[0]; len(w.pending) == 1 { // spare a page its copy
+	if tx := &w.pending[0]; len(w.pending) == 1 { // avoid copying the rows of a single transaction, which may be a page of a table copy
 		return Batch{Changes: tx.Changes, Resume: w.sinkPos.Max(tx.Position), Copy: tx.Copy}
 	}
 	b := Batch{Changes: make([]Change, 0, w.rows), Resume: w.sinkPos}
@@ -243,7 +264,8 @@ func (w *worker) batch() Batch {
 }
 
 func (w *worker) markWritten(b Batch, streamed int) {
-	// After a restore, a gap can be written while barriers before the sink's position are still to be reported.
+	// The worker's position becomes that of the batch, and not b.Resume. After a restore the sink can be further ahead, with
+	// barriers in between that have yet to be reported.
 	at := w.pending[len(w.pending)-1].Position
 	w.pending, w.rows, w.bytes, w.failures, w.sinkPos = nil, 0, 0, 0, b.Resume
 	w.loss.wrote = true
@@ -266,7 +288,8 @@ func (w *worker) resumeAt(soft context.Context, resumed Resumed) *exitStatus {
 		return w.replayFrom(soft, resume)
 	}
 	if n := len(w.pending); n > 0 && w.pending[n-1].Copied && w.tracker != nil {
-		return w.reopenSource(soft) // the position does not show how much of a copy the sink has
+		// The pages of a copy all have the same position, so only the sink's gaps show whether it has this one.
+		return w.reopenSource(soft)
 	}
 	kept := w.pending[:0]
 	w.rows, w.bytes = 0, 0

@@ -44,7 +44,8 @@ func (g *orderQueue) barriers(view *fsm.View, inc fsm.Incarnation, now clock.Rea
 	return orders, wanted
 }
 
-// covers reports whether the earlier order subsumes o.
+// covers reports whether o has nothing that the earlier order lacked. A pass order shrinks as its dispatchers report, and need
+// not be sent again for that.
 func covers(before, o *fsm.BarrierOrder) bool {
 	if before.Action != o.Action || before.Permission != o.Permission || before.All != o.All || before.SetHash != o.SetHash {
 		return false

@@ -8,6 +8,15 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// A message of barrier reports gets one response, with a result for each placement in it. Nodes retransmit their reports, and
+// the leader keeps those that would change nothing out of the log:
+//
+//  1. prepareResponse asks the applied state what Apply would answer. If the report would change nothing, that answer is the
+//     result.
+//  2. The other reports are packed into commands of limited size, and a resultSlot remembers where each one's result belongs.
+//  3. proposeBarriers proposes the commands and fills in the slots.
+//  4. A response is sent only if all its results are known. Otherwise the node retransmits the message.
+
 // barrierInbox queues one node's barrier reports. It drops messages when full, because nodes retransmit.
 type barrierInbox struct {
 	queue []session.BarrierReport
@@ -179,14 +188,18 @@ type barrierProposal struct {
 	size     int                // of the last command
 }
 
+// resultSlot says that the next result of a command belongs at an index of a response.
 type resultSlot struct {
 	response *pendingResponse
 	at       int
 	command  int
 }
 
-// final returns the view's answer if it needs no log entry. A report that follows a proposed one may depend on it (passed
-// one barrier, waiting at the next), so it is proposed too, unless it is a duplicate or stale.
+// final takes the view's answer to a report, and returns it with true if the report needs no log entry.
+//
+// The view does not include the reports that are already in this proposal, and those can change the answer. For example, a
+// dispatcher may report that it has passed one barrier and is waiting at the next. Once the proposal has a report, only the
+// answers "duplicate" and "stale" are therefore final.
 func (a *barrierProposal) final(result fsm.Reason) (fsm.Reason, bool) {
 	mayChange := len(a.commands) > 0 && result != fsm.ReportInert && result != fsm.ReportStale
 	if result == fsm.ReportCounted || mayChange {

@@ -48,17 +48,19 @@ type feedChecks struct {
 	source, sink string
 	access       map[fsm.Incarnation]*accessResult
 	files        map[fsm.Incarnation]fileResult
-	// lastFailure is the number of the newest check when a node last began to fail, and firstFound when the sink's file was
-	// first seen. Checks up to those cannot show that the databases are up, or that a node lacks the file.
+	// Checks are numbered in the order in which they start. lastFailure is the highest number at the time when a node last
+	// began to fail. A check up to that number may have run before the outage, so its pass does not show that the databases are
+	// up. Likewise, firstFound is the highest number at the time when the sink's file was first seen, and a check up to it does
+	// not show that a node lacks the file.
 	lastFailure, firstFound uint64
 }
 
-// accessResult is a node's latest result. The zero state means that its latest check had none.
+// accessResult is the result of a node's latest check. Its state is zero if that check ended without a result.
 type accessResult struct {
 	state   accessState
 	node    fsm.NodeName
 	at      clock.Reading // when it finished
-	logMS   uint64        // when it started
+	logMS   uint64        // when it started, in the state machine's time
 	failure string
 	sinceMS int64         // the wall clock at the first of the consecutive failures
 	retry   time.Duration // after a failure
@@ -253,7 +255,9 @@ func (s *checkResults) finish(c *runningCheck, result CheckResult, now clock.Rea
 	return next.state == checkFailedAlone && previous.state != checkFailedAlone
 }
 
-// recordFile discards the findings that the file is missing if they may predate its creation.
+// recordFile records whether a node has the sink's file. The first dispatcher creates that file, so a node that lacked it
+// earlier may have it now. When the file is first found, the earlier results are discarded, and so are the negative results of
+// checks that were already running.
 func (f *feedChecks) recordFile(c *runningCheck, file fileResult, newest uint64) {
 	if file.found && !f.anyFound() {
 		f.firstFound = newest
@@ -329,8 +333,8 @@ func (s *checkResults) failing() map[fsm.ChangefeedID]map[fsm.Incarnation]bool {
 	return all
 }
 
-// forScheduler returns the results in a fixed order. It omits a failure that is being repeated because another node has passed
-// since, so that the end of an outage moves no work.
+// forScheduler returns the results in a fixed order. If one node has failed and another has passed since, the outage may simply
+// have ended. The failure is then left out until a repeated check has confirmed it, so that the end of an outage moves no work.
 func (s *checkResults) forScheduler(view *fsm.View, now clock.Reading) (checks []scheduler.Check) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,7 +19,8 @@ import (
 
 // Checker has a node test its access to the source and the sink of a changefeed. It must be safe for concurrent use.
 type Checker interface {
-	// CanCheck reports whether the incarnation performs checks. known is false until it has shown either.
+	// CanCheck reports whether the incarnation performs checks. known is false while the node has not yet shown whether it
+	// does.
 	CanCheck(inc fsm.Incarnation) (can, known bool)
 	// Check returns an error if there is no result, for example because the node has ended. It returns promptly when ctx is done.
 	Check(ctx context.Context, node fsm.Node, feed fsm.Changefeed) (CheckResult, error)
@@ -47,7 +48,8 @@ const (
 	// checksAtOnce limits the running checks, and checksPerNode keeps one node whose checks hang from using all of them.
 	checksAtOnce  = 64
 	checksPerNode = 4
-	// maxCompared limits the failing nodes of a changefeed, after which only nodes that run it are checked for comparison.
+	// While a node's check fails, another node is checked for comparison. Once maxCompared nodes fail, the database is probably
+	// down, and only a node that runs the changefeed is chosen for that.
 	maxCompared = 4
 	// newcomersPerRound spreads the first checks of a large cluster over time.
 	newcomersPerRound = 4
@@ -91,7 +93,8 @@ func (r *leaderTerm) checkLoop(ctx context.Context) error {
 	})
 }
 
-// run goes from the most urgent checks to the least, because their number is limited.
+// run starts the checks that are due, the most urgent first, because only a limited number can run at once. A thorough round
+// also searches the cluster for reasons to check.
 func (c *checkRound) run(requested []scheduler.Route, thorough bool) {
 	c.checks.sweep(c.view, c.now)
 	if thorough {
@@ -111,7 +114,8 @@ func (c *checkRound) run(requested []scheduler.Route, thorough bool) {
 	}
 }
 
-// check starts a check of the route, unless one is running, its last failure is backing off, or it has passed within maxAge.
+// check starts a check of a route, which is a node together with a changefeed. It does nothing if one is running, the last one
+// has failed and is backing off, or the last one has passed within maxAge.
 func (c *checkRound) check(route scheduler.Route, maxAge time.Duration) {
 	node, _ := c.view.NodeOf(route.Incarnation)
 	feed, exists := c.view.ChangefeedByID(route.Changefeed)
@@ -133,8 +137,9 @@ func (c *checkRound) checksNow(n fsm.Node) bool {
 	return can && p != nil && p.alive(c.now, leaseOf(n))
 }
 
-// checkTroubled checks the nodes on which placements are stalled or slow to start. It cancels the scheduler's starts on a node that
-// fails alone, because a connection that hangs would hold them until the node's start timeout.
+// checkTroubled checks the nodes on which placements are stalled or slow to start. If such a node fails its check while another
+// node passes, it also cancels the starts that the scheduler has ordered there. A connection that hangs would otherwise hold
+// them until the node's start timeout.
 func (c *checkRound) checkTroubled() {
 	troubled := make(map[scheduler.Route]bool)
 	add := func(row fsm.Dispatcher) scheduler.Route {
@@ -168,7 +173,8 @@ func (c *checkRound) checkTroubled() {
 	}
 }
 
-// checkSuspects checks the nodes on which placements have failed, and records those that cannot be checked for health.
+// checkSuspects checks the nodes on which placements have failed. A node that performs no checks is recorded as a suspect
+// instead, so that the changefeed's health can name it.
 func (c *checkRound) checkSuspects() {
 	unchecked := make(map[fsm.ChangefeedID][]scheduler.Suspect)
 	for _, s := range scheduler.Suspects(c.view) {
@@ -221,7 +227,7 @@ func (c *checkRound) checkNewcomers() {
 	budget := newcomersPerRound
 	for _, p := range c.sortedPeers() {
 		n, _ := c.view.NodeOf(p.inc)
-		if budget == 0 || p.heardFor(c.now) < troubleAfter || !c.checksNow(n) || p.greeted.Swap(true) {
+		if budget == 0 || p.heardFor(c.now) < troubleAfter || !c.checksNow(n) || p.firstChecked.Swap(true) {
 			continue
 		}
 		budget--
@@ -270,8 +276,11 @@ func (r *leaderTerm) runCheck(ctx context.Context, c *runningCheck) {
 	}
 }
 
-// canCheck reports whether moves to an incarnation must wait for a check. An agent shows that it performs checks shortly after its
-// first heartbeat, and must not get work unchecked in between. A node without a built-in source is not an agent.
+// canCheck reports whether moves to an incarnation must wait for a check.
+//
+// An agent shows that it performs checks only shortly after its first heartbeat, and must not get work unchecked in between. A
+// node that supports PostgreSQL sources is therefore taken for an agent during checkerPatience. Any other node is a custom
+// worker, and need not wait.
 func (r *leaderTerm) canCheck(inc fsm.Incarnation) bool {
 	p := r.peer(inc)
 	if r.cfg.Checker == nil || p == nil {

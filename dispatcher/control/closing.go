@@ -47,10 +47,10 @@ func staleIncarnation(hello session.Hello, node fsm.Node, known bool) session.Cl
 		"incarnation %v of node %s has ended (%s); drop its dispatchers and register again", hello.Incarnation, hello.Node, now)}
 }
 
-func staleServer(what string, have, issued fmt.Stringer) session.Close {
+func staleServer(kind string, have, issued fmt.Stringer) session.Close {
 	return session.Close{Reason: CloseStaleServer, Text: fmt.Sprintf(
 		"the node knows %s %v, above %v, the last that this server has issued: this server's state is older than the node's; "+
-			"find the leader of the cluster", what, have, issued)}
+			"find the leader of the cluster", kind, have, issued)}
 }
 
 func generationTooOld(node, own fsm.Generation) session.Close {

@@ -87,7 +87,8 @@ func (c *Config) Validate() error {
 
 // Intervals and limits of the leader's loops. None is part of the protocol.
 const (
-	// reconcileEvery is how often a changing state is checked for new orders, unless the leader's own entries call for them.
+	// reconcileEvery is the minimum interval at which the leader looks for new orders while the state changes. It does not
+	// apply after the leader's own proposals, which wake the loop at once.
 	reconcileEvery = 20 * time.Millisecond
 	// retransmitEvery is the retransmission interval of outstanding orders.
 	retransmitEvery = 500 * time.Millisecond
@@ -110,14 +111,15 @@ const (
 	// barriersPerMessage and barriersPerRound limit a session's barrier orders per message and per reconcile round.
 	barriersPerMessage = 16
 	barriersPerRound   = 256
-	// Every pollEvery, nodes are polled about barriers that have been open for pollAfter, at most once per repollAfter for
-	// each node and barrier. pollScanLimit limits the dispatchers scanned.
+	// Every pollEvery, the leader looks for barriers that have been open for pollAfter, and polls the nodes that they are
+	// waiting for. It polls a node about a barrier at most once per repollAfter. pollScanLimit limits the dispatchers that a
+	// round scans.
 	pollAfter     = 2 * time.Second
 	pollEvery     = time.Second
 	repollAfter   = 5 * time.Second
 	pollScanLimit = 4_096
-	// checkpointEvery is how often watermarks advance. A proposal that races with a change of the running sets is rebuilt
-	// immediately, for up to checkpointTries attempts.
+	// checkpointEvery is how often watermarks advance. If a running set changes between building such a command and applying
+	// it, the command is rejected, and is rebuilt at once for up to checkpointTries attempts.
 	checkpointEvery = time.Second
 	checkpointTries = 5
 	// maxSetVersions limits a node's setHistory per changefeed. maxAdditions is the size at which the history is pruned.

@@ -45,7 +45,8 @@ func (d *declarations) of(name fsm.NodeName) (schemes *session.Schemes, known bo
 	return schemes, known
 }
 
-// forgetRemoved reads the state under the lock, so that it includes every node that has been recorded.
+// forgetRemoved deletes the nodes that the state no longer has. It takes the view under the lock, because an earlier view could
+// lack a node that has just registered and been recorded.
 func (d *declarations) forgetRemoved(viewer Viewer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -88,7 +89,8 @@ func (e *eligibility) supports(inc fsm.Incarnation, feed fsm.Changefeed) bool {
 	return e.obstacleOf(&n, &feed) == noObstacle
 }
 
-// couldRun also applies the labels that the changefeed requires, which the scheduler does itself.
+// couldRun is supports, but also requires the changefeed's labels. supports omits them because the scheduler checks them
+// itself.
 func (e *eligibility) couldRun(inc fsm.Incarnation, feed fsm.Changefeed) bool {
 	n, _ := e.view.NodeOf(inc)
 	return n.Labels.Includes(feed.Placement.Require) && e.obstacleOf(&n, &feed) == noObstacle
@@ -122,7 +124,9 @@ func (e *eligibility) schemeObstacle(n *fsm.Node, feed *fsm.Changefeed) obstacle
 	}
 }
 
-// claimant returns a node that has declared the changefeed's schemes, or may have. It counts even while it is down or drained.
+// claimant returns the name of a node that has declared the changefeed's schemes, even if it is down or drained, or "" if there
+// is none. A new leader has not heard all declarations yet. During declarationPatience, it assumes that the last owner of a
+// built-in agent's changefeed has made one.
 func (e *eligibility) claimant(feed *fsm.Changefeed) fsm.NodeName {
 	name, cached := e.claims[feed.ID]
 	if !cached {

@@ -9,9 +9,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// AwaitEffects waits until the last writes of an exited process to unfenced sinks must have taken effect. It returns a lower
-// bound on the real time since this leader first learned of the exit, so a retry does not restart the wait. The error is
-// ErrTermOver or the context's cause.
+// AwaitEffects is called when the process of an incarnation is known to have exited, before its placements are reassigned. A
+// write that the process has sent to an unfenced sink can still take effect, so AwaitEffects waits for the longest maximum
+// write time of those sinks. The wait counts from when this leader first learned of the exit, so a retry does not restart it.
+//
+// The result is a lower bound on the real time since then. The error is ErrTermOver or the context's cause.
 func (l *Leader) AwaitEffects(ctx context.Context, inc fsm.Incarnation) (time.Duration, error) {
 	r := l.current()
 	if r == nil {

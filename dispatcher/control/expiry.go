@@ -10,6 +10,15 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// The placements of a silent node may be reassigned only when its lease has certainly ended. For each incarnation, the leader
+// measures the time since this server appended the last tick that lists it. When that exceeds the lease, allowing for the drift
+// of both clocks, the leader proposes ExpireNode. The command names that tick, so it is rejected if another one has renewed the
+// lease meanwhile.
+//
+// Expiring a node later is always safe, and the leader does so in two cases. After an election, it gives the nodes time to
+// reconnect (graceLeft). If many nodes fall silent together, the fence.Guard limits the rate, because a network partition is
+// then more likely than the failure of them all.
+
 // expiryLoop expires incarnations whose lease must have ended even under worst-case clock drift.
 func (r *leaderTerm) expiryLoop(ctx context.Context) error {
 	return r.every(ctx, r.cfg.Timing.Tick, r.expire)
@@ -33,8 +42,9 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 
 // graceLeft returns how much longer this leader waits for a node to reconnect, whatever the state of its lease.
 //
-// A node that has been silent since before this server's previous term has had its chance. Otherwise a dead node would never
-// be expired while every term is shorter than the grace.
+// Each server grants a silent node this grace only once: a node whose last tick precedes this server's previous term gets none.
+// Otherwise a dead node would never be expired while every term is shorter than the grace. A fenced node gets none either,
+// because its lease cannot be renewed.
 func (r *leaderTerm) graceLeft(now clock.Reading, lastTick uint64, fenced bool) time.Duration {
 	if fenced || lastTick < r.previousBegin {
 		return 0

@@ -44,8 +44,10 @@ type healthResult struct {
 	steady          steadyState // before the evaluation
 }
 
-// steadyState identifies a period in which all dispatchers of a changefeed keep running on reachable nodes and report no
-// trouble. A changefeed that is OK stays so for the whole period. The zero value means that the state is not steady.
+// steadyState saves the periodic evaluation from reading every dispatcher of a healthy changefeed. The state is steady while
+// all dispatchers run on reachable nodes, with no operator and no barrier. Every event that could then affect health changes
+// one of these fields, so a changefeed that was OK is still OK if they are equal. The zero value means that the state is not
+// steady.
 type steadyState struct {
 	lastEpoch fsm.Epoch // advances with every operator and placement
 	troubles  uint64
@@ -81,7 +83,8 @@ func (r *leaderTerm) staysOK(view *fsm.View, feed fsm.Changefeed) bool {
 	return last.State == health.OK && steady != steadyState{} && steady == last.steady
 }
 
-// countTroubles must be called after the reports are recorded, so that an evaluation that has seen the count sees them.
+// countTroubles ends the steady state if a heartbeat reports a copy, a stall or a skipped span. It must be called after the
+// reports are recorded. Otherwise an evaluation could see the new count without the reports, and its OK would be reused.
 func (h *healthResults) countTroubles(reports []session.Progress) {
 	for i := range reports {
 		if p := &reports[i]; p.Copying || p.StallReason != "" || p.SkipReason != "" {
@@ -147,7 +150,8 @@ func (r *leaderTerm) monitorHealth(ctx context.Context) error {
 	})
 }
 
-// allHealth omits the changefeeds that stay OK if onlyChanges is set.
+// allHealth returns the health of the changefeeds by name, and evicts the results of removed ones. If onlyChanges is set, it
+// omits the changefeeds that are known to be still OK.
 func (r *leaderTerm) allHealth(onlyChanges bool) map[string]health.Health {
 	view := r.fresh()
 	if r.awaitsNodes(view) {

@@ -56,7 +56,8 @@ func (l *Leader) Run(ctx context.Context, term uint64) error {
 	l.active = nil
 	l.mu.Unlock()
 	if _, stuck := errors.AsType[*StuckError](err); stuck {
-		return err // run has closed the term, and its sessions may be waiting for the same lock as the loop
+		// run is closing the term. Do not wait for its sessions, which may be blocked on the same lock as the stuck loop.
+		return err
 	}
 	if stuck := r.watchdog.await(r.end); stuck != nil {
 		return stuck

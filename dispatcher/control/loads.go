@@ -10,7 +10,8 @@ import (
 )
 
 // demands remembers the demand of each busy dispatcher beyond the end of its placement. The scheduler needs it to choose the
-// next node after a failover, and would otherwise take the destination of a move for idle until it has been measured.
+// next node after a failover. It also stands in for a new placement's demand until that has been measured, so that the
+// destination of a move does not look idle.
 type demands struct {
 	mu      sync.Mutex
 	latest  map[fsm.DispatcherID]demandSample

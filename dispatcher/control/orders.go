@@ -13,6 +13,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// Orders are not stored anywhere. They follow from the replicated state: a placement in the phase Starting calls for a start
+// order, and one in Stopping for a stop order. The node's report changes the phase, and so ends the order. A lost message, a
+// new session and a new leader therefore need no recovery: the leader derives the same orders again.
+//
+// The reconcile loop does that for each session whenever the state changes. The session's orderQueue only remembers when each
+// order was last sent, so that it is retransmitted at intervals instead of in every round. Every message carries the term and
+// index of its state, by which the node discards outdated ones.
+
 // reconcileLoop derives orders whenever the state changes.
 func (r *leaderTerm) reconcileLoop(ctx context.Context) error {
 	t := r.cfg.Timers.NewTimer(reconcileEvery)
@@ -41,8 +49,8 @@ func (r *leaderTerm) reconcileLoop(ctx context.Context) error {
 	return nil
 }
 
-// awaitRound waits for a kick, or else until changed is closed and reconcileEvery has passed since the last round. A nil
-// channel counts as closed.
+// awaitRound waits until the next round is due. A kick makes it due at once. Otherwise it is due when changed is closed, but no
+// earlier than reconcileEvery after the last round. If changed is nil, it is due after reconcileEvery.
 func (r *leaderTerm) awaitRound(ctx context.Context, t clock.Timer, changed <-chan struct{}, last clock.Reading) {
 	left := reconcileEvery
 	if changed != nil {
@@ -109,7 +117,7 @@ type orderQueue struct {
 	seen         uint64     // index of the last view processed
 	dirty        bool       // forces derive to run even if the state is unchanged
 	oldest       sendRecord // the next to be retransmitted; its round is 0 if there is none
-	round        uint64
+	round        uint64     // counts the runs of derive; a record from an earlier round is no longer called for
 }
 
 func newOrderQueue() orderQueue {
@@ -238,7 +246,8 @@ func (g *orderQueue) pack(meta fsm.Meta, orders []fsm.Order, now clock.Reading) 
 	return len(orders)
 }
 
-// seal marks the last message of the batch, and returns orders unchanged.
+// seal marks the last message of the batch, so that the node knows when it has all orders of this state. It returns orders
+// unchanged.
 func (g *orderQueue) seal(meta fsm.Meta, orders int) int {
 	if n := len(g.batch); n > 0 {
 		g.batch[n-1].More = false

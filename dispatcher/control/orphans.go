@@ -6,6 +6,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// A node and the replicated state can disagree about what the node runs. Listing all placements in every heartbeat would be too
+// expensive, so a heartbeat carries only a hash of the node's running set. If that differs from the state's hash for some time,
+// the leader requests the list, and sends a stop order for each placement on which the two disagree. The node's reports then
+// bring them back into agreement.
+
 // checkSet requests a node's placement list when its set hash persistently differs from the state's. A mismatch is normal
 // while a report or its ack is in flight, so the threshold is higher while orders are pending.
 func (r *leaderTerm) checkSet(k *nodeSession, view *fsm.View, equal bool, at clock.Reading) {
@@ -21,8 +26,9 @@ func (r *leaderTerm) checkSet(k *nodeSession, view *fsm.View, equal bool, at clo
 	r.log.Info("running set differs from the state; requesting the placement list", "node", k.hello.Node, "for", age)
 }
 
-// handleList compares a node's placements with the state, and stops the orphans: pairs that are not current. It also sends
-// stop orders for running placements that the node lacks, because only the node may report a placement as stopped.
+// handleList compares a node's placements with the state, and stops the orphans: pairs that are not current. It also sends stop
+// orders for running placements that the node lacks. The node answers those with a "stopped" report, which the leader may not
+// make up itself.
 func (r *leaderTerm) handleList(k *nodeSession, pairs []session.Pair) {
 	requested := k.finishListRequest()
 	view := r.fresh()
@@ -46,8 +52,8 @@ func (r *leaderTerm) handleList(k *nodeSession, pairs []session.Pair) {
 	r.stopOrphans(k, stop...)
 }
 
-// missing returns the current placements that were running when the list was requested, but are not in it. Placements that
-// started later may be newer than the list.
+// missing returns the current placements that the node lacks. It considers only those that were already running when the list
+// was requested, because one that started later may be newer than the list.
 func missing(requested, now *fsm.View, inc fsm.Incarnation, held map[session.Pair]struct{}) []session.Pair {
 	if requested == nil {
 		return nil

@@ -24,7 +24,7 @@ type WatermarkInfo struct {
 	Holder     Holder
 	// For is how long Holder has been the holder, at any position.
 	For time.Duration
-	// Still is the time since this leader last saw the watermark advance.
+	// Still is how long the watermark has been stalled: the time since this leader last saw it advance.
 	Still time.Duration
 }
 

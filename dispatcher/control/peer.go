@@ -15,12 +15,13 @@ import (
 
 func compare(a, b fsm.Incarnation) int { return cmp.Compare(a, b) }
 
-// peer holds the leader's soft state about one incarnation. It outlives sessions and is discarded with the term.
+// peer holds what the leader knows about one incarnation beyond the replicated state, mostly from its latest heartbeat. It
+// outlives sessions and is discarded with the term.
 type peer struct {
-	inc     fsm.Incarnation
-	schemes atomic.Pointer[session.Schemes] // of the newest session
-	leaving atomic.Bool                     // the node has reported that it is shutting down
-	greeted atomic.Bool                     // its first checks have been started
+	inc          fsm.Incarnation
+	schemes      atomic.Pointer[session.Schemes] // of the newest session
+	leaving      atomic.Bool                     // the node has reported that it is shutting down
+	firstChecked atomic.Bool                     // its first checks have been started
 
 	mu           sync.Mutex
 	session      *nodeSession // nil while disconnected
@@ -210,6 +211,8 @@ func (c *peer) allProgress(view *fsm.View, now clock.Reading) (all []session.Pro
 	return all
 }
 
+// asOf returns the progress with its age brought up to date. A node does not send an entry again just because its state has
+// grown older.
 func (p progressSample) asOf(now clock.Reading) session.Progress {
 	if p.StateAgeMS > 0 { // zero: the node did not report it
 		p.StateAgeMS += clock.MinElapsed(p.at, now).Milliseconds()

@@ -9,6 +9,10 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// The scheduler is a pure function of the state and of the leader's measurements. This file calls it once per planEvery, and
+// proposes the commands that it returns. Apply may reject one, and the scheduler would then return the same command in every
+// round. The leader therefore remembers each rejection, and has the scheduler skip its subject for a while.
+
 // planning is the state kept between scheduler rounds.
 type planning struct {
 	next     scheduler.Cursor
@@ -149,10 +153,12 @@ func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 	return scheduler.Input{
 		View: view, Limits: r.cfg.Limits, Usable: r.usable(), Packed: costsSlots,
 		Loads: loads, Speed: loads.speed, InLongWrite: loads.inLongWrite,
-		// A node is usable only after its Hello in this term, so a new leader never takes unknown schemes for none.
+		// A new leader does not know a node's schemes until the node has sent its Hello. The node is not usable before that, so
+		// unknown schemes are never mistaken for a node that supports everything.
 		Supports: eligible.supports, WhyUnsupported: eligible.whyNot,
 		Checks: r.checks.forScheduler(view, r.cfg.Clock.Now()), CanCheck: r.canCheck,
-		// Splits and merges follow the scheduling loop's long-term averages. Empty ones keep them out of a dry run.
+		// Splits and merges are based on long-term averages, which belong to the scheduling loop; planningInput adds them. With
+		// empty ones, a dry run proposes no split or merge.
 		Averages: &averages{},
 	}
 }

@@ -11,7 +11,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// rates estimates the rows per second that one node's placements write, and what they would write if the node kept up.
+// rates estimates the load of one node's placements, for the scheduler.
+//
+// The rows per second that a placement writes are a poor measure of its load. An overloaded node writes few rows and would look
+// idle, and a placement that is catching up would look busier than it will be. The scheduler needs the demand: the rows per
+// second that the source produces.
+//
+// The change in lag gives the difference. If the lag grows by half a second per second, the written rows cover only half of the
+// source's time, so the demand is twice the written rate. A meter averages both the written rate and this coverage, and divides
+// one by the other.
+//
+// A node that stays well below its demand is slow, and the scheduler then treats it as having a lower weight.
 type rates struct {
 	since  clock.Reading // first heartbeat of the term
 	meters map[fsm.DispatcherID]meter
@@ -35,7 +45,8 @@ type meter struct {
 	// are averages over the duration observed, which grows up to demandHorizon.
 	written, coverage float64
 	observed          time.Duration
-	// position is the latest reported, and advanced is when the placement last passed one or had nothing to do.
+	// position is the latest one reported. advanced is when the position last changed, or the placement was last copying or had
+	// no significant lag.
 	position fsm.Position
 	advanced clock.Reading
 	// started is false until the placement's first sample.
@@ -57,7 +68,8 @@ const (
 	demandHorizon = 20 * time.Second
 	// demandStale is how long a demand is remembered without a sample.
 	demandStale = 2 * demandHorizon
-	// Below significantLagMS, changes of the lag are jitter. maxCorrection limits what they say about the demand.
+	// A change of the lag is ignored as jitter while the lag is below significantLagMS. maxCorrection limits the factor by
+	// which the demand may differ from the written rate.
 	significantLagMS = 2_000
 	maxCorrection    = 8
 	// A node that writes less than keepingUp of its demand for slowAfter is slow. Its weight falls by at most maxSlowness, and
@@ -125,9 +137,7 @@ func (m *meter) covered(p *session.Progress, span time.Duration) float64 {
 	return min(max(1-float64(p.LagMS-m.lagMS)/float64(span.Milliseconds()), 0), maxCorrection)
 }
 
-// demand returns the rows per second that the source produces. A slow node writes few rows, and would look idle. But its lag
-// grows, which shows that those rows cover only a part of the source's time. Likewise, a placement that is catching up would
-// look busier than it will be.
+// demand returns the rows per second that the source produces for the placement.
 func (m *meter) demand(now clock.Reading) uint64 {
 	return uint64(m.written / max(m.coverage, 1.0/maxCorrection) * m.fading(now))
 }
@@ -137,7 +147,8 @@ func (m *meter) inLongWrite() bool {
 	return m.started && clock.MinElapsed(m.advanced, m.at) > 2*rateWindow
 }
 
-// fading returns the factor that applies to the averages now. Nodes report only changes, so silence means idleness.
+// fading returns a factor from 1 to 0 by which to scale the averages. Nodes report only changes, so a placement without recent
+// samples is idle, and its averages must decay although no sample updates them.
 func (m *meter) fading(now clock.Reading) float64 {
 	silence := clock.MinElapsed(m.at, now) - 2*rateWindow
 	if silence <= 0 {

@@ -7,6 +7,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// A node retransmits each placement report until it is acknowledged, so the leader sees many duplicates. It asks the applied
+// state what Apply would do with each report. One that would change nothing is acknowledged at once, without a log entry. The
+// others are proposed together, and acknowledged when they have been applied. A report about a placement that is not current
+// reveals an orphan, which the node is ordered to stop.
+//
+// Each session has one proposal in flight at a time. The reports that arrive meanwhile form the next one.
+
 // inbox queues one node's placement reports, and deduplicates retransmissions of those already queued.
 type inbox struct {
 	queue  []fsm.PlacementReport
@@ -91,7 +98,9 @@ func (r *leaderTerm) processReports(ctx context.Context, k *nodeSession, batch [
 			k.close(staleServer("epoch", rep.Epoch, view.Meta().LastEpoch))
 			return
 		}
-		if rep.Reason == fsm.EndedByGoodbye { // before the report is applied, or the scheduler would give the work back
+		if rep.Reason == fsm.EndedByGoodbye {
+			// The node is shutting down. Note that before the report is applied, or the scheduler could place the dispatcher
+			// on the same node again.
 			k.peer.leaving.Store(true)
 		}
 		result := view.ReportAnswer(k.inc, rep)

@@ -43,10 +43,12 @@ func explainRollback(report *fsm.PlacementReport, meta fsm.Meta) {
 		"weir server restore --from DIR, then resume the changefeed (runbook: The servers were rolled back)", found, meta.LastEpoch)
 }
 
-// hasLaterOrders reports whether a node has applied orders from a later state than this one. Either this leader has been deposed,
-// or the servers were rolled back while the node kept running. The node then ignores every order as outdated, possibly for as
-// long as the lost history lasted, while the state shows it running dispatchers that it has long stopped. Without a session it
-// expires, and its next incarnation finds the proof of the rollback at the sink.
+// hasLaterOrders reports whether a node has applied orders from a later state than this one. Either this leader has been
+// deposed, or the servers were rolled back while the node kept running.
+//
+// After a rollback, the node would ignore every order as outdated until the log has grown back to its old length, and the state
+// would show it running dispatchers that it has long stopped. The leader therefore closes the session. The node then expires,
+// and its next incarnation finds the proof of the rollback at the sink; see explainRollback.
 func hasLaterOrders(hb *session.Heartbeat, meta fsm.Meta) bool {
 	return hb.OrdersTerm > meta.Term || (hb.OrdersTerm == meta.Term && hb.OrdersIndex > meta.Index)
 }

@@ -114,7 +114,9 @@ func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 	}
 	setEqual := hb.SetHash == view.Load(k.inc).SetHash
 	empty := node.Draining && hb.Dispatchers == 0 && view.DrainLeft(node) == 0 && r.ordersApplied(k, hb)
-	k.peer.recordProgress(view, hb.Progress, at) // first, so that health never sees a reachable node without its reports
+	// Record the progress before the heartbeat, which makes the node count as reachable. Health could otherwise be evaluated in
+	// between, and find a reachable node that has reported no stall.
+	k.peer.recordProgress(view, hb.Progress, at)
 	r.health.countTroubles(hb.Progress)
 	k.peer.recordHeartbeat(hb, at, setEqual, empty)
 	if node.Status == fsm.NodeStatusLive {
@@ -137,7 +139,8 @@ func (r *leaderTerm) ordersApplied(k *nodeSession, hb *session.Heartbeat) bool {
 	return k.ordersApplied(index)
 }
 
-// closeIfServerStale closes the session if the node has seen a generation, epoch or order that this server has not issued.
+// closeIfServerStale closes the session if the node has seen a generation, epoch or order that this server has not issued. The
+// given view may merely be a little old, so a suspicion is confirmed against the latest one.
 func (r *leaderTerm) closeIfServerStale(k *nodeSession, view *fsm.View, hb *session.Heartbeat) bool {
 	generation, epoch := hb.HighestGeneration, fsm.Epoch(0)
 	for i := range hb.Progress {

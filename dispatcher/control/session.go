@@ -10,8 +10,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// nodeSession holds the inbound and outbound queues of one session. Enqueueing never blocks, and a single goroutine sends.
-// Newer heartbeat acks, orders and watermarks replace unsent ones.
+// nodeSession holds the inbound and outbound queues of one session.
+//
+// The leader's loops serve all nodes, so they must never wait for a slow one. They only add to these queues, which never
+// blocks, and one goroutine per session sends. The queues are bounded in two ways. A newer heartbeat ack, batch of orders or
+// watermark replaces an unsent one. Other messages are dropped when their queue is full, which is safe because the node
+// retransmits its reports until it gets a response.
 type nodeSession struct {
 	stream   session.LeaderStream
 	hello    session.Hello
@@ -64,8 +68,8 @@ func (k *nodeSession) close(c session.Close) {
 // write sends queued messages until the session is closed or fails.
 func (k *nodeSession) write() error {
 	for {
-		msg, any := k.next()
-		if !any {
+		msg, ok := k.next()
+		if !ok {
 			select {
 			case <-k.wake:
 			case <-k.done:
@@ -113,7 +117,8 @@ func (k *nodeSession) next() (session.FromLeader, bool) {
 	return m, true
 }
 
-// acknowledge queues a heartbeat ack. It replaces an unsent older ack and takes over its elapsed time.
+// acknowledge queues a heartbeat ack. If an older ack is still unsent, the new one replaces it and adds its elapsed time, which
+// must cover the whole interval since the last ack that the node receives.
 func (k *nodeSession) acknowledge(a session.Ack) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

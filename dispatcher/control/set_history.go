@@ -8,13 +8,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// setHistory records recent changes to a node's running sets, so that a minimum position reported for an older set yields a
-// lower bound for the current one. Without it, watermarks would stall while dispatchers move, because no heartbeat's hash
-// would match the state.
+// setHistory converts a minimum position that a node has reported for an earlier running set into a lower bound for the current
+// set. While dispatchers are moving, the state's set changes faster than heartbeats arrive. No heartbeat's hash would match it,
+// and without the conversion the watermark would stall.
 //
-// A heartbeat's hash selects a recorded version of the set. Placements removed since then only make the minimum
-// conservative. Placements added since then are at or above their start positions. No addition is missed: each goes through
-// this term's proposals and is recorded before it is proposed.
+// The history has the recent versions of each set, and the placements that were added to it. A heartbeat's hash selects a
+// version. A placement that has been removed since then can only have made the reported minimum lower, which is safe. A
+// placement that has been added since then is at or above its start position. The bound is therefore the lowest of the reported
+// minimum and those start positions.
+//
+// This is correct only if no addition is missed. A placement joins a set through a "running" report that this term proposes,
+// and the addition is recorded before the proposal, so even one with an unknown outcome is included.
 type setHistory struct {
 	mu       sync.Mutex
 	versions map[fsm.ChangefeedID][]setVersion // oldest first
@@ -84,8 +88,8 @@ func (s *setHistory) proposed(before, after *fsm.View, inc fsm.Incarnation, repo
 	s.prune(after, inc)
 }
 
-// confirmApplied resolves an addition whose proposal had an unknown outcome. Any report that has no effect at index shows
-// that its placement is no longer starting, and so cannot join the set later.
+// confirmApplied resolves an addition whose proposal had an unknown outcome. The caller has found that rep has no effect on the
+// state at index. The placement is then no longer starting, so it has either joined the set by that index or never will.
 func (s *setHistory) confirmApplied(rep *fsm.PlacementReport, index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -24,7 +24,8 @@ type LeaseInfo struct {
 	// Connected is true if the node has a session. Heard is true if a heartbeat arrived in this term, HeardAge ago.
 	Connected, Heard bool
 	HeardAge         time.Duration
-	// Named is true if a tick of this term renewed the lease less than one lease duration ago.
+	// Named is true if a tick of this term has listed the incarnation, and so renewed its lease, less than one lease duration
+	// ago.
 	Named bool
 	// Silenced is true if ticks exclude the node despite its heartbeats, because its gate has been closed or its orders
 	// stalled for too long.

@@ -49,8 +49,11 @@ func (r *leaderTerm) syncPointLoop(ctx context.Context) error {
 	})
 }
 
-// skipSyncPoints reports whether it has skipped any. Below level 4 it skips none, because each would stay open until the last
-// dispatcher has passed it.
+// skipSyncPoints skips the sync points that would hold up their changefeed for long, and reports whether there were any. If
+// scan is false, it leaves out the costly search for dispatchers that are copying.
+//
+// It skips none below feature level 4. There, a skipped sync point stays open until the last dispatcher has passed it, so a
+// long copy would leave a long trail of open barriers.
 func (r *leaderTerm) skipSyncPoints(ctx context.Context, scan bool) (skipped bool) {
 	view := r.fresh()
 	if !r.owns(view) || !view.RequireLevel(fsm.Level4).OK() {
@@ -75,8 +78,8 @@ func (r *leaderTerm) skipSyncPoints(ctx context.Context, scan bool) (skipped boo
 	return skipped
 }
 
-// waitingSyncPoint returns the changefeed's sync point that some dispatchers have yet to reach. One that has had a write
-// permission does not count, because its write may still be in flight; Apply checks that again.
+// waitingSyncPoint returns the changefeed's sync point that some dispatchers have yet to reach. It returns false if a write
+// permission has ever been granted for it, because that write may still be in flight. Apply checks that again.
 func waitingSyncPoint(view *fsm.View, feed fsm.Changefeed) (fsm.Barrier, bool) {
 	if feed.SyncPointEvery == 0 || feed.Status != fsm.ChangefeedRunning {
 		return fsm.Barrier{}, false
@@ -90,8 +93,8 @@ func waitingSyncPoint(view *fsm.View, feed fsm.Changefeed) (fsm.Barrier, bool) {
 	return fsm.Barrier{}, false
 }
 
-// awaitsLatecomer reports whether a dispatcher has not even reached the preceding sync point, and that one was skipped. After a
-// copy, a table has to replay the log since the copy began, and the others must not wait for that either.
+// awaitsLatecomer reports whether the preceding sync point was skipped, and a dispatcher has not even reached that one. After a
+// copy, a table has to replay the log since the copy began, and the other tables should not wait for that either.
 func awaitsLatecomer(view *fsm.View, feed fsm.Changefeed, b fsm.Barrier) bool {
 	key := b.Key
 	key.At.TS -= feed.SyncPointEvery

@@ -215,10 +215,13 @@ func (r *leaderTerm) fresh() *fsm.View {
 	}
 }
 
-// recent returns a cached view that is at most one reconcile round old, and no older than any order sent.
+// recent returns the view that fresh has last returned, for paths such as heartbeats that can tolerate an older one. The
+// reconcile loop calls fresh whenever the state changes, so the view is at most one round old, and no older than any order
+// sent.
 func (r *leaderTerm) recent() *fsm.View { return r.view.Load() }
 
-// owns reports whether the view belongs to this term.
+// owns reports whether the view belongs to this term. A loop that gets a later view must not act on it, because this server has
+// been deposed.
 func (r *leaderTerm) owns(v *fsm.View) bool { return v.Meta().Term == r.term }
 
 // propose proposes commands under this term. It returns ErrTermOver if the term is closed.
@@ -241,6 +244,7 @@ func (r *leaderTerm) proposals(by string, commands []fsm.Command) []fsm.Proposal
 	return out
 }
 
+// kick wakes the reconcile loop, so that it sends the orders that follow from a proposal without delay.
 func (r *leaderTerm) kick() {
 	select {
 	case r.kicked <- struct{}{}:

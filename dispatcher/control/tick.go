@@ -10,6 +10,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// A leader may renew a node's lease only if every future leader will know of the renewal. Otherwise a successor could expire
+// the node while it still writes. Renewals therefore go through the Raft log, in one entry for all nodes:
+//
+//  1. Heartbeats are collected in the fence.Tracker as they arrive.
+//  2. Once per period, the leader captures them and proposes a tick that lists their incarnations.
+//  3. When the tick has been applied, the leader acknowledges the captured heartbeats, except those of incarnations that the
+//     tick has rejected because they have ended. Heartbeats that arrived after the capture wait for the next tick.
+//
+// A deposed leader cannot commit a tick, so it renews no lease. A tick also carries the time since the previous one, which
+// advances the state machine's clock. Package fence explains why this is safe.
+
 // byLeader is the Proposal.By of the leader's own commands.
 const byLeader = "leader"
 

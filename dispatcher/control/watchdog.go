@@ -44,7 +44,8 @@ type watchdog struct {
 type watchedLoop struct {
 	name    string
 	working atomic.Bool
-	// missed counts checks since the last progress. Elapsed time would mistake a pause of the whole process for a stuck loop.
+	// missed counts the watchdog's checks since the last progress. Measuring the elapsed time instead would mistake a pause of
+	// the whole process for a stuck loop.
 	missed atomic.Int64
 }
 

@@ -8,6 +8,22 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// A changefeed's watermark is the position up to which all of its changes are at the sink. The source discards its log up to
+// there, so a watermark that is too high loses data.
+//
+// Replicating the position of every dispatcher would fill the Raft log. Each heartbeat instead carries the minimum position of
+// the changefeed's running set on that node, with a hash of the set. Once per checkpointEvery, the leader proposes the lowest
+// of:
+//
+//   - the minimum of each node that runs a part of the changefeed;
+//   - the stored positions of the dispatchers that are not running;
+//   - the position before the first open barrier.
+//
+// A minimum is valid only for the set over which it was taken. The command therefore includes each node's set hash, and Apply
+// rejects it if a set has changed. If a heartbeat describes an earlier set, setHistory converts its minimum.
+//
+// The holder of a watermark is whichever of these limits it. The leader records it for status displays.
+
 // HolderKind classifies what holds back a watermark.
 type HolderKind uint8
 

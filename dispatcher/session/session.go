@@ -1,8 +1,18 @@
-// Package session defines the messages between a node and the leader.
+// Package session defines the messages between a node and the leader, as plain Go values. It is meant for users who implement
+// dispatcher.Dialer, for example to test a worker without a cluster. Package api/client has the implementation over gRPC, and
+// docs/protocol.md specifies the protocol. Most types have the names of their protobuf messages.
 //
-// One bidirectional stream per node carries heartbeats, reports, acknowledgements and orders, so heartbeats test the same
-// path that orders use. The package contains only plain values and stream interfaces. It depends on neither gRPC nor the
-// logic of either side.
+// A node first sends a [Registration], and gets an incarnation. It then opens a session with a [Hello]. The session is one
+// bidirectional stream, which carries [FromNode] and [FromLeader] messages:
+//
+//   - The node sends a [Heartbeat] periodically. The leader's [Ack] renews its lease.
+//   - The leader sends [Orders] to start and stop placements. The node sends a [Report] of the result, and repeats it until a
+//     [ReportAck] arrives.
+//   - The node sends a [BarrierReport] when its dispatchers reach, write or pass a barrier, and repeats it until a
+//     [BarrierAnswer] arrives.
+//
+// Everything shares one stream, so that a heartbeat tests the same path that orders use. The package depends on neither gRPC
+// nor the logic of either side.
 package session
 
 import (
@@ -41,7 +51,8 @@ type Heartbeat struct {
 	HighestGeneration fsm.Generation
 	// Progress has a bounded number of entries, for dispatchers whose progress has changed since it was last sent.
 	Progress []Progress
-	// Crews summarizes the running set by changefeed.
+	// Crews holds one summary of the running set per changefeed, from which the leader computes watermarks. The field has the
+	// name that it has in the protobuf message.
 	Crews []RunningSet
 }
 
@@ -50,8 +61,8 @@ type RunningSet struct {
 	Changefeed fsm.ChangefeedID
 	// SetHash is the sum of fsm.PairHash over the set.
 	SetHash uint64
-	// Minimum is the lowest position in the set, including stopped dispatchers that are still members. A dispatcher blocked
-	// at a barrier counts as just before it until its "written" or "passed" is acknowledged.
+	// Minimum is the lowest position in the set. A dispatcher that has stopped counts until its final report is acknowledged.
+	// One that is blocked at a barrier counts as just before the barrier, until its "written" or "passed" is acknowledged.
 	Minimum fsm.Position
 }
 
@@ -72,12 +83,13 @@ type Progress struct {
 	Copying bool
 	// StallReason and StallDetail say what blocks the dispatcher; empty if nothing does.
 	StallReason, StallDetail string
-	// StateAgeMS is how long the dispatcher has been stalled, else copying, else streaming.
+	// StateAgeMS is how long the dispatcher has been in its current state, which is the first that applies of stalled, copying
+	// and streaming.
 	StateAgeMS int64
 	// SplitKey divides the span's recent writes about evenly. It is empty if no key does.
 	SplitKey string
-	// CopiedRows counts the rows of the current copy; after it, it estimates its size. CopyTotal and CopyETAMS estimate the
-	// final count and the remaining time, and are 0 if unknown.
+	// CopiedRows counts the rows of the current copy. After the copy, it is an estimate of the copy's size. CopyTotal and
+	// CopyETAMS estimate the final count and the remaining time, and are 0 if unknown.
 	CopiedRows, CopyTotal uint64
 	CopyETAMS             int64
 	// SkipReason and SkipDetail say why the span's changes are discarded; empty if they are not.
@@ -113,15 +125,16 @@ type FromNode struct {
 	List      *List
 }
 
-// Ack acknowledges a heartbeat, after a tick that includes the incarnation has been applied and has accepted it.
+// Ack acknowledges a heartbeat, and so renews the lease from the time at which the node sent that heartbeat. The leader sends
+// it only after a tick, the log entry that records heartbeats, has been applied and has accepted the incarnation.
 type Ack struct {
 	Seq uint64
 	// Term is the leader term. A node ignores acks from a term below the highest it has seen.
 	Term uint64
 	// Index is the log index of the tick.
 	Index uint64
-	// ElapsedNS is the time on the leader's clock between capturing the previously acknowledged heartbeat and this one, or 0
-	// for the first ack of a session. It lets a node detect that its own clock was paused.
+	// ElapsedNS is the time on the leader's clock between the tick of the previously acknowledged heartbeat and the tick of
+	// this one, or 0 if there is no previous one. A node that has measured much less knows that its own clock was paused.
 	ElapsedNS uint64
 }
 
@@ -158,7 +171,8 @@ type BarrierAnswer struct {
 // AskBarriers asks the node to retransmit its reports about a barrier that is still waiting for one of its dispatchers.
 type AskBarriers struct{ Key fsm.BarrierKey }
 
-// AskList requests a List after a persistent mismatch of set hashes.
+// AskList requests a List. The leader sends it when the node's set hash has differed from the replicated state for a while, to
+// find out which placements differ.
 type AskList struct{}
 
 // Close ends the session with a message and a reason code, such as NOT_LEADER, STALE_INCARNATION, STALE_SERVER,
@@ -218,9 +232,9 @@ type Registration struct {
 	// Labels and Weight are applied as in fsm.ConfigureNode.
 	Labels fsm.Labels
 	Weight uint32
-	// Successor asserts that the name's previous incarnation has ended: this process holds the directory lock identified by
-	// LockDevice and LockInode, which every process keeps until it exits, and has no workers left from an earlier
-	// incarnation.
+	// Successor asserts that the name's previous incarnation can no longer write, so that the cluster need not wait for its
+	// lease. A node may set it if it holds the file lock that BootID, LockDevice and LockInode identify, which every process
+	// keeps until it exits, and has no workers left from an earlier incarnation.
 	Successor bool
 }
 

@@ -30,7 +30,7 @@ func main() {
 	if *feed != "" {
 		work = func(api *client.Client) error { return create(ctx, api, *feed, *sink) }
 	}
-	err := with(strings.Split(*servers, ","), *node, work)
+	err := withClient(strings.Split(*servers, ","), *node, work)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "embed:", err)
@@ -38,7 +38,8 @@ func main() {
 	}
 }
 
-func with(servers []string, name string, work func(*client.Client) error) error {
+// withClient calls work with a client of the cluster.
+func withClient(servers []string, name string, work func(*client.Client) error) error {
 	api, err := client.New(client.Config{
 		Addresses: servers, By: name, Logger: hclog.Default(),
 		TLS: client.TLSFiles{CA: os.Getenv("WEIR_TLS_CA"), Cert: os.Getenv("WEIR_TLS_CERT"), Key: os.Getenv("WEIR_TLS_KEY")},
@@ -68,7 +69,7 @@ func create(ctx context.Context, api *client.Client, name, uri string) error {
 func run(ctx context.Context, api *client.Client, name string) error {
 	node, err := dispatcher.New(dispatcher.Config{
 		Node: fsm.NodeName(name), Dialer: api.NodeDialer(), Sources: sourceOf, Sinks: sinkOf,
-		SourceSchemes: []string{"clock"}, SinkSchemes: []string{"cells", "lines"}, // it is assigned no other changefeeds
+		SourceSchemes: []string{"clock"}, SinkSchemes: []string{"cells", "lines"}, // the node gets only changefeeds with these
 		WaitForName: 5 * time.Second, // after a crash, the old lease must expire first
 		Logger:      hclog.New(&hclog.LoggerOptions{Name: "embed", Level: hclog.Info}),
 		Abort: func(reason string) { // a sink is hung past the lease, and only exiting stops it
@@ -100,9 +101,9 @@ func sinkOf(uri string) (dispatcher.Sink, error) {
 	}
 }
 
-func unknown(what, uri, known string) error {
+func unknown(kind, uri, known string) error {
 	return &dispatcher.StopError{
-		Reason: "UNSUPPORTED_" + strings.ToUpper(what),
-		Text:   fmt.Sprintf("this worker has no %s for %q; it supports %s", what, uri, known),
+		Reason: "UNSUPPORTED_" + strings.ToUpper(kind),
+		Text:   fmt.Sprintf("this worker has no %s for %q; it supports %s", kind, uri, known),
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // lines is an unfenced sink that appends rows to a file. It cannot reject a stale writer, so safety rests on the lease: the
-// sink declares its maximum write time, and the runtime stops writing that long before the deadline.
+// sink declares its maximum write time, and the node stops writing that long before the lease ends.
 type lines struct{ path string }
 
 func (lines) Properties() dispatcher.SinkProperties {
@@ -39,7 +39,7 @@ type line struct {
 	By  string
 }
 
-// Claim recovers the resume position from the file.
+// Claim has no token to store. It only recovers the resume position from the lines that earlier owners have written.
 func (w *lineWriter) Claim(_ context.Context, _ dispatcher.Token, start fsm.Position, allow func() error) (fsm.Position, error) {
 	if err := allow(); err != nil || w.spec.Trigger {
 		return start, err
@@ -158,6 +158,7 @@ func (w *cellWriter) Claim(_ context.Context, token dispatcher.Token, start fsm.
 	return start, err
 }
 
+// Write checks the token in the same transaction that stores the rows and the resume position.
 func (w *cellWriter) Write(_ context.Context, b dispatcher.Batch, allow func() error) error {
 	return w.change(allow, func(t *cellTable) error {
 		if t.Token != w.token {

@@ -298,8 +298,8 @@ func nodeBugs() []seededBug {
 			mutant: mutant{
 				id: "sync-points-without-rows-skipped", breaks: "a dispatcher that has nothing to write skips sync points",
 				file: "dispatcher/barrier.go",
-				old:  "any && at.Less(tx.Position) {",
-				new:  "any && at.Less(tx.Position) && len(tx.Changes) > 0 {",
+				old:  "ok && at.Less(tx.Position) {",
+				new:  "ok && at.Less(tx.Position) && len(tx.Changes) > 0 {",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("downstream", "events"),
 		},

@@ -43,9 +43,17 @@ type Entry struct {
 
 // Table holds the placements of one incarnation. It is not safe for concurrent use.
 //
-// A placement that has ended, or was stopped without being started, stays as a tombstone until its final report is
-// acknowledged. From then on, orders older than the acknowledgement are rejected. A delayed or duplicate start therefore
-// hits either the entry or the floor.
+// A start order can arrive late, for example from a deposed leader, after its placement has been stopped and given to another
+// node. Obeying it would create a second owner. Remembering every placement forever would prevent that, but needs unbounded
+// memory. The table instead relies on the version that each message of orders carries:
+//
+//  1. A placement that has ended, or was stopped without having been started, stays in the table as a tombstone. A start order
+//     for it is ignored.
+//  2. The leader acknowledges the final report with the version at which it was applied. No later state orders that placement
+//     to start.
+//  3. The table then deletes the tombstone and raises its floor to that version. Orders from below the floor are rejected.
+//
+// A late start therefore meets either the tombstone or the floor.
 type Table struct {
 	// Applied is the version of the latest completely applied orders. The caller maintains it.
 	Applied Version
@@ -110,8 +118,9 @@ func (t *Table) Start(p session.Pair, work *fsm.Work) bool {
 	return true
 }
 
-// Stop reports whether the caller must stop the placement. An unknown placement is recorded as stopped, without a position.
-// For one that has ended, the final report is retransmitted.
+// Stop handles a stop order, and reports whether the caller must stop the placement. If the placement is unknown, its start
+// order was lost or is still to come, so Stop records it as stopped, without a position. If it has already ended, the leader
+// has evidently not received the final report, which becomes due again.
 func (t *Table) Stop(p session.Pair) (held bool) {
 	e := t.pairs[p]
 	switch {
