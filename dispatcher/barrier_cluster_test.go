@@ -257,7 +257,7 @@ func TestBarriersCompleteWithoutFaults(t *testing.T) {
 			x := newBarrierWorld(t, rand.New(rand.NewPCG(seed, uint64(round))), 120, 50)
 			x.settle()
 			x.check()
-			require.Zero(t, x.down.asked, "no barrier is written twice")
+			require.Zero(t, x.down.repeated, "no barrier is written twice")
 			x.finish()
 			noOverlap(t, x.members)
 		})
@@ -266,7 +266,7 @@ func TestBarriersCompleteWithoutFaults(t *testing.T) {
 
 func TestBarriersTakeEffectOnceAndInOrderUnderRandomFaults(t *testing.T) {
 	seed := seeded(t)
-	asked, handovers := 0, 0
+	repeated, handovers := 0, 0
 	for round := range 6 {
 		synctest.Test(t, func(t *testing.T) {
 			t.Logf("round %d", round)
@@ -281,9 +281,9 @@ func TestBarriersTakeEffectOnceAndInOrderUnderRandomFaults(t *testing.T) {
 			x.check()
 			x.finish()
 			handovers += noOverlap(t, x.members)
-			asked += x.down.asked
+			repeated += x.down.repeated
 		})
 	}
-	t.Logf("%d handovers, %d barrier writes deduplicated", handovers, asked)
+	t.Logf("%d handovers, %d barrier writes deduplicated", handovers, repeated)
 	require.Greater(t, handovers, 20)
 }

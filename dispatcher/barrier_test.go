@@ -19,12 +19,12 @@ func rowsAt(ts uint64) fsm.Position { return fsm.Position{TS: ts, Stage: fsm.Sta
 
 // steps formats barrier reports for comparison.
 func steps(reports []fsm.BarrierReport) (out []string) {
-	words := map[fsm.BarrierReportKind]string{
+	names := map[fsm.BarrierReportKind]string{
 		fsm.BarrierReportWaiting: "waiting", fsm.BarrierReportWritten: "written", fsm.BarrierReportPassed: "passed", fsm.BarrierReportNotBegun: "not begun",
 		fsm.BarrierReportUnknown: "unknown",
 	}
 	for _, r := range reports {
-		out = append(out, words[r.What])
+		out = append(out, names[r.What])
 	}
 	return out
 }
@@ -42,15 +42,15 @@ func (r *rig) waitState(d fsm.DispatcherID) WorkerStatus {
 }
 
 func (r *rig) reportedSet() session.RunningSet {
-	crews := r.leader.heartbeat().Crews
-	require.Len(r.t, crews, 1)
-	return crews[0]
+	sets := r.leader.heartbeat().Crews
+	require.Len(r.t, sets, 1)
+	return sets[0]
 }
 
 func (m *memLedger) steps(d fsm.DispatcherID) (out []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, n := range m.notes {
+	for _, n := range m.barrierSteps {
 		if n.Dispatcher == d {
 			out = append(out, n.Kind.String()+" "+n.Key.At.String())
 		}
@@ -547,8 +547,8 @@ func TestRestartBeforeWrittenIsAcknowledgedBlocksAgain(t *testing.T) {
 		require.Equal(t, []string{"written"}, steps(r.leader.takeBarrierReports()))
 		require.Len(t, w.events(), 2)
 		require.True(t, w.events()[1].done)
-		notes := r.ledger.notes
-		require.True(t, notes[len(notes)-2].Recorded)
+		barrierSteps := r.ledger.barrierSteps
+		require.True(t, barrierSteps[len(barrierSteps)-2].Recorded)
 		require.Equal(t, rowsAt(50), r.waitState(2).Position)
 		require.NoError(t, r.stop())
 	})

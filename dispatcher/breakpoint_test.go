@@ -48,7 +48,7 @@ type breakpoint struct {
 	mu             sync.Mutex
 	held           bool // the breakpoint was hit
 	over           bool // the incarnation has ended, so no call may begin
-	looked         int  // how often its sink was looked up
+	sinkLookups    int  // how often its sink was looked up
 	opens, closes  int  // of writers
 	reads, readEnd int  // of readers
 	resume         fsm.Position
@@ -102,17 +102,17 @@ func (s *breakpoint) change(f func()) {
 	f()
 }
 
-func (s *breakpoint) wrong(format string, args ...any) {
+func (s *breakpoint) violation(format string, args ...any) {
 	s.wrongs = append(s.wrongs, s.String()+": "+fmt.Sprintf(format, args...))
 }
 
 // effect records a side effect at the sink. s.mu must be held.
 func (s *breakpoint) effect(what string) {
 	if end := s.lease(); !time.Now().Before(end) {
-		s.wrong("%s took effect %v after the end of the lease", what, time.Since(end))
+		s.violation("%s took effect %v after the end of the lease", what, time.Since(end))
 	}
 	if s.over {
-		s.wrong("%s took effect after the end of the incarnation", what)
+		s.violation("%s took effect after the end of the incarnation", what)
 	}
 }
 
@@ -136,7 +136,7 @@ func (f *breakpoints) find(uri string) *breakpoint {
 
 func (f *breakpoints) sink(uri string) (Sink, error) {
 	s := f.find(uri)
-	s.change(func() { s.looked++ })
+	s.change(func() { s.sinkLookups++ })
 	return breakpointSink{s}, s.hold(context.Background(), beforeOpen)
 }
 
@@ -172,10 +172,10 @@ type breakpointWriter struct {
 func (w *breakpointWriter) use(what string) {
 	w.s.change(func() {
 		if w.closed {
-			w.s.wrong("%s by a writer that is closed", what)
+			w.s.violation("%s by a writer that is closed", what)
 		}
 		if w.s.over {
-			w.s.wrong("%s begun after the end of the incarnation", what)
+			w.s.violation("%s begun after the end of the incarnation", what)
 		}
 	})
 }
@@ -226,7 +226,7 @@ func (w *breakpointWriter) Close() error {
 	_ = w.s.hold(context.Background(), inClose)
 	w.s.change(func() {
 		if w.closed {
-			w.s.wrong("a writer is closed twice")
+			w.s.violation("a writer is closed twice")
 		}
 		w.closed = true
 		w.s.closes++

@@ -91,8 +91,8 @@ func TestCopiedRowsOutlastAClosedGate(t *testing.T) {
 // releasing is a source whose readers implement Releaser.
 type releasing struct {
 	fakeSource
-	mu   sync.Mutex
-	told []fsm.Position
+	mu       sync.Mutex
+	released []fsm.Position
 }
 
 type releasingReader struct {
@@ -108,7 +108,7 @@ func (s *releasing) Open(ctx context.Context, spec SourceSpec) (Reader, error) {
 func (r releasingReader) Release(_ context.Context, at fsm.Position) error {
 	r.source.mu.Lock()
 	defer r.source.mu.Unlock()
-	r.source.told = append(r.source.told, at)
+	r.source.released = append(r.source.released, at)
 	return nil
 }
 
@@ -130,9 +130,9 @@ func TestTriggersReaderReceivesTheWatermark(t *testing.T) {
 			pass(time.Second)
 		}
 		source.mu.Lock()
-		told := slices.Clone(source.told)
+		released := slices.Clone(source.released)
 		source.mu.Unlock()
-		require.Equal(t, []fsm.Position{rowsAt(10)}, told)
+		require.Equal(t, []fsm.Position{rowsAt(10)}, released)
 		require.NoError(t, r.stop())
 	})
 }

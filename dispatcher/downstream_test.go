@@ -27,7 +27,7 @@ type downstream struct {
 	layouts    map[string]uint64
 	claims     map[string][]claimedRange // by table; the trigger's under its own name
 	records    map[fsm.Position]int      // how often each barrier took effect
-	asked      int                       // calls for barriers that were already recorded
+	repeated   int                       // calls for barriers that were already recorded
 	violations []string
 }
 
@@ -225,7 +225,7 @@ func (w *downstreamWriter) WriteDDL(ctx context.Context, ddl DDL, allow func() e
 		}
 		at := ddl.Key.Position
 		if w.d.records[at] > 0 {
-			w.d.asked++
+			w.d.repeated++
 			done = true
 			return nil
 		}

@@ -114,8 +114,8 @@ func (f *fencing) place(all []*breakpoint) {
 	}
 }
 
-// shut withholds acks until the gate closes, then orders the dispatchers that are to block at the gate.
-func (f *fencing) shut(all []*breakpoint) {
+// closeGate withholds acks until the gate closes, then orders the dispatchers that are to block at the gate.
+func (f *fencing) closeGate(all []*breakpoint) {
 	f.t.Helper()
 	f.leader.set(func() { f.leader.acks = false })
 	pass(testLease + 100*time.Millisecond)
@@ -146,7 +146,7 @@ func (f *fencing) orderUntilDelivered(s *breakpoint) {
 func (f *fencing) lapse(all []*breakpoint) {
 	f.t.Helper()
 	inc := f.node.Status().Incarnation
-	f.shut(all)
+	f.closeGate(all)
 	late := f.release(all[1:], 2) // some before the gate opens again, some after
 	f.leader.set(func() { f.leader.acks = true })
 	pass(time.Second)
@@ -178,7 +178,7 @@ func (f *fencing) lapse(all []*breakpoint) {
 func (f *fencing) lose(kind fenceKind, all []*breakpoint) {
 	f.t.Helper()
 	if all[1].at == atGate {
-		f.shut(all)
+		f.closeGate(all)
 	}
 	old := f.node.Status().Incarnation
 	first := f.node.runtime.Current()
@@ -200,7 +200,7 @@ func (f *fencing) lose(kind fenceKind, all []*breakpoint) {
 	pass(100 * time.Millisecond)
 	f.onlyOneHangs(all)
 	require.Equal(f.t, before, f.reports(all), "an ended incarnation reports nothing")
-	require.Zero(f.t, late.looked, "an ended incarnation starts nothing")
+	require.Zero(f.t, late.sinkLookups, "an ended incarnation starts nothing")
 }
 
 // end ends the incarnation, retrying in the next session if the current one is broken.

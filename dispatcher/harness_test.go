@@ -92,7 +92,7 @@ type leader struct {
 	current       *pipe
 	sessions      int
 	acks          bool      // heartbeats are acknowledged
-	beat          time.Time // arrival, and so send time, of the latest acknowledged heartbeat
+	lastHeartbeat time.Time // arrival, and so send time, of the latest acknowledged heartbeat
 	ackReports    bool
 	term, index   uint64
 	heartbeats    []session.Heartbeat
@@ -174,7 +174,7 @@ func (l *leader) take(p *pipe, m session.FromNode) {
 		l.heartbeats = append(l.heartbeats, *m.Heartbeat)
 		if l.acks {
 			l.index++
-			l.beat = time.Now()
+			l.lastHeartbeat = time.Now()
 			p.down <- session.FromLeader{Ack: &session.Ack{Seq: m.Heartbeat.Seq, Term: l.term, Index: l.index}}
 		}
 	case m.Report != nil:
@@ -252,7 +252,7 @@ func (l *leader) orderBarriers(orders ...fsm.BarrierOrder) {
 func (l *leader) leaseEnd() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.beat.Add(testLease)
+	return l.lastHeartbeat.Add(testLease)
 }
 
 // set changes the leader's behaviour.
@@ -629,17 +629,17 @@ type rig struct {
 }
 
 type memLedger struct {
-	mu       sync.Mutex
-	edges    []fence.Edge
-	attempts []SinkCall
-	outcomes []SinkCall
-	notes    []BarrierStep
+	mu           sync.Mutex
+	edges        []fence.Edge
+	attempts     []SinkCall
+	outcomes     []SinkCall
+	barrierSteps []BarrierStep
 }
 
 func (m *memLedger) Event(n BarrierStep) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.notes = append(m.notes, n)
+	m.barrierSteps = append(m.barrierSteps, n)
 }
 
 func (m *memLedger) Gate(e fence.Edge) {

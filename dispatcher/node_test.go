@@ -106,14 +106,14 @@ func TestGracefulShutdownStartsNothingAndWaitsForWrites(t *testing.T) {
 		require.Equal(t, 1, w.count(stageSinkOpen))
 		require.Len(t, w.writes(), 1)
 		require.Len(t, r.leader.goodbyes, 1)
-		told := r.leader.goodbyes[0].Stopped // or in a report, or in both if the ack was in flight
+		reported := r.leader.goodbyes[0].Stopped // or in a report, or in both if the ack was in flight
 		for _, p := range r.leader.reported(1, 50) {
 			if p.What == fsm.ReportStopped {
-				told = append(told, p.PlacementPosition)
+				reported = append(reported, p.PlacementPosition)
 			}
 		}
-		require.NotEmpty(t, told)
-		for _, p := range told {
+		require.NotEmpty(t, reported)
+		for _, p := range reported {
 			require.Equal(t, fsm.PlacementPosition{
 				Dispatcher: 1, Epoch: 50, HasPosition: true, Position: fsm.Position{TS: 10, Stage: fsm.StageRows},
 			}, p)
@@ -160,8 +160,8 @@ func TestGoodbyeFollowsAWriteThatReturnsOnCancellation(t *testing.T) {
 func TestFailedGoodbyeIsReturnedToTheCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(), nil)
-		r.leader.set(func() { r.leader.goodbyeErr = errors.New("nobody answers") })
-		require.ErrorContains(t, r.stop(), "nobody answers")
+		r.leader.set(func() { r.leader.goodbyeErr = errors.New("no server responds") })
+		require.ErrorContains(t, r.stop(), "no server responds")
 		require.Len(t, r.leader.goodbyes, 1)
 	})
 }
@@ -397,17 +397,17 @@ func TestProgressIsBoundedAndCoversEveryDispatcher(t *testing.T) {
 		}
 		r.leader.order(orders...)
 		pass(3 * time.Second)
-		told := make(map[fsm.DispatcherID]uint64)
+		reported := make(map[fsm.DispatcherID]uint64)
 		r.leader.mu.Lock()
 		for _, h := range r.leader.heartbeats {
 			require.LessOrEqual(t, len(h.Progress), maxProgress)
 			for _, p := range h.Progress {
-				told[p.Dispatcher] = p.Rows
+				reported[p.Dispatcher] = p.Rows
 			}
 		}
 		r.leader.mu.Unlock()
-		require.Len(t, told, n)
-		for d, rows := range told {
+		require.Len(t, reported, n)
+		for d, rows := range reported {
 			require.EqualValues(t, 1, rows, "dispatcher %d", d)
 		}
 		require.EqualValues(t, n, r.leader.heartbeat().Dispatchers)
@@ -577,7 +577,7 @@ func TestInvalidConfigurationNamesTheField(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		good := newRig(t, newWorld(), nil)
 		require.NoError(t, good.stop())
-		for want, spoil := range map[string]func(c *Config){
+		for want, invalidate := range map[string]func(c *Config){
 			"Node is required":       func(c *Config) { c.Node = "" },
 			"Dialer is required":     func(c *Config) { c.Dialer = nil },
 			"Sinks is required":      func(c *Config) { c.Sinks = nil },
@@ -585,7 +585,7 @@ func TestInvalidConfigurationNamesTheField(t *testing.T) {
 			"Limits.BatchRows is -1": func(c *Config) { c.Limits.BatchRows = -1 },
 		} {
 			cfg := good.node.cfg
-			spoil(&cfg)
+			invalidate(&cfg)
 			_, err := New(cfg)
 			require.ErrorContains(t, err, want)
 		}

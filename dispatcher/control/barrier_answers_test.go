@@ -23,12 +23,12 @@ func TestReportsThatApplyWouldCountAreProposed(t *testing.T) {
 		return v
 	}
 	inc := do(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1}).Facts.Incarnation
-	tell := func(p fsm.Pair, what fsm.ReportKind) {
+	sendReport := func(p fsm.Pair, what fsm.ReportKind) {
 		do(&fsm.ReportPlacements{Node: "n1", Incarnation: inc, Reports: []fsm.PlacementReport{report(p, what)}})
 	}
 	start := func() fsm.Pair {
 		p := fsm.Pair{Dispatcher: 1, Epoch: do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"}).Facts.Epoch}
-		tell(p, fsm.ReportRunning)
+		sendReport(p, fsm.ReportRunning)
 		return p
 	}
 	requireProposed := func(reports ...fsm.BarrierReport) {
@@ -43,17 +43,17 @@ func TestReportsThatApplyWouldCountAreProposed(t *testing.T) {
 	})
 	feed, _ := log.View().Changefeed("a")
 	key, p := syncPoint(feed, 10), start()
-	requireProposed(word(key, fsm.BarrierReportWaiting, p))
+	requireProposed(barrierReport(key, fsm.BarrierReportWaiting, p))
 
 	// A new interval voids the barrier. It was never written, so it must reopen instead of being passed.
 	do(&fsm.PauseChangefeed{Name: "a"})
-	tell(p, fsm.ReportStopped)
+	sendReport(p, fsm.ReportStopped)
 	do(&fsm.UpdateChangefeed{Name: "a", HasSyncPoints: true, SyncPointEvery: 5})
 	do(&fsm.ResumeChangefeed{Name: "a"})
 	p = start()
-	requireProposed(word(key, fsm.BarrierReportWaiting, p))
+	requireProposed(barrierReport(key, fsm.BarrierReportWaiting, p))
 
 	// The second report counts only after the first.
 	do(&fsm.DecideBarrier{Key: key, Decision: fsm.DecideSkip})
-	requireProposed(word(key, fsm.BarrierReportPassed, p), word(syncPoint(feed, 15), fsm.BarrierReportWaiting, p))
+	requireProposed(barrierReport(key, fsm.BarrierReportPassed, p), barrierReport(syncPoint(feed, 15), fsm.BarrierReportWaiting, p))
 }

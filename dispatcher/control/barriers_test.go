@@ -28,7 +28,7 @@ func syncPoint(feed fsm.Changefeed, ts uint64) fsm.BarrierKey {
 	return fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: ts, Stage: fsm.StageSyncPoint}}
 }
 
-func word(key fsm.BarrierKey, what fsm.BarrierReportKind, pairs ...fsm.Pair) fsm.BarrierReport {
+func barrierReport(key fsm.BarrierKey, what fsm.BarrierReportKind, pairs ...fsm.Pair) fsm.BarrierReport {
 	r := fsm.BarrierReport{Key: key, What: what, Pairs: pairs}
 	if what == fsm.BarrierReportWaiting {
 		r.Spec = fsm.SyncPointSpec()
@@ -63,7 +63,7 @@ func TestSyncPointCompletes(t *testing.T) {
 		pairs := h.runAll(feed, n1)
 		spans, trigger := pairs[:3], pairs[3]
 		key := syncPoint(feed, 10)
-		seq := n1.sendBarrierReports(word(key, fsm.BarrierReportWaiting, spans...), word(key, fsm.BarrierReportWaiting, trigger))
+		seq := n1.sendBarrierReports(barrierReport(key, fsm.BarrierReportWaiting, spans...), barrierReport(key, fsm.BarrierReportWaiting, trigger))
 		h.pass(100 * time.Millisecond)
 		counted := []fsm.Reason{fsm.ReportCounted, fsm.ReportCounted, fsm.ReportCounted, fsm.ReportCounted}
 		require.Equal(t, counted, n1.response(seq))
@@ -72,7 +72,7 @@ func TestSyncPointCompletes(t *testing.T) {
 		require.Equal(t, at[0], n1.got(isAnswer)[0].Barrier.Index)
 		require.Equal(t, uint64(1), n1.got(isAnswer)[0].Barrier.Term)
 
-		seq = n1.sendBarrierReports(word(key, fsm.BarrierReportWaiting, spans...))
+		seq = n1.sendBarrierReports(barrierReport(key, fsm.BarrierReportWaiting, spans...))
 		h.pass(1900 * time.Millisecond)
 		require.Equal(t, []fsm.Reason{fsm.ReportInert, fsm.ReportInert, fsm.ReportInert}, n1.response(seq))
 		entries, _ = of[*fsm.ReportBarrier](h.log)
@@ -85,7 +85,7 @@ func TestSyncPointCompletes(t *testing.T) {
 		}
 		require.Empty(t, n2.barrierOrders())
 
-		written := word(key, fsm.BarrierReportWritten, trigger)
+		written := barrierReport(key, fsm.BarrierReportWritten, trigger)
 		written.Permission = write[0].Permission
 		n1.forget()
 		seq = n1.sendBarrierReports(written)
@@ -96,16 +96,16 @@ func TestSyncPointCompletes(t *testing.T) {
 		require.ElementsMatch(t, spans, n1.barrierOrders()[0].Pairs)
 
 		n1.forget()
-		n1.sendBarrierReports(word(key, fsm.BarrierReportPassed, spans[0]))
+		n1.sendBarrierReports(barrierReport(key, fsm.BarrierReportPassed, spans[0]))
 		h.pass(100 * time.Millisecond)
 		require.Empty(t, n1.barrierOrders(), "the remaining dispatchers have their orders")
-		seq = n1.sendBarrierReports(word(key, fsm.BarrierReportPassed, spans...))
+		seq = n1.sendBarrierReports(barrierReport(key, fsm.BarrierReportPassed, spans...))
 		h.pass(100 * time.Millisecond)
 		require.Equal(t, []fsm.Reason{fsm.ReportInert, fsm.ReportCounted, fsm.ReportCounted}, n1.response(seq))
 		_, open := h.log.View().Barrier(key)
 		require.False(t, open)
 		n1.forget()
-		seq = n1.sendBarrierReports(word(key, fsm.BarrierReportWaiting, spans[1]))
+		seq = n1.sendBarrierReports(barrierReport(key, fsm.BarrierReportWaiting, spans[1]))
 		h.pass(2 * time.Second)
 		require.Equal(t, []fsm.Reason{fsm.BarrierPass}, n1.response(seq))
 		require.Empty(t, n1.barrierOrders(), "no orders remain")
@@ -125,7 +125,7 @@ func TestHazard_AggregateReportCoversANode(t *testing.T) {
 		pairs := h.runAll(feed, n)
 		key := syncPoint(feed, 10)
 		_, hash := h.log.View().RunningSet(feed.ID, n.inc)
-		all := word(key, fsm.BarrierReportWaiting)
+		all := barrierReport(key, fsm.BarrierReportWaiting)
 		all.All, all.SetHash, all.Except = true, hash, []fsm.DispatcherID{pairs[7].Dispatcher}
 		wrong := all
 		wrong.SetHash++
@@ -165,7 +165,7 @@ func TestLargeBarrierReportsAreSplitAcrossEntries(t *testing.T) {
 			pairs = append(pairs, fsm.Pair{Dispatcher: id + 1, Epoch: h.dispatcher(id + 1).Epoch})
 		}
 		pairs[17].Epoch--
-		seq := n.sendBarrierReports(word(syncPoint(feed, 10), fsm.BarrierReportWaiting, pairs...))
+		seq := n.sendBarrierReports(barrierReport(syncPoint(feed, 10), fsm.BarrierReportWaiting, pairs...))
 		h.pass(time.Second)
 		answers := n.response(seq)
 		require.Len(t, answers, spans)
@@ -198,11 +198,11 @@ func TestBarrierReportWithAnUnknownOutcomeGetsNoResponse(t *testing.T) {
 			}
 			return nil
 		}})
-		seq := n.sendBarrierReports(word(syncPoint(feed, 10), fsm.BarrierReportWaiting, pairs[0]))
+		seq := n.sendBarrierReports(barrierReport(syncPoint(feed, 10), fsm.BarrierReportWaiting, pairs[0]))
 		h.pass(time.Second)
 		require.Nil(t, n.response(seq))
 		h.log.hook(noScheduler())
-		seq = n.sendBarrierReports(word(syncPoint(feed, 10), fsm.BarrierReportWaiting, pairs[0]))
+		seq = n.sendBarrierReports(barrierReport(syncPoint(feed, 10), fsm.BarrierReportWaiting, pairs[0]))
 		h.pass(100 * time.Millisecond)
 		require.Equal(t, []fsm.Reason{fsm.ReportInert}, n.response(seq))
 	})
@@ -216,7 +216,7 @@ func TestHazard_BarrierReportOfAnUnissuedEpochClosesTheSession(t *testing.T) {
 		h.pass(time.Second)
 		feed := h.syncFeed(1)
 		p := fsm.Pair{Dispatcher: 1, Epoch: h.log.View().Meta().LastEpoch + 100}
-		n.sendBarrierReports(word(syncPoint(feed, 10), fsm.BarrierReportWaiting, p))
+		n.sendBarrierReports(barrierReport(syncPoint(feed, 10), fsm.BarrierReportWaiting, p))
 		h.pass(100 * time.Millisecond)
 		require.Equal(t, CloseStaleServer, n.closed())
 	})
@@ -237,7 +237,7 @@ func TestHazard_OpenBarrierPollsMissingNodesAndShowsAsStuck(t *testing.T) {
 		a, b := h.place(1, "n1"), h.place(2, "n2")
 		h.pass(time.Second)
 		key := syncPoint(feed, 10)
-		n1.sendBarrierReports(word(key, fsm.BarrierReportWaiting, a))
+		n1.sendBarrierReports(barrierReport(key, fsm.BarrierReportWaiting, a))
 		h.pass(1500 * time.Millisecond)
 		require.Empty(t, n2.got(isQuestion))
 		h.pass(15 * time.Second)
@@ -256,8 +256,8 @@ func TestHazard_OpenBarrierPollsMissingNodesAndShowsAsStuck(t *testing.T) {
 
 		require.Equal(t, fsm.Accepted, h.log.do(&fsm.DecideBarrier{Key: key, Decision: fsm.DecideSkip}).Reason)
 		h.pass(time.Second)
-		n1.sendBarrierReports(word(key, fsm.BarrierReportPassed, a))
-		n2.sendBarrierReports(word(key, fsm.BarrierReportPassed, b))
+		n1.sendBarrierReports(barrierReport(key, fsm.BarrierReportPassed, a))
+		n2.sendBarrierReports(barrierReport(key, fsm.BarrierReportPassed, b))
 		h.log.do(&fsm.RemoveChangefeed{Name: "a"})
 		h.pass(time.Second)
 		n1.forget()
@@ -307,7 +307,7 @@ func (w *barrierWorld) step() {
 	row := rapid.SampledFrom(slices.Collect(w.log.View().Dispatchers())).Draw(t, "dispatcher")
 	id := row.ID
 	switch rapid.SampledFrom([]string{
-		"place", "report", "report", "move", "remove", "table", "advance", "word", "word", "word", "word", "all",
+		"place", "report", "report", "move", "remove", "table", "advance", "barrier", "barrier", "barrier", "barrier", "all",
 	}).Draw(t, "step") {
 	case "place":
 		w.log.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: rapid.SampledFrom([]fsm.NodeName{"n1", "n2"}).Draw(t, "to")})
@@ -331,8 +331,8 @@ func (w *barrierWorld) step() {
 	case "advance":
 		bound, _ := w.log.View().CheckpointBound(w.feed)
 		w.log.do(&fsm.AdvanceCheckpoint{Changefeed: w.feed.ID, Run: 1, To: bound})
-	case "word":
-		rep := w.word()
+	case "barrier":
+		rep := w.drawReport()
 		p := fsm.Pair{Dispatcher: id, Epoch: row.Epoch}
 		if rapid.IntRange(0, 9).Draw(t, "stale") == 0 {
 			p.Epoch--
@@ -345,7 +345,7 @@ func (w *barrierWorld) step() {
 		w.compare(inc, rep)
 	case "all":
 		inc := rapid.SampledFrom(w.incs).Draw(t, "inc")
-		rep := w.word()
+		rep := w.drawReport()
 		rep.All = true
 		_, rep.SetHash = w.log.View().RunningSet(w.feed.ID, inc)
 		if rapid.IntRange(0, 9).Draw(t, "other set") == 0 {
@@ -355,7 +355,7 @@ func (w *barrierWorld) step() {
 	}
 }
 
-func (w *barrierWorld) word() fsm.BarrierReport {
+func (w *barrierWorld) drawReport() fsm.BarrierReport {
 	t := w.t
 	key := syncPoint(w.feed, rapid.SampledFrom([]uint64{10, 20, 25}).Draw(t, "ts"))
 	if rapid.Bool().Draw(t, "ddl") {
@@ -367,9 +367,9 @@ func (w *barrierWorld) word() fsm.BarrierReport {
 	if rapid.IntRange(0, 19).Draw(t, "no such stage") == 0 {
 		key.At.Stage = fsm.StageRows
 	}
-	rep := word(key, rapid.SampledFrom([]fsm.BarrierReportKind{
+	rep := barrierReport(key, rapid.SampledFrom([]fsm.BarrierReportKind{
 		fsm.BarrierReportWaiting, fsm.BarrierReportWaiting, fsm.BarrierReportWaiting, fsm.BarrierReportWritten, fsm.BarrierReportPassed, fsm.BarrierReportNotBegun, fsm.BarrierReportUnknown,
-	}).Draw(t, "said"))
+	}).Draw(t, "kind"))
 	if rep.What == fsm.BarrierReportWaiting && rapid.IntRange(0, 5).Draw(t, "other spec") == 0 {
 		rep.Spec.Statement = "alter"
 	}

@@ -131,9 +131,9 @@ func TestHazard_FencedNodeExpiresDespiteItsHeartbeats(t *testing.T) {
 // Heartbeats arrive, but the gate stays closed or the order index does not advance. Ticks exclude the node after 2 L, and it
 // expires W later.
 func TestHazard_StalledNodeExpiresDespiteItsHeartbeats(t *testing.T) {
-	for name, spoil := range map[string]func(*fakeNode){
-		"closed":         func(n *fakeNode) { n.shut = true },
-		"standing still": func(n *fakeNode) { n.hung = true },
+	for name, inject := range map[string]func(*fakeNode){
+		"closed":  func(n *fakeNode) { n.gateClosed = true },
+		"stalled": func(n *fakeNode) { n.hung = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {
@@ -145,7 +145,7 @@ func TestHazard_StalledNodeExpiresDespiteItsHeartbeats(t *testing.T) {
 				h.place(1, "n1")
 				h.pass(time.Second)
 				require.Equal(t, fsm.Running, h.dispatcher(1).Phase)
-				n.with(func() { spoil(n) })
+				n.with(func() { inject(n) })
 				h.place(2, "n1")
 
 				h.pass(2*h.timing.Lease - 500*time.Millisecond)
@@ -291,7 +291,7 @@ func TestHazard_NewerIncarnationOrGenerationProvesAServerStale(t *testing.T) {
 
 // Ticks do not commit. The leader steps down within one tick after L/2, and retries only after another L/2.
 func TestHazard_LeaderStepsDownWhenTicksDoNotCommit(t *testing.T) {
-	for name, spoil := range map[string]hooks{
+	for name, inject := range map[string]hooks{
 		"hanging":    {delay: func(fsm.Proposal) time.Duration { return time.Hour }},
 		"failing":    {reject: func(fsm.Proposal) error { return errNotProposed }},
 		"unanswered": {lose: func(fsm.Proposal) error { return errUnknown }},
@@ -304,7 +304,7 @@ func TestHazard_LeaderStepsDownWhenTicksDoNotCommit(t *testing.T) {
 				t := h.t
 				h.pass(3050 * time.Millisecond)
 				require.Empty(t, h.gaveUp())
-				h.log.hook(spoil)
+				h.log.hook(inject)
 				h.pass(10 * time.Second)
 				gave, half := h.gaveUp(), h.timing.Lease/2
 				require.Len(t, gave, 10)

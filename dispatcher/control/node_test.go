@@ -75,7 +75,7 @@ type fakeNode struct {
 	ignoreOrders bool // orders have no effect
 	startsHang   bool // start orders get no report
 	hung         bool // the order index does not advance either
-	shut         bool // the gate stays closed
+	gateClosed   bool // the gate stays closed
 	stuck        bool // nothing is received
 	noList       bool // list requests are ignored
 	claims       fsm.Generation
@@ -127,7 +127,7 @@ func (n *fakeNode) open() {
 		done <- err
 	})
 	n.h.running.Go(func() { n.receive(p) })
-	n.h.running.Go(func() { n.beat(p) })
+	n.h.running.Go(func() { n.heartbeatLoop(p) })
 }
 
 func (n *fakeNode) with(f func()) {
@@ -152,7 +152,7 @@ func (n *fakeNode) send(p *pipe, m session.FromNode) bool {
 	}
 }
 
-func (n *fakeNode) beat(p *pipe) {
+func (n *fakeNode) heartbeatLoop(p *pipe) {
 	t := time.NewTicker(n.h.timing.Heartbeat)
 	defer t.Stop()
 	for {
@@ -179,7 +179,7 @@ func (n *fakeNode) heartbeat() (session.Heartbeat, bool) {
 		sum += fsm.PairHash(p.Dispatcher, p.Epoch)
 	}
 	return session.Heartbeat{
-		Seq: n.seq, GateOpen: n.acked > 0 && !n.shut, NewestAck: n.acked, OrdersIndex: n.index, SetHash: sum,
+		Seq: n.seq, GateOpen: n.acked > 0 && !n.gateClosed, NewestAck: n.acked, OrdersIndex: n.index, SetHash: sum,
 		Dispatchers: uint32(len(n.set)), HighestGeneration: n.claims, Progress: slices.Clone(n.progress),
 		OrdersTerm: n.h.leads.Load(), Crews: n.runningSets(),
 	}, true

@@ -245,23 +245,23 @@ func TestReportResultsFromTheViewAgreeWithApply(t *testing.T) {
 			for _, what := range []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped, fsm.ReportStartFailed} {
 				next++
 				p := h.place(next, "n1")
-				tell := func(what fsm.ReportKind) fsm.Verdict {
+				sendReport := func(what fsm.ReportKind) fsm.Verdict {
 					return h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(p, what)}})
 				}
 				switch phase {
 				case fsm.Absent:
-					tell(fsm.ReportStopped)
+					sendReport(fsm.ReportStopped)
 				case fsm.Starting:
 				case fsm.Running:
-					tell(fsm.ReportRunning)
+					sendReport(fsm.ReportRunning)
 				case fsm.Stopping:
-					tell(fsm.ReportRunning)
+					sendReport(fsm.ReportRunning)
 					h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: next, FromAny: true, To: "n2"})
 				}
 				require.Equal(t, phase, h.dispatcher(next).Phase)
 				rep := report(p, what)
 				found := h.log.View().ReportAnswer(n.inc, &rep)
-				want := tell(what).Reports[0]
+				want := sendReport(what).Reports[0]
 				require.Equal(t, want, found, "%v reported in %v", what, phase)
 			}
 		}

@@ -152,13 +152,13 @@ func TestRejectedRepairsBackOff(t *testing.T) {
 				h.join("n2")
 				h.pass(time.Second)
 				n.with(func() { n.ignoreOrders = true })
-				var asked []time.Duration
+				var proposedAt []time.Duration
 				h.log.hook(hooks{answer: func(p fsm.Proposal) (fsm.Verdict, bool) {
 					if p.By != scheduler.By || !is(p.Command) {
 						return fsm.Verdict{}, false
 					}
 					if a, move := p.Command.(*fsm.AdmitOperator); !move || a.Dispatcher == 1 { // each dispatcher has its own backoff
-						asked = append(asked, h.now())
+						proposedAt = append(proposedAt, h.now())
 					}
 					return fsm.Verdict{Reason: fsm.LimitReached}, true
 				}})
@@ -168,7 +168,7 @@ func TestRejectedRepairsBackOff(t *testing.T) {
 					h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
 				}
 				h.pass(33 * time.Second)
-				require.InDelta(t, 6, len(asked), 1, "at 0, 1, 3, 7, 15 and 31 seconds: %v", asked)
+				require.InDelta(t, 6, len(proposedAt), 1, "at 0, 1, 3, 7, 15 and 31 seconds: %v", proposedAt)
 				require.Equal(t, fsm.NodeStatusLive, n.row().Status)
 			}, withoutBalancing)
 		})

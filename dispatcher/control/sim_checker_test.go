@@ -13,8 +13,8 @@ import (
 // simChecker checks invariants with global knowledge: real time and the state of every process. It shares no logic with the
 // code under test.
 type simChecker struct {
-	w     *simWorld
-	wrong string // the first violation; empty: none
+	w              *simWorld
+	firstViolation string // the first violation; empty: none
 
 	entries []simVerdict                   // committed entries, by index - 1
 	holders map[fsm.Incarnation]*simHolder // processes that know their incarnation
@@ -74,23 +74,23 @@ func newSimJudge(w *simWorld) *simChecker {
 	}
 }
 
-func (j *simChecker) violation(format string, args ...any) {
-	if j.wrong == "" {
-		j.wrong = fmt.Sprintf(format, args...)
-		j.w.tracef("VIOLATION: %s", j.wrong)
+func (sc *simChecker) violation(format string, args ...any) {
+	if sc.firstViolation == "" {
+		sc.firstViolation = fmt.Sprintf(format, args...)
+		sc.w.tracef("VIOLATION: %s", sc.firstViolation)
 	}
 }
 
 // applied checks an entry that a server has applied. The first server to apply it sets the reference.
-func (j *simChecker) applied(s *simServer, index int, e *simEntry, verdicts []fsm.Verdict) {
-	if index <= len(j.entries) {
-		if known := &j.entries[index-1]; known.hash != s.state.Hash() || known.term != e.term {
-			j.violation("equal prefix, equal state: %s has another state at index %d than the server that applied it first", s.name(), index)
+func (sc *simChecker) applied(s *simServer, index int, e *simEntry, verdicts []fsm.Verdict) {
+	if index <= len(sc.entries) {
+		if known := &sc.entries[index-1]; known.hash != s.state.Hash() || known.term != e.term {
+			sc.violation("equal prefix, equal state: %s has another state at index %d than the server that applied it first", s.name(), index)
 		}
 		return
 	}
 	done := simVerdict{term: e.term, at: e.at, hash: s.state.Hash()}
-	j.w.mark(done.hash.A)
+	sc.w.mark(done.hash.A)
 	for i := range verdicts {
 		v := &verdicts[i]
 		if !v.OK() {
@@ -101,62 +101,62 @@ func (j *simChecker) applied(s *simServer, index int, e *simEntry, verdicts []fs
 			if done.named == nil {
 				done.named = map[fsm.Incarnation]bool{}
 			}
-			j.ticked(c, v, done.named)
+			sc.ticked(c, v, done.named)
 		case *fsm.ExpireNode:
-			j.expired(c)
+			sc.expired(c)
 		case *fsm.FenceNode:
-			j.gone[v.Facts.Incarnation] = false
-			j.w.tracef("%s is fenced: %s", c.Node, c.Why)
+			sc.gone[v.Facts.Incarnation] = false
+			sc.w.tracef("%s is fenced: %s", c.Node, c.Why)
 		case *fsm.RegisterNode:
-			if j.issued[v.Facts.Incarnation] {
-				j.violation("incarnations are not used again: %v is issued to %s", v.Facts.Incarnation, c.Node)
+			if sc.issued[v.Facts.Incarnation] {
+				sc.violation("incarnations are not used again: %v is issued to %s", v.Facts.Incarnation, c.Node)
 			}
-			j.issued[v.Facts.Incarnation] = true
+			sc.issued[v.Facts.Incarnation] = true
 		case *fsm.BeginTerm:
-			j.counts[countTerms]++
+			sc.counts[countTerms]++
 		}
 	}
-	j.entries = append(j.entries, done)
+	sc.entries = append(sc.entries, done)
 }
 
 // ticked checks that no tick accepts an incarnation that has ended.
-func (j *simChecker) ticked(t *fsm.Tick, v *fsm.Verdict, named map[fsm.Incarnation]bool) {
+func (sc *simChecker) ticked(t *fsm.Tick, v *fsm.Verdict, named map[fsm.Incarnation]bool) {
 	for _, inc := range names(t) {
 		named[inc] = true
 	}
 	for _, inc := range v.RefusedNames {
 		delete(named, inc)
-		j.counts[countRefusedNames]++
+		sc.counts[countRefusedNames]++
 	}
 	for inc := range named {
-		if _, is := j.gone[inc]; is {
-			j.violation("an ended incarnation is never named: a tick was accepted for %v", inc)
+		if _, is := sc.gone[inc]; is {
+			sc.violation("an ended incarnation is never named: a tick was accepted for %v", inc)
 		}
 	}
 }
 
 // expired checks that the last write that the lease allows precedes the expiry in real time.
-func (j *simChecker) expired(c *fsm.ExpireNode) {
-	j.counts[countExpired]++
-	j.gone[c.Incarnation] = true
-	h := j.holders[c.Incarnation]
+func (sc *simChecker) expired(c *fsm.ExpireNode) {
+	sc.counts[countExpired]++
+	sc.gone[c.Incarnation] = true
+	h := sc.holders[c.Incarnation]
 	if h == nil || h.unsound {
 		return
 	}
-	margin := j.w.now - j.closing(h.gate)
-	j.w.tracef("%s is expired, %v after its lease ended", c.Node, margin)
-	j.worst = min(j.worst, margin)
+	margin := sc.w.now - sc.closing(h.gate)
+	sc.w.tracef("%s is expired, %v after its lease ended", c.Node, margin)
+	sc.worst = min(sc.worst, margin)
 	if margin <= 0 {
-		j.violation("a lease is over before the work is given away: %v of %s may write for %v after its expiry", c.Incarnation, c.Node, -margin)
+		sc.violation("a lease is over before the work is given away: %v of %s may write for %v after its expiry", c.Incarnation, c.Node, -margin)
 	}
 }
 
 // closing returns the real time at which the node's lease check starts to fail, or now if it already does.
-func (j *simChecker) closing(gate *fence.Gate) time.Duration {
-	now := j.w.now
-	defer func() { j.w.now = now }()
+func (sc *simChecker) closing(gate *fence.Gate) time.Duration {
+	now := sc.w.now
+	defer func() { sc.w.now = now }()
 	open := func(t time.Duration) bool {
-		j.w.now = t
+		sc.w.now = t
 		return gate.Allow(0) == nil
 	}
 	lo, hi := now-5*time.Second, now+5*time.Second
@@ -173,79 +173,79 @@ func (j *simChecker) closing(gate *fence.Gate) time.Duration {
 	return hi
 }
 
-func (j *simChecker) registered(n *simNode) {
-	if h := j.holders[n.inc]; h != nil {
-		j.violation("incarnations are not used again: %v is that of %s and of another process", n.inc, n)
+func (sc *simChecker) registered(n *simNode) {
+	if h := sc.holders[n.inc]; h != nil {
+		sc.violation("incarnations are not used again: %v is that of %s and of another process", n.inc, n)
 	}
 	n.holder = &simHolder{node: n, gate: n.gate, unsound: n.clock.stalled}
-	j.holders[n.inc] = n.holder
+	sc.holders[n.inc] = n.holder
 }
 
 // heard records when a heartbeat reached a server.
-func (j *simChecker) heard(s *simServer, inc fsm.Incarnation, seq uint64) {
-	j.heards[simHeartbeat{s.host, inc, seq}] = j.w.now
+func (sc *simChecker) heard(s *simServer, inc fsm.Incarnation, seq uint64) {
+	sc.heards[simHeartbeat{s.host, inc, seq}] = sc.w.now
 }
 
 // acknowledged checks that an ack follows an applied tick of this term that accepted the incarnation, and that was appended
 // after the heartbeat arrived.
-func (j *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation, a *session.Ack) {
+func (sc *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation, a *session.Ack) {
 	if a.Index == 0 || a.Index > uint64(s.applied) {
-		j.violation("an ack follows an applied tick: %s acknowledges heartbeat %d of %s with index %d, and has applied %d",
+		sc.violation("an ack follows an applied tick: %s acknowledges heartbeat %d of %s with index %d, and has applied %d",
 			s.name(), a.Seq, n, a.Index, s.applied)
 		return
 	}
-	e := &j.entries[a.Index-1]
-	at, arrived := j.heards[simHeartbeat{s.host, inc, a.Seq}]
+	e := &sc.entries[a.Index-1]
+	at, arrived := sc.heards[simHeartbeat{s.host, inc, a.Seq}]
 	switch {
 	case !arrived:
-		j.violation("an ack follows a heartbeat: %s acknowledges heartbeat %d of %v, which has not come", s.name(), a.Seq, inc)
+		sc.violation("an ack follows a heartbeat: %s acknowledges heartbeat %d of %v, which has not come", s.name(), a.Seq, inc)
 	case e.term != a.Term || !e.named[inc]:
-		j.violation("an ack follows a tick that accepted the name: %s acknowledges heartbeat %d of %s with entry %d, which did not",
+		sc.violation("an ack follows a tick that accepted the name: %s acknowledges heartbeat %d of %s with entry %d, which did not",
 			s.name(), a.Seq, n, a.Index)
 	case e.at < at:
-		j.violation("an ack follows an entry that is younger than the heartbeat: %s acknowledges heartbeat %d of %s, which came "+
+		sc.violation("an ack follows an entry that is younger than the heartbeat: %s acknowledges heartbeat %d of %s, which came "+
 			"%v after entry %d was appended",
 			s.name(), a.Seq, n, at-e.at, a.Index)
 	}
 }
 
 // extended checks that no ack extends the lease of an expired incarnation.
-func (j *simChecker) extended(n *simNode, a *session.Ack) {
-	j.counts[countAcks]++
-	if j.gone[n.inc] && !n.holder.unsound {
-		j.violation("no ack opens an expired lease: heartbeat %d of %s, acknowledged in term %d", a.Seq, n, a.Term)
+func (sc *simChecker) extended(n *simNode, a *session.Ack) {
+	sc.counts[countAcks]++
+	if sc.gone[n.inc] && !n.holder.unsound {
+		sc.violation("no ack opens an expired lease: heartbeat %d of %s, acknowledged in term %d", a.Seq, n, a.Term)
 	}
-	j.writes(n)
+	sc.writes(n)
 }
 
 // writes checks mutual exclusion whenever a node may have gained the right to write. The passage of time only closes gates,
 // so every overlap begins here.
-func (j *simChecker) writes(n *simNode) {
+func (sc *simChecker) writes(n *simNode) {
 	for _, x := range n.workers {
 		if n.holder.unsound || !x.mayWrite() {
 			continue
 		}
-		for _, o := range j.w.nodes {
+		for _, o := range sc.w.nodes {
 			for _, y := range o.workers {
 				if x != y && !o.holder.unsound && overlap(x, y) && y.mayWrite() {
-					j.violation("one writer per key: %s may write dispatcher %v, and %s dispatcher %v", n, x.pair, o, y.pair)
+					sc.violation("one writer per key: %s may write dispatcher %v, and %s dispatcher %v", n, x.pair, o, y.pair)
 				}
 			}
 		}
 	}
 }
 
-func (j *simChecker) stalled(n *simNode) {
-	j.counts[countStalls]++
+func (sc *simChecker) stalled(n *simNode) {
+	sc.counts[countStalls]++
 	if !n.holder.unsound {
-		j.violation("no sound clock counts as stalled: %s", n)
+		sc.violation("no sound clock counts as stalled: %s", n)
 	}
 }
 
 // converged reports whether there is a leader, every dispatcher is writing, and no operator is running.
-func (j *simChecker) converged() (ok bool, why string) {
+func (sc *simChecker) converged() (ok bool, why string) {
 	var s *simServer
-	for _, o := range j.w.servers {
+	for _, o := range sc.w.servers {
 		if o.leads && o.activeTerm != nil && (s == nil || o.term > s.term) {
 			s = o
 		}
@@ -260,7 +260,7 @@ func (j *simChecker) converged() (ok bool, why string) {
 		}
 	}
 	for row := range v.Dispatchers() {
-		h := j.holders[row.Incarnation]
+		h := sc.holders[row.Incarnation]
 		if row.Phase != fsm.Running || h == nil {
 			return false, fmt.Sprintf("dispatcher %d is %v on %v", row.ID, row.Phase, row.Incarnation)
 		}

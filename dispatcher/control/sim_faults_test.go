@@ -134,7 +134,7 @@ func (f *simFaults) inject(w *simWorld) {
 	case 13, 14:
 		f.edge(w)
 	default:
-		w.ask()
+		w.requestOperator()
 	}
 }
 
@@ -215,7 +215,7 @@ func (w *simWorld) request(c fsm.Command) {
 	s.idle()
 }
 
-func (w *simWorld) ask() {
+func (w *simWorld) requestOperator() {
 	if s := w.leader(); s != nil {
 		w.request(w.command(s.View()))
 	}

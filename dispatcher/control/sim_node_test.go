@@ -69,7 +69,7 @@ func (n *simNode) kill() {
 	n.w.tracef("%s is killed", n)
 	n.drop()
 	n.down = true
-	n.life++
+	n.kills++
 }
 
 // drop discards the incarnation's state.
@@ -89,11 +89,11 @@ func (n *simNode) String() string { return fmt.Sprintf("%s#%d(%v)", n.name, n.ho
 
 // register retries until it gets an incarnation.
 func (n *simNode) register() {
-	w, s, life := n.w, n.w.servers[n.target], n.life
-	asked := true
+	w, s, kills := n.w, n.w.servers[n.target], n.kills
+	registering := true
 	again := func() {
-		if asked && n.inc == 0 {
-			asked = false
+		if registering && n.inc == 0 {
+			registering = false
 			n.target = w.rand.IntN(simServers)
 			n.on(w.between(20*time.Millisecond, 150*time.Millisecond), n.register)
 		}
@@ -106,11 +106,11 @@ func (n *simNode) register() {
 		}
 		s.request("node", c, func(v fsm.Verdict, err error) {
 			down.send(func() {
-				if !asked || n.life != life || err != nil || !v.OK() {
+				if !registering || n.kills != kills || err != nil || !v.OK() {
 					again()
 					return
 				}
-				asked = false
+				registering = false
 				n.begin(v)
 			})
 		})
@@ -133,15 +133,15 @@ func (n *simNode) begin(v fsm.Verdict) {
 	n.w.tracef("%s has registered", n)
 	n.open()
 	inc := n.inc
-	n.on(n.w.timing.Heartbeat, func() { n.beat(inc) })
+	n.on(n.w.timing.Heartbeat, func() { n.heartbeatLoop(inc) })
 }
 
-// beat sends periodic heartbeats, and drops a session after half a lease without an ack.
-func (n *simNode) beat(inc fsm.Incarnation) {
+// heartbeatLoop sends periodic heartbeats, and drops a session after half a lease without an ack.
+func (n *simNode) heartbeatLoop(inc fsm.Incarnation) {
 	if n.inc != inc {
 		return
 	}
-	n.on(n.w.timing.Heartbeat, func() { n.beat(inc) })
+	n.on(n.w.timing.Heartbeat, func() { n.heartbeatLoop(inc) })
 	n.heartbeat()
 	if n.inc != 0 && n.session != nil && clock.MaxElapsed(n.since, n.clock.Now()) >= n.lease/2 {
 		n.since = n.clock.Now()

@@ -102,7 +102,7 @@ func (s *simServer) crash() {
 	s.end()
 	s.disk = s.View()
 	s.down = true
-	s.life++
+	s.kills++
 }
 
 // end tears down the process without notifying its peers.

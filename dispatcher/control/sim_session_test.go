@@ -10,7 +10,7 @@ type simSession struct {
 	node       *simNode
 	up         *simPipe     // to the leader
 	down       *simPipe     // to the node
-	link       *nodeSession // nil until it has been admitted
+	leaderEnd  *nodeSession // nil until it has been admitted
 	activeTerm *leaderTerm
 	busy       bool // reports are being processed
 	ended      bool // at the leader's end
@@ -33,8 +33,8 @@ func (s *simServer) admit(x *simSession, hello session.Hello) {
 		if refusal := s.activeTerm.admit(hello); refusal != nil {
 			c = *refusal
 		} else {
-			x.link, x.activeTerm = newNodeSession(nil, hello), s.activeTerm
-			if s.activeTerm.addSession(x.link) {
+			x.leaderEnd, x.activeTerm = newNodeSession(nil, hello), s.activeTerm
+			if s.activeTerm.addSession(x.leaderEnd) {
 				s.sessions = append(s.sessions, x)
 				return
 			}
@@ -45,13 +45,13 @@ func (s *simServer) admit(x *simSession, hello session.Hello) {
 
 func (x *simSession) sendToLeader(m session.FromNode) {
 	x.up.send(func() {
-		if x.link == nil || x.ended || x.server.activeTerm != x.activeTerm {
+		if x.leaderEnd == nil || x.ended || x.server.activeTerm != x.activeTerm {
 			return
 		}
 		if hb := m.Heartbeat; hb != nil {
-			x.server.w.checker.heard(x.server, x.link.inc, hb.Seq)
+			x.server.w.checker.heard(x.server, x.leaderEnd.inc, hb.Seq)
 		}
-		x.activeTerm.handle(x.link, m)
+		x.activeTerm.handle(x.leaderEnd, m)
 	})
 }
 
@@ -64,27 +64,27 @@ func (x *simSession) settle() (did bool) {
 	if x.ended {
 		return false
 	}
-	if len(x.link.reported) > 0 && !x.busy {
-		<-x.link.reported
+	if len(x.leaderEnd.reported) > 0 && !x.busy {
+		<-x.leaderEnd.reported
 		x.busy, did = true, true
 		ctx := x.server.ctx
 		x.server.start(func() {
-			for ctx.Err() == nil && x.activeTerm.processNext(ctx, x.link) {
+			for ctx.Err() == nil && x.activeTerm.processNext(ctx, x.leaderEnd) {
 			}
 			x.busy = false
 		})
 	}
-	if len(x.link.wake) == 0 {
+	if len(x.leaderEnd.wake) == 0 {
 		return did
 	}
-	<-x.link.wake
+	<-x.leaderEnd.wake
 	for {
-		m, any := x.link.next()
-		if !any {
+		m, ok := x.leaderEnd.next()
+		if !ok {
 			return true
 		}
 		if m.Ack != nil {
-			x.server.w.checker.acknowledged(x.server, x.node, x.link.inc, m.Ack)
+			x.server.w.checker.acknowledged(x.server, x.node, x.leaderEnd.inc, m.Ack)
 		}
 		x.sendToNode(m)
 		if m.Close != nil {
@@ -96,12 +96,12 @@ func (x *simSession) settle() (did bool) {
 
 // end removes the session at the leader.
 func (x *simSession) end() {
-	if x.link == nil || x.ended {
+	if x.leaderEnd == nil || x.ended {
 		return
 	}
 	x.ended = true
-	close(x.link.done)
-	x.activeTerm.removeSession(x.link)
+	close(x.leaderEnd.done)
+	x.activeTerm.removeSession(x.leaderEnd)
 }
 
 // drop aborts the session at the node. The leader notices when the reset arrives.

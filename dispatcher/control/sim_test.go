@@ -30,18 +30,18 @@ const simNear = 50 * time.Millisecond
 
 // simOutcome is the result of one schedule.
 type simOutcome struct {
-	seed   uint64
-	wrong  string
-	worst  time.Duration
-	calm   time.Duration
-	print  uint64
-	counts [countAll]int
+	seed           uint64
+	firstViolation string
+	worst          time.Duration
+	calm           time.Duration
+	print          uint64
+	counts         [countAll]int
 }
 
 func simulate(seed uint64) simOutcome {
 	w := newSimWorld(seed, false)
 	calm := w.run()
-	return simOutcome{seed, w.checker.wrong, w.checker.worst, calm, w.print, w.checker.counts}
+	return simOutcome{seed, w.checker.firstViolation, w.checker.worst, calm, w.print, w.checker.counts}
 }
 
 // simTotal aggregates outcomes.
@@ -61,7 +61,7 @@ func (t *simTotal) add(o simOutcome) {
 	for i, n := range o.counts {
 		t.counts[i] += n
 	}
-	if o.wrong != "" {
+	if o.firstViolation != "" {
 		t.failed = append(t.failed, o)
 	}
 }
@@ -80,7 +80,7 @@ func (t *simTotal) String() string {
 func simMany(first, seeds uint64, enough int) *simTotal {
 	total := &simTotal{simOutcome: simOutcome{worst: math.MaxInt64}}
 	var mu sync.Mutex
-	next, began, told := first, time.Now(), time.Now()
+	next, began, loggedAt := first, time.Now(), time.Now()
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
@@ -96,15 +96,15 @@ func simMany(first, seeds uint64, enough int) *simTotal {
 					return
 				}
 				o := simulate(seed)
-				if *simTwice > 0 && seed%*simTwice == 0 && o.wrong == "" {
+				if *simTwice > 0 && seed%*simTwice == 0 && o.firstViolation == "" {
 					if again := simulate(seed); again.print != o.print {
-						o.wrong = fmt.Sprintf("a seed is an exact replay: the fingerprint was %x and then %x", o.print, again.print)
+						o.firstViolation = fmt.Sprintf("a seed is an exact replay: the fingerprint was %x and then %x", o.print, again.print)
 					}
 				}
 				mu.Lock()
 				total.add(o)
-				if time.Since(told) > 10*time.Second {
-					told = time.Now()
+				if time.Since(loggedAt) > 10*time.Second {
+					loggedAt = time.Now()
 					fmt.Fprintf(os.Stderr, "%d of %d schedules in %v, %d violations; go on from here: -sim.first=%d\n",
 						total.done, seeds, time.Since(began).Round(time.Second), len(total.failed), next)
 				}
@@ -133,7 +133,8 @@ func TestSimulation(t *testing.T) {
 	slices.SortFunc(total.failed, func(a, b simOutcome) int { return cmp.Compare(a.seed, b.seed) })
 	for i, o := range total.failed {
 		if i == 0 {
-			t.Logf("simulation: %d of %d schedules are violated, the first is number %d: %s", len(total.failed), total.done, o.seed-first+1, o.wrong)
+			t.Logf("simulation: %d of %d schedules are violated, the first is number %d: %s",
+				len(total.failed), total.done, o.seed-first+1, o.firstViolation)
 		}
 		if i == 3 {
 			break
@@ -142,7 +143,7 @@ func TestSimulation(t *testing.T) {
 		w.run()
 		lines := w.trace.lines
 		t.Errorf("seed %d: %s\nagain: go test ./dispatcher/control -run '^TestSimulation$' -sim.first=%d -sim.seeds=1\n%s",
-			o.seed, o.wrong, o.seed, strings.Join(lines[max(0, len(lines)-*simTraceLines):], "\n"))
+			o.seed, o.firstViolation, o.seed, strings.Join(lines[max(0, len(lines)-*simTraceLines):], "\n"))
 	}
 	if *simSeeds >= 1000 && !t.Failed() { // fewer seeds are not significant
 		require.Less(t, total.worst, simNear, "no schedule comes close to a violation: the faults are too weak")

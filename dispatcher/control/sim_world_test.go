@@ -117,7 +117,7 @@ func (w *simWorld) delay(from, to int) time.Duration {
 type simProcess struct {
 	w     *simWorld
 	host  int
-	life  int
+	kills int // events that were scheduled before the latest kill are discarded
 	down  bool
 	until time.Duration // paused until then; its clock keeps running
 	held  []func()      // deferred until the pause ends
@@ -128,15 +128,15 @@ type simProcess struct {
 
 // on runs do in the process after d, unless the process has ended. A pause defers it.
 func (p *simProcess) on(d time.Duration, do func()) {
-	life := p.life
-	p.w.after(d, func() { p.run(life, do) })
+	kills := p.kills
+	p.w.after(d, func() { p.run(kills, do) })
 }
 
-func (p *simProcess) run(life int, do func()) {
+func (p *simProcess) run(kills int, do func()) {
 	switch {
-	case p.life != life || p.down:
+	case p.kills != kills || p.down:
 	case p.w.now < p.until:
-		p.held = append(p.held, func() { p.run(life, do) })
+		p.held = append(p.held, func() { p.run(kills, do) })
 	default:
 		do()
 		if p.idle != nil {
@@ -214,7 +214,7 @@ func (c *simClock) set(stalled bool) { c.shown, c.from, c.stalled = c.Now(), c.w
 // simPipe delivers one direction of a session in order. A partition holds back all messages until it heals.
 type simPipe struct {
 	from, to *simProcess
-	life     int // of the receiver
+	kills    int // of the receiver
 	last     time.Duration
 	way      []simParcel
 	stalled  bool
@@ -226,7 +226,7 @@ type simParcel struct {
 	do func()
 }
 
-func newSimPipe(from, to *simProcess) *simPipe { return &simPipe{from: from, to: to, life: to.life} }
+func newSimPipe(from, to *simProcess) *simPipe { return &simPipe{from: from, to: to, kills: to.kills} }
 
 func (p *simPipe) send(do func()) {
 	w := p.from.w
@@ -239,7 +239,7 @@ func (p *simPipe) send(do func()) {
 func (p *simPipe) arrive() {
 	w := p.from.w
 	for !p.broken && !p.stalled && len(p.way) > 0 && p.way[0].at <= w.now {
-		if p.to.life == p.life && !p.to.down && w.now < p.to.until {
+		if p.to.kills == p.kills && !p.to.down && w.now < p.to.until {
 			p.to.held = append(p.to.held, p.arrive)
 			return
 		}
@@ -250,7 +250,7 @@ func (p *simPipe) arrive() {
 		}
 		next := p.way[0]
 		p.way = p.way[1:]
-		p.to.run(p.life, next.do)
+		p.to.run(p.kills, next.do)
 	}
 }
 
@@ -327,7 +327,7 @@ func newSimWorld(seed uint64, traced bool) *simWorld {
 		w.nodes = append(w.nodes, w.newNode(simServers+i, fmt.Sprintf("n%d", i+1)))
 	}
 	w.twin = w.newNode(simServers+simNodes, "n1")
-	w.twin.life, w.twin.down = w.twin.life+1, true
+	w.twin.kills, w.twin.down = w.twin.kills+1, true
 	w.nodes = append(w.nodes, w.twin)
 	return w
 }
@@ -350,7 +350,7 @@ func (w *simWorld) run() (calm time.Duration) {
 	w.until(simFaultPhase, nil)
 	w.tracef("all faults are healed")
 	w.faults.over = true
-	if w.hasLeaderChurn() && w.checker.wrong == "" {
+	if w.hasLeaderChurn() && w.checker.firstViolation == "" {
 		w.churnLeaders()
 	}
 	w.healAll()
@@ -360,11 +360,11 @@ func (w *simWorld) run() (calm time.Duration) {
 		ok, why = w.checker.converged()
 		return ok
 	})
-	if w.checker.wrong == "" && why != "" {
+	if w.checker.firstViolation == "" && why != "" {
 		w.checker.violation("everything runs again when the faults have stopped: after %v %s", simBound, why)
 	}
 	calm = w.now - began
-	if w.seed%7 == 3 && w.checker.wrong == "" {
+	if w.seed%7 == 3 && w.checker.firstViolation == "" {
 		w.hungStop()
 	}
 	return calm
@@ -388,7 +388,7 @@ func (w *simWorld) hungStop() {
 		ok, why = w.checker.converged()
 		return ok
 	})
-	if w.checker.wrong == "" && why != "" {
+	if w.checker.firstViolation == "" && why != "" {
 		w.checker.violation("everything runs again when the faults have stopped: after %v %s", simBound, why)
 	}
 }
@@ -403,7 +403,7 @@ func (w *simWorld) churnLeaders() {
 	dead := w.nodes[w.rand.IntN(simNodes)]
 	w.until(w.now+2*time.Second, nil)
 	inc := dead.inc
-	if inc == 0 || dead.down || w.checker.wrong != "" {
+	if inc == 0 || dead.down || w.checker.firstViolation != "" {
 		return
 	}
 	dead.kill()
@@ -417,7 +417,7 @@ func (w *simWorld) churnLeaders() {
 		}
 		w.until(w.now+w.between(500*time.Millisecond, 900*time.Millisecond), nil)
 	}
-	if expired := w.checker.gone[inc]; !expired && !gone && w.checker.wrong == "" {
+	if expired := w.checker.gone[inc]; !expired && !gone && w.checker.firstViolation == "" {
 		w.checker.violation("a dead node expires although leaders keep changing: %v of %s has not after %d terms", inc, dead.name, terms)
 	}
 }
@@ -426,7 +426,7 @@ func (w *simWorld) churnLeaders() {
 func (w *simWorld) until(end time.Duration, done func() bool) {
 	const every = 100 * time.Millisecond
 	look := w.now + every
-	for w.checker.wrong == "" && w.queue[0].at <= end {
+	for w.checker.firstViolation == "" && w.queue[0].at <= end {
 		w.step()
 		if done != nil && w.now >= look {
 			if done() {

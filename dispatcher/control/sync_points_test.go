@@ -37,7 +37,7 @@ func (f *lateFeed) lateReports(p session.Progress) {
 }
 
 func (f *lateFeed) send(ts uint64, what fsm.BarrierReportKind, pairs ...fsm.Pair) {
-	report := word(syncPoint(f.feed, ts), what, pairs...)
+	report := barrierReport(syncPoint(f.feed, ts), what, pairs...)
 	report.Earlier = fsm.At(ts - 10)
 	f.node.sendBarrierReports(report)
 	f.pass(20 * time.Millisecond)

@@ -287,16 +287,16 @@ func TestRejectedPlanBacksOff(t *testing.T) {
 		t := h.t
 		h.feed("a", 1)
 		h.join("n1")
-		var asked []time.Duration
+		var proposedAt []time.Duration
 		h.log.hook(hooks{answer: func(p fsm.Proposal) (fsm.Verdict, bool) {
 			if p.By != scheduler.By {
 				return fsm.Verdict{}, false
 			}
-			asked = append(asked, h.now())
+			proposedAt = append(proposedAt, h.now())
 			return fsm.Verdict{Reason: fsm.LimitReached}, true
 		}})
 		h.pass(40 * time.Second)
-		require.Len(t, asked, 6, "at 0, 1, 3, 7, 15 and 31 seconds: %v", asked)
+		require.Len(t, proposedAt, 6, "at 0, 1, 3, 7, 15 and 31 seconds: %v", proposedAt)
 		require.Equal(t, uint64(12), h.leader.Counters().PlansRefused, "the table's dispatcher and the trigger")
 		// Change the dispatcher: place it and let it become absent again.
 		p := h.place(1, "n1")
@@ -335,15 +335,15 @@ func TestOnlyTheOwnersProgressCounts(t *testing.T) {
 		h.pass(time.Second)
 		_, ok := h.leader.Progress(1)
 		require.False(t, ok)
-		word := session.Progress{Dispatcher: 1, Epoch: p.Epoch, Position: fsm.At(10), Rows: 3}
-		n1.with(func() { n1.progress = []session.Progress{word, {Dispatcher: 9, Epoch: p.Epoch}} })
-		lie := word
+		progress := session.Progress{Dispatcher: 1, Epoch: p.Epoch, Position: fsm.At(10), Rows: 3}
+		n1.with(func() { n1.progress = []session.Progress{progress, {Dispatcher: 9, Epoch: p.Epoch}} })
+		lie := progress
 		lie.Position = fsm.At(99)
 		n2.with(func() { n2.progress = []session.Progress{lie} })
 		h.pass(time.Second)
 		got, ok := h.leader.Progress(1)
 		require.True(t, ok)
-		require.Equal(t, word, got)
+		require.Equal(t, progress, got)
 		require.Len(t, h.leader.current().peer(n1.inc).progress, 1, "only progress of the node's own placements is kept")
 		h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
 		h.pass(time.Second)

@@ -92,7 +92,7 @@ func TestWatermarkHolderIsShown(t *testing.T) {
 		key := fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: h.position().TS + 100, Stage: fsm.StageDDL}}
 		n.with(func() { n.blockedAt = &key })
 		h.pass(2 * time.Second)
-		rep := word(key, fsm.BarrierReportWaiting, pairs[0])
+		rep := barrierReport(key, fsm.BarrierReportWaiting, pairs[0])
 		rep.Spec = fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "t"}}}
 		seq := n.sendBarrierReports(rep)
 		h.pass(3 * time.Second)
@@ -250,11 +250,11 @@ func TestMinimumOfAnOlderSetIsCappedByLaterAdditions(t *testing.T) {
 		s := newSetHistory()
 		v0 := h.log.View()
 		_, hash := v0.RunningSet(feed.ID, n.inc)
-		crew := session.RunningSet{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(100)}
-		_, known := s.currentMinimum(crew)
+		set := session.RunningSet{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(100)}
+		_, known := s.currentMinimum(set)
 		require.False(t, known, "the set is unknown")
 		s.record(v0, feed.ID, n.inc)
-		least, known := s.currentMinimum(crew)
+		least, known := s.currentMinimum(set)
 		require.True(t, known)
 		require.Equal(t, fsm.At(100), least)
 
@@ -263,22 +263,22 @@ func TestMinimumOfAnOlderSetIsCappedByLaterAdditions(t *testing.T) {
 		b := h.place(2, "n1")
 		rep := []fsm.PlacementReport{report(b, fsm.ReportRunning)}
 		s.proposing(h.log.View(), rep)
-		least, _ = s.currentMinimum(crew)
+		least, _ = s.currentMinimum(set)
 		require.Equal(t, h.dispatcher(2).Position, least)
 		v := h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: rep})
 		s.proposed(v0, h.log.View(), n.inc, rep, v.Index)
-		least, _ = s.currentMinimum(crew)
+		least, _ = s.currentMinimum(set)
 		require.Equal(t, h.dispatcher(2).Position, least, "the placement was added after the reported set")
 
-		_, crew.SetHash = h.log.View().RunningSet(feed.ID, n.inc)
-		least, known = s.currentMinimum(crew)
+		_, set.SetHash = h.log.View().RunningSet(feed.ID, n.inc)
+		least, known = s.currentMinimum(set)
 		require.True(t, known)
 		require.Equal(t, fsm.At(100), least, "this report covers both")
 
 		// A removal does not lower the minimum.
 		h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(a, fsm.ReportStopped)}})
 		s.record(h.log.View(), feed.ID, n.inc)
-		least, _ = s.currentMinimum(crew)
+		least, _ = s.currentMinimum(set)
 		require.Equal(t, fsm.At(100), least)
 	})
 }
@@ -300,11 +300,11 @@ func TestAdditionWithAnUnknownOutcomeCounts(t *testing.T) {
 		after := h.log.View()
 		s.record(after, feed.ID, n.inc)
 		_, hash := after.RunningSet(feed.ID, n.inc)
-		crew := session.RunningSet{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(50)}
-		least, _ := s.currentMinimum(crew)
+		set := session.RunningSet{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(50)}
+		least, _ := s.currentMinimum(set)
 		require.Equal(t, h.dispatcher(1).Position, least)
 		s.confirmApplied(&rep[0], after.Meta().Index)
-		least, _ = s.currentMinimum(crew)
+		least, _ = s.currentMinimum(set)
 		require.Equal(t, fsm.At(50), least)
 	})
 }
@@ -352,17 +352,17 @@ func TestTriggersNodeReceivesTheWatermark(t *testing.T) {
 		feed, _ := h.log.View().Changefeed("a")
 		row, _ := h.log.View().Dispatcher(feed.Trigger)
 		for _, n := range []*fakeNode{n1, n2} {
-			told := n.got(func(m received) bool { return m.Release != nil })
+			releases := n.got(func(m received) bool { return m.Release != nil })
 			if n.inc != row.Incarnation {
-				require.Empty(t, told)
+				require.Empty(t, releases)
 				continue
 			}
-			require.Greater(t, len(told), 5)
-			for i, m := range told {
+			require.Greater(t, len(releases), 5)
+			for i, m := range releases {
 				require.Equal(t, feed.ID, m.Release.Changefeed)
 				require.False(t, feed.Watermark.Less(m.Release.Watermark))
 				if i > 0 {
-					require.True(t, told[i-1].Release.Watermark.Less(m.Release.Watermark))
+					require.True(t, releases[i-1].Release.Watermark.Less(m.Release.Watermark))
 				}
 			}
 		}
