@@ -10,7 +10,7 @@ import (
 )
 
 func TestWavesKeepInvariantsAndTheNumberOfDispatchers(t *testing.T) {
-	w := newWorld(500, 7)
+	w := newFixture(500, 7)
 	w.setPolicy(func(*fsm.Policy) {})
 	count := w.state.DispatcherCount()
 	kinds := map[fsm.CommandKind]int{}
@@ -35,7 +35,7 @@ func TestWavesKeepInvariantsAndTheNumberOfDispatchers(t *testing.T) {
 }
 
 func TestEqualSeedsProduceEqualCommands(t *testing.T) {
-	a, b := newWorld(400, 3), newWorld(400, 3)
+	a, b := newFixture(400, 3), newFixture(400, 3)
 	a.setPolicy(func(*fsm.Policy) {})
 	b.setPolicy(func(*fsm.Policy) {})
 	for range 2 {
@@ -43,12 +43,12 @@ func TestEqualSeedsProduceEqualCommands(t *testing.T) {
 		b.runWave(1, b.state.Apply)
 	}
 	require.Equal(t, a.state.Hash(), b.state.Hash())
-	c := newWorld(400, 4)
-	require.NotEqual(t, newWorld(400, 3).state.Hash(), c.state.Hash())
+	c := newFixture(400, 4)
+	require.NotEqual(t, newFixture(400, 3).state.Hash(), c.state.Hash())
 }
 
 func TestViewsChangeNothingButTheCost(t *testing.T) {
-	a, b := newWorld(400, 3), newWorld(400, 3)
+	a, b := newFixture(400, 3), newFixture(400, 3)
 	a.setPolicy(func(*fsm.Policy) {})
 	b.setPolicy(func(*fsm.Policy) {})
 	without, with := a.allocRound(2, pace{Batch: 1}), b.allocRound(2, pace{Batch: 1, Views: 1})
@@ -58,7 +58,7 @@ func TestViewsChangeNothingButTheCost(t *testing.T) {
 }
 
 func TestWarmUpFillsTheHistory(t *testing.T) {
-	w := newWorld(300, 1)
+	w := newFixture(300, 1)
 	w.warm(20_000)
 	p := w.state.Meta().Policy
 	finished := 0

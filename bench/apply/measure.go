@@ -42,9 +42,9 @@ func liveHeap() uint64 {
 
 // measureHeap builds n dispatchers and measures the heap per dispatcher. The harness's own data is excluded: it shares no
 // memory with the state, because commands are encoded and decoded.
-func measureHeap(n int, seed uint64) (*world, heap, error) {
+func measureHeap(n int, seed uint64) (*fixture, heap, error) {
 	var h heap
-	w := newWorld(n, seed)
+	w := newFixture(n, seed)
 	var snapshot bytes.Buffer
 	if err := logcodec.WriteSnapshot(&snapshot, w.state.View()); err != nil {
 		return nil, h, fmt.Errorf("write snapshot: %w", err)
@@ -63,22 +63,22 @@ func measureHeap(n int, seed uint64) (*world, heap, error) {
 	return w, h, nil
 }
 
-// warm fills the bounded histories to reach a steady state, in which each command evicts as much as it adds. All limits but
-// that of the placement history are the defaults.
-func (w *world) warm(history int) {
-	w.setPolicy(func(p *fsm.Policy) { p.KeepHistory = uint32(history) })
-	p := w.state.Meta().Policy
-	ended := min(int(p.KeepHistory), len(w.places)*int(p.KeepHistoryEach)/2)
+// warm fills the bounded histories, so that each later command evicts as much as it adds. The placement history is limited to
+// history records. The other histories have their default limits.
+func (fx *fixture) warm(history int) {
+	fx.setPolicy(func(p *fsm.Policy) { p.KeepHistory = uint32(history) })
+	p := fx.state.Meta().Policy
+	ended := min(int(p.KeepHistory), len(fx.locations)*int(p.KeepHistoryEach)/2)
 	for done := 0; done < max(ended, int(p.KeepOperators)); done += waveSize {
-		w.runWave(buildBatch, func(e fsm.Entry) []fsm.Verdict { return w.state.Apply(e) })
+		fx.runWave(buildBatch, func(e fsm.Entry) []fsm.Verdict { return fx.state.Apply(e) })
 	}
 }
 
 // runWave passes one wave of commands to apply.
-func (w *world) runWave(batch int, apply func(fsm.Entry) []fsm.Verdict) {
-	sequences := w.wave()
+func (fx *fixture) runWave(batch int, apply func(fsm.Entry) []fsm.Verdict) {
+	sequences := fx.wave()
 	for at := range maxSteps {
-		for _, e := range w.round(sequences, at, batch) {
+		for _, e := range fx.round(sequences, at, batch) {
 			mustAccept(e, apply(e))
 		}
 	}
@@ -86,16 +86,16 @@ func (w *world) runWave(batch int, apply func(fsm.Entry) []fsm.Verdict) {
 
 // runMeasured runs one wave and calls before and after around each step. Only Apply and, if requested, View run between
 // them.
-func (w *world) runMeasured(p pace, c *cost, before, after func()) {
-	sequences := w.wave()
+func (fx *fixture) runMeasured(p pace, c *cost, before, after func()) {
+	sequences := fx.wave()
 	for at := range maxSteps {
-		entries := w.round(sequences, at, p.Batch)
+		entries := fx.round(sequences, at, p.Batch)
 		verdicts := make([][]fsm.Verdict, len(entries))
 		before()
 		for i := range entries {
-			verdicts[i] = w.state.Apply(entries[i])
+			verdicts[i] = fx.state.Apply(entries[i])
 			if p.Views > 0 && i%p.Views == 0 {
-				_ = w.state.View()
+				_ = fx.state.View()
 			}
 		}
 		after()
@@ -107,12 +107,12 @@ func (w *world) runMeasured(p pace, c *cost, before, after func()) {
 }
 
 // timeRound measures the time of some waves, with garbage collection enabled as in a server.
-func (w *world) timeRound(waves int, p pace) cost {
+func (fx *fixture) timeRound(waves int, p pace) cost {
 	var c cost
 	var start time.Time
 	runtime.GC()
 	for range waves {
-		w.runMeasured(p, &c,
+		fx.runMeasured(p, &c,
 			func() { start = time.Now() },
 			func() { c.Nanoseconds += time.Since(start).Nanoseconds() })
 	}
@@ -120,11 +120,11 @@ func (w *world) timeRound(waves int, p pace) cost {
 }
 
 // allocRound counts the allocations of some waves.
-func (w *world) allocRound(waves int, p pace) cost {
+func (fx *fixture) allocRound(waves int, p pace) cost {
 	var c cost
 	var before, after runtime.MemStats
 	for range waves {
-		w.runMeasured(p, &c, func() { runtime.ReadMemStats(&before) }, func() {
+		fx.runMeasured(p, &c, func() { runtime.ReadMemStats(&before) }, func() {
 			runtime.ReadMemStats(&after)
 			c.Allocations += after.Mallocs - before.Mallocs
 			c.Bytes += after.TotalAlloc - before.TotalAlloc
@@ -134,7 +134,7 @@ func (w *world) allocRound(waves int, p pace) cost {
 }
 
 // instructionRound has Callgrind count the instructions of Apply on this thread, with garbage collection disabled.
-func (w *world) instructionRound(waves int, p pace) cost {
+func (fx *fixture) instructionRound(waves int, p pace) cost {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	runtime.GC()
@@ -144,7 +144,7 @@ func (w *world) instructionRound(waves int, p pace) cost {
 	tool.start()
 	defer tool.stop()
 	for range waves {
-		w.runMeasured(p, &c, tool.toggle, tool.toggle)
+		fx.runMeasured(p, &c, tool.toggle, tool.toggle)
 	}
 	return c
 }
@@ -153,7 +153,7 @@ func (w *world) instructionRound(waves int, p pace) cost {
 type child struct {
 	in  *json.Decoder
 	out *json.Encoder
-	w   *world
+	w   *fixture
 }
 
 // The metrics that a child can measure.
@@ -182,7 +182,7 @@ func serve(n int, seed uint64, history int, in io.Reader, out io.Writer) error {
 	var h heap
 	var err error
 	if (callgrind{}).present() {
-		c.w = newWorld(n, seed)
+		c.w = newFixture(n, seed)
 	} else {
 		c.w, h, err = measureHeap(n, seed)
 		if err != nil {

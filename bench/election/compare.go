@@ -23,7 +23,7 @@ type comparison struct {
 	dir        string
 	etcd, weir string
 	self       string
-	played     bool
+	reportOnly bool
 	each       time.Duration
 	seed       uint64
 }
@@ -37,14 +37,14 @@ func compare(ctx context.Context, args []string) error {
 	f.StringVar(&c.weir, "weir", "", "path of the weir binary (default: build it)")
 	f.DurationVar(&c.each, "time", 3*time.Minute, "how long each contender is under faults")
 	f.Uint64Var(&c.seed, "seed", 1, "seed of the fault schedule")
-	f.BoolVar(&c.played, "played", false, "only regenerate the report from earlier runs")
+	f.BoolVar(&c.reportOnly, "played", false, "only regenerate the report from earlier runs")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
 	if err := c.prepare(ctx); err != nil {
 		return err
 	}
-	if !c.played {
+	if !c.reportOnly {
 		if code, done, why := hosts.Isolate(); done {
 			os.Exit(code)
 		} else if why != "" {
@@ -54,7 +54,7 @@ func compare(ctx context.Context, args []string) error {
 	var runs []*report.Run
 	for _, subject := range contenders() {
 		dir := filepath.Join(c.dir, subject.name)
-		if !c.played {
+		if !c.reportOnly {
 			if err := c.runContender(ctx, subject, dir); err != nil {
 				return fmt.Errorf("%s: %w", subject.title, err)
 			}
@@ -86,7 +86,7 @@ func (c *comparison) prepare(ctx context.Context) (err error) {
 		program    *string
 		name, from string
 	}{{&c.etcd, "etcd", "go.etcd.io/etcd/server/v3"}, {&c.weir, "weir", "./cmd/weir"}} {
-		if *p.program != "" || c.played {
+		if *p.program != "" || c.reportOnly {
 			continue
 		}
 		*p.program = filepath.Join(c.dir, "bin", p.name)
@@ -108,7 +108,7 @@ func (c *comparison) prepare(ctx context.Context) (err error) {
 
 // faultKinds returns the faults to inject: a worker that owns a shard is killed, paused, or partitioned from the servers in
 // one or both directions, for 0.5 to 3 leases. Another worker always remains to take over.
-func faultKinds(s *fault.Scene) ([]*fault.Kind, error) {
+func faultKinds(s *fault.Environment) ([]*fault.Kind, error) {
 	kinds, missing, err := fault.Choose(s, []string{"kill-agent", "pause-agent", "isolate-agent", "one-way-agent"})
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func faultKinds(s *fault.Scene) ([]*fault.Kind, error) {
 	for _, k := range kinds {
 		own := *k
 		own.Least, own.Most = ttl*time.Second/2, 3*ttl*time.Second
-		own.Aim = func(ctx context.Context, s *fault.Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
+		own.Aim = func(ctx context.Context, s *fault.Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 			free = slices.DeleteFunc(slices.Clone(free), func(p *cluster.Process) bool { return p.Role != cluster.AgentRole })
 			owners := slices.DeleteFunc(slices.Clone(free), func(p *cluster.Process) bool { return !writes(s.Cluster.Ledger(p.Name)) })
 			if len(free) < 2 {

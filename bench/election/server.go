@@ -12,7 +12,7 @@ import (
 // serve execs an etcd server, so that signals sent to this pid reach etcd.
 func serve(args []string) error {
 	f := flag.NewFlagSet("server", flag.ContinueOnError)
-	id, data, cluster := f.String("id", "", "name"), f.String("data", "", "folder"), f.String("cluster", "", "token")
+	id, data, cluster := f.String("id", "", "name"), f.String("data", "", "directory"), f.String("cluster", "", "token")
 	listen := f.String("grpc", "", "listen address, if different from the advertised one")
 	_ = f.Bool("stop-on-stdin-eof", true, "ignored: the process dies with the harness")
 	var initial []string
@@ -40,7 +40,7 @@ func serve(args []string) error {
 		"--listen-peer-urls", "http://" + raft, "--initial-advertise-peer-urls", "http://" + raft,
 		"--listen-client-urls", "http://" + *listen, "--advertise-client-urls", "http://" + advertised, "--log-level", "warn",
 	}
-	if err := syscall.Exec(program, command, os.Environ()); err != nil { //nolint:gosec // starting it is the job
+	if err := syscall.Exec(program, command, os.Environ()); err != nil { //nolint:gosec // the user names the etcd binary
 		return fmt.Errorf("exec etcd server %s: %w", program, err)
 	}
 	return nil

@@ -113,11 +113,11 @@ func (s *trial) injectFaults(ctx context.Context) error {
 			return err
 		}
 	}
-	scene := &fault.Scene{
+	env := &fault.Environment{
 		Cluster: s.cluster, Net: s.net, Leader: func(context.Context) string { return "" },
 		Lease: ttl * time.Second, Heartbeat: ttl * time.Second / 8,
 	}
-	kinds, err := faultKinds(scene)
+	kinds, err := faultKinds(env)
 	if err != nil {
 		return err
 	}
@@ -129,10 +129,10 @@ func (s *trial) injectFaults(ctx context.Context) error {
 	}
 	bounded, cancel := context.WithTimeout(ctx, s.comparison.each)
 	defer cancel()
-	conductor := &fault.Conductor{
-		Scene: scene, Kinds: kinds, Seed: s.comparison.seed, Recorder: s.recorder, LogFile: s.path("faults.jsonl"),
+	scheduler := &fault.Scheduler{
+		Scene: env, Kinds: kinds, Seed: s.comparison.seed, Recorder: s.recorder, LogFile: s.path("faults.jsonl"),
 	}
-	if _, err := conductor.Run(bounded); err != nil {
+	if _, err := scheduler.Run(bounded); err != nil {
 		return err
 	}
 	pause(ctx, 2*ttl*time.Second) // observe the recovery from the last fault
@@ -141,8 +141,8 @@ func (s *trial) injectFaults(ctx context.Context) error {
 
 // writes waits until a worker's ledger shows a write.
 func (s *trial) writes(ctx context.Context, worker string) error {
-	const patience = 90 * time.Second
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline) && ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
+	const timeout = 90 * time.Second
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline) && ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
 		agents, err := evidence.ReadLedgers([]string{s.cluster.Ledger(worker)})
 		if err == nil && len(agents.Calls) > 0 {
 			return nil
@@ -151,7 +151,7 @@ func (s *trial) writes(ctx context.Context, worker string) error {
 			return errors.New(crashed[0])
 		}
 	}
-	return errors.Join(ctx.Err(), fmt.Errorf("after %v, worker %s has written nothing; see %s", patience, worker, s.path(worker+".log")))
+	return errors.Join(ctx.Err(), fmt.Errorf("after %v, worker %s has written nothing; see %s", timeout, worker, s.path(worker+".log")))
 }
 
 // check runs the checkers on the ledgers and sinks.
@@ -159,7 +159,7 @@ func (s *trial) check(ctx context.Context) error {
 	s.setting.Ended = history.Now()
 	var ledgers []string
 	for _, p := range s.cluster.Processes() {
-		s.setting.Lives = append(s.setting.Lives, p.Lives()...)
+		s.setting.Lives = append(s.setting.Lives, p.Incarnations()...)
 	}
 	for _, w := range s.cluster.Agents {
 		ledgers = append(ledgers, s.cluster.Ledger(w.Name))

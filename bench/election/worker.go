@@ -28,15 +28,15 @@ type worker struct {
 	verify bool
 	// incarnation identifies the process.
 	incarnation string
-	// gate orders the session check of each write against recording the session's end, so that no write is allowed after
-	// that timestamp.
+	// gate is held shared while a write checks the session, and exclusively while the session's end is timestamped. No write is
+	// therefore recorded as allowed after that timestamp.
 	gate sync.RWMutex
 }
 
 func work(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("agent", flag.ContinueOnError)
 	node, servers, path := f.String("node", "", "name"), f.String("servers", "", "addresses"), f.String("ledger", "", "file")
-	for _, name := range []string{"data", "cluster", "wait-for-name"} {
+	for _, name := range []string{"data", "cluster", "wait-for-name", "log-level"} {
 		_ = f.String(name, "", "ignored")
 	}
 	_ = f.Bool("stop-on-stdin-eof", true, "ignored: the process dies with the harness")
@@ -90,7 +90,7 @@ func (w *worker) runSession(ctx context.Context, number uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := w.edge("opened", number, history.Now()); err != nil {
+	if err := w.recordTransition("opened", number, history.Now()); err != nil {
 		return err
 	}
 	alive, end := context.WithCancel(ctx)
@@ -110,11 +110,12 @@ func (w *worker) runSession(ctx context.Context, number uint64) error {
 	w.gate.Lock()
 	at := history.Now()
 	w.gate.Unlock()
-	return w.edge("closed", number, at)
+	return w.recordTransition("closed", number, at)
 }
 
-// edge records the start or end of a session. The library exposes no deadline, only the session's end.
-func (w *worker) edge(kind string, number uint64, at int64) error {
+// recordTransition records the start or end of a session as a gate transition. etcd's library does not expose the lease
+// deadline, so the time at which the end was noticed stands in for it.
+func (w *worker) recordTransition(kind string, number uint64, at int64) error {
 	return w.ledger.note(evidence.Line{
 		Event: "gate", Incarnation: w.incarnation, Opening: number, Edge: kind, Reason: "SESSION", NoticedAt: at, Deadline: at + 1,
 	})
@@ -165,11 +166,11 @@ func (w *worker) leads(ctx context.Context, election *concurrency.Election) (boo
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	own := clientv3.Compare(clientv3.CreateRevision(election.Key()), "=", election.Rev())
-	answer, err := w.client.Txn(ctx).If(own).Commit()
+	response, err := w.client.Txn(ctx).If(own).Commit()
 	if err != nil {
 		return false, err
 	}
-	return answer.Succeeded, nil
+	return response.Succeeded, nil
 }
 
 // write writes a row if the session is alive. A rejection by the sink is only recorded; the session will end by itself.

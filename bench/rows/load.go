@@ -30,7 +30,8 @@ func insertSteadily(ctx context.Context, conn *pgx.Conn, tables int, sent []time
 	return nil
 }
 
-// announce makes the sink send each row's id to listeners, which it does once the row is visible. Polling would take a core.
+// announce makes the sink send a notification for each row. PostgreSQL delivers it when the row's transaction commits, so it
+// marks when the row becomes visible. Polling instead would occupy a core.
 var announce = []string{
 	"CREATE FUNCTION announce(id bigint) RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_notify('rows', id::text); RETURN true; END $$",
 	"ALTER TABLE t0 ADD CHECK (announce(id)) NOT VALID",

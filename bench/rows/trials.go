@@ -62,7 +62,7 @@ func plan(o *options) (trials []trial, lines []comparison) {
 			add("source CPU in all"+size, "%", 0, "server", name, "cpu/postgres")
 		}
 	}
-	// The least that three streams cost: each filters at the source, and nothing else runs there.
+	// Three subscriptions show the least that three streams can cost the source, because each of them filters its tables there.
 	trials = append(trials, trial{"cpu/postgres-3", sourceCPU, &subscription{parts: 3}, postgresSink})
 	add("source CPU for replication, 3 agents against 3 subscriptions", "%", 0, "replication", "cpu/weir-3x1", "cpu/postgres-3")
 	return trials, lines

@@ -23,7 +23,7 @@ func (b *testbed) withReplicator(ctx context.Context, r replicator, from *db, si
 	if err := r.prepare(ctx, b, from, to); err != nil {
 		return err
 	}
-	if sink == postgresSink { // no trial inherits a checkpoint
+	if sink == postgresSink { // so that the trial does not pay for flushing the writes of the previous one
 		if err := to.exec(ctx, "CHECKPOINT"); err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ func (b *testbed) streaming(ctx context.Context, r replicator, sink role, tables
 		if err := r.start(ctx); err != nil {
 			return err
 		}
-		// The first marker may arrive with the copy.
+		// The first marker may arrive with the initial copy. Only the second proves that the tables are streaming.
 		if err := errors.Join(catchUp(ctx, from, to, -1), catchUp(ctx, from, to, -2)); err != nil {
 			return err
 		}

@@ -17,7 +17,8 @@ var clientCounts = []struct {
 
 const batchSize, batchClients = 1000, 8
 
-// removals hands out operators that remove paused dispatchers. One command decides each, and nothing follows it.
+// removals hands out operators that remove paused dispatchers. Such an operator finishes in the command that admits it, so the
+// benchmark measures one admission and no reports from nodes.
 type removals struct {
 	ids  []uint64
 	used atomic.Int64

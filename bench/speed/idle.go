@@ -13,9 +13,9 @@ const idleDispatchers = 1000
 func weirIdle(ctx context.Context, b *bench) error {
 	err := b.withWeir(ctx, nil, func(w *weirCluster) error {
 		time.Sleep(time.Second)
-		shares := w.cpuShares(w.processes...)
-		w.record(cpuShare("CPU of an idle leader", 2), shares[w.leader])
-		w.record(cpuShare("CPU of an idle follower", 2), slices.Max(slices.Delete(shares, w.leader, w.leader+1)))
+		percents := w.cpuPercents(w.processes...)
+		w.record(cpuPercent("CPU of an idle leader", 2), percents[w.leader])
+		w.record(cpuPercent("CPU of an idle follower", 2), slices.Max(slices.Delete(percents, w.leader, w.leader+1)))
 		log, err := w.newChangeLog()
 		if err != nil {
 			return err
@@ -36,7 +36,7 @@ func (w *weirCluster) idleAgent(ctx context.Context, what, source string, flags 
 			return err
 		}
 		time.Sleep(3 * time.Second) // each dispatcher stores its first position
-		w.record(cpuShare("CPU of an agent with 1,000 idle dispatchers on "+what, 5), w.cpuShares(agents...)[0])
+		w.record(cpuPercent("CPU of an agent with 1,000 idle dispatchers on "+what, 5), w.cpuPercents(agents...)[0])
 		return nil
 	})
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// A move costs Weir three commands, since the old and the new owner each report. etcd still runs one transaction.
+// moves measures the rate of a call that moves a dispatcher. A move costs Weir three commands, since the old and the new owner
+// each report. For etcd it is still one transaction.
 func (c *cluster) moves(call func(client int) error) error {
 	m, err := c.load(moveClients, call)
 	if err == nil {

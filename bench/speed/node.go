@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// node speaks the worker protocol on its own connection and does no work: it reports at once what it is ordered to do. It
-// neither reconnects nor retransmits.
+// node is a worker that speaks the protocol on its own connection but replicates nothing. It reports each order as done at
+// once. It neither reconnects nor retransmits.
 type node struct {
 	name        string
 	incarnation uint64

@@ -15,36 +15,36 @@ import (
 
 const heartbeatPeriod = 250 * time.Millisecond
 
-// cpuShares returns the percentage of a core that each process uses during one measurement.
-func (b *bench) cpuShares(processes ...*exec.Cmd) []float64 {
-	shares, before, began := make([]float64, len(processes)), make([]time.Duration, len(processes)), time.Now()
+// cpuPercents returns the percentage of a core that each process uses during one measurement.
+func (b *bench) cpuPercents(processes ...*exec.Cmd) []float64 {
+	percents, before, began := make([]float64, len(processes)), make([]time.Duration, len(processes)), time.Now()
 	for i, p := range processes {
 		before[i] = cpuTime(p)
 	}
 	time.Sleep(2 * b.duration)
 	for i, p := range processes {
-		shares[i] = 100 * float64(cpuTime(p)-before[i]) / float64(time.Since(began))
+		percents[i] = 100 * float64(cpuTime(p)-before[i]) / float64(time.Since(began))
 	}
-	return shares
+	return percents
 }
 
-func cpuShare(name string, target float64) results.Spec { return cost(name, "% of a core", target) }
+func cpuPercent(name string, target float64) results.Spec { return cost(name, "% of a core", target) }
 
 // leaderCPU measures the leader while n nodes send heartbeats. acks counts the responses so far.
 func (c *cluster) leaderCPU(n int, acks func() int64) (float64, error) {
 	time.Sleep(2 * heartbeatPeriod)
 	before := acks()
-	share := c.cpuShares(c.processes[c.leader])[0]
+	percent := c.cpuPercents(c.processes[c.leader])[0]
 	if got, want := acks()-before, int64(n)*int64(2*c.duration/heartbeatPeriod); got < want*9/10 {
 		return 0, fmt.Errorf("only %d of %d heartbeats were acknowledged", got, want)
 	}
-	return share, nil
+	return percent, nil
 }
 
 // heartbeats measures the leader with a growing number of nodes. add starts one more.
 func (c *cluster) heartbeats(add func() (acks *atomic.Int64, _ error)) error {
 	var counters []*atomic.Int64
-	shares := map[int]float64{}
+	percents := map[int]float64{}
 	for _, level := range []struct {
 		nodes  int
 		target float64
@@ -56,7 +56,7 @@ func (c *cluster) heartbeats(add func() (acks *atomic.Int64, _ error)) error {
 			}
 			counters = append(counters, acks)
 		}
-		share, err := c.leaderCPU(level.nodes, func() (sum int64) {
+		percent, err := c.leaderCPU(level.nodes, func() (sum int64) {
 			for _, acks := range counters {
 				sum += acks.Load()
 			}
@@ -65,11 +65,11 @@ func (c *cluster) heartbeats(add func() (acks *atomic.Int64, _ error)) error {
 		if err != nil {
 			return err
 		}
-		shares[level.nodes] = share
-		c.record(cpuShare(fmt.Sprintf("leader CPU with %s nodes", humanize.Comma(int64(level.nodes))), level.target), share)
+		percents[level.nodes] = percent
+		c.record(cpuPercent(fmt.Sprintf("leader CPU with %s nodes", humanize.Comma(int64(level.nodes))), level.target), percent)
 	}
 	if c.side == results.Weir {
-		c.record(cost("leader CPU with 1,000 nodes against 100", "times", 8), shares[1000]/shares[100])
+		c.record(cost("leader CPU with 1,000 nodes against 100", "times", 8), percents[1000]/percents[100])
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func weirScaling(ctx context.Context, b *bench) error {
 				return err
 			}
 			for range b.rounds {
-				w.record(cpuShare("leader CPU with "+humanize.Comma(int64(n))+" running dispatchers", 0), w.cpuShares(w.processes[w.leader])[0])
+				w.record(cpuPercent("leader CPU with "+humanize.Comma(int64(n))+" running dispatchers", 0), w.cpuPercents(w.processes[w.leader])[0])
 			}
 		}
 		return nil
@@ -46,8 +46,8 @@ func running(nodes []*node) (sum int) {
 	return sum
 }
 
-// grow adds a changefeed, so that the nodes run n dispatchers in all. The scheduler places only 5,000 per second, from the
-// lowest id, so grow places them too, from the highest.
+// grow adds a changefeed, so that the nodes run n dispatchers in all. The scheduler places only 5,000 dispatchers per second,
+// starting at the lowest id. To save time, grow also places them itself, starting at the highest id, until the two meet.
 func (w *weirCluster) grow(ctx context.Context, nodes []*node, n int) error {
 	before := running(nodes)
 	if err := w.addChangefeed(ctx, fmt.Sprintf("up-to-%d", n), n-before-1, false); err != nil { // its trigger is one more

@@ -67,7 +67,7 @@ func dial(address string) (*grpc.ClientConn, error) {
 	return grpc.NewClient(address, append(windows(), grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 }
 
-// windows spares the clients of both systems the pings by which gRPC estimates flow-control windows.
+// windows fixes gRPC's flow-control windows for the clients of both systems. Otherwise gRPC would send pings to estimate them.
 func windows() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithStaticStreamWindowSize(1 << 20), grpc.WithStaticConnWindowSize(4 << 20)}
 }

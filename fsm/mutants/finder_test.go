@@ -223,7 +223,7 @@ func (l *runner) jepsen(number int, limit time.Duration, program, run string) (o
 	return string(text), err
 }
 
-var dirLine = regexp.MustCompile(`(?m)^folder: (/.*)$`)
+var dirLine = regexp.MustCompile(`(?m)^directory: (/.*)$`)
 
 // abortReason extracts the harness's fatal error.
 func abortReason(out string) string {

@@ -21,8 +21,8 @@ func (c *Caller) DoBatch(ctx context.Context, r Request, specs []history.Spec) [
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Total)
 	defer cancel()
-	for i, answer := range c.retryBatch(ctx, r, ops) {
-		c.Recorder.End(ops[i], answer)
+	for i, response := range c.retryBatch(ctx, r, ops) {
+		c.Recorder.End(ops[i], response)
 	}
 	return ops
 }
@@ -31,22 +31,22 @@ func (c *Caller) DoBatch(ctx context.Context, r Request, specs []history.Spec) [
 func ItemID(batch string, item int) string { return fmt.Sprintf("%s#%d", batch, item) }
 
 // retryBatch retries until every item has a verdict or ctx is done.
-func (c *Caller) retryBatch(ctx context.Context, r Request, ops []*history.Operation) []history.Answer {
+func (c *Caller) retryBatch(ctx context.Context, r Request, ops []*history.Operation) []history.Response {
 	at, ambiguous := c.first(), false
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		for _, op := range ops {
 			c.Recorder.Try(op, c.Links.Server(at).ID)
 		}
-		answers, whole, hint := c.attemptBatch(ctx, at, r, ops)
-		if i := slices.IndexFunc(answers, func(a history.Answer) bool { return a.Outcome == history.NotProposed }); i >= 0 && ambiguous {
-			whole = answers[i] // an earlier try may have proposed that item
-		} else if answers != nil {
-			return answers
+		responses, whole, hint := c.attemptBatch(ctx, at, r, ops)
+		if i := slices.IndexFunc(responses, func(a history.Response) bool { return a.Outcome == history.NotProposed }); i >= 0 && ambiguous {
+			whole = responses[i] // an earlier attempt may have proposed that item, so the batch is retried
+		} else if responses != nil {
+			return responses
 		}
 		if whole.Outcome == history.Unknown {
 			ambiguous = true
 			for _, op := range ops {
-				c.Recorder.Linger(op)
+				c.Recorder.MarkAmbiguous(op)
 			}
 		}
 		at = c.next(at, hint)
@@ -54,20 +54,21 @@ func (c *Caller) retryBatch(ctx context.Context, r Request, ops []*history.Opera
 			if ambiguous {
 				whole.Outcome = history.Unknown
 			}
-			return slices.Repeat([]history.Answer{whole}, len(ops))
+			return slices.Repeat([]history.Response{whole}, len(ops))
 		}
 	}
 }
 
-// attemptBatch sends one attempt to one server. If answers is nil, whole is the outcome of the entire RPC.
+// attemptBatch sends the batch once, to one server. It returns one response per item, or nil and the outcome of the RPC as a
+// whole if that failed. hint is the index of the server that an error names as the leader, or -1.
 func (c *Caller) attemptBatch(
 	ctx context.Context, at int, r Request, ops []*history.Operation,
-) (answers []history.Answer, whole history.Answer, hint int) {
+) (responses []history.Response, whole history.Response, hint int) {
 	ctx, cancel := context.WithTimeout(ctx, c.Try)
 	defer cancel()
 	server := c.Links.Server(at)
 	if !c.Links.ready(ctx, at) {
-		return nil, history.Answer{Outcome: history.NotProposed, Reason: "NO_CONNECTION", Server: server.ID}, -1
+		return nil, history.Response{Outcome: history.NotProposed, Reason: "NO_CONNECTION", Server: server.ID}, -1
 	}
 	req := &weirv1.AdmitBatchRequest{Header: &weirv1.RequestHeader{RequestId: r.ID, RequestTimeMs: r.TimeMS, By: c.Name}}
 	for _, op := range ops {
@@ -75,27 +76,27 @@ func (c *Caller) attemptBatch(
 	}
 	resp, err := weirv1.NewOperatorsClient(c.Links.Conn(at)).AdmitBatch(ctx, req)
 	if err != nil {
-		c.Links.learn(logTime(err))
-		return nil, errorAnswer(err, server.ID), c.hint(err)
+		c.Links.observeLogTime(logTime(err))
+		return nil, errorResponse(err, server.ID), c.hint(err)
 	}
-	c.Links.learn(resp.GetHeader().GetLogTimeMs())
+	c.Links.observeLogTime(resp.GetHeader().GetLogTimeMs())
 	if len(resp.GetVerdicts()) != len(ops) {
-		return nil, history.Answer{Outcome: history.Unknown, Reason: "WRONG_NUMBER_OF_VERDICTS", Server: server.ID}, -1
+		return nil, history.Response{Outcome: history.Unknown, Reason: "WRONG_NUMBER_OF_VERDICTS", Server: server.ID}, -1
 	}
 	for _, v := range resp.GetVerdicts() {
-		answers = append(answers, itemAnswer(v, resp.GetHeader()))
+		responses = append(responses, itemResponse(v, resp.GetHeader()))
 	}
-	return answers, whole, -1
+	return responses, whole, -1
 }
 
-func itemAnswer(v *weirv1.AdmitVerdict, h *weirv1.ResponseHeader) history.Answer {
+func itemResponse(v *weirv1.AdmitVerdict, h *weirv1.ResponseHeader) history.Response {
 	if a := v.GetAdmission(); a != nil {
-		return okAnswer(h, a)
+		return okResponse(h, a)
 	}
-	answer := factsAnswer(v.GetRefusal().GetReason(), v.GetRefusal().GetMessage(), v.GetRefusal().GetFacts())
-	answer.Server = h.GetServer()
-	if answer.Outcome == 0 {
-		answer.Outcome = history.Unknown
+	response := factsResponse(v.GetRefusal().GetReason(), v.GetRefusal().GetMessage(), v.GetRefusal().GetFacts())
+	response.Server = h.GetServer()
+	if response.Outcome == 0 {
+		response.Outcome = history.Unknown
 	}
-	return answer
+	return response
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Caller is one client. It is not safe for concurrent use.
+// Caller is one client of a workload. It sends requests, retries them, and records each in the history. It is not safe for
+// concurrent use.
 type Caller struct {
 	// Name is the client's name in the history.
 	Name string
@@ -27,7 +28,8 @@ type Caller struct {
 	Try, Total time.Duration
 }
 
-// Request identifies an operation across retries and clients.
+// Request identifies an operation across retries and clients. TimeMS is the log time that the request is stamped with. Twin is
+// set if a second client deliberately sends the same request, to test deduplication.
 type Request struct {
 	ID     string
 	TimeMS uint64
@@ -45,20 +47,21 @@ func (c *Caller) Do(ctx context.Context, r Request, spec history.Spec) *history.
 	return op
 }
 
-// retry sends the request until it gets a verdict or ctx is done.
-func (c *Caller) retry(ctx context.Context, op *history.Operation) history.Answer {
+// retry sends the request until it gets a verdict or ctx is done. Once an attempt has ended without a verdict, the request may
+// be in the log. From then on a failure is reported as unknown, whatever the last attempt returned.
+func (c *Caller) retry(ctx context.Context, op *history.Operation) history.Response {
 	at, ambiguous := c.first(), false
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		c.Recorder.Try(op, c.Links.Server(at).ID)
 		a, hint := c.attempt(ctx, at, op.Request, op.RequestTimeMS, &op.Spec)
 		if a.Outcome == history.Unknown {
 			ambiguous = true
-			c.Recorder.Linger(op)
+			c.Recorder.MarkAmbiguous(op)
 		}
 		switch {
 		case a.Outcome == history.OK:
 			return a
-		case a.Outcome == history.Rejected && ambiguous && forgotten(a.Reason):
+		case a.Outcome == history.Rejected && ambiguous && outsideRetention(a.Reason):
 			a.Outcome = history.Unknown // the verdict of an earlier attempt may have been evicted
 			return a
 		case a.Outcome == history.Rejected:
@@ -74,7 +77,11 @@ func (c *Caller) retry(ctx context.Context, op *history.Operation) history.Answe
 	}
 }
 
-func forgotten(reason string) bool { return reason == "REQUEST_TOO_OLD" || reason == "REQUEST_TOO_NEW" }
+// outsideRetention reports whether a rejection means that the request's timestamp is outside the period for which the cluster
+// remembers verdicts. Such a rejection says nothing about earlier attempts.
+func outsideRetention(reason string) bool {
+	return reason == "REQUEST_TOO_OLD" || reason == "REQUEST_TOO_NEW"
+}
 
 func (c *Caller) first() int {
 	if c.Pinned >= 0 {
@@ -83,6 +90,7 @@ func (c *Caller) first() int {
 	return c.Rand.IntN(c.Links.Count())
 }
 
+// next returns the server for the next attempt: the pinned one, the hinted leader, or any other than at.
 func (c *Caller) next(at, hint int) int {
 	switch {
 	case c.Pinned >= 0:
@@ -95,29 +103,30 @@ func (c *Caller) next(at, hint int) int {
 }
 
 // Once sends one unrecorded attempt to one server. It is used to fetch an earlier verdict.
-func (c *Caller) Once(ctx context.Context, at int, r Request, spec *history.Spec) history.Answer {
+func (c *Caller) Once(ctx context.Context, at int, r Request, spec *history.Spec) history.Response {
 	a, _ := c.attempt(ctx, at, r.ID, r.TimeMS, spec)
 	return a
 }
 
 // attempt sends the request once. It also returns the index of the hinted leader, or -1.
-func (c *Caller) attempt(ctx context.Context, at int, id string, timeMS uint64, spec *history.Spec) (history.Answer, int) {
+func (c *Caller) attempt(ctx context.Context, at int, id string, timeMS uint64, spec *history.Spec) (history.Response, int) {
 	ctx, cancel := context.WithTimeout(ctx, c.Try)
 	defer cancel()
 	server := c.Links.Server(at)
 	if !c.Links.ready(ctx, at) {
-		return history.Answer{Outcome: history.NotProposed, Reason: "NO_CONNECTION", Server: server.ID}, -1
+		return history.Response{Outcome: history.NotProposed, Reason: "NO_CONNECTION", Server: server.ID}, -1
 	}
 	h := &weirv1.RequestHeader{RequestId: id, RequestTimeMs: timeMS, By: c.Name}
-	a, told, err := c.send(ctx, at, h, spec)
+	a, header, err := c.send(ctx, at, h, spec)
 	if err != nil {
-		c.Links.learn(logTime(err))
-		return errorAnswer(err, server.ID), c.hint(err)
+		c.Links.observeLogTime(logTime(err))
+		return errorResponse(err, server.ID), c.hint(err)
 	}
-	c.Links.learn(told.GetLogTimeMs())
+	c.Links.observeLogTime(header.GetLogTimeMs())
 	return a, -1
 }
 
+// hint returns the index of the server that an error names as the leader, or -1.
 func (c *Caller) hint(err error) int {
 	leader := leaderOf(err)
 	for i := range c.Links.Count() {
@@ -131,29 +140,29 @@ func (c *Caller) hint(err error) int {
 // send issues the RPC for spec.
 func (c *Caller) send(
 	ctx context.Context, at int, h *weirv1.RequestHeader, spec *history.Spec,
-) (history.Answer, *weirv1.ResponseHeader, error) {
+) (history.Response, *weirv1.ResponseHeader, error) {
 	cc := c.Links.Conn(at)
 	switch spec.Kind {
 	case history.Add, history.Move, history.Remove, history.Split, history.Merge:
 		resp, err := weirv1.NewOperatorsClient(cc).AdmitOperator(ctx, &weirv1.AdmitOperatorRequest{Header: h, Operator: operator(spec)})
-		return okAnswer(resp.GetHeader(), resp.GetAdmission()), resp.GetHeader(), err
+		return okResponse(resp.GetHeader(), resp.GetAdmission()), resp.GetHeader(), err
 	case history.Cancel:
 		resp, err := weirv1.NewOperatorsClient(cc).CancelOperator(ctx, &weirv1.CancelOperatorRequest{Header: h, OpId: spec.Operator})
-		return okAnswer(resp.GetHeader(), nil), resp.GetHeader(), err
+		return okResponse(resp.GetHeader(), nil), resp.GetHeader(), err
 	case history.AddTable:
 		resp, err := weirv1.NewTablesClient(cc).AddTables(ctx, &weirv1.AddTablesRequest{
 			Header: h, Changefeed: spec.Changefeed, Tables: []*weirv1.TableSpec{{Schema: "public", Name: spec.Table}},
 		})
-		return okAnswer(resp.GetHeader(), nil), resp.GetHeader(), err
+		return okResponse(resp.GetHeader(), nil), resp.GetHeader(), err
 	case history.DropTable:
 		resp, err := weirv1.NewTablesClient(cc).DropTables(ctx, &weirv1.DropTablesRequest{
 			Header: h, Changefeed: spec.Changefeed, Tables: []*weirv1.TableRef{{Schema: "public", Name: spec.Table}},
 		})
-		return okAnswer(resp.GetHeader(), nil), resp.GetHeader(), err
+		return okResponse(resp.GetHeader(), nil), resp.GetHeader(), err
 	case history.ReadDispatcher, history.ReadOperator, history.ReadBarrier:
 		return read(ctx, cc, spec)
 	default:
-		return history.Answer{}, nil, fmt.Errorf("operation of unknown kind %q", spec.Kind)
+		return history.Response{}, nil, fmt.Errorf("operation of unknown kind %q", spec.Kind)
 	}
 }
 
@@ -162,7 +171,7 @@ func operator(spec *history.Spec) *weirv1.OperatorSpec {
 	for _, key := range spec.Keys {
 		raw, err := hex.DecodeString(key)
 		if err != nil {
-			panic("a split key is not hexadecimal: " + key) // the harness wrote it
+			panic("a split key is not hexadecimal: " + key) // the harness generates the keys, so this is a bug in the harness
 		}
 		out.SplitKeys = append(out.SplitKeys, raw)
 	}
@@ -190,7 +199,7 @@ func (c *Caller) Clock(ctx context.Context) (uint64, error) {
 		resp, err := weirv1.NewClusterClient(c.Links.Conn(at)).GetStatus(try, &weirv1.GetStatusRequest{})
 		cancel()
 		if err == nil {
-			c.Links.learn(resp.GetHeader().GetLogTimeMs())
+			c.Links.observeLogTime(resp.GetHeader().GetLogTimeMs())
 		}
 		if !sleep(ctx, 20*time.Millisecond) {
 			return 0, fmt.Errorf("learn the log time: %w", context.Cause(ctx))

@@ -109,7 +109,7 @@ func do(t *testing.T, responses ...func() (*weirv1.AdmitOperatorResponse, error)
 
 func TestAnAdmissionIsOK(t *testing.T) {
 	op, fake := do(t, admitted)
-	require.Equal(t, history.Answer{Outcome: history.OK, Index: 8, Operator: 5, Dispatcher: 1, Epoch: 6, Server: "s1"}, op.Answer)
+	require.Equal(t, history.Response{Outcome: history.OK, Index: 8, Operator: 5, Dispatcher: 1, Epoch: 6, Server: "s1"}, op.Answer)
 	require.Equal(t, "r", fake.requests[0].GetHeader().GetRequestId())
 	require.Equal(t, uint64(3), fake.requests[0].GetHeader().GetRequestTimeMs())
 }
@@ -164,7 +164,7 @@ func TestOutcomesOfTheGoClientAreRecorded(t *testing.T) {
 		api, err := client.New(client.Config{Addresses: []string{"127.0.0.1:1"}, Try: c.Try, Dial: dial})
 		require.NoError(t, err)
 		defer api.Close()
-		s := &caller.Shipped{Name: "go", Client: api, Recorder: c.Recorder, Total: c.Total}
+		s := &caller.GoClient{Name: "go", Client: api, Recorder: c.Recorder, Total: c.Total}
 		first := s.Do(t.Context(), request, add).Answer
 		require.Equal(t, history.Rejected, first.Outcome)
 		require.Equal(t, uint64(5), first.Operator)

@@ -10,9 +10,9 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Shipped sends operations through Weir's Go client, which finds the leader and retries. Outcomes are recorded as the client
+// GoClient sends operations through Weir's Go client, which finds the leader and retries. Outcomes are recorded as the client
 // reports them, so that checkers detect a misclassification.
-type Shipped struct {
+type GoClient struct {
 	// Name is the client's name in the history.
 	Name string
 	// Client is the client under test.
@@ -24,52 +24,52 @@ type Shipped struct {
 }
 
 // Do executes and records an operation. Cancel is unsupported, because the client generates its request id.
-func (s *Shipped) Do(ctx context.Context, r Request, spec history.Spec) *history.Operation {
-	op := s.Recorder.Begin(history.Operation{
-		Client: s.Name, Spec: spec, Request: r.ID, RequestTimeMS: r.TimeMS, Twin: r.Twin,
+func (c *GoClient) Do(ctx context.Context, r Request, spec history.Spec) *history.Operation {
+	op := c.Recorder.Begin(history.Operation{
+		Client: c.Name, Spec: spec, Request: r.ID, RequestTimeMS: r.TimeMS, Twin: r.Twin,
 	})
-	ctx, cancel := context.WithTimeout(ctx, s.Total)
+	ctx, cancel := context.WithTimeout(ctx, c.Total)
 	defer cancel()
-	s.Recorder.End(op, s.attempt(ctx, r, &op.Spec))
+	c.Recorder.End(op, c.attempt(ctx, r, &op.Spec))
 	return op
 }
 
-func (s *Shipped) attempt(ctx context.Context, r Request, spec *history.Spec) history.Answer {
-	h := &weirv1.RequestHeader{RequestId: r.ID, RequestTimeMs: r.TimeMS, By: s.Name}
+func (c *GoClient) attempt(ctx context.Context, r Request, spec *history.Spec) history.Response {
+	h := &weirv1.RequestHeader{RequestId: r.ID, RequestTimeMs: r.TimeMS, By: c.Name}
 	var admission *weirv1.Admission
 	var header *weirv1.ResponseHeader
 	var err error
 	switch spec.Kind {
 	case history.Add, history.Move, history.Remove, history.Split, history.Merge:
-		admission, err = s.Client.Admit(ctx, &weirv1.AdmitOperatorRequest{Header: h, Operator: operator(spec)})
+		admission, err = c.Client.Admit(ctx, &weirv1.AdmitOperatorRequest{Header: h, Operator: operator(spec)})
 	case history.AddTable:
 		var r *weirv1.AddTablesResponse
-		r, err = s.Client.AddTables(ctx, &weirv1.AddTablesRequest{
+		r, err = c.Client.AddTables(ctx, &weirv1.AddTablesRequest{
 			Header: h, Changefeed: spec.Changefeed, Tables: []*weirv1.TableSpec{{Schema: "public", Name: spec.Table}},
 		})
 		header = r.GetHeader()
 	case history.DropTable:
 		var r *weirv1.DropTablesResponse
-		r, err = s.Client.DropTables(ctx, &weirv1.DropTablesRequest{
+		r, err = c.Client.DropTables(ctx, &weirv1.DropTablesRequest{
 			Header: h, Changefeed: spec.Changefeed, Tables: []*weirv1.TableRef{{Schema: "public", Name: spec.Table}},
 		})
 		header = r.GetHeader()
 	case history.Cancel, history.ReadDispatcher, history.ReadOperator, history.ReadBarrier:
-		return history.Answer{Outcome: history.NotProposed, Reason: "NOT_ASKED"}
+		return history.Response{Outcome: history.NotProposed, Reason: "NOT_ASKED"}
 	}
 	if err == nil {
-		return okAnswer(header, admission)
+		return okResponse(header, admission)
 	}
-	return shippedAnswer(err)
+	return goClientResponse(err)
 }
 
-func shippedAnswer(err error) history.Answer {
+func goClientResponse(err error) history.Response {
 	var e *client.Error
 	if !errors.As(err, &e) {
-		return history.Answer{Outcome: history.Unknown, Reason: "UNTYPED_ERROR", Message: err.Error()}
+		return history.Response{Outcome: history.Unknown, Reason: "UNTYPED_ERROR", Message: err.Error()}
 	}
-	a := factsAnswer(e.Reason, e.Message, e.Facts)
-	if a.Outcome == 0 { // made by the client itself
+	a := factsResponse(e.Reason, e.Message, e.Facts)
+	if a.Outcome == 0 { // the error has no class from a server, so the Go client created it
 		switch e.Class {
 		case client.Rejected, client.Invalid:
 			a.Outcome = history.Rejected

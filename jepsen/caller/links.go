@@ -100,7 +100,8 @@ func (l *Links) ready(ctx context.Context, i int) bool {
 // LogTime returns the latest log time seen in a response.
 func (l *Links) LogTime() uint64 { return l.logTime.Load() }
 
-func (l *Links) learn(ms uint64) {
+// observeLogTime raises the latest known log time to ms.
+func (l *Links) observeLogTime(ms uint64) {
 	for {
 		known := l.logTime.Load()
 		if known >= ms || l.logTime.CompareAndSwap(known, ms) {

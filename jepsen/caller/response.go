@@ -14,19 +14,19 @@ import (
 // domain is the ErrorInfo domain of Weir's errors.
 const domain = "weir"
 
-// errorAnswer classifies an RPC error. Without Weir's error details the outcome is unknown.
-func errorAnswer(err error, server string) history.Answer {
+// errorResponse classifies an RPC error. Without Weir's error details the outcome is unknown.
+func errorResponse(err error, server string) history.Response {
 	st := status.Convert(err)
 	for _, d := range st.Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == domain {
-			return infoAnswer(info, st.Message(), server)
+			return infoResponse(info, st.Message(), server)
 		}
 	}
-	return history.Answer{Outcome: history.Unknown, Reason: "BROKEN_CALL", Message: st.Code().String() + ": " + st.Message(), Server: server}
+	return history.Response{Outcome: history.Unknown, Reason: "BROKEN_CALL", Message: st.Code().String() + ": " + st.Message(), Server: server}
 }
 
-func infoAnswer(info *errdetails.ErrorInfo, message, server string) history.Answer {
-	a := factsAnswer(info.GetReason(), message, info.GetMetadata())
+func infoResponse(info *errdetails.ErrorInfo, message, server string) history.Response {
+	a := factsResponse(info.GetReason(), message, info.GetMetadata())
 	a.Server = server
 	if a.Outcome == 0 { // unrecognized error class
 		a.Outcome = history.Unknown
@@ -34,10 +34,10 @@ func infoAnswer(info *errdetails.ErrorInfo, message, server string) history.Answ
 	return a
 }
 
-// factsAnswer classifies an error by its metadata. The outcome is unset if the metadata has no class.
-func factsAnswer(reason, message string, told map[string]string) history.Answer {
-	facts := maps.Clone(told)
-	a := history.Answer{Reason: reason, Message: message}
+// factsResponse classifies an error by its metadata. The outcome is unset if the metadata has no class.
+func factsResponse(reason, message string, metadata map[string]string) history.Response {
+	facts := maps.Clone(metadata)
+	a := history.Response{Reason: reason, Message: message}
 	switch facts["class"] {
 	case "rejected", "invalid":
 		a.Outcome = history.Rejected
@@ -47,7 +47,7 @@ func factsAnswer(reason, message string, told map[string]string) history.Answer 
 	default: // the request may have been applied
 		a.Outcome = history.Unknown
 	}
-	if reason == "DISK_SPACE_LOW" { // decided before the log and not remembered, so it says nothing about other tries
+	if reason == "DISK_SPACE_LOW" { // a server decides this without a log entry and stores no verdict
 		a.Outcome = history.NotProposed
 	}
 	a.Replayed = facts["replayed"] == "true"
@@ -83,8 +83,8 @@ func logTime(err error) uint64 {
 	return 0
 }
 
-func okAnswer(h *weirv1.ResponseHeader, admission *weirv1.Admission) history.Answer {
-	a := history.Answer{Outcome: history.OK, Index: h.GetIndex(), Server: h.GetServer(), Replayed: h.GetReplayed()}
+func okResponse(h *weirv1.ResponseHeader, admission *weirv1.Admission) history.Response {
+	a := history.Response{Outcome: history.OK, Index: h.GetIndex(), Server: h.GetServer(), Replayed: h.GetReplayed()}
 	if admission != nil {
 		a.Index, a.Replayed = admission.GetIndex(), admission.GetReplayed()
 		a.Operator, a.Dispatcher, a.Epoch = admission.GetOpId(), admission.GetDispatcher(), admission.GetEpoch()

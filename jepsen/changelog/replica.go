@@ -15,7 +15,8 @@ import (
 type Replica struct {
 	// Tables are the rows by table, then by key; each row is its columns by name, in canonical text.
 	Tables map[string]map[string]map[string]string
-	// Changes counts the effects on rows by table: one a line, two for an update that changes the key.
+	// Changes counts the row changes by table. Each line of the log is one change, except that an update of the key is two: a
+	// delete and an insert.
 	Changes map[string]int64
 	// Keys names the key columns by table, Types the type of each column.
 	Keys  map[string][]string
@@ -55,7 +56,8 @@ type readLine struct {
 // Replay reads a complete log from its beginning.
 func Replay(path string) (*Replica, error) { return ReplayWithout(path, nil) }
 
-// ReplayWithout is Replay for tables that were not replicated all the time: gaps, by table, are left out.
+// ReplayWithout is Replay for tables that were dropped from the changefeed for a while. It ignores each table's changes within
+// that table's gaps.
 func ReplayWithout(path string, gaps map[string][]Gap) (r *Replica, err error) {
 	file, err := os.Open(path)
 	if err != nil {

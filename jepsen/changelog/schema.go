@@ -30,11 +30,11 @@ type Column struct {
 // Table is a table of a log. Its last column is always seq, a bigint that numbers the changes of the table.
 type Table struct {
 	Name string
-	// Key are the key columns, Rest the others without seq.
+	// Key lists the primary key's columns. Rest lists the other columns, except seq.
 	Key, Rest []Column
 	// Keys is the number of distinct keys.
 	Keys int
-	// Full: updates and deletes carry the whole old row, and some updates change the key.
+	// Full imitates REPLICA IDENTITY FULL: updates and deletes carry the whole old row. Some updates then change the key.
 	Full bool
 }
 
@@ -43,7 +43,7 @@ func (t *Table) columns() []Column {
 	return append(all, Column{Name: "seq", Type: BigInt})
 }
 
-// MainTables are the tables of a busy log: integer, text and composite keys, all the types.
+// MainTables returns three tables that together have integer, text and composite keys, and a column of every [Type].
 func MainTables() []Table {
 	return []Table{
 		{
@@ -64,7 +64,7 @@ func MainTables() []Table {
 	}
 }
 
-// SmallTables are many small tables.
+// SmallTables returns n tables of at most eight rows, named prefix000, prefix001 and so on.
 func SmallTables(prefix string, n int) []Table {
 	list := make([]Table, n)
 	for i := range list {
@@ -76,7 +76,7 @@ func SmallTables(prefix string, n int) []Table {
 	return list
 }
 
-// keyValue is the value of a key column for a key number.
+// keyValue returns the value of a key column in the row with key number n.
 func keyValue(c Column, n int) any {
 	switch c.Type {
 	case Integer:
@@ -120,8 +120,8 @@ func randomValue(c Column, r *rand.Rand) any {
 	}
 }
 
-// IntegerKey is the key bytes of an integer key as the API takes them for split keys: a tag and the number, big endian,
-// its sign bit flipped.
+// IntegerKey encodes an integer as a split key for the API: a type tag, then the number in big-endian order with its sign bit
+// flipped, so that the bytes sort as the numbers do.
 func IntegerKey(n int64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{0x20}, uint64(n)^1<<63)
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// number is printed without quotes, hexText with them.
+// In JSON, a number is printed without quotes and a hexText with them.
 type (
 	number  string
 	hexText string
@@ -79,7 +79,7 @@ func (w *Writer) Touch() error {
 	return w.flush(w.commit(at))
 }
 
-// Truncate writes a transaction that empties a table, by its number.
+// Truncate writes a transaction that empties the table with index t.
 func (w *Writer) Truncate(t int) error {
 	at := w.begin()
 	w.line(struct {
@@ -143,12 +143,12 @@ func (w *Writer) begin() header {
 	h := header{
 		xid: w.xid, stamp: time.Now().UTC().Format("2006-01-02 15:04:05.000000+00"), lsn: lsnText(from), next: lsnText(w.lsn), ts: w.lsn,
 	}
-	w.line(edge{"B", h.xid, h.stamp, h.lsn, h.next})
+	w.line(transactionLine{"B", h.xid, h.stamp, h.lsn, h.next})
 	return h
 }
 
 func (w *Writer) commit(h header) uint64 {
-	w.line(edge{"C", h.xid, h.stamp, h.lsn, h.next})
+	w.line(transactionLine{"C", h.xid, h.stamp, h.lsn, h.next})
 	return h.ts
 }
 
@@ -160,7 +160,8 @@ func (w *Writer) transaction(rows int) uint64 {
 	return w.commit(h)
 }
 
-type edge struct {
+// transactionLine is the line that begins or commits a transaction.
+type transactionLine struct {
 	Action    string `json:"action"`
 	XID       int    `json:"xid"`
 	Timestamp string `json:"timestamp"`
@@ -206,9 +207,9 @@ func (w *Writer) change(t int, h header) {
 	for _, c := range table.Key {
 		line.PK = append(line.PK, keyColumn(c))
 	}
-	old, lives := w.live[t][key]
+	old, exists := w.live[t][key]
 	switch {
-	case !lives:
+	case !exists:
 		line.Action = "I"
 		w.set(&line, t, key)
 	case w.rand.IntN(8) == 0:

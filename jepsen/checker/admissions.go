@@ -21,19 +21,19 @@ import (
 func Admissions(ops []*history.Operation, entries iter.Seq2[*model.Entry, error]) (*Report, []*history.Operation) {
 	r := &Report{Check: "responses match the model"}
 	reads := readsByIndex(ops)
-	played, err := model.Play(entries, func(m *model.Model) {
+	replayed, err := model.Replay(entries, func(m *model.Model) {
 		for ; len(reads) > 0 && reads[0].Answer.Index <= m.Index; reads = reads[1:] {
 			r.Looked++
 			checkRead(r, reads[0], m)
 		}
 	})
 	if err != nil {
-		r.violate("the model cannot replay the log beyond entry %d: %v", played.Index, err)
+		r.violate("the model cannot replay the log beyond entry %d: %v", replayed.Index, err)
 		return r, ops
 	}
 	if len(reads) > 0 {
 		r.violate("%d reads show entries beyond the end of the log at %d, the first by %s entry %d",
-			len(reads), played.Index, reads[0].Client, reads[0].Answer.Index)
+			len(reads), replayed.Index, reads[0].Client, reads[0].Answer.Index)
 	}
 	mayLinger := map[string]bool{}
 	for _, op := range ops {
@@ -44,19 +44,20 @@ func Admissions(ops []*history.Operation, entries iter.Seq2[*model.Entry, error]
 	for _, op := range ops {
 		if !op.Spec.Kind.Reads() {
 			r.Looked++
-			op = checkResponse(r, op, played, mayLinger[op.Request], counts)
+			op = checkResponse(r, op, replayed, mayLinger[op.Request], counts)
 		}
 		resolved = append(resolved, op)
 	}
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		r.figure(name, counts[name])
 	}
-	r.figure("entries played", int64(played.Index))
-	r.figure("requests that stand in the log more than once", int64(played.Repeats))
+	r.figure("entries played", int64(replayed.Index))
+	r.figure("requests that stand in the log more than once", int64(replayed.Repeats))
 	return r, resolved
 }
 
 // checkResponse compares a response with the model's verdict. It returns the operation, resolved if its outcome was unknown.
+// mayLinger is false only if every attempt at the request was reported as not proposed.
 func checkResponse(r *Report, op *history.Operation, m *model.Model, mayLinger bool, counts map[string]int64) *history.Operation {
 	v, decided := m.Verdicts[op.Request]
 	switch {
@@ -83,7 +84,7 @@ func checkResponse(r *Report, op *history.Operation, m *model.Model, mayLinger b
 }
 
 // matchesVerdict compares the index, the reason, and the admitted or conflicting operator.
-func matchesVerdict(a *history.Answer, kind history.Kind, v *model.Verdict) bool {
+func matchesVerdict(a *history.Response, kind history.Kind, v *model.Verdict) bool {
 	if a.Index != v.Index || a.Reason != v.Reason || (a.Outcome == history.OK) != (v.Reason == "") {
 		return false
 	}
@@ -104,7 +105,7 @@ func matchesVerdict(a *history.Answer, kind history.Kind, v *model.Verdict) bool
 func resolve(op *history.Operation, v *model.Verdict) *history.Operation {
 	known := *op
 	known.Return = math.MaxInt64
-	known.Answer = history.Answer{Outcome: history.OK, Index: v.Index, Operator: v.Operator, Dispatcher: v.Dispatcher, Epoch: v.Epoch}
+	known.Answer = history.Response{Outcome: history.OK, Index: v.Index, Operator: v.Operator, Dispatcher: v.Dispatcher, Epoch: v.Epoch}
 	if v.Reason != "" {
 		known.Answer.Outcome, known.Answer.Reason = history.Rejected, v.Reason
 	}
@@ -134,13 +135,13 @@ func checkRead(r *Report, op *history.Operation, m *model.Model) {
 		}
 		return
 	}
-	p, there := m.Placement(op.Spec.Dispatcher)
-	if there != (a.Outcome == history.OK) {
+	p, exists := m.Placement(op.Spec.Dispatcher)
+	if exists != (a.Outcome == history.OK) {
 		r.violateAt(op.Return, "%s read of dispatcher %d at entry %d: %s; exists in the model: %v",
-			op.Client, op.Spec.Dispatcher, a.Index, a.Brief(), there)
+			op.Client, op.Spec.Dispatcher, a.Index, a.Brief(), exists)
 		return
 	}
-	if saw := (model.Placement{Phase: a.Seen["phase"], Node: a.Seen["node"], Epoch: a.Epoch, Operator: a.Operator}); there && saw != p {
-		r.violateAt(op.Return, "%s read of dispatcher %d at entry %d: %+v; the model has %+v", op.Client, op.Spec.Dispatcher, a.Index, saw, p)
+	if got := (model.Placement{Phase: a.Seen["phase"], Node: a.Seen["node"], Epoch: a.Epoch, Operator: a.Operator}); exists && got != p {
+		r.violateAt(op.Return, "%s read of dispatcher %d at entry %d: %+v; the model has %+v", op.Client, op.Spec.Dispatcher, a.Index, got, p)
 	}
 }

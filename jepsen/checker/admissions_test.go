@@ -55,7 +55,7 @@ func lost(change ...func(*history.Operation)) *history.Operation {
 func sawRunning(index uint64, call, end int64) *history.Operation {
 	return &history.Operation{
 		Client: "r", Call: call, Return: end, Spec: history.Spec{Kind: history.ReadDispatcher, Dispatcher: 1},
-		Answer: history.Answer{
+		Answer: history.Response{
 			Outcome: history.OK, Index: index, Dispatcher: 1, Operator: gen + 1, Epoch: gen + 2,
 			Seen: map[string]string{"phase": "starting", "node": "n1"},
 		},
@@ -104,7 +104,7 @@ func TestReads(t *testing.T) {
 }
 
 func TestLinear(t *testing.T) {
-	check := func(ops ...*history.Operation) *checker.Report { return checker.Linear(ops, 10*time.Second) }
+	check := func(ops ...*history.Operation) *checker.Report { return checker.Linearizability(ops, 10*time.Second) }
 	owner := func(epoch uint64, call, end int64) *history.Operation {
 		return op("o", call, end, 8, rejected("ALREADY_OWNED", 0), func(o *history.Operation) {
 			o.Request, o.Answer.Epoch = "o"+o.Spec.To, epoch
@@ -137,7 +137,7 @@ func TestLinear(t *testing.T) {
 	clean(t, check(merge, owner(71, 6, 7), again)) // one source is free while the other one is not
 
 	var open []*history.Operation
-	for i := range checker.MostOpen + 1 {
+	for i := range checker.MaxOpenOperations + 1 {
 		open = append(open, op(string(rune('k'+i)), 1, 5, 7, outcome(history.Unknown)))
 	}
 	broken(t, check(append(open, first)...), "11 more that are open")

@@ -27,11 +27,12 @@ func NearLeaseEnd(agents *evidence.Agents, node string, at int64, distance time.
 	return false
 }
 
-// OpenThroughout reports whether a node's gate stayed open for the whole interval. If that is longer than a lease, the node
-// was not effectively partitioned.
+// OpenThroughout reports whether a node's gate stayed open for the whole interval. If the interval is a partition that lasted
+// longer than a lease, an open gate shows that the partition had no effect.
 //
-// A gate closes at its deadline, although a paused agent notices that only when it resumes, and a killed one never. So the gate
-// counts as open only on evidence: it had a deadline beyond the interval, or it still allowed a call by then.
+// A gate closes at its deadline, but the ledger can show that late or not at all: a paused agent notices only when it resumes,
+// and a killed one never does. A missing record therefore proves nothing. The gate counts as open only if it permitted a call
+// at or after the end of the interval, or if it was recorded as closing after that.
 func OpenThroughout(agents *evidence.Agents, node string, from, until int64) bool {
 	var current opening
 	for _, e := range agents.Edges {
@@ -52,8 +53,8 @@ func OpenThroughout(agents *evidence.Agents, node string, from, until int64) boo
 	return false
 }
 
-// Refused counts the calls that a sink rejected for a stale fencing token.
-func Refused(agents *evidence.Agents, sink string) int {
+// FencedCalls counts the calls that a sink rejected for a stale fencing token.
+func FencedCalls(agents *evidence.Agents, sink string) int {
 	n := 0
 	for i := range agents.Calls {
 		if c := &agents.Calls[i]; c.Sink == sink && c.Outcome == "fenced" {
@@ -66,11 +67,11 @@ func Refused(agents *evidence.Agents, sink string) int {
 // Takeovers returns, for each range that the node owned at the given time, the delay until the first accepted write under a
 // later epoch. left counts the ranges without such a write.
 func Takeovers(agents *evidence.Agents, node, sink string, at int64) (after []time.Duration, left int) {
-	type tenant struct {
+	type placement struct {
 		epoch evidence.Epoch
 		node  string
 	}
-	owners, next := map[uint64]tenant{}, map[uint64]int64{}
+	owners, next := map[uint64]placement{}, map[uint64]int64{}
 	written := map[uint64]bool{} // the trigger dispatcher writes no rows
 	for i := range agents.Calls {
 		c := &agents.Calls[i]
@@ -79,7 +80,7 @@ func Takeovers(agents *evidence.Agents, node, sink string, at int64) (after []ti
 		}
 		written[c.Dispatcher] = written[c.Dispatcher] || c.Kind == "write"
 		if c.Epoch > owners[c.Dispatcher].epoch {
-			owners[c.Dispatcher] = tenant{c.Epoch, c.Node}
+			owners[c.Dispatcher] = placement{c.Epoch, c.Node}
 		}
 	}
 	for i := range agents.Calls {

@@ -20,7 +20,7 @@ func write(node string, dispatcher uint64, epoch evidence.Epoch, begun, returned
 func TestCallsAndLeaseExpiriesAtAFault(t *testing.T) {
 	agents := &evidence.Agents{
 		Calls: []evidence.Call{write("n1", 1, 1, 10, 20, "accepted"), write("n1", 2, 2, 15, 0, ""), write("n2", 3, 3, 15, 30, "fenced")},
-		Edges: []evidence.Edge{{Node: "n1", Kind: "opened", Deadline: 50}, {Node: "n1", Kind: "closed", Deadline: 100}},
+		Edges: []evidence.GateTransition{{Node: "n1", Kind: "opened", Deadline: 50}, {Node: "n1", Kind: "closed", Deadline: 100}},
 	}
 	for at, want := range map[int64]int{9: 0, 12: 1, 17: 2, 25: 1} {
 		require.Equal(t, want, checker.InFlight(agents, "n1", at), "at %d", at)
@@ -30,12 +30,12 @@ func TestCallsAndLeaseExpiriesAtAFault(t *testing.T) {
 	require.False(t, checker.NearLeaseEnd(agents, "n1", 106, 5))
 	require.False(t, checker.NearLeaseEnd(agents, "n1", 50, 5), "a lease that was renewed did not end there")
 	require.False(t, checker.NearLeaseEnd(agents, "n2", 100, 5))
-	require.Equal(t, 1, checker.Refused(agents, "s"))
-	require.Zero(t, checker.Refused(agents, "other"))
+	require.Equal(t, 1, checker.FencedCalls(agents, "s"))
+	require.Zero(t, checker.FencedCalls(agents, "other"))
 }
 
 func TestAnIneffectivePartitionLeavesTheGateOpen(t *testing.T) {
-	agents := &evidence.Agents{Edges: []evidence.Edge{
+	agents := &evidence.Agents{Edges: []evidence.GateTransition{
 		{Node: "n1", Opening: 1, Kind: "opened", NoticedAt: 10},
 		{Node: "n2", Opening: 1, Kind: "closed", NoticedAt: 30, Deadline: 30},
 		{Node: "n1", Opening: 1, Kind: "closed", NoticedAt: 50, Deadline: 50},
@@ -51,9 +51,9 @@ func TestAnIneffectivePartitionLeavesTheGateOpen(t *testing.T) {
 
 // The partition lasts from 20 to 60. The lease ends at 40 while the agent is paused, and the agent notices that at 61.
 func TestAGateClosesAtItsDeadlineUnlessItAllowsACall(t *testing.T) {
-	opened := evidence.Edge{Node: "n1", Opening: 1, Kind: "opened", NoticedAt: 10}
-	closed := evidence.Edge{Node: "n1", Opening: 1, Kind: "closed", NoticedAt: 61, Deadline: 40}
-	for name, edges := range map[string][]evidence.Edge{"paused": {opened, closed}, "killed while paused": {opened}} {
+	opened := evidence.GateTransition{Node: "n1", Opening: 1, Kind: "opened", NoticedAt: 10}
+	closed := evidence.GateTransition{Node: "n1", Opening: 1, Kind: "closed", NoticedAt: 61, Deadline: 40}
+	for name, edges := range map[string][]evidence.GateTransition{"paused": {opened, closed}, "killed while paused": {opened}} {
 		agents := &evidence.Agents{Edges: edges, Calls: []evidence.Call{
 			{Node: "n1", Opening: 1, Allowed: 39}, {Node: "n1", Opening: 2, Allowed: 70}, {Node: "n2", Opening: 1, Allowed: 70},
 		}}

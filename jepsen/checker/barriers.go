@@ -8,8 +8,8 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// Event is a finished barrier as reported by the cluster, with the log index of each transition.
-type Event struct {
+// Barrier is a finished barrier as reported by the cluster, with the log index of each transition.
+type Barrier struct {
 	TS          uint64 `json:"ts"`
 	Stage       string `json:"stage"`
 	Result      string `json:"result"`
@@ -21,18 +21,23 @@ type Event struct {
 	Permissions uint64 `json:"permissions"`
 }
 
-// EventLog describes the barriers of a change log: a sync point at each multiple of Every in (From, To), and each table's
+// ExpectedBarriers describes the barriers of a change log: a sync point at each multiple of Every in (From, To), and each table's
 // truncates.
-type EventLog struct {
+type ExpectedBarriers struct {
 	Every, From, To uint64
 	Truncates       map[string][]uint64
 }
 
-// Barriers checks a changefeed's barriers against the sink ledger, the agent ledgers and the cluster's records. Each barrier
-// must be written once, after all earlier rows of the affected tables and before any later row. No dispatcher may pass an
-// unwritten barrier, and no barrier may be missing or left open. The exception is a sync point that the leader has skipped with
-// good cause, which must not be written.
-func Barriers(feed string, events []Event, operators []Operator, entries []evidence.Entry, steps []evidence.Step, log *EventLog) *Report {
+// Barriers checks a changefeed's barriers against the sink ledger, the agent ledgers and the cluster's records:
+//
+//   - Each barrier is written once, after all earlier rows of the affected tables and before any later row.
+//   - No dispatcher passes a barrier that has not been written.
+//   - No barrier is missing or left open.
+//
+// The exception is a sync point that the leader skipped because a schema change held it up. That one must not be written.
+func Barriers(
+	feed string, barriers []Barrier, operators []Operator, entries []evidence.Entry, steps []evidence.Step, log *ExpectedBarriers,
+) *Report {
 	r := &Report{Check: "barriers are written once and in order"}
 	written := map[position]bool{}
 	var last position                                                // the latest barrier
@@ -49,7 +54,7 @@ func Barriers(feed string, events []Event, operators []Operator, entries []evide
 				r.violateAt(e.At, "%s: entry %d is the barrier at %d, written after that at %d", feed, e.ID, at.ts, last.ts)
 			}
 			written[at], last = true, latest(last, at)
-			for table := range log.concerned(at, furthest) {
+			for table := range log.affected(at, furthest) {
 				if far := furthest[table]; far.compare(at) > 0 {
 					r.violateAt(e.At, "%s: entry %d is the barrier at %d, written when table %s was at %d already", feed, e.ID, at.ts, table, far.ts)
 				}
@@ -63,15 +68,15 @@ func Barriers(feed string, events []Event, operators []Operator, entries []evide
 			furthest[e.Table] = latest(furthest[e.Table], at)
 		}
 	}
-	skipped := excusedSkips(r, feed, events, written, log)
-	complete(r, feed, events, written, skipped, log)
+	skipped := justifiedSkips(r, feed, barriers, written, log)
+	complete(r, feed, barriers, written, skipped, log)
 	passes(r, feed, slices.DeleteFunc(slices.Clone(steps), func(s evidence.Step) bool { return skipped[s.Key] }))
-	overlaps(r, events, operators)
+	overlaps(r, barriers, operators)
 	return r
 }
 
-// concerned yields the tables that a barrier affects: those it truncates, or else all tables written so far.
-func (l *EventLog) concerned(at position, all map[string]position) iter.Seq[string] {
+// affected yields the tables that a barrier affects: those it truncates, or else all tables written so far.
+func (l *ExpectedBarriers) affected(at position, all map[string]position) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		some := false
 		for _, table := range slices.Sorted(maps.Keys(l.Truncates)) {
@@ -101,18 +106,18 @@ func latest(a, b position) position {
 }
 
 // complete checks that every expected barrier was written and that the cluster recorded it as written.
-func complete(r *Report, feed string, events []Event, written map[position]bool, skipped map[string]bool, log *EventLog) {
-	told := map[uint64]Event{}
-	for _, e := range events {
-		told[e.TS] = e
+func complete(r *Report, feed string, barriers []Barrier, written map[position]bool, skipped map[string]bool, log *ExpectedBarriers) {
+	recorded := map[uint64]Barrier{}
+	for _, e := range barriers {
+		recorded[e.TS] = e
 		if skipped[syncPointKey(e.TS)] && e.Result == "skipped" {
 			continue
 		}
 		writtenInOrder(r, feed, e)
 	}
-	was := map[uint64]bool{}
+	writtenAt := map[uint64]bool{}
 	for at := range written {
-		was[at.ts] = true
+		writtenAt[at.ts] = true
 	}
 	due := map[uint64]string{}
 	for ts := (log.From/log.Every + 1) * log.Every; ts < log.To; ts += log.Every {
@@ -125,10 +130,10 @@ func complete(r *Report, feed string, events []Event, written map[position]bool,
 	}
 	for _, ts := range slices.Sorted(maps.Keys(due)) {
 		r.Looked++
-		if !was[ts] && (due[ts] != "sync point" || !skipped[syncPointKey(ts)]) {
+		if !writtenAt[ts] && (due[ts] != "sync point" || !skipped[syncPointKey(ts)]) {
 			r.violate("%s: the %s at %d was never written", feed, due[ts], ts)
 		}
-		if _, known := told[ts]; !known {
+		if _, known := recorded[ts]; !known {
 			r.violate("%s: the cluster lists no finished %s at %d", feed, due[ts], ts)
 		}
 	}
@@ -136,7 +141,7 @@ func complete(r *Report, feed string, events []Event, written map[position]bool,
 }
 
 // writtenInOrder checks the cluster's record of one barrier.
-func writtenInOrder(r *Report, feed string, e Event) {
+func writtenInOrder(r *Report, feed string, e Barrier) {
 	if e.Result != "written" {
 		r.violate("%s: the barrier at %d ended as %s", feed, e.TS, e.Result)
 	}
@@ -147,9 +152,9 @@ func writtenInOrder(r *Report, feed string, e Event) {
 }
 
 // overlaps counts the barriers that overlapped a move, split or merge, which is the race under test.
-func overlaps(r *Report, events []Event, operators []Operator) {
+func overlaps(r *Report, barriers []Barrier, operators []Operator) {
 	var during, again int64
-	for _, e := range events {
+	for _, e := range barriers {
 		if slices.ContainsFunc(operators, func(o Operator) bool {
 			return o.Kind != "add" && o.Since <= e.Ended && (o.Ended == 0 || o.Ended >= e.Opened)
 		}) {

@@ -17,7 +17,7 @@ import (
 func op(request string, call, end int64, index uint64, change ...func(*history.Operation)) *history.Operation {
 	o := &history.Operation{
 		Client: "c", Request: request, Call: call, Return: end, Spec: history.Spec{Kind: history.Add, Dispatcher: 1, To: "n1"},
-		Answer: history.Answer{Outcome: history.OK, Index: index, Operator: index * 10, Epoch: index * 100, Dispatcher: 1},
+		Answer: history.Response{Outcome: history.OK, Index: index, Operator: index * 10, Epoch: index * 100, Dispatcher: 1},
 	}
 	for _, f := range change {
 		f(o)
@@ -27,12 +27,12 @@ func op(request string, call, end int64, index uint64, change ...func(*history.O
 
 func rejected(reason string, operator uint64) func(*history.Operation) {
 	return func(o *history.Operation) {
-		o.Answer = history.Answer{Outcome: history.Rejected, Reason: reason, Index: o.Answer.Index, Operator: operator}
+		o.Answer = history.Response{Outcome: history.Rejected, Reason: reason, Index: o.Answer.Index, Operator: operator}
 	}
 }
 
 func outcome(out history.Outcome) func(*history.Operation) {
-	return func(o *history.Operation) { o.Answer = history.Answer{Outcome: out} }
+	return func(o *history.Operation) { o.Answer = history.Response{Outcome: out} }
 }
 
 func clean(t *testing.T, r *checker.Report) {
@@ -69,29 +69,29 @@ func TestUniqueEffects(t *testing.T) {
 }
 
 func TestReplays(t *testing.T) {
-	ok := history.Answer{Outcome: history.OK, Index: 7, Operator: 70, Epoch: 700, Dispatcher: 1, Replayed: true}
+	ok := history.Response{Outcome: history.OK, Index: 7, Operator: 70, Epoch: 700, Dispatcher: 1, Replayed: true}
 	ops := []*history.Operation{op("a", 1, 5, 7)}
-	again := func(change func(*history.Answer)) map[string]history.Answer {
+	again := func(change func(*history.Response)) map[string]history.Response {
 		a := ok
 		change(&a)
-		return map[string]history.Answer{"a": a}
+		return map[string]history.Response{"a": a}
 	}
-	clean(t, checker.Replays(ops, again(func(*history.Answer) {})))
-	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Operator = 71 })), "after the run")
-	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Replayed = false })), "applied again")
-	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Outcome, a.Reason = history.Rejected, "REQUEST_TOO_OLD" })),
+	clean(t, checker.Replays(ops, again(func(*history.Response) {})))
+	broken(t, checker.Replays(ops, again(func(a *history.Response) { a.Operator = 71 })), "after the run")
+	broken(t, checker.Replays(ops, again(func(a *history.Response) { a.Replayed = false })), "applied again")
+	broken(t, checker.Replays(ops, again(func(a *history.Response) { a.Outcome, a.Reason = history.Rejected, "REQUEST_TOO_OLD" })),
 		"after the run")
-	broken(t, checker.Replays(ops, map[string]history.Answer{}), "could not be resent")
+	broken(t, checker.Replays(ops, map[string]history.Response{}), "could not be resent")
 
 	notProposed := []*history.Operation{op("a", 1, 5, 0, outcome(history.NotProposed))}
-	broken(t, checker.Replays(notProposed, again(func(*history.Answer) {})), "was reported as not proposed")
-	clean(t, checker.Replays(notProposed, again(func(a *history.Answer) { a.Replayed = false })))
+	broken(t, checker.Replays(notProposed, again(func(*history.Response) {})), "was reported as not proposed")
+	clean(t, checker.Replays(notProposed, again(func(a *history.Response) { a.Replayed = false })))
 	unknown := []*history.Operation{op("a", 1, 5, 0, outcome(history.Unknown))}
 	for _, replayed := range []bool{false, true} {
-		clean(t, checker.Replays(unknown, again(func(a *history.Answer) { a.Replayed = replayed })))
+		clean(t, checker.Replays(unknown, again(func(a *history.Response) { a.Replayed = replayed })))
 	}
 	lingering := []*history.Operation{op("a", 1, 5, 0, outcome(history.NotProposed), func(o *history.Operation) { o.MayLinger = true })}
-	clean(t, checker.Replays(lingering, again(func(*history.Answer) {})))
+	clean(t, checker.Replays(lingering, again(func(*history.Response) {})))
 }
 
 func TestOneOperator(t *testing.T) {
@@ -134,14 +134,14 @@ func call(node string, epoch evidence.Epoch, begun, allowed, returned int64) evi
 	}
 }
 
-func edge(node, kind string, at, deadline int64) evidence.Edge {
-	return evidence.Edge{Node: node, Incarnation: "1." + node, Opening: 1, Kind: kind, NoticedAt: at, Deadline: deadline}
+func edge(node, kind string, at, deadline int64) evidence.GateTransition {
+	return evidence.GateTransition{Node: node, Incarnation: "1." + node, Opening: 1, Kind: kind, NoticedAt: at, Deadline: deadline}
 }
 
 func TestGates(t *testing.T) {
-	edges := []evidence.Edge{edge("n1", "opened", 5, 50), edge("n1", "closed", 41, 40), edge("n2", "opened", 5, 90)}
+	edges := []evidence.GateTransition{edge("n1", "opened", 5, 50), edge("n1", "closed", 41, 40), edge("n2", "opened", 5, 90)}
 	gates := func(calls ...evidence.Call) *checker.Report {
-		return checker.Gates(&evidence.Agents{Calls: calls, Edges: edges}, []cluster.Life{{Process: "n1", Started: 1, Gone: 60}})
+		return checker.Gates(&evidence.Agents{Calls: calls, Edges: edges}, []cluster.Incarnation{{Process: "n1", Started: 1, Gone: 60}})
 	}
 	clean(t, gates(call("n1", 1, 10, 12, 14), call("n2", 2, 20, 22, 24)))
 	broken(t, gates(call("n1", 1, 10, 12, 14), call("n1", 1, 30, 32, 34), call("n2", 2, 20, 22, 24)), "could still write")
@@ -158,7 +158,7 @@ func TestGates(t *testing.T) {
 	overlap := gates(one, other)
 	broken(t, overlap, "could still write")
 	require.Equal(t, []int64{other.Begun}, overlap.Instants, "the violation is timed at the second owner's start")
-	require.Negative(t, overlap.Spreads[checker.Margins].Steps()[0])
+	require.Negative(t, overlap.Spreads[checker.Margins].Buckets()[0])
 
 	died := call("n1", 1, 10, 0, 0)
 	broken(t, gates(died, call("n2", 2, 55, 56, 57)), "could still write")
@@ -227,7 +227,7 @@ func TestEvents(t *testing.T) {
 		return evidence.Step{Changefeed: "f", Run: 1, Kind: kind, Key: key, At: at}
 	}
 	events := func(steps []evidence.Step, entries ...evidence.Entry) *checker.Report {
-		return checker.Events("f", entries, steps, 10, 5, 25)
+		return checker.BarrierOrder("f", entries, steps, 10, 5, 25)
 	}
 	good := []evidence.Entry{
 		entry(1, "write", 10, 2), entry(2, "ddl", 10, 0), entry(3, "ddl-known", 10, 0), entry(4, "write", 20, 1), entry(5, "write", 20, 0),
@@ -261,8 +261,8 @@ func TestContents(t *testing.T) {
 }
 
 func TestHashes(t *testing.T) {
-	h := func(server string, life int, index, a uint64) checker.Hash {
-		return checker.Hash{Server: server, Life: life, Index: index, A: a}
+	h := func(server string, incarnation int, index, a uint64) checker.Hash {
+		return checker.Hash{Server: server, Life: incarnation, Index: index, A: a}
 	}
 	r := checker.Hashes([]checker.Hash{h("s1", 1, 5, 1), h("s2", 1, 5, 1), h("s3", 1, 5, 1), h("s1", 2, 5, 1), h("s1", 1, 6, 2)})
 	clean(t, r)

@@ -1,5 +1,11 @@
-// Package checker verifies Weir's guarantees from the histories, ledgers, sink contents and state hashes of a run. It shares
-// no code with Weir and performs no I/O.
+// Package checker verifies Weir's guarantees from the histories, ledgers, sink contents and state hashes of a run. It shares no
+// code with Weir and performs no I/O.
 //
-// Each checker reports how many items it examined, so that an empty run cannot pass. Unknown outcomes are never guessed.
+// Each checker is a function that returns a [Report]. The report counts the items examined, so that a run without data cannot
+// pass. A request whose outcome is unknown is never assumed to have succeeded or failed.
+//
+// Unless stated otherwise, times are CLOCK_BOOTTIME in nanoseconds, which all processes of a run share. The names of checks and
+// figures are stored in summary.json, and keep their wording.
+//
+// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package checker

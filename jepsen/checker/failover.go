@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// Outage is a placement that was ended by a fault, or by a planned change.
+// Outage is the time in which a dispatcher writes nothing, after a fault or a planned change has ended its placement.
 type Outage struct {
 	Dispatcher uint64
 	// Epoch identifies the placement that ended.
@@ -16,9 +16,9 @@ type Outage struct {
 	At int64
 }
 
-// Lasted returns the sorted outage durations. An outage ends when the sink first accepts a call of the given kind from a
-// successor. Outages without a successor count as missing.
-func Lasted(agents *evidence.Agents, kind string, outages []Outage) (lasted []time.Duration, missing int) {
+// OutageDurations returns the sorted outage durations. An outage ends when the sink first accepts a call of the given kind from
+// a successor. Outages without a successor count as missing.
+func OutageDurations(agents *evidence.Agents, kind string, outages []Outage) (durations []time.Duration, missing int) {
 	calls := map[uint64][]evidence.Call{}
 	for _, c := range agents.Calls {
 		if c.Kind == kind && c.Outcome == "accepted" {
@@ -36,29 +36,30 @@ func Lasted(agents *evidence.Agents, kind string, outages []Outage) (lasted []ti
 			missing++
 			continue
 		}
-		lasted = append(lasted, time.Duration(first-o.At))
+		durations = append(durations, time.Duration(first-o.At))
 	}
-	slices.Sort(lasted)
-	return lasted, missing
+	slices.Sort(durations)
+	return durations, missing
 }
 
-// Band is the range of outage durations that the protocol's timing allows.
-type Band struct {
-	// Least is the time before which the old owner may still write. Most is the upper bound on an idle machine.
+// OutageBounds is the range of outage durations that the protocol's timing allows.
+type OutageBounds struct {
+	// Least is the time for which the old owner may still write, so no successor may start sooner. Most is the upper bound on an
+	// idle machine.
 	Least, Most time.Duration
 	// Noise is added to Most to allow for machine load.
 	Noise time.Duration
 }
 
-// Beyond counts the durations below and above the band.
-func (b Band) Beyond(lasted []time.Duration) (soon, late int) {
-	for _, d := range lasted {
+// Beyond counts the durations below and above the bounds.
+func (b OutageBounds) Beyond(durations []time.Duration) (early, late int) {
+	for _, d := range durations {
 		if d < b.Least {
-			soon++
+			early++
 		}
 		if d > b.Most+b.Noise {
 			late++
 		}
 	}
-	return soon, late
+	return early, late
 }

@@ -19,13 +19,13 @@ func TestAnOutageLastsUntilASuccessorsFirstAcceptedWrite(t *testing.T) {
 		call(1, 6, "write", "accepted", 160), call(1, 6, "write", "accepted", 150),
 		call(2, 9, "write", "accepted", 120),
 	}}
-	lasted, missing := Lasted(agents, "write", []Outage{{1, 4, 100}, {2, 9, 100}})
+	lasted, missing := OutageDurations(agents, "write", []Outage{{1, 4, 100}, {2, 9, 100}})
 	require.Equal(t, []time.Duration{50}, lasted)
 	require.Equal(t, 1, missing, "dispatcher 2 has no successor")
 }
 
 func TestBandCountsEarlyAndLateOutages(t *testing.T) {
-	b := Band{Least: 10, Most: 20, Noise: 5}
+	b := OutageBounds{Least: 10, Most: 20, Noise: 5}
 	soon, late := b.Beyond([]time.Duration{9, 10, 25, 26, 27})
 	require.Equal(t, [2]int{1, 2}, [2]int{soon, late})
 }

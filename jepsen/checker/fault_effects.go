@@ -7,8 +7,9 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// Blow is the expected effect of a fault on one process. Times are CLOCK_BOOTTIME in nanoseconds.
-type Blow struct {
+// FaultEffect is the expected effect of a fault on one process. N is the fault's number in faults.jsonl. Begun is when the
+// fault was injected, and Mended when it was healed.
+type FaultEffect struct {
 	N      int
 	Kind   string
 	Target string
@@ -18,15 +19,15 @@ type Blow struct {
 	Silences, Kills bool
 }
 
-// Blows checks that faults took effect: a killed process exited, and a partitioned agent stopped writing when its lease
-// expired. With ineffective faults every run would pass.
-func Blows(blows []Blow, agents *evidence.Agents, lives []cluster.Life, lease time.Duration) *Report {
+// FaultEffects checks that faults took effect: a killed process exited, and a partitioned agent stopped writing when its lease
+// expired. Without this check, a bug that disabled the faults would make every run pass.
+func FaultEffects(effects []FaultEffect, agents *evidence.Agents, incarnations []cluster.Incarnation, lease time.Duration) *Report {
 	r := &Report{Check: "faults take effect"}
-	for i := range blows {
-		switch b := &blows[i]; {
+	for i := range effects {
+		switch b := &effects[i]; {
 		case b.Kills:
 			r.Looked++
-			if !died(b, lives) {
+			if !died(b, incarnations) {
 				r.violateAt(b.Begun, "fault %d, %s, left %s alive: nothing was killed", b.N, b.Kind, b.Target)
 			}
 		case b.Silences:
@@ -38,13 +39,13 @@ func Blows(blows []Blow, agents *evidence.Agents, lives []cluster.Life, lease ti
 }
 
 // died reports whether a signal terminated the target during the fault.
-func died(b *Blow, lives []cluster.Life) bool {
-	during := func(at int64) bool { return at != 0 && at >= b.Begun && at <= b.Mended }
-	for i := range lives {
-		l := &lives[i]
+func died(effect *FaultEffect, incarnations []cluster.Incarnation) bool {
+	during := func(at int64) bool { return at != 0 && at >= effect.Begun && at <= effect.Mended }
+	for i := range incarnations {
+		l := &incarnations[i]
 		// Signalled records only the first signal, which may be the SIGTERM of a restart that the fault interrupted.
 		killedWhileStopping := l.Signalled != 0 && l.Status == "signal: killed" && during(l.Gone)
-		if l.Process == b.Target && l.Gone != 0 && (during(l.Signalled) || killedWhileStopping) {
+		if l.Process == effect.Target && l.Gone != 0 && (during(l.Signalled) || killedWhileStopping) {
 			return true
 		}
 	}
@@ -52,12 +53,12 @@ func died(b *Blow, lives []cluster.Life) bool {
 }
 
 // silenced checks that the gate permitted no call after the agent's lease expired, allowing 10% for clock error.
-func silenced(r *Report, b *Blow, agents *evidence.Agents, lease time.Duration) {
-	over := b.Begun + int64(lease)*11/10
+func silenced(r *Report, effect *FaultEffect, agents *evidence.Agents, lease time.Duration) {
+	over := effect.Begun + int64(lease)*11/10
 	for i := range agents.Calls {
-		if c := &agents.Calls[i]; c.Node == b.Target && c.Allowed > over && c.Allowed < b.Mended {
+		if c := &agents.Calls[i]; c.Node == effect.Target && c.Allowed > over && c.Allowed < effect.Mended {
 			r.violateAt(c.Allowed, "fault %d, %s, partitioned %s at %d, but dispatcher %d could still write there %v later, with a lease of %v",
-				b.N, b.Kind, b.Target, b.Begun, c.Dispatcher, time.Duration(c.Allowed-b.Begun), lease)
+				effect.N, effect.Kind, effect.Target, effect.Begun, c.Dispatcher, time.Duration(c.Allowed-effect.Begun), lease)
 			return
 		}
 	}

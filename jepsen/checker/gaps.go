@@ -17,9 +17,11 @@ type ownership struct {
 	began, end uint64 // resume ts at the claim and after the last write
 }
 
-// Gaps returns, per table, the changes that need not be delivered because the table was not in the changefeed: from the last
-// write before a drop to the start of the next dispatcher. An added table starts at the watermark, which ignores dropped
-// tables. Changes skipped between two placements of the same dispatcher are not a gap. Tables must not have been split.
+// Gaps returns, per table, the changes that need not be delivered because the table was not in the changefeed.
+//
+// When a table is dropped and added again, its new dispatcher starts at the changefeed's watermark, which has advanced without
+// the table. The gap runs from the old dispatcher's last write to the new one's start. Changes that are skipped between two
+// placements of the same dispatcher are lost, and are not reported as a gap. Tables must not have been split.
 func Gaps(entries []evidence.Entry, agents *evidence.Agents) map[string][]changelog.Gap {
 	gaps := map[string][]changelog.Gap{}
 	for table, list := range ownershipsOf(entries, agents) {

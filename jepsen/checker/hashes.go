@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Hash is a server's state hash right after a log entry. Life numbers the server's starts, from 1.
+// Hash is a server's state hash right after the log entry at Index. A and B are the halves of the 128-bit hash. Life numbers
+// the server's incarnations, from 1.
 type Hash struct {
 	Server string `json:"server"`
 	Life   int    `json:"life"`
@@ -26,14 +27,14 @@ func Hashes(samples []Hash) *Report {
 	var common, across int64
 	for i := 0; i < len(sorted); {
 		end := i
-		servers, lives := map[string]bool{}, map[string]int{}
+		servers, incarnations := map[string]bool{}, map[string]int{}
 		restarted := false
 		for end < len(sorted) && sorted[end].Index == sorted[i].Index {
 			h := sorted[end]
-			if life, seen := lives[h.Server]; seen && life != h.Life {
+			if incarnation, seen := incarnations[h.Server]; seen && incarnation != h.Life {
 				restarted = true
 			}
-			servers[h.Server], lives[h.Server] = true, h.Life
+			servers[h.Server], incarnations[h.Server] = true, h.Life
 			if h.A != sorted[i].A || h.B != sorted[i].B {
 				r.violate("at entry %d, %s (incarnation %d) has state hash %016x%016x and %s (incarnation %d) has %016x%016x",
 					h.Index, sorted[i].Server, sorted[i].Life, sorted[i].A, sorted[i].B, h.Server, h.Life, h.A, h.B)

@@ -3,7 +3,7 @@ package checker
 // Comparison is a comparison of a replica with its source. It was made while nothing wrote to the source, and after the
 // changefeed's watermark had passed the end of its log, so lag explains no difference.
 type Comparison struct {
-	// After describes the preceding fault. At is CLOCK_BOOTTIME in nanoseconds.
+	// After describes the preceding fault. At is when the comparison began.
 	After string
 	At    int64
 	// Healthy is set if the changefeed's health was ok both before and after the tables were read.

@@ -6,52 +6,52 @@ import (
 	"slices"
 )
 
-// Spread is a logarithmic histogram, symmetric around zero, whose buckets (steps) grow by about 20%. Histograms merge
-// without loss.
-type Spread map[int]int64
+// Histogram counts values by bucket. It is logarithmic and symmetric around zero: each bucket is about 20% wider than the one
+// before. All histograms have the same buckets, so they merge without loss.
+type Histogram map[int]int64
 
-// stepsAnOctave is the number of buckets per doubling.
-const stepsAnOctave = 4
+// bucketsPerDoubling is the number of buckets per doubling.
+const bucketsPerDoubling = 4
 
 // Add counts a value.
-func (s Spread) Add(value int64) { s[stepOf(value)]++ }
+func (h Histogram) Add(value int64) { h[bucketOf(value)]++ }
 
 // Plus returns the sum of two histograms. Either may be nil.
-func (s Spread) Plus(o Spread) Spread {
-	sum := Spread{}
-	for _, one := range []Spread{s, o} {
-		for step, n := range one {
-			sum[step] += n
+func (h Histogram) Plus(o Histogram) Histogram {
+	sum := Histogram{}
+	for _, one := range []Histogram{h, o} {
+		for bucket, n := range one {
+			sum[bucket] += n
 		}
 	}
 	return sum
 }
 
-// Steps returns the non-empty buckets in ascending order.
-func (s Spread) Steps() []int { return slices.Sorted(maps.Keys(s)) }
+// Buckets returns the non-empty buckets in ascending order.
+func (h Histogram) Buckets() []int { return slices.Sorted(maps.Keys(h)) }
 
-// StepFrom returns the bound of a bucket that is closest to zero.
-func StepFrom(step int) int64 {
+// BucketBound returns the bound of a bucket that is closest to zero.
+func BucketBound(bucket int) int64 {
 	switch {
-	case step < 0:
-		return -StepFrom(-step)
-	case step == 0:
+	case bucket < 0:
+		return -BucketBound(-bucket)
+	case bucket == 0:
 		return 0
 	}
-	from := math.Ceil(math.Exp2(float64(step-1) / stepsAnOctave))
+	from := math.Ceil(math.Exp2(float64(bucket-1) / bucketsPerDoubling))
 	if from >= math.MaxInt64 {
 		return math.MaxInt64
 	}
 	return int64(from)
 }
 
-// stepOf is 0 for zero, and n for values from 2^((n-1)/4) up to 2^(n/4).
-func stepOf(value int64) int {
+// bucketOf returns 0 for zero, and n for values from 2^((n-1)/4) up to 2^(n/4). Negative values get negative buckets.
+func bucketOf(value int64) int {
 	switch {
 	case value < 0:
-		return -stepOf(-max(value, -math.MaxInt64))
+		return -bucketOf(-max(value, -math.MaxInt64))
 	case value == 0:
 		return 0
 	}
-	return 1 + int(math.Floor(math.Log2(float64(value))*stepsAnOctave))
+	return 1 + int(math.Floor(math.Log2(float64(value))*bucketsPerDoubling))
 }

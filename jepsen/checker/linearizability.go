@@ -12,29 +12,45 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// searched is the name of the check.
-const searched = "the history of each dispatcher is linearizable"
+// This file checks that the responses about each dispatcher are linearizable. [Admissions] gives a stronger result, but it
+// trusts the log and the indexes that the servers report. This check uses only what the clients saw, and when.
+//
+// The scheduler and the agents change a dispatcher too, and their commands are not in the history. A model that executes
+// requests would therefore lose track of the state. Instead, each response is read as an observation of who holds the
+// dispatcher: an operator, a running placement, or no one. Operator ids and epochs come from one increasing sequence, so a
+// valid order of observations is one in which:
+//
+//   - the holder's number never decreases, so a holder that has been replaced never returns;
+//   - an operator's admission precedes every other observation of that operator;
+//   - a removed dispatcher stays removed.
+//
+// Porcupine searches for such an order that also respects real time. The search is exponential in the number of concurrent
+// operations, so the history is partitioned by dispatcher, and annotate adds constraints that end hopeless branches early.
 
-// Size limits of a history partition. A larger one may be infeasible to search, and fails the run.
+// linearizabilityCheck is the name of the check.
+const linearizabilityCheck = "the history of each dispatcher is linearizable"
+
+// Limits on one dispatcher's history: the number of operations, and of those that never returned. A larger history may be
+// infeasible to search, and fails the run.
 const (
-	MostOperations = 2000
-	MostOpen       = 10
+	MaxOperations     = 2000
+	MaxOpenOperations = 10
 )
 
-// Linear checks that each dispatcher's history is linearizable, without using log indexes. It assumes only that epochs and
+// Linearizability checks that each dispatcher's history is linearizable, without using log indexes. It assumes only that epochs and
 // operator ids come from one increasing sequence, so that each holds a dispatcher for a single interval.
 //
 // Unknown outcomes should be resolved first. Otherwise they stay open and may have had any effect.
-func Linear(ops []*history.Operation, bound time.Duration) *Report {
-	r := &Report{Check: searched}
+func Linearizability(ops []*history.Operation, bound time.Duration) *Report {
+	r := &Report{Check: linearizabilityCheck}
 	var largest, open int64
-	partitions, unended := partitionsOf(ops)
+	partitions, unreturned := partitionsOf(ops)
 	for _, d := range slices.Sorted(maps.Keys(partitions)) {
 		part := partitions[d]
-		largest, open = max(largest, int64(len(part))), max(open, int64(unended[d]))
-		if len(part) > MostOperations || unended[d] > MostOpen {
+		largest, open = max(largest, int64(len(part))), max(open, int64(unreturned[d]))
+		if len(part) > MaxOperations || unreturned[d] > MaxOpenOperations {
 			r.violate("dispatcher %d has %d operations, and %d more that are open: at most %d and %d can be searched",
-				d, len(part), unended[d], MostOperations, MostOpen)
+				d, len(part), unreturned[d], MaxOperations, MaxOpenOperations)
 			continue
 		}
 		r.Looked += len(part)
@@ -52,36 +68,36 @@ func Linear(ops []*history.Operation, bound time.Duration) *Report {
 	return r
 }
 
-// hold is a dispatcher's ownership state, as inferred from responses.
-type hold uint8
+// holderKind says what holds a dispatcher, as inferred from responses.
+type holderKind uint8
 
 const (
-	nobody   hold = iota // free; earlier holders never return
-	operated             // held by the operator with that number
-	owned                // running under that epoch, with no operator
-	removed              // deleted
+	free     holderKind = iota // free; the number is that of the latest holder
+	operated                   // held by the operator with that number
+	owned                      // running under that epoch, with no operator
+	removed                    // deleted
 )
 
 // observation is the dispatcher state that one response reveals.
 type observation struct {
-	hold   hold
+	hold   holderKind
 	number uint64
 	// begins is set if this operation admitted the operator.
 	begins bool
-	// over is set if the operator has finished.
-	over bool
+	// finished is set if the operator has finished.
+	finished bool
 
-	// Precomputed to prune the search: after is the latest admission that must precede this operation, and again is the
-	// number of other responses that show the same holder.
+	// The search is pruned with these two fields, which annotate computes. after is the number of the latest admission that must
+	// precede this observation. again counts the other responses that show the same holder.
 	after uint64
 	again int
 }
 
 // slot is the model state of one dispatcher.
 type slot struct {
-	hold   hold
+	hold   holderKind
 	number uint64
-	// left is the number of responses that must be linearized before the holder can change.
+	// left counts the responses that show this holder and have not been linearized yet. The holder cannot change before then.
 	left int
 }
 
@@ -90,9 +106,9 @@ func slotModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return slot{} },
 		Step: func(state, input, _ any) (bool, any) {
-			was, _ := state.(slot)
-			saw, _ := input.(observation)
-			return follows(was, saw)
+			before, _ := state.(slot)
+			seen, _ := input.(observation)
+			return follows(before, seen)
 		},
 		Hash: func(state any) uint64 {
 			s, _ := state.(slot)
@@ -101,36 +117,37 @@ func slotModel() porcupine.Model {
 	}
 }
 
-func follows(was slot, saw observation) (bool, slot) {
-	same := was.hold == saw.hold && was.number == saw.number && !saw.over
-	next := slot{hold: saw.hold, number: saw.number, left: saw.again}
+// follows reports whether an observation is possible in a state, and returns the state after it.
+func follows(before slot, seen observation) (bool, slot) {
+	same := before.hold == seen.hold && before.number == seen.number && !seen.finished
+	next := slot{hold: seen.hold, number: seen.number, left: seen.again}
 	switch {
-	case was.hold == removed:
-		return saw.hold == removed || saw.over, was
-	case was.number < saw.after:
-		return false, was
-	case same && saw.hold != nobody:
-		was.left--
-		return !saw.begins, was
-	case saw.over && was.number >= saw.number && (was.hold != operated || was.number > saw.number):
-		return true, was
-	case was.left > 0:
-		return false, was
-	case saw.over:
-		return true, slot{number: saw.number}
-	case saw.number == 0 && saw.hold != removed: // no owner and no operator
-		return true, slot{number: was.number}
-	case saw.hold == removed:
+	case before.hold == removed:
+		return seen.hold == removed || seen.finished, before
+	case before.number < seen.after:
+		return false, before
+	case same && seen.hold != free:
+		before.left--
+		return !seen.begins, before
+	case seen.finished && before.number >= seen.number && (before.hold != operated || before.number > seen.number):
+		return true, before
+	case before.left > 0:
+		return false, before
+	case seen.finished:
+		return true, slot{number: seen.number}
+	case seen.number == 0 && seen.hold != removed: // no owner and no operator
+		return true, slot{number: before.number}
+	case seen.hold == removed:
 		return true, slot{hold: removed}
 	default:
-		return saw.number > was.number, next
+		return seen.number > before.number, next
 	}
 }
 
-// prepared fills in the after and again fields of each observation.
-func prepared(part []porcupine.Operation) {
+// annotate fills in the after and again fields of each observation.
+func annotate(part []porcupine.Operation) {
 	type holder struct {
-		hold   hold
+		hold   holderKind
 		number uint64
 	}
 	shown := map[holder]int{}
@@ -146,7 +163,7 @@ func prepared(part []porcupine.Operation) {
 		if s.begins {
 			admitted = append(admitted, s.number)
 		}
-		if !s.over && s.number != 0 {
+		if !s.finished && s.number != 0 {
 			shown[holder{s.hold, s.number}]++
 		}
 	})
@@ -171,20 +188,20 @@ func partitionsOf(ops []*history.Operation) (parts map[uint64][]porcupine.Operat
 	requests := requestsOf(ops)
 	home := indexOperators(requests)
 	add := func(op *history.Operation, end int64) {
-		saw, shows := observationOf(op)
+		seen, shows := observationOf(op)
 		for _, d := range home.of(op) {
 			if end == math.MaxInt64 {
 				open[d]++
 			}
 			if shows {
-				parts[d] = append(parts[d], porcupine.Operation{Input: saw, Call: op.Call, Return: end})
+				parts[d] = append(parts[d], porcupine.Operation{Input: seen, Call: op.Call, Return: end})
 			}
 		}
 	}
 	decided := map[string]bool{}
 	for _, op := range requests {
 		decided[op.Request] = true
-		// A rejection that no client received has no effect, and its verdict comes from the model.
+		// A rejection that no client received is left out. It changed nothing, and only the model says that it was a rejection.
 		if op.Return != math.MaxInt64 || op.Answer.Outcome != history.Rejected {
 			add(op, op.Return)
 		}
@@ -199,7 +216,7 @@ func partitionsOf(ops []*history.Operation) (parts map[uint64][]porcupine.Operat
 		}
 	}
 	for _, part := range parts {
-		prepared(part)
+		annotate(part)
 		slices.SortFunc(part, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	}
 	return parts, open
@@ -218,8 +235,8 @@ func indexOperators(requests []*history.Operation) operatorDispatchers {
 	return h
 }
 
-// of returns the dispatchers that an operation concerns; for a cancel, those of its operator. A canceled merge releases its
-// sources one at a time, so only its completion is informative.
+// of returns the dispatchers that an operation observes. For a cancel, they are those of the canceled operator. A canceled
+// merge releases its sources one at a time, so a cancel says something about all of them only if the merge had finished.
 func (h operatorDispatchers) of(op *history.Operation) []uint64 {
 	if op.Spec.Kind != history.Cancel {
 		return dispatchersOf(op)
@@ -231,7 +248,8 @@ func (h operatorDispatchers) of(op *history.Operation) []uint64 {
 	return list
 }
 
-// dispatchersOf returns the dispatchers that op observes. A rejected merge does not identify the conflicting source.
+// dispatchersOf returns the dispatchers that op observes. It returns none for a rejected merge, because the rejection does not
+// say which source caused it.
 func dispatchersOf(op *history.Operation) []uint64 {
 	switch {
 	case op.Spec.Kind == history.Merge && op.Answer.Outcome == history.OK:
@@ -252,7 +270,7 @@ func observationOf(op *history.Operation) (s observation, shows bool) {
 	case a.Reason == "UNKNOWN_DISPATCHER":
 		return observation{hold: removed}, true
 	case op.Spec.Kind == history.Cancel && a.Reason == "OPERATOR_FINISHED":
-		return observation{number: op.Spec.Operator, over: true}, true
+		return observation{number: op.Spec.Operator, finished: true}, true
 	case op.Spec.Kind == history.Cancel:
 		return observation{hold: operated, number: op.Spec.Operator}, true
 	case op.Spec.Kind == history.ReadDispatcher && a.Operator == 0:
@@ -270,16 +288,16 @@ func observationOf(op *history.Operation) (s observation, shows bool) {
 	}
 }
 
-func ownerOf(a *history.Answer) observation {
+func ownerOf(a *history.Response) observation {
 	if a.Epoch == 0 {
 		return observation{}
 	}
 	return observation{hold: owned, number: a.Epoch}
 }
 
-// Unsearched returns the failing report for a search that did not complete.
-func Unsearched(err error) *Report {
-	r := &Report{Check: searched}
+// IncompleteSearch returns the failing report for a search that did not complete.
+func IncompleteSearch(err error) *Report {
+	r := &Report{Check: linearizabilityCheck}
 	r.violate("the linearizability search did not complete: %v", err)
 	return r
 }

@@ -6,27 +6,28 @@ import (
 	"time"
 )
 
-// Lockout is a period in which one agent could not reach a database. Times are CLOCK_BOOTTIME in nanoseconds.
+// Lockout is a period in which one agent could not reach a database. It lasts from Begun until the fault was healed at Mended.
 type Lockout struct {
 	Kind, Agent   string
 	Begun, Mended int64
 }
 
-// Blame is an observation of the cluster naming a node as unable to work.
-type Blame struct {
+// NodeConcern records that at time At the cluster's concerns named a node as unable to work.
+type NodeConcern struct {
 	Node string
 	At   int64
 }
 
 const (
-	// EscapeWithin is how long work may pause once, to leave an agent that has just been locked out.
+	// EscapeWithin bounds the first pause of a lockout, during which the cluster notices the failure and moves the work away.
 	EscapeWithin = 30 * time.Second
 	// PauseAtMost bounds every later pause, which only a move should cause.
 	PauseAtMost = 8 * time.Second
-	// hitWithin is how soon after a lockout begins the last write of the agent's work is seen.
+	// A pause counts as the first of a lockout if it begins within hitWithin of the lockout. A write that was in flight can still
+	// arrive at the sink in that time.
 	hitWithin = 2 * time.Second
-	// blameFades is how long after a lockout its agent may still be named.
-	blameFades = 30 * time.Second
+	// concernFades is how long after a lockout the concerns may still name its agent.
+	concernFades = 30 * time.Second
 )
 
 // ProgressDuringLockouts checks that a healthy agent keeps replicating every row. arrivals has, for each row that is updated
@@ -61,17 +62,17 @@ func between(times []int64, from, to int64) []int64 {
 }
 
 // LockoutsAreNamed checks that the cluster names the agent of every lockout, and no other node.
-func LockoutsAreNamed(lockouts []Lockout, blames []Blame) *Report {
+func LockoutsAreNamed(lockouts []Lockout, concerns []NodeConcern) *Report {
 	r := &Report{Check: "only a broken node is named", Timely: true}
 	for _, l := range lockouts {
 		r.Looked++
-		if !slices.ContainsFunc(blames, func(b Blame) bool { return b.Node == l.Agent && l.Begun < b.At && b.At < l.Mended }) {
+		if !slices.ContainsFunc(concerns, func(b NodeConcern) bool { return b.Node == l.Agent && l.Begun < b.At && b.At < l.Mended }) {
 			r.violateAt(l.Begun, "%s was not named during %s", l.Agent, l.Kind)
 		}
 	}
-	for _, b := range blames {
+	for _, b := range concerns {
 		explains := func(l Lockout) bool {
-			return b.Node == l.Agent && l.Begun < b.At && time.Duration(b.At-l.Mended) < blameFades
+			return b.Node == l.Agent && l.Begun < b.At && time.Duration(b.At-l.Mended) < concernFades
 		}
 		if !slices.ContainsFunc(lockouts, explains) {
 			r.violateAt(b.At, "%s was named although it could reach both databases", b.Node)

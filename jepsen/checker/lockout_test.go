@@ -31,8 +31,8 @@ func TestProgressDuringLockouts(t *testing.T) {
 
 func TestLockoutsAreNamed(t *testing.T) {
 	at := inSeconds(120, 150, 200)
-	require.Zero(t, LockoutsAreNamed(lockoutOfN1(), []Blame{{"n1", at[0]}, {"n1", at[1]}}).Count)
+	require.Zero(t, LockoutsAreNamed(lockoutOfN1(), []NodeConcern{{"n1", at[0]}, {"n1", at[1]}}).Count)
 	require.Equal(t, 1, LockoutsAreNamed(lockoutOfN1(), nil).Count)
-	require.Equal(t, 1, LockoutsAreNamed(lockoutOfN1(), []Blame{{"n1", at[0]}, {"n2", at[0]}}).Count)
-	require.Equal(t, 1, LockoutsAreNamed(lockoutOfN1(), []Blame{{"n1", at[0]}, {"n1", at[2]}}).Count)
+	require.Equal(t, 1, LockoutsAreNamed(lockoutOfN1(), []NodeConcern{{"n1", at[0]}, {"n2", at[0]}}).Count)
+	require.Equal(t, 1, LockoutsAreNamed(lockoutOfN1(), []NodeConcern{{"n1", at[0]}, {"n1", at[2]}}).Count)
 }

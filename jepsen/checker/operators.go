@@ -7,7 +7,8 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Operator is a running or finished operator as the cluster lists it. Ended is 0 while it runs.
+// Operator is a running or finished operator as the cluster lists it. Since and Ended are the log indexes of its admission and
+// its end. Ended is 0 while it runs.
 type Operator struct {
 	ID         uint64 `json:"id"`
 	Kind       string `json:"kind"`
@@ -28,7 +29,7 @@ func OneOperator(ops []*history.Operation, listed []Operator) *Report {
 		byID[o.ID] = o
 	}
 	disjoint(r, byID)
-	var admitted, refused, forgotten int64
+	var admitted, rejected, evicted int64
 	for _, op := range ops {
 		var known bool
 		switch {
@@ -38,23 +39,23 @@ func OneOperator(ops []*history.Operation, listed []Operator) *Report {
 			admitted++
 			known = checkAdmitted(r, op, byID)
 		case op.Answer.Reason == "OPERATOR_EXISTS":
-			refused++
+			rejected++
 			known = checkConflict(r, op, byID)
 		default:
 			continue
 		}
 		r.Looked++
 		if !known {
-			forgotten++
+			evicted++
 		}
 	}
 	r.figure("admissions looked for among the operators", admitted)
-	r.figure("refusals that name the winner", refused)
-	r.figure("operators that the cluster had forgotten", forgotten)
+	r.figure("refusals that name the winner", rejected)
+	r.figure("operators that the cluster had forgotten", evicted)
 	return r
 }
 
-// disjoint checks that the operators of a dispatcher follow each other.
+// disjoint checks that each operator of a dispatcher had ended when the next was admitted.
 func disjoint(r *Report, byID map[uint64]Operator) {
 	byDispatcher := map[uint64][]Operator{}
 	for _, o := range byID {
@@ -97,7 +98,8 @@ func checkConflict(r *Report, op *history.Operation, byID map[uint64]Operator) b
 		return false
 	}
 	at := op.Answer.Index
-	about := o.Dispatcher == op.Spec.Dispatcher || o.Kind == "merge" || op.Spec.Kind == history.Merge // several sources
+	// A merge is listed under only one of its sources.
+	about := o.Dispatcher == op.Spec.Dispatcher || o.Kind == "merge" || op.Spec.Kind == history.Merge
 	if !about || o.Since > at || (o.Ended != 0 && o.Ended < at) {
 		r.violate("request %s for dispatcher %d was rejected at entry %d because of operator %d, which held dispatcher %d from entry %d to %d",
 			op.Request, op.Spec.Dispatcher, at, o.ID, o.Dispatcher, o.Since, o.Ended)
@@ -109,7 +111,7 @@ func checkConflict(r *Report, op *history.Operation, byID map[uint64]Operator) b
 type Race struct {
 	Dispatcher uint64
 	Operations []*history.Operation
-	// LeaderLost: the leader was killed while the operations were open.
+	// LeaderLost is set if the leader was killed while the operations were in flight.
 	LeaderLost bool
 	// Outside is the scheduler's operator if it won the race, else nil. OutsideEpoch is its epoch.
 	Outside      *Operator
@@ -161,6 +163,6 @@ func (race *Race) winner() (operator, epoch uint64, admitted int) {
 }
 
 // namesWinner reports whether a is a rejection that names the winner.
-func namesWinner(a *history.Answer, operator, epoch uint64) bool {
+func namesWinner(a *history.Response, operator, epoch uint64) bool {
 	return a.Outcome == history.Rejected && (a.Operator == operator || (a.Reason == "ALREADY_OWNED" && a.Epoch == epoch))
 }

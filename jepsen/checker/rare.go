@@ -7,15 +7,15 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Rare counts the occurrences of a rare state. A single run may miss it, but a soak must reach it.
+// Rare counts the occurrences of a rare state. A single run may never reach the state, but a soak must.
 type Rare struct {
 	What  string
 	Times int
 }
 
-// RareStates counts the rare states of a run. A sink rejecting a stale owner is not included: leases almost always prevent
-// it, so fence-faults disables the gates to test it.
-func RareStates(ops []*history.Operation, operators []Operator, agents *evidence.Agents, changes []Reign) []Rare {
+// RareStates counts the rare states of a run. It does not count sinks that reject a stale owner. Leases stop almost every stale
+// owner before it reaches the sink, so the workload fence-faults disables the gates to test that case.
+func RareStates(ops []*history.Operation, operators []Operator, agents *evidence.Agents, changes []LeaderChange) []Rare {
 	closed, reopened := 0, 0
 	for _, e := range agents.Edges {
 		switch {
@@ -51,14 +51,14 @@ func RareStates(ops []*history.Operation, operators []Operator, agents *evidence
 
 // repeated counts the deduplicated responses, and those among them whose original response was lost.
 func repeated(ops []*history.Operation) (again, late int) {
-	heard := map[string]bool{}
+	received := map[string]bool{}
 	for _, op := range ops {
-		heard[op.Request] = heard[op.Request] || (op.Answer.Outcome.Acknowledged() && !op.Answer.Replayed)
+		received[op.Request] = received[op.Request] || (op.Answer.Outcome.Acknowledged() && !op.Answer.Replayed)
 	}
 	for _, op := range ops {
 		if op.Answer.Replayed {
 			again++
-			if !heard[op.Request] {
+			if !received[op.Request] {
 				late++
 			}
 		}
@@ -67,7 +67,7 @@ func repeated(ops []*history.Operation) (again, late int) {
 }
 
 // changedUnder counts the leader changes that occurred with a request in flight.
-func changedUnder(ops []*history.Operation, changes []Reign) (n int) {
+func changedUnder(ops []*history.Operation, changes []LeaderChange) (n int) {
 	leader := ""
 	for _, change := range changes {
 		if change.Leader == "" || change.Leader == leader {

@@ -17,26 +17,26 @@ type instant struct {
 // request issued after its return.
 func Reads(ops []*history.Operation) *Report {
 	r := &Report{Check: "reads are linearizable"}
-	var answered, called []instant
+	var returned, called []instant
 	var reads []*history.Operation
 	for _, op := range requestsOf(ops) {
-		answered, called = append(answered, instant{op.Return, op}), append(called, instant{op.Call, op})
+		returned, called = append(returned, instant{op.Return, op}), append(called, instant{op.Call, op})
 	}
 	for _, op := range ops {
 		if op.Spec.Kind.Reads() && !op.Spec.Stale && op.Answer.Outcome.Acknowledged() && op.Answer.Index != 0 {
 			reads = append(reads, op)
-			answered = append(answered, instant{op.Return, op})
+			returned = append(returned, instant{op.Return, op})
 		}
 	}
 	byTime := func(a, b instant) int { return cmp.Compare(a.at, b.at) }
-	slices.SortStableFunc(answered, byTime)
+	slices.SortStableFunc(returned, byTime)
 	slices.SortStableFunc(called, byTime)
-	newest, oldest := newestUntil(answered), oldestFrom(called)
-	var beside int64
+	newest, oldest := newestUntil(returned), oldestFrom(called)
+	var concurrent int64
 	for _, op := range reads {
 		r.Looked++
 		// Compare with the operations that returned before the call, and with those called after the return.
-		before, _ := slices.BinarySearchFunc(answered, op.Call, func(i instant, at int64) int { return cmp.Or(cmp.Compare(i.at, at), 1) })
+		before, _ := slices.BinarySearchFunc(returned, op.Call, func(i instant, at int64) int { return cmp.Or(cmp.Compare(i.at, at), 1) })
 		if w := newest[before]; w != nil && w.Answer.Index > op.Answer.Index {
 			r.violateAt(op.Return, "%s read from %v at %d and saw entry %d, although %s had seen entry %d at %d",
 				op.Client, op.Tries, op.Call, op.Answer.Index, w.Client, w.Answer.Index, w.Return)
@@ -47,10 +47,10 @@ func Reads(ops []*history.Operation) *Report {
 				op.Client, op.Answer.Index, op.Return, w.Request, w.Answer.Index, w.Call)
 		}
 		if first, _ := slices.BinarySearchFunc(called, op.Call, func(i instant, at int64) int { return cmp.Compare(i.at, at) }); after > first {
-			beside++
+			concurrent++
 		}
 	}
-	r.figure("reads during which something was asked for", beside)
+	r.figure("reads during which something was asked for", concurrent)
 	return r
 }
 

@@ -4,7 +4,7 @@ import "fmt"
 
 // Report is the result of one checker.
 type Report struct {
-	// Check is the check's name.
+	// Check is the check's name. Reports with the same name are merged.
 	Check string `json:"check"`
 	// Looked is the number of items examined.
 	Looked int `json:"looked"`
@@ -16,8 +16,8 @@ type Report struct {
 	// Figures are named measurements.
 	Figures map[string]int64 `json:"figures,omitempty"`
 	// Spreads are named histograms.
-	Spreads map[string]Spread `json:"spreads,omitempty"`
-	// Timely marks a timing check, which an overloaded machine can fail.
+	Spreads map[string]Histogram `json:"spreads,omitempty"`
+	// Timely is set if the check's violations are only missed deadlines, which an overloaded machine can cause.
 	Timely bool `json:"timely,omitempty"`
 }
 

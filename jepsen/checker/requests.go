@@ -14,7 +14,7 @@ func RealTime(ops []*history.Operation) *Report {
 	r := &Report{Check: "log order is real-time order"}
 	decided := requestsOf(ops)
 	slices.SortFunc(decided, func(a, b *history.Operation) int { return cmp.Compare(a.Answer.Index, b.Answer.Index) })
-	var latest *history.Operation // the latest call of a smaller index
+	var latest *history.Operation // of the operations with a lower index, the one that was called last
 	for i := 0; i < len(decided); {
 		end := i
 		for end < len(decided) && decided[end].Answer.Index == decided[i].Answer.Index {
@@ -99,6 +99,7 @@ func UniqueEffects(ops []*history.Operation) *Report {
 	return r
 }
 
+// claimNumber records that a request was given an operator id or an epoch, and reports a number that is missing or taken.
 func claimNumber(r *Report, taken map[uint64]string, what string, number uint64, request string) {
 	if number == 0 {
 		r.violate("request %s was admitted without %s", request, what)
@@ -112,7 +113,7 @@ func claimNumber(r *Report, taken map[uint64]string, what string, number uint64,
 
 // Replays checks the responses to requests resent after the run. An acknowledged verdict must be unchanged and marked as
 // replayed. A request reported as not proposed must have no earlier verdict. An unknown outcome may resolve either way.
-func Replays(ops []*history.Operation, again map[string]history.Answer) *Report {
+func Replays(ops []*history.Operation, again map[string]history.Response) *Report {
 	r := &Report{Check: "acknowledged verdicts are durable"}
 	verdicts := map[string]*history.Operation{}
 	sent := map[string]bool{}
@@ -125,33 +126,34 @@ func Replays(ops []*history.Operation, again map[string]history.Answer) *Report 
 		}
 		sent[op.Request] = sent[op.Request] || op.MayLinger || op.Answer.Outcome == history.Unknown
 	}
-	var carriedOut, not, notProposed int64
+	var applied, notApplied, notProposed int64
 	for _, request := range slices.Sorted(maps.Keys(sent)) {
-		answer, asked := again[request]
-		if !asked || !answer.Outcome.Acknowledged() {
-			r.violate("request %s could not be resent: %s %s", request, answer.Brief(), answer.Message)
+		response, resent := again[request]
+		if !resent || !response.Outcome.Acknowledged() {
+			r.violate("request %s could not be resent: %s %s", request, response.Brief(), response.Message)
 			continue
 		}
 		r.Looked++
 		op, acknowledged := verdicts[request]
 		switch {
-		case acknowledged && !op.Answer.SameVerdict(&answer):
-			r.violate("request %s (%s by %s) returned %s, and after the run %s", request, op.Spec.Kind, op.Client, op.Answer.Brief(), answer.Brief())
-		case acknowledged && !answer.Replayed:
+		case acknowledged && !op.Answer.SameVerdict(&response):
+			r.violate("request %s (%s by %s) returned %s, and after the run %s",
+				request, op.Spec.Kind, op.Client, op.Answer.Brief(), response.Brief())
+		case acknowledged && !response.Replayed:
 			r.violate("request %s returned %s, and after the run it was applied again", request, op.Answer.Brief())
 		case acknowledged:
-		case answer.Replayed && !sent[request]:
-			r.violate("request %s was reported as not proposed, but has a verdict: %s", request, answer.Brief())
-		case answer.Replayed:
-			carriedOut++
+		case response.Replayed && !sent[request]:
+			r.violate("request %s was reported as not proposed, but has a verdict: %s", request, response.Brief())
+		case response.Replayed:
+			applied++
 		case sent[request]:
-			not++
+			notApplied++
 		default:
 			notProposed++
 		}
 	}
-	r.figure("unknown outcomes that were carried out", carriedOut)
-	r.figure("unknown outcomes that were not", not)
+	r.figure("unknown outcomes that were carried out", applied)
+	r.figure("unknown outcomes that were not", notApplied)
 	r.figure("not proposed, and indeed not", notProposed)
 	return r
 }

@@ -15,7 +15,7 @@ func TestHistoriesAreCheckedAcrossRestores(t *testing.T) {
 	ok := func(request string, at int64, index, operator uint64) *history.Operation {
 		return &history.Operation{
 			Request: request, Call: at, Return: at + 1, Spec: history.Spec{Kind: history.Move},
-			Answer: history.Answer{Outcome: history.OK, Index: index, Operator: operator},
+			Answer: history.Response{Outcome: history.OK, Index: index, Operator: operator},
 		}
 	}
 	tooOld := func(request string) *history.Operation {

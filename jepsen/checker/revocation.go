@@ -6,8 +6,8 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// Loss is a placement that has ended.
-type Loss struct {
+// EndedPlacement is a placement that the cluster has ended.
+type EndedPlacement struct {
 	Dispatcher uint64
 	Epoch      evidence.Epoch
 	// Ended is when the ending entry was first observed as applied, an upper bound on the actual time.
@@ -15,9 +15,9 @@ type Loss struct {
 	Reason string
 }
 
-// Surrenders checks that no write was permitted after its placement ended, even if no successor had started. With a faster
-// successor such a write would overlap.
-func Surrenders(agents *evidence.Agents, losses []Loss) *Report {
+// Revocations checks that no write was permitted after its placement had ended. [Gates] finds such a write only if a successor
+// had already started. This check also finds it when the successor happened to be slow.
+func Revocations(agents *evidence.Agents, ended []EndedPlacement) *Report {
 	r := &Report{Check: "no write follows the end of its placement"}
 	type placement struct {
 		dispatcher uint64
@@ -30,7 +30,7 @@ func Surrenders(agents *evidence.Agents, losses []Loss) *Report {
 			newest[at] = c
 		}
 	}
-	for _, l := range losses {
+	for _, l := range ended {
 		c := newest[placement{l.Dispatcher, l.Epoch}]
 		if c == nil || c.Allowed == 0 || l.Ended == 0 {
 			continue

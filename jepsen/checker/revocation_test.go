@@ -16,7 +16,7 @@ func TestAWriteAfterRevocationIsAViolation(t *testing.T) {
 		{Dispatcher: 8, Epoch: 4, Node: "n1"}, // never permitted to write
 	}}
 	for ended, violations := range map[int64]int{99: 1, 100: 0, 0: 0} {
-		r := checker.Surrenders(agents, []checker.Loss{
+		r := checker.Revocations(agents, []checker.EndedPlacement{
 			{Dispatcher: 7, Epoch: 3, Ended: ended, Reason: "NODE_EXPIRED"},
 			{Dispatcher: 8, Epoch: 4, Ended: 1},
 			{Dispatcher: 7, Epoch: 5, Ended: 1},

@@ -54,10 +54,12 @@ func SinkOrder(sink string, entries []evidence.Entry) *Report {
 		}
 		*mine = written{e.Span, e.Epoch, e.Claim, e.TS, e.Stage, e.At, e.Session}
 	}
-	spread(r, "gap ns between owners at the sink", gaps)
+	recordDistribution(r, "gap ns between owners at the sink", gaps)
 	return r
 }
 
+// afterOther checks entry e against w, the latest entry of a span that overlaps it. If e is the first write of a newer owner,
+// it appends the time between the two to gaps.
 func afterOther(r *Report, sink string, w *written, e *evidence.Entry, gaps []int64) []int64 {
 	switch {
 	case e.Epoch < w.epoch || (e.Epoch == w.epoch && e.Claim < w.claim):
@@ -99,9 +101,9 @@ func Delivery(sink string, entries []evidence.Entry, want *changelog.Replica) *R
 	return r
 }
 
-// Arrival checks at-least-once delivery. A merged dispatcher resumes from its slowest source and redelivers changes of the
+// AtLeastOnceDelivery checks at-least-once delivery. A merged dispatcher resumes from its slowest source and redelivers changes of the
 // others. Such duplicates are only counted.
-func Arrival(sink string, entries []evidence.Entry, want *changelog.Replica) *Report {
+func AtLeastOnceDelivery(sink string, entries []evidence.Entry, want *changelog.Replica) *Report {
 	r := &Report{Check: "each change is delivered at least once"}
 	got := map[string]int64{}
 	for i := range entries {

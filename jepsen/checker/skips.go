@@ -12,24 +12,27 @@ const stageSyncPoint = 3
 // syncPointKey returns the name of a sync point in the agents' ledgers.
 func syncPointKey(ts uint64) string { return strconv.FormatUint(ts, 10) }
 
-// excusedSkips returns the sync points that were skipped with good cause, by syncPointKey. A change log has no copies, so the
-// first of a series must have been waiting for an earlier schema change that was still unwritten.
-func excusedSkips(r *Report, feed string, events []Event, written map[position]bool, log *EventLog) map[string]bool {
-	excused := map[string]bool{}
-	for _, e := range slices.SortedFunc(slices.Values(events), func(a, b Event) int { return cmp.Compare(a.TS, b.TS) }) {
+// justifiedSkips returns the sync points that the leader was right to skip, by syncPointKey.
+//
+// The leader may skip a sync point that waits for a table copy or for an earlier schema change. A changefeed that reads a
+// change log copies nothing. So a skip is justified only if an earlier schema change was still unwritten, or if the previous
+// sync point was skipped with justification.
+func justifiedSkips(r *Report, feed string, barriers []Barrier, written map[position]bool, log *ExpectedBarriers) map[string]bool {
+	justified := map[string]bool{}
+	for _, e := range slices.SortedFunc(slices.Values(barriers), func(a, b Barrier) int { return cmp.Compare(a.TS, b.TS) }) {
 		if e.Result != "skipped" {
 			continue
 		}
 		if written[position{e.TS, stageSyncPoint}] {
 			r.violate("%s: the sync point at %d was skipped, but is recorded at the sink", feed, e.TS)
 		}
-		heldUp := slices.ContainsFunc(events, func(change Event) bool {
+		heldUp := slices.ContainsFunc(barriers, func(change Barrier) bool {
 			return change.Statement != "" && change.TS <= e.TS && change.Opened < e.Written && e.Written < change.Written
 		})
-		if heldUp || excused[syncPointKey(e.TS-log.Every)] {
-			excused[syncPointKey(e.TS)] = true
+		if heldUp || justified[syncPointKey(e.TS-log.Every)] {
+			justified[syncPointKey(e.TS)] = true
 		}
 	}
-	r.figure("sync points that were skipped", int64(len(excused)))
-	return excused
+	r.figure("sync points that were skipped", int64(len(justified)))
+	return justified
 }

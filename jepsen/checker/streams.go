@@ -26,9 +26,14 @@ type Change struct {
 	Digest uint64 `json:"digest,omitempty"`
 }
 
-// Streams checks the segments of Watch streams. Each must be in log order without repeats, and have every expected change
-// of its entries. Any other change must leave the object in its last expected state. Segments must also agree with each
-// other on every entry that they share, which covers the objects and fields that are not predicted.
+// Streams checks the segments that watchers received from Watch streams. expected lists the changes that the workload can
+// predict.
+//
+//   - A segment is in log order, without repeats.
+//   - It has every expected change of the entries that it covers.
+//   - Any other change in it leaves the object in its last expected state.
+//   - Two segments have identical messages for the entries that both cover. This also checks the objects and fields that the
+//     workload cannot predict.
 func Streams(segments []Segment, expected []Change) *Report {
 	r := &Report{Check: "watch streams miss and repeat no change"}
 	byObject := map[string][]Change{}
@@ -44,7 +49,7 @@ func Streams(segments []Segment, expected []Change) *Report {
 			continue
 		}
 		compared += s.complete(r, expected)
-		s.truthful(r, byObject)
+		s.noInventedChange(r, byObject)
 		for j := range segments[:i] {
 			s.agrees(r, &segments[j])
 		}
@@ -60,6 +65,7 @@ type changeKey struct {
 	object string
 }
 
+// ordered checks that the changes are in log order, within the segment's range, and without repeats.
 func (s *Segment) ordered(r *Report) bool {
 	seen, last := map[changeKey]bool{}, s.After+1
 	for _, c := range s.Changes {
@@ -87,7 +93,7 @@ func within(changes []Change, after, through uint64) []Change {
 	return changes[from:max(from, first(through+1))]
 }
 
-// complete returns the number of expected changes in the segment's range.
+// complete checks that the segment has every expected change in its range, and returns their number.
 func (s *Segment) complete(r *Report, expected []Change) int {
 	states := map[changeKey]string{}
 	for _, c := range s.Changes {
@@ -104,7 +110,8 @@ func (s *Segment) complete(r *Report, expected []Change) int {
 	return len(expected)
 }
 
-func (s *Segment) truthful(r *Report, byObject map[string][]Change) {
+// noInventedChange checks that a change which was not expected leaves its object in the last expected state.
+func (s *Segment) noInventedChange(r *Report, byObject map[string][]Change) {
 	for _, c := range s.Changes {
 		past := within(byObject[c.Object], 0, c.Index)
 		if c.State != "" && (len(past) == 0 || (past[len(past)-1].Index < c.Index && past[len(past)-1].State != c.State)) {
@@ -113,6 +120,7 @@ func (s *Segment) truthful(r *Report, byObject map[string][]Change) {
 	}
 }
 
+// agrees checks that two segments have the same messages for the entries that both cover.
 func (s *Segment) agrees(r *Report, other *Segment) {
 	after, through := max(s.After, other.After), min(s.Through, other.Through)
 	mine, theirs := within(s.Changes, after, through), within(other.Changes, after, through)

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// Sighting is a watcher's observation of an ended placement. Seq is a cluster-wide sequence number.
-type Sighting struct {
+// WatchObservation records that a watcher saw the end of a placement. Index is the log index of the state that it read, and Seq
+// is the cluster-wide sequence number of the history record.
+type WatchObservation struct {
 	Watcher    string `json:"watcher"`
 	At         int64  `json:"at"`
 	Index      uint64 `json:"index"`
@@ -20,28 +21,28 @@ type Sighting struct {
 }
 
 // sameChange reports whether both observations describe the same placement.
-func (s *Sighting) sameChange(o *Sighting) bool {
-	return s.Seq == o.Seq && s.Epoch == o.Epoch && s.Node == o.Node && s.Ended == o.Ended && s.Reason == o.Reason
+func (w *WatchObservation) sameChange(o *WatchObservation) bool {
+	return w.Seq == o.Seq && w.Epoch == o.Epoch && w.Node == o.Node && w.Ended == o.Ended && w.Reason == o.Reason
 }
 
 // Watches checks that every watcher saw each ownership change in the cluster's final history exactly once and in order.
-func Watches(seen, truth []Sighting) *Report {
+func Watches(seen, final []WatchObservation) *Report {
 	r := &Report{Check: "every watcher sees every change, once and in order"}
 	type follower struct {
 		watcher    string
 		dispatcher uint64
 	}
-	want := map[uint64][]Sighting{}
-	for _, s := range truth {
+	want := map[uint64][]WatchObservation{}
+	for _, s := range final {
 		want[s.Dispatcher] = append(want[s.Dispatcher], s)
 	}
-	got := map[follower][]Sighting{}
+	got := map[follower][]WatchObservation{}
 	for _, s := range seen {
 		at := follower{s.Watcher, s.Dispatcher}
 		got[at] = append(got[at], s)
 	}
 	watchers := map[string]bool{}
-	late := Spread{}
+	late := Histogram{}
 	first := map[uint64]int64{}
 	for _, s := range seen {
 		watchers[s.Watcher] = true
@@ -54,19 +55,19 @@ func Watches(seen, truth []Sighting) *Report {
 	}
 	for _, watcher := range slices.Sorted(maps.Keys(watchers)) {
 		for d, changes := range want {
-			slices.SortFunc(changes, func(a, b Sighting) int { return cmp.Compare(a.Seq, b.Seq) })
+			slices.SortFunc(changes, func(a, b WatchObservation) int { return cmp.Compare(a.Seq, b.Seq) })
 			r.Looked += len(changes)
 			compareWatch(r, watcher, d, got[follower{watcher, d}], changes)
 		}
 	}
-	r.Spreads = map[string]Spread{"seen after the first watcher ns": late}
+	r.Spreads = map[string]Histogram{"seen after the first watcher ns": late}
 	r.figure("watchers", int64(len(watchers)))
-	r.figure("changes of owner", int64(len(truth)))
+	r.figure("changes of owner", int64(len(final)))
 	return r
 }
 
 // compareWatch reports the first difference between a watcher's observations and a dispatcher's history.
-func compareWatch(r *Report, watcher string, d uint64, got, want []Sighting) {
+func compareWatch(r *Report, watcher string, d uint64, got, want []WatchObservation) {
 	for i := range max(len(got), len(want)) {
 		switch {
 		case i >= len(got):

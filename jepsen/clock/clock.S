@@ -1,6 +1,6 @@
-// What takes the place of __vdso_clock_gettime(id, timespec) in one process. Ids 0 (wall clock) and 1 (monotonic) become
+// This code replaces __vdso_clock_gettime(id, timespec) in one process. Ids 0 (wall clock) and 1 (monotonic) become
 //   virtual = virtual_base + ((real - real_base) * rate >> 32)
-// with the parameters of the block that the selector names; every other clock stays true.
+// with the parameters of the block that the selector points to. Other clocks are unchanged.
 // clock.bin is the result of
 //   gcc -c -nostdlib clock.S -o /tmp/clock.o && objcopy -O binary -j .text /tmp/clock.o clock.bin
 // No label may be global: a relocation would stay unresolved, and the process would crash.
@@ -17,7 +17,7 @@ start:
 	add 8(%rsi), %rax            // real time in nanoseconds
 	lea selector(%rip), %rcx
 	mov (%rcx), %rdx
-	lea 8(%rcx, %rdx), %rcx      // the block in force
+	lea 8(%rcx, %rdx), %rcx      // the current block
 	mov %edi, %edx
 	shl $4, %edx
 	lea (%rcx, %rdx), %r11       // its bases for this clock

@@ -19,6 +19,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// The clocks are changed by overwriting the function __vdso_clock_gettime in the process's memory with the code of clock.S.
+// That code makes the real system call, and converts the result with an offset and a rate that are stored behind it.
+//
+// A thread must never run half-written code or read half-written parameters. [Clock.Set] therefore stops the process at a
+// moment when no thread is inside the vDSO. The parameters exist twice: a change fills the unused block, and then points the
+// selector to it.
+
 //go:embed clock.bin
 var code []byte
 
@@ -108,6 +115,8 @@ func (c *Clock) Set(offset time.Duration, rate float64) error {
 	return errors.Join(err, syscall.Kill(c.pid, syscall.SIGCONT))
 }
 
+// write installs the patch if necessary, and sets its parameters. The monotonic clock continues from the value that the process
+// reads now, so that a change of rate never makes it jump.
 func (c *Clock) write(mem *os.File, offset time.Duration, rate float64) error {
 	now := [2]int64{read(unix.CLOCK_REALTIME), read(unix.CLOCK_MONOTONIC)}
 	data := int64(c.at) + int64(len(code)) - dataSize
@@ -149,8 +158,8 @@ func virtual(block []byte, clock int, now int64) int64 {
 
 // halt stops the process at a moment when none of its threads is reading a clock.
 func (c *Clock) halt() error {
-	const patience = 2 * time.Second
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	const timeout = 2 * time.Second
+	for end := time.Now().Add(timeout); time.Now().Before(end); {
 		if err := syscall.Kill(c.pid, syscall.SIGSTOP); err != nil {
 			return fmt.Errorf("stop process %d: %w", c.pid, err)
 		}
@@ -165,7 +174,7 @@ func (c *Clock) halt() error {
 		}
 		time.Sleep(time.Millisecond)
 	}
-	return fmt.Errorf("process %d could not be paused outside the vDSO within %v", c.pid, patience)
+	return fmt.Errorf("process %d could not be paused outside the vDSO within %v", c.pid, timeout)
 }
 
 // stopped reports whether every thread has stopped.
@@ -204,7 +213,7 @@ func (c *Clock) threads(file string, holds func(text string) bool) bool {
 func read(id int32) int64 {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(id, &ts); err != nil {
-		panic("read a clock: " + err.Error()) // the kernel has both
+		panic("read a clock: " + err.Error()) // Linux always has the two clocks that this package reads
 	}
 	return ts.Nano()
 }

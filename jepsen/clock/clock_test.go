@@ -37,12 +37,12 @@ func TestAClockJumpsAndRunsFast(t *testing.T) {
 	out, err := watch.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, watch.Start())
-	answers := bufio.NewReader(out)
+	responses := bufio.NewReader(out)
 	ask := func() (off, mono time.Duration) {
 		_, err := fmt.Fprintln(in)
 		require.NoError(t, err)
 		var wall, since int64
-		_, err = fmt.Fscan(answers, &wall, &since)
+		_, err = fmt.Fscan(responses, &wall, &since)
 		require.NoError(t, err)
 		return time.Duration(wall - time.Now().UnixNano()), time.Duration(since)
 	}
@@ -65,9 +65,9 @@ func TestAClockJumpsAndRunsFast(t *testing.T) {
 	require.Greater(t, after-before, 40*least)
 
 	require.NoError(t, c.Set(0, 1))
-	off, mended := ask()
+	off, healed := ask()
 	require.InDelta(t, 0, off, float64(time.Second))
-	require.GreaterOrEqual(t, mended, after)
+	require.GreaterOrEqual(t, healed, after)
 	require.NoError(t, in.Close())
 	require.NoError(t, watch.Wait())
 }

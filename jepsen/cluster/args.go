@@ -29,7 +29,7 @@ func (c *Cluster) serverArgs(name string, me address, peers ...address) []string
 	return c.common(name, args)
 }
 
-// agentArgs is the command line of an agent. Without servers, it gets their advertised addresses.
+// agentArgs returns the command line of an agent. If servers is nil, the agent is given the servers' advertised addresses.
 func (c *Cluster) agentArgs(name string, servers []string) []string {
 	if servers == nil {
 		for _, a := range c.members() {
@@ -44,7 +44,7 @@ func (c *Cluster) agentArgs(name string, servers []string) []string {
 		args = append(args, "--ledger", c.Ledger(name))
 	}
 	if c.config.LogLevel == "" {
-		args = append(args, "--log-level", "debug") // faults are timed by the lease renewals in the log
+		args = append(args, "--log-level", "debug") // some faults are timed by lease renewals, which only this level logs
 	}
 	if c.config.Supervise {
 		args = append(args, "--supervise")

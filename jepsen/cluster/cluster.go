@@ -25,7 +25,7 @@ type Config struct {
 	Binary string
 	// Servers and Agents are process counts.
 	Servers, Agents int
-	// SnapshotThreshold, SnapshotInterval and TrailingLogs tune the servers' snapshots; zero: the program's defaults.
+	// SnapshotThreshold, SnapshotInterval and TrailingLogs tune the servers' snapshots. Zero selects the binary's default.
 	SnapshotThreshold int
 	SnapshotInterval  time.Duration
 	TrailingLogs      int
@@ -37,7 +37,7 @@ type Config struct {
 	LogLevel string
 	// PipeOutput passes the processes' output through the harness, for [Process.BlockOutput].
 	PipeOutput bool
-	// Profile is the timing of servers and agents; empty: the program's default.
+	// Profile names the timing profile of servers and agents. If it is empty, they use the binary's default.
 	Profile string
 	// Cuttable routes agent connections through a proxy that can partition individual agents.
 	Cuttable bool
@@ -49,7 +49,7 @@ type Config struct {
 	Env []string
 	// Spares is the number of additional server machines, which run only after [Cluster.PrepareJoin].
 	Spares int
-	// ServerBinary is what the servers start with; empty: Binary.
+	// ServerBinary is the binary that the servers start with. It defaults to Binary.
 	ServerBinary string
 	// TLS turns on mutual TLS. Agents may then use only the files in Dir and the databases on AllowHost.
 	TLS       bool
@@ -104,8 +104,9 @@ type Cluster struct {
 // address holds a server's listen and advertised addresses.
 type address struct {
 	id, raft, grpc, advertised string
-	// former are earlier values of grpc.
+	// former lists the earlier values of grpc, which Resolve still accepts.
 	former []string
+	// hidden makes Resolve fail for the server.
 	hidden bool
 }
 
@@ -212,7 +213,7 @@ const (
 	frontPort = 7303
 )
 
-// machines are the servers' addresses.
+// machines returns the IP address of each server and spare.
 func (c *Config) machines() ([]string, error) {
 	var list []string
 	if c.Hosts != nil {
@@ -317,7 +318,7 @@ func stopAll(group []*Process, timeout time.Duration) []string {
 	var wait sync.WaitGroup
 	for _, p := range group {
 		wait.Go(func() {
-			if p.Runs() && !p.Stop(timeout) {
+			if p.Running() && !p.Stop(timeout) {
 				mu.Lock()
 				defer mu.Unlock()
 				late = append(late, p.Name)
@@ -332,10 +333,10 @@ func stopAll(group []*Process, timeout time.Duration) []string {
 func (c *Cluster) Crashed() []string {
 	var list []string
 	for _, p := range c.WithSpares() {
-		for _, life := range p.Lives() {
-			if life.Gone != 0 && life.Signalled == 0 && !life.Excused {
-				list = append(list, fmt.Sprintf("%s (pid %d) exited unexpectedly: %s; see %s", p.Name, life.PID, life.Status, p.LogFile))
-				break // a crash loop would bury every other finding
+		for _, incarnation := range p.Incarnations() {
+			if incarnation.Gone != 0 && incarnation.Signalled == 0 && !incarnation.Excused {
+				list = append(list, fmt.Sprintf("%s (pid %d) exited unexpectedly: %s; see %s", p.Name, incarnation.PID, incarnation.Status, p.LogFile))
+				break // one report per process is enough, and a crash loop would produce hundreds
 			}
 		}
 	}

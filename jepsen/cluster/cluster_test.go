@@ -15,10 +15,10 @@ import (
 	"go.uber.org/goleak"
 )
 
-const childFolder = "JEPSEN_TEST_CHILD_FOLDER"
+const childDir = "JEPSEN_TEST_CHILD_FOLDER"
 
 func TestMain(m *testing.M) {
-	if dir := os.Getenv(childFolder); dir != "" {
+	if dir := os.Getenv(childDir); dir != "" {
 		beHarness(dir)
 	}
 	goleak.VerifyTestMain(m)
@@ -31,7 +31,7 @@ func beHarness(dir string) {
 		fmt.Println(err)
 		os.Exit(1)
 	}
-	fmt.Println(p.Lives()[0].PID)
+	fmt.Println(p.Incarnations()[0].PID)
 	select {}
 }
 
@@ -48,34 +48,34 @@ func TestAProcessRecordsItsIncarnations(t *testing.T) {
 	p := sleeper(t.TempDir(), s)
 	require.NoError(t, p.Start())
 	require.ErrorIs(t, p.Start(), ErrRunning)
-	life, err := p.Kill()
+	incarnation, err := p.Kill()
 	require.NoError(t, err)
-	require.NotZero(t, life.Signalled)
-	require.GreaterOrEqual(t, life.Gone, life.Signalled)
-	require.Contains(t, life.Status, "killed")
-	require.False(t, p.Runs())
+	require.NotZero(t, incarnation.Signalled)
+	require.GreaterOrEqual(t, incarnation.Gone, incarnation.Signalled)
+	require.Contains(t, incarnation.Status, "killed")
+	require.False(t, p.Running())
 	_, err = p.Kill()
 	require.Error(t, err)
 
 	require.NoError(t, p.Start())
 	require.True(t, p.Stop(10*time.Second))
-	require.Len(t, p.Lives(), 2)
+	require.Len(t, p.Incarnations(), 2)
 	c := &Cluster{Agents: []*Process{p}}
 	require.Empty(t, c.Crashed(), "the harness terminated both incarnations")
 
 	p.binary, p.args = "/bin/false", nil
 	require.NoError(t, p.Start())
-	require.Eventually(t, func() bool { return !p.Runs() }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !p.Running() }, 10*time.Second, time.Millisecond)
 	require.Len(t, c.Crashed(), 1)
 }
 
-func TestAnUnpluggedProcessCannotStart(t *testing.T) {
+func TestForbidStartKeepsAProcessDown(t *testing.T) {
 	s := newStarter()
 	defer s.close()
 	p := sleeper(t.TempDir(), s)
-	p.Unplug()
-	require.ErrorIs(t, p.Start(), errNoPower)
-	p.Plug()
+	p.ForbidStart()
+	require.ErrorIs(t, p.Start(), errStartForbidden)
+	p.AllowStart()
 	require.NoError(t, p.Start())
 	require.True(t, p.Stop(10*time.Second))
 }
@@ -84,7 +84,7 @@ func TestChildrenDieWithAKilledHarness(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	harness := exec.CommandContext(t.Context(), self, "-test.run=^$")
-	harness.Env = append(os.Environ(), childFolder+"="+t.TempDir())
+	harness.Env = append(os.Environ(), childDir+"="+t.TempDir())
 	out, err := harness.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, harness.Start())

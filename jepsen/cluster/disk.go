@@ -16,8 +16,8 @@ import (
 
 // diskScript mounts a file system in a process's private mount namespace. Write barriers are off, so that load on the host's
 // disk does not stall writes. It retries because a frozen disk cannot be mounted.
-const diskScript = `disk=$1 folder=$2; shift 2; mkdir -p "$folder" || exit 1
-for try in $(seq 200); do mount -o barrier=0 "$disk" "$folder" && exec "$@"; sleep 0.1; done; exit 1`
+const diskScript = `disk=$1 dir=$2; shift 2; mkdir -p "$dir" || exit 1
+for try in $(seq 200); do mount -o barrier=0 "$disk" "$dir" && exec "$@"; sleep 0.1; done; exit 1`
 
 // CanMount reports whether processes can have private file systems, which requires root and loop devices.
 func CanMount(ctx context.Context, dir string) bool {
@@ -49,7 +49,7 @@ func makeDisk(ctx context.Context, path string) (*disk, error) {
 		return nil, fmt.Errorf("make disk: %w", err)
 	}
 	defer file.Close()     //nolint:errcheck // the loop device keeps a reference
-	const size = 512 << 20 // it is sparse
+	const size = 512 << 20 // the file is sparse, so this costs no space
 	if err := file.Truncate(size); err != nil {
 		return nil, fmt.Errorf("make disk: %w", err)
 	}

@@ -22,8 +22,8 @@ const (
 	AgentRole  Role = "agent"
 )
 
-// Life is one incarnation of a process, from start to exit.
-type Life struct {
+// Incarnation is one run of a process, from its start to its exit. Times are CLOCK_BOOTTIME in nanoseconds.
+type Incarnation struct {
 	Process string `json:"process"`
 	PID     int    `json:"pid"`
 	Started int64  `json:"started"`
@@ -34,21 +34,22 @@ type Life struct {
 	Status string `json:"status,omitempty"`
 	// Frozen is when the process was paused, or 0 if it is not paused.
 	Frozen int64 `json:"frozen,omitempty"`
-	// Excused marks an expected exit that the harness did not cause.
+	// Excused is set if the process exited by itself, and a fault or a procedure explains the exit.
 	Excused bool `json:"excused,omitempty"`
 }
 
-// StatusRemoved is the [Life.Status] of a server that is no longer a member. Only a removal explains it.
+// StatusRemoved is the [Incarnation.Status] of a server that is no longer a member. Only a removal explains it.
 const StatusRemoved = "exit status 77"
 
-// StatusDamaged is the [Life.Status] of a server with a damaged data directory, and StatusDiverged that of a server whose
+// StatusDamaged is the [Incarnation.Status] of a server with a damaged data directory, and StatusDiverged that of a server whose
 // state differs from the majority's.
 const (
 	StatusDamaged  = "exit status 78"
 	StatusDiverged = "exit status 79"
 )
 
-// FailStop reports whether a [Life.Status] is an exit code by which Weir stops on purpose, for example on a stalled disk.
+// FailStop reports whether an [Incarnation.Status] is an exit code by which Weir stops on purpose, for example on a stalled
+// disk.
 func FailStop(status string) bool {
 	const firstCode = 70
 	var code int
@@ -72,31 +73,32 @@ type Process struct {
 	// on runs start in the process's network namespace. If nil, the harness's namespace is used.
 	on func(start func() error) error
 
-	mu     sync.Mutex
-	cmd    *exec.Cmd
-	gone   chan struct{}
-	lives  []Life
-	output *outputPipe // of the latest incarnation; nil unless piped
-	// unplugged makes Start fail.
-	unplugged bool
+	mu           sync.Mutex
+	cmd          *exec.Cmd
+	gone         chan struct{}
+	incarnations []Incarnation
+	output       *outputPipe // of the latest incarnation; nil unless piped
+	// startForbidden makes Start fail.
+	startForbidden bool
 }
 
 // ErrRunning is returned by Start for a process that is already running.
 var ErrRunning = errors.New("already running")
 
-// errNoPower is returned by Start after Unplug.
-var errNoPower = errors.New("powered off")
+// errStartForbidden is returned by Start after ForbidStart.
+var errStartForbidden = errors.New("a fault keeps it down")
 
-// Unplug makes Start fail until Plug is called.
-func (p *Process) Unplug() { p.power(false) }
+// ForbidStart makes Start fail until AllowStart is called. The harness restarts processes that exit, and a fault uses this to
+// keep its target down.
+func (p *Process) ForbidStart() { p.setStartAllowed(false) }
 
-// Plug undoes Unplug.
-func (p *Process) Plug() { p.power(true) }
+// AllowStart undoes ForbidStart.
+func (p *Process) AllowStart() { p.setStartAllowed(true) }
 
-func (p *Process) power(on bool) {
+func (p *Process) setStartAllowed(on bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unplugged = !on
+	p.startForbidden = !on
 }
 
 // Binary returns the program that the next start runs.
@@ -126,8 +128,8 @@ func (p *Process) Start() error {
 	if p.cmd != nil {
 		return fmt.Errorf("start %s: %w", p.Name, ErrRunning)
 	}
-	if p.unplugged {
-		return fmt.Errorf("start %s: %w", p.Name, errNoPower)
+	if p.startForbidden {
+		return fmt.Errorf("start %s: %w", p.Name, errStartForbidden)
 	}
 	out, err := os.OpenFile(p.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600) //nolint:gosec // the harness names its own files
 	if err != nil {
@@ -154,7 +156,7 @@ func (p *Process) Start() error {
 		return fmt.Errorf("start %s: %w", p.Name, err)
 	}
 	p.cmd, p.gone = cmd, make(chan struct{})
-	p.lives = append(p.lives, Life{Process: p.Name, PID: cmd.Process.Pid, Started: history.Now()})
+	p.incarnations = append(p.incarnations, Incarnation{Process: p.Name, PID: cmd.Process.Pid, Started: history.Now()})
 	go p.reap(cmd, p.gone)
 	return nil
 }
@@ -163,10 +165,10 @@ func (p *Process) reap(cmd *exec.Cmd, gone chan struct{}) {
 	err := cmd.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	life := &p.lives[len(p.lives)-1]
-	life.Gone, life.Status = history.Now(), "exit status 0"
+	incarnation := &p.incarnations[len(p.incarnations)-1]
+	incarnation.Gone, incarnation.Status = history.Now(), "exit status 0"
 	if err != nil {
-		life.Status = err.Error()
+		incarnation.Status = err.Error()
 	}
 	p.cmd = nil
 	close(gone)
@@ -179,9 +181,9 @@ func (p *Process) signal(s syscall.Signal) (<-chan struct{}, error) {
 	if p.cmd == nil {
 		return nil, fmt.Errorf("signal %s: not running", p.Name)
 	}
-	life := &p.lives[len(p.lives)-1]
-	if life.Signalled == 0 {
-		life.Signalled = history.Now()
+	incarnation := &p.incarnations[len(p.incarnations)-1]
+	if incarnation.Signalled == 0 {
+		incarnation.Signalled = history.Now()
 	}
 	if err := p.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return nil, fmt.Errorf("signal %s: %w", p.Name, err)
@@ -189,11 +191,11 @@ func (p *Process) signal(s syscall.Signal) (<-chan struct{}, error) {
 	return p.gone, nil
 }
 
-// Excuse marks the latest exit as expected.
-func (p *Process) Excuse() {
+// MarkExitExpected marks the latest exit as expected.
+func (p *Process) MarkExitExpected() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lives[len(p.lives)-1].Excused = true
+	p.incarnations[len(p.incarnations)-1].Excused = true
 }
 
 // PID returns the process id, or 0 if the process is not running.
@@ -207,12 +209,13 @@ func (p *Process) PID() int {
 }
 
 // Freeze pauses the process with SIGSTOP until Thaw.
-func (p *Process) Freeze() error { return p.hold(syscall.SIGSTOP) }
+func (p *Process) Freeze() error { return p.pauseOrResume(syscall.SIGSTOP) }
 
 // Thaw sends SIGCONT.
-func (p *Process) Thaw() error { return p.hold(syscall.SIGCONT) }
+func (p *Process) Thaw() error { return p.pauseOrResume(syscall.SIGCONT) }
 
-func (p *Process) hold(s syscall.Signal) error {
+// pauseOrResume sends SIGSTOP or SIGCONT, and records since when the process is paused.
+func (p *Process) pauseOrResume(s syscall.Signal) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cmd == nil {
@@ -221,23 +224,23 @@ func (p *Process) hold(s syscall.Signal) error {
 	if err := p.cmd.Process.Signal(s); err != nil {
 		return fmt.Errorf("signal %s: %w", p.Name, err)
 	}
-	life := &p.lives[len(p.lives)-1]
-	life.Frozen = 0
+	incarnation := &p.incarnations[len(p.incarnations)-1]
+	incarnation.Frozen = 0
 	if s == syscall.SIGSTOP {
-		life.Frozen = history.Now()
+		incarnation.Frozen = history.Now()
 	}
 	return nil
 }
 
 // Kill sends SIGKILL and returns when the process is gone.
-func (p *Process) Kill() (Life, error) {
+func (p *Process) Kill() (Incarnation, error) {
 	gone, err := p.signal(syscall.SIGKILL)
 	if err != nil {
-		return Life{}, err
+		return Incarnation{}, err
 	}
 	<-gone
-	lives := p.Lives()
-	return lives[len(lives)-1], nil
+	incarnations := p.Incarnations()
+	return incarnations[len(incarnations)-1], nil
 }
 
 // Stop sends SIGTERM, then SIGKILL after the timeout. It reports whether the process exited in time.
@@ -258,18 +261,18 @@ func (p *Process) Stop(timeout time.Duration) bool {
 	return false
 }
 
-// Runs reports whether the process is running.
-func (p *Process) Runs() bool {
+// Running reports whether the process is running.
+func (p *Process) Running() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.cmd != nil
 }
 
-// Lives returns all incarnations so far.
-func (p *Process) Lives() []Life {
+// Incarnations returns all incarnations so far.
+func (p *Process) Incarnations() []Incarnation {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return append([]Life(nil), p.lives...)
+	return append([]Incarnation(nil), p.incarnations...)
 }
 
 // Pause suspends the process for d.

@@ -12,8 +12,9 @@ import (
 	"strings"
 )
 
-// A server's Process stands for its machine. Its name never changes, while the server id and the addresses may. The methods
-// that change them take effect at the next start, and only one goroutine at a time may call them.
+// This file changes the configuration of servers, for membership changes and restores. A server's Process stands for its
+// machine: the name never changes, while the server id and the addresses may. Changes take effect at the next start. Only one
+// goroutine at a time may make them.
 
 // Machines returns the servers followed by the spares.
 func (c *Cluster) Machines() []*Process { return slices.Concat(c.Servers, c.Spares) }
@@ -74,7 +75,7 @@ func (c *Cluster) Wipe(p *Process) error {
 
 // Rename gives a stopped server an id that was never used, and a certificate for it.
 func (c *Cluster) Rename(ctx context.Context, server *Process) error {
-	id := fmt.Sprintf("%s-%d", server.Name, len(server.Lives())+1)
+	id := fmt.Sprintf("%s-%d", server.Name, len(server.Incarnations())+1)
 	c.update(server, func(a *address) { a.id = id })
 	return c.Issue(ctx, server, 0)
 }

@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// starter is the one thread that starts children: they get SIGKILL when it ends.
+// starter starts all child processes from one locked thread. The kernel sends them SIGKILL when that thread ends.
 type starter struct {
 	requests chan startRequest
 }

@@ -1,22 +1,22 @@
 # Runs a server until standard input is closed, which also happens if the parent process dies. Then it stops the server and
 # removes its directory.
-# usage: keeper.sh FOLDER PROGRAM [ARGUMENT...]
-folder=$1
+# usage: keeper.sh DIRECTORY PROGRAM [ARGUMENT...]
+dir=$1
 shift
-exec 3<&0 >>"$folder/log" 2>&1
+exec 3<&0 >>"$dir/log" 2>&1
 "$@" </dev/null 3<&- &
 server=$!
 {
 	read -r _ <&3
 	# SIGQUIT is PostgreSQL's immediate shutdown. A server that is paused or hangs is killed.
-	[ -e "$folder/ended" ] || kill -QUIT $server
+	[ -e "$dir/ended" ] || kill -QUIT $server
 	for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do
-		[ -e "$folder/ended" ] && exit
+		[ -e "$dir/ended" ] && exit
 		sleep 0.1
 	done
 	kill -KILL $server
 } &
 wait $server
-echo $? >"$folder/ended"
+echo $? >"$dir/ended"
 wait
-rm -rf "$folder"
+rm -rf "$dir"

@@ -13,8 +13,8 @@ import (
 // Kind is a database product and configuration.
 type Kind int
 
-// The kinds. Logical is PostgreSQL with logical decoding and replication slots. Logical18 is the same with
-// PostgreSQL 18 and without wal2json. Logical18 and MySQL are optional: they come from conda-forge, see [PrefixVariable].
+// The kinds. Logical is PostgreSQL with logical decoding and replication slots. Logical18 is the same with PostgreSQL 18 and
+// without wal2json. Debian 12 has no packages for Logical18 and MySQL, so they come from conda-forge; see [PrefixVariable].
 const (
 	PostgreSQL Kind = iota + 1
 	Logical
@@ -23,8 +23,8 @@ const (
 	MySQL
 )
 
-// PrefixVariable is the environment variable that overrides /opt/weir-databases, where `make databases` installs the
-// optional kinds as postgresql-18 and mysql.
+// PrefixVariable is the environment variable that overrides /opt/weir-databases, where `make databases` installs the kinds from
+// conda-forge as postgresql-18 and mysql.
 const PrefixVariable = "WEIR_DATABASES"
 
 // String is the product's name.
@@ -73,7 +73,7 @@ func (k Kind) program(name string) (string, error) {
 			return "", fmt.Errorf("look for %s: %w", name, err)
 		}
 		if len(found) > 0 {
-			// Versions have had two digits since 10.
+			// Major versions have had two digits since 10, so the greatest path is the newest version.
 			return slices.Max(found), nil
 		}
 	}

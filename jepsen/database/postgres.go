@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// pluginList is the setting that names the libraries that may decode the log. It came with 15.19 and the
-// releases beside it. Servers before them allow any library, and do not start when given a setting that they do not know.
+// pluginList is the setting that lists the libraries that may decode the WAL. It came with PostgreSQL 15.19 and the minor
+// releases of the same date. Earlier servers allow any library, and refuse to start with a setting that they do not know, so
+// postgresRun asks the server first.
 const pluginList = "output_plugin_libraries"
 
 // postgresInstall returns the arguments that initialize the data directory.

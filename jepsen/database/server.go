@@ -40,7 +40,7 @@ type Server struct {
 	durable bool
 	options *Options // a pointer keeps Server comparable
 	keeper  *exec.Cmd
-	alive   *os.File // the keeper stops the server when this is closed
+	alive   *os.File // the write end of the keeper's standard input; closing it stops the server
 }
 
 // Options changes how [StartWith] sets up a server.
@@ -200,13 +200,14 @@ func freePort(ctx context.Context) (int, error) {
 	return port, l.Close()
 }
 
-// keep starts the keeper script. It uses no goroutine, which would trip leak detectors.
+// keep starts the server under keeper.sh, which stops it and removes its directory when this process ends, however it ends.
+// keep starts no goroutine, because the tests' leak detectors would report it.
 func (s *Server) keep(server []string) error {
 	stdin, alive, err := os.Pipe()
 	if err != nil {
 		return err
 	}
-	defer stdin.Close() //nolint:errcheck // the keeper has its own
+	defer stdin.Close() //nolint:errcheck // the keeper has its own descriptor
 	args := slices.Concat([]string{"-c", keeper, "keeper.sh", s.Folder}, server)
 	s.keeper = exec.CommandContext(context.Background(), "/bin/sh", args...)
 	s.keeper.Stdin = stdin
@@ -246,7 +247,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 	}
 }
 
-// ping fails also if another server answers at the port.
+// ping checks that the server responds. Another process may have taken the port first, so it also checks the data directory.
 func (s *Server) ping(ctx context.Context) error {
 	query := "SELECT current_setting('data_directory')"
 	if s.Kind.mysqlFamily() {

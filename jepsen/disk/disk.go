@@ -69,7 +69,7 @@ func (d *Disk) Close(ctx context.Context) error {
 		return nil
 	}
 	kept := d.dir + ".kept"
-	if err := errors.Join(d.Mend(), run(ctx, "cp", "-a", d.dir, kept)); err != nil {
+	if err := errors.Join(d.Heal(), run(ctx, "cp", "-a", d.dir, kept)); err != nil {
 		return errors.Join(err, d.unmount())
 	}
 	if err := errors.Join(d.unmount(), os.Remove(d.image), os.Remove(d.dir)); err != nil {
@@ -118,7 +118,7 @@ const (
 	thaw   = 0xc0045878 // FITHAW
 )
 
-// Freeze blocks all writes until [Disk.Mend].
+// Freeze blocks all writes until [Disk.Heal].
 func (d *Disk) Freeze() error {
 	if err := d.control(freeze, 0); err != nil {
 		return fmt.Errorf("freeze %s: %w", d.dir, err)
@@ -129,13 +129,13 @@ func (d *Disk) Freeze() error {
 
 func (d *Disk) filler() string { return filepath.Join(d.dir, "filler") }
 
-// Fill consumes all free space until [Disk.Mend].
+// Fill consumes all free space until [Disk.Heal].
 func (d *Disk) Fill() error {
 	file, err := os.Create(d.filler())
 	if err != nil {
 		return fmt.Errorf("fill %s: %w", d.dir, err)
 	}
-	// Large pieces first, then what is left.
+	// Allocate large pieces first, and halve the size whenever a piece no longer fits.
 	at := int64(0)
 	for piece := int64(64 << 20); piece >= 4<<10; {
 		switch err := unix.Fallocate(int(file.Fd()), 0, at, piece); {
@@ -150,8 +150,8 @@ func (d *Disk) Fill() error {
 	return file.Close()
 }
 
-// Mend undoes Freeze and Fill.
-func (d *Disk) Mend() error {
+// Heal undoes Freeze and Fill.
+func (d *Disk) Heal() error {
 	if d.frozen {
 		if err := d.control(thaw, 0); err != nil {
 			return fmt.Errorf("thaw %s: %w", d.dir, err)

@@ -63,7 +63,7 @@ func TestAFullDiskFailsWritesUntilHealed(t *testing.T) {
 	require.NoError(t, d.Fill())
 	large := make([]byte, 1<<20)
 	require.ErrorIs(t, os.WriteFile(filepath.Join(d.dir, "x"), large, 0o600), unix.ENOSPC)
-	require.NoError(t, d.Mend())
+	require.NoError(t, d.Heal())
 	require.NoError(t, os.WriteFile(filepath.Join(d.dir, "x"), large, 0o600))
 }
 
@@ -77,6 +77,6 @@ func TestAFrozenDiskBlocksUntilHealed(t *testing.T) {
 		t.Fatalf("the write went through: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
-	require.NoError(t, d.Mend())
+	require.NoError(t, d.Heal())
 	require.NoError(t, <-written)
 }

@@ -87,8 +87,9 @@ type Step struct {
 	At       int64
 }
 
-// Edge is a state transition of an agent's gate.
-type Edge struct {
+// GateTransition records that an agent's gate opened, closed or was fenced. Opening numbers the periods in which the gate of
+// this incarnation was open. NoticedAt is when the agent saw the transition, which for a paused agent is later than Deadline.
+type GateTransition struct {
 	Node, Incarnation string
 	Opening           uint64
 	Kind              string // opened, closed, fenced
@@ -151,7 +152,7 @@ const sequenceBits = 36
 // Agents holds the contents of all agent ledgers.
 type Agents struct {
 	Calls []Call
-	Edges []Edge
+	Edges []GateTransition
 	Steps []Step
 }
 
@@ -206,7 +207,8 @@ func (a *Agents) parse(raw []byte) error {
 	return nil
 }
 
-// unmarshal parses a line. It skips a torn record, to which a restarted process appends without a newline.
+// unmarshal parses a line. A killed agent can leave half a record, and its successor then appends to the same line. In that
+// case only the last record of the line is parsed.
 func unmarshal(raw []byte, l *Line) error {
 	err := json.Unmarshal(raw, l)
 	if at := bytes.LastIndex(raw, []byte(`{"event":`)); err != nil && at > 0 {
@@ -219,7 +221,7 @@ func unmarshal(raw []byte, l *Line) error {
 func (a *Agents) add(l *Line, open map[callKey]int) error {
 	switch l.Event {
 	case "gate":
-		a.Edges = append(a.Edges, Edge{
+		a.Edges = append(a.Edges, GateTransition{
 			Node: l.Node, Incarnation: l.Incarnation, Opening: l.Opening, Kind: l.Edge, NoticedAt: l.NoticedAt,
 			Deadline: l.Deadline, Reason: l.Reason,
 		})

@@ -10,8 +10,8 @@ import (
 	"slices"
 )
 
-// tail reads the end of a file, from the beginning of a line.
-func tail(path string, most int64) (raw []byte, err error) {
+// tail returns the lines that begin within the last limit bytes of a file. A missing file is empty.
+func tail(path string, limit int64) (raw []byte, err error) {
 	file, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -24,8 +24,8 @@ func tail(path string, most int64) (raw []byte, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("stat ledger: %w", err)
 	}
-	from := max(0, info.Size()-most)
-	raw, err = io.ReadAll(io.NewSectionReader(file, from, most))
+	from := max(0, info.Size()-limit)
+	raw, err = io.ReadAll(io.NewSectionReader(file, from, limit))
 	if err != nil {
 		return nil, fmt.Errorf("read ledger: %w", err)
 	}
@@ -45,8 +45,10 @@ func LastIsAttempt(path string) (bool, error) {
 	return bytes.HasPrefix(raw[bytes.LastIndexByte(raw, '\n')+1:], []byte(`{"event":"attempt"`)), nil
 }
 
-// CutOff counts the unfinished calls in an agent's ledger since the given time.
-func CutOff(path string, since int64) (int, error) { return InFlightSince(path, since, math.MaxInt64) }
+// UnfinishedSince counts the unfinished calls in an agent's ledger since the given time.
+func UnfinishedSince(path string, since int64) (int, error) {
+	return InFlightSince(path, since, math.MaxInt64)
+}
 
 // InFlightAt is InFlightSince without a lower bound, so it includes the calls that killed processes left unfinished.
 func InFlightAt(path string, at int64) (int, error) { return InFlightSince(path, 0, at) }

@@ -18,8 +18,9 @@ import (
 // lookupDelay exceeds the 1 s in which weir must establish a connection.
 const lookupDelay = 1500 * time.Millisecond
 
-// accessKinds returns the faults that change how an agent finds the servers. They restart the agent with other flags, so
-// they are procedures. The name server and the balancer run on the agent's own host, so partitions of that host still hold.
+// accessKinds returns the faults that change how an agent finds the servers. They restart the agent with other flags, so they
+// are procedures. The name server and the load balancer run on the agent's own host, so they offer no way around a partition of
+// that host.
 func accessKinds() []*Kind {
 	return []*Kind{
 		procedure(&Kind{
@@ -29,11 +30,11 @@ func accessKinds() []*Kind {
 		}, slowDNS),
 		procedure(&Kind{
 			Name: "load-balancer", Family: Network, Needs: ControlsServers, Aim: agent,
-			Missing: func(s *Scene) string {
-				if why := withoutHosts(s); why != "" {
+			Missing: func(env *Environment) string {
+				if why := withoutHosts(env); why != "" {
 					return why
 				}
-				return belowMembershipLevel(s)
+				return belowMembershipLevel(env)
 			},
 			Does: "restarts an agent behind a TCP load balancer, and drops its packets to the servers' own addresses",
 			How:  "the agent must hold a lease before and after a leadership transfer, and `weir backup create` must work there",
@@ -41,8 +42,8 @@ func accessKinds() []*Kind {
 	}
 }
 
-func withoutResolver(s *Scene) string {
-	if why := withoutHosts(s); why != "" {
+func withoutResolver(env *Environment) string {
+	if why := withoutHosts(env); why != "" {
 		return why
 	}
 	if _, err := os.Stat(hosts.ResolverFile); err != nil {
@@ -51,48 +52,48 @@ func withoutResolver(s *Scene) string {
 	return ""
 }
 
-func slowDNS(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (err error) {
+func slowDNS(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) (err error) {
 	records := map[string]string{}
 	var servers []string
-	for _, p := range s.Cluster.Servers {
+	for _, p := range env.Cluster.Servers {
 		name := p.Name + ".jepsen.test"
-		records[name], _, err = net.SplitHostPort(s.Cluster.Address(p))
+		records[name], _, err = net.SplitHostPort(env.Cluster.Address(p))
 		if err != nil {
 			return err
 		}
 		servers = append(servers, net.JoinHostPort(name, strconv.Itoa(cluster.GRPCPort)))
 	}
-	stop, err := s.Net.ServeNames(targets[0].Name, records, lookupDelay, s.Cluster.Path("resolv.conf"))
+	stop, err := env.Net.ServeNames(targets[0].Name, records, lookupDelay, env.Cluster.Path("resolv.conf"))
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.withServers(ctx, targets[0], servers, func() error { return nil }), stop())
+	return errors.Join(env.withServers(ctx, targets[0], servers, func() error { return nil }), stop())
 }
 
-func behindBalancer(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) error {
+func behindBalancer(ctx context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) error {
 	p := targets[0]
-	backends := s.Cluster.Addresses()
+	backends := env.Cluster.Addresses()
 	r.Shuffle(len(backends), func(i, j int) { backends[i], backends[j] = backends[j], backends[i] })
-	balancer, err := s.Net.Balance(p.Name, backends)
+	balancer, err := env.Net.Balance(p.Name, backends)
 	if err != nil {
 		return err
 	}
 	defer balancer.Close()
-	lift := s.Net.Apply(hosts.Rule{Source: s.Net.Address(p.Name), To: s.servers(), Cut: true})
+	lift := env.Net.Apply(hosts.Rule{Source: env.Net.Address(p.Name), To: env.servers(), Cut: true})
 	defer lift()
-	return s.withServers(ctx, p, []string{balancer.Address()}, func() error {
-		successor := s.anotherServer(s.leader(), r)
-		to := one(s.Cluster.Servers, r, func(p *cluster.Process) bool { return p.Name == successor })
-		if err := s.transfer(ctx, to[0]); err != nil {
+	return env.withServers(ctx, p, []string{balancer.Address()}, func() error {
+		successor := env.anotherServer(env.leader(), r)
+		to := one(env.Cluster.Servers, r, func(p *cluster.Process) bool { return p.Name == successor })
+		if err := env.transfer(ctx, to[0]); err != nil {
 			return err
 		}
-		if err := s.awaitLease(ctx, p, 0); err != nil {
+		if err := env.awaitLease(ctx, p, 0); err != nil {
 			return err
 		}
 		return eventually(ctx, "a backup through the load balancer", func(ctx context.Context) error {
 			const file = "balanced.backup"
-			return errors.Join(os.RemoveAll(s.Cluster.Path(file)), s.Net.On(p.Name, func() error {
-				return s.Cluster.CommandAt(ctx, []string{balancer.Address()}, "backup", "create", file)
+			return errors.Join(os.RemoveAll(env.Cluster.Path(file)), env.Net.On(p.Name, func() error {
+				return env.Cluster.CommandAt(ctx, []string{balancer.Address()}, "backup", "create", file)
 			}))
 		})
 	})
@@ -100,36 +101,36 @@ func behindBalancer(ctx context.Context, s *Scene, targets []*cluster.Process, r
 
 // withServers restarts an agent with other server addresses, waits until it holds a lease, and calls then. Afterwards it
 // restarts the agent as it was.
-func (s *Scene) withServers(ctx context.Context, agent *cluster.Process, servers []string, then func() error) (err error) {
+func (env *Environment) withServers(ctx context.Context, agent *cluster.Process, servers []string, then func() error) (err error) {
 	halt(agent)
 	defer func() {
 		halt(agent)
-		s.Cluster.SetServers(agent, nil)
+		env.Cluster.SetServers(agent, nil)
 		err = errors.Join(err, resume(ctx, agent))
 	}()
 	var killed uint64
 	err = eventually(ctx, "the incarnation of "+agent.Name, func(ctx context.Context) error {
-		node, err := s.node(ctx, agent)
+		node, err := env.node(ctx, agent)
 		killed = node.GetIncarnation()
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	s.Cluster.SetServers(agent, servers)
+	env.Cluster.SetServers(agent, servers)
 	if err := resume(ctx, agent); err != nil {
 		return err
 	}
-	if err := s.awaitLease(ctx, agent, killed); err != nil {
+	if err := env.awaitLease(ctx, agent, killed); err != nil {
 		return err
 	}
 	return then()
 }
 
-// awaitLease waits until the current leader hears that the gate of an incarnation later than after is open.
-func (s *Scene) awaitLease(ctx context.Context, agent *cluster.Process, after uint64) error {
+// awaitLease waits until the current leader reports an open gate for the agent, in an incarnation with a number above after.
+func (env *Environment) awaitLease(ctx context.Context, agent *cluster.Process, after uint64) error {
 	return eventually(ctx, agent.Name+" to hold a lease", func(ctx context.Context) error {
-		node, err := s.node(ctx, agent)
+		node, err := env.node(ctx, agent)
 		if lease := node.GetLease(); err == nil && (node.GetIncarnation() <= after || !lease.GetNamed() || !lease.GetGateOpen()) {
 			err = fmt.Errorf("the leader reports {%v}", node)
 		}
@@ -138,8 +139,8 @@ func (s *Scene) awaitLease(ctx context.Context, agent *cluster.Process, after ui
 }
 
 // node returns the leader's view of an agent, or nil if the agent has never registered.
-func (s *Scene) node(ctx context.Context, agent *cluster.Process) (*weirv1.Node, error) {
-	nodes, err := withTimeout(ctx, func(ctx context.Context) ([]*weirv1.Node, error) { return s.Admin.Nodes(ctx, nil) })
+func (env *Environment) node(ctx context.Context, agent *cluster.Process) (*weirv1.Node, error) {
+	nodes, err := withTimeout(ctx, func(ctx context.Context) ([]*weirv1.Node, error) { return env.Admin.Nodes(ctx, nil) })
 	for _, n := range nodes {
 		if n.GetName() == agent.Name {
 			return n, nil

@@ -13,25 +13,25 @@ func blockedLog() *Kind {
 		Name: "blocked-log", Family: Processes, Least: 500 * time.Millisecond, Most: 4 * time.Second,
 		Does: "blocks the log output of the leader or of any process, as a stuck journal does",
 		How:  "the harness stops reading the pipe of its standard error, and fills it",
-		Missing: func(s *Scene) string {
-			if s.Release != "" {
-				return "the last release stalls when its log blocks"
+		Missing: func(env *Environment) string {
+			if env.Release != "" {
+				return "release 40eab12 stalls when its log blocks"
 			}
 			return ""
 		},
-		Aim: func(ctx context.Context, s *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
+		Aim: func(ctx context.Context, env *Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 			if r.IntN(2) == 0 {
-				return leader(ctx, s, free, r)
+				return leader(ctx, env, free, r)
 			}
-			return anyone(ctx, s, free, r)
+			return anyone(ctx, env, free, r)
 		},
-		Begin: func(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+		Begin: func(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 			p := targets[0]
 			unblock, blocked := p.BlockOutput()
 			if !blocked {
-				return Injury{}, errNotNow
+				return Injection{}, errIneligible
 			}
-			return Injury{Detail: "the log output of " + p.Name + " is blocked", Mend: func(context.Context) error {
+			return Injection{Detail: "the log output of " + p.Name + " is blocked", Mend: func(context.Context) error {
 				unblock()
 				return nil
 			}}, nil

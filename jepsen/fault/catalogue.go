@@ -23,8 +23,8 @@ func Named(name string) *Kind {
 	panic("unknown fault " + name)
 }
 
-// Lasting returns a copy of the kind with other bounds for its duration.
-func (k *Kind) Lasting(least, most time.Duration) *Kind {
+// WithDuration returns a copy of the kind with other bounds for its duration.
+func (k *Kind) WithDuration(least, most time.Duration) *Kind {
 	changed := *k
 	changed.Least, changed.Most = least, most
 	return &changed

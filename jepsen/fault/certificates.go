@@ -26,8 +26,8 @@ func certificateKinds() []*Kind {
 			Name: "rotate-certificate", Family: Certificates, Aim: server, Missing: withoutTLS,
 			Does: "replaces the certificate and key of a running server",
 			How:  "`weir tls issue`; the Raft and API ports must present the new certificate",
-		}, func(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
-			return s.renew(ctx, targets[0])
+		}, func(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) error {
+			return env.renew(ctx, targets[0])
 		}),
 		procedure(&Kind{
 			Name: "rotate-ca", Family: Certificates, Aim: leader, Missing: withoutTLS,
@@ -42,33 +42,33 @@ func certificateKinds() []*Kind {
 	}
 }
 
-func withoutTLS(s *Scene) string {
-	if !s.TLS {
+func withoutTLS(env *Environment) string {
+	if !env.TLS {
 		return "the cluster runs without TLS"
 	}
 	return ""
 }
 
 // renew installs a new certificate and waits until the process works with it.
-func (s *Scene) renew(ctx context.Context, p *cluster.Process) error {
-	if err := s.Cluster.Issue(ctx, p, 0); err != nil {
+func (env *Environment) renew(ctx context.Context, p *cluster.Process) error {
+	if err := env.Cluster.Issue(ctx, p, 0); err != nil {
 		return err
 	}
 	if p.Role == cluster.AgentRole {
-		return s.awaitLive(ctx, p)
+		return env.awaitLive(ctx, p)
 	}
-	return s.awaitPresented(ctx, p)
+	return env.awaitPresented(ctx, p)
 }
 
 // awaitPresented waits until both ports of a server present its installed certificate.
-func (s *Scene) awaitPresented(ctx context.Context, server *cluster.Process) error {
-	want, err := s.Cluster.Identity(server.Name).Certificate()
+func (env *Environment) awaitPresented(ctx context.Context, server *cluster.Process) error {
+	want, err := env.Cluster.Identity(server.Name).Certificate()
 	if err != nil {
 		return err
 	}
 	return eventually(ctx, server.Name+" to reload its certificate", func(ctx context.Context) error {
-		for _, address := range []string{s.Cluster.Address(server), s.Cluster.RaftAddress(server)} {
-			err := s.overTLS(ctx, s.Cluster.Identity(cluster.Operator), address, func(conn *tls.Conn) error {
+		for _, address := range []string{env.Cluster.Address(server), env.Cluster.RaftAddress(server)} {
+			err := env.overTLS(ctx, env.Cluster.Identity(cluster.Operator), address, func(conn *tls.Conn) error {
 				if got := conn.ConnectionState().PeerCertificates[0]; !got.Equal(want) {
 					return fmt.Errorf("%s presents serial number %x, not %x", address, got.SerialNumber, want.SerialNumber)
 				}
@@ -83,7 +83,7 @@ func (s *Scene) awaitPresented(ctx context.Context, server *cluster.Process) err
 }
 
 // overTLS calls use with a new connection after its handshake.
-func (s *Scene) overTLS(ctx context.Context, as pki.Identity, address string, use func(*tls.Conn) error) error {
+func (env *Environment) overTLS(ctx context.Context, as pki.Identity, address string, use func(*tls.Conn) error) error {
 	config, err := as.ClientConfig()
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func (s *Scene) overTLS(ctx context.Context, as pki.Identity, address string, us
 	config.NextProtos = []string{"h2"}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	raw, err := s.Dial(ctx, address)
+	raw, err := env.Dial(ctx, address)
 	if err != nil {
 		return err
 	}
@@ -103,8 +103,8 @@ func (s *Scene) overTLS(ctx context.Context, as pki.Identity, address string, us
 	return use(conn)
 }
 
-func rotateCA(ctx context.Context, s *Scene, _ []*cluster.Process, _ *rand.Rand) error {
-	c, old, outdated := s.Cluster, s.Cluster.CA, s.Cluster.Identity("outdated")
+func rotateCA(ctx context.Context, env *Environment, _ []*cluster.Process, _ *rand.Rand) error {
+	c, old, outdated := env.Cluster, env.Cluster.CA, env.Cluster.Identity("outdated")
 	if err := c.NewCA(ctx); err != nil {
 		return err
 	}
@@ -120,16 +120,17 @@ func rotateCA(ctx context.Context, s *Scene, _ []*cluster.Process, _ *rand.Rand)
 		return err
 	}
 	err := inTurn(c.Servers, func(p *cluster.Process) error {
-		return errors.Join(s.awaitPresented(ctx, p), s.awaitRejected(ctx, outdated, p))
+		return errors.Join(env.awaitPresented(ctx, p), env.awaitRejected(ctx, outdated, p))
 	})
-	return errors.Join(err, s.awaitLive(ctx, c.Agents...))
+	return errors.Join(err, env.awaitLive(ctx, c.Agents...))
 }
 
-// awaitRejected waits until a server answers a client certificate with a TLS alert.
-func (s *Scene) awaitRejected(ctx context.Context, as pki.Identity, server *cluster.Process) error {
+// awaitRejected waits until a server responds to a client certificate with a TLS alert.
+func (env *Environment) awaitRejected(ctx context.Context, as pki.Identity, server *cluster.Process) error {
 	return eventually(ctx, server.Name+" to reject the old CA", func(ctx context.Context) error {
-		return s.overTLS(ctx, as, s.Cluster.Address(server), func(conn *tls.Conn) error {
-			// In TLS 1.3 the verdict arrives after the client's handshake. An HTTP/2 server that accepts speaks first.
+		return env.overTLS(ctx, as, env.Cluster.Address(server), func(conn *tls.Conn) error {
+			// In TLS 1.3 the client completes its handshake before the server has checked the certificate, so a rejection shows only
+			// at the first read. If the server accepts, it sends its HTTP/2 settings, and the read succeeds.
 			_, err := conn.Read(make([]byte, 1))
 			if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
 				return nil
@@ -139,40 +140,40 @@ func (s *Scene) awaitRejected(ctx context.Context, as pki.Identity, server *clus
 	})
 }
 
-func expire(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
+func expire(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) error {
 	const validity = 5 * time.Second
 	p := targets[0]
 	output, err := tailLog(p.LogFile)
 	if err != nil {
 		return err
 	}
-	if err := s.Cluster.Issue(ctx, p, validity); err != nil {
+	if err := env.Cluster.Issue(ctx, p, validity); err != nil {
 		return err
 	}
 	sleep(ctx, validity)
 	err = eventually(ctx, p.Name+" to drop out with an expired certificate", func(ctx context.Context) error {
-		// TLS verifies certificates only during a handshake.
-		if _, err := s.sever(ctx, p.Name); err != nil {
+		// TLS verifies certificates only during a handshake, so the existing connections have to be closed.
+		if _, err := env.sever(ctx, p.Name); err != nil {
 			return err
 		}
-		sleep(ctx, s.Lease*3/2)
-		return s.checkDroppedOut(ctx, p)
+		sleep(ctx, env.Lease*3/2)
+		return env.checkDroppedOut(ctx, p)
 	})
-	if err := errors.Join(err, output.await(ctx, expiredLine), s.renew(ctx, p)); err != nil || p.Role == cluster.AgentRole {
+	if err := errors.Join(err, output.await(ctx, expiredLine), env.renew(ctx, p)); err != nil || p.Role == cluster.AgentRole {
 		return err
 	}
-	return s.startAndCatchUp(ctx, p)
+	return env.startAndCatchUp(ctx, p)
 }
 
-func (s *Scene) checkDroppedOut(ctx context.Context, p *cluster.Process) error {
+func (env *Environment) checkDroppedOut(ctx context.Context, p *cluster.Process) error {
 	if p.Role == cluster.AgentRole {
-		live, err := s.live(ctx, p)
+		live, err := env.live(ctx, p)
 		if live {
 			return errors.New("the node is live")
 		}
 		return err
 	}
-	m, err := s.member(ctx, p, true)
+	m, err := env.member(ctx, p, true)
 	if m.GetReachable() {
 		return errors.New("the leader reaches it")
 	}

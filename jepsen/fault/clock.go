@@ -24,7 +24,7 @@ func clockKinds() []*Kind {
 	}
 	for _, k := range kinds {
 		k.Family, k.Aim, k.Least, k.Most = Clocks, anyone, time.Second, 5*time.Second
-		k.Missing = func(*Scene) string { return clock.Missing() }
+		k.Missing = func(*Environment) string { return clock.Missing() }
 	}
 	return kinds
 }
@@ -32,7 +32,7 @@ func clockKinds() []*Kind {
 // setClock skews a process's clock. It returns errNotNow if the process has exited or restarted.
 func setClock(p *cluster.Process, pid int, offset time.Duration, rate float64) error {
 	if pid == 0 || p.PID() != pid {
-		return errNotNow
+		return errIneligible
 	}
 	c, err := clock.Of(pid)
 	if err == nil {
@@ -40,30 +40,31 @@ func setClock(p *cluster.Process, pid int, offset time.Duration, rate float64) e
 	}
 	// The process may have exited without being reaped yet.
 	if err != nil && (p.PID() != pid || errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH)) {
-		return errNotNow
+		return errIneligible
 	}
 	return err
 }
 
 // skewed injects a constant clock offset and rate.
-func skewed(p *cluster.Process, detail string, offset time.Duration, rate float64) (Injury, error) {
+func skewed(p *cluster.Process, detail string, offset time.Duration, rate float64) (Injection, error) {
 	pid := p.PID()
-	return Injury{Detail: detail, Mend: func(context.Context) error { return trueTime(p, pid) }}, setClock(p, pid, offset, rate)
+	return Injection{Detail: detail, Mend: func(context.Context) error { return resetClock(p, pid) }}, setClock(p, pid, offset, rate)
 }
 
-func trueTime(p *cluster.Process, pid int) error {
-	if err := setClock(p, pid, 0, 1); !errors.Is(err, errNotNow) {
+// resetClock heals a clock fault. A process that has exited or restarted needs no healing.
+func resetClock(p *cluster.Process, pid int) error {
+	if err := setClock(p, pid, 0, 1); !errors.Is(err, errIneligible) {
 		return err
 	}
 	return nil
 }
 
-func jump(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+func jump(_ context.Context, _ *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	by := time.Duration(r.Int64N(int64(2*time.Hour)) - int64(time.Hour)).Round(time.Millisecond)
 	return skewed(targets[0], fmt.Sprintf("the wall clock of %s jumps by %v", targets[0].Name, by), by, 1)
 }
 
-func rate(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+func rate(_ context.Context, _ *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	rate := 0.5 + 0.5*r.Float64()
 	if r.IntN(2) == 0 {
 		rate = 1 + r.Float64()
@@ -71,11 +72,11 @@ func rate(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand)
 	return skewed(targets[0], fmt.Sprintf("the clocks of %s run at %.2f times their rate", targets[0].Name, rate), 0, rate)
 }
 
-func strobe(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+func strobe(_ context.Context, _ *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	p, pid, every := targets[0], targets[0].PID(), millis(r, 20*time.Millisecond, 100*time.Millisecond)
 	by := time.Duration(r.Int64N(int64(5 * time.Minute)))
 	if err := setClock(p, pid, by, 1); err != nil {
-		return Injury{}, err
+		return Injection{}, err
 	}
 	return during(fmt.Sprintf("the wall clock offset of %s toggles every %v", p.Name, every), func(ctx context.Context) error {
 		for on := false; ctx.Err() == nil; on = !on {
@@ -85,12 +86,12 @@ func strobe(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Ran
 				offset = by
 			}
 			if err := setClock(p, pid, offset, 1); err != nil {
-				if errors.Is(err, errNotNow) {
+				if errors.Is(err, errIneligible) {
 					return nil
 				}
 				return err
 			}
 		}
 		return nil
-	}, func(context.Context) error { return trueTime(p, pid) }), nil
+	}, func(context.Context) error { return resetClock(p, pid) }), nil
 }

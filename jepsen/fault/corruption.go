@@ -20,7 +20,8 @@ const maxFlips = 8
 // raftLog is the file in a data directory that holds the log, the term and the vote.
 const raftLog = "raft.db"
 
-// corruption is a procedure so that only one server is damaged at a time.
+// corruption returns the fault that flips bits in a server's data directory. It is a procedure, so that only one server is
+// damaged at a time.
 func corruption() *Kind {
 	k := procedure(&Kind{
 		Name: "corruption", Family: Disks, Needs: ControlsServers, Takes: ItsTargets, Aim: server, Missing: belowMembershipLevel,
@@ -31,33 +32,34 @@ func corruption() *Kind {
 	return k
 }
 
-func corrupt(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+func corrupt(_ context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	p := targets[0]
-	if !p.Runs() {
-		return Injury{}, errNotNow
+	if !p.Running() {
+		return Injection{}, errIneligible
 	}
 	halt(p)
-	flipped, err := flipBits(s.Cluster.DataDir(p.Name), r)
+	flipped, err := flipBits(env.Cluster.DataDir(p.Name), r)
 	if err != nil {
-		return Injury{Mend: func(ctx context.Context) error { return resume(ctx, p) }}, err
+		return Injection{Mend: func(ctx context.Context) error { return resume(ctx, p) }}, err
 	}
-	return Injury{Detail: fmt.Sprintf("%s of %s", flipped, p.Name), Mend: func(ctx context.Context) error {
-		if err := s.serveDamaged(ctx, p); err != nil {
+	return Injection{Detail: fmt.Sprintf("%s of %s", flipped, p.Name), Mend: func(ctx context.Context) error {
+		if err := env.serveDamaged(ctx, p); err != nil {
 			return err
 		}
-		// A server that runs on is replaced too. Damage in data that it has not read yet could otherwise stop it during a
-		// later fault, or add up to a majority.
-		if err := s.remove(ctx, p); err != nil {
+		// The server is replaced even if it has not noticed the damage. Damage in data that it has not read yet could otherwise
+		// stop it during a later fault, and damaged servers could add up to a majority.
+		if err := env.remove(ctx, p); err != nil {
 			return err
 		}
-		return s.joinAsNew(ctx, p)
+		return env.joinAsNew(ctx, p)
 	}}, nil
 }
 
-// serveDamaged starts a damaged server, and returns once it is down again. Unless the server exits with 78, it is made the
-// leader for a lease, so that wrong state would reach the clients, the agents and the hash checker.
-func (s *Scene) serveDamaged(ctx context.Context, p *cluster.Process) error {
-	id := s.Cluster.ServerID(p)
+// serveDamaged starts a damaged server, and returns once it is down again. Exit code 78 means that the server has detected the
+// damage. If it runs on instead, it is made the leader for one lease, so that any wrong state reaches the clients, the agents
+// and the hash checker.
+func (env *Environment) serveDamaged(ctx context.Context, p *cluster.Process) error {
+	id := env.Cluster.ServerID(p)
 	if err := startUnsupervised(ctx, p); err != nil {
 		return err
 	}
@@ -65,17 +67,17 @@ func (s *Scene) serveDamaged(ctx context.Context, p *cluster.Process) error {
 		if damaged, err := exitedDamaged(ctx, p); damaged || err != nil {
 			return err
 		}
-		if status, err := s.status(ctx, false); err != nil || status.GetLeader() == id {
+		if status, err := env.status(ctx, false); err != nil || status.GetLeader() == id {
 			return err
 		}
-		_, err := withTimeout(ctx, func(ctx context.Context) (string, error) { return s.Admin.TransferLeadership(ctx, id) })
+		_, err := withTimeout(ctx, func(ctx context.Context) (string, error) { return env.Admin.TransferLeadership(ctx, id) })
 		return errors.Join(errors.New("it runs, but does not lead"), err)
 	})
 	if err != nil {
 		return err
 	}
-	if p.Runs() {
-		sleep(ctx, s.Lease)
+	if p.Running() {
+		sleep(ctx, env.Lease)
 	}
 	halt(p)
 	return checkDamagedExit(p)
@@ -83,13 +85,13 @@ func (s *Scene) serveDamaged(ctx context.Context, p *cluster.Process) error {
 
 // startUnsupervised starts a server that the harness must not restart, as systemd would not after exit code 78.
 func startUnsupervised(ctx context.Context, p *cluster.Process) error {
-	defer p.Unplug()
+	defer p.ForbidStart()
 	return resume(ctx, p)
 }
 
-// exitedDamaged reports whether a server has exited with 78. It restarts one that has stopped for an overlapping fault.
+// exitedDamaged reports whether a server has exited with 78. A server that an overlapping fault has stopped is restarted.
 func exitedDamaged(ctx context.Context, p *cluster.Process) (bool, error) {
-	if p.Runs() {
+	if p.Running() {
 		return false, nil
 	}
 	if err := checkDamagedExit(p); err != nil {
@@ -101,20 +103,21 @@ func exitedDamaged(ctx context.Context, p *cluster.Process) (bool, error) {
 	return false, startUnsupervised(ctx, p)
 }
 
-// checkDamagedExit excuses the exit of a damaged server, unless the damage has crashed it or has reached its state.
+// checkDamagedExit marks the exit of a damaged server as expected. It returns a violation instead if the server crashed, or if
+// it reports a diverged state: both mean that it used the damaged data without noticing.
 func checkDamagedExit(p *cluster.Process) error {
-	lives := p.Lives()
-	last := lives[len(lives)-1]
+	incarnations := p.Incarnations()
+	last := incarnations[len(incarnations)-1]
 	if last.Signalled == 0 && (!cluster.FailStop(last.Status) || last.Status == cluster.StatusDiverged) {
 		return fmt.Errorf("%w: %s ended with %s instead of reporting the damage; see %s", ErrViolation, p.Name, last.Status, p.LogFile)
 	}
-	p.Excuse()
+	p.MarkExitExpected()
 	return nil
 }
 
 func lastStatus(p *cluster.Process) string {
-	lives := p.Lives()
-	return lives[len(lives)-1].Status
+	incarnations := p.Incarnations()
+	return incarnations[len(incarnations)-1].Status
 }
 
 // flipBits damages one file below dir, and describes the damage. It flips only bytes that are not zero, because the rest is
@@ -125,7 +128,7 @@ func flipBits(dir string, r *rand.Rand) (string, error) {
 		return "", err
 	}
 	r.Shuffle(len(files), func(i, j int) { files[i], files[j] = files[j], files[i] })
-	if r.IntN(2) == 0 && slices.Contains(files, raftLog) { // it holds most of the data, but is only one of many files
+	if r.IntN(2) == 0 && slices.Contains(files, raftLog) { // favor the log, which holds most of the data
 		files = slices.Insert(files, 0, raftLog)
 	}
 	for _, file := range files {
@@ -147,7 +150,7 @@ func flipBits(dir string, r *rand.Rand) (string, error) {
 		err = os.WriteFile(path, data, 0o600) //nolint:gosec // the path is a file in a data directory that the harness made
 		return fmt.Sprintf("bits %s are flipped in %s", strings.Join(bits, ", "), file), err
 	}
-	return "", fmt.Errorf("%s holds no data: %w", dir, errNotNow)
+	return "", fmt.Errorf("%s holds no data: %w", dir, errIneligible)
 }
 
 // dataFiles lists the regular files below dir, without the space reserve and the lock, which hold no data.

@@ -1,9 +1,14 @@
 // Package fault defines the faults that the harness injects, and schedules them.
 //
-// A [Kind] describes a fault's requirements and how to inject and heal it. The [Conductor] follows a seeded schedule in
-// which faults run alone, overlap, or are triggered by cluster events. Alternatively it runs a script, which fills a
-// [Quota] of faults or injects single ones.
+// A [Kind] describes what a fault needs from its [Environment], and how to inject and heal it. The [Scheduler] follows a seeded
+// schedule in which faults run alone, overlap, or are triggered by cluster events. Alternatively it runs a script, which fills
+// a [Quota] of faults or injects single ones.
 //
-// Every injected fault is healed before [Conductor.Run] returns and produces one [Record]. Quorum is preserved unless the
-// kind takes a [Majority].
+// Some kinds are procedures: operating tasks, such as replacing a server, that are carried out with the weir command while
+// other faults go on.
+//
+// Every injected fault is healed before [Scheduler.Run] returns and produces one [Record]. Quorum is preserved unless the kind
+// takes a [Majority].
+//
+// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package fault

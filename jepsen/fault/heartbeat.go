@@ -12,25 +12,26 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// beat returns the time of an agent's latest heartbeat. An agent that does not log its lease gets an estimate from its
-// traffic, which can mistake a report for a heartbeat.
-func (s *Scene) beat(agent *cluster.Process) (time.Time, bool) {
+// lastHeartbeat returns the time of an agent's latest heartbeat, computed from the lease deadline in its log. If the agent logs
+// no deadlines, the time is estimated from its traffic, which can mistake a report for a heartbeat.
+func (env *Environment) lastHeartbeat(agent *cluster.Process) (time.Time, bool) {
 	if deadline, ok := loggedDeadline(agent.LogFile); ok {
-		return time.Now().Add(time.Duration(deadline-history.Now()) - s.Lease), true
+		return time.Now().Add(time.Duration(deadline-history.Now()) - env.Lease), true
 	}
-	if s.Net != nil {
-		return s.Net.Beat(agent.Name, s.Heartbeat)
+	if env.Net != nil {
+		return env.Net.LastHeartbeat(agent.Name, env.Heartbeat)
 	}
-	return s.Cluster.Network.Beat(agent.Name, s.Heartbeat)
+	return env.Cluster.Network.LastHeartbeat(agent.Name, env.Heartbeat)
 }
 
-// afterBeat waits until an agent is between an acknowledged heartbeat and the next, and returns the time of the former. It
-// returns false if there are no regular heartbeats.
-func (s *Scene) afterBeat(ctx context.Context, agent *cluster.Process) (at time.Time, ok bool) {
-	for timeout := time.Now().Add(s.Lease); ctx.Err() == nil && time.Now().Before(timeout); sleep(ctx, time.Millisecond) {
-		beat, known := s.beat(agent)
-		if since := time.Since(beat); known && since > s.Heartbeat*7/10 && since < s.Heartbeat*9/10 {
-			return beat, true
+// afterHeartbeat waits until 70 to 90% of a heartbeat interval have passed since an agent's latest heartbeat, and returns the
+// time of that heartbeat. By then it has been acknowledged and the next has not been sent, so a partition that begins now fixes
+// when the lease expires. It returns false if there are no regular heartbeats.
+func (env *Environment) afterHeartbeat(ctx context.Context, agent *cluster.Process) (at time.Time, ok bool) {
+	for timeout := time.Now().Add(env.Lease); ctx.Err() == nil && time.Now().Before(timeout); sleep(ctx, time.Millisecond) {
+		lastHeartbeat, known := env.lastHeartbeat(agent)
+		if since := time.Since(lastHeartbeat); known && since > env.Heartbeat*7/10 && since < env.Heartbeat*9/10 {
+			return lastHeartbeat, true
 		}
 	}
 	return time.Time{}, false

@@ -11,11 +11,11 @@ import (
 )
 
 // inFlightTimeout is how long a fault of the random schedule waits for work to interrupt.
-func (c *Conductor) inFlightTimeout(trigger string) time.Duration {
+func (s *Scheduler) inFlightTimeout(trigger string) time.Duration {
 	switch {
 	case trigger != "":
 		return 5 * time.Millisecond // a longer wait would miss the event
-	case c.rarelyHits():
+	case s.rarelyHits():
 		return 2 * time.Second
 	default:
 		return 300 * time.Millisecond
@@ -23,10 +23,10 @@ func (c *Conductor) inFlightTimeout(trigger string) time.Duration {
 }
 
 // awaitInFlight waits until the fault would hit work in flight. It returns false on a timeout.
-func (c *Conductor) awaitInFlight(ctx context.Context, in *activeFault, timeout time.Duration) bool {
-	writers := c.writers(in)
+func (s *Scheduler) awaitInFlight(ctx context.Context, f *activeFault, timeout time.Duration) bool {
+	writers := s.writers(f)
 	return spin(ctx, timeout, func() bool {
-		return slices.ContainsFunc(writers, c.Scene.inSinkCall) || len(c.aimedAt(ctx, in.record.Targets)) > 0
+		return slices.ContainsFunc(writers, s.Scene.inSinkCall) || len(s.requestsNeeding(ctx, f.record.Targets)) > 0
 	})
 }
 
@@ -40,63 +40,64 @@ func spin(ctx context.Context, timeout time.Duration, done func() bool) bool {
 	return false
 }
 
-func (s *Scene) inSinkCall(agent *cluster.Process) bool {
-	open, err := evidence.LastIsAttempt(s.Cluster.Ledger(agent.Name))
+func (env *Environment) inSinkCall(agent *cluster.Process) bool {
+	open, err := evidence.LastIsAttempt(env.Cluster.Ledger(agent.Name))
 	return open || err != nil // countCalls reports the error
 }
 
 // writers returns the agents whose sink calls count as hit by a fault.
-func (c *Conductor) writers(in *activeFault) []*cluster.Process {
-	agents := slices.DeleteFunc(slices.Clone(in.targets), func(p *cluster.Process) bool { return p.Role != cluster.AgentRole })
-	if len(agents) == 0 && in.quota != nil && in.quota.AnyWriter {
-		return c.Scene.Cluster.Agents
+func (s *Scheduler) writers(f *activeFault) []*cluster.Process {
+	agents := slices.DeleteFunc(slices.Clone(f.targets), func(p *cluster.Process) bool { return p.Role != cluster.AgentRole })
+	if len(agents) == 0 && f.quota != nil && f.quota.AnyWriter {
+		return s.Scene.Cluster.Agents
 	}
 	return agents
 }
 
 // countCalls records the number of sink calls that a fault hit.
-func (c *Conductor) countCalls(in *activeFault) error {
+func (s *Scheduler) countCalls(f *activeFault) error {
 	const lookBack = int64(10 * time.Second)
-	for _, p := range c.writers(in) {
-		since, at := in.record.Begun-lookBack, in.record.Begun
-		for _, life := range p.Lives() { // calls of an earlier process stay unfinished forever
-			if life.Started <= at {
-				since = max(since, life.Started)
+	for _, p := range s.writers(f) {
+		since, at := f.record.Begun-lookBack, f.record.Begun
+		for _, incarnation := range p.Incarnations() { // calls of an earlier incarnation stay unfinished forever, and must not count
+			if incarnation.Started <= at {
+				since = max(since, incarnation.Started)
 			}
 		}
-		if in.quota != nil && slices.Contains(in.targets, p) { // a quota does not count a call that returned during the injection
-			at = in.record.Injected
+		if f.quota != nil && slices.Contains(f.targets, p) { // for a quota, a call that returned during the injection was not hit
+			at = f.record.Injected
 		}
-		calls, err := evidence.InFlightSince(c.Scene.Cluster.Ledger(p.Name), since, at)
+		calls, err := evidence.InFlightSince(s.Scene.Cluster.Ledger(p.Name), since, at)
 		if err != nil {
 			return err
 		}
-		in.record.Calls += calls
+		f.record.Calls += calls
 	}
 	return nil
 }
 
-// aimedAt returns the requests in flight that need one of the targets: all, if that is the leader or changes the quorum by joining.
-func (c *Conductor) aimedAt(ctx context.Context, targets []string) []history.Operation {
-	if c.Recorder == nil {
+// requestsNeeding returns the requests in flight that depend on one of the targets. Every request depends on the leader, and on
+// a spare machine, which changes the quorum when it joins. A follower matters only to the requests that were sent to it.
+func (s *Scheduler) requestsNeeding(ctx context.Context, targets []string) []history.Operation {
+	if s.Recorder == nil {
 		return nil
 	}
-	if slices.ContainsFunc(c.Scene.Cluster.Spares, func(p *cluster.Process) bool { return slices.Contains(targets, p.Name) }) {
-		return c.Recorder.InFlight()
+	if slices.ContainsFunc(s.Scene.Cluster.Spares, func(p *cluster.Process) bool { return slices.Contains(targets, p.Name) }) {
+		return s.Recorder.InFlight()
 	}
-	if !slices.ContainsFunc(c.Scene.Cluster.Servers, func(p *cluster.Process) bool { return slices.Contains(targets, p.Name) }) {
+	if !slices.ContainsFunc(s.Scene.Cluster.Servers, func(p *cluster.Process) bool { return slices.Contains(targets, p.Name) }) {
 		return nil
 	}
-	leads := slices.Contains(targets, c.Scene.Leader(ctx))
-	return slices.DeleteFunc(c.Recorder.InFlight(), func(op history.Operation) bool {
+	leads := slices.Contains(targets, s.Scene.Leader(ctx))
+	return slices.DeleteFunc(s.Recorder.InFlight(), func(op history.Operation) bool {
 		return !leads && (len(op.Tries) == 0 || !slices.Contains(targets, op.Tries[len(op.Tries)-1]))
 	})
 }
 
 // stillOpen counts the requests that were still in flight at the given time.
-func (c *Conductor) stillOpen(ops []history.Operation, at int64) (n int) {
+func (s *Scheduler) stillOpen(ops []history.Operation, at int64) (n int) {
 	for _, op := range ops {
-		if end := c.Recorder.Returned(op.ID); end == 0 || end > at {
+		if end := s.Recorder.Returned(op.ID); end == 0 || end > at {
 			n++
 		}
 	}

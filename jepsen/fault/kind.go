@@ -38,23 +38,23 @@ const (
 type Needs uint8
 
 const (
-	// ControlsServers: the fault decides when its targets run, so the workload must not restart them.
+	// ControlsServers means that the fault decides when its targets run, so the workload must not restart them.
 	ControlsServers Needs = 1 << iota
-	// Rewinds: the fault discards the end of the log. A run has at most one fault of each such kind.
+	// Rewinds means that the fault discards the end of the log. A run has at most one fault of each such kind.
 	Rewinds
 )
 
-// hold names the resource that a fault occupies on its targets. Faults that occupy the same resource cannot share a target.
-func (k *Kind) hold() string {
+// resource names what a fault occupies on its targets. Faults that occupy the same resource cannot share a target.
+func (k *Kind) resource() string {
 	switch k.Family {
 	case Network, Sinks:
-		if !k.Procedure { // these procedures restart their target
+		if !k.Procedure { // the network procedures restart their target, so they occupy the process
 			return "connections"
 		}
 	case Work:
 		return "work"
 	case Membership, Certificates, Versions, Recovery:
-		if k.Takes == Nothing { // the target may crash in the middle of the procedure
+		if k.Takes == Nothing { // so that another fault can crash the target in the middle of the procedure
 			return "procedure"
 		}
 	case Processes, Clocks, Disks:
@@ -82,27 +82,27 @@ type Kind struct {
 	// Does summarizes the fault. How describes its injection and healing.
 	Does, How string
 	// Missing returns why the fault is unavailable, or "". If nil, it is always available.
-	Missing func(s *Scene) string
+	Missing func(env *Environment) string
 	Takes   Takes
 	Needs   Needs
 	// Procedure marks a sequence of steps that an operator takes. Only one runs at a time. One that takes the majority first
 	// waits for all other faults to end.
 	Procedure bool
-	// OptIn kinds change the whole run, and come only if they are named.
+	// OptIn marks a kind that changes how the whole run is set up or checked. It is injected only if it is named.
 	OptIn bool
 	// Least and Most bound the duration.
 	Least, Most time.Duration
 	// Aim chooses the targets.
 	Aim targetSelector
 	// Begin injects the fault.
-	Begin func(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error)
+	Begin func(ctx context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error)
 }
 
-// Injury is an injected fault.
-type Injury struct {
+// Injection is a fault that has been injected, with the functions that verify and heal it.
+type Injection struct {
 	// Detail describes the fault and its targets.
 	Detail string
-	// Mend heals the fault. It must work in any state of the targets.
+	// Mend heals the fault. Other faults overlap, so it must work whether the targets are running, paused or gone.
 	Mend func(ctx context.Context) error
 	// Instants optionally returns the CLOCK_BOOTTIME of the fault's key steps. It is called after Mend.
 	Instants func() []int64
@@ -110,8 +110,8 @@ type Injury struct {
 	Proof func(ctx context.Context) error
 }
 
-// Scene is the environment that faults act on.
-type Scene struct {
+// Environment is the environment that faults act on.
+type Environment struct {
 	Cluster *cluster.Cluster
 	// Net is the virtual network, or nil without namespaces.
 	Net *hosts.Net
@@ -141,8 +141,9 @@ type Scene struct {
 	Restored func(history.Restore)
 }
 
-// Find returns the kinds of these names, all but the opt-in ones for none. A name may also be that of a family, or the
-// first word of several: kill stands for kill-leader, kill-follower and so on.
+// Find returns the kinds with the given names. A name may also be that of a family, or the first word of several kinds: kill
+// stands for kill-leader, kill-follower and so on. Without names it returns all kinds that are not opt-in. The single name
+// "none" selects no kind.
 func Find(names []string) ([]*Kind, error) {
 	all := Catalogue()
 	switch {
@@ -175,23 +176,23 @@ func none(names []string) bool { return len(names) == 1 && names[0] == "none" }
 
 // Choose returns the named kinds that are available, and a reason for each that is not. It fails if kinds were named and
 // none is available.
-func Choose(s *Scene, names []string) (can []*Kind, left []string, err error) {
+func Choose(env *Environment, names []string) (available []*Kind, reasons []string, err error) {
 	list, err := Find(names)
 	for _, k := range list {
-		if why := k.missing(s); why != "" {
-			left = append(left, k.Name+": "+why)
+		if why := k.missing(env); why != "" {
+			reasons = append(reasons, k.Name+": "+why)
 			continue
 		}
-		can = append(can, k)
+		available = append(available, k)
 	}
-	if err == nil && len(can) == 0 && len(names) > 0 && !none(names) {
-		err = fmt.Errorf("none of the faults %v is available; %s", names, strings.Join(left, "; "))
+	if err == nil && len(available) == 0 && len(names) > 0 && !none(names) {
+		err = fmt.Errorf("none of the faults %v is available; %s", names, strings.Join(reasons, "; "))
 	}
-	return can, left, err
+	return available, reasons, err
 }
 
-func (k *Kind) missing(s *Scene) string {
-	switch conflict := k.Needs & s.Forbids; {
+func (k *Kind) missing(env *Environment) string {
+	switch conflict := k.Needs & env.Forbids; {
 	case conflict&ControlsServers != 0:
 		return "this workload restarts the processes itself"
 	case conflict&Rewinds != 0:
@@ -199,6 +200,6 @@ func (k *Kind) missing(s *Scene) string {
 	case k.Missing == nil:
 		return ""
 	default:
-		return k.Missing(s)
+		return k.Missing(env)
 	}
 }

@@ -30,15 +30,15 @@ func (l *Lockout) Kinds() []*Kind {
 func (l *Lockout) kind(suffix, does string, block func(*link.PerClient, string)) *Kind {
 	return &Kind{
 		Name: l.Peer + suffix, Family: Network, Does: does, Least: l.For, Most: l.For + time.Second,
-		Aim: func(ctx context.Context, _ *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
+		Aim: func(ctx context.Context, _ *Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 			name := l.Victim(ctx)
 			return one(free, r, func(p *cluster.Process) bool { return p.Name == name })
 		},
-		Begin: func(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+		Begin: func(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 			agent := targets[0].Name
 			block(l.Link, agent)
-			return Injury{Detail: agent + " cannot reach the " + l.Peer, Mend: func(context.Context) error {
-				l.Link.Mend(agent)
+			return Injection{Detail: agent + " cannot reach the " + l.Peer, Mend: func(context.Context) error {
+				l.Link.Heal(agent)
 				return nil
 			}}, nil
 		},

@@ -21,8 +21,8 @@ func membershipKinds() []*Kind {
 		procedure(&Kind{
 			Name: "transfer", Family: Membership, Aim: follower, Missing: belowMembershipLevel,
 			Does: "transfers leadership to a follower", How: "`weir cluster transfer`, until that follower leads",
-		}, func(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
-			return s.transfer(ctx, targets[0])
+		}, func(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) error {
+			return env.transfer(ctx, targets[0])
 		}),
 		procedure(&Kind{
 			Name: "join", Family: Membership, Needs: ControlsServers, Aim: spares, Missing: belowMembershipLevel,
@@ -44,46 +44,47 @@ func membershipKinds() []*Kind {
 		}, replace),
 		procedure(&Kind{
 			Name: "change-addresses", Family: Membership, Needs: ControlsServers, Takes: Majority, Aim: allServers,
-			Missing: func(s *Scene) string { return cmp.Or(withoutHosts(s), belowMembershipLevel(s)) },
+			Missing: func(env *Environment) string { return cmp.Or(withoutHosts(env), belowMembershipLevel(env)) },
 			Does:    "moves all servers to new IP addresses at once",
 			How:     "SIGKILL, and a restart with new `--peer` and `--servers` flags; the cluster must report the new addresses",
 		}, changeAddresses),
 	}
 }
 
-func belowMembershipLevel(s *Scene) string {
-	if s.Level < membershipLevel {
-		return fmt.Sprintf("it needs feature level %d, and the cluster is at level %d", membershipLevel, s.Level)
+func belowMembershipLevel(env *Environment) string {
+	if env.Level < membershipLevel {
+		return fmt.Sprintf("it needs feature level %d, and the cluster is at level %d", membershipLevel, env.Level)
 	}
 	return ""
 }
 
-func spares(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) []*cluster.Process {
-	return s.Cluster.Spares[:min(len(s.Cluster.Spares), 1+r.IntN(3))]
+// spares selects as many spare machines as the cluster is to grow by.
+func spares(_ context.Context, env *Environment, _ []*cluster.Process, r *rand.Rand) []*cluster.Process {
+	return env.Cluster.Spares[:min(len(env.Cluster.Spares), 1+r.IntN(3))]
 }
 
-func grow(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
-	if err := s.joinAsNew(ctx, targets...); err != nil {
+func grow(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) error {
+	if err := env.joinAsNew(ctx, targets...); err != nil {
 		return err
 	}
-	if err := s.transfer(ctx, targets[0]); err != nil {
+	if err := env.transfer(ctx, targets[0]); err != nil {
 		return err
 	}
-	sleep(ctx, s.Lease)
-	return inTurn(targets, func(p *cluster.Process) error { return s.retire(ctx, p) })
+	sleep(ctx, env.Lease)
+	return inTurn(targets, func(p *cluster.Process) error { return env.retire(ctx, p) })
 }
 
-func removeRunning(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
-	if err := s.retire(ctx, targets[0]); err != nil {
+func removeRunning(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) error {
+	if err := env.retire(ctx, targets[0]); err != nil {
 		return err
 	}
-	return s.joinAsNew(ctx, targets[0])
+	return env.joinAsNew(ctx, targets[0])
 }
 
-func replace(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) error {
+func replace(ctx context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) error {
 	p := targets[0]
 	halt(p)
-	if err := s.remove(ctx, p); err != nil {
+	if err := env.remove(ctx, p); err != nil {
 		return err
 	}
 	if r.IntN(2) == 0 {
@@ -91,38 +92,38 @@ func replace(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.
 			return err
 		}
 	}
-	return s.joinAsNew(ctx, p)
+	return env.joinAsNew(ctx, p)
 }
 
-func changeAddresses(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
+func changeAddresses(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) error {
 	halt(targets...)
-	s.Cluster.Move(func(p *cluster.Process) string {
-		if first := s.Net.Address(p.Name); !strings.HasPrefix(s.Cluster.Address(p), first+":") {
+	env.Cluster.Move(func(p *cluster.Process) string {
+		if first := env.Net.Address(p.Name); !strings.HasPrefix(env.Cluster.Address(p), first+":") {
 			return first
 		}
-		return s.Net.SecondAddress(p.Name)
+		return env.Net.SecondAddress(p.Name)
 	})
-	halt(s.Cluster.Agents...)
-	if err := resume(ctx, s.Cluster.Processes()...); err != nil {
+	halt(env.Cluster.Agents...)
+	if err := resume(ctx, env.Cluster.Processes()...); err != nil {
 		return err
 	}
 	return inTurn(targets, func(p *cluster.Process) error {
-		if err := s.startAndCatchUp(ctx, p); err != nil {
+		if err := env.startAndCatchUp(ctx, p); err != nil {
 			return err
 		}
-		return s.awaitMember(ctx, p, "to announce its new addresses", func(m *weirv1.Member) bool {
-			return m.GetAddress() == s.Cluster.Address(p) && m.GetRaftAddress() == s.Cluster.RaftAddress(p)
+		return env.awaitMember(ctx, p, "to announce its new addresses", func(m *weirv1.Member) bool {
+			return m.GetAddress() == env.Cluster.Address(p) && m.GetRaftAddress() == env.Cluster.RaftAddress(p)
 		})
 	})
 }
 
-func (s *Scene) transfer(ctx context.Context, to *cluster.Process) error {
-	id := s.Cluster.ServerID(to)
+func (env *Environment) transfer(ctx context.Context, to *cluster.Process) error {
+	id := env.Cluster.ServerID(to)
 	return eventually(ctx, id+" to take over leadership", func(ctx context.Context) error {
-		if err := s.Cluster.Command(ctx, "cluster", "transfer", id); err != nil {
+		if err := env.Cluster.Command(ctx, "cluster", "transfer", id); err != nil {
 			return err
 		}
-		status, err := s.status(ctx, false)
+		status, err := env.status(ctx, false)
 		if err == nil && status.GetLeader() != id {
 			err = fmt.Errorf("the leader is %s", status.GetLeader())
 		}
@@ -131,39 +132,39 @@ func (s *Scene) transfer(ctx context.Context, to *cluster.Process) error {
 }
 
 // joinAsNew lets stopped machines join under new ids.
-func (s *Scene) joinAsNew(ctx context.Context, servers ...*cluster.Process) error {
-	if err := inTurn(servers, func(p *cluster.Process) error { return s.Cluster.Rename(ctx, p) }); err != nil {
+func (env *Environment) joinAsNew(ctx context.Context, servers ...*cluster.Process) error {
+	if err := inTurn(servers, func(p *cluster.Process) error { return env.Cluster.Rename(ctx, p) }); err != nil {
 		return err
 	}
-	return s.join(ctx, servers...)
+	return env.join(ctx, servers...)
 }
 
 // join starts stopped machines with empty data directories, and waits until they are voters and have caught up.
-func (s *Scene) join(ctx context.Context, servers ...*cluster.Process) error {
-	if err := errors.Join(inTurn(servers, s.Cluster.PrepareJoin), resume(ctx, servers...)); err != nil {
+func (env *Environment) join(ctx context.Context, servers ...*cluster.Process) error {
+	if err := errors.Join(inTurn(servers, env.Cluster.PrepareJoin), resume(ctx, servers...)); err != nil {
 		return err
 	}
 	return inTurn(servers, func(p *cluster.Process) error {
-		if err := s.awaitMember(ctx, p, "to become a voter", (*weirv1.Member).GetVoter); err != nil {
+		if err := env.awaitMember(ctx, p, "to become a voter", (*weirv1.Member).GetVoter); err != nil {
 			return err
 		}
-		return s.startAndCatchUp(ctx, p)
+		return env.startAndCatchUp(ctx, p)
 	})
 }
 
 // retire removes a running server and waits for its exit.
-func (s *Scene) retire(ctx context.Context, server *cluster.Process) error {
-	if err := s.remove(ctx, server); err != nil {
+func (env *Environment) retire(ctx context.Context, server *cluster.Process) error {
+	if err := env.remove(ctx, server); err != nil {
 		return err
 	}
 	return awaitExit(ctx, server, cluster.StatusRemoved)
 }
 
-func (s *Scene) remove(ctx context.Context, server *cluster.Process) error {
-	id := s.Cluster.ServerID(server)
+func (env *Environment) remove(ctx context.Context, server *cluster.Process) error {
+	id := env.Cluster.ServerID(server)
 	return eventually(ctx, "the removal of "+id, func(ctx context.Context) error {
-		removeErr := s.Cluster.Command(ctx, "cluster", "remove", id)
-		m, err := s.member(ctx, server, false)
+		removeErr := env.Cluster.Command(ctx, "cluster", "remove", id)
+		m, err := env.member(ctx, server, false)
 		switch {
 		case err != nil || m == nil:
 			return err
@@ -177,11 +178,11 @@ func (s *Scene) remove(ctx context.Context, server *cluster.Process) error {
 
 func awaitExit(ctx context.Context, server *cluster.Process, want string) error {
 	return eventually(ctx, server.Name+" to end with "+want, func(context.Context) error {
-		lives := server.Lives()
-		if status := lives[len(lives)-1].Status; status != want {
+		incarnations := server.Incarnations()
+		if status := incarnations[len(incarnations)-1].Status; status != want {
 			return fmt.Errorf("its state is: %s", cmp.Or(status, "running"))
 		}
-		server.Excuse()
+		server.MarkExitExpected()
 		return nil
 	})
 }

@@ -25,25 +25,28 @@ type probeSpec struct {
 	port     uint16
 	count    int
 	wait     time.Duration
-	// real reports whether the result shows the fault.
-	real func(e hosts.Echo) bool
+	// shows reports whether the result of the probes shows the fault.
+	shows func(e hosts.ProbeResult) bool
 }
 
-// switchFault returns a kind that applies switch rules.
-func switchFault(name, does string, takes Takes, aim targetSelector, draw func(s *Scene, target string, r *rand.Rand) plan) *Kind {
+// switchFault returns a kind that applies rules to the virtual switch. For each injection, makePlan chooses the rules and the
+// probe that verifies them.
+func switchFault(
+	name, does string, takes Takes, aim targetSelector, makePlan func(env *Environment, target string, r *rand.Rand) plan,
+) *Kind {
 	return &Kind{
 		Name: name, Family: Network, Does: does, How: "switch rules", Missing: withoutHosts, Takes: takes,
 		Least: 200 * time.Millisecond, Most: 5 * time.Second, Aim: aim,
-		Begin: func(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
-			p := draw(s, targets[0].Name, r)
-			lift := s.Net.Apply(p.rules...)
-			return Injury{
+		Begin: func(_ context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
+			p := makePlan(env, targets[0].Name, r)
+			lift := env.Net.Apply(p.rules...)
+			return Injection{
 				Detail: p.detail,
 				Mend: func(context.Context) error {
 					lift()
 					return nil
 				},
-				Proof: func(context.Context) error { return p.probe.prove(s.Net) },
+				Proof: func(context.Context) error { return p.probe.prove(env.Net) },
 			}, nil
 		},
 	}
@@ -54,7 +57,7 @@ func (l *probeSpec) prove(n *hosts.Net) error {
 	if err != nil {
 		return err
 	}
-	if !l.real(e) {
+	if !l.shows(e) {
 		return fmt.Errorf("of %d probes from %s to %s, %d arrived, %d were duplicated and %d reordered; median delay %v", e.Sent, l.from, l.to,
 			e.Arrived, e.Doubled, e.Overtaken, e.Median)
 	}
@@ -64,12 +67,12 @@ func (l *probeSpec) prove(n *hosts.Net) error {
 // expectNoDelivery returns a probe that verifies a partition.
 func expectNoDelivery(from, to string, port uint16) probeSpec {
 	return probeSpec{
-		from: from, to: to, port: port, count: 5, wait: 10 * time.Millisecond, real: func(e hosts.Echo) bool { return e.Arrived == 0 },
+		from: from, to: to, port: port, count: 5, wait: 10 * time.Millisecond, shows: func(e hosts.ProbeResult) bool { return e.Arrived == 0 },
 	}
 }
 
-func withoutHosts(s *Scene) string {
-	if s.Net == nil {
+func withoutHosts(env *Environment) string {
+	if env.Net == nil {
 		return "requires network namespaces (root and /dev/net/tun)"
 	}
 	return ""
@@ -82,15 +85,15 @@ func partition(a, b []string) []hosts.Rule {
 
 // networkKinds returns all network faults.
 func networkKinds() []*Kind {
-	return slices.Concat(cutKinds(), partitionKinds(), degradedLinkKinds(), []*Kind{
-		severKind(), delayedHeartbeats(), RelayCut(network.ToServers, network.ToAgent, network.Both),
+	return slices.Concat(isolationKinds(), partitionKinds(), degradedLinkKinds(), []*Kind{
+		severKind(), delayedHeartbeats(), RelayPartition(network.ToServers, network.ToAgent, network.Both),
 	})
 }
 
-// cutKinds returns the faults that isolate one host.
-func cutKinds() []*Kind {
-	isolate := func(s *Scene, target string, r *rand.Rand) plan {
-		others, detail := s.others(target), target+" is partitioned from all processes"
+// isolationKinds returns the faults that isolate one host.
+func isolationKinds() []*Kind {
+	isolate := func(env *Environment, target string, r *rand.Rand) plan {
+		others, detail := env.others(target), target+" is partitioned from all processes"
 		if r.IntN(2) == 0 {
 			others, detail = append(others, hosts.Own), target+" is partitioned from all processes and clients"
 		}
@@ -101,32 +104,32 @@ func cutKinds() []*Kind {
 		switchFault("isolate-follower", "isolates a follower", ItsTargets, follower, isolate),
 		switchFault("isolate-agent", "isolates an agent", Nothing, agent, isolate),
 		switchFault("agent-off-leader", "partitions an agent from the leader only", Nothing, agent,
-			func(s *Scene, target string, _ *rand.Rand) plan {
-				leads := s.leader()
+			func(env *Environment, target string, _ *rand.Rand) plan {
+				leads := env.leader()
 				return plan{target + " cannot reach " + leads, partition([]string{target}, []string{leads}), expectNoDelivery(target, leads, 0)}
 			}),
 		switchFault("one-way-in", "drops a server's inbound packets", ItsTargets, server,
-			func(s *Scene, target string, _ *rand.Rand) plan {
+			func(env *Environment, target string, _ *rand.Rand) plan {
 				return plan{
 					target + " loses inbound packets",
-					[]hosts.Rule{{From: s.others(target), To: []string{target}, Cut: true}},
-					expectNoDelivery(s.others(target)[0], target, 0),
+					[]hosts.Rule{{From: env.others(target), To: []string{target}, Cut: true}},
+					expectNoDelivery(env.others(target)[0], target, 0),
 				}
 			}),
 		switchFault("one-way-out", "drops a server's outbound packets", ItsTargets, server,
-			func(s *Scene, target string, _ *rand.Rand) plan {
+			func(env *Environment, target string, _ *rand.Rand) plan {
 				return plan{
 					"no packets leave " + target,
-					[]hosts.Rule{{From: []string{target}, To: s.others(target), Cut: true}},
-					expectNoDelivery(target, s.others(target)[0], 0),
+					[]hosts.Rule{{From: []string{target}, To: env.others(target), Cut: true}},
+					expectNoDelivery(target, env.others(target)[0], 0),
 				}
 			}),
 		switchFault("one-way-agent", "partitions an agent from the servers in one direction", Nothing, agent, oneWay),
 	}
 }
 
-func oneWay(s *Scene, target string, r *rand.Rand) plan {
-	servers := s.servers()
+func oneWay(env *Environment, target string, r *rand.Rand) plan {
+	servers := env.servers()
 	if r.IntN(2) == 0 {
 		return plan{
 			target + " loses packets from servers",
@@ -147,37 +150,37 @@ func partitionKinds() []*Kind {
 		switchFault("halves", "splits servers, agents and clients into two halves, one with a majority of servers", ItsTargets, server, halves),
 		switchFault("ring", "connects the servers in a one-way ring, which prevents elections", Majority, server, ring),
 		switchFault("bridge", "partitions two servers that both still reach the third", ItsTargets, server,
-			func(s *Scene, target string, r *rand.Rand) plan {
-				other := s.anotherServer(target, r)
+			func(env *Environment, target string, r *rand.Rand) plan {
+				other := env.anotherServer(target, r)
 				return plan{
 					target + " and " + other + " are partitioned", partition([]string{target}, []string{other}), expectNoDelivery(target, other, 0),
 				}
 			}),
 		switchFault("raft-port", "blocks a server's Raft port only", ItsTargets, server,
-			func(s *Scene, target string, r *rand.Rand) plan {
-				rules := partition([]string{target}, s.servers())
+			func(env *Environment, target string, r *rand.Rand) plan {
+				rules := partition([]string{target}, env.servers())
 				for i := range rules {
 					rules[i].Port = cluster.RaftPort
 				}
-				other := s.anotherServer(target, r)
+				other := env.anotherServer(target, r)
 				return plan{target + " has its Raft port blocked", rules, expectNoDelivery(other, target, cluster.RaftPort)}
 			}),
 		switchFault("session-port", "blocks a server's API port only", Nothing, server,
-			func(s *Scene, target string, _ *rand.Rand) plan {
+			func(env *Environment, target string, _ *rand.Rand) plan {
 				return plan{
 					"the API port is blocked on " + target,
 					[]hosts.Rule{{To: []string{target}, Port: cluster.GRPCPort, Cut: true}, {From: []string{target}, Port: cluster.GRPCPort, Cut: true}},
-					expectNoDelivery(s.agents()[0], target, cluster.GRPCPort),
+					expectNoDelivery(env.agents()[0], target, cluster.GRPCPort),
 				}
 			}),
 	}
 }
 
-// halves puts one server, half of the agents and, by chance, the clients on one side.
-func halves(s *Scene, target string, r *rand.Rand) plan {
-	few, many := []string{target}, s.servers()
+// halves partitions the target server from the other servers. Each agent, and the clients, join one side at random.
+func halves(env *Environment, target string, r *rand.Rand) plan {
+	few, many := []string{target}, env.servers()
 	many = slices.DeleteFunc(many, func(name string) bool { return name == target })
-	for i, name := range append(s.agents(), hosts.Own) {
+	for i, name := range append(env.agents(), hosts.Own) {
 		if i%2 == r.IntN(2) {
 			few = append(few, name)
 		} else {
@@ -187,8 +190,8 @@ func halves(s *Scene, target string, r *rand.Rand) plan {
 	return plan{fmt.Sprintf("%v are partitioned from %v", few, many), partition(few, many), expectNoDelivery(target, many[0], 0)}
 }
 
-func ring(s *Scene, _ string, _ *rand.Rand) plan {
-	servers := s.servers()
+func ring(env *Environment, _ string, _ *rand.Rand) plan {
+	servers := env.servers()
 	p := plan{detail: fmt.Sprintf("%v form a one-way ring", servers), probe: expectNoDelivery(servers[0], servers[len(servers)-1], 0)}
 	for i, from := range servers {
 		for j, to := range servers {

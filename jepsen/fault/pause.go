@@ -29,7 +29,7 @@ func pauseKinds() []*Kind {
 		{Name: "pause-follower", Does: "pauses a follower for 0.1 to 5 leases", How: stopped, Takes: ItsTargets, Aim: follower, Begin: pause},
 		{Name: "pause-agent", Does: "pauses an agent for 0.1 to 5 leases, usually during a sink call", How: stopped, Aim: agent, Begin: pause},
 		{
-			Name: "pause-edge", Does: "partitions an agent, and pauses or resumes it within 5 ms of lease expiry", Aim: agent, Begin: edge,
+			Name: "pause-edge", Does: "partitions an agent, and pauses or resumes it within 5 ms of lease expiry", Aim: agent, Begin: pauseAtExpiry,
 			How: "a partition between two heartbeats fixes the expiry time; SIGSTOP and SIGCONT",
 		},
 		{
@@ -58,14 +58,14 @@ func pauseKinds() []*Kind {
 	return kinds
 }
 
-func withoutRoot(*Scene) string {
+func withoutRoot(*Environment) string {
 	if os.Getuid() != 0 {
 		return "requires root"
 	}
 	return ""
 }
 
-func withoutGroups(*Scene) string {
+func withoutGroups(*Environment) string {
 	if !hosts.Isolated() {
 		return "requires private namespaces, which clean up the cgroups"
 	}
@@ -77,16 +77,16 @@ func withoutGroups(*Scene) string {
 	return ""
 }
 
-func pause(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+func pause(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 	err := each(targets, (*cluster.Process).Freeze)
-	return Injury{Detail: names(targets) + " is paused", Mend: thaw(targets)}, err
+	return Injection{Detail: names(targets) + " is paused", Mend: thaw(targets)}, err
 }
 
 func thaw(targets []*cluster.Process) func(context.Context) error {
 	return func(context.Context) error {
 		var errs []error
 		for _, p := range targets {
-			if p.Runs() {
+			if p.Running() {
 				errs = append(errs, p.Thaw())
 			}
 		}
@@ -94,28 +94,29 @@ func thaw(targets []*cluster.Process) func(context.Context) error {
 	}
 }
 
-// edge partitions an agent between two heartbeats, and pauses or resumes it as its lease expires.
-func edge(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+// pauseAtExpiry tests the moment at which a lease ends. It partitions an agent between two heartbeats, which fixes the time of
+// expiry. Within 5 ms of that time it either pauses the agent, or resumes it from a pause that began shortly before.
+func pauseAtExpiry(ctx context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	p := targets[0]
-	if !p.Runs() {
-		return Injury{}, errNotNow
+	if !p.Running() {
+		return Injection{}, errIneligible
 	}
-	beat, known := s.afterBeat(ctx, p)
+	lastHeartbeat, known := env.afterHeartbeat(ctx, p)
 	if !known {
-		return Injury{}, errNotNow
+		return Injection{}, errIneligible
 	}
-	heal := s.cut(p.Name)
-	end := beat.Add(s.Lease + time.Duration(r.IntN(10_000)-5_000)*time.Microsecond)
+	heal := env.partitionAgent(p.Name)
+	end := lastHeartbeat.Add(env.Lease + time.Duration(r.IntN(10_000)-5_000)*time.Microsecond)
 	before := r.IntN(2) == 0
 	detail := p.Name + " is partitioned, and paused at lease expiry"
 	if before {
 		detail = p.Name + " is partitioned, and paused until lease expiry"
 	}
-	w := &watchedStop{process: p}
+	w := &recordedPause{process: p}
 	in := during(detail, func(ctx context.Context) error {
 		if before {
 			sleep(ctx, time.Until(end)-time.Duration(20+r.IntN(100))*time.Millisecond)
-			spin(ctx, time.Until(end)/2, func() bool { return s.inSinkCall(p) })
+			spin(ctx, time.Until(end)/2, func() bool { return env.inSinkCall(p) })
 			err := w.stop()
 			sleep(ctx, time.Until(end))
 			return errors.Join(err, w.resume())
@@ -124,7 +125,7 @@ func edge(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Ran
 		return w.stop()
 	}, func(ctx context.Context) error {
 		err := w.resume()
-		sleep(ctx, time.Duration(r.Int64N(int64(s.Lease/4)))) // let it run while still partitioned
+		sleep(ctx, time.Duration(r.Int64N(int64(env.Lease/4)))) // let it run while still partitioned
 		heal()
 		return err
 	})
@@ -132,14 +133,14 @@ func edge(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Ran
 	return in, nil
 }
 
-// watchedStop records when a process was paused and resumed.
-type watchedStop struct {
+// recordedPause pauses and resumes a process, and records when.
+type recordedPause struct {
 	process  *cluster.Process
 	instants []int64
 }
 
-func (w *watchedStop) stop() error {
-	if !w.process.Runs() {
+func (w *recordedPause) stop() error {
+	if !w.process.Running() {
 		return nil // it has exited
 	}
 	err := w.process.Freeze()
@@ -147,8 +148,8 @@ func (w *watchedStop) stop() error {
 	return err
 }
 
-func (w *watchedStop) resume() error {
-	if len(w.instants) != 1 || !w.process.Runs() {
+func (w *recordedPause) resume() error {
+	if len(w.instants) != 1 || !w.process.Running() {
 		return nil
 	}
 	w.instants = append(w.instants, history.Now())
@@ -156,26 +157,26 @@ func (w *watchedStop) resume() error {
 }
 
 // starve limits a process to 1-5% of a CPU.
-func starve(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+func starve(_ context.Context, _ *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	const period = 100_000 // microseconds
 	quota := period / 100 * (1 + r.IntN(5))
 	return withCgroup(targets[0], "cpu", "cpu.cfs_quota_us", strconv.Itoa(quota), "-1",
 		fmt.Sprintf("%s is limited to %d %% of a CPU", targets[0].Name, quota*100/period))
 }
 
-func freeze(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+func freeze(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 	return withCgroup(targets[0], "freezer", "freezer.state", "FROZEN", "THAWED", targets[0].Name+" is frozen")
 }
 
-// withCgroup moves a process into a cgroup and sets a control file to bad. Healing sets it to good.
-func withCgroup(p *cluster.Process, controller, file, bad, good, detail string) (Injury, error) {
+// withCgroup moves a process into a cgroup and writes faulty to a control file. Healing writes healthy.
+func withCgroup(p *cluster.Process, controller, file, faulty, healthy, detail string) (Injection, error) {
 	dir, err := hosts.Group(controller, p.Name)
 	if err != nil {
-		return Injury{}, err
+		return Injection{}, err
 	}
 	pid := p.PID()
 	if pid == 0 {
-		return Injury{}, errNotNow
+		return Injection{}, errIneligible
 	}
 	set := func(file, value string) error {
 		if err := os.WriteFile(filepath.Join(dir, file), []byte(value), 0); err != nil {
@@ -184,50 +185,50 @@ func withCgroup(p *cluster.Process, controller, file, bad, good, detail string) 
 		return nil
 	}
 	if err := set("cgroup.procs", strconv.Itoa(pid)); err != nil {
-		return Injury{}, err
+		return Injection{}, err
 	}
-	return Injury{
+	return Injection{
 		Detail: detail,
-		Mend:   func(context.Context) error { return set(file, good) },
+		Mend:   func(context.Context) error { return set(file, healthy) },
 		Proof: func(context.Context) error {
 			state, err := os.ReadFile(filepath.Join(dir, file))
 			if err != nil {
 				return err
 			}
 			members, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-			if now := strings.TrimSpace(string(state)); err != nil || len(members) == 0 || (now != bad && now != "FREEZING") {
+			if now := strings.TrimSpace(string(state)); err != nil || len(members) == 0 || (now != faulty && now != "FREEZING") {
 				return errors.Join(fmt.Errorf("%s is %s, and its group has %d members", file, now, len(strings.Fields(string(members)))), err)
 			}
 			return nil
 		},
-	}, set(file, bad)
+	}, set(file, faulty)
 }
 
 // descriptors limits a process to its current number of open files.
-func descriptors(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+func descriptors(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 	p := targets[0]
 	open, err := os.ReadDir(filepath.Join("/proc", strconv.Itoa(p.PID()), "fd"))
 	if err != nil {
-		return Injury{}, errors.Join(errNotNow, err)
+		return Injection{}, errors.Join(errIneligible, err)
 	}
 	return limitFiles(p, uint64(len(open)), fmt.Sprintf("%s can open no more than its %d files", p.Name, len(open)))
 }
 
 // limitFiles lowers a process's RLIMIT_NOFILE.
-func limitFiles(p *cluster.Process, limit uint64, detail string) (Injury, error) {
+func limitFiles(p *cluster.Process, limit uint64, detail string) (Injection, error) {
 	pid := p.PID()
 	if pid == 0 {
-		return Injury{}, errNotNow
+		return Injection{}, errIneligible
 	}
 	var old unix.Rlimit
 	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &old); err != nil {
-		return Injury{}, fmt.Errorf("read the limits of %s: %w", p.Name, err)
+		return Injection{}, fmt.Errorf("read the limits of %s: %w", p.Name, err)
 	}
 	tight := unix.Rlimit{Cur: limit, Max: old.Max}
 	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, &tight, nil); err != nil {
-		return Injury{}, fmt.Errorf("limit the files of %s: %w", p.Name, err)
+		return Injection{}, fmt.Errorf("limit the files of %s: %w", p.Name, err)
 	}
-	return Injury{
+	return Injection{
 		Detail: detail,
 		Mend: func(context.Context) error {
 			if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, &old, nil); err != nil && !errors.Is(err, unix.ESRCH) {

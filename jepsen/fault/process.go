@@ -48,14 +48,14 @@ func killKinds() []*Kind {
 	return kinds
 }
 
-// errNotNow skips a fault whose targets are not eligible, for example because they have exited.
-var errNotNow = errors.New("the target is not eligible")
+// errIneligible skips a fault whose targets are not eligible, for example because they have exited.
+var errIneligible = errors.New("the target is not eligible")
 
 // each calls do for every target. It returns errNotNow if any target is not running.
 func each(targets []*cluster.Process, do func(p *cluster.Process) error) error {
 	for _, p := range targets {
-		if !p.Runs() {
-			return fmt.Errorf("%s does not run: %w", p.Name, errNotNow)
+		if !p.Running() {
+			return fmt.Errorf("%s does not run: %w", p.Name, errIneligible)
 		}
 	}
 	var errs []error
@@ -78,15 +78,15 @@ func start(targets []*cluster.Process) func(context.Context) error {
 	}
 }
 
-func kill(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+func kill(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 	err := each(targets, func(p *cluster.Process) error {
 		_, err := p.Kill()
 		return err
 	})
-	return Injury{Detail: names(targets) + " killed", Mend: start(targets)}, err
+	return Injection{Detail: names(targets) + " killed", Mend: start(targets)}, err
 }
 
-func terminate(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+func terminate(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 	const timeout = 15 * time.Second
 	err := each(targets, func(p *cluster.Process) error {
 		if !p.Stop(timeout) {
@@ -94,21 +94,21 @@ func terminate(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.
 		}
 		return nil
 	})
-	return Injury{Detail: names(targets) + " terminated", Mend: start(targets)}, err
+	return Injection{Detail: names(targets) + " terminated", Mend: start(targets)}, err
 }
 
 // during runs do in the background until the fault is healed, then calls after even if do failed.
-func during(detail string, do, after func(ctx context.Context) error) Injury {
+func during(detail string, do, after func(ctx context.Context) error) Injection {
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- do(ctx) }()
-	return Injury{Detail: detail, Mend: func(ctx context.Context) error {
+	return Injection{Detail: detail, Mend: func(ctx context.Context) error {
 		stop()
 		return errors.Join(<-done, after(ctx))
 	}}
 }
 
-func storm(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+func storm(_ context.Context, _ *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	p := targets[0]
 	return during(p.Name+" killed repeatedly", func(ctx context.Context) error {
 		for ctx.Err() == nil {
@@ -122,15 +122,15 @@ func storm(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand
 	}, start(targets)), each(targets, func(*cluster.Process) error { return nil })
 }
 
-func rolling(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+func rolling(_ context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	order := r.Perm(len(targets))
 	return during(names(targets)+" restarted in turn", func(ctx context.Context) error {
 		for _, i := range order {
 			p := targets[i]
-			if !p.Runs() {
+			if !p.Running() {
 				continue
 			}
-			if err := s.Restart(context.WithoutCancel(ctx), p); err != nil {
+			if err := env.Restart(context.WithoutCancel(ctx), p); err != nil {
 				return err
 			}
 		}
@@ -138,12 +138,12 @@ func rolling(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Ra
 	}, start(targets)), each(targets, func(*cluster.Process) error { return nil })
 }
 
-func wipe(_ context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+func wipe(_ context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 	err := each(targets, func(p *cluster.Process) error {
 		if _, err := p.Kill(); err != nil {
 			return err
 		}
-		return os.RemoveAll(s.Cluster.DataDir(p.Name))
+		return os.RemoveAll(env.Cluster.DataDir(p.Name))
 	})
-	return Injury{Detail: names(targets) + " killed and wiped", Mend: start(targets)}, err
+	return Injection{Detail: names(targets) + " killed and wiped", Mend: start(targets)}, err
 }

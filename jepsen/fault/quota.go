@@ -42,45 +42,46 @@ type Quota struct {
 }
 
 // Fill injects faults until a quota is met or ctx is done. It waits until they are healed, and returns all records so far. It
-// returns false after an error, which [Conductor.Script] reports.
-func (c *Conductor) Fill(ctx context.Context, q *Quota) ([]Record, bool) {
-	r, unready := rand.New(rand.NewPCG(c.Seed, 0x9007a)), map[string]time.Time{}
-	for ctx.Err() == nil && !c.failed() {
-		c.awaitFewer(ctx, max(1, q.Concurrency))
-		goals := c.unmet(q)
+// returns false after an error, which [Scheduler.Script] reports.
+func (s *Scheduler) Fill(ctx context.Context, q *Quota) ([]Record, bool) {
+	r, unready := rand.New(rand.NewPCG(s.Seed, 0x9007a)), map[string]time.Time{}
+	for ctx.Err() == nil && !s.failed() {
+		s.awaitFewer(ctx, max(1, q.Concurrency))
+		goals := s.unmet(q)
 		if len(goals) == 0 && q.More != nil && q.More(ctx) {
 			goals = q.Goals
 		}
 		if len(goals) == 0 {
-			c.healing.Wait()
-			if len(c.unmet(q)) == 0 { // otherwise one of the last faults hit nothing
+			s.healing.Wait()
+			if len(s.unmet(q)) == 0 { // the faults that were still active have hit work too
 				break
 			}
 			continue
 		}
 		sleep(ctx, time.Millisecond+between(r, q.PauseMin, q.PauseMax))
 		g := goals[r.IntN(len(goals))]
-		in := c.aim(ctx, g.Kind, r)
-		if in == nil || !c.ready(ctx, q, in.record.Targets[0], unready) {
+		f := s.chooseTargets(ctx, g.Kind, r)
+		if f == nil || !s.ready(ctx, q, f.record.Targets[0], unready) {
 			continue
 		}
-		in.quota = q
-		if c.awaitInFlight(ctx, in, time.Second) || g.CountMisses {
-			c.launch(ctx, in, between(r, g.Kind.Least, g.Kind.Most), rand.New(rand.NewPCG(c.Seed, r.Uint64())))
+		f.quota = q
+		if s.awaitInFlight(ctx, f, time.Second) || g.CountMisses {
+			s.launch(ctx, f, between(r, g.Kind.Least, g.Kind.Most), rand.New(rand.NewPCG(s.Seed, r.Uint64())))
 		}
 	}
-	c.healing.Wait()
-	return slices.Clone(c.records), !c.failed()
+	s.healing.Wait()
+	return slices.Clone(s.records), !s.failed()
 }
 
-// unmet lists each goal once for every fault that it lacks, assuming that the active faults will count.
-func (c *Conductor) unmet(q *Quota) (goals []Goal) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// unmet lists each goal once for every fault that it still needs, so that a random element favors the goals that are furthest
+// behind. It assumes that the active faults will count.
+func (s *Scheduler) unmet(q *Quota) (goals []Goal) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, g := range q.Goals {
-		missing := g.Count - g.Reached(c.records)
-		for _, in := range c.active {
-			if in.kind == g.Kind {
+		missing := g.Count - g.Reached(s.records)
+		for _, f := range s.active {
+			if f.kind == g.Kind {
 				missing--
 			}
 		}
@@ -92,10 +93,10 @@ func (c *Conductor) unmet(q *Quota) (goals []Goal) {
 }
 
 // ready reports whether a target is eligible. unready holds the time since which each target has been recovering.
-func (c *Conductor) ready(ctx context.Context, q *Quota, target string, unready map[string]time.Time) bool {
-	c.mu.Lock()
-	busy := slices.ContainsFunc(c.active, func(in *activeFault) bool { return slices.Contains(in.record.Targets, target) })
-	c.mu.Unlock()
+func (s *Scheduler) ready(ctx context.Context, q *Quota, target string, unready map[string]time.Time) bool {
+	s.mu.Lock()
+	busy := slices.ContainsFunc(s.active, func(f *activeFault) bool { return slices.Contains(f.record.Targets, target) })
+	s.mu.Unlock()
 	switch {
 	case busy:
 	case q.Ready == nil || q.Ready(ctx, target):
@@ -104,7 +105,7 @@ func (c *Conductor) ready(ctx context.Context, q *Quota, target string, unready 
 	case unready[target].IsZero():
 		unready[target] = time.Now()
 	case time.Since(unready[target]) > recoveryTimeout:
-		c.fail(fmt.Errorf("%s has not recovered after %v", target, recoveryTimeout))
+		s.fail(fmt.Errorf("%s has not recovered after %v", target, recoveryTimeout))
 	}
 	return false
 }

@@ -13,7 +13,7 @@ import (
 
 func TestQuotaLastsUntilEnoughFaultsHit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, c := &faultTracker{t: t}, offlineConductor(t, 1)
+		s, c := &faultTracker{t: t}, offlineScheduler(t, 1)
 		q := &Quota{Concurrency: 2, PauseMax: time.Second, Goals: []Goal{
 			{Kind: s.kind("leader", ItsTargets, leader), Count: 4},
 			{Kind: s.kind("follower", ItsTargets, follower), Count: 3, CountMisses: true},
@@ -34,7 +34,7 @@ func TestQuotaLastsUntilEnoughFaultsHit(t *testing.T) {
 
 func TestQuotaFailsIfATargetDoesNotRecover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := offlineConductor(t, 1)
+		c := offlineScheduler(t, 1)
 		q := &Quota{
 			Goals: []Goal{{Kind: Named("pause-agent"), Count: 1}}, PauseMax: time.Second,
 			Ready: func(context.Context, string) bool { return false },

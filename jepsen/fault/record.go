@@ -13,7 +13,8 @@ type Record struct {
 	Begun   int64  `json:"begun"`
 	// Injected is when the injection had completed.
 	Injected int64 `json:"injected,omitempty"`
-	Mended   int64 `json:"mended"`
+	// Mended is when the fault had been healed, or 0 while it is active.
+	Mended int64 `json:"mended"`
 	// Instants are the pause and resume times, for faults whose timing matters.
 	Instants []int64 `json:"instants,omitempty"`
 	// Operations and Calls count the requests and sink calls in flight at injection.
@@ -23,14 +24,14 @@ type Record struct {
 	Overlaps int `json:"overlaps"`
 	// Majority is set if the fault deliberately lost quorum, so unavailability is expected.
 	Majority bool `json:"majority,omitempty"`
-	// Unreal explains why the fault could not be verified. It is empty on success.
+	// Unreal explains why the fault's effect could not be verified. It is empty for a verified fault.
 	Unreal string `json:"unreal,omitempty"`
 }
 
 // Hit reports whether the fault affected work in flight.
 func (r *Record) Hit() bool { return r.Operations+r.Calls > 0 }
 
-// Completed counts the faults of a kind that really happened.
+// Completed counts the verified faults of a kind.
 func Completed(records []Record, kind string) (n int) {
 	for i := range records {
 		if records[i].Kind == kind && records[i].Unreal == "" {

@@ -24,8 +24,8 @@ func recoveryKinds() []*Kind {
 			Name: "backup", Family: Recovery, Aim: leader, Missing: belowMembershipLevel,
 			Does: "takes a backup under load",
 			How:  "`weir backup create` and `verify`; its index must be current, and its state hash that of a server",
-		}, func(ctx context.Context, s *Scene, _ []*cluster.Process, _ *rand.Rand) error {
-			_, err := s.backup(ctx)
+		}, func(ctx context.Context, env *Environment, _ []*cluster.Process, _ *rand.Rand) error {
+			_, err := env.backup(ctx)
 			return err
 		}),
 		procedure(&Kind{
@@ -50,8 +50,8 @@ type savedState struct {
 	Hash       string `json:"state_hash"`
 }
 
-func (s *Scene) describe(ctx context.Context, args ...string) (state savedState, err error) {
-	out, err := s.Cluster.Offline(ctx, append(args, "-o", "json")...)
+func (env *Environment) describe(ctx context.Context, args ...string) (state savedState, err error) {
+	out, err := env.Cluster.Offline(ctx, append(args, "-o", "json")...)
 	if err != nil {
 		return state, fmt.Errorf("%w: %w", ErrViolation, err)
 	}
@@ -61,24 +61,25 @@ func (s *Scene) describe(ctx context.Context, args ...string) (state savedState,
 	return state, nil
 }
 
-// backup writes backupFile. It starts over if no server has the hash to compare with, as after a restart.
-func (s *Scene) backup(ctx context.Context) (state savedState, err error) {
+// backup writes backupFile, and checks its index and state hash against the leader. It starts over if the leader no longer has
+// the hash for that index, as after a restart.
+func (env *Environment) backup(ctx context.Context) (state savedState, err error) {
 	err = eventually(ctx, "a backup", func(ctx context.Context) error {
-		before, err := s.status(ctx, false)
+		before, err := env.status(ctx, false)
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(os.RemoveAll(s.Cluster.Path(backupFile)), s.Cluster.Command(ctx, "backup", "create", backupFile)); err != nil {
+		if err := errors.Join(os.RemoveAll(env.Cluster.Path(backupFile)), env.Cluster.Command(ctx, "backup", "create", backupFile)); err != nil {
 			return err
 		}
-		state, err = s.describe(ctx, "backup", "verify", backupFile)
+		state, err = env.describe(ctx, "backup", "verify", backupFile)
 		if err != nil {
 			return err
 		}
 		if committed := before.GetHeader().GetIndex(); state.Index < committed {
 			return fmt.Errorf("%w: the backup ends at entry %d, but entry %d was committed before it began", ErrViolation, state.Index, committed)
 		}
-		hash, err := s.Admin.HashAt(ctx, before.GetLeaderAddress(), state.Index)
+		hash, err := env.Admin.HashAt(ctx, before.GetLeaderAddress(), state.Index)
 		if want := fmt.Sprintf("%016x%016x", hash.GetA(), hash.GetB()); err == nil && state.Hash != want {
 			return fmt.Errorf("%w: at entry %d the backup has state hash %s, and %s has %s",
 				ErrViolation, state.Index, state.Hash, before.GetLeader(), want)
@@ -88,51 +89,52 @@ func (s *Scene) backup(ctx context.Context) (state savedState, err error) {
 	return state, err
 }
 
-func restoreBackup(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) error {
-	state, err := s.backup(ctx)
+func restoreBackup(ctx context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) error {
+	state, err := env.backup(ctx)
 	if err != nil {
 		return err
 	}
 	sleep(ctx, between(r, time.Second, 3*time.Second))
 	halt(targets...)
 	first := targets[r.IntN(len(targets))]
-	if err := s.restore(ctx, first, state.Index, backupFile); err != nil {
+	if err := env.restore(ctx, first, state.Index, backupFile); err != nil {
 		return err
 	}
-	return s.join(ctx, without(targets, first)...)
+	return env.join(ctx, without(targets, first)...)
 }
 
-func loseQuorum(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) error {
+// loseQuorum stops a majority of the servers, and rebuilds the cluster from the data directory of the remaining one.
+func loseQuorum(ctx context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) error {
 	survivor := targets[r.IntN(len(targets))]
-	lost, saved := without(targets, survivor), s.Cluster.Path("survivor")
-	// A write that the survivor has applied gives a lower bound for the recovered index.
-	if err := s.startAndCatchUp(ctx, survivor); err != nil {
+	lost, saved := without(targets, survivor), env.Cluster.Path("survivor")
+	// The survivor's applied index, read once it has caught up, is a lower bound for the index of the recovered state.
+	if err := env.startAndCatchUp(ctx, survivor); err != nil {
 		return err
 	}
-	before, _ := s.Admin.ServerStatus(ctx, s.Cluster.Address(survivor)) // without a response the bound is 0
+	before, _ := env.Admin.ServerStatus(ctx, env.Cluster.Address(survivor)) // without a response the bound is 0
 	halt(lost...)
-	sleep(ctx, between(r, 0, s.Lease))
+	sleep(ctx, between(r, 0, env.Lease))
 	halt(survivor)
-	// The restored directory has to be on the survivor's disk, for later disk faults.
-	if err := errors.Join(os.RemoveAll(saved), os.CopyFS(saved, os.DirFS(s.Cluster.DataDir(survivor.Name)))); err != nil {
+	// Later disk faults need the restored state on the survivor's own disk, so the old directory is copied out of the way.
+	if err := errors.Join(os.RemoveAll(saved), os.CopyFS(saved, os.DirFS(env.Cluster.DataDir(survivor.Name)))); err != nil {
 		return err
 	}
-	if err := s.restore(ctx, survivor, before.GetAppliedIndex(), "--from", saved); err != nil {
+	if err := env.restore(ctx, survivor, before.GetAppliedIndex(), "--from", saved); err != nil {
 		return err
 	}
-	if err := s.bringBack(ctx, lost); err != nil {
+	if err := env.bringBack(ctx, lost); err != nil {
 		return err
 	}
-	return s.join(ctx, lost...)
+	return env.join(ctx, lost...)
 }
 
 // restore starts a new generation on one machine, from a state that must reach minIndex. All servers must be halted.
-func (s *Scene) restore(ctx context.Context, p *cluster.Process, minIndex uint64, source ...string) error {
-	c := s.Cluster
+func (env *Environment) restore(ctx context.Context, p *cluster.Process, minIndex uint64, source ...string) error {
+	c := env.Cluster
 	if err := c.Wipe(p); err != nil {
 		return err
 	}
-	state, err := s.describe(ctx, append([]string{"server", "restore", "--data", c.DataDir(p.Name), "--id", c.ServerID(p)}, source...)...)
+	state, err := env.describe(ctx, append([]string{"server", "restore", "--data", c.DataDir(p.Name), "--id", c.ServerID(p)}, source...)...)
 	if err != nil {
 		return err
 	}
@@ -140,14 +142,14 @@ func (s *Scene) restore(ctx context.Context, p *cluster.Process, minIndex uint64
 		return fmt.Errorf("%w: the restored state ends at entry %d, but its source had entry %d", ErrViolation, state.Index, minIndex)
 	}
 	// The checkers tell generations apart by time, so responses of the old servers must have arrived or timed out.
-	sleep(ctx, s.Lease)
-	s.Restored(history.Restore{At: history.Now(), Index: state.Index})
+	sleep(ctx, env.Lease)
+	env.Restored(history.Restore{At: history.Now(), Index: state.Index})
 	c.PrepareAlone(p)
 	if err := resume(ctx, p); err != nil {
 		return err
 	}
 	err = eventually(ctx, "the restored server to serve", func(ctx context.Context) error {
-		status, err := s.status(ctx, false)
+		status, err := env.status(ctx, false)
 		if err == nil && status.GetGeneration() <= state.Generation {
 			return fmt.Errorf("%w: generation %d was restored, and generation %d serves", ErrViolation, state.Generation, status.GetGeneration())
 		}
@@ -156,17 +158,18 @@ func (s *Scene) restore(ctx context.Context, p *cluster.Process, minIndex uint64
 	if err != nil {
 		return err
 	}
-	return s.awaitLive(ctx, c.Agents...)
+	return env.awaitLive(ctx, c.Agents...)
 }
 
-// bringBack starts servers of the previous generation, which must be rejected. Agents can reach them. The harness's clients
-// cannot, because a response does not name its generation.
-func (s *Scene) bringBack(ctx context.Context, old []*cluster.Process) error {
+// bringBack starts servers of the generation before the restore, and waits until they notice that they are superseded and exit.
+// The agents can reach them meanwhile. The harness's clients cannot: a response does not name its generation, so the checkers
+// would take it for one of the restored cluster.
+func (env *Environment) bringBack(ctx context.Context, old []*cluster.Process) error {
 	defer halt(old...)
 	output := map[*cluster.Process]*logTail{}
 	err := inTurn(old, func(p *cluster.Process) (err error) {
-		defer p.Unplug()
-		s.Cluster.Hide(p)
+		defer p.ForbidStart()
+		env.Cluster.Hide(p)
 		output[p], err = tailLog(p.LogFile)
 		return errors.Join(err, resume(ctx, p))
 	})

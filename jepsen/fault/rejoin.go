@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
-// The API does not tell how a server caught up, so the evidence is what hashicorp/raft logs.
+// The API does not report how a server caught up, so the fault looks for these lines, which hashicorp/raft logs.
 var (
 	compactedLine = regexp.MustCompile(`compacting logs:.* to=(\d+)`)
 	installedLine = regexp.MustCompile(`Installed remote snapshot`)
@@ -30,11 +30,11 @@ func snapshotRejoin() *Kind {
 		How:  "SIGKILL, and rejected requests fill the log; the server must install a snapshot, then catch up after SIGKILL and after SIGTERM",
 		// Log compaction decides how long the fault lasts.
 		Least: time.Millisecond, Most: time.Millisecond,
-		Missing: func(s *Scene) string {
-			if s.Release != "" {
-				return "the last release cannot restart after it has installed a snapshot"
+		Missing: func(env *Environment) string {
+			if env.Release != "" {
+				return "release 40eab12 cannot restart after it has installed a snapshot"
 			}
-			if s.KeepsLog {
+			if env.KeepsLog {
 				return "this workload's checkers replay the whole Raft log, so its servers never compact it"
 			}
 			return ""
@@ -42,30 +42,33 @@ func snapshotRejoin() *Kind {
 	}
 }
 
-func rejoin(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+// rejoin kills a server and makes it catch up by InstallSnapshot. The fault's verification fills and compacts the others' logs,
+// starts the server, and looks for the installation in its output. Its healing restarts the server twice, because a snapshot
+// that was installed wrongly often shows only at the next start.
+func rejoin(ctx context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	p := targets[0]
 	output := map[*cluster.Process]*logTail{}
-	for _, server := range s.Cluster.Servers {
+	for _, server := range env.Cluster.Servers {
 		var err error
 		output[server], err = tailLog(server.LogFile)
 		if err != nil {
-			return Injury{}, err
+			return Injection{}, err
 		}
 	}
-	p.Unplug() // the rolling workload starts servers too
-	if _, err := kill(ctx, s, targets, r); err != nil {
-		p.Plug()
-		return Injury{}, errors.Join(errNotNow, err)
+	p.ForbidStart() // otherwise the rolling workload could start the server too early
+	if _, err := kill(ctx, env, targets, r); err != nil {
+		p.AllowStart()
+		return Injection{}, errors.Join(errIneligible, err)
 	}
 	var rejoinErr error
-	return Injury{
+	return Injection{
 		Detail: p.Name + " is down until the log is compacted, rejoins and restarts twice",
 		Proof: func(ctx context.Context) error {
-			ctx = context.WithoutCancel(ctx) // cut short at the end of the run, this would be a plain kill
-			compactErr := s.compactWithout(ctx, p, output)
+			ctx = context.WithoutCancel(ctx) // if the end of the run interrupted this, the fault would be a plain kill
+			compactErr := env.compactWithout(ctx, p, output)
 			_, skipErr := output[p].next() // a snapshot installed before the kill does not count
-			p.Plug()
-			rejoinErr = s.startAndCatchUp(ctx, p)
+			p.AllowStart()
+			rejoinErr = env.startAndCatchUp(ctx, p)
 			return errors.Join(compactErr, skipErr, awaitInstalled(ctx, output[p]))
 		},
 		Mend: func(ctx context.Context) error {
@@ -73,31 +76,32 @@ func rejoin(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.R
 				return rejoinErr
 			}
 			_, _ = p.Kill() // fails only if the server is already down
-			if err := s.startAndCatchUp(ctx, p); err != nil {
+			if err := env.startAndCatchUp(ctx, p); err != nil {
 				return err
 			}
-			return s.Restart(ctx, p)
+			return env.Restart(ctx, p)
 		},
 	}, nil
 }
 
 // compactWithout appends entries until every other server has discarded entries that the stopped server lacks.
-func (s *Scene) compactWithout(ctx context.Context, down *cluster.Process, output map[*cluster.Process]*logTail) error {
-	// The stopped server may hold uncommitted entries, and the leader may still retry a batch that it read earlier.
+func (env *Environment) compactWithout(ctx context.Context, down *cluster.Process, output map[*cluster.Process]*logTail) error {
+	// Compact well beyond the commit index. The stopped server may hold uncommitted entries after it, and the leader may still
+	// retry a batch of entries that it read before the compaction.
 	const margin = 128
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	committed, err := commitIndex(ctx, s.Admin)
+	committed, err := commitIndex(ctx, env.Admin)
 	if err != nil {
 		return err
 	}
-	others := slices.DeleteFunc(slices.Clone(s.Cluster.Servers), func(p *cluster.Process) bool { return p == down })
+	others := slices.DeleteFunc(slices.Clone(env.Cluster.Servers), func(p *cluster.Process) bool { return p == down })
 	for ; len(others) > 0; sleep(ctx, time.Millisecond) {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s did not compact its log past entry %d within %v", others[0].Name, committed+margin, recoveryTimeout)
 		}
 		// No such operator exists: the request takes a log entry and changes no placement.
-		_, _ = withTimeout(ctx, func(ctx context.Context) (any, error) { return s.Admin.CancelOperator(ctx, math.MaxInt64) })
+		_, _ = withTimeout(ctx, func(ctx context.Context) (any, error) { return env.Admin.CancelOperator(ctx, math.MaxInt64) })
 		lines, err := output[others[0]].next()
 		if err != nil {
 			return err

@@ -26,7 +26,7 @@ func TestProceduresAreSerialAndOverlapOtherFaults(t *testing.T) {
 			}
 			var running, overlapped atomic.Int64
 			timed := func(k *Kind) *Kind {
-				return procedure(k, func(context.Context, *Scene, []*cluster.Process, *rand.Rand) error {
+				return procedure(k, func(context.Context, *Environment, []*cluster.Process, *rand.Rand) error {
 					defer running.Add(-1)
 					if running.Add(1) > 1 {
 						return errors.New("two procedures at once")
@@ -43,7 +43,7 @@ func TestProceduresAreSerialAndOverlapOtherFaults(t *testing.T) {
 			}
 			restore := timed(&Kind{Name: "restore", Family: Recovery, Needs: Rewinds, Takes: Majority, Aim: allServers})
 			rotate := timed(&Kind{Name: "rotate", Family: Certificates, Aim: server})
-			c := offlineConductor(t, seed, restore, rotate, s.kind("anyone", ItsTargets, anyone), s.kind("agent", Nothing, agent))
+			c := offlineScheduler(t, seed, restore, rotate, s.kind("anyone", ItsTargets, anyone), s.kind("agent", Nothing, agent))
 			c.Required, c.Spacing = []*Kind{restore, rotate}, 10*time.Second
 			require.True(t, c.pending())
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -61,12 +61,12 @@ func TestProceduresAreSerialAndOverlapOtherFaults(t *testing.T) {
 
 func TestAProcedureWithoutEffectEndsTheRunAndDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := offlineConductor(t, 1, procedure(&Kind{Name: "idle", Aim: agent},
-			func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) error {
+		c := offlineScheduler(t, 1, procedure(&Kind{Name: "idle", Aim: agent},
+			func(ctx context.Context, _ *Environment, _ []*cluster.Process, _ *rand.Rand) error {
 				return eventually(ctx, "an effect", func(context.Context) error { return errors.New("nothing changed") })
 			}))
 		records, err := c.Run(t.Context())
-		require.ErrorIs(t, err, ErrUnanswered)
+		require.ErrorIs(t, err, ErrUnavailable)
 		require.NotEmpty(t, records)
 		require.Zero(t, Completed(records, "idle"))
 	})

@@ -18,39 +18,39 @@ var ErrRestartFailed = errors.New("a server cannot restart")
 const recoveryTimeout = time.Minute
 
 // Restart shuts a server down gracefully, starts it, and waits until it has caught up. The error wraps [ErrRestartFailed]
-// if the server exits, and [ErrUnanswered] on a timeout.
-func (s *Scene) Restart(ctx context.Context, server *cluster.Process) error {
+// if the server exits, and [ErrUnavailable] on a timeout.
+func (env *Environment) Restart(ctx context.Context, server *cluster.Process) error {
 	const stopTimeout = 20 * time.Second
 	var late error
 	if !server.Stop(stopTimeout) {
-		late = fmt.Errorf("%w: %s did not stop within %v of SIGTERM", ErrUnanswered, server.Name, stopTimeout)
+		late = fmt.Errorf("%w: %s did not stop within %v of SIGTERM", ErrUnavailable, server.Name, stopTimeout)
 	}
-	return errors.Join(late, s.startAndCatchUp(ctx, server))
+	return errors.Join(late, env.startAndCatchUp(ctx, server))
 }
 
 // startAndCatchUp starts a server and waits until it has applied everything that was committed before.
-func (s *Scene) startAndCatchUp(ctx context.Context, server *cluster.Process) error {
+func (env *Environment) startAndCatchUp(ctx context.Context, server *cluster.Process) error {
 	if err := server.Start(); err != nil && !errors.Is(err, cluster.ErrRunning) {
 		return err
 	}
-	return CatchUp(ctx, s.Admin, s.Cluster, server)
+	return CatchUp(ctx, env.Admin, env.Cluster, server)
 }
 
 // CatchUp waits until a server that has been started is in contact with the leader and has applied everything that was
-// committed before the call. Its errors are those of [Scene.Restart].
+// committed before the call. Its errors are those of [Environment.Restart].
 func CatchUp(ctx context.Context, admin *client.Client, c *cluster.Cluster, server *cluster.Process) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	earlier := len(server.Lives()) - 1
+	earlier := len(server.Incarnations()) - 1
 	committed, err := commitIndex(ctx, admin)
 	for ; ; sleep(ctx, 20*time.Millisecond) {
-		for _, life := range server.Lives()[earlier:] {
-			if life.Gone != 0 && life.Signalled == 0 && !cluster.FailStop(life.Status) {
-				return fmt.Errorf("%w: %s ended with %s; see %s", ErrRestartFailed, server.Name, life.Status, server.LogFile)
+		for _, incarnation := range server.Incarnations()[earlier:] {
+			if incarnation.Gone != 0 && incarnation.Signalled == 0 && !cluster.FailStop(incarnation.Status) {
+				return fmt.Errorf("%w: %s ended with %s; see %s", ErrRestartFailed, server.Name, incarnation.Status, server.LogFile)
 			}
 		}
 		if ctx.Err() != nil {
-			return errors.Join(fmt.Errorf("%w: %s did not catch up within %v of its start", ErrUnanswered, server.Name, recoveryTimeout), err)
+			return errors.Join(fmt.Errorf("%w: %s did not catch up within %v of its start", ErrUnavailable, server.Name, recoveryTimeout), err)
 		}
 		var status *weirv1.GetServerStatusResponse
 		status, err = withTimeout(ctx, func(ctx context.Context) (*weirv1.GetServerStatusResponse, error) {

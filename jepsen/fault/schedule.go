@@ -43,10 +43,10 @@ func (s *schedule) next() plannedFault {
 	c := plannedFault{kind: s.left[0], seed: s.rand.Uint64()}
 	s.left = s.left[1:]
 	c.lasts = between(s.rand, c.kind.Least, c.kind.Most)
-	switch dice := s.rand.IntN(10); {
-	case dice < 3:
+	switch roll := s.rand.IntN(10); {
+	case roll < 3:
 		c.alone, c.pause = true, between(s.rand, 300*time.Millisecond, 1500*time.Millisecond)
-	case dice < 7 || len(s.events) == 0:
+	case roll < 7 || len(s.events) == 0:
 		c.pause = between(s.rand, 0, 300*time.Millisecond)
 	default:
 		c.trigger = s.events[s.rand.IntN(len(s.events))]

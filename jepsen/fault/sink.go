@@ -12,15 +12,15 @@ import (
 	"github.com/weir-project/weir/jepsen/link"
 )
 
-// Sinks is the family of faults that take commits away from a sink.
+// Sinks is the family of faults that make a sink lose committed transactions.
 const Sinks Family = "sink"
 
-// Sink is a PostgreSQL database that the agents reach through a link. Its faults exchange it for another database of the
-// same server, which is what agents see of a failover behind a virtual address.
+// Sink is a PostgreSQL database that the agents reach through a link. Its faults replace it by another database of the same
+// server, under the same name. To the agents that looks like a failover behind a virtual address.
 type Sink struct {
 	// Admin is connected to another database of the server.
 	Admin *sql.DB
-	// Name needs no quoting.
+	// Name is the database's name. It must be a valid SQL identifier without quotes.
 	Name string
 	Link *link.Link
 }
@@ -39,14 +39,14 @@ func (s *Sink) Replaced() *Kind {
 func (s *Sink) exchangeKind(name, does, template string, least, most time.Duration) *Kind {
 	return &Kind{
 		Name: name, Family: Sinks, Does: does, Least: least, Most: most,
-		Aim: func(_ context.Context, scene *Scene, _ []*cluster.Process, _ *rand.Rand) []*cluster.Process {
-			return scene.Cluster.Agents
+		Aim: func(_ context.Context, env *Environment, _ []*cluster.Process, _ *rand.Rand) []*cluster.Process {
+			return env.Cluster.Agents
 		},
-		Begin: func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) (Injury, error) {
+		Begin: func(ctx context.Context, _ *Environment, _ []*cluster.Process, _ *rand.Rand) (Injection, error) {
 			if err := s.withoutSessions(ctx, "CREATE DATABASE successor TEMPLATE "+template); err != nil {
-				return Injury{}, err
+				return Injection{}, err
 			}
-			return Injury{Detail: does, Mend: func(ctx context.Context) error {
+			return Injection{Detail: does, Mend: func(ctx context.Context) error {
 				return s.withoutSessions(ctx, "DROP DATABASE "+s.Name+" WITH (FORCE)", "ALTER DATABASE successor RENAME TO "+s.Name)
 			}}, nil
 		},
@@ -55,8 +55,8 @@ func (s *Sink) exchangeKind(name, does, template string, least, most time.Durati
 
 // withoutSessions runs statements while nothing is connected to the sink. The agents' connections are reset afterwards.
 func (s *Sink) withoutSessions(ctx context.Context, statements ...string) error {
-	s.Link.Cut()
-	defer s.Link.Mend(true)
+	s.Link.Partition()
+	defer s.Link.Heal(true)
 	allow := func(on bool) error {
 		return s.exec(ctx, fmt.Sprintf("ALTER DATABASE %s ALLOW_CONNECTIONS %t", s.Name, on))
 	}

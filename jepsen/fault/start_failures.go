@@ -17,25 +17,25 @@ func delayedStartFailures() *Kind {
 		Does:  "makes dispatcher starts fail, and delays the agent's reports for most of a lease",
 		How:   "prlimit sets its file limit to zero; switch rules",
 		Least: 2 * time.Second, Most: 5 * time.Second,
-		Missing: func(s *Scene) string {
-			if why := withoutRoot(s); why != "" {
+		Missing: func(env *Environment) string {
+			if why := withoutRoot(env); why != "" {
 				return why
 			}
-			return withoutHosts(s)
+			return withoutHosts(env)
 		},
-		Begin: func(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+		Begin: func(_ context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 			target := targets[0].Name
 			files, err := limitFiles(targets[0], 0, target+" cannot open files, and its reports are delayed")
 			if err != nil {
-				return Injury{}, err
+				return Injection{}, err
 			}
-			late := hosts.Rule{From: []string{target}, To: s.servers(), Hold: true}
+			late := hosts.Rule{From: []string{target}, To: env.servers(), Hold: true}
 			return during(files.Detail, func(ctx context.Context) error {
 				for ctx.Err() == nil {
-					free := s.Net.Apply(late)
-					sleep(ctx, between(r, s.Lease*6/10, s.Lease*3/4))
+					free := env.Net.Apply(late)
+					sleep(ctx, between(r, env.Lease*6/10, env.Lease*3/4))
 					free()
-					sleep(ctx, s.Lease/5) // let heartbeats renew the lease
+					sleep(ctx, env.Lease/5) // let heartbeats renew the lease
 				}
 				return nil
 			}, files.Mend), nil

@@ -52,91 +52,91 @@ const (
 	traced   = "strace fault injection"
 )
 
-func withoutDisks(s *Scene) string {
-	if len(s.Disks) == 0 {
+func withoutDisks(env *Environment) string {
+	if len(env.Disks) == 0 {
 		return "requires a disk per server (root, private namespaces and mkfs.xfs)"
 	}
 	return ""
 }
 
-func withoutStrace(s *Scene) string {
+func withoutStrace(env *Environment) string {
 	if _, err := exec.LookPath("strace"); err != nil {
 		return "strace is not installed"
 	}
-	return withoutRoot(s)
+	return withoutRoot(env)
 }
 
-func full(_ context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
-	d := s.Disks[targets[0].Name]
-	return Injury{Detail: "the disk of " + targets[0].Name + " is full", Mend: func(context.Context) error { return d.Mend() }}, d.Fill()
+func full(_ context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
+	d := env.Disks[targets[0].Name]
+	return Injection{Detail: "the disk of " + targets[0].Name + " is full", Mend: func(context.Context) error { return d.Heal() }}, d.Fill()
 }
 
-func hang(_ context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
-	d := s.Disks[targets[0].Name]
-	return Injury{Detail: "the disk of " + targets[0].Name + " hangs", Mend: func(context.Context) error { return d.Mend() }}, d.Freeze()
+func hang(_ context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
+	d := env.Disks[targets[0].Name]
+	return Injection{Detail: "the disk of " + targets[0].Name + " hangs", Mend: func(context.Context) error { return d.Heal() }}, d.Freeze()
 }
 
 // power simulates a power failure: it discards unsynced writes and kills the targets.
-func power(_ context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+func power(_ context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 	for _, p := range targets { // a target that exits early must not be restarted on the dead disk
-		p.Unplug()
+		p.ForbidStart()
 		// Pause first, or the process would see the disk shutdown as a memory fault. Freeze fails if it has already exited.
 		_ = p.Freeze()
 	}
 	plug := func() {
 		for _, p := range targets {
-			p.Plug()
+			p.AllowStart()
 		}
 	}
-	err := each(targets, func(p *cluster.Process) error { return s.Disks[p.Name].CutPower() })
-	if errors.Is(err, errNotNow) {
+	err := each(targets, func(p *cluster.Process) error { return env.Disks[p.Name].CutPower() })
+	if errors.Is(err, errIneligible) {
 		plug()
-		return Injury{Mend: thaw(targets)}, err
+		return Injection{Mend: thaw(targets)}, err
 	}
 	for _, p := range targets {
-		if p.Runs() {
+		if p.Running() {
 			_, kerr := p.Kill()
 			err = errors.Join(err, kerr)
 		}
 	}
-	return Injury{Detail: "the power of " + names(targets) + " is cut", Mend: func(ctx context.Context) error {
+	return Injection{Detail: "the power of " + names(targets) + " is cut", Mend: func(ctx context.Context) error {
 		var errs []error
 		for _, p := range targets {
-			errs = append(errs, s.Disks[p.Name].Restore(ctx))
+			errs = append(errs, env.Disks[p.Name].Restore(ctx))
 		}
 		plug()
 		return errors.Join(append(errs, start(targets)(ctx))...)
 	}}, err
 }
 
-func slowSync(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+func slowSync(_ context.Context, _ *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 	delay := millis(r, 20*time.Millisecond, 500*time.Millisecond)
 	return inject(targets[0], fmt.Sprintf("each fsync of %s takes %v", targets[0].Name, delay),
 		fmt.Sprintf("delay_enter=%d", delay.Microseconds()))
 }
 
-func failSync(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+func failSync(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 	return inject(targets[0], "each fsync of "+targets[0].Name+" fails", "error=EIO")
 }
 
 // inject uses strace to tamper with a process's fsync calls.
-func inject(p *cluster.Process, detail, what string) (Injury, error) {
+func inject(p *cluster.Process, detail, what string) (Injection, error) {
 	pid := p.PID()
 	if pid == 0 {
-		return Injury{}, errNotNow
+		return Injection{}, errIneligible
 	}
 	cmd := exec.Command("strace", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", //nolint:noctx // Mend ends it
 		"-e", "inject=fsync,fdatasync:"+what, "-p", strconv.Itoa(pid))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
-		return Injury{}, fmt.Errorf("start strace: %w", err)
+		return Injection{}, fmt.Errorf("start strace: %w", err)
 	}
 	done := make(chan struct{})
 	go func() {
 		_ = cmd.Wait() // Proof verifies the tracing through /proc
 		close(done)
 	}()
-	return Injury{
+	return Injection{
 		Detail: detail,
 		Mend: func(context.Context) error {
 			_ = cmd.Process.Signal(syscall.SIGTERM) // strace may have exited with its tracee

@@ -12,9 +12,9 @@ import (
 	"github.com/weir-project/weir/jepsen/network"
 )
 
-// Here returns a Scene without processes, for finding out which kinds this machine supports.
-func Here() *Scene {
-	s := &Scene{Cluster: &cluster.Cluster{}, Level: membershipLevel, TLS: hosts.Isolated()}
+// LocalEnvironment returns an Environment without processes, for finding out which kinds this machine supports.
+func LocalEnvironment() *Environment {
+	s := &Environment{Cluster: &cluster.Cluster{}, Level: membershipLevel, TLS: hosts.Isolated()}
 	if err := release.First.Check(context.Background()); err != nil {
 		s.NoRelease = err.Error()
 	}
@@ -29,8 +29,8 @@ func Here() *Scene {
 	return s
 }
 
-// Lacks returns why the kind is unavailable in s, or "".
-func (k *Kind) Lacks(s *Scene) string { return k.missing(s) }
+// Unavailable returns why the kind is unavailable in s, or "".
+func (k *Kind) Unavailable(env *Environment) string { return k.missing(env) }
 
 // Table renders the catalogue as a Markdown table.
 func Table() string {

@@ -12,42 +12,42 @@ import (
 )
 
 // targetSelector chooses targets among the free processes. An empty result skips the fault.
-type targetSelector func(ctx context.Context, s *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process
+type targetSelector func(ctx context.Context, env *Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process
 
 // anyone selects an agent or a server with equal probability.
-func anyone(ctx context.Context, s *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
+func anyone(ctx context.Context, env *Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 	if r.IntN(2) == 0 {
-		return agent(ctx, s, free, r)
+		return agent(ctx, env, free, r)
 	}
-	return server(ctx, s, free, r)
+	return server(ctx, env, free, r)
 }
 
-func agent(_ context.Context, _ *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
+func agent(_ context.Context, _ *Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 	return one(free, r, func(p *cluster.Process) bool { return p.Role == cluster.AgentRole })
 }
 
-func server(_ context.Context, _ *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
+func server(_ context.Context, _ *Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 	return one(free, r, func(p *cluster.Process) bool { return p.Role == cluster.ServerRole })
 }
 
-func leader(ctx context.Context, s *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
-	name := s.Leader(ctx)
+func leader(ctx context.Context, env *Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
+	name := env.Leader(ctx)
 	return one(free, r, func(p *cluster.Process) bool { return p.Name == name })
 }
 
-func follower(ctx context.Context, s *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
-	name := s.Leader(ctx)
+func follower(ctx context.Context, env *Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
+	name := env.Leader(ctx)
 	return one(free, r, func(p *cluster.Process) bool { return p.Role == cluster.ServerRole && name != "" && p.Name != name })
 }
 
 // allServers selects every server, if all are free.
-func allServers(_ context.Context, s *Scene, free []*cluster.Process, _ *rand.Rand) []*cluster.Process {
-	for _, p := range s.Cluster.Servers {
+func allServers(_ context.Context, env *Environment, free []*cluster.Process, _ *rand.Rand) []*cluster.Process {
+	for _, p := range env.Cluster.Servers {
 		if !slices.Contains(free, p) {
 			return nil
 		}
 	}
-	return s.Cluster.Servers
+	return env.Cluster.Servers
 }
 
 func one(free []*cluster.Process, r *rand.Rand, fits func(*cluster.Process) bool) []*cluster.Process {
@@ -59,34 +59,34 @@ func one(free []*cluster.Process, r *rand.Rand, fits func(*cluster.Process) bool
 }
 
 // leader returns the leader, or the first server if no leader is known.
-func (s *Scene) leader() string {
-	if name := s.Leader(context.Background()); name != "" {
+func (env *Environment) leader() string {
+	if name := env.Leader(context.Background()); name != "" {
 		return name
 	}
-	return s.Cluster.Servers[0].Name
+	return env.Cluster.Servers[0].Name
 }
 
-// cut partitions an agent from the servers until heal is called.
-func (s *Scene) cut(agent string) (heal func()) {
-	if s.Net != nil {
-		lift := s.Net.Apply(partition([]string{agent}, s.servers())...)
+// partitionAgent partitions an agent from the servers until heal is called.
+func (env *Environment) partitionAgent(agent string) (heal func()) {
+	if env.Net != nil {
+		lift := env.Net.Apply(partition([]string{agent}, env.servers())...)
 		return func() { lift() }
 	}
-	s.Cluster.Network.Cut(agent, network.Both)
-	return func() { s.Cluster.Network.Heal(agent) }
+	env.Cluster.Network.Partition(agent, network.Both)
+	return func() { env.Cluster.Network.Heal(agent) }
 }
 
 // servers includes the spare machines, so that a partition also holds against a server that joins.
-func (s *Scene) servers() []string { return processNames(s.Cluster.Machines()) }
-func (s *Scene) agents() []string  { return processNames(s.Cluster.Agents) }
+func (env *Environment) servers() []string { return processNames(env.Cluster.Machines()) }
+func (env *Environment) agents() []string  { return processNames(env.Cluster.Agents) }
 
-// others are all processes but one.
-func (s *Scene) others(target string) []string {
-	return slices.DeleteFunc(processNames(s.Cluster.WithSpares()), func(name string) bool { return name == target })
+// others returns the names of all processes except the target.
+func (env *Environment) others(target string) []string {
+	return slices.DeleteFunc(processNames(env.Cluster.WithSpares()), func(name string) bool { return name == target })
 }
 
-func (s *Scene) anotherServer(target string, r *rand.Rand) string {
-	list := slices.DeleteFunc(processNames(s.Cluster.Servers), func(name string) bool { return name == target })
+func (env *Environment) anotherServer(target string, r *rand.Rand) string {
+	list := slices.DeleteFunc(processNames(env.Cluster.Servers), func(name string) bool { return name == target })
 	return list[r.IntN(len(list))]
 }
 

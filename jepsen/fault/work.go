@@ -42,61 +42,61 @@ func withTimeout[T any](ctx context.Context, do func(ctx context.Context) (T, er
 	return do(ctx)
 }
 
-// ErrUnanswered reports that the cluster did not respond or recover in time.
-var ErrUnanswered = errors.New("the cluster is unavailable")
+// ErrUnavailable reports that the cluster did not respond or recover in time.
+var ErrUnavailable = errors.New("the cluster is unavailable")
 
-// retryUntilApplied retries a request that heals a fault. over is the rejection reason which means that an earlier attempt,
-// or the healing of another fault, has already done so.
-func retryUntilApplied(ctx context.Context, what, over string, do func(ctx context.Context) error) error {
+// retryUntilApplied retries a request that heals a fault. A rejection with the reason alreadyHealed counts as success: it means
+// that an earlier attempt, or the healing of another fault, has been applied.
+func retryUntilApplied(ctx context.Context, what, alreadyHealed string, do func(ctx context.Context) error) error {
 	const timeout = 60 * time.Second
 	for end := time.Now().Add(timeout); ; sleep(ctx, 200*time.Millisecond) {
 		_, err := withTimeout(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
-		if err == nil || client.Reason(err) == over {
+		if err == nil || client.Reason(err) == alreadyHealed {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("%s, for %v: %w: %w", what, timeout, ErrUnanswered, err)
+			return fmt.Errorf("%s, for %v: %w: %w", what, timeout, ErrUnavailable, err)
 		}
 	}
 }
 
-func drain(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+func drain(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 	target := targets[0].Name
 	heal := func(ctx context.Context) error {
 		return retryUntilApplied(ctx, "clear the drain of "+target, "NODE_NOT_DRAINING", func(ctx context.Context) error {
-			_, err := s.Admin.ClearDrain(ctx, target)
+			_, err := env.Admin.ClearDrain(ctx, target)
 			return err
 		})
 	}
-	_, err := withTimeout(ctx, func(ctx context.Context) (any, error) { return s.Admin.StartDrain(ctx, target) })
+	_, err := withTimeout(ctx, func(ctx context.Context) (any, error) { return env.Admin.StartDrain(ctx, target) })
 	if err != nil { // the request may still have been applied
-		return Injury{Mend: heal}, errors.Join(errNotNow, err)
+		return Injection{Mend: heal}, errors.Join(errIneligible, err)
 	}
-	return Injury{Detail: target + " is drained", Mend: heal}, nil
+	return Injection{Detail: target + " is drained", Mend: heal}, nil
 }
 
-func pauseFeed(ctx context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) (Injury, error) {
-	feeds, err := withTimeout(ctx, func(ctx context.Context) ([]*weirv1.Changefeed, error) { return s.Admin.Changefeeds(ctx, nil) })
+func pauseFeed(ctx context.Context, env *Environment, _ []*cluster.Process, r *rand.Rand) (Injection, error) {
+	feeds, err := withTimeout(ctx, func(ctx context.Context) ([]*weirv1.Changefeed, error) { return env.Admin.Changefeeds(ctx, nil) })
 	if err != nil || len(feeds) == 0 {
-		return Injury{}, errors.Join(errNotNow, err)
+		return Injection{}, errors.Join(errIneligible, err)
 	}
 	name := feeds[r.IntN(len(feeds))].GetName()
 	heal := func(ctx context.Context) error {
 		return retryUntilApplied(ctx, "resume changefeed "+name, "CHANGEFEED_NOT_PAUSED", func(ctx context.Context) error {
-			_, err := s.Admin.ResumeChangefeed(ctx, name)
+			_, err := env.Admin.ResumeChangefeed(ctx, name)
 			return err
 		})
 	}
-	if _, err := withTimeout(ctx, func(ctx context.Context) (any, error) { return s.Admin.PauseChangefeed(ctx, name) }); err != nil {
-		return Injury{Mend: heal}, errors.Join(errNotNow, err)
+	if _, err := withTimeout(ctx, func(ctx context.Context) (any, error) { return env.Admin.PauseChangefeed(ctx, name) }); err != nil {
+		return Injection{Mend: heal}, errors.Join(errIneligible, err)
 	}
-	return Injury{Detail: "changefeed " + name + " is paused", Mend: heal}, nil
+	return Injection{Detail: "changefeed " + name + " is paused", Mend: heal}, nil
 }
 
 // dispatchers lists all dispatchers except triggers.
-func (s *Scene) dispatchers(ctx context.Context) []*weirv1.Dispatcher {
+func (env *Environment) dispatchers(ctx context.Context) []*weirv1.Dispatcher {
 	list, _ := withTimeout(ctx, func(ctx context.Context) (list []*weirv1.Dispatcher, err error) {
-		for d, err := range s.Admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{PageSize: 500}) {
+		for d, err := range env.Admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{PageSize: 500}) {
 			if err != nil {
 				return list, err
 			}
@@ -112,24 +112,24 @@ func (s *Scene) dispatchers(ctx context.Context) []*weirv1.Dispatcher {
 func nothing(context.Context) error { return nil }
 
 // repeated sends requests periodically until the fault is healed. Rejections are expected.
-func repeated(detail string, every time.Duration, some func(ctx context.Context)) Injury {
+func repeated(detail string, every time.Duration, send func(ctx context.Context)) Injection {
 	return during(detail, func(ctx context.Context) error {
 		for ctx.Err() == nil {
-			some(ctx)
+			send(ctx)
 			sleep(ctx, every)
 		}
 		return nil
 	}, nothing)
 }
 
-func massMoves(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) (Injury, error) {
-	agents := s.agents()
+func massMoves(_ context.Context, env *Environment, _ []*cluster.Process, r *rand.Rand) (Injection, error) {
+	agents := env.agents()
 	at := r.IntN(len(agents))
 	return repeated("every dispatcher moves from agent to agent", time.Second, func(ctx context.Context) {
 		at++
-		for _, d := range s.dispatchers(ctx) {
+		for _, d := range env.dispatchers(ctx) {
 			_, _ = withTimeout(ctx, func(ctx context.Context) (any, error) {
-				return s.Admin.AdmitOperator(ctx, &weirv1.OperatorSpec{
+				return env.Admin.AdmitOperator(ctx, &weirv1.OperatorSpec{
 					Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: d.GetId(), FromAny: true, To: agents[at%len(agents)],
 				})
 			})
@@ -138,12 +138,12 @@ func massMoves(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) 
 }
 
 // reshape repeatedly splits a dispatcher, or merges two adjacent ones if their table has many spans.
-func reshape(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) (Injury, error) {
+func reshape(_ context.Context, env *Environment, _ []*cluster.Process, r *rand.Rand) (Injection, error) {
 	const many = 4
 	return repeated("dispatchers are split and merged", 50*time.Millisecond, func(ctx context.Context) {
 		tables := map[string][]*weirv1.Dispatcher{}
 		var all []*weirv1.Dispatcher
-		for _, d := range s.dispatchers(ctx) {
+		for _, d := range env.dispatchers(ctx) {
 			key := d.GetChangefeed() + "." + d.GetSchema() + "." + d.GetTable()
 			tables[key], all = append(tables[key], d), append(all, d)
 		}
@@ -163,6 +163,6 @@ func reshape(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) (I
 				Kind: weirv1.OperatorKind_OPERATOR_KIND_MERGE, Sources: []uint64{pieces[at-1].GetId(), pieces[at].GetId()},
 			}
 		}
-		_, _ = withTimeout(ctx, func(ctx context.Context) (any, error) { return s.Admin.AdmitOperator(ctx, spec) })
+		_, _ = withTimeout(ctx, func(ctx context.Context) (any, error) { return env.Admin.AdmitOperator(ctx, spec) })
 	}), nil
 }

@@ -24,7 +24,7 @@ func TestHealingIsIdempotent(t *testing.T) {
 		require.NoError(t, err, "the attempt with an unknown outcome was applied")
 		require.Equal(t, 2, tries)
 		err = retryUntilApplied(t.Context(), "resume", "NOT_PAUSED", rejectedAs("NO_LEADER"))
-		require.ErrorIs(t, err, ErrUnanswered)
+		require.ErrorIs(t, err, ErrUnavailable)
 		require.ErrorContains(t, err, "NO_LEADER")
 	})
 }

@@ -17,10 +17,10 @@ func TestHistoryReadsBackWhatWasRecorded(t *testing.T) {
 	second := r.Begin(history.Operation{Client: "c2", Request: "r2", Spec: history.Spec{Kind: history.Cancel, Operator: 9}})
 	require.Len(t, r.InFlight(), 2)
 	r.Try(first, "s1")
-	r.End(first, history.Answer{
+	r.End(first, history.Response{
 		Outcome: history.Rejected, Reason: "OPERATOR_EXISTS", Index: 12, Operator: 9, Facts: map[string]string{"operator": "9"},
 	})
-	r.Linger(second)
+	r.MarkAmbiguous(second)
 	done, err := r.Close()
 	require.NoError(t, err)
 	require.Len(t, done, 2)
@@ -43,8 +43,8 @@ func TestInvalidOutcomeNamesAreRejected(t *testing.T) {
 }
 
 func TestSameVerdictIgnoresTheServer(t *testing.T) {
-	a := history.Answer{Outcome: history.OK, Index: 3, Operator: 4, Server: "s1"}
-	b := history.Answer{Outcome: history.OK, Index: 3, Operator: 4, Server: "s2", Replayed: true}
+	a := history.Response{Outcome: history.OK, Index: 3, Operator: 4, Server: "s1"}
+	b := history.Response{Outcome: history.OK, Index: 3, Operator: 4, Server: "s2", Replayed: true}
 	require.True(t, a.SameVerdict(&b))
 	b.Operator = 5
 	require.False(t, a.SameVerdict(&b))
@@ -52,7 +52,7 @@ func TestSameVerdictIgnoresTheServer(t *testing.T) {
 
 func TestSameVerdictLetsOnlyAddedFactsBeMissing(t *testing.T) {
 	type facts = map[string]string
-	full := history.Answer{Facts: facts{"node": "n1", "by": "a", "operator_text": "1.2"}}
+	full := history.Response{Facts: facts{"node": "n1", "by": "a", "operator_text": "1.2"}}
 	for _, c := range []struct {
 		facts facts
 		same  bool
@@ -63,7 +63,7 @@ func TestSameVerdictLetsOnlyAddedFactsBeMissing(t *testing.T) {
 		{facts{"node": "n2"}, false},
 		{facts{"by": "a", "operator_text": "1.2"}, false},
 	} {
-		other := history.Answer{Facts: c.facts}
+		other := history.Response{Facts: c.facts}
 		require.Equal(t, c.same, full.SameVerdict(&other), c.facts)
 		require.Equal(t, c.same, other.SameVerdict(&full), c.facts)
 	}

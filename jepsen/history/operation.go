@@ -100,8 +100,8 @@ type Spec struct {
 	Stale bool `json:"stale,omitempty"`
 }
 
-// Answer is the response that a client received.
-type Answer struct {
+// Response is the response that a client received.
+type Response struct {
 	Outcome Outcome `json:"outcome"`
 	// Reason is the reason code of a rejection or error.
 	Reason  string `json:"reason,omitempty"`
@@ -122,13 +122,14 @@ type Answer struct {
 }
 
 // SameVerdict reports whether two responses carry the same verdict, regardless of server and deduplication.
-func (a *Answer) SameVerdict(b *Answer) bool {
+func (a *Response) SameVerdict(b *Response) bool {
 	return a.Outcome == b.Outcome && a.Reason == b.Reason && a.Index == b.Index && a.Operator == b.Operator &&
 		a.Dispatcher == b.Dispatcher && a.Epoch == b.Epoch && agree(a.Facts, b.Facts) && agree(b.Facts, a.Facts)
 }
 
-// agree reports whether b has each fact of a. It may lack those that a server adds to the verdict: the last release does not
-// know them, and a requester is evicted with its operator.
+// agree reports whether b has each fact of a, with the same value. b may lack "by" and "operator_text", which a server looks up
+// when it responds and does not store with the verdict. Release 40eab12 does not add them, and they are gone once the operator
+// has been evicted.
 func agree(a, b map[string]string) bool {
 	for name, value := range a {
 		other, found := b[name]
@@ -140,7 +141,7 @@ func agree(a, b map[string]string) bool {
 }
 
 // Brief is the verdict in a few words, for reports.
-func (a *Answer) Brief() string {
+func (a *Response) Brief() string {
 	text := a.Outcome.String()
 	if a.Reason != "" {
 		text += " " + a.Reason
@@ -163,15 +164,15 @@ type Operation struct {
 	// Request and RequestTimeMS identify the request in every attempt.
 	Request       string `json:"request"`
 	RequestTimeMS uint64 `json:"request_time_ms"`
-	// Twin: the request was deliberately sent by two clients.
+	// Twin is set if two clients deliberately sent the request, to test deduplication.
 	Twin bool `json:"twin,omitempty"`
-	// Call is just before the first try, Return just after the last; Return is 0 while the operation is open.
+	// Call is just before the first attempt, and Return just after the last. Return is 0 while the operation is in flight.
 	Call   int64 `json:"call"`
 	Return int64 `json:"return,omitempty"`
 	// Tries lists the server of each attempt.
 	Tries []string `json:"tries,omitempty"`
-	// MayLinger is set if an attempt returned no verdict, and so may be applied regardless of later attempts.
+	// MayLinger is set if an attempt returned no verdict. That attempt may still be applied, whatever later attempts return.
 	MayLinger bool `json:"may_linger,omitempty"`
-	// Answer is the outcome.
-	Answer Answer `json:"answer"`
+	// Answer is the final response.
+	Answer Response `json:"answer"`
 }

@@ -53,22 +53,22 @@ func (r *Recorder) Try(op *Operation, server string) {
 	op.Tries = append(op.Tries, server)
 }
 
-// Linger records that an attempt returned no verdict.
-func (r *Recorder) Linger(op *Operation) {
+// MarkAmbiguous records that an attempt returned no verdict.
+func (r *Recorder) MarkAmbiguous(op *Operation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	op.MayLinger = true
 }
 
 // End records the completion of an operation.
-func (r *Recorder) End(op *Operation, answer Answer) {
+func (r *Recorder) End(op *Operation, response Response) {
 	at := Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	op.Return, op.Answer = at, answer
+	op.Return, op.Answer = at, response
 	delete(r.open, op.ID)
 	r.returned[op.ID] = at
-	r.outcomes[answer.Outcome]++
+	r.outcomes[response.Outcome]++
 	r.done = append(r.done, op)
 	if err := r.encoder.Encode(op); err != nil && r.err == nil {
 		r.err = fmt.Errorf("write history: %w", err)
@@ -96,7 +96,7 @@ func (r *Recorder) Close() ([]*Operation, error) {
 	}
 	r.mu.Unlock()
 	for _, op := range open {
-		r.End(op, Answer{Outcome: Unknown, Reason: "STILL_OPEN"})
+		r.End(op, Response{Outcome: Unknown, Reason: "STILL_OPEN"})
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

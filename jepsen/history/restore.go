@@ -6,7 +6,10 @@ type Restore struct {
 	Index uint64 `json:"index"`
 }
 
-// Restores are those of one run, in order. A restore reuses log indexes, so the checkers compare positions instead.
+// Restores lists the restores of one run, in order.
+//
+// A restore discards the end of the log, and the cluster then uses those indexes again. The checkers need to order all entries
+// of a run, so they compare positions instead: an entry's index plus generationStride for each restore before it was written.
 type Restores []Restore
 
 // generationStride is more entries than any run writes.
@@ -20,8 +23,8 @@ func (rs Restores) Before(at int64) (n int) {
 	return n
 }
 
-// Position maps a log index that was observed at a time to a number that never goes back. An entry that survived a restore
-// keeps its position, and the entries written after a restore come after all that it lost.
+// Position returns the position of the entry that had the given index at a time. An entry that survived a restore keeps its
+// position, and the entries written after a restore come after all that the restore discarded.
 func (rs Restores) Position(at int64, index uint64) uint64 {
 	n := rs.Before(at)
 	for n > 0 && index <= rs[n-1].Index {
@@ -35,8 +38,11 @@ func (rs Restores) Lost(at int64, position uint64) bool {
 	return rs.Position(at, position%generationStride) != position
 }
 
-// Rebase replaces the indexes in the responses by positions. After a restore, REQUEST_TOO_OLD means that the outcome is unknown,
-// unless the restored state holds the request's verdict: then the rejection stays, and contradicts that verdict.
+// Rebase replaces the log indexes in the responses by positions.
+//
+// A restored cluster rejects a request from before the restore with REQUEST_TOO_OLD if it has no verdict for it. Rebase turns
+// that outcome into unknown. If the request's verdict survived the restore, the cluster should have returned it. The rejection
+// is then left as it is, so that the checkers report the contradiction.
 func (rs Restores) Rebase(ops []*Operation) {
 	decidedAt := map[string]uint64{}
 	var tooOld []*Operation

@@ -16,8 +16,8 @@ type Balancer struct {
 	running  sync.WaitGroup
 }
 
-// Balance starts a balancer on a host's loopback address. It connects to the backends from the host's second address, so a
-// [Rule] can cut the host's own connections by their Source and leave the balancer's.
+// Balance starts a balancer on a host's loopback address. It connects to the backends from the host's second address. A [Rule]
+// whose Source is the first address therefore drops the host's direct connections, but not those of the balancer.
 func (n *Net) Balance(host string, backends []string) (*Balancer, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &Balancer{cancel: cancel}

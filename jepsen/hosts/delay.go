@@ -92,6 +92,6 @@ func (n *Net) wakeDelivery() {
 
 func hash(text string) uint64 {
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(text)) // it never fails
+	_, _ = h.Write([]byte(text)) // writing to a hash never fails
 	return h.Sum64()
 }

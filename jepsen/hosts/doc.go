@@ -1,9 +1,13 @@
 // Package hosts gives each process a network namespace, and connects them through a userspace switch that can drop, delay,
 // duplicate, reorder and rate-limit packets.
 //
-// [New] routes addresses in 127.0.0.0/8, because weir serves only loopback addresses without TLS. [NewPrivate] uses private
+// Each namespace has a TUN device as its only route. The switch is a goroutine per host that reads the host's IP packets,
+// applies every matching [Rule], and writes the result to the device of the destination.
+//
+// [New] uses addresses in 127.0.0.0/8, because without TLS weir listens only on loopback addresses. [NewPrivate] uses private
 // addresses.
 //
-// All resources live in the harness's namespaces (see [Isolate]) and are released even if it is killed. A packet is
-// delivered only if no matching rule drops it.
+// All resources live in the harness's namespaces (see [Isolate]) and are released even if it is killed.
+//
+// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package hosts

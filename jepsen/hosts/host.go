@@ -18,21 +18,21 @@ const tunDevice = "/dev/net/tun"
 type host struct {
 	name            string
 	address, second netip.Addr
-	// space is the namespace, or nil for the harness's own.
-	space *os.File
-	port  *os.File // the switch's end of the TUN device
-	probe *prober
+	// namespace is the host's network namespace, or nil if it shares the harness's.
+	namespace *os.File
+	port      *os.File // the switch's end of the TUN device
+	probe     *prober
 }
 
 // device is a host's only connection to the others.
 const device = "tun0"
 
 const (
-	// onlyMe restricts lo to 127.0.0.1, so that the rest of 127.0.0.0/8 can be routed.
-	onlyMe = "link set lo up\naddr del 127.0.0.1/8 dev lo\naddr add 127.0.0.1/32 dev lo\n"
-	// toOthers assigns an address to the TUN device and brings it up.
-	toOthers = "addr add %s/24 dev tun0\nlink set tun0 mtu 9000 txqueuelen 10000 up\n"
-	second   = "addr add %s/24 dev tun0\n"
+	// narrowLoopback restricts lo to 127.0.0.1, so that the rest of 127.0.0.0/8 can be routed.
+	narrowLoopback = "link set lo up\naddr del 127.0.0.1/8 dev lo\naddr add 127.0.0.1/32 dev lo\n"
+	// configureDevice assigns an address to the TUN device and brings it up.
+	configureDevice = "addr add %s/24 dev tun0\nlink set tun0 mtu 9000 txqueuelen 10000 up\n"
+	second          = "addr add %s/24 dev tun0\n"
 )
 
 // configure runs ip(8) commands in the calling thread's namespace.
@@ -53,7 +53,7 @@ func (h *host) open(ports []uint16) error {
 				return fmt.Errorf("make its namespace: %w", err)
 			}
 			var err error
-			h.space, err = os.Open("/proc/thread-self/ns/net")
+			h.namespace, err = os.Open("/proc/thread-self/ns/net")
 			if err != nil {
 				return err
 			}
@@ -65,9 +65,9 @@ func (h *host) open(ports []uint16) error {
 		if err := os.WriteFile("/proc/sys/net/ipv4/conf/all/route_localnet", []byte("1"), 0); err != nil {
 			return err
 		}
-		commands := fmt.Sprintf(toOthers+second, h.address, h.second)
+		commands := fmt.Sprintf(configureDevice+second, h.address, h.second)
 		if h.name != Own { // runInit has configured the harness's namespace
-			commands = onlyMe + commands
+			commands = narrowLoopback + commands
 		}
 		if err := configure(commands); err != nil {
 			return err
@@ -101,7 +101,7 @@ func (h *host) close() error {
 	if h.probe != nil {
 		errs = append(errs, h.probe.close())
 	}
-	for _, f := range []*os.File{h.port, h.space} {
+	for _, f := range []*os.File{h.port, h.namespace} {
 		if f != nil {
 			errs = append(errs, f.Close())
 		}

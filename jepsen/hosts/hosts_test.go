@@ -28,7 +28,7 @@ func network(t *testing.T, names ...string) *Net {
 	return n
 }
 
-func probe(t *testing.T, n *Net, from, to string, port uint16) Echo {
+func probe(t *testing.T, n *Net, from, to string, port uint16) ProbeResult {
 	t.Helper()
 	e, err := n.Probe(from, to, port, 20, 30*time.Millisecond)
 	require.NoError(t, err)
@@ -56,7 +56,7 @@ func TestAPartitionAffectsOneDirectionAndPort(t *testing.T) {
 func TestSwitchDelaysDropsDuplicatesAndReorders(t *testing.T) {
 	n := network(t, "a", "b")
 	a, b := []string{"a"}, []string{"b"}
-	many := func(r Rule) Echo {
+	many := func(r Rule) ProbeResult {
 		r.From, r.To = a, b
 		defer n.Apply(r)()
 		e, err := n.Probe("a", "b", 0, 100, 60*time.Millisecond)
@@ -111,13 +111,13 @@ func TestHarnessObservesPartitionedHosts(t *testing.T) {
 
 func TestHeartbeatsAreDetected(t *testing.T) {
 	n := network(t, "agent", "server")
-	n.Feel("agent", 7302)
+	n.TrackHeartbeats("agent", 7302)
 	n.mu.Lock()
-	n.pulses["agent"].sent = []time.Time{time.Unix(0, 0), time.Unix(0, int64(130*time.Millisecond)), time.Unix(0, int64(251*time.Millisecond))}
+	n.sendTimes["agent"].sent = []time.Time{time.UnixMilli(0), time.UnixMilli(130), time.UnixMilli(251)}
 	n.mu.Unlock()
-	at, ok := n.Beat("agent", 250*time.Millisecond)
+	at, ok := n.LastHeartbeat("agent", 250*time.Millisecond)
 	require.True(t, ok)
 	require.Equal(t, time.Unix(0, int64(251*time.Millisecond)), at)
-	_, ok = n.Beat("server", 250*time.Millisecond)
+	_, ok = n.LastHeartbeat("server", 250*time.Millisecond)
 	require.False(t, ok)
 }

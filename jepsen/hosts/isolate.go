@@ -13,6 +13,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// A harness that is killed must leave no process, mount or network device behind. Cleanup code cannot ensure that, so the
+// kernel does it: the harness runs as three processes, which are all the same binary.
+//
+//  1. The process that the user started creates new PID, mount and network namespaces, and starts the second in them.
+//  2. The second is PID 1 there. It starts the third, and reaps orphans.
+//  3. The third does the work.
+//
+// The second process ends when either of the others does. The kernel then kills everything in its PID namespace, which releases
+// the other namespaces. Control groups are not covered by that; see sweep.
+
 // stage is the environment variable that gives a re-executed harness its role.
 const (
 	stage   = "JEPSEN_NAMESPACES"
@@ -117,7 +127,7 @@ func runInit() (int, error) {
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return 0, fmt.Errorf("mount /proc: %w", err)
 	}
-	if err := configure(onlyMe); err != nil {
+	if err := configure(narrowLoopback); err != nil {
 		return 0, err
 	}
 	cmd := reexec(inside)

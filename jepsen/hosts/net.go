@@ -21,14 +21,15 @@ const (
 	Control = "control"
 )
 
-// The last byte of an address: hosts count from 1, and each has a second address.
+// These constants give the last byte of an address. Hosts are numbered from 1, and a host's second address is secondOffset
+// higher than its first.
 const (
 	secondOffset = 100
 	ownByte      = 200
 	controlByte  = 201
 )
 
-// Net is some hosts and the switch between them. It is safe for concurrent use.
+// Net is a set of hosts and the switch between them. It is safe for concurrent use.
 type Net struct {
 	hosts     []*host
 	byAddress map[netip.Addr]endpoint
@@ -36,14 +37,14 @@ type Net struct {
 	running   sync.WaitGroup
 	passed    atomic.Int64
 
-	mu     sync.Mutex
-	rules  []*rule
-	dice   map[direction]*rand.Rand
-	late   delayQueue
-	order  uint64
-	pulses map[string]*Pulse
-	wake   chan struct{}
-	closed bool
+	mu        sync.Mutex
+	rules     []*rule
+	random    map[direction]*rand.Rand
+	late      delayQueue
+	order     uint64
+	sendTimes map[string]*SendTimes
+	wake      chan struct{}
+	closed    bool
 
 	probing    sync.Mutex
 	series     map[uint64]*series
@@ -73,7 +74,7 @@ func newNet(firstByte byte, names []string, ports []uint16, seed uint64) (*Net, 
 		return nil, errors.New("hosts require private namespaces: call Isolate first")
 	}
 	n := &Net{
-		seed: seed, byAddress: map[netip.Addr]endpoint{}, dice: map[direction]*rand.Rand{}, pulses: map[string]*Pulse{},
+		seed: seed, byAddress: map[netip.Addr]endpoint{}, random: map[direction]*rand.Rand{}, sendTimes: map[string]*SendTimes{},
 		wake: make(chan struct{}, 1), series: map[uint64]*series{},
 	}
 	for i, name := range append([]string{Own}, names...) {
@@ -90,8 +91,8 @@ func newNet(firstByte byte, names []string, ports []uint16, seed uint64) (*Net, 
 		}
 	}
 	for _, h := range n.hosts {
-		h.probe.receive(n.heard)
-		n.running.Go(func() { n.carry(h) })
+		h.probe.receive(n.recordArrival)
+		n.running.Go(func() { n.forwardFrom(h) })
 	}
 	n.running.Go(n.deliverLate)
 	return n, nil
@@ -140,7 +141,7 @@ func (n *Net) On(name string, do func() error) error {
 	if h == nil {
 		return fmt.Errorf("there is no host %q", name)
 	}
-	if h.space == nil {
+	if h.namespace == nil {
 		return do()
 	}
 	runtime.LockOSThread()
@@ -150,13 +151,13 @@ func (n *Net) On(name string, do func() error) error {
 		return fmt.Errorf("open the current network namespace: %w", err)
 	}
 	defer unix.Close(home) //nolint:errcheck // read-only descriptor
-	if err := unix.Setns(int(h.space.Fd()), unix.CLONE_NEWNET); err != nil {
+	if err := unix.Setns(int(h.namespace.Fd()), unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
 		return fmt.Errorf("enter host %s: %w", name, err)
 	}
 	err = do()
 	if back := unix.Setns(home, unix.CLONE_NEWNET); back != nil {
-		return errors.Join(err, fmt.Errorf("leave host %s: %w", name, back)) // the thread stays locked, and ends
+		return errors.Join(err, fmt.Errorf("leave host %s: %w", name, back)) // the thread stays locked, so no other goroutine runs on it
 	}
 	runtime.UnlockOSThread()
 	return err
@@ -189,8 +190,8 @@ func (n *Net) Apply(rules ...Rule) (lift func() []int64) {
 // Passed counts the packets that were delivered.
 func (n *Net) Passed() int64 { return n.passed.Load() }
 
-// carry forwards a host's outbound packets.
-func (n *Net) carry(from *host) {
+// forwardFrom forwards a host's outbound packets until its device is closed.
+func (n *Net) forwardFrom(from *host) {
 	buffer := make([]byte, 1<<16)
 	for {
 		size, err := from.port.Read(buffer)
@@ -234,20 +235,20 @@ func (n *Net) forward(d direction, to *host, p *packet, raw []byte) {
 	n.wakeDelivery()
 }
 
-func (n *Net) decide(d direction, p *packet, size int, now time.Time) (f fate) {
+func (n *Net) decide(d direction, p *packet, size int, now time.Time) (f effect) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if pulse := n.pulses[d.from]; pulse != nil && p.target == pulse.port && p.payload > 0 {
-		pulse.note(now)
+	if times := n.sendTimes[d.from]; times != nil && p.target == times.port && p.payload > 0 {
+		times.note(now)
 	}
-	dice := n.dice[d]
-	if dice == nil {
-		dice = rand.New(rand.NewPCG(n.seed, hash(d.from+">"+d.to)))
-		n.dice[d] = dice
+	random := n.random[d]
+	if random == nil {
+		random = rand.New(rand.NewPCG(n.seed, hash(d.from+">"+d.to)))
+		n.random[d] = random
 	}
 	for _, r := range n.rules {
 		if r.covers(d, p) {
-			r.apply(&f, d, size, now, dice.Float64)
+			r.apply(&f, d, size, now, random.Float64)
 		}
 	}
 	return f

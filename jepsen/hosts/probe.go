@@ -32,8 +32,8 @@ func newProber(address netip.Addr, ports []uint16) (*prober, error) {
 	return p, nil
 }
 
-// receive calls tell for every incoming probe.
-func (p *prober) receive(tell func(series uint64, n uint32)) {
+// receive calls onProbe for every incoming probe.
+func (p *prober) receive(onProbe func(series uint64, n uint32)) {
 	for _, c := range p.sockets {
 		p.running.Go(func() {
 			buffer := make([]byte, 64)
@@ -43,7 +43,7 @@ func (p *prober) receive(tell func(series uint64, n uint32)) {
 					return
 				}
 				if size == probeSize {
-					tell(binary.BigEndian.Uint64(buffer), binary.BigEndian.Uint32(buffer[8:]))
+					onProbe(binary.BigEndian.Uint64(buffer), binary.BigEndian.Uint32(buffer[8:]))
 				}
 			}
 		})
@@ -61,8 +61,8 @@ func (p *prober) close() error {
 	return errors.Join(errs...)
 }
 
-// Echo summarizes a series of probes.
-type Echo struct {
+// ProbeResult summarizes a series of probes.
+type ProbeResult struct {
 	Sent, Arrived int
 	// Doubled counts duplicates, and Overtaken counts reordered probes.
 	Doubled, Overtaken int
@@ -72,16 +72,16 @@ type Echo struct {
 
 // series tracks the datagrams of one Probe call.
 type series struct {
-	sent  []time.Time
-	heard []uint32
-	took  []time.Duration
+	sent    []time.Time
+	arrived []uint32
+	took    []time.Duration
 }
 
 // Probe sends datagrams 1 ms apart between two hosts and reports their delivery. Port 0 selects a dedicated probe port.
-func (n *Net) Probe(from, to string, port uint16, count int, wait time.Duration) (Echo, error) {
+func (n *Net) Probe(from, to string, port uint16, count int, wait time.Duration) (ProbeResult, error) {
 	a, b := n.host(from), n.host(to)
 	if a == nil || b == nil {
-		return Echo{}, fmt.Errorf("probe from %q to %q: there is no such host", from, to)
+		return ProbeResult{}, fmt.Errorf("probe from %q to %q: there is no such host", from, to)
 	}
 	if port == 0 {
 		port = probePort
@@ -99,7 +99,7 @@ func (n *Net) Probe(from, to string, port uint16, count int, wait time.Duration)
 		n.probing.Unlock()
 		message := binary.BigEndian.AppendUint32(slices.Clone(raw), uint32(i))
 		if _, err := a.probe.sockets[probePort].WriteToUDPAddrPort(message, netip.AddrPortFrom(b.address, port)); err != nil {
-			return Echo{}, fmt.Errorf("probe from %s to %s: %w", from, to, err)
+			return ProbeResult{}, fmt.Errorf("probe from %s to %s: %w", from, to, err)
 		}
 		time.Sleep(time.Millisecond)
 	}
@@ -110,21 +110,21 @@ func (n *Net) Probe(from, to string, port uint16, count int, wait time.Duration)
 	return s.echo(), nil
 }
 
-// heard notes a probe that arrived.
-func (n *Net) heard(id uint64, i uint32) {
+// recordArrival records that probe i of a series has arrived.
+func (n *Net) recordArrival(id uint64, i uint32) {
 	now := time.Now()
 	n.probing.Lock()
 	defer n.probing.Unlock()
 	if s := n.series[id]; s != nil && int(i) < len(s.sent) {
-		s.heard, s.took = append(s.heard, i), append(s.took, now.Sub(s.sent[i]))
+		s.arrived, s.took = append(s.arrived, i), append(s.took, now.Sub(s.sent[i]))
 	}
 }
 
-func (s *series) echo() Echo {
-	e := Echo{Sent: len(s.sent)}
+func (s *series) echo() ProbeResult {
+	e := ProbeResult{Sent: len(s.sent)}
 	seen := map[uint32]bool{}
 	newest := uint32(0)
-	for _, i := range s.heard {
+	for _, i := range s.arrived {
 		switch {
 		case seen[i]:
 			e.Doubled++

@@ -8,11 +8,11 @@ import (
 
 // Rule says what happens to packets from some hosts to others. Zero fields do nothing.
 type Rule struct {
-	// From and To are names of hosts; none: any host.
+	// From and To are names of hosts. An empty list matches any host.
 	From, To []string
 	// Source, if set, is the IP address that the packet comes from.
 	Source string
-	// Port, if set, is one that the packet comes from or goes to.
+	// Port, if set, must be the packet's source or destination port.
 	Port uint16
 	// Cut drops all packets.
 	Cut bool
@@ -46,22 +46,22 @@ func (r *rule) covers(d direction, p *packet) bool {
 		(r.Port == 0 || r.Port == p.source || r.Port == p.target)
 }
 
-// fate is the combined effect of the rules on a packet.
-type fate struct {
+// effect is the combined effect of the rules on a packet.
+type effect struct {
 	lost   bool
 	double bool
 	after  time.Duration
-	held   *rule // until this one is lifted
+	held   *rule // the rule that holds the packet until it is lifted, if any
 }
 
-// Overtaken is the extra delay of a reordered packet.
-const Overtaken = 5 * time.Millisecond
+// ReorderDelay is the extra delay of a reordered packet.
+const ReorderDelay = 5 * time.Millisecond
 
-// apply adds the rule's effect to f. dice returns random numbers in [0, 1).
-func (r *rule) apply(f *fate, d direction, size int, now time.Time, dice func() float64) {
+// apply adds the rule's effect to f. random returns numbers in [0, 1).
+func (r *rule) apply(f *effect, d direction, size int, now time.Time, random func() float64) {
 	r.hits.Add(1)
 	flapped := r.Flap > 0 && now.Sub(r.since)/r.Flap%2 == 0
-	if r.Cut || flapped || (r.Loss > 0 && dice() < r.Loss) {
+	if r.Cut || flapped || (r.Loss > 0 && random() < r.Loss) {
 		f.lost = true
 		return
 	}
@@ -70,19 +70,19 @@ func (r *rule) apply(f *fate, d direction, size int, now time.Time, dice func() 
 	}
 	f.after += r.Delay
 	if r.Jitter > 0 {
-		f.after += time.Duration(dice() * float64(r.Jitter))
+		f.after += time.Duration(random() * float64(r.Jitter))
 	}
-	if r.Reorder > 0 && dice() < r.Reorder {
-		f.after += Overtaken
+	if r.Reorder > 0 && random() < r.Reorder {
+		f.after += ReorderDelay
 	}
-	f.double = f.double || (r.Double > 0 && dice() < r.Double)
+	f.double = f.double || (r.Double > 0 && random() < r.Double)
 	if r.Rate > 0 {
 		r.queue(f, d, size, now)
 	}
 }
 
 // queue applies the rate limit.
-func (r *rule) queue(f *fate, d direction, size int, now time.Time) {
+func (r *rule) queue(f *effect, d direction, size int, now time.Time) {
 	const longest = 250 * time.Millisecond
 	free := r.busy[d]
 	if free.Before(now) {

@@ -14,18 +14,18 @@ func TestRulesCombine(t *testing.T) {
 	for name, c := range map[string]struct {
 		rules []Rule
 		at    time.Duration
-		want  fate
+		want  effect
 	}{
 		"delivered without rules":       {},
-		"delays add up":                 {rules: []Rule{{Delay: 20}, {Delay: 5}}, want: fate{after: 25}},
-		"one partition is enough":       {rules: []Rule{{Delay: 20}, {Cut: true}}, want: fate{after: 20, lost: true}},
-		"flapping drops at first":       {rules: []Rule{{Flap: time.Second}}, want: fate{lost: true}},
+		"delays add up":                 {rules: []Rule{{Delay: 20}, {Delay: 5}}, want: effect{after: 25}},
+		"one partition is enough":       {rules: []Rule{{Delay: 20}, {Cut: true}}, want: effect{after: 20, lost: true}},
+		"flapping drops at first":       {rules: []Rule{{Flap: time.Second}}, want: effect{lost: true}},
 		"flapping delivers later":       {rules: []Rule{{Flap: time.Second}}, at: 1500 * time.Millisecond},
-		"a bandwidth limit delays":      {rules: []Rule{{Rate: 1000}}, want: fate{after: 100 * time.Millisecond}},
+		"a bandwidth limit delays":      {rules: []Rule{{Rate: 1000}}, want: effect{after: 100 * time.Millisecond}},
 		"a packet survives random loss": {rules: []Rule{{Loss: 0.5}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := fate{}
+			f := effect{}
 			for _, r := range c.rules {
 				active := &rule{Rule: r, since: now, busy: map[direction]time.Time{}}
 				active.apply(&f, d, 100, now.Add(c.at), never)

@@ -14,7 +14,7 @@ import (
 // groupName is the variable with the name of the harness's control groups.
 const groupName = "JEPSEN_CGROUP"
 
-// The is where cgroup v1 controllers are mounted.
+// cgroupRoot is where cgroup v1 controllers are mounted.
 const cgroupRoot = "/sys/fs/cgroup"
 
 //go:embed sweep.sh
@@ -46,7 +46,7 @@ func Group(controller, process string) (string, error) {
 		return "", errors.New("cgroups require private namespaces: call Isolate first")
 	}
 	dir := filepath.Join(cgroupRoot, controller, name, process)
-	if err := os.MkdirAll(dir, 0o750); err != nil { //nolint:gosec // the name is of our own making
+	if err := os.MkdirAll(dir, 0o750); err != nil { //nolint:gosec // the harness generates the name
 		return "", fmt.Errorf("make control group: %w", err)
 	}
 	return dir, nil

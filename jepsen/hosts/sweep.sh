@@ -1,4 +1,5 @@
-# Waits until the harness has ended, however it ended, and removes its control groups: $1 is where groups are, $2 their name.
+# Usage: sweep.sh CGROUP_ROOT NAME
+# Waits until the harness has ended, however it ended, and removes its control groups. The harness holds the other end of standard input.
 trap '' INT TERM HUP
 read -r _
 try=0
@@ -8,7 +9,7 @@ while [ $try -lt 200 ]; do
 		[ -d "$group" ] || continue
 		left=yes
 		for member in "$group"/*/; do
-			# Who is frozen cannot be killed.
+			# A frozen process cannot be killed, and a group with a process cannot be removed.
 			[ -f "$member/freezer.state" ] && echo THAWED >"$member/freezer.state"
 			rmdir "$member" 2>/dev/null
 		done

@@ -39,7 +39,7 @@ func NewPerClient(target string, clientOf func(net.Conn) string) (*PerClient, er
 func (k *PerClient) Port() int { return k.address.(*net.TCPAddr).Port }
 
 // Drop stops forwarding a client's data, like a firewall that discards packets.
-func (k *PerClient) Drop(client string) { k.relay.Cut(client, network.Both) }
+func (k *PerClient) Drop(client string) { k.relay.Partition(client, network.Both) }
 
 // Refuse closes a client's present and future connections.
 func (k *PerClient) Refuse(client string) {
@@ -52,8 +52,8 @@ func (k *PerClient) Refuse(client string) {
 	delete(k.accepted, client)
 }
 
-// Mend ends Drop and Refuse. Data that was held back is delivered.
-func (k *PerClient) Mend(client string) {
+// Heal ends Drop and Refuse. Data that was held back is delivered.
+func (k *PerClient) Heal(client string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.refused, client)

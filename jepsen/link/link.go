@@ -38,12 +38,12 @@ func (k *Link) Address() string { return k.address.String() }
 // Port returns the listening port.
 func (k *Link) Port() int { return k.address.(*net.TCPAddr).Port }
 
-// Cut stops forwarding in both directions.
-func (k *Link) Cut() { k.relay.Cut(anyClient, network.Both) }
+// Partition stops forwarding in both directions.
+func (k *Link) Partition() { k.relay.Partition(anyClient, network.Both) }
 
-// Mend resumes forwarding, starting with buffered data. With reset it closes existing connections, like a firewall that has
+// Heal resumes forwarding, starting with buffered data. With reset it closes existing connections, like a firewall that has
 // lost its state.
-func (k *Link) Mend(reset bool) {
+func (k *Link) Heal(reset bool) {
 	if reset {
 		k.relay.Reset()
 	}

@@ -26,7 +26,7 @@ type Model struct {
 	Index uint64
 	// Verdicts is keyed by request id.
 	Verdicts map[string]Verdict
-	// Asks counts the decided commands by kind. Repeats counts the duplicates.
+	// Asks counts the decided commands by kind. Repeats counts the commands whose request id already had a verdict.
 	Asks    map[string]int
 	Repeats int
 	// Rare counts rare states by name, including those that never occurred.
@@ -35,9 +35,9 @@ type Model struct {
 	term            uint64 // term of the last begin-term command
 	tickedTerm      uint64 // term of the last tick
 	timeMS          uint64 // log time
-	lastNumber      uint64 // of epochs and operators
+	lastNumber      uint64 // the last epoch or operator id; they share one sequence
 	lastIncarnation uint64
-	lastID          uint64 // of dispatchers
+	lastID          uint64 // the last dispatcher id
 	lastTable       int
 	feeds           map[string]*feed
 	nodes           map[string]*node
@@ -57,7 +57,7 @@ func New() *Model {
 		Verdicts: map[string]Verdict{}, Asks: map[string]int{}, feeds: map[string]*feed{}, nodes: map[string]*node{},
 		incarnations: map[uint64]*incarnation{},
 		all:          map[uint64]*dispatcher{}, byTable: map[string][]*dispatcher{}, operators: map[uint64]*operator{},
-		Rare: map[string]int{NamedTooLate: 0, StartFailed: 0},
+		Rare: map[string]int{HeartbeatAfterExpiry: 0, StartFailed: 0},
 	}
 	m.rules = m.commandRules()
 	return m
@@ -195,25 +195,26 @@ func (m *Model) command(e *Entry, c *Command) error {
 }
 
 func (m *Model) commandRules() map[string]rule {
-	sure := func(f func(value) Verdict) rule {
+	infallible := func(f func(value) Verdict) rule {
 		return func(v value) (Verdict, error) { return f(v), nil }
 	}
-	nothing := sure(func(value) Verdict { return Verdict{} })
+	nothing := infallible(func(value) Verdict { return Verdict{} })
 	return map[string]rule{
 		"begin-generation": m.beginGeneration, "announce-server": nothing, "set-feature-level": nothing, "set-policy": nothing,
 		"update-policy": nothing, "advance-checkpoint": nothing, "confirm-drain": nothing, "join-server": nothing, "remove-server": nothing,
-		"record-verdict": sure(recorded), "reserve-changefeed": withSlot, "commit-changefeed": withSlot, "advance-cleanup": withSlot,
+		"record-verdict": infallible(recorded), "reserve-changefeed": withSlot, "commit-changefeed": withSlot, "advance-cleanup": withSlot,
 		"abandon-changefeed": withSlot,
-		"tick":               m.tick, "register-node": sure(m.register), "goodbye": sure(m.goodbye), "fence-node": sure(m.fence),
-		"expire-node": sure(m.expire),
-		"report-exit": sure(m.exit), "start-drain": sure(m.startDrain), "clear-drain": sure(m.clearDrain),
-		"create-changefeed": sure(m.create), "add-tables": sure(m.addTables), "drop-tables": sure(m.dropTables),
-		"pause-changefeed": sure(m.pause), "resume-changefeed": m.resume,
-		"admit-operator": sure(m.admit), "admit-many": m.admitMany, "cancel-operator": sure(m.cancel), "report-placements": m.report,
+		"tick":               m.tick, "register-node": infallible(m.register), "goodbye": infallible(m.goodbye),
+		"fence-node": infallible(m.fence), "expire-node": infallible(m.expire),
+		"report-exit": infallible(m.exit), "start-drain": infallible(m.startDrain), "clear-drain": infallible(m.clearDrain),
+		"create-changefeed": infallible(m.create), "add-tables": infallible(m.addTables), "drop-tables": infallible(m.dropTables),
+		"pause-changefeed": infallible(m.pause), "resume-changefeed": m.resume,
+		"admit-operator": infallible(m.admit), "admit-many": m.admitMany, "cancel-operator": infallible(m.cancel), "report-placements": m.report,
 	}
 }
 
-// recorded returns a verdict that was decided outside the state machine. A source's own reason code is stored as a fact.
+// recorded returns the verdict of a record-verdict command, which stores a decision made outside the state machine. If a source
+// or sink rejected the request, the log has the reason MALFORMED, and the real reason code in the fact "limit".
 func recorded(f value) Verdict {
 	switch reason := f.str("reason"); reason {
 	case "ACCEPTED":
@@ -225,7 +226,8 @@ func recorded(f value) Verdict {
 	}
 }
 
-// withSlot stops the model at commands that only PostgreSQL sources need. The workloads read files.
+// withSlot stops the model at the commands for replication slots. Only PostgreSQL sources need them, and the workloads that use
+// the model read files.
 func withSlot(value) (Verdict, error) {
 	return Verdict{}, errors.New("the model does not support replication slots")
 }
@@ -248,12 +250,14 @@ func (m *Model) beginGeneration(f value) (Verdict, error) {
 
 // The keys of Model.Rare.
 const (
-	// NamedTooLate counts heartbeats that raced with the node's expiry. They must not be acknowledged.
-	NamedTooLate = "a tick named a node that had just been given up"
+	// HeartbeatAfterExpiry counts the heartbeats that reached the log after their node's expiry. They must not be acknowledged.
+	HeartbeatAfterExpiry = "a tick named a node that had just been given up"
 	// StartFailed counts reports of failed starts.
 	StartFailed = "the start of a dispatcher failed"
 )
 
+// tick advances the log time, and records the heartbeat of each incarnation whose bit is set. The first tick of a term adds no
+// time.
 func (m *Model) tick(f value) (Verdict, error) {
 	const maxTickMS = 1000
 	if m.tickedTerm == m.term {
@@ -271,7 +275,7 @@ func (m *Model) tick(f value) (Verdict, error) {
 		case l.state == live:
 			l.lastTick = m.Index
 		case l.state == ended:
-			m.Rare[NamedTooLate]++
+			m.Rare[HeartbeatAfterExpiry]++
 		}
 	}
 	return Verdict{}, nil

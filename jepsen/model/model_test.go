@@ -171,12 +171,12 @@ func TestAPrintedLogIsReadBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log.jsonl")
 	require.NoError(t, os.WriteFile(path, lines.Bytes(), 0o600))
 	seen := 0
-	m, err := model.Play(model.Read(path), func(*model.Model) { seen++ })
+	m, err := model.Replay(model.Read(path), func(*model.Model) { seen++ })
 	require.NoError(t, err)
 	require.Equal(t, 2, seen)
 	require.Equal(t, uint64(2), m.Index)
 	require.Error(t, model.Condense(strings.NewReader(`{"error": {}}`), &lines))
-	_, err = model.Play(model.Read(path+"x"), nil)
+	_, err = model.Replay(model.Read(path+"x"), nil)
 	require.Error(t, err)
 }
 

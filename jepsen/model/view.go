@@ -14,7 +14,7 @@ type Placement struct {
 	Epoch, Operator uint64
 }
 
-// Placement returns a dispatcher, false if there is none of that number.
+// Placement returns the state of a dispatcher, or false if it does not exist.
 func (m *Model) Placement(id uint64) (Placement, bool) {
 	d := m.all[id]
 	if d == nil {
@@ -62,8 +62,8 @@ func NodeState(incarnation uint64, live, fenced bool) string {
 	return fmt.Sprintf("incarnation %d, live: %t, fenced: %t", incarnation, live, fenced)
 }
 
-// Play applies entries to a new model until the first error. It calls look, if not nil, after each entry.
-func Play(entries iter.Seq2[*Entry, error], look func(*Model)) (*Model, error) {
+// Replay applies entries to a new model until the first error. It calls afterEntry, if not nil, after each entry.
+func Replay(entries iter.Seq2[*Entry, error], afterEntry func(*Model)) (*Model, error) {
 	m := New()
 	for e, err := range entries {
 		if err == nil {
@@ -72,8 +72,8 @@ func Play(entries iter.Seq2[*Entry, error], look func(*Model)) (*Model, error) {
 		if err != nil {
 			return m, err
 		}
-		if look != nil {
-			look(m)
+		if afterEntry != nil {
+			afterEntry(m)
 		}
 	}
 	return m, nil

@@ -26,8 +26,10 @@ const (
 	Edge Kind = "edge"
 )
 
-// Trouble records an agent fault. Times are CLOCK_BOOTTIME, or 0 for steps that did not occur.
-type Trouble struct {
+// AgentFault is a line of nemesis.jsonl in the workload fence-faults. Cut and Healed are when the agent's partition began and
+// ended, and Way is its direction. Stopped and Resumed are when its pause began and ended. Times are CLOCK_BOOTTIME in
+// nanoseconds, or 0 for steps that did not occur.
+type AgentFault struct {
 	N       int    `json:"n"`
 	Kind    Kind   `json:"kind"`
 	Victim  string `json:"victim"`
@@ -39,40 +41,42 @@ type Trouble struct {
 }
 
 // Begun returns the injection time.
-func (t *Trouble) Begun() int64 {
-	if t.Cut != 0 {
-		return t.Cut
+func (f *AgentFault) Begun() int64 {
+	if f.Cut != 0 {
+		return f.Cut
 	}
-	return t.Stopped
+	return f.Stopped
 }
 
-// Troubler partitions and pauses several agents concurrently.
-type Troubler struct {
+// AgentFaultPlan describes partitions and pauses of several agents at once. Cluster, Seed, Heartbeat, LogFile and Tell are used
+// only by the deprecated Run.
+type AgentFaultPlan struct {
 	Cluster *cluster.Cluster
 	Seed    uint64
-	// Want is how often each kind happens.
+	// Want is the minimum count of each kind.
 	Want map[Kind]int
 	// Together is the number of concurrent faults.
 	Together int
 	// Lease and Heartbeat are those of the agents.
 	Lease, Heartbeat time.Duration
-	// Ready reports whether an agent is back and has work.
+	// Ready reports whether an agent has recovered from its last fault and has work again.
 	Ready func(ctx context.Context, agent string) bool
 	// LogFile receives one JSON line per fault.
 	LogFile string
 	// Tell is an optional callback for each fault.
-	Tell func(Trouble)
+	Tell func(AgentFault)
 
-	troubles []Trouble
+	faults []AgentFault
 }
 
-// Quota returns the schedule for Want. Partitions and pauses last 0.1 to 3 leases, and count only if they hit a sink call.
-func (t *Troubler) Quota() *fault.Quota {
-	partition := fault.RelayCut(network.Both, network.Both, network.Both, network.ToServers, network.ToAgent)
-	q := &fault.Quota{Concurrency: t.Together, PauseMax: 20 * time.Millisecond, Ready: t.Ready, Goals: []fault.Goal{
-		{Kind: partition.Lasting(t.Lease/10, 3*t.Lease), Count: t.Want[Cut]},
-		{Kind: fault.Named("pause-agent").Lasting(t.Lease/10, 3*t.Lease), Count: t.Want[Stop]},
-		{Kind: fault.Named("pause-edge").Lasting(t.Lease, 4*t.Lease), Count: t.Want[Edge], CountMisses: true},
+// Quota returns the schedule for Want. Partitions and pauses last 0.1 to 3 leases, and count only if they hit a sink call. A
+// fault of kind Edge is timed by the lease instead, and always counts.
+func (p *AgentFaultPlan) Quota() *fault.Quota {
+	partition := fault.RelayPartition(network.Both, network.Both, network.Both, network.ToServers, network.ToAgent)
+	q := &fault.Quota{Concurrency: p.Together, PauseMax: 20 * time.Millisecond, Ready: p.Ready, Goals: []fault.Goal{
+		{Kind: partition.WithDuration(p.Lease/10, 3*p.Lease), Count: p.Want[Cut]},
+		{Kind: fault.Named("pause-agent").WithDuration(p.Lease/10, 3*p.Lease), Count: p.Want[Stop]},
+		{Kind: fault.Named("pause-edge").WithDuration(p.Lease, 4*p.Lease), Count: p.Want[Edge], CountMisses: true},
 	}}
 	q.Goals = slices.DeleteFunc(q.Goals, func(g fault.Goal) bool { return g.Count == 0 })
 	return q
@@ -80,32 +84,35 @@ func (t *Troubler) Quota() *fault.Quota {
 
 // Run injects the faults in Want until ctx is done, whether or not they hit a sink call, and returns all faults so far. It may be
 // called again with a new Want.
-func (t *Troubler) Run(ctx context.Context) ([]Trouble, error) {
-	q, earlier := t.Quota(), len(t.troubles)
+//
+// Deprecated: Pass the result of [AgentFaultPlan.Quota] to [fault.Scheduler.Fill].
+func (p *AgentFaultPlan) Run(ctx context.Context) ([]AgentFault, error) {
+	q, earlier := p.Quota(), len(p.faults)
 	for i := range q.Goals {
 		q.Goals[i].CountMisses = true
 	}
-	c := &fault.Conductor{Scene: &fault.Scene{Cluster: t.Cluster, Lease: t.Lease, Heartbeat: t.Heartbeat}, Seed: t.Seed + uint64(earlier)}
-	added, err := fill(ctx, c, q, func(r fault.Record) Trouble {
+	env := &fault.Environment{Cluster: p.Cluster, Lease: p.Lease, Heartbeat: p.Heartbeat}
+	s := &fault.Scheduler{Scene: env, Seed: p.Seed + uint64(earlier)}
+	added, err := fill(ctx, s, q, func(r fault.Record) AgentFault {
 		r.N += earlier
-		return TroubleOf(r)
-	}, t.Tell)
+		return AgentFaultOf(r)
+	}, p.Tell)
 	for _, one := range added {
-		t.Want[one.Kind]--
+		p.Want[one.Kind]--
 	}
-	t.troubles = append(t.troubles, added...)
-	return t.troubles, errors.Join(err, ctx.Err(), jsonfile.WriteLines(t.LogFile, t.troubles))
+	p.faults = append(p.faults, added...)
+	return p.faults, errors.Join(err, ctx.Err(), jsonfile.WriteLines(p.LogFile, p.faults))
 }
 
-// TroubleOf converts a record of [Troubler.Quota].
-func TroubleOf(r fault.Record) Trouble {
+// AgentFaultOf converts a record of [AgentFaultPlan.Quota].
+func AgentFaultOf(r fault.Record) AgentFault {
 	if r.Kind == "pause-agent" {
-		return Trouble{N: r.N, Kind: Stop, Victim: r.Targets[0], Stopped: r.Injected, Resumed: r.Mended}
+		return AgentFault{N: r.N, Kind: Stop, Victim: r.Targets[0], Stopped: r.Injected, Resumed: r.Mended}
 	}
-	t := Trouble{N: r.N, Kind: Cut, Victim: r.Targets[0], Way: network.Both.String(), Cut: r.Injected, Healed: r.Mended}
-	for _, way := range []network.Way{network.ToServers, network.ToAgent} {
-		if strings.HasSuffix(r.Detail, way.String()) {
-			t.Way = way.String()
+	t := AgentFault{N: r.N, Kind: Cut, Victim: r.Targets[0], Way: network.Both.String(), Cut: r.Injected, Healed: r.Mended}
+	for _, direction := range []network.Direction{network.ToServers, network.ToAgent} {
+		if strings.HasSuffix(r.Detail, direction.String()) {
+			t.Way = direction.String()
 		}
 	}
 	if r.Kind == "pause-edge" {

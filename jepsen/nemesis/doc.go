@@ -1,3 +1,7 @@
-// Package nemesis defines the fault quotas of the workloads kills, fence-faults and pg-e2e, and the records of nemesis.jsonl.
-// Package fault implements the faults. The Run methods apply a quota to a cluster outside the runner.
+// Package nemesis defines which faults the scripted workloads inject, and the records of nemesis.jsonl.
+//
+// Each plan converts minimum counts into a [fault.Quota]: [Killer] for the workload kills, [AgentFaultPlan] for fence-faults,
+// and [ReplicationFaultPlan] for pg-e2e. Package fault implements the faults and fills the quota.
+//
+// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package nemesis

@@ -26,7 +26,7 @@ const (
 // Classes returns the classes that [Killer] uses.
 func Classes() []Class { return []Class{Leader, Follower, Owner} }
 
-// Kill is one kill -9.
+// Kill is a line of nemesis.jsonl in the workload kills. It describes one SIGKILL and the restart after it.
 type Kill struct {
 	N      int    `json:"n"`
 	Class  Class  `json:"class"`
@@ -43,14 +43,15 @@ type Kill struct {
 	Restarted int64 `json:"restarted,omitempty"`
 }
 
-// Killer kills and restarts processes until enough kills of each class have interrupted work.
+// Killer describes kills and restarts of processes, which go on until enough kills of each class have interrupted work.
+// Cluster, Recorder, Leader, Rand, LogFile and Tell are used only by the deprecated Run.
 type Killer struct {
 	Cluster  *cluster.Cluster
 	Recorder *history.Recorder
 	// Leader returns the current leader, or "".
 	Leader func(ctx context.Context) string
 	Rand   *rand.Rand
-	// Want is how many kills of each class must hit.
+	// Want is how many kills of each class must interrupt work.
 	Want map[Class]int
 	// PauseMin and PauseMax bound the time between two kills, DownMax the time that a victim stays down.
 	PauseMin, PauseMax, DownMax time.Duration
@@ -78,14 +79,16 @@ func classOf(kind string) Class {
 func (k *Killer) Quota() *fault.Quota {
 	q := &fault.Quota{Concurrency: math.MaxInt, PauseMin: k.PauseMin, PauseMax: k.PauseMax}
 	for _, class := range Classes() {
-		q.Goals = append(q.Goals, fault.Goal{Kind: fault.Named(kindOf[class]).Lasting(20*time.Millisecond, k.DownMax), Count: k.Want[class]})
+		q.Goals = append(q.Goals, fault.Goal{Kind: fault.Named(kindOf[class]).WithDuration(20*time.Millisecond, k.DownMax), Count: k.Want[class]})
 	}
 	return q
 }
 
 // Run kills until Want is met or ctx is done. It returns after restarting every victim.
+//
+// Deprecated: Pass the result of [Killer.Quota] to [fault.Scheduler.Fill].
 func (k *Killer) Run(ctx context.Context) ([]Kill, error) {
-	c := &fault.Conductor{Scene: &fault.Scene{Cluster: k.Cluster, Leader: k.Leader}, Recorder: k.Recorder, Seed: k.Rand.Uint64()}
+	c := &fault.Scheduler{Scene: &fault.Environment{Cluster: k.Cluster, Leader: k.Leader}, Recorder: k.Recorder, Seed: k.Rand.Uint64()}
 	kills, err := fill(ctx, c, k.Quota(), KillOf, k.Tell)
 	return kills, errors.Join(err, jsonfile.WriteLines(k.LogFile, kills))
 }

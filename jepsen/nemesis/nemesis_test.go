@@ -1,4 +1,4 @@
-package nemesis_test
+package nemesis
 
 import (
 	"context"
@@ -13,7 +13,6 @@ import (
 
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
-	"github.com/weir-project/weir/jepsen/nemesis"
 )
 
 // startAgent starts a cluster of one fake agent, which only sleeps.
@@ -40,10 +39,10 @@ func TestAKillDoesNotHitTheCallsOfAnEarlierProcess(t *testing.T) {
 	c := startAgent(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	killer := &nemesis.Killer{
-		Cluster: c, Rand: rand.New(rand.NewPCG(1, 2)), Want: map[nemesis.Class]int{nemesis.Owner: 2},
+	killer := &Killer{
+		Cluster: c, Rand: rand.New(rand.NewPCG(1, 2)), Want: map[Class]int{Owner: 2},
 		DownMax: 20 * time.Millisecond, LogFile: c.Path("nemesis.jsonl"),
-		Tell: func(k nemesis.Kill) {
+		Tell: func(k Kill) {
 			if k.N == 2 {
 				cancel()
 			}
@@ -53,24 +52,24 @@ func TestAKillDoesNotHitTheCallsOfAnEarlierProcess(t *testing.T) {
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, len(kills), 2)
 	for _, k := range kills {
-		require.Equal(t, nemesis.Owner, k.Class)
+		require.Equal(t, Owner, k.Class)
 		require.Equal(t, k.N == 1, k.Hit, "kill %d", k.N)
 	}
-	require.Len(t, c.Agents[0].Lives(), len(kills)+1)
+	require.Len(t, c.Agents[0].Incarnations(), len(kills)+1)
 	require.FileExists(t, killer.LogFile)
 }
 
-func TestTroublerAccumulatesFaultsOverRuns(t *testing.T) {
+func TestAgentFaultPlanAccumulatesFaultsOverRuns(t *testing.T) {
 	c := startAgent(t)
-	troubler := &nemesis.Troubler{Cluster: c, Together: 1, Lease: time.Millisecond, LogFile: c.Path("nemesis.jsonl")}
-	for i, kind := range []nemesis.Kind{nemesis.Cut, nemesis.Stop} {
-		troubler.Want = map[nemesis.Kind]int{kind: 1}
-		all, err := troubler.Run(t.Context())
+	plan := &AgentFaultPlan{Cluster: c, Together: 1, Lease: time.Millisecond, LogFile: c.Path("nemesis.jsonl")}
+	for i, kind := range []Kind{Cut, Stop} {
+		plan.Want = map[Kind]int{kind: 1}
+		all, err := plan.Run(t.Context())
 		require.NoError(t, err)
 		require.Len(t, all, i+1)
 		require.Equal(t, i+1, all[i].N)
 		require.Equal(t, kind, all[i].Kind)
 		require.Greater(t, max(all[i].Healed, all[i].Resumed), all[i].Begun())
-		require.Zero(t, troubler.Want[kind])
+		require.Zero(t, plan.Want[kind])
 	}
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/weir-project/weir/jepsen/fault"
 )
 
-// fill applies a quota, and converts the record of each healed fault. tell may be nil.
-func fill[T any](ctx context.Context, c *fault.Conductor, q *fault.Quota, convert func(fault.Record) T, tell func(T)) ([]T, error) {
+// fill implements the deprecated Run methods. It injects the faults of a quota, and converts the record of each after its
+// healing. tell may be nil.
+func fill[T any](ctx context.Context, c *fault.Scheduler, q *fault.Quota, convert func(fault.Record) T, tell func(T)) ([]T, error) {
 	var mu sync.Mutex
 	var list []T
 	c.LogFile, c.Tell = os.DevNull, func(r fault.Record) {

@@ -1,6 +1,9 @@
-// Package network is a TCP proxy that partitions individual agents from the servers.
+// Package network is a TCP proxy that partitions individual agents from the servers. The harness uses it where it has no
+// network namespaces.
 //
-// Servers advertise the proxy's addresses, so even connections that follow a leader hint pass through it. The kernel's
-// socket table identifies the agent behind a connection. During a partition, connections are accepted and stay open but
-// carry nothing. Buffered data is delivered after healing.
+// Servers advertise the proxy's addresses, so even connections that follow a leader hint pass through it. The kernel's socket
+// table identifies the agent behind a connection. During a partition, connections are accepted and stay open but carry nothing.
+// Buffered data is delivered after healing.
+//
+// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package network

@@ -9,19 +9,19 @@ import (
 	"time"
 )
 
-// Way is a direction, or both.
-type Way uint8
+// Direction is a set of the directions in which traffic flows between an agent and the servers.
+type Direction uint8
 
 // The directions.
 const (
-	ToServers Way = 1 << iota
+	ToServers Direction = 1 << iota
 	ToAgent
 	Both = ToServers | ToAgent
 )
 
 // String describes the direction.
-func (w Way) String() string {
-	switch w {
+func (d Direction) String() string {
+	switch d {
 	case ToServers:
 		return "to the servers"
 	case ToAgent:
@@ -44,7 +44,7 @@ type Network struct {
 	mu     sync.Mutex
 	closed bool
 	conns  map[net.Conn]struct{}
-	cuts   map[string]Way
+	cuts   map[string]Direction
 	healed map[string]chan struct{} // closed when the agent's partition changes
 	sent   map[string][]time.Time   // recent send times by agent
 }
@@ -52,7 +52,7 @@ type Network struct {
 // New returns a network that forwards nothing yet.
 func New(owner func(net.Conn) string) *Network {
 	return &Network{
-		Owner: owner, conns: map[net.Conn]struct{}{}, cuts: map[string]Way{}, healed: map[string]chan struct{}{},
+		Owner: owner, conns: map[net.Conn]struct{}{}, cuts: map[string]Direction{}, healed: map[string]chan struct{}{},
 		sent: map[string][]time.Time{},
 	}
 }
@@ -112,26 +112,26 @@ func (n *Network) reset() {
 	}
 }
 
-// Cut blocks an agent's traffic in the given direction.
-func (n *Network) Cut(agent string, way Way) {
+// Partition blocks an agent's traffic in the given direction.
+func (n *Network) Partition(agent string, direction Direction) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.set(agent, way)
+	n.set(agent, direction)
 }
 
 // Heal lets everything through again.
-func (n *Network) Heal(agent string) { n.Cut(agent, 0) }
+func (n *Network) Heal(agent string) { n.Partition(agent, 0) }
 
-func (n *Network) set(agent string, way Way) {
-	n.cuts[agent] = way
+func (n *Network) set(agent string, direction Direction) {
+	n.cuts[agent] = direction
 	if changed := n.healed[agent]; changed != nil {
 		close(changed)
 	}
 	n.healed[agent] = make(chan struct{})
 }
 
-// keep tracks connections and reports whether the network is still open.
-func (n *Network) keep(conns ...net.Conn) bool {
+// track registers connections for Reset and Close, and reports whether the network is still open.
+func (n *Network) track(conns ...net.Conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range conns {
@@ -140,7 +140,7 @@ func (n *Network) keep(conns ...net.Conn) bool {
 	return !n.closed
 }
 
-func (n *Network) forget(conns ...net.Conn) {
+func (n *Network) release(conns ...net.Conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range conns {
@@ -150,21 +150,21 @@ func (n *Network) forget(conns ...net.Conn) {
 }
 
 func (n *Network) carry(client net.Conn, to string) {
-	if !n.keep(client) {
-		n.forget(client)
+	if !n.track(client) {
+		n.release(client)
 		return
 	}
 	agent := n.owner(client)
 	if agent == "" { // an unidentified connection would escape partitions
-		n.forget(client)
+		n.release(client)
 		return
 	}
-	n.pass(agent, ToServers)
+	n.awaitOpen(agent, ToServers)
 	server, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(context.Background(), "tcp", to)
-	if err != nil || !n.keep(server) {
-		n.forget(client)
+	if err != nil || !n.track(server) {
+		n.release(client)
 		if err == nil {
-			n.forget(server)
+			n.release(server)
 		}
 		return
 	}
@@ -186,15 +186,15 @@ func (n *Network) owner(conn net.Conn) string {
 }
 
 // pump copies one direction and then closes both connections.
-func (n *Network) pump(agent string, way Way, to, from net.Conn) {
-	defer n.forget(to, from)
+func (n *Network) pump(agent string, direction Direction, to, from net.Conn) {
+	defer n.release(to, from)
 	buffer := make([]byte, 32<<10)
 	for {
 		size, err := from.Read(buffer)
-		if way == ToServers && size > 0 {
+		if direction == ToServers && size > 0 {
 			n.note(agent)
 		}
-		n.pass(agent, way)
+		n.awaitOpen(agent, direction)
 		if size > 0 {
 			if _, werr := to.Write(buffer[:size]); werr != nil {
 				return
@@ -206,11 +206,11 @@ func (n *Network) pump(agent string, way Way, to, from net.Conn) {
 	}
 }
 
-// pass blocks while the direction is partitioned.
-func (n *Network) pass(agent string, way Way) {
+// awaitOpen blocks while the direction is partitioned.
+func (n *Network) awaitOpen(agent string, direction Direction) {
 	for {
 		n.mu.Lock()
-		changed, open := n.healed[agent], n.cuts[agent]&way == 0 || n.closed
+		changed, open := n.healed[agent], n.cuts[agent]&direction == 0 || n.closed
 		n.mu.Unlock()
 		if open {
 			return
@@ -228,9 +228,9 @@ func (n *Network) note(agent string) {
 	n.sent[agent] = n.sent[agent][max(0, len(n.sent[agent])-remembered):]
 }
 
-// Beat estimates the time of an agent's latest heartbeat as the latest message sent one period after another. ok is false if
+// LastHeartbeat estimates the time of an agent's latest heartbeat as the latest message sent one period after another. ok is false if
 // there is none.
-func (n *Network) Beat(agent string, period time.Duration) (at time.Time, ok bool) {
+func (n *Network) LastHeartbeat(agent string, period time.Duration) (at time.Time, ok bool) {
 	const tolerance = 4 * time.Millisecond
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -67,8 +67,8 @@ func TestAPartitionAffectsOnlyItsAgent(t *testing.T) {
 		require.True(t, roundTrip(c, time.Minute))
 		conns = append(conns, c)
 	}
-	for _, way := range []network.Way{network.Both, network.ToServers, network.ToAgent} {
-		n.Cut("n1", way)
+	for _, way := range []network.Direction{network.Both, network.ToServers, network.ToAgent} {
+		n.Partition("n1", way)
 		require.False(t, roundTrip(conns[0], 50*time.Millisecond), "cut %s", way)
 		require.True(t, roundTrip(conns[1], time.Minute))
 		n.Heal("n1")

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Holder returns the pid that owns the other end of a local IPv4 connection, or 0.
+// Holder returns the one of pids that has the other end of a local IPv4 connection open, or 0.
 func Holder(conn net.Conn, pids []int) int {
 	inode := inodeOf(conn.RemoteAddr(), conn.LocalAddr())
 	if inode == "" {
@@ -26,13 +26,13 @@ func Holder(conn net.Conn, pids []int) int {
 }
 
 func holds(pid int, socket string) bool {
-	folder := filepath.Join("/proc", strconv.Itoa(pid), "fd")
-	entries, err := os.ReadDir(folder)
+	dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return false // the process has exited
 	}
 	for _, e := range entries {
-		if target, err := os.Readlink(filepath.Join(folder, e.Name())); err == nil && target == socket {
+		if target, err := os.Readlink(filepath.Join(dir, e.Name())); err == nil && target == socket {
 			return true
 		}
 	}
@@ -57,7 +57,8 @@ func inodeOf(local, remote net.Addr) string {
 	return ""
 }
 
-// tableAddress is an address as the kernel's table prints it: the bytes in the machine's order, then the port.
+// tableAddress formats an address as /proc/net/tcp does: the IP address as a hexadecimal number in the machine's byte order,
+// then the port.
 func tableAddress(a net.Addr) string {
 	tcp, ok := a.(*net.TCPAddr)
 	if !ok || tcp.IP.To4() == nil {

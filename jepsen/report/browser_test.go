@@ -31,13 +31,13 @@ func browser(t testing.TB) string {
 func open(t testing.TB, page string, args ...string) []byte {
 	t.Helper()
 	program := browser(t)
-	folder := t.TempDir()
-	path := filepath.Join(folder, "page.html")
+	dir := t.TempDir()
+	path := filepath.Join(dir, "page.html")
 	require.NoError(t, os.WriteFile(path, []byte(page), 0o600))
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
 	args = append([]string{
-		"--headless", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--user-data-dir=" + folder, "--virtual-time-budget=3000",
+		"--headless", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--user-data-dir=" + dir, "--virtual-time-budget=3000",
 		"--host-resolver-rules=MAP * ~NOTFOUND", // no network
 	}, args...)
 	cmd := exec.CommandContext(ctx, program, append(args, "file://"+path)...)

@@ -32,7 +32,7 @@ func describeFault(f *fault.Record) string {
 	return text
 }
 
-// readFaults reads faults.jsonl. Older directories may have only nemesis.jsonl.
+// readFaults reads faults.jsonl. The scripted workloads of release 40eab12 wrote only nemesis.jsonl, which is converted.
 func (r *Run) readFaults() error {
 	if err := readLines(r.path("faults.jsonl"), &r.Faults); err != nil {
 		return err
@@ -45,13 +45,13 @@ func (r *Run) readFaults() error {
 	}
 	for _, raw := range lines {
 		var kill nemesis.Kill
-		var trouble nemesis.Trouble
+		var addAgentFault nemesis.AgentFault
 		if json.Unmarshal(raw, &kill) == nil && kill.Signalled != 0 {
 			r.kill(&kill)
-		} else if err := json.Unmarshal(raw, &trouble); err != nil {
+		} else if err := json.Unmarshal(raw, &addAgentFault); err != nil {
 			return err
 		} else {
-			r.trouble(&trouble)
+			r.addAgentFault(&addAgentFault)
 		}
 	}
 	slices.SortStableFunc(r.Faults, func(a, b fault.Record) int { return int(min(max(a.Begun-b.Begun, -1), 1)) })
@@ -64,14 +64,14 @@ func (r *Run) kill(k *nemesis.Kill) {
 		Begun: k.Signalled, Mended: max(k.Restarted, k.Gone), Operations: k.Operations, Calls: k.Calls,
 	})
 	if len(r.Setting.Lives) == 0 || r.Setting.Lives[len(r.Setting.Lives)-1].Status == ofKills {
-		r.Setting.Lives = append(r.Setting.Lives, cluster.Life{Process: k.Victim, Signalled: k.Signalled, Gone: k.Gone, Status: ofKills})
+		r.Setting.Lives = append(r.Setting.Lives, cluster.Incarnation{Process: k.Victim, Signalled: k.Signalled, Gone: k.Gone, Status: ofKills})
 	}
 }
 
 // ofKills marks incarnations reconstructed from kill records, whose start time is unknown.
 const ofKills = "killed"
 
-func (r *Run) trouble(t *nemesis.Trouble) {
+func (r *Run) addAgentFault(t *nemesis.AgentFault) {
 	if t.Cut != 0 {
 		r.Faults = append(r.Faults, fault.Record{
 			N: t.N, Kind: "cut", Family: fault.Network, Targets: []string{t.Victim}, Detail: t.Victim + " is partitioned, " + t.Way, Begun: t.Cut,

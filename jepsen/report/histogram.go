@@ -12,19 +12,19 @@ import (
 // nearZero is the smallest duration that a histogram distinguishes from zero.
 const nearZero = 1_000_000
 
-// drawSpread renders a logarithmic histogram as SVG, with negative values (overlaps) on the left. It covers at least columns
+// drawHistogram renders a logarithmic histogram as SVG, with negative values (overlaps) on the left. It covers at least columns
 // low to high.
-func drawSpread(s checker.Spread, low, high int) template.HTML {
+func drawHistogram(s checker.Histogram, low, high int) template.HTML {
 	const height, top, bottom = 96, 14, 20
 	columns := map[int]int64{}
 	most := int64(1)
-	for _, step := range s.Steps() {
-		at := column(checker.StepFrom(step))
+	for _, step := range s.Buckets() {
+		at := column(checker.BucketBound(step))
 		columns[at] += s[step]
 		most = max(most, columns[at])
 	}
 	low, high = reach(s, low, high)
-	room := min(14, 1000/float64(high-low)) // as wide as a page at most
+	room := min(14, 1000/float64(high-low)) // pixels per column; the drawing must fit the page
 	width := float64(high-low)*room + 60
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg class="spread" role="img" aria-label="distribution, in words: %s" width="%.0f" height="%d" viewBox="0 0 %.0f %d">`,
@@ -57,9 +57,9 @@ func drawSpread(s checker.Spread, low, high int) template.HTML {
 }
 
 // reach widens a column range to cover a histogram.
-func reach(s checker.Spread, low, high int) (int, int) {
-	for _, step := range s.Steps() {
-		at := column(checker.StepFrom(step))
+func reach(s checker.Histogram, low, high int) (int, int) {
+	for _, step := range s.Buckets() {
+		at := column(checker.BucketBound(step))
 		low, high = min(low, at), max(high, at+1)
 	}
 	return low, high
@@ -78,7 +78,7 @@ func column(ns int64) int {
 	return 1 + int(math.Floor(4*math.Log2(float64(ns)/nearZero)+1e-9))
 }
 
-// tickOf reports whether a column is the first one of a power of ten.
+// tickOf returns the label of a column that is at zero or at a power of ten.
 func tickOf(at int) (text string, tick bool) {
 	if at == 0 {
 		return "0", true
@@ -87,14 +87,14 @@ func tickOf(at int) (text string, tick bool) {
 		switch at {
 		case column(ns):
 			return duration(ns), true
-		case -column(ns): // the column of the time itself ends here
+		case -column(ns): // on the negative side, that value is at the column's left edge
 			return "−" + duration(ns), true
 		}
 	}
 	return "", false
 }
 
-func inWords(s checker.Spread) string {
+func inWords(s checker.Histogram) string {
 	total, overlaps := int64(0), int64(0)
 	for step, n := range s {
 		total += n
@@ -102,10 +102,10 @@ func inWords(s checker.Spread) string {
 			overlaps += n
 		}
 	}
-	steps := s.Steps()
+	steps := s.Buckets()
 	if len(steps) == 0 {
 		return "nothing"
 	}
 	return fmt.Sprintf("%s values, %s below zero, minimum about %s, maximum about %s", grouped(total), grouped(overlaps),
-		duration(checker.StepFrom(steps[0])), duration(checker.StepFrom(steps[len(steps)-1])))
+		duration(checker.BucketBound(steps[0])), duration(checker.BucketBound(steps[len(steps)-1])))
 }

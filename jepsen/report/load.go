@@ -34,7 +34,7 @@ type Run struct {
 	Agents     *evidence.Agents
 	Faults     []fault.Record
 	States     []State
-	Tenancies  []run.Tenancy
+	Tenancies  []run.Placement
 	Operators  []checker.Operator
 	// Begin and End are the earliest and latest recorded times.
 	Begin, End int64

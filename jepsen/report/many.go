@@ -62,7 +62,7 @@ type Brief struct {
 type Many struct {
 	Folder string
 	Runs   []*Brief
-	// Repeated holds inconclusive runs (see [run.Summary.Doubtful]) that passed on retry. Totals exclude them.
+	// Repeated holds the inconclusive runs (see [run.Summary.Inconclusive]) whose retry passed. Totals exclude them.
 	Repeated []*Brief
 	// Unended lists the directories without a summary, whose runs were interrupted or are in progress.
 	Unended []string
@@ -185,11 +185,11 @@ func (m *Many) write(page *strings.Builder) error {
 	return render(page, "many", v)
 }
 
-// enough is the total run time after which every rare state must have occurred.
-const enough = time.Hour
+// Once the runs add up to rareStatesDueAfter, each rare state must have occurred.
+const rareStatesDueAfter = time.Hour
 
-// Unseen returns the rare states that no run reached. It returns nil until the runs total an hour.
-func (m *Many) Unseen() (list []string) {
+// UnreachedStates returns the rare states that no run reached. It returns nil until the runs total an hour.
+func (m *Many) UnreachedStates() (list []string) {
 	seen, clock := map[string]float64{}, time.Duration(0)
 	for _, b := range m.Runs {
 		clock += time.Duration(max(0, b.Setting.Ended-b.Setting.Begun))
@@ -200,7 +200,7 @@ func (m *Many) Unseen() (list []string) {
 		}
 	}
 	for _, what := range slices.Sorted(maps.Keys(seen)) {
-		if seen[what] == 0 && clock >= enough {
+		if seen[what] == 0 && clock >= rareStatesDueAfter {
 			list = append(list, what)
 		}
 	}
@@ -216,7 +216,7 @@ func rank(sign string) int { return slices.Index([]string{"bad", "warn", "good"}
 func (m *Many) summarize(v *manyView, sum *run.Summary, faults []fault.Record) {
 	short, clock := 0, int64(0)
 	for _, b := range m.Runs {
-		if len(b.Summary.Lacks()) > 0 {
+		if len(b.Summary.MissedMinimums()) > 0 {
 			short++
 		}
 		clock += max(0, b.Setting.Ended-b.Setting.Begun)
@@ -225,20 +225,20 @@ func (m *Many) summarize(v *manyView, sum *run.Summary, faults []fault.Record) {
 	if short > 0 {
 		v.Class, v.Headline = "short", fmt.Sprintf("⚠ No violations, but %d of %d runs missed a minimum count", short, len(m.Runs))
 	}
-	if unseen := m.Unseen(); len(unseen) > 0 {
+	if unseen := m.UnreachedStates(); len(unseen) > 0 {
 		v.Class, v.Headline = "short", fmt.Sprintf("⚠ No violations, but in %d runs it never happened that %s",
 			len(m.Runs), strings.Join(unseen, ", or that "))
 	}
-	if n := sum.Broken(); n > 0 {
+	if n := sum.ViolationCount(); n > 0 {
 		v.Class, v.Headline = "broken", fmt.Sprintf("✗ %s violations", grouped(int64(n)))
 	}
-	hit, joined, operations := 0, 0, 0
+	hit, overlapped, operations := 0, 0, 0
 	for i := range faults {
 		if effective(&faults[i]) {
 			hit++
 		}
 		if faults[i].Overlaps > 0 || faults[i].Trigger != "" {
-			joined++
+			overlapped++
 		}
 	}
 	for _, n := range sum.Outcomes {
@@ -247,8 +247,8 @@ func (m *Many) summarize(v *manyView, sum *run.Summary, faults []fault.Record) {
 	v.Facts = []Fact{
 		{duration(clock), "duration"},
 		{grouped(int64(len(faults))), fmt.Sprintf("faults of %d kinds", len(v.Faults))},
-		{share(hit, len(faults)), "of them hit work in flight"},
-		{share(joined, len(faults)), "overlapped another, or were triggered by an event"},
+		{percent(hit, len(faults)), "of them hit work in flight"},
+		{percent(overlapped, len(faults)), "overlapped another, or were triggered by an event"},
 		{grouped(int64(operations)), "client operations"},
 	}
 	for _, report := range sum.Reports {
@@ -258,7 +258,7 @@ func (m *Many) summarize(v *manyView, sum *run.Summary, faults []fault.Record) {
 	}
 }
 
-func share(n, of int) string { return fmt.Sprintf("%.0f %%", 100*float64(n)/float64(max(1, of))) }
+func percent(n, of int) string { return fmt.Sprintf("%.0f %%", 100*float64(n)/float64(max(1, of))) }
 
 // cells counts the faults that hit, by workload and kind.
 func (m *Many) cells(kinds []string) []cellRow {
@@ -295,14 +295,14 @@ func (b *Brief) row() briefRow {
 	row := briefRow{
 		Name: strings.TrimSpace(s.Run + " " + strings.TrimPrefix(b.Setting.Workload, s.Run)),
 		Sign: "good", Verdict: "✓ passed", Seed: fmt.Sprint(s.Seed), Rerun: s.Rerun,
-		Faults: grouped(int64(len(b.Faults))), Violations: grouped(int64(s.Broken())), Margin: "–",
+		Faults: grouped(int64(len(b.Faults))), Violations: grouped(int64(s.ViolationCount())), Margin: "–",
 	}
 	switch {
 	case s.Again != "":
 		row.Sign, row.Verdict = "warn", "⚠ inconclusive, passed on retry"
-	case s.Broken() > 0:
+	case s.ViolationCount() > 0:
 		row.Sign, row.Verdict = "bad", "✗ failed"
-	case len(s.Lacks()) > 0:
+	case len(s.MissedMinimums()) > 0:
 		row.Sign, row.Verdict = "warn", "⚠ below minimum"
 	}
 	if b.Page {
@@ -333,7 +333,7 @@ func (m *Many) Print(out io.Writer) {
 	}
 	p("faults: number, hit work in flight, overlapped or triggered")
 	for _, k := range v.Faults {
-		p("  %6d %6d %6d  %s (%s)", k.Count, k.Hit, k.Joined, k.Kind, k.Family)
+		p("  %6d %6d %6d  %s (%s)", k.Count, k.Hit, k.Overlapped, k.Kind, k.Family)
 	}
 	p("operations by outcome")
 	for _, o := range outcomes(sum) {

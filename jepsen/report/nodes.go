@@ -10,7 +10,7 @@ import (
 // nodeRow is an agent's timeline row: its gate states and sink call rate.
 type nodeRow struct {
 	Name string `json:"name"`
-	// Gate has rows of from, to, state.
+	// Gate has (from, to, state) for each interval in which the gate had one state.
 	Gate []int64 `json:"gate"`
 	// Why holds the reason for each gate transition.
 	Why []string `json:"why"`
@@ -25,39 +25,39 @@ const (
 	gateFenced
 )
 
-// parts is the number of time buckets in a plot, about one per pixel.
-const parts = 1200
+// timeBuckets is the number of time buckets in a plot, about one per pixel.
+const timeBuckets = 1200
 
-func (d *drawer) nodeRows() []nodeRow {
-	rows := make([]nodeRow, len(d.nodes))
-	for i, name := range d.nodes {
-		rows[i] = nodeRow{Name: name, Gate: []int64{}, Why: []string{}, Load: make([]int, parts)}
-		d.gate(&rows[i])
+func (tb *timelineBuilder) nodeRows() []nodeRow {
+	rows := make([]nodeRow, len(tb.nodes))
+	for i, name := range tb.nodes {
+		rows[i] = nodeRow{Name: name, Gate: []int64{}, Why: []string{}, Load: make([]int, timeBuckets)}
+		tb.gate(&rows[i])
 	}
-	length := max(1, d.run.End-d.run.Begin)
-	for i := range d.run.Agents.Calls {
-		c := &d.run.Agents.Calls[i]
-		part := (c.Begun - d.run.Begin) * parts / (length + 1)
-		rows[d.node(c.Node)].Load[part]++
+	length := max(1, tb.run.End-tb.run.Begin)
+	for i := range tb.run.Agents.Calls {
+		c := &tb.run.Agents.Calls[i]
+		bucket := (c.Begun - tb.run.Begin) * timeBuckets / (length + 1)
+		rows[tb.node(c.Node)].Load[bucket]++
 	}
 	return rows
 }
 
 // gate fills in a node's gate intervals. A gate is closed from its deadline on, even if the node notices later.
-func (d *drawer) gate(row *nodeRow) {
-	var edges []evidence.Edge
-	for _, e := range d.run.Agents.Edges {
+func (tb *timelineBuilder) gate(row *nodeRow) {
+	var edges []evidence.GateTransition
+	for _, e := range tb.run.Agents.Edges {
 		if e.Node == row.Name {
 			edges = append(edges, e)
 		}
 	}
-	slices.SortStableFunc(edges, func(a, b evidence.Edge) int { return cmp.Compare(a.NoticedAt, b.NoticedAt) })
+	slices.SortStableFunc(edges, func(a, b evidence.GateTransition) int { return cmp.Compare(a.NoticedAt, b.NoticedAt) })
 	for i, e := range edges {
-		from, to := since(&e), d.run.End
+		from, to := effectiveAt(&e), tb.run.End
 		if i+1 < len(edges) {
-			to = since(&edges[i+1])
+			to = effectiveAt(&edges[i+1])
 		}
-		if gone := d.goneAfter(row.Name, from); gone != 0 {
+		if gone := tb.goneAfter(row.Name, from); gone != 0 {
 			to = min(to, gone)
 		}
 		state := gateOpen
@@ -67,12 +67,13 @@ func (d *drawer) gate(row *nodeRow) {
 		case "fenced":
 			state = gateFenced
 		}
-		row.Gate = append(row.Gate, d.at(from), d.at(max(from, to)), state)
+		row.Gate = append(row.Gate, tb.at(from), tb.at(max(from, to)), state)
 		row.Why = append(row.Why, e.Reason)
 	}
 }
 
-func since(e *evidence.Edge) int64 {
+// effectiveAt returns when a gate transition took effect, which for an expiry is the lease deadline.
+func effectiveAt(e *evidence.GateTransition) int64 {
 	if e.Kind != "opened" && e.Deadline != 0 {
 		return min(e.Deadline, e.NoticedAt)
 	}
@@ -80,10 +81,10 @@ func since(e *evidence.Edge) int64 {
 }
 
 // goneAfter returns the exit time of the process that ran at the given time, or 0 if unknown.
-func (d *drawer) goneAfter(node string, at int64) int64 {
-	for _, life := range d.run.Setting.Lives {
-		if life.Process == node && life.Started <= at && life.Gone >= at {
-			return life.Gone
+func (tb *timelineBuilder) goneAfter(node string, at int64) int64 {
+	for _, incarnation := range tb.run.Setting.Lives {
+		if incarnation.Process == node && incarnation.Started <= at && incarnation.Gone >= at {
+			return incarnation.Gone
 		}
 	}
 	return 0
@@ -92,19 +93,20 @@ func (d *drawer) goneAfter(node string, at int64) int64 {
 // barrierRow is the timeline row of a changefeed's barriers.
 type barrierRow struct {
 	Changefeed string `json:"changefeed"`
-	// Events has rows of first waiting, written, last passed; 0 for what was not seen.
+	// Events has three times for each barrier: when the first dispatcher waited at it, when it was written, and when the last
+	// dispatcher passed it. A step that was not seen is 0. Keys has the position of each barrier.
 	Events []int64  `json:"events"`
 	Keys   []string `json:"keys"`
 }
 
-func (d *drawer) barriers() []barrierRow {
+func (tb *timelineBuilder) barriers() []barrierRow {
 	type event struct {
 		feed, key string
 		run       uint64
 	}
 	times := map[event]*[3]int64{}
 	var order []event
-	for _, s := range d.run.Agents.Steps {
+	for _, s := range tb.run.Agents.Steps {
 		e := event{s.Changefeed, s.Key, s.Run}
 		t := times[e]
 		if t == nil {
@@ -134,7 +136,7 @@ func (d *drawer) barriers() []barrierRow {
 		row := &rows[len(rows)-1]
 		for _, at := range times[e] {
 			if at != 0 {
-				at = d.at(at)
+				at = tb.at(at)
 			}
 			row.Events = append(row.Events, at)
 		}

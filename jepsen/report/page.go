@@ -18,23 +18,23 @@ type page struct {
 	Style  template.CSS
 	Script template.JS
 	Runs   []*view
-	// Words, Names and Beside are the introduction, column names and rows of a comparison.
-	Words  []string
-	Names  []string
-	Beside []beside
+	// Intro, Names and Comparison are the introduction, column names and rows of a comparison of runs.
+	Intro      []string
+	Names      []string
+	Comparison []comparisonRow
 }
 
-// beside is one run's row in a comparison.
-type beside struct {
+// comparisonRow is one run's row in a comparison.
+type comparisonRow struct {
 	Run     *view
 	Values  []string
 	Margins template.HTML
 }
 
 // Write renders one run, or a comparison of several with a title and introductory text.
-func Write(w io.Writer, title string, words []string, runs ...*Run) error {
+func Write(w io.Writer, title string, intro []string, runs ...*Run) error {
 	//nolint:gosec // both assets are embedded
-	p := &page{Title: title, Words: words, Style: template.CSS(asset("page.css")), Script: template.JS(asset("page.js"))}
+	p := &page{Title: title, Intro: intro, Style: template.CSS(asset("page.css")), Script: template.JS(asset("page.js"))}
 	for i, r := range runs {
 		p.Runs = append(p.Runs, newView(r, fmt.Sprintf("run%d", i+1)))
 	}
@@ -72,7 +72,7 @@ func asset(name string) string {
 func (p *page) compare() {
 	low, high := 0, 1
 	for _, r := range p.Runs {
-		low, high = reach(r.spread, low, high)
+		low, high = reach(r.histogram, low, high)
 		for _, f := range r.Facts {
 			if !slices.Contains(p.Names, f.Name) {
 				p.Names = append(p.Names, f.Name)
@@ -80,10 +80,10 @@ func (p *page) compare() {
 		}
 	}
 	for _, r := range p.Runs {
-		row := beside{Run: r, Margins: drawSpread(r.spread, low, high)}
+		row := comparisonRow{Run: r, Margins: drawHistogram(r.histogram, low, high)}
 		for _, name := range p.Names {
 			row.Values = append(row.Values, r.fact(name))
 		}
-		p.Beside = append(p.Beside, row)
+		p.Comparison = append(p.Comparison, row)
 	}
 }

@@ -65,7 +65,8 @@ function timeline(root) {
       }
     }
   }
-  // Rows of numbers, `wide` each, in the order of their beginnings; bars that would fall onto the last drawn pixel are skipped.
+  // Calls draw with the offset of each visible bar. `list` has `wide` numbers per bar, beginning with from and to, and is sorted
+  // by from. A bar that would end on the same pixel as the previous one is skipped.
   function each(list, wide, draw) {
     let last = -1;
     for (let i = 0; i < list.length; i += wide) {
@@ -166,7 +167,7 @@ function timeline(root) {
 
   function barrierRow(row) {
     return {
-      height: 20, name: "events", more: "", title: row.changefeed,
+      height: 20, name: "barriers", more: "", title: row.changefeed,
       draw(g, y) {
         each(spans(row), 2, (k) => bar(g, spans(row)[k], spans(row)[k + 1], y + 5, 10, ink.unknown));
         g.fillStyle = ink.ink;
@@ -201,12 +202,12 @@ function timeline(root) {
   }
   function parts(p) {
     const first = Math.max(0, Math.floor((view.from - p.from) / p.step)), last = Math.min(p.ok.length, Math.ceil((view.to - p.from) / p.step));
-    // Several parts that fall onto one pixel are drawn as one.
+    // Time buckets that fall onto one pixel are drawn as one.
     const join = Math.max(1, Math.floor((last - first) / Math.max(1, width - gutter)));
     return { first, last, join };
   }
   const kinds = [["ok", "ok"], ["rejected", "rejected"], ["notProposed", "none"], ["unknown", "unknown"]];
-  function answersRow() {
+  function responsesRow() {
     return {
       height: 62, name: "responses/s", more: "by outcome",
       draw(g, y) {
@@ -235,7 +236,7 @@ function timeline(root) {
   function latencyRow() {
     const low = 2, high = 7.5, height = (us, h) => (Math.max(0, Math.min(high, Math.log10(Math.max(us, 1))) - low) / (high - low)) * h;
     return {
-      height: 62, name: "latency", more: "median, 99 %, most",
+      height: 62, name: "latency", more: "median, 99 %, max",
       draw(g, y) {
         const p = plot(), { first, last } = parts(p);
         g.font = "10px system-ui, sans-serif";
@@ -265,7 +266,7 @@ function timeline(root) {
   function idleRow() {
     const most = Math.max(1, ...data.plots[0].idle);
     return {
-      height: 40, name: "unowned", more: "dispatchers, most " + most,
+      height: 40, name: "unowned", more: "dispatchers, max " + most,
       draw(g, y) {
         const p = plot(), { first, last } = parts(p);
         g.fillStyle = ink.shut;
@@ -330,7 +331,7 @@ function timeline(root) {
   if (data.leaders.length) always.push(leaderRow());
   data.nodes.forEach((n, i) => always.push(nodeRow(n, i)));
   data.barriers.forEach((b) => always.push(barrierRow(b)));
-  if (data.plots[0].longest.some((v) => v)) always.push(answersRow(), latencyRow());
+  if (data.plots[0].longest.some((v) => v)) always.push(responsesRow(), latencyRow());
   if (data.plots[0].idle) always.push(idleRow());
   let shown = data.dispatchers;
 
@@ -458,7 +459,7 @@ function timeline(root) {
     const t = around === undefined ? (view.from + view.to) / 2 : around;
     show(t - (t - view.from) * factor, t - (t - view.from) * factor + (view.to - view.from) * factor);
   }
-  const pan = (share) => show(view.from + share * (view.to - view.from), view.to + share * (view.to - view.from));
+  const pan = (fraction) => show(view.from + fraction * (view.to - view.from), view.to + fraction * (view.to - view.from));
   function go(t, wide) { cursor = t; show(t - 0.62 * wide, t + 0.38 * wide); say(""); }
   // The nearest point of interest after the middle of the window, or before it.
   function next(way) {

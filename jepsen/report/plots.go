@@ -27,19 +27,19 @@ type plot struct {
 }
 
 // plots returns a plot of the whole run and a finer one for each detail window.
-func (d *drawer) plots() []plot {
-	ops := slices.Clone(d.run.Operations)
+func (tb *timelineBuilder) plots() []plot {
+	ops := slices.Clone(tb.run.Operations)
 	slices.SortFunc(ops, func(a, b *history.Operation) int { return cmp.Compare(a.Return, b.Return) })
-	list := []plot{d.plot(ops, span{d.run.Begin, d.run.End})}
-	for _, s := range d.sharp {
-		list = append(list, d.plot(ops, s))
+	list := []plot{tb.plot(ops, span{tb.run.Begin, tb.run.End})}
+	for _, s := range tb.detail {
+		list = append(list, tb.plot(ops, s))
 	}
 	return list
 }
 
-func (d *drawer) plot(ops []*history.Operation, over span) plot {
-	step := max(1000, (over.to-over.from)/parts+1)
-	p := plot{From: (over.from - d.run.Begin) / 1000, Step: step / 1000}
+func (tb *timelineBuilder) plot(ops []*history.Operation, over span) plot {
+	step := max(1000, (over.to-over.from)/timeBuckets+1)
+	p := plot{From: (over.from - tb.run.Begin) / 1000, Step: step / 1000}
 	step = p.Step * 1000
 	n := int((over.to-over.from)/step) + 1
 	for _, list := range []*[]int{&p.OK, &p.Rejected, &p.NotProposed, &p.Unknown} {
@@ -48,44 +48,44 @@ func (d *drawer) plot(ops []*history.Operation, over span) plot {
 	p.Median, p.Most99, p.Longest = make([]int64, n), make([]int64, n), make([]int64, n)
 	first, _ := slices.BinarySearchFunc(ops, over.from, func(op *history.Operation, at int64) int { return cmp.Compare(op.Return, at) })
 	for i := first; i < len(ops) && ops[i].Return <= over.to; {
-		part := int((ops[i].Return - over.from) / step)
+		bucket := int((ops[i].Return - over.from) / step)
 		end := i
-		for end < len(ops) && int((ops[end].Return-over.from)/step) == part {
+		for end < len(ops) && int((ops[end].Return-over.from)/step) == bucket {
 			end++
 		}
-		p.count(part, ops[i:end])
+		p.count(bucket, ops[i:end])
 		i = end
 	}
-	p.Idle = d.idle(over.from, step, n)
+	p.Idle = tb.idle(over.from, step, n)
 	return p
 }
 
-func (p *plot) count(part int, ops []*history.Operation) {
+func (p *plot) count(bucket int, ops []*history.Operation) {
 	took := make([]int64, len(ops))
 	for i, op := range ops {
 		took[i] = (op.Return - op.Call) / 1000
 		switch op.Answer.Outcome {
 		case history.OK:
-			p.OK[part]++
+			p.OK[bucket]++
 		case history.Rejected:
-			p.Rejected[part]++
+			p.Rejected[bucket]++
 		case history.NotProposed:
-			p.NotProposed[part]++
+			p.NotProposed[bucket]++
 		case history.Unknown:
-			p.Unknown[part]++
+			p.Unknown[bucket]++
 		}
 	}
 	slices.Sort(took)
-	p.Median[part], p.Most99[part], p.Longest[part] = took[len(took)/2], took[len(took)*99/100], took[len(took)-1]
+	p.Median[bucket], p.Most99[bucket], p.Longest[bucket] = took[len(took)/2], took[len(took)*99/100], took[len(took)-1]
 }
 
 // idle counts the dispatchers between two owners in each bucket.
-func (d *drawer) idle(from, step int64, n int) []int {
-	if len(d.run.Tenancies) == 0 {
+func (tb *timelineBuilder) idle(from, step int64, n int) []int {
+	if len(tb.run.Tenancies) == 0 {
 		return nil
 	}
-	placed := slices.Clone(d.run.Tenancies)
-	slices.SortStableFunc(placed, func(a, b run.Tenancy) int {
+	placed := slices.Clone(tb.run.Tenancies)
+	slices.SortStableFunc(placed, func(a, b run.Placement) int {
 		return cmp.Or(cmp.Compare(a.Dispatcher, b.Dispatcher), cmp.Compare(a.Began, b.Began))
 	})
 	change := make([]int, n+1)

@@ -1,7 +1,7 @@
 package report
 
-// Must maps each checker's name to the property that it verifies.
-func Must() map[string]string {
+// Properties maps each checker's name to the property that it verifies.
+func Properties() map[string]string {
 	return map[string]string{
 		"log order is real-time order":                       "A request sent after another returned does not precede it in the log.",
 		"each request takes effect once":                     "Duplicates get the same verdict, and no operator id or epoch is reused.",

@@ -100,10 +100,10 @@ func TestASavedRunRendersTheSamePage(t *testing.T) {
 	m := twentySeconds()
 	m.overlapping = true
 	r := m.build()
-	folder := save(t, r)
-	path, err := report.Page(folder)
+	dir := save(t, r)
+	path, err := report.Page(dir)
 	require.NoError(t, err)
-	read, err := report.Read(folder)
+	read, err := report.Read(dir)
 	require.NoError(t, err)
 	r.Begin, r.End = read.Begin, read.End
 	page, err := os.ReadFile(path)
@@ -113,15 +113,15 @@ func TestASavedRunRendersTheSamePage(t *testing.T) {
 }
 
 func TestNemesisLogIsDrawn(t *testing.T) {
-	folder := t.TempDir()
+	dir := t.TempDir()
 	raw, err := json.Marshal(&run.Summary{Run: "kills", Rerun: "go run ./jepsen/cmd/jepsen kills"})
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(folder, run.SummaryFile), raw, 0o600))
-	lines(t, folder, "nemesis.jsonl", []any{
+	require.NoError(t, os.WriteFile(filepath.Join(dir, run.SummaryFile), raw, 0o600))
+	lines(t, dir, "nemesis.jsonl", []any{
 		nemesis.Kill{N: 1, Class: nemesis.Leader, Victim: "s2", Signalled: 100, Gone: 110, Restarted: 200, Operations: 3},
-		nemesis.Trouble{N: 2, Kind: nemesis.Edge, Victim: "n1", Way: "both ways", Cut: 300, Healed: 500, Stopped: 400, Resumed: 450},
+		nemesis.AgentFault{N: 2, Kind: nemesis.Edge, Victim: "n1", Way: "both ways", Cut: 300, Healed: 500, Stopped: 400, Resumed: 450},
 	})
-	r, err := report.Read(folder)
+	r, err := report.Read(dir)
 	require.NoError(t, err)
 	require.Len(t, r.Faults, 3)
 	require.Equal(t, []string{"kill", "cut", "stop"}, []string{r.Faults[0].Kind, r.Faults[1].Kind, r.Faults[2].Kind})
@@ -168,7 +168,7 @@ func TestEveryCheckerHasAProperty(t *testing.T) {
 		}
 		for _, m := range names.FindAllSubmatch(source, -1) {
 			found++
-			require.Contains(t, report.Must(), string(m[1]), "properties.go must describe this checker of %s", path)
+			require.Contains(t, report.Properties(), string(m[1]), "properties.go must describe this checker of %s", path)
 		}
 	}
 	require.Greater(t, found, 10)

@@ -14,21 +14,21 @@ import (
 )
 
 // save writes a run directory as a real run does.
-func save(t testing.TB, r *report.Run) (folder string) {
+func save(t testing.TB, r *report.Run) (dir string) {
 	t.Helper()
-	folder = t.TempDir()
+	dir = t.TempDir()
 	document := func(name string, value any) {
 		raw, err := json.Marshal(value)
 		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(filepath.Join(folder, name), raw, 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), raw, 0o600))
 	}
 	document(run.SummaryFile, r.Summary)
 	document("run.json", r.Setting)
 	document("operators.json", r.Operators)
-	lines(t, folder, "history.jsonl", r.Operations)
-	lines(t, folder, "faults.jsonl", r.Faults)
-	lines(t, folder, "states.jsonl", r.States)
-	lines(t, folder, "owners.jsonl", r.Tenancies)
+	lines(t, dir, "history.jsonl", r.Operations)
+	lines(t, dir, "faults.jsonl", r.Faults)
+	lines(t, dir, "states.jsonl", r.States)
+	lines(t, dir, "owners.jsonl", r.Tenancies)
 	ledgers := map[string][]evidence.Line{}
 	for _, e := range r.Agents.Edges {
 		ledgers[e.Node] = append(ledgers[e.Node], evidence.Line{
@@ -47,14 +47,14 @@ func save(t testing.TB, r *report.Run) (folder string) {
 		ledgers[c.Node] = append(ledgers[c.Node], l)
 	}
 	for node, ledger := range ledgers {
-		lines(t, folder, node+".ledger.jsonl", ledger)
+		lines(t, dir, node+".ledger.jsonl", ledger)
 	}
-	return folder
+	return dir
 }
 
-func lines[T any](t testing.TB, folder, name string, list []T) {
+func lines[T any](t testing.TB, dir, name string, list []T) {
 	t.Helper()
-	file, err := os.Create(filepath.Join(folder, name))
+	file, err := os.Create(filepath.Join(dir, name))
 	require.NoError(t, err)
 	for _, one := range list {
 		require.NoError(t, json.NewEncoder(file).Encode(one))

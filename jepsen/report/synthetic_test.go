@@ -15,8 +15,8 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// made describes a synthetic run under faults.
-type made struct {
+// syntheticRun describes a generated run under faults.
+type syntheticRun struct {
 	length              time.Duration
 	nodes, dispatchers  int
 	operations          int
@@ -28,8 +28,8 @@ type made struct {
 const start = int64(5_000_000_000_000)
 
 // tenMinutes describes a run with ten minutes of data.
-func tenMinutes() made {
-	return made{
+func tenMinutes() syntheticRun {
+	return syntheticRun{
 		length: 10 * time.Minute, nodes: 6, dispatchers: 1000, operations: 300_000, calls: 1500 * time.Millisecond,
 		faults: 1200 * time.Millisecond,
 	}
@@ -38,16 +38,18 @@ func tenMinutes() made {
 // longRun caches that run, which takes seconds to build.
 var longRun = sync.OnceValue(func() *report.Run { return tenMinutes().build() })
 
-func twentySeconds() made {
-	return made{length: 20 * time.Second, nodes: 3, dispatchers: 12, operations: 4000, calls: 40 * time.Millisecond, faults: 2 * time.Second}
+func twentySeconds() syntheticRun {
+	return syntheticRun{
+		length: 20 * time.Second, nodes: 3, dispatchers: 12, operations: 4000, calls: 40 * time.Millisecond, faults: 2 * time.Second,
+	}
 }
 
 // build generates the run and applies the real checkers.
-func (m made) build() *report.Run {
+func (spec syntheticRun) build() *report.Run {
 	r := rand.New(rand.NewPCG(1, 2))
-	end := start + int64(m.length)
+	end := start + int64(spec.length)
 	agents := &evidence.Agents{}
-	made := &report.Run{
+	out := &report.Run{
 		Folder: "jepsen/store/made", Agents: agents, Begin: start, End: end,
 		Setting: run.Setting{
 			Workload: "ownership", Faults: []string{"kill", "pause", "one-way"}, LeaseMS: 1000, Begun: start, Ended: end, Build: "nothing",
@@ -57,34 +59,34 @@ func (m made) build() *report.Run {
 			Folder: "jepsen/store/made",
 		},
 	}
-	m.breakThings(r, made)
-	for n := range m.nodes {
-		agents.Edges = append(agents.Edges, m.gate(made, fmt.Sprintf("n%d", n+1))...)
+	spec.addFaults(r, out)
+	for n := range spec.nodes {
+		agents.Edges = append(agents.Edges, spec.gate(out, fmt.Sprintf("n%d", n+1))...)
 	}
 	epoch := uint64(0)
-	for d := range m.dispatchers {
-		m.own(r, made, uint64(d+1), &epoch)
+	for d := range spec.dispatchers {
+		spec.own(r, out, uint64(d+1), &epoch)
 	}
-	m.ask(r, made)
+	spec.addOperations(r, out)
 	for i, at := 0, start; at < end; i, at = i+1, at+int64(37*time.Second) {
-		made.States = append(made.States,
+		out.States = append(out.States,
 			report.State{At: at, Leader: fmt.Sprintf("s%d", i%3+1), Term: uint64(i + 2), Applied: map[string]uint64{"s1": 0, "s2": 0, "s3": 0}},
 			report.State{At: min(end, at+int64(36400*time.Millisecond)), Term: uint64(i + 2)})
 	}
-	m.judge(made)
-	return made
+	spec.check(out)
+	return out
 }
 
-func (m made) breakThings(r *rand.Rand, made *report.Run) {
+func (spec syntheticRun) addFaults(r *rand.Rand, out *report.Run) {
 	kinds := []struct {
 		kind   string
 		family fault.Family
 	}{
 		{"kill", "process"}, {"pause", "process"}, {"one-way", "network"}, {"isolate", "network"}, {"clock-jump", "clock"}, {"disk-hang", "disk"},
 	}
-	for n, at := 1, start+int64(m.faults); at < made.End-int64(3*time.Second); n, at = n+1, at+int64(m.faults) {
+	for n, at := 1, start+int64(spec.faults); at < out.End-int64(3*time.Second); n, at = n+1, at+int64(spec.faults) {
 		k := kinds[r.IntN(len(kinds))]
-		victim := fmt.Sprintf("n%d", 1+r.IntN(m.nodes))
+		victim := fmt.Sprintf("n%d", 1+r.IntN(spec.nodes))
 		if r.IntN(3) == 0 {
 			victim = fmt.Sprintf("s%d", 1+r.IntN(3))
 		}
@@ -95,34 +97,34 @@ func (m made) breakThings(r *rand.Rand, made *report.Run) {
 		if r.IntN(4) == 0 {
 			f.Trigger = "new term"
 		}
-		made.Faults = append(made.Faults, f)
+		out.Faults = append(out.Faults, f)
 		if k.kind == "kill" {
-			made.Setting.Lives = append(made.Setting.Lives, cluster.Life{Process: victim, Signalled: f.Begun, Gone: f.Begun + 1_000_000})
+			out.Setting.Lives = append(out.Setting.Lives, cluster.Incarnation{Process: victim, Signalled: f.Begun, Gone: f.Begun + 1_000_000})
 		}
 	}
 }
 
 // gate opens at the start, and closes during long pauses and partitions of its node.
-func (m made) gate(made *report.Run, node string) []evidence.Edge {
-	edges := []evidence.Edge{{Node: node, Incarnation: "1", Opening: 1, Kind: "opened", NoticedAt: start + 1}}
-	for i, f := range made.Faults {
+func (spec syntheticRun) gate(out *report.Run, node string) []evidence.GateTransition {
+	edges := []evidence.GateTransition{{Node: node, Incarnation: "1", Opening: 1, Kind: "opened", NoticedAt: start + 1}}
+	for i, f := range out.Faults {
 		last := edges[len(edges)-1]
 		shut := f.Begun + int64(time.Second)
 		if f.Targets[0] != node || f.Mended < shut+50_000_000 || f.Begun < last.NoticedAt {
 			continue
 		}
 		edges = append(edges,
-			evidence.Edge{
+			evidence.GateTransition{
 				Node: node, Incarnation: "1", Opening: last.Opening, Kind: []string{"closed", "fenced"}[i%2], NoticedAt: shut + 3_000_000,
 				Deadline: shut, Reason: "LEASE_EXPIRED",
 			},
-			evidence.Edge{Node: node, Incarnation: "1", Opening: last.Opening + 1, Kind: "opened", NoticedAt: f.Mended + 50_000_000})
+			evidence.GateTransition{Node: node, Incarnation: "1", Opening: last.Opening + 1, Kind: "opened", NoticedAt: f.Mended + 50_000_000})
 	}
 	return edges
 }
 
 // opening returns the opening number of a node's gate at a given time, or 0 if it is closed.
-func opening(edges []evidence.Edge, node string, at int64) uint64 {
+func opening(edges []evidence.GateTransition, node string, at int64) uint64 {
 	open := uint64(0)
 	for i := range edges {
 		switch e := &edges[i]; {
@@ -137,22 +139,24 @@ func opening(edges []evidence.Edge, node string, at int64) uint64 {
 }
 
 // own reassigns a dispatcher to the next node a few times during the run.
-func (m made) own(r *rand.Rand, made *report.Run, id uint64, epoch *uint64) {
+func (spec syntheticRun) own(r *rand.Rand, out *report.Run, id uint64, epoch *uint64) {
 	table := fmt.Sprintf("public.orders%03d", id)
-	for at := start + r.Int64N(int64(time.Second)); at < made.End; {
+	for at := start + r.Int64N(int64(time.Second)); at < out.End; {
 		*epoch++
-		node := fmt.Sprintf("n%d", 1+int(*epoch)%m.nodes)
-		until := min(made.End, at+int64(m.length)/8+r.Int64N(int64(m.length)/4))
-		made.Tenancies = append(made.Tenancies, run.Tenancy{Dispatcher: id, Table: table, Node: node, Epoch: *epoch, Began: at, Ended: until})
-		made.Operators = append(made.Operators, checker.Operator{
+		node := fmt.Sprintf("n%d", 1+int(*epoch)%spec.nodes)
+		until := min(out.End, at+int64(spec.length)/8+r.Int64N(int64(spec.length)/4))
+		out.Tenancies = append(out.Tenancies, run.Placement{
+			Dispatcher: id, Table: table, Node: node, Epoch: *epoch, Began: at, Ended: until,
+		})
+		out.Operators = append(out.Operators, checker.Operator{
 			ID: *epoch, Kind: "move", Dispatcher: id, Since: *epoch * 7, Ended: *epoch*7 + 3, Result: "done",
 		})
 		last := until
-		if m.overlapping && id == 5 && until < made.End {
+		if spec.overlapping && id == 5 && until < out.End {
 			last += int64(700 * time.Millisecond)
 		}
-		for begun := at; begun < last; begun += int64(m.calls)/2 + r.Int64N(int64(m.calls)) {
-			gate := opening(made.Agents.Edges, node, begun+50_000)
+		for begun := at; begun < last; begun += int64(spec.calls)/2 + r.Int64N(int64(spec.calls)) {
+			gate := opening(out.Agents.Edges, node, begun+50_000)
 			if gate == 0 {
 				continue
 			}
@@ -164,40 +168,40 @@ func (m made) own(r *rand.Rand, made *report.Run, id uint64, epoch *uint64) {
 			if begun > until {
 				c.Outcome = "fenced"
 			}
-			made.Agents.Calls = append(made.Agents.Calls, c)
+			out.Agents.Calls = append(out.Agents.Calls, c)
 		}
 		at = until + 5_000_000 + int64(r.ExpFloat64()*4e8)
 	}
 }
 
-func (m made) ask(r *rand.Rand, made *report.Run) {
-	for i := range m.operations {
-		call := start + int64(i)*int64(m.length)/int64(m.operations)
+func (spec syntheticRun) addOperations(r *rand.Rand, out *report.Run) {
+	for i := range spec.operations {
+		call := start + int64(i)*int64(spec.length)/int64(spec.operations)
 		op := &history.Operation{
 			ID: i, Client: fmt.Sprintf("roam%d", i%24), Request: fmt.Sprintf("r-%d", i), Call: call,
 			Return: call + int64(r.ExpFloat64()*6e6) + 500_000,
-			Spec:   history.Spec{Kind: history.Move, Dispatcher: uint64(1 + r.IntN(m.dispatchers)), FromAny: true, To: "n1"},
-			Answer: history.Answer{Outcome: history.OK, Index: uint64(i + 1), Operator: uint64(i + 1)},
+			Spec:   history.Spec{Kind: history.Move, Dispatcher: uint64(1 + r.IntN(spec.dispatchers)), FromAny: true, To: "n1"},
+			Answer: history.Response{Outcome: history.OK, Index: uint64(i + 1), Operator: uint64(i + 1)},
 		}
 		switch {
 		case (call-start)%int64(37*time.Second) > int64(36400*time.Millisecond):
-			op.Answer = history.Answer{Outcome: history.Unknown, Reason: "DEADLINE"}
+			op.Answer = history.Response{Outcome: history.Unknown, Reason: "DEADLINE"}
 			op.Return += int64(400 * time.Millisecond)
 		case i%3 == 0:
-			op.Answer = history.Answer{Outcome: history.Rejected, Reason: "OPERATOR_EXISTS", Index: uint64(i + 1), Operator: uint64(i)}
+			op.Answer = history.Response{Outcome: history.Rejected, Reason: "OPERATOR_EXISTS", Index: uint64(i + 1), Operator: uint64(i)}
 		}
-		made.Operations = append(made.Operations, op)
+		out.Operations = append(out.Operations, op)
 	}
 }
 
-func (m made) judge(r *report.Run) {
+func (spec syntheticRun) check(r *report.Run) {
 	s := r.Summary
 	s.Outcomes = map[string]int{}
 	for _, op := range r.Operations {
 		s.Outcomes[op.Answer.Outcome.String()+" "+op.Answer.Reason]++
 	}
 	gates := checker.Gates(r.Agents, nil)
-	if m.silent {
+	if spec.silent {
 		gates.Instants = nil
 	}
 	s.Reports = append(s.Reports, gates, checker.RealTime(r.Operations))

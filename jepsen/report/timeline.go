@@ -51,12 +51,12 @@ type leaderBar struct {
 	Term   uint64 `json:"term"`
 }
 
-// drawer makes a timeline of a run.
-type drawer struct {
+// timelineBuilder builds the timeline of a run.
+type timelineBuilder struct {
 	run   *Run
 	nodes []string
-	// sharp lists the detail windows, in which nothing is aggregated.
-	sharp []span
+	// detail lists the time windows around violations, in which nothing is aggregated.
+	detail []span
 	// named lists the dispatchers named in violations.
 	named []uint64
 }
@@ -65,36 +65,36 @@ type span struct{ from, to int64 }
 
 func (s span) holds(at int64) bool { return s.from <= at && at <= s.to }
 
-// at converts a CLOCK_BOOTTIME value to timeline time.
-func (d *drawer) at(instant int64) int64 {
-	return (min(max(instant, d.run.Begin), d.run.End) - d.run.Begin) / 1000
+// at converts a CLOCK_BOOTTIME value to timeline time: microseconds since the start of the run.
+func (tb *timelineBuilder) at(instant int64) int64 {
+	return (min(max(instant, tb.run.Begin), tb.run.End) - tb.run.Begin) / 1000
 }
 
 // node returns a node's index.
-func (d *drawer) node(name string) int64 { return int64(slices.Index(d.nodes, name)) }
+func (tb *timelineBuilder) node(name string) int64 { return int64(slices.Index(tb.nodes, name)) }
 
-func draw(r *Run, breaks []*violation) *timeline {
-	d := &drawer{run: r, nodes: r.Nodes()}
-	t := &timeline{Title: r.Summary.Run, Length: d.at(r.End), To: d.at(r.End), Servers: r.Servers(), Epochs: generation(r.Agents)}
-	for _, b := range breaks {
-		d.named = append(d.named, b.dispatchers...)
-		if b.At == 0 {
+func draw(r *Run, violations []*violation) *timeline {
+	tb := &timelineBuilder{run: r, nodes: r.Nodes()}
+	t := &timeline{Title: r.Summary.Run, Length: tb.at(r.End), To: tb.at(r.End), Servers: r.Servers(), Epochs: generation(r.Agents)}
+	for _, v := range violations {
+		tb.named = append(tb.named, v.dispatchers...)
+		if v.At == 0 {
 			continue
 		}
-		t.Marks = append(t.Marks, mark{At: d.at(b.At), Text: b.Text, Broken: true})
-		seen := slices.ContainsFunc(d.sharp, func(s span) bool { return s.holds(b.At) })
-		if !seen && len(d.sharp) < maxDetailWindows {
-			d.sharp = append(d.sharp, span{b.At - before, b.At + after})
+		t.Marks = append(t.Marks, mark{At: tb.at(v.At), Text: v.Text, Broken: true})
+		seen := slices.ContainsFunc(tb.detail, func(s span) bool { return s.holds(v.At) })
+		if !seen && len(tb.detail) < maxDetailWindows {
+			tb.detail = append(tb.detail, span{v.At - before, v.At + after})
 		}
 	}
-	if len(d.sharp) > 0 {
-		t.From, t.To = d.at(d.sharp[0].from), d.at(d.sharp[0].to)
+	if len(tb.detail) > 0 {
+		t.From, t.To = tb.at(tb.detail[0].from), tb.at(tb.detail[0].to)
 	}
-	t.Faults, t.Leaders = d.faults(), d.leaders()
-	t.Nodes, t.Barriers = d.nodeRows(), d.barriers()
-	t.Dispatchers = d.dispatchers()
-	t.Plots = d.plots()
-	if m, ok := d.narrowest(); ok && len(t.Marks) == 0 {
+	t.Faults, t.Leaders = tb.faults(), tb.leaders()
+	t.Nodes, t.Barriers = tb.nodeRows(), tb.barriers()
+	t.Dispatchers = tb.dispatchers()
+	t.Plots = tb.plots()
+	if m, ok := tb.closestHandover(); ok && len(t.Marks) == 0 {
 		t.Marks = append(t.Marks, m)
 	}
 	return t
@@ -123,29 +123,29 @@ func generation(agents *evidence.Agents) string {
 	return strconv.FormatUint(high, 10) + "."
 }
 
-func (d *drawer) faults() []faultBar {
+func (tb *timelineBuilder) faults() []faultBar {
 	list := []faultBar{}
-	for i := range d.run.Faults {
-		f := &d.run.Faults[i]
+	for i := range tb.run.Faults {
+		f := &tb.run.Faults[i]
 		end := f.Mended
 		if end == 0 {
-			end = d.run.End
+			end = tb.run.End
 		}
-		list = append(list, faultBar{d.at(f.Begun), d.at(end), f.Kind, string(f.Family), f.Targets, describeFault(f)})
+		list = append(list, faultBar{tb.at(f.Begun), tb.at(end), f.Kind, string(f.Family), f.Targets, describeFault(f)})
 	}
 	return list
 }
 
 // leaders merges status samples into one bar per leader term. Leaderless bars have no server.
-func (d *drawer) leaders() []leaderBar {
+func (tb *timelineBuilder) leaders() []leaderBar {
 	list := []leaderBar{}
-	for _, s := range d.run.States {
+	for _, s := range tb.run.States {
 		if n := len(list); n == 0 || list[n-1].Server != s.Leader || list[n-1].Term != s.Term {
-			list = append(list, leaderBar{From: d.at(s.At), Server: s.Leader, Term: s.Term})
+			list = append(list, leaderBar{From: tb.at(s.At), Server: s.Leader, Term: s.Term})
 		}
 	}
 	for i := range list {
-		list[i].To = d.at(d.run.End)
+		list[i].To = tb.at(tb.run.End)
 		if i+1 < len(list) {
 			list[i].To = list[i+1].From
 		}

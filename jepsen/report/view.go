@@ -19,23 +19,23 @@ import (
 type view struct {
 	ID, Name    string
 	Class, Sign string
-	// Broke is the heading of the first violation.
-	Broke            string
-	Headline, Judged string
-	Lacks            []string
-	Facts            []Fact
-	Rerun, Folder    string
+	// FirstHeading is the heading of the first violation.
+	FirstHeading          string
+	Headline, Description string
+	Missed                []string
+	Facts                 []Fact
+	Rerun, Dir            string
 	// First is the earliest violation. More groups the others by checker.
-	First    *breakView
-	More     []*moreBreaks
-	Timeline *timeline
-	Closest  *goTo
-	Outcomes []outcomeRow
-	Faults   []*kindRow
-	Checks   []checkRow
-	Counts   []countRow
-	Notes    []string
-	spread   checker.Spread
+	First     *violationView
+	More      []*violationGroup
+	Timeline  *timeline
+	Closest   *goTo
+	Outcomes  []outcomeRow
+	Faults    []*kindRow
+	Checks    []checkRow
+	Counts    []countRow
+	Notes     []string
+	histogram checker.Histogram
 }
 
 // goTo links to a time on a timeline.
@@ -44,7 +44,7 @@ type goTo struct {
 	Go        int64
 }
 
-type breakView struct {
+type violationView struct {
 	*violation
 	Known bool
 	Clock string
@@ -53,11 +53,11 @@ type breakView struct {
 	Go  int64
 }
 
-// moreBreaks holds one checker's violations. Unkept counts those whose text was dropped.
-type moreBreaks struct {
-	Check  string
-	Breaks []*breakView
-	Unkept int
+// violationGroup holds one checker's violations. Omitted counts those whose text the checker did not keep.
+type violationGroup struct {
+	Check      string
+	Violations []*violationView
+	Omitted    int
 }
 
 type outcomeRow struct {
@@ -67,42 +67,42 @@ type outcomeRow struct {
 }
 
 type kindRow struct {
-	Kind, Family       string
-	Count, Hit, Joined int
+	Kind, Family           string
+	Count, Hit, Overlapped int
 }
 
 type checkRow struct {
-	Name, Must, Sign, Verdict string
-	Looked, Count, Figures    string
-	Spreads                   []spreadView
+	Name, Property, Sign, Verdict string
+	Examined, Count, Figures      string
+	Histograms                    []histogramView
 }
 
-type spreadView struct {
+type histogramView struct {
 	Name    string
 	Drawing template.HTML
 }
 
-type countRow struct{ Name, Sign, Verdict, Have, Floor string }
+type countRow struct{ Name, Sign, Verdict, Have, Minimum string }
 
 func newView(r *Run, id string) *view {
 	s := r.Summary
-	broken := violations(r)
+	found := violations(r)
 	v := &view{
-		ID: id, Name: s.Run, Rerun: s.Rerun, Folder: s.Folder, Notes: s.Notes, Lacks: s.Lacks(), Timeline: draw(r, broken),
+		ID: id, Name: s.Run, Rerun: s.Rerun, Dir: s.Folder, Notes: s.Notes, Missed: s.MissedMinimums(), Timeline: draw(r, found),
 		Outcomes: outcomes(s), Faults: kinds(r.Faults),
 	}
 	if r.Setting.Workload != "" && r.Setting.Workload != v.Name {
 		v.Name += " " + r.Setting.Workload
 	}
 	v.summarize(r)
-	v.addViolations(r, broken)
-	if marks := v.Timeline.Marks; len(broken) == 0 && len(marks) == 1 {
+	v.addViolations(r, found)
+	if marks := v.Timeline.Marks; len(found) == 0 && len(marks) == 1 {
 		v.Closest = &goTo{For: id + "-time", Text: "closest handover", Go: marks[0].At}
 	}
 	for _, report := range s.Reports {
 		v.Checks = append(v.Checks, checkView(report))
-		if spread, there := report.Spreads[checker.Margins]; there {
-			v.spread = spread
+		if histogram, there := report.Spreads[checker.Margins]; there {
+			v.histogram = histogram
 		}
 	}
 	for _, c := range s.Counts {
@@ -116,9 +116,9 @@ func newView(r *Run, id string) *view {
 }
 
 // addViolations fills in First and More.
-func (v *view) addViolations(r *Run, broken []*violation) {
-	for i, b := range broken {
-		one := &breakView{violation: b, Known: b.At != 0, For: v.ID + "-time"}
+func (v *view) addViolations(r *Run, found []*violation) {
+	for i, b := range found {
+		one := &violationView{violation: b, Known: b.At != 0, For: v.ID + "-time"}
 		if one.Known {
 			one.Go = (b.At - r.Begin) / 1000
 			one.Clock = fmt.Sprintf("%.3f s", float64(one.Go)/1e6)
@@ -127,17 +127,17 @@ func (v *view) addViolations(r *Run, broken []*violation) {
 			v.First = one
 			continue
 		}
-		at := slices.IndexFunc(v.More, func(m *moreBreaks) bool { return m.Check == b.Check })
+		at := slices.IndexFunc(v.More, func(m *violationGroup) bool { return m.Check == b.Check })
 		if at < 0 {
 			at = len(v.More)
-			v.More = append(v.More, &moreBreaks{Check: b.Check})
+			v.More = append(v.More, &violationGroup{Check: b.Check})
 		}
-		v.More[at].Breaks = append(v.More[at].Breaks, one)
+		v.More[at].Violations = append(v.More[at].Violations, one)
 	}
 	for _, m := range v.More {
 		for _, report := range r.Summary.Reports {
 			if report.Check == m.Check {
-				m.Unkept = report.Count - len(report.Violations)
+				m.Omitted = report.Count - len(report.Violations)
 			}
 		}
 	}
@@ -146,35 +146,35 @@ func (v *view) addViolations(r *Run, broken []*violation) {
 // summarize sets the headline and key figures.
 func (v *view) summarize(r *Run) {
 	s := r.Summary
-	switch n := s.Broken(); {
+	switch n := s.ViolationCount(); {
 	case n == 1:
 		v.Headline, v.Class, v.Sign = "✗ 1 violation", "broken", "bad"
 	case n > 1:
 		v.Headline, v.Class, v.Sign = fmt.Sprintf("✗ %s violations", grouped(int64(n))), "broken", "bad"
-	case len(v.Lacks) > 0:
+	case len(v.Missed) > 0:
 		v.Headline, v.Class, v.Sign = "⚠ No violations, but the run missed a minimum count", "short", "warn"
 	default:
 		v.Headline, v.Class, v.Sign = "✓ No violations", "kept", "good"
 	}
-	v.Broke = "First violation"
+	v.FirstHeading = "First violation"
 	if r.Measured {
 		v.measure(r)
 	}
-	looked := int64(0)
+	examined := int64(0)
 	for _, report := range s.Reports {
-		looked += int64(report.Looked)
+		examined += int64(report.Looked)
 	}
-	v.Judged = fmt.Sprintf("Run %q, seed %d: %d checkers examined %s records of clients, agents, sinks and servers.",
-		v.Name, s.Seed, len(s.Reports), grouped(looked))
+	v.Description = fmt.Sprintf("Run %q, seed %d: %d checkers examined %s records of clients, agents, sinks and servers.",
+		v.Name, s.Seed, len(s.Reports), grouped(examined))
 	if build := r.Setting.Build; build != "" && build != "(devel)" {
-		v.Judged += " Program built from " + r.Setting.Build + "."
+		v.Description += " Program built from " + r.Setting.Build + "."
 	}
 	v.Facts = Facts(r)
 }
 
 // measure sets the headline of a benchmark run.
 func (v *view) measure(r *Run) {
-	v.Name, v.Broke, v.Lacks = r.Setting.Workload, "First overlap of owners", nil
+	v.Name, v.FirstHeading, v.Missed = r.Setting.Workload, "First overlap of owners", nil
 	v.Headline, v.Class, v.Sign = "Owners never overlapped", "kept", "good"
 	for _, report := range r.Summary.Reports {
 		switch n := report.Figures[checker.Overlaps]; {
@@ -258,7 +258,8 @@ func (v *view) fact(name string) string {
 
 func checkView(r *checker.Report) checkRow {
 	row := checkRow{
-		Name: r.Check, Must: Must()[r.Check], Sign: "good", Verdict: "✓ passed", Looked: grouped(int64(r.Looked)), Count: grouped(int64(r.Count)),
+		Name: r.Check, Property: Properties()[r.Check], Sign: "good", Verdict: "✓ passed",
+		Examined: grouped(int64(r.Looked)), Count: grouped(int64(r.Count)),
 	}
 	switch {
 	case r.Count > 0:
@@ -273,7 +274,8 @@ func checkView(r *checker.Report) checkRow {
 	row.Figures = strings.Join(figures, " · ")
 	for _, name := range slices.Sorted(maps.Keys(r.Spreads)) {
 		if len(r.Spreads[name]) > 0 {
-			row.Spreads = append(row.Spreads, spreadView{strings.TrimSuffix(figure.Label(name), " ns"), drawSpread(r.Spreads[name], 0, 1)})
+			label := strings.TrimSuffix(figure.Label(name), " ns")
+			row.Histograms = append(row.Histograms, histogramView{label, drawHistogram(r.Spreads[name], 0, 1)})
 		}
 	}
 	return row
@@ -321,7 +323,7 @@ func kinds(faults []fault.Record) []*kindRow {
 			row.Hit++
 		}
 		if f.Overlaps > 0 || f.Trigger != "" {
-			row.Joined++
+			row.Overlapped++
 		}
 	}
 	return slices.SortedFunc(maps.Values(byKind), func(a, b *kindRow) int {

@@ -16,8 +16,8 @@ type violation struct {
 	Check, Text string
 	// At is the time of the violation, or 0 if unknown.
 	At int64
-	// Story lists nearby events of the dispatchers, requests and nodes that Text names.
-	Story []event
+	// Events lists nearby events of the dispatchers, requests and nodes that Text names.
+	Events []event
 
 	dispatchers []uint64
 	requests    []string
@@ -32,34 +32,34 @@ func violations(r *Run) []*violation {
 	var list []*violation
 	for _, report := range r.Summary.Reports {
 		for i, text := range report.Violations {
-			b := &violation{Check: report.Check, Text: text}
+			v := &violation{Check: report.Check, Text: text}
 			if i < len(report.Instants) {
-				b.At = report.Instants[i]
+				v.At = report.Instants[i]
 			}
-			list = append(list, b)
+			list = append(list, v)
 		}
 	}
 	for _, text := range r.Summary.Violations {
 		list = append(list, &violation{Check: "runner", Text: text})
 	}
 	requests := byRequest(r.Operations)
-	for _, b := range list {
-		b.parseSubjects(r)
-		if b.At == 0 {
-			b.find(requests)
+	for _, v := range list {
+		v.parseSubjects(r)
+		if v.At == 0 {
+			v.inferTime(requests)
 		}
 	}
-	slices.SortStableFunc(list, func(a, b *violation) int {
-		if (a.At == 0) != (b.At == 0) {
-			return cmp.Compare(b.At, a.At)
+	slices.SortStableFunc(list, func(a, v *violation) int {
+		if (a.At == 0) != (v.At == 0) {
+			return cmp.Compare(v.At, a.At)
 		}
-		return cmp.Compare(a.At, b.At)
+		return cmp.Compare(a.At, v.At)
 	})
-	for i, b := range list {
-		if i < maxDetailed && b.At != 0 {
-			b.Story = eventsAround(r, b, requests)
+	for i, v := range list {
+		if i < maxDetailed && v.At != 0 {
+			v.Events = eventsAround(r, v, requests)
 		}
-		b.Text = relativeTimes(r, b.Text)
+		v.Text = relativeTimes(r, v.Text)
 	}
 	return list
 }
@@ -81,21 +81,21 @@ var (
 )
 
 // parseSubjects extracts dispatchers, requests and nodes from the text. All checkers name them the same way.
-func (b *violation) parseSubjects(r *Run) {
-	for _, m := range namesDispatcher.FindAllStringSubmatch(b.Text, -1) {
-		if id, err := strconv.ParseUint(m[1], 10, 64); err == nil && !slices.Contains(b.dispatchers, id) {
-			b.dispatchers = append(b.dispatchers, id)
+func (v *violation) parseSubjects(r *Run) {
+	for _, m := range namesDispatcher.FindAllStringSubmatch(v.Text, -1) {
+		if id, err := strconv.ParseUint(m[1], 10, 64); err == nil && !slices.Contains(v.dispatchers, id) {
+			v.dispatchers = append(v.dispatchers, id)
 		}
 	}
-	for _, m := range namesRequest.FindAllStringSubmatch(b.Text, -1) {
-		if !slices.Contains(b.requests, m[1]) {
-			b.requests = append(b.requests, m[1])
+	for _, m := range namesRequest.FindAllStringSubmatch(v.Text, -1) {
+		if !slices.Contains(v.requests, m[1]) {
+			v.requests = append(v.requests, m[1])
 		}
 	}
 	known := r.Nodes()
-	for _, word := range words.FindAllString(strings.ReplaceAll(b.Text, "/", " "), -1) {
-		if slices.Contains(known, word) && !slices.Contains(b.nodes, word) {
-			b.nodes = append(b.nodes, word)
+	for _, word := range words.FindAllString(strings.ReplaceAll(v.Text, "/", " "), -1) {
+		if slices.Contains(known, word) && !slices.Contains(v.nodes, word) {
+			v.nodes = append(v.nodes, word)
 		}
 	}
 }
@@ -112,11 +112,11 @@ func relativeTimes(r *Run, text string) string {
 	})
 }
 
-// find sets At to the latest return time of the requests that the violation names.
-func (b *violation) find(requests map[string][]*history.Operation) {
-	for _, id := range b.requests {
+// inferTime sets At to the latest return time of the requests that the violation names. It is for checkers that record no time.
+func (v *violation) inferTime(requests map[string][]*history.Operation) {
+	for _, id := range v.requests {
 		for _, op := range requests[id] {
-			b.At = max(b.At, op.Return)
+			v.At = max(v.At, op.Return)
 		}
 	}
 }

@@ -22,29 +22,31 @@ const contestFeed = "contest"
 
 // contest is a workload in which clients race for a few dispatchers, each of which is replaced after a number of requests.
 type contest struct {
-	*Stage
+	*Environment
 	rate    int
-	readers int // pinned readers per server; as many again are unpinned
+	readers int // readers pinned to each server; there are as many unpinned readers as pinned ones
 	clients []*workload.Client
 	watch   []*caller.Caller
 	race    *workload.Contest
 	insist  func() workload.Doer
-	streams *streams // only without readers
+	streams *streams // nil in the workload reads
 }
 
 func admission() *Workload {
 	return &Workload{
 		Name: "admission", Does: "clients race all operator kinds on ten tables; a model replays the log and checks each response and watch stream",
-		Tune: keepLog, New: func(s *Stage) (Play, error) { return &contest{Stage: s, rate: 900}, nil },
-		Checks: []Check{checkRest, checkAdmissions, checkStreamsAgainstLog}, Forbids: fault.Rewinds,
+		Tune: keepLog, New: func(env *Environment) (Execution, error) { return &contest{Environment: env, rate: 900}, nil },
+		Checks: []Check{checkConvergence, checkAdmissions, checkStreamsAgainstLog}, Forbids: fault.Rewinds,
 	}
 }
 
 func reads() *Workload {
 	return &Workload{
 		Name: "reads", Does: "clients read owners and operators through every server while others change them",
-		Tune: keepLog, New: func(s *Stage) (Play, error) { return &contest{Stage: s, rate: 150, readers: 2}, nil },
-		Checks: []Check{checkRest, checkAdmissions, checkReads}, Forbids: fault.Rewinds,
+		Tune: keepLog, New: func(env *Environment) (Execution, error) {
+			return &contest{Environment: env, rate: 150, readers: 2}, nil
+		},
+		Checks: []Check{checkConvergence, checkAdmissions, checkReads}, Forbids: fault.Rewinds,
 	}
 }
 
@@ -113,32 +115,32 @@ func (w *contest) makeReaders() error {
 }
 
 // updatePolicy applies a change to the cluster's policy.
-func (s *Stage) updatePolicy(ctx context.Context, change func(*weirv1.Policy)) error {
+func (env *Environment) updatePolicy(ctx context.Context, change func(*weirv1.Policy)) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	policy, err := s.admin.Policy(ctx, nil)
+	policy, err := env.admin.Policy(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("read the cluster's policy: %w", err)
 	}
 	change(policy)
-	if _, err := s.admin.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: policy}); err != nil {
+	if _, err := env.admin.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: policy}); err != nil {
 		return fmt.Errorf("change the cluster's policy: %w", err)
 	}
 	return nil
 }
 
 // targetLister returns a function that lists a changefeed's table dispatchers, except those being removed.
-func (s *Stage) targetLister(changefeed string) func(context.Context) ([]workload.Prize, error) {
-	return func(ctx context.Context) ([]workload.Prize, error) {
+func (env *Environment) targetLister(changefeed string) func(context.Context) ([]workload.Target, error) {
+	return func(ctx context.Context) ([]workload.Target, error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		var list []workload.Prize
-		for d, err := range s.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Changefeed: changefeed, PageSize: 500}) {
+		var list []workload.Target
+		for d, err := range env.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Changefeed: changefeed, PageSize: 500}) {
 			if err != nil {
 				return nil, err
 			}
 			if !d.GetTrigger() && !d.GetLeaving() {
-				list = append(list, workload.Prize{
+				list = append(list, workload.Target{
 					ID: d.GetId(), Table: d.GetTable(), Owner: d.GetNode(),
 					From: hex.EncodeToString(d.GetSpan().GetStart()), To: hex.EncodeToString(d.GetSpan().GetEnd()),
 				})
@@ -151,25 +153,25 @@ func (s *Stage) targetLister(changefeed string) func(context.Context) ([]workloa
 // Load runs the racing clients and any readers.
 func (w *contest) Load(ctx context.Context) error {
 	var wait sync.WaitGroup
-	var keeping, asking error
-	wait.Go(func() { keeping = w.race.Run(ctx) })
+	var keeperErr, requestErr error
+	wait.Go(func() { keeperErr = w.race.Run(ctx) })
 	wait.Go(func() {
 		admissions := &workload.Admissions{
 			Clients: w.clients, Board: w.Board, Rate: w.rate, TwinShare: 20, Choose: w.race.Choose, Insist: w.insist,
 		}
-		asking = admissions.Run(ctx)
+		requestErr = admissions.Run(ctx)
 	})
 	for _, reader := range w.watch {
 		wait.Go(func() { w.read(ctx, reader) })
 	}
 	wait.Wait()
-	return errors.Join(keeping, asking)
+	return errors.Join(keeperErr, requestErr)
 }
 
 // read reads the contested dispatchers and operators in a loop.
 func (w *contest) read(ctx context.Context, reader *caller.Caller) {
 	for ctx.Err() == nil {
-		spec, ok := w.race.Glance(reader.Rand)
+		spec, ok := w.race.ChooseRead(reader.Rand)
 		if operator, known := w.Board.Operator(reader.Rand); known && reader.Rand.IntN(3) == 0 {
 			spec, ok = history.Spec{Kind: history.ReadOperator, Operator: operator}, true
 		}
@@ -190,7 +192,7 @@ func (w *contest) Settle(ctx context.Context) error {
 	if err := w.awaitServing(ctx, 30*time.Second); err != nil {
 		w.summary.violate("the cluster did not serve within 30 s of the last fault: %v", err)
 	}
-	return w.settled(ctx, nil)
+	return w.awaitConvergence(ctx, nil)
 }
 
 // Collect saves the watch streams. The log is read when the servers have stopped.

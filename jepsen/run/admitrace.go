@@ -27,8 +27,8 @@ func AdmitRace(ctx context.Context, o *Options) error { return compose(ctx, o, a
 func admitRaceWorkload() *Workload {
 	return &Workload{
 		Name: "admit-race", Does: "an Add and a Move race for a new dispatcher through two servers while the leader is killed",
-		New: func(s *Stage) (Play, error) {
-			return &admitRace{Stage: s, rand: rand.New(rand.NewPCG(s.Seed, 0xace)), epochs: map[uint64]map[evidence.Epoch]string{}}, nil
+		New: func(env *Environment) (Execution, error) {
+			return &admitRace{Environment: env, rand: rand.New(rand.NewPCG(env.Seed, 0xace)), epochs: map[uint64]map[evidence.Epoch]string{}}, nil
 		},
 		Checks: []Check{checkHistory, checkHashes, checkAvailability}, scripted: true,
 	}
@@ -37,7 +37,7 @@ func admitRaceWorkload() *Workload {
 const raceFeed = "races"
 
 type admitRace struct {
-	*Stage
+	*Environment
 	rand   *rand.Rand
 	pinned [2][]*caller.Caller // by contender, then by server
 	races  []checker.Race
@@ -62,13 +62,13 @@ func (r *admitRace) Prepare(ctx context.Context) error {
 // Load does nothing: inject sends the requests, to time them with the kills.
 func (r *admitRace) Load(context.Context) error { return nil }
 
-func (r *admitRace) inject(ctx context.Context, c *fault.Conductor) error {
+func (r *admitRace) inject(ctx context.Context, faults *fault.Scheduler) error {
 	races := sized(r.options, 50, 10)
 	// A race that the scheduler wins is checked but not counted. If too few kills interrupt a request, extra races follow,
 	// each with a kill.
 	fair, lost := 0, 0
 	for n := 1; (fair < races || lost < races/4) && n <= 3*races; n++ {
-		race, err := r.race(ctx, c, n, fair%3 == 2 || fair >= races)
+		race, err := r.race(ctx, faults, n, fair%3 == 2 || fair >= races)
 		if err != nil {
 			return fmt.Errorf("race %d: %w", n, err)
 		}
@@ -101,7 +101,7 @@ func describe(race *checker.Race) string {
 }
 
 // race adds a table and races for its dispatcher before the scheduler has seen it.
-func (r *admitRace) race(ctx context.Context, c *fault.Conductor, n int, loseLeader bool) (checker.Race, error) {
+func (r *admitRace) race(ctx context.Context, faults *fault.Scheduler, n int, loseLeader bool) (checker.Race, error) {
 	if err := r.awaitServing(ctx, 60*time.Second); err != nil {
 		return checker.Race{}, err
 	}
@@ -142,7 +142,7 @@ func (r *admitRace) race(ctx context.Context, c *fault.Conductor, n int, loseLea
 	}
 	if loseLeader {
 		time.Sleep(delay)
-		err = c.Inject(ctx, kill, leader, func(killed fault.Record) error {
+		err = faults.Inject(ctx, kill, leader, func(killed fault.Record) error {
 			race.LeaderLost = killed.Hit()
 			pause(ctx, time.Duration(r.rand.IntN(1500))*time.Millisecond)
 			return nil
@@ -173,16 +173,16 @@ func (r *admitRace) finishRace(ctx context.Context, race *checker.Race, table st
 		if !steady(h.GetDispatcher()) {
 			return errors.Join(fmt.Errorf("dispatcher %d is not running", race.Dispatcher), err)
 		}
-		r.noteEpochs(race.Dispatcher, h)
+		r.recordEpochs(race.Dispatcher, h)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.outsider(ctx, race), r.dropTable(ctx, raceFeed, table))
+	return errors.Join(r.recordOutsideWinner(ctx, race), r.dropTable(ctx, raceFeed, table))
 }
 
-func (r *admitRace) noteEpochs(dispatcher uint64, h *weirv1.GetHistoryResponse) {
+func (r *admitRace) recordEpochs(dispatcher uint64, h *weirv1.GetHistoryResponse) {
 	known := map[evidence.Epoch]string{}
 	for _, p := range h.GetRecords() {
 		known[evidence.Epoch(p.GetEpoch())] = p.GetNode()
@@ -191,8 +191,8 @@ func (r *admitRace) noteEpochs(dispatcher uint64, h *weirv1.GetHistoryResponse) 
 	r.epochs[dispatcher] = known
 }
 
-// outsider records whether an operator other than the contenders' won the race.
-func (r *admitRace) outsider(ctx context.Context, race *checker.Race) error {
+// recordOutsideWinner records whether an operator other than the contenders' won the race.
+func (r *admitRace) recordOutsideWinner(ctx context.Context, race *checker.Race) error {
 	ours := map[uint64]bool{}
 	for _, op := range race.Operations {
 		if op.Answer.Outcome == history.OK {
@@ -205,7 +205,7 @@ func (r *admitRace) outsider(ctx context.Context, race *checker.Race) error {
 		if err != nil {
 			return fmt.Errorf("list operators of dispatcher %d: %w", race.Dispatcher, err)
 		}
-		r.Observer.noteOperator(op)
+		r.Observer.recordOperator(op)
 		if !ours[op.GetId()] {
 			race.Outside = &checker.Operator{
 				ID: op.GetId(), Dispatcher: op.GetDispatcher(), By: op.GetBy(), Since: op.GetSince(), Ended: op.GetEnded(),
@@ -227,6 +227,6 @@ func (r *admitRace) Collect(context.Context) error { return nil }
 
 func (r *admitRace) verify(_ context.Context, agents *evidence.Agents) error {
 	dispatchers := slices.Sorted(maps.Keys(r.epochs))
-	r.summary.add(checker.Races(r.races), checker.Starts(agents, dispatchers, r.epochs), checker.Gates(agents, r.lives()))
+	r.summary.add(checker.Races(r.races), checker.Starts(agents, dispatchers, r.epochs), checker.Gates(agents, r.incarnations()))
 	return nil
 }

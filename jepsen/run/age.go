@@ -16,14 +16,19 @@ import (
 	"github.com/weir-project/weir/jepsen/model"
 )
 
-// Aging records that, from log entry Index on, the cluster rejects requests stamped before FloorMS as too old.
+// Some bugs show only in a cluster that has run for longer than its request retention, by default an hour. An agent or an idle
+// client may then stamp a request with a log time that it learned long ago, and be rejected with REQUEST_TOO_OLD. Aging brings
+// a cluster into that state in seconds.
+
+// Aging records that, from log entry Index on, the cluster rejects as too old any request stamped before the log time FloorMS.
 type Aging struct {
 	Index   uint64 `json:"index"`
 	FloorMS uint64 `json:"floor_ms"`
 }
 
-// age moves the deduplication window past every log time that agents and clients have seen so far, as an hour of uptime
-// does. It shortens the retention only temporarily, because the checkers compare the responses to retried requests.
+// age moves the deduplication window past every log time that agents and clients have seen so far, as an hour of uptime does.
+// It shortens the retention to do that. Afterwards it restores the retention, because the checkers need retried requests to get
+// their original verdicts.
 func (c *composed) age(ctx context.Context) (err error) {
 	const shortRetentionMS = 500
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -48,7 +53,7 @@ func (c *composed) age(ctx context.Context) (err error) {
 	if err := c.updatePolicy(ctx, func(p *weirv1.Policy) { p.KeepRequestsMs = retentionMS }); err != nil {
 		return err
 	}
-	// The window could move until the retention was restored.
+	// The window kept moving until the retention was restored, so read its final position.
 	c.setting.Aged, err = c.awaitTooOld(ctx, old.GetRequestTimeMs())
 	if err != nil {
 		return err
@@ -63,8 +68,8 @@ func (c *composed) awaitTooOld(ctx context.Context, timeMS uint64) (*Aging, erro
 		err := probe(ctx, c.admin, &weirv1.RequestHeader{RequestId: rand.Text(), RequestTimeMs: timeMS})
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == "REQUEST_TOO_OLD" {
 			index, indexErr := strconv.ParseUint(e.Facts["index"], 10, 64)
-			floor, floorErr := strconv.ParseUint(e.Facts["want"], 10, 64)
-			return &Aging{Index: index, FloorMS: floor}, errors.Join(indexErr, floorErr)
+			oldest, oldestErr := strconv.ParseUint(e.Facts["want"], 10, 64)
+			return &Aging{Index: index, FloorMS: oldest}, errors.Join(indexErr, oldestErr)
 		}
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("age the cluster: log time %d ms never became too old: %w", timeMS, errors.Join(err, ctx.Err()))
@@ -101,15 +106,16 @@ func (c *composed) checkAgentExits() {
 		return
 	}
 	for _, agent := range c.cluster.Agents {
-		lives := agent.Lives()
-		if status := lives[len(lives)-1].Status; status != "exit status 0" {
+		incarnations := agent.Incarnations()
+		if status := incarnations[len(incarnations)-1].Status; status != "exit status 0" {
 			c.summary.recordTimeout(fmt.Errorf("the graceful shutdown of %s ended with %s; see %s", agent.Name, status, agent.LogFile))
 		}
 	}
 }
 
-// accepted removes the commands that an aged cluster must have rejected as too old, since the model keeps no log time. A
-// cluster that applied one of them diverges from the model. The receiver is nil if the cluster was not aged.
+// accepted returns the entries without the commands that an aged cluster must have rejected as too old. The model does not
+// simulate the deduplication window, and would apply them. If the cluster did apply one, it now differs from the model, and the
+// checkers report that. The receiver is nil if the cluster was not aged.
 func (a *Aging) accepted(entries iter.Seq2[*model.Entry, error]) iter.Seq2[*model.Entry, error] {
 	if a == nil {
 		return entries

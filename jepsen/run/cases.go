@@ -9,17 +9,26 @@ import (
 	"github.com/weir-project/weir/jepsen/model"
 )
 
-// Case is a named combination of a workload and faults that reproduces a reported incident.
+// Case is a named combination of a workload and faults that reproduces an incident or a known race.
 type Case struct {
 	Name string
 	// Story is what happened, in one sentence.
 	Story string
-	// Reports lists the ids of the field reports that the case reproduces.
+	// Reports lists the ids, in docs/field-reports.md, of the incidents that the case reproduces. It is empty for a race that has
+	// no public report.
 	Reports  []string
 	Workload string
 	Faults   []string
 	// Needs lists the rare states that the run must reach to reproduce the incident.
 	Needs []string
+}
+
+// description returns the story, followed by the ids of the field reports.
+func (c *Case) description() string {
+	if len(c.Reports) == 0 {
+		return c.Story
+	}
+	return c.Story + " (" + strings.Join(c.Reports, ", ") + ")"
 }
 
 // Cases returns all cases.
@@ -71,16 +80,16 @@ func Cases() []*Case {
 			Workload: "reads", Faults: []string{"isolate-leader", "pause-leader", "raft-port", "one-way-in"},
 		},
 		{
-			Name: "start-ordered-again", Reports: []string{"R01"},
+			Name:     "start-ordered-again",
 			Story:    "a node reported a failed start, then executed the retransmitted order after the dispatcher was reassigned",
 			Workload: "ownership-unfenced", Faults: []string{"unheard-failures", "one-way-agent", "mass-moves", "connections"},
 			Needs: []string{model.StartFailed},
 		},
 		{
-			Name: "heard-as-it-was-given-up", Reports: []string{"R02"},
+			Name:     "heard-as-it-was-given-up",
 			Story:    "a heartbeat renewed the lease of a node whose expiry was being committed",
 			Workload: "ownership-unfenced", Faults: []string{"late-words", "kill-agent", "kill-follower"},
-			Needs: []string{model.NamedTooLate},
+			Needs: []string{model.HeartbeatAfterExpiry},
 		},
 	}
 }
@@ -88,8 +97,8 @@ func Cases() []*Case {
 // caseTime is the default duration of fault injection.
 const caseTime = time.Minute
 
-// Play configures o for the named case.
-func (o *Options) Play(name string) error {
+// UseCase configures o for the named case.
+func (o *Options) UseCase(name string) error {
 	all := Cases()
 	at := slices.IndexFunc(all, func(c *Case) bool { return c.Name == name })
 	if at < 0 {
@@ -100,6 +109,6 @@ func (o *Options) Play(name string) error {
 	if o.Time == 0 {
 		o.Time = caseTime
 	}
-	o.printf("%s: %s (%s)", c.Name, c.Story, strings.Join(c.Reports, ", "))
+	o.printf("%s: %s", c.Name, c.description())
 	return nil
 }

@@ -2,6 +2,7 @@ package run
 
 import (
 	"io"
+	"os"
 	"strings"
 	"testing"
 
@@ -11,17 +12,22 @@ import (
 )
 
 func TestCasesAreValidAndListed(t *testing.T) {
+	reports, err := os.ReadFile("../../docs/field-reports.md")
+	require.NoError(t, err)
 	var list strings.Builder
 	List(&Options{Out: &list})
 	for _, c := range Cases() {
-		require.Contains(t, list.String(), c.Story+" ("+strings.Join(c.Reports, ", ")+")")
+		require.Contains(t, list.String(), c.Story)
+		for _, id := range c.Reports {
+			require.Contains(t, c.description(), id)
+			require.Regexp(t, `(?m)^- `+id+`\b`, string(reports), "case %s", c.Name)
+		}
 		o := &Options{Out: io.Discard}
-		require.NoError(t, o.Play(c.Name))
+		require.NoError(t, o.UseCase(c.Name))
 		_, err := workloadNamed(o.Workload)
 		require.NoError(t, err, c.Name)
 		_, err = fault.Find(o.Faults)
 		require.NoError(t, err, c.Name)
-		require.NotEmpty(t, c.Reports, c.Name)
 	}
-	require.ErrorContains(t, new(Options).Play("none"), "jepsen list")
+	require.ErrorContains(t, new(Options).UseCase("none"), "jepsen list")
 }

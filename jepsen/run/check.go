@@ -25,16 +25,16 @@ func runChecks(ctx context.Context, w *Workload, s *Summary) error {
 	return nil
 }
 
-func checkHistory(_ context.Context, folder string, s *Summary) error {
-	ops, err := history.Read(filepath.Join(folder, "history.jsonl"))
+func checkHistory(_ context.Context, dir string, s *Summary) error {
+	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
 	if err != nil {
 		return err
 	}
 	var listed []checker.Operator
-	if err := jsonfile.Read(filepath.Join(folder, "operators.json"), &listed); err != nil {
+	if err := jsonfile.Read(filepath.Join(dir, "operators.json"), &listed); err != nil {
 		return err
 	}
-	setting, err := ReadSetting(folder)
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
@@ -44,39 +44,39 @@ func checkHistory(_ context.Context, folder string, s *Summary) error {
 	return nil
 }
 
-func checkHashes(_ context.Context, folder string, s *Summary) error {
+func checkHashes(_ context.Context, dir string, s *Summary) error {
 	var hashes []checker.Hash
-	if err := jsonfile.Read(filepath.Join(folder, "hashes.json"), &hashes); err != nil {
+	if err := jsonfile.Read(filepath.Join(dir, "hashes.json"), &hashes); err != nil {
 		return err
 	}
 	s.add(checker.Hashes(hashes))
 	return nil
 }
 
-func checkLedgers(_ context.Context, folder string, s *Summary) error {
-	setting, err := ReadSetting(folder)
+func checkLedgers(_ context.Context, dir string, s *Summary) error {
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
-	agents, err := ledgersOf(folder)
+	agents, err := ledgersOf(dir)
 	if err != nil {
 		return err
 	}
-	owners, err := jsonfile.ReadLines[Tenancy](filepath.Join(folder, "owners.jsonl"))
+	owners, err := jsonfile.ReadLines[Placement](filepath.Join(dir, "owners.jsonl"))
 	if err != nil {
 		return err
 	}
-	var losses []checker.Loss
+	var ended []checker.EndedPlacement
 	for _, o := range owners {
-		losses = append(losses, checker.Loss{Dispatcher: o.Dispatcher, Epoch: evidence.Epoch(o.Epoch), Ended: o.Ended, Reason: o.Reason})
+		ended = append(ended, checker.EndedPlacement{Dispatcher: o.Dispatcher, Epoch: evidence.Epoch(o.Epoch), Ended: o.Ended, Reason: o.Reason})
 	}
-	s.add(checker.Gates(agents, setting.Lives), checker.Surrenders(agents, losses), checker.Starts(agents, nil, nil))
+	s.add(checker.Gates(agents, setting.Lives), checker.Revocations(agents, ended), checker.Starts(agents, nil, nil))
 	return nil
 }
 
 // ledgersOf reads the ledgers of a run's agents.
-func ledgersOf(folder string) (*evidence.Agents, error) {
-	paths, err := filepath.Glob(filepath.Join(folder, "*.ledger.jsonl"))
+func ledgersOf(dir string) (*evidence.Agents, error) {
+	paths, err := filepath.Glob(filepath.Join(dir, "*.ledger.jsonl"))
 	if err != nil {
 		return nil, fmt.Errorf("find ledgers: %w", err)
 	}
@@ -84,15 +84,15 @@ func ledgersOf(folder string) (*evidence.Agents, error) {
 }
 
 // checkFaults checks the minimum counts of faults, including those that hit work in flight.
-func checkFaults(_ context.Context, folder string, s *Summary) error {
-	setting, err := ReadSetting(folder)
+func checkFaults(_ context.Context, dir string, s *Summary) error {
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
 	if len(setting.Faults) == 0 {
 		return nil
 	}
-	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
+	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
 	if err != nil {
 		return err
 	}
@@ -117,18 +117,19 @@ func checkFaults(_ context.Context, folder string, s *Summary) error {
 			s.count("required fault "+kind, float64(fault.Completed(records, kind)), 1)
 		}
 	}
-	const enough = 20 // smaller samples are too noisy
+	const enough = 20 // below this many faults, the fractions vary too much for the usual minimums
 	n := float64(len(records) - missedDuringHold(records, setting.Restores))
 	hits, least := n/5, 0.0
 	if n >= enough {
-		hits, least = n/2, n/5 // the long-run average is nearly half
+		hits, least = n/2, n/5 // on average, nearly half of the faults overlap
 	}
 	s.count("faults that hit work in flight", float64(hit), hits)
 	s.count("faults that overlapped or were triggered", float64(together), least)
-	return countEdges(folder, records, s)
+	return countPausesAtExpiry(dir, records, s)
 }
 
-// missedDuringHold counts the faults that hit nothing while a restored cluster placed no dispatchers.
+// missedDuringHold counts the faults that hit nothing in the 37 s after a restore. A restored cluster places no dispatchers in
+// that time, so there were no sink calls to hit.
 func missedDuringHold(records []fault.Record, restores history.Restores) (n int) {
 	const hold = int64(37 * time.Second)
 	var until int64
@@ -142,8 +143,8 @@ func missedDuringHold(records []fault.Record, restores history.Restores) (n int)
 	return n
 }
 
-// minimumFaults expects a fault every ten seconds, except while a snapshot-rejoin or a procedure holds the others up: the
-// cluster decides how long those take.
+// minimumFaults returns the number of faults that a run must have: one for every ten seconds. A procedure or a snapshot-rejoin
+// holds other faults up for as long as the cluster takes, so each counts for at most ten seconds of the run.
 func minimumFaults(seconds float64, records []fault.Record) float64 {
 	const period = 10
 	kinds := fault.Catalogue()
@@ -156,9 +157,9 @@ func minimumFaults(seconds float64, records []fault.Record) float64 {
 	return max(0, math.Floor(seconds/period))
 }
 
-// countEdges counts the pauses that began or ended at a lease expiry, as intended.
-func countEdges(folder string, records []fault.Record, s *Summary) error {
-	agents, err := ledgersOf(folder)
+// countPausesAtExpiry counts the pauses that began or ended at a lease expiry, as their fault intended.
+func countPausesAtExpiry(dir string, records []fault.Record, s *Summary) error {
+	agents, err := ledgersOf(dir)
 	if err != nil {
 		return err
 	}
@@ -179,7 +180,7 @@ func countEdges(folder string, records []fault.Record, s *Summary) error {
 }
 
 // ReadSetting reads run.json from a run directory.
-func ReadSetting(folder string) (*Setting, error) {
+func ReadSetting(dir string) (*Setting, error) {
 	s := &Setting{}
-	return s, jsonfile.Read(filepath.Join(folder, "run.json"), s)
+	return s, jsonfile.Read(filepath.Join(dir, "run.json"), s)
 }

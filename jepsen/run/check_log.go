@@ -27,25 +27,25 @@ const (
 
 // logOf dumps a stopped server's Raft log, once per run, and returns the file's path. It skips servers whose log is
 // incomplete because they installed a snapshot.
-func logOf(ctx context.Context, folder string, setting *Setting) (string, error) {
-	path := filepath.Join(folder, logFile)
+func logOf(ctx context.Context, dir string, setting *Setting) (string, error) {
+	path := filepath.Join(dir, logFile)
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
 	var errs []error
-	for _, seat := range setting.Processes {
-		if seat.Role != cluster.ServerRole {
+	for _, process := range setting.Processes {
+		if process.Role != cluster.ServerRole {
 			continue
 		}
 		part := path + ".part"
-		err := printLog(ctx, setting.Binary, filepath.Join(folder, seat.Name+".data"), part)
+		err := printLog(ctx, setting.Binary, filepath.Join(dir, process.Name+".data"), part)
 		if err == nil {
 			err = wholeLog(part)
 		}
 		if err == nil {
 			return path, os.Rename(part, path)
 		}
-		errs = append(errs, fmt.Errorf("the log of %s: %w", seat.Name, err))
+		errs = append(errs, fmt.Errorf("the log of %s: %w", process.Name, err))
 	}
 	return "", errors.Join(errs...)
 }
@@ -81,26 +81,26 @@ func wholeLog(path string) error {
 }
 
 // checkAdmissions checks every response against the model, and each dispatcher's history for linearizability.
-func checkAdmissions(ctx context.Context, folder string, s *Summary) error {
-	setting, err := ReadSetting(folder)
+func checkAdmissions(ctx context.Context, dir string, s *Summary) error {
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
-	log, err := logOf(ctx, folder, setting)
+	log, err := logOf(ctx, dir, setting)
 	if err != nil {
 		return err
 	}
-	ops, err := history.Read(filepath.Join(folder, "history.jsonl"))
+	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
 	if err != nil {
 		return err
 	}
-	answers, resolved := checker.Admissions(ops, setting.Aged.accepted(model.Read(log)))
-	s.add(answers)
-	s.count("requests decided", float64(answers.Figures["answers compared"]), setting.Seconds*20)
-	if err := jsonfile.WriteLines(filepath.Join(folder, resolvedFile), resolved); err != nil {
+	report, resolved := checker.Admissions(ops, setting.Aged.accepted(model.Read(log)))
+	s.add(report)
+	s.count("requests decided", float64(report.Figures["answers compared"]), setting.Seconds*20)
+	if err := jsonfile.WriteLines(filepath.Join(dir, resolvedFile), resolved); err != nil {
 		return err
 	}
-	linear, err := searchInSubprocess(ctx, folder)
+	linear, err := searchInSubprocess(ctx, dir)
 	if err != nil {
 		return err
 	}
@@ -108,8 +108,8 @@ func checkAdmissions(ctx context.Context, folder string, s *Summary) error {
 	return nil
 }
 
-func checkReads(_ context.Context, folder string, s *Summary) error {
-	ops, err := history.Read(filepath.Join(folder, "history.jsonl"))
+func checkReads(_ context.Context, dir string, s *Summary) error {
+	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
 	if err != nil {
 		return err
 	}
@@ -127,12 +127,12 @@ const (
 
 // searchInSubprocess runs [Search] in a child process, so that running out of memory does not kill the harness. An
 // incomplete search is a violation.
-func searchInSubprocess(ctx context.Context, folder string) (*checker.Report, error) {
+func searchInSubprocess(ctx context.Context, dir string) (*checker.Report, error) {
 	me, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find the harness's own program: %w", err)
 	}
-	cmd := exec.CommandContext(ctx, me, "search", folder)
+	cmd := exec.CommandContext(ctx, me, "search", dir)
 	cmd.Stderr = os.Stderr
 	raw, err := cmd.Output()
 	if ctx.Err() != nil { // an interrupt is not a violation
@@ -143,21 +143,21 @@ func searchInSubprocess(ctx context.Context, folder string) (*checker.Report, er
 		err = json.Unmarshal(raw, r)
 	}
 	if err != nil {
-		return checker.Unsearched(err), nil
+		return checker.IncompleteSearch(err), nil
 	}
 	return r, nil
 }
 
 // Search checks a run's resolved history for linearizability under a memory limit, and prints the report.
-func Search(folder string, out io.Writer) error {
+func Search(dir string, out io.Writer) error {
 	if err := unix.Setrlimit(unix.RLIMIT_AS, &unix.Rlimit{Cur: searchMemory, Max: searchMemory}); err != nil {
 		return fmt.Errorf("bound the memory of the search: %w", err)
 	}
-	ops, err := history.Read(filepath.Join(folder, resolvedFile))
+	ops, err := history.Read(filepath.Join(dir, resolvedFile))
 	if err != nil {
 		return err
 	}
-	if err := json.NewEncoder(out).Encode(checker.Linear(ops, searchTime)); err != nil {
+	if err := json.NewEncoder(out).Encode(checker.Linearizability(ops, searchTime)); err != nil {
 		return fmt.Errorf("print the report: %w", err)
 	}
 	return nil

@@ -20,16 +20,16 @@ type clientMix struct {
 }
 
 // newClients creates the clients. One in four roaming clients times out during elections, to produce unknown outcomes.
-func (s *Stage) newClients(n clientMix) ([]*workload.Client, error) {
+func (env *Environment) newClients(n clientMix) ([]*workload.Client, error) {
 	var list []*workload.Client
-	for i := range n.Roaming + n.Pinned*len(s.servers) {
+	for i := range n.Roaming + n.Pinned*len(env.servers) {
 		name, pinned := fmt.Sprintf("roam%d", i+1), -1
 		if i >= n.Roaming {
-			pinned = (i - n.Roaming) % len(s.servers)
-			name = fmt.Sprintf("pin%d-%s", (i-n.Roaming)/len(s.servers)+1, s.servers[pinned].ID)
+			pinned = (i - n.Roaming) % len(env.servers)
+			name = fmt.Sprintf("pin%d-%s", (i-n.Roaming)/len(env.servers)+1, env.servers[pinned].ID)
 		}
-		r := rand.New(rand.NewPCG(s.Seed, uint64(1000+i)))
-		mine, twin, err := s.pair(name, pinned, r)
+		r := rand.New(rand.NewPCG(env.Seed, uint64(1000+i)))
+		mine, twin, err := env.pair(name, pinned, r)
 		if err != nil {
 			return nil, err
 		}
@@ -41,12 +41,12 @@ func (s *Stage) newClients(n clientMix) ([]*workload.Client, error) {
 			mine.Total = 400 * time.Millisecond
 		}
 		if i < n.GoClients {
-			api, err := s.newClient(name)
+			api, err := env.newClient(name)
 			if err != nil {
 				return nil, err
 			}
 			c.Name, c.NoCancel = fmt.Sprintf("shipped%d", i+1), true
-			c.Doer = &caller.Shipped{Name: c.Name, Client: api, Recorder: s.recorder, Total: mine.Total}
+			c.Doer = &caller.GoClient{Name: c.Name, Client: api, Recorder: env.recorder, Total: mine.Total}
 		}
 		list = append(list, c)
 	}
@@ -54,8 +54,8 @@ func (s *Stage) newClients(n clientMix) ([]*workload.Client, error) {
 }
 
 // retryingCallers returns a factory of callers with a long timeout, for resolving unknown outcomes.
-func (s *Stage) retryingCallers() (func() workload.Doer, error) {
-	links, err := s.dial()
+func (env *Environment) retryingCallers() (func() workload.Doer, error) {
+	links, err := env.dial()
 	if err != nil {
 		return nil, err
 	}
@@ -63,8 +63,8 @@ func (s *Stage) retryingCallers() (func() workload.Doer, error) {
 	return func() workload.Doer {
 		count++
 		return &caller.Caller{
-			Name: "patient", Links: links, Pinned: -1, Recorder: s.recorder, Try: 700 * time.Millisecond, Total: 30 * time.Second,
-			Rand: rand.New(rand.NewPCG(s.Seed, 1<<32+count)),
+			Name: "patient", Links: links, Pinned: -1, Recorder: env.recorder, Try: 700 * time.Millisecond, Total: 30 * time.Second,
+			Rand: rand.New(rand.NewPCG(env.Seed, 1<<32+count)),
 		}
 	}, nil
 }
@@ -76,16 +76,16 @@ func setTimeout(d workload.Doer, timeout time.Duration) {
 	}
 }
 
-// pair makes a caller and its twin, each with connections of its own.
-func (b *harness) pair(name string, pinned int, r *rand.Rand) (*caller.Caller, *caller.Caller, error) {
+// pair creates a caller and its twin, which sends the duplicates of some requests. Each has connections of its own.
+func (h *harness) pair(name string, pinned int, r *rand.Rand) (*caller.Caller, *caller.Caller, error) {
 	var both [2]*caller.Caller
 	for i := range both {
-		links, err := b.dial()
+		links, err := h.dial()
 		if err != nil {
 			return nil, nil, err
 		}
 		both[i] = &caller.Caller{
-			Name: name, Links: links, Pinned: pinned, Recorder: b.recorder, Try: 700 * time.Millisecond, Total: 15 * time.Second,
+			Name: name, Links: links, Pinned: pinned, Recorder: h.recorder, Try: 700 * time.Millisecond, Total: 15 * time.Second,
 			Rand: rand.New(rand.NewPCG(r.Uint64(), r.Uint64())),
 		}
 	}

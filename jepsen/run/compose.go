@@ -25,7 +25,7 @@ type Setting struct {
 	Needs []string `json:"needs,omitempty"`
 	// Aged is set if the cluster was aged before the first fault.
 	Aged *Aging `json:"aged,omitempty"`
-	// Required are the kinds that had to come at least once, if they are among Faults.
+	// Required lists the kinds that had to be injected at least once. Those that are not among Faults were unavailable.
 	Required []string `json:"required,omitempty"`
 	// TLS is set if the cluster used mutual TLS.
 	TLS bool `json:"tls,omitempty"`
@@ -41,33 +41,40 @@ type Setting struct {
 	Profile string `json:"profile"`
 	LeaseMS int64  `json:"lease_ms"`
 	Begun   int64  `json:"begun"`
-	// Mended is when the last fault was over, Ended when the processes had stopped.
-	Mended    int64  `json:"mended"`
-	Ended     int64  `json:"ended"`
-	Processes []Seat `json:"processes"`
+	// Mended is when the last fault had been healed, and Ended when the processes had stopped.
+	Mended    int64         `json:"mended"`
+	Ended     int64         `json:"ended"`
+	Processes []ProcessInfo `json:"processes"`
 	// Lives lists the incarnations of all processes.
-	Lives []cluster.Life `json:"lives"`
-	Rerun string         `json:"rerun"`
+	Lives []cluster.Incarnation `json:"lives"`
+	Rerun string                `json:"rerun"`
 }
 
-// Seat is a process's name, role and address.
-type Seat struct {
+// ProcessInfo is a process's name, role and address.
+type ProcessInfo struct {
 	Name    string       `json:"name"`
 	Role    cluster.Role `json:"role"`
 	Address string       `json:"address,omitempty"`
 }
 
-// composed is a run that is put together from a workload and kinds of faults.
+// composed is one run: a workload, the kinds of faults to inject, and the cluster that both act on. Its steps are:
+//
+//  1. prepare creates the workload's changefeeds and clients.
+//  2. perform runs the load and the faults side by side, heals the faults, and waits for the cluster to converge.
+//  3. end collects what only a live cluster can tell, restarts each server, stops the cluster, and saves the evidence.
+//  4. runChecks runs the checkers on the run directory alone, so that `jepsen check` can repeat this step later.
+//
+// Weir's failures are recorded as violations, and the run goes on. An error from a step ends the run without a summary.
 type composed struct {
-	*Stage
+	*Environment
 	workload     *Workload
 	deployed     *deployment
-	play         Play
+	execution    Execution
 	kinds        []*fault.Kind
-	watch        *watch
-	scene        *fault.Scene
+	leaders      *leaderMonitor
+	faultEnv     *fault.Environment
 	setting      Setting
-	busy         lateness
+	busy         schedulingDelay
 	stopMonitors func()
 }
 
@@ -97,7 +104,7 @@ func compose(ctx context.Context, o *Options, w *Workload) (err error) {
 	defer func() { err = errors.Join(err, b.close()) }()
 	c := &composed{workload: w, deployed: d, stopMonitors: func() {}}
 	defer func() { c.stopMonitors() }()
-	c.Stage, err = newStage(ctx, b, d.net)
+	c.Environment, err = newEnvironment(ctx, b, d.net)
 	if err != nil {
 		return err
 	}
@@ -116,11 +123,11 @@ func compose(ctx context.Context, o *Options, w *Workload) (err error) {
 	if err := runChecks(ctx, w, c.summary); err != nil {
 		return err
 	}
-	b.remove()
+	b.removeBinary()
 	return c.summary.finish(o)
 }
 
-// initialLevel returns the feature level, which a new cluster raises shortly after it starts to serve. An older build stays at
+// initialLevel returns the feature level, which a new cluster raises shortly after it starts to serve. Release 40eab12 stays at
 // level 1, so the wait is bounded.
 func (c *composed) initialLevel(ctx context.Context) (uint32, error) {
 	for deadline := time.Now().Add(10 * time.Second); ; pause(ctx, 50*time.Millisecond) {
@@ -134,33 +141,33 @@ func (c *composed) initialLevel(ctx context.Context) (uint32, error) {
 	}
 }
 
-// chooseFaults builds the scene and selects the kinds that work in it.
+// chooseFaults builds the faults' environment and selects the kinds that are available in it.
 func (c *composed) chooseFaults(ctx context.Context) error {
 	level, err := c.initialLevel(ctx)
 	if err != nil {
 		return err
 	}
-	c.watch = newWatch(c.Observer)
-	c.watch.poll(ctx)
-	c.scene = &fault.Scene{
-		Cluster: c.cluster, Net: c.net, Disks: c.deployed.disks, Admin: c.admin, Leader: c.watch.leader, InContact: c.watch.inContact,
+	c.leaders = newLeaderMonitor(c.Observer)
+	c.leaders.poll(ctx)
+	c.faultEnv = &fault.Environment{
+		Cluster: c.cluster, Net: c.net, Disks: c.deployed.disks, Admin: c.admin, Leader: c.leaders.leader, InContact: c.leaders.inContact,
 		Lease: c.Lease, Heartbeat: c.Heartbeat, KeepsLog: c.deployed.keepsLog, Forbids: c.workload.Forbids, Level: level,
 		TLS: c.cluster.TLS(), Release: c.deployed.release, NoRelease: c.deployed.noRelease, Dial: c.dialControl, Restored: c.Observer.restored,
 	}
 	if c.net != nil {
 		for _, a := range c.cluster.Agents {
-			c.net.Feel(a.Name, cluster.GRPCPort)
+			c.net.TrackHeartbeats(a.Name, cluster.GRPCPort)
 		}
 	}
 	if c.workload.scripted {
 		return nil
 	}
-	var left []string
-	c.kinds, left, err = fault.Choose(c.scene, c.options.faultNames())
+	var skipped []string
+	c.kinds, skipped, err = fault.Choose(c.faultEnv, c.options.faultNames())
 	if err != nil {
 		return err
 	}
-	for _, why := range left {
+	for _, why := range skipped {
 		c.summary.note("skipped: %s", why)
 	}
 	return nil
@@ -185,20 +192,20 @@ func (c *composed) prepare(ctx context.Context) error {
 		c.setting.Faults = append(c.setting.Faults, k.Name)
 	}
 	for i, p := range c.cluster.Processes() {
-		seat := Seat{Name: p.Name, Role: p.Role}
+		process := ProcessInfo{Name: p.Name, Role: p.Role}
 		if i < len(c.servers) {
-			seat.Address = c.servers[i].Address
+			process.Address = c.servers[i].Address
 		}
-		c.setting.Processes = append(c.setting.Processes, seat)
+		c.setting.Processes = append(c.setting.Processes, process)
 	}
 	if err := c.save(); err != nil {
 		return err
 	}
-	c.play, err = c.workload.New(c.Stage)
+	c.execution, err = c.workload.New(c.Environment)
 	if err != nil {
 		return fmt.Errorf("make workload %s: %w", c.workload.Name, err)
 	}
-	if err := c.play.Prepare(ctx); err != nil {
+	if err := c.execution.Prepare(ctx); err != nil {
 		return fmt.Errorf("prepare workload %s: %w", c.workload.Name, err)
 	}
 	if c.options.Aged {
@@ -215,15 +222,15 @@ const overtime = 3 * time.Minute
 // perform runs the workload under faults, then waits for the cluster to converge.
 func (c *composed) perform(ctx context.Context) error {
 	status := &progress{of: c, begun: time.Now()}
-	conductor := &fault.Conductor{Scene: c.scene, Seed: c.Seed, Recorder: c.recorder, LogFile: c.path("faults.jsonl"), Tell: status.onFault}
-	c.startMonitors(ctx, conductor)
+	scheduler := &fault.Scheduler{Scene: c.faultEnv, Seed: c.Seed, Recorder: c.recorder, LogFile: c.path("faults.jsonl"), Tell: status.onFault}
+	c.startMonitors(ctx, scheduler)
 	work, stop := context.WithCancel(ctx)
 	defer stop()
-	err := concurrently(work, c.play.Load, every(10*time.Second, status.print), func(ctx context.Context) error {
+	err := concurrently(work, c.execution.Load, every(10*time.Second, status.print), func(ctx context.Context) error {
 		defer stop()
-		err := c.inject(ctx, conductor)
+		err := c.inject(ctx, scheduler)
 		if err == nil {
-			pause(ctx, 2*time.Second) // the last targets get some load too
+			pause(ctx, 2*time.Second) // so that the targets of the last faults also get load after their recovery
 		}
 		c.setting.Mended, c.setting.Restores = history.Now(), c.Observer.timeline()
 		return err
@@ -232,43 +239,43 @@ func (c *composed) perform(ctx context.Context) error {
 		return fmt.Errorf("workload %s: %w", c.workload.Name, err)
 	}
 	c.options.printf("all faults are healed; waiting for the cluster to converge")
-	if err := c.play.Settle(ctx); err != nil {
+	if err := c.execution.Settle(ctx); err != nil {
 		return fmt.Errorf("settle workload %s: %w", c.workload.Name, err)
 	}
 	return nil
 }
 
 // inject runs the workload's fault schedule, or else a random one for the configured time.
-func (c *composed) inject(ctx context.Context, conductor *fault.Conductor) error {
-	if s, ok := c.play.(script); ok {
-		return c.runScript(ctx, conductor, s)
+func (c *composed) inject(ctx context.Context, scheduler *fault.Scheduler) error {
+	if s, ok := c.execution.(script); ok {
+		return c.runScript(ctx, scheduler, s)
 	}
-	conductor.Kinds, conductor.Events, conductor.EventTimeout = c.kinds, c.events(), c.options.Time/15
+	scheduler.Kinds, scheduler.Events, scheduler.EventTimeout = c.kinds, c.events(), c.options.Time/15
 	for _, name := range c.setting.Required {
 		if at := slices.IndexFunc(c.kinds, func(k *fault.Kind) bool { return k.Name == name }); at >= 0 {
-			conductor.Required = append(conductor.Required, c.kinds[at])
+			scheduler.Required = append(scheduler.Required, c.kinds[at])
 		}
 	}
-	conductor.Spacing = c.options.Time / time.Duration(len(conductor.Required)+3)
+	scheduler.Spacing = c.options.Time / time.Duration(len(scheduler.Required)+3)
 	ctx, cancel := context.WithTimeout(ctx, c.options.Time+overtime)
 	defer cancel()
 	return concurrently(ctx, func(ctx context.Context) error {
 		defer cancel()
 		pause(ctx, c.options.Time)
-		conductor.Extend(ctx)
+		scheduler.Extend(ctx)
 		return nil
 	}, func(ctx context.Context) error {
-		_, err := conductor.Run(ctx)
+		_, err := scheduler.Run(ctx)
 		return c.recordRecovery(err)
 	})
 }
 
 // startMonitors observes the cluster and restarts exited processes until stopMonitors is called.
-func (c *composed) startMonitors(ctx context.Context, conductor *fault.Conductor) {
+func (c *composed) startMonitors(ctx context.Context, scheduler *fault.Scheduler) {
 	ctx, stop := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	for _, do := range []func(context.Context){
-		c.watch.run, c.Observer.run, c.busy.run, func(ctx context.Context) { c.supervise(ctx, conductor) },
+		c.leaders.run, c.Observer.run, c.busy.run, func(ctx context.Context) { c.supervise(ctx, scheduler) },
 	} {
 		all.Go(func() { do(ctx) })
 	}
@@ -283,7 +290,7 @@ func (c *composed) end(ctx context.Context) error {
 	if err := c.Observer.last(ctx); err != nil {
 		c.summary.recordTimeout(err)
 	}
-	if err := c.play.Collect(ctx); err != nil {
+	if err := c.execution.Collect(ctx); err != nil {
 		return fmt.Errorf("collect from workload %s: %w", c.workload.Name, err)
 	}
 	owners, err := c.owners(ctx)
@@ -301,12 +308,12 @@ func (c *composed) end(ctx context.Context) error {
 	if err := c.deployed.disks.close(ctx); err != nil {
 		return err
 	}
-	c.setting.Ended, c.setting.Lives = history.Now(), c.lives()
+	c.setting.Ended, c.setting.Lives = history.Now(), c.incarnations()
 	if _, err := c.recorder.Close(); err != nil {
 		return err
 	}
 	return errors.Join(
-		c.Observer.save(), c.watch.save(c.path("states.jsonl")), jsonfile.WriteLines(c.path("owners.jsonl"), owners),
+		c.Observer.save(), c.leaders.save(c.path("states.jsonl")), jsonfile.WriteLines(c.path("owners.jsonl"), owners),
 		c.save(),
 	)
 }

@@ -11,15 +11,15 @@ import (
 
 func TestConvergeDistinguishesSlowFromStalled(t *testing.T) {
 	// The clock advances one minute per poll, and the backlog ends at watermark 4.
-	run := func(watermarks ...uint64) checker.Rest {
+	run := func(watermarks ...uint64) checker.Convergence {
 		polls := 0
-		return converge(t.Context(), func() int64 { return int64(polls) * int64(time.Minute) }, func() ([]checker.Left, uint64, error) {
+		return converge(t.Context(), func() int64 { return int64(polls) * int64(time.Minute) }, func() ([]checker.PendingWork, uint64, error) {
 			at := watermarks[polls]
 			polls++
 			if at == 4 {
 				return nil, at, nil
 			}
-			return []checker.Left{{What: "backlog", Running: true}}, at, nil
+			return []checker.PendingWork{{What: "backlog", Running: true}}, at, nil
 		})
 	}
 

@@ -16,54 +16,54 @@ import (
 const Sometimes = "sometimes "
 
 // checkAvailability measures for how long there was no leader and no owner.
-func checkAvailability(_ context.Context, folder string, s *Summary) error {
-	setting, err := ReadSetting(folder)
+func checkAvailability(_ context.Context, dir string, s *Summary) error {
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
-	leaders, err := leaderChanges(folder)
+	leaders, err := leaderChanges(dir)
 	if err != nil {
 		return err
 	}
-	owners, err := jsonfile.ReadLines[Tenancy](filepath.Join(folder, "owners.jsonl"))
+	owners, err := jsonfile.ReadLines[Placement](filepath.Join(dir, "owners.jsonl"))
 	if err != nil {
 		return err
 	}
-	var holds []checker.Hold
+	var placements []checker.PlacementInterval
 	for _, o := range owners {
-		holds = append(holds, checker.Hold{Dispatcher: o.Dispatcher, Began: o.Began, Ended: o.Ended})
+		placements = append(placements, checker.PlacementInterval{Dispatcher: o.Dispatcher, Began: o.Began, Ended: o.Ended})
 	}
-	s.add(checker.Availability(leaders, holds, setting.Mended))
+	s.add(checker.Availability(leaders, placements, setting.Mended))
 	return nil
 }
 
-func leaderChanges(folder string) (list []checker.Reign, err error) {
-	states, err := jsonfile.ReadLines[state](filepath.Join(folder, "states.jsonl"))
+func leaderChanges(dir string) (list []checker.LeaderChange, err error) {
+	states, err := jsonfile.ReadLines[state](filepath.Join(dir, "states.jsonl"))
 	for _, one := range states {
-		list = append(list, checker.Reign{At: one.At, Leader: one.Leader})
+		list = append(list, checker.LeaderChange{At: one.At, Leader: one.Leader})
 	}
 	return list, err
 }
 
 // checkRare counts the rare states that the run reached.
-func checkRare(_ context.Context, folder string, s *Summary) error {
-	ops, err := history.Read(filepath.Join(folder, "history.jsonl"))
+func checkRare(_ context.Context, dir string, s *Summary) error {
+	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
 	if err != nil {
 		return err
 	}
 	var operators []checker.Operator
-	if err := jsonfile.Read(filepath.Join(folder, "operators.json"), &operators); err != nil {
+	if err := jsonfile.Read(filepath.Join(dir, "operators.json"), &operators); err != nil {
 		return err
 	}
-	agents, err := ledgersOf(folder)
+	agents, err := ledgersOf(dir)
 	if err != nil {
 		return err
 	}
-	leaders, err := leaderChanges(folder)
+	leaders, err := leaderChanges(dir)
 	if err != nil {
 		return err
 	}
-	setting, err := ReadSetting(folder)
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
@@ -74,8 +74,8 @@ func checkRare(_ context.Context, folder string, s *Summary) error {
 }
 
 // checkRareEntries counts the rare states that only the log shows.
-func checkRareEntries(ctx context.Context, folder string, s *Summary) error {
-	setting, err := ReadSetting(folder)
+func checkRareEntries(ctx context.Context, dir string, s *Summary) error {
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
@@ -83,25 +83,25 @@ func checkRareEntries(ctx context.Context, folder string, s *Summary) error {
 		s.note("the rare states of the log are not counted: a restore has discarded its beginning")
 		return nil
 	}
-	log, err := logOf(ctx, folder, setting)
+	log, err := logOf(ctx, dir, setting)
 	if err != nil {
 		return err
 	}
-	played, err := model.Play(setting.Aged.accepted(model.Read(log)), nil)
+	replayed, err := model.Replay(setting.Aged.accepted(model.Read(log)), nil)
 	if err != nil {
-		s.note("the rare states of the log are counted up to entry %d: %v", played.Index, err)
+		s.note("the rare states of the log are counted up to entry %d: %v", replayed.Index, err)
 	}
-	for _, what := range slices.Sorted(maps.Keys(played.Rare)) {
-		setting.rare(s, what, played.Rare[what])
+	for _, what := range slices.Sorted(maps.Keys(replayed.Rare)) {
+		setting.rare(s, what, replayed.Rare[what])
 	}
 	return nil
 }
 
 // rare records the count of a rare state, with a minimum of 1 if the run requires it.
 func (s *Setting) rare(into *Summary, what string, times int) {
-	floor := 0.0
+	minimum := 0.0
 	if slices.Contains(s.Needs, what) {
-		floor = 1
+		minimum = 1
 	}
-	into.count(Sometimes+what, float64(times), floor)
+	into.count(Sometimes+what, float64(times), minimum)
 }

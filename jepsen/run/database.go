@@ -16,20 +16,20 @@ type testDatabase struct {
 	db *sql.DB
 }
 
-func (b *harness) startDatabase(ctx context.Context, kind database.Kind) (d testDatabase, err error) {
-	b.options.printf("starting %s", kind)
+func (h *harness) startDatabase(ctx context.Context, kind database.Kind) (d testDatabase, err error) {
+	h.options.printf("starting %s", kind)
 	d.server, err = database.Start(ctx, kind)
 	if err != nil {
 		return d, err
 	}
-	b.onClose(d.server.Stop)
+	h.onClose(d.server.Stop)
 	d.at, err = d.server.Create(ctx, "jepsen")
 	if err != nil {
 		return d, err
 	}
 	d.db, err = d.at.Open()
 	if err == nil {
-		b.onClose(d.db.Close)
+		h.onClose(d.db.Close)
 	}
 	return d, err
 }

@@ -40,7 +40,7 @@ func (f *failover) drain(ctx context.Context, many int) error {
 	if _, err := f.admin.StartDrain(ctx, full); err != nil {
 		return fmt.Errorf("drain %s: %w", full, err)
 	}
-	// So long as every node is being drained nothing moves.
+	// Nothing moves while every node is draining, so the measured drain begins when the others' drains are cleared.
 	wall, began := time.Now().UnixNano(), history.Now()
 	for _, a := range others {
 		if _, err := f.admin.ClearDrain(ctx, a.Name); err != nil {
@@ -62,7 +62,7 @@ func (f *failover) drain(ctx context.Context, many int) error {
 			if r.GetNode() != full || r.GetReason() != "OPERATOR" {
 				continue
 			}
-			// The entry carries its proposer's wall clock in whole milliseconds.
+			// The history has the proposer's wall clock in milliseconds. Convert it to CLOCK_BOOTTIME.
 			f.drained.outages = append(f.drained.outages, checker.Outage{
 				Dispatcher: id, Epoch: evidence.Epoch(r.GetEpoch()), At: r.GetWallMs()*int64(time.Millisecond) - wall + began,
 			})
@@ -81,7 +81,7 @@ func (f *failover) fill(ctx context.Context, many int, node string) (ids []uint6
 	if err := errors.Join(log.Touch(), log.Close()); err != nil {
 		return nil, err
 	}
-	req := &weirv1.CreateChangefeedRequest{ // a complete log, at whose end dispatchers are idle
+	req := &weirv1.CreateChangefeedRequest{ // the log does not grow, so the dispatchers are idle
 		Name: drainFeed, Source: "wal2json:" + f.path(drainFeed+".wal2json"), Sink: f.sinkURI(drainFeed + ".db"), SinkFenced: true,
 		Start: &weirv1.Position{Ts: changelog.Start},
 	}

@@ -20,7 +20,7 @@ import (
 type failover struct {
 	*harness
 	observer *observer
-	times    times
+	timing   timing
 	// dispatcher replicates the one table that is written all the time.
 	dispatcher uint64
 	outages    map[string][]checker.Outage
@@ -31,30 +31,30 @@ type failover struct {
 type failureMode struct {
 	name string
 	// trial describes one trial.
-	trial string
-	band  func(times) checker.Band
-	// hit ends the busy dispatcher's placement and returns the time.
-	hit func(ctx context.Context, f *failover, owner *cluster.Process) (at int64, err error)
-	// fresh restarts the owner's supervisor after each trial, to reset its restart backoff.
-	fresh bool
+	trial  string
+	bounds func(timing) checker.OutageBounds
+	// inject ends the placement of the busy dispatcher, and returns when it did so.
+	inject func(ctx context.Context, f *failover, owner *cluster.Process) (at int64, err error)
+	// restartSupervisor restarts the owner's supervisor after each trial, to reset its restart backoff.
+	restartSupervisor bool
 }
 
 func failureModes() []failureMode {
 	return []failureMode{
 		{
 			name: "owner killed", trial: "kill -9 of the owner's supervisor and agent, as in a machine failure",
-			band: times.lease,
-			hit: func(_ context.Context, _ *failover, owner *cluster.Process) (int64, error) {
-				life, err := owner.Kill()
-				return life.Signalled, err
+			bounds: timing.lease,
+			inject: func(_ context.Context, _ *failover, owner *cluster.Process) (int64, error) {
+				incarnation, err := owner.Kill()
+				return incarnation.Signalled, err
 			},
 		},
-		{name: "owner and leader killed", trial: "the same, and kill -9 of the leader at once", band: times.both, hit: killBoth},
+		{name: "owner and leader killed", trial: "the same, and kill -9 of the leader at once", bounds: timing.both, inject: killBoth},
 		{
-			name: "supervised exit", trial: "kill -9 of the owner's agent, but not its supervisor", band: times.exit, fresh: true,
-			hit: func(_ context.Context, _ *failover, owner *cluster.Process) (int64, error) { return owner.KillChild() },
+			name: "supervised exit", trial: "kill -9 of the owner's agent, but not its supervisor", bounds: timing.exit, restartSupervisor: true,
+			inject: func(_ context.Context, _ *failover, owner *cluster.Process) (int64, error) { return owner.KillChild() },
 		},
-		{name: "planned move", trial: "a Move of the dispatcher, measured from the request", band: times.planned, hit: move},
+		{name: "planned move", trial: "a Move of the dispatcher, measured from the request", bounds: timing.planned, inject: move},
 	}
 }
 
@@ -69,8 +69,8 @@ func killBoth(ctx context.Context, f *failover, owner *cluster.Process) (int64, 
 			_, err := s.Kill()
 			both <- err
 		}()
-		life, err := owner.Kill()
-		return life.Signalled, errors.Join(err, <-both)
+		incarnation, err := owner.Kill()
+		return incarnation.Signalled, errors.Join(err, <-both)
 	}
 	return 0, errors.New("no leader")
 }
@@ -140,11 +140,11 @@ func (f *failover) prepare(ctx context.Context) (*changelog.Writer, error) {
 	if err := log.Touch(); err != nil {
 		return nil, err
 	}
-	f.observer, err = newObserver(f.harness, workload.NewBoard(nil), nil)
+	f.observer, err = newObserver(f.harness, workload.NewClusterView(nil), nil)
 	if err != nil {
 		return nil, err
 	}
-	f.times, err = f.timesInForce(ctx)
+	f.timing, err = f.readTiming(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -179,13 +179,13 @@ func (f *failover) try(ctx context.Context, w *failureMode) error {
 		if a.Name != before.GetNode() {
 			continue
 		}
-		at, err := w.hit(ctx, f, a)
+		at, err := w.inject(ctx, f, a)
 		if err != nil {
 			return err
 		}
 		f.outages[w.name] = append(f.outages[w.name], checker.Outage{Dispatcher: f.dispatcher, Epoch: evidence.Epoch(before.GetEpoch()), At: at})
 		_, err = f.awaitWrites(ctx, before.GetEpoch())
-		if err == nil && w.fresh && !a.Stop(stopTimeout) {
+		if err == nil && w.restartSupervisor && !a.Stop(stopTimeout) {
 			err = fmt.Errorf("%s did not stop within %v of SIGTERM", a.Name, stopTimeout)
 		}
 		return err
@@ -193,8 +193,8 @@ func (f *failover) try(ctx context.Context, w *failureMode) error {
 	return fmt.Errorf("owner %q is not an agent", before.GetNode())
 }
 
-// awaitWatermark waits until the watermark has advanced under the dispatcher's placement. The cluster takes owners that keep dying
-// before that for a crash loop, and backs off, while a trial measures a single failure.
+// awaitWatermark waits until the watermark has advanced under the dispatcher's current placement. If owners keep dying before
+// that, the cluster takes it for a crash loop and delays the next start. A trial is meant to measure a single failure.
 func (f *failover) awaitWatermark(ctx context.Context, d *weirv1.Dispatcher) error {
 	return eventually(ctx, time.Minute, func() error {
 		feed, err := f.admin.Changefeed(ctx, failoverFeed, nil)
@@ -205,8 +205,8 @@ func (f *failover) awaitWatermark(ctx context.Context, d *weirv1.Dispatcher) err
 	})
 }
 
-// awaitCluster restarts stopped processes and waits until every agent is live. A server starved by machine load may exit.
-// That does not invalidate a trial, but is reported as a violation.
+// awaitCluster restarts stopped processes and waits until every agent is live. On an overloaded machine a server may exit by
+// itself. The trials go on in that case, and the summary reports the exit as a violation.
 func (f *failover) awaitCluster(ctx context.Context) error {
 	for {
 		if err := f.cluster.Start(); err != nil {
@@ -237,8 +237,8 @@ func (f *failover) awaitWrites(ctx context.Context, after uint64) (*weirv1.Dispa
 	for {
 		applied, leader := f.observer.applied(ctx)
 		d, err := f.admin.Dispatcher(ctx, f.dispatcher, nil)
-		stands := after != 0 || len(applied) == len(f.cluster.Servers) && leader != ""
-		if err == nil && stands && d.GetEpoch() > after && d.GetPhase() == weirv1.Phase_PHASE_RUNNING && d.GetOperator() == 0 &&
+		clusterUp := after != 0 || len(applied) == len(f.cluster.Servers) && leader != ""
+		if err == nil && clusterUp && d.GetEpoch() > after && d.GetPhase() == weirv1.Phase_PHASE_RUNNING && d.GetOperator() == 0 &&
 			d.GetProgress().GetEpoch() == d.GetEpoch() && d.GetProgress().GetRows() > 0 {
 			return d, nil
 		}
@@ -268,20 +268,21 @@ func (f *failover) checkResults(ctx context.Context, trials, many int) error {
 	s := f.summary
 	s.outcomes(ops)
 	s.note("lease %v, heartbeat %v, tick %v; each bound allows another %v for machine load",
-		f.times.lasts, f.times.heartbeat, f.times.tick, noise)
+		f.timing.lasts, f.timing.heartbeat, f.timing.tick, noise)
 	s.note("%-24s %6s %9s %9s %9s %9s %9s", "from the fault to the", "trials", "minimum", "median", "maximum", "earliest", "bound")
 	s.note("successor's first write")
 	for _, w := range failureModes() {
-		lasted, missing := checker.Lasted(agents, "write", f.outages[w.name])
-		f.row(w.name, w.band(f.times), lasted, missing, trials)
+		durations, missing := checker.OutageDurations(agents, "write", f.outages[w.name])
+		f.row(w.name, w.bounds(f.timing), durations, missing, trials)
 	}
-	lasted, missing := checker.Lasted(agents, "claim", f.drained.outages)
-	f.row("move of a drain", f.times.drained(), lasted, missing, many)
+	durations, missing := checker.OutageDurations(agents, "claim", f.drained.outages)
+	f.row("move of a drain", f.timing.drained(), durations, missing, many)
 	s.note("drain: %d moves in %.1f s", len(f.drained.outages), f.drained.took.Seconds())
 	for _, w := range failureModes() {
 		s.note("%s: %s", w.name, w.trial)
 	}
-	s.note("move of a drain: from the entry that confirms the stop to the successor's first claim; %d dispatchers, %d at once", many, atOnce)
+	s.note("move of a drain: from the entry that confirms the stop to the successor's first claim; %d dispatchers, %d at once",
+		many, drainConcurrency)
 	for name, outages := range f.outages {
 		for _, o := range outages {
 			if !accepted.after(o.Epoch) {
@@ -289,28 +290,28 @@ func (f *failover) checkResults(ctx context.Context, trials, many int) error {
 			}
 		}
 	}
-	f.remove()
+	f.removeBinary()
 	return s.finish(f.options)
 }
 
-func (f *failover) row(name string, band checker.Band, lasted []time.Duration, missing, want int) {
+func (f *failover) row(name string, bounds checker.OutageBounds, durations []time.Duration, missing, want int) {
 	s := f.summary
-	s.count(name+": trials", float64(len(lasted)), float64(want))
+	s.count(name+": trials", float64(len(durations)), float64(want))
 	if missing > 0 {
 		s.violate("%s: no successor has written after %d of the faults", name, missing)
 	}
-	if len(lasted) == 0 {
+	if len(durations) == 0 {
 		return
 	}
 	ms := func(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }
-	s.note("%-24s %6d %9s %9s %9s %9s %9s", name, len(lasted), ms(lasted[0]), ms(lasted[len(lasted)/2]), ms(lasted[len(lasted)-1]),
-		ms(band.Least), ms(band.Most))
-	soon, late := band.Beyond(lasted)
-	if soon > 0 {
-		s.violate("%s: %d successors wrote sooner than %v after the fault, before the old owner must have stopped", name, soon, band.Least)
+	s.note("%-24s %6d %9s %9s %9s %9s %9s", name, len(durations),
+		ms(durations[0]), ms(durations[len(durations)/2]), ms(durations[len(durations)-1]), ms(bounds.Least), ms(bounds.Most))
+	early, late := bounds.Beyond(durations)
+	if early > 0 {
+		s.violate("%s: %d successors wrote sooner than %v after the fault, before the old owner must have stopped", name, early, bounds.Least)
 	}
 	if late > 0 {
-		s.violate("%s: %d of %d took longer than %v and %v for noise", name, late, len(lasted), band.Most, band.Noise)
+		s.violate("%s: %d of %d took longer than %v and %v for noise", name, late, len(durations), bounds.Most, bounds.Noise)
 	}
 }
 

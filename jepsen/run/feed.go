@@ -19,16 +19,16 @@ type feed struct {
 	group  workload.Group
 	tables []changelog.Table
 	rate   int // rows a second
-	// every is the sync point interval, or 0 for none.
+	// syncPointEvery is the sync point interval, or 0 for none.
 	every uint64
 	log   *changelog.Writer
 	// seed is added to the seed of the run.
 	seed uint64
 	// sink is the URI of the sink. The default is a SQLite file.
 	sink string
-	// bare declares the sink unfenced, so that only leases separate owners. The sink still checks tokens, which exposes
-	// stale writes.
-	bare bool
+	// unfenced tells Weir that the sink checks no tokens, so that Weir must separate owners by leases alone. The sink in fact
+	// still checks them, which exposes stale writes.
+	unfenced bool
 }
 
 func (f *feed) logFile() string  { return f.name + ".wal2json" }
@@ -36,7 +36,7 @@ func (f *feed) sinkFile() string { return f.name + ".db" }
 
 // maxWriteMS returns the changefeed's sink_max_write_ms.
 func (f *feed) maxWriteMS() uint32 {
-	if f.bare {
+	if f.unfenced {
 		return 150
 	}
 	return 0
@@ -46,16 +46,16 @@ func (f *feed) maxWriteMS() uint32 {
 func (f *feed) write(ctx context.Context) error { return workload.Feed(ctx, f.log, f.rate) }
 
 // create creates a change log with a row in each table, and its changefeed.
-func (b *harness) create(ctx context.Context, f *feed) (err error) {
-	f.log, err = changelog.Create(b.path(f.logFile()), f.tables, b.options.Seed+f.seed)
+func (h *harness) create(ctx context.Context, f *feed) (err error) {
+	f.log, err = changelog.Create(h.path(f.logFile()), f.tables, h.options.Seed+f.seed)
 	if err != nil {
 		return err
 	}
-	b.onClose(f.log.Close)
+	h.onClose(f.log.Close)
 	if err := f.log.Touch(); err != nil {
 		return err
 	}
-	f.sink = cmp.Or(f.sink, b.sinkURI(f.sinkFile()))
+	f.sink = cmp.Or(f.sink, h.sinkURI(f.sinkFile()))
 	var tables []*weirv1.TableSpec
 	for _, t := range f.tables {
 		spec := &weirv1.TableSpec{Schema: "public", Name: t.Name}
@@ -66,8 +66,8 @@ func (b *harness) create(ctx context.Context, f *feed) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	_, err = b.admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-		Name: f.name, Source: b.sourceURI(f.logFile()), Sink: f.sink, SinkFenced: !f.bare,
+	_, err = h.admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
+		Name: f.name, Source: h.sourceURI(f.logFile()), Sink: f.sink, SinkFenced: !f.unfenced,
 		SinkMaxWriteMs: f.maxWriteMS(), Tables: tables, Start: &weirv1.Position{Ts: changelog.Start}, SyncPointEvery: f.every,
 	})
 	if err != nil {
@@ -77,12 +77,12 @@ func (b *harness) create(ctx context.Context, f *feed) (err error) {
 }
 
 // awaitCaughtUp waits until no operator runs and every dispatcher runs at the end of its log.
-func (s *Stage) awaitCaughtUp(ctx context.Context, feeds ...*feed) error {
+func (env *Environment) awaitCaughtUp(ctx context.Context, feeds ...*feed) error {
 	ends := map[string]uint64{}
 	for _, f := range feeds {
 		ends[f.name] = f.log.Position()
 	}
-	return s.Observer.awaitAll(ctx, time.Minute, func(d *weirv1.Dispatcher) bool { return caughtUp(d, ends[d.GetChangefeed()]) })
+	return env.Observer.awaitAll(ctx, time.Minute, func(d *weirv1.Dispatcher) bool { return caughtUp(d, ends[d.GetChangefeed()]) })
 }
 
 // steady reports whether a dispatcher runs and has no operator.
@@ -109,16 +109,16 @@ func (o *observer) awaitAll(ctx context.Context, timeout time.Duration, wanted f
 	})
 }
 
-func (b *harness) addTable(ctx context.Context, feed, table string) error {
-	_, err := b.admin.AddTables(ctx, &weirv1.AddTablesRequest{Changefeed: feed, Tables: []*weirv1.TableSpec{{Schema: "public", Name: table}}})
+func (h *harness) addTable(ctx context.Context, feed, table string) error {
+	_, err := h.admin.AddTables(ctx, &weirv1.AddTablesRequest{Changefeed: feed, Tables: []*weirv1.TableSpec{{Schema: "public", Name: table}}})
 	if err != nil {
 		return fmt.Errorf("add table %s: %w", table, err)
 	}
 	return nil
 }
 
-func (b *harness) dropTable(ctx context.Context, feed, table string) error {
-	_, err := b.admin.DropTables(ctx, &weirv1.DropTablesRequest{Changefeed: feed, Tables: []*weirv1.TableRef{{Schema: "public", Name: table}}})
+func (h *harness) dropTable(ctx context.Context, feed, table string) error {
+	_, err := h.admin.DropTables(ctx, &weirv1.DropTablesRequest{Changefeed: feed, Tables: []*weirv1.TableRef{{Schema: "public", Name: table}}})
 	if err != nil {
 		return fmt.Errorf("drop table %s: %w", table, err)
 	}

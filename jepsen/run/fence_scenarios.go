@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/jepsen/network"
 )
 
-// takeover records that all ranges of an agent at a sink must get a new owner.
+// takeover records a fault after which each range that an agent wrote to a sink must get a new owner.
 type takeover struct {
 	name, agent, sink string
 	at                int64
@@ -26,23 +26,23 @@ type takeover struct {
 }
 
 // runScenarios injects the single faults that follow the quota. Each starts from a healthy cluster.
-func (f *fenceFaults) runScenarios(ctx context.Context, c *fault.Conductor) error {
-	var scenarios []func(context.Context, *fault.Conductor) error
+func (f *fenceFaults) runScenarios(ctx context.Context, faults *fault.Scheduler) error {
+	var scenarios []func(context.Context, *fault.Scheduler) error
 	for _, t := range f.targets {
-		scenarios = append(scenarios, func(ctx context.Context, c *fault.Conductor) error { return f.pauseInTransaction(ctx, c, t) })
+		scenarios = append(scenarios, func(ctx context.Context, faults *fault.Scheduler) error { return f.pauseInTransaction(ctx, faults, t) })
 	}
 	for _, scenario := range append(scenarios, f.stallLeaderDisk, f.stallSink, f.expireMany) {
 		if err := f.awaitWorking(ctx); err != nil {
 			return err
 		}
-		if err := scenario(ctx, c); err != nil {
+		if err := scenario(ctx, faults); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// lasting keeps a fault of [fault.Conductor.Inject] active for d.
+// lasting returns a callback for [fault.Scheduler.Inject] that keeps the fault active for d.
 func lasting(ctx context.Context, d time.Duration) func(fault.Record) error {
 	return func(fault.Record) error {
 		pause(ctx, d)
@@ -51,15 +51,15 @@ func lasting(ctx context.Context, d time.Duration) func(fault.Record) error {
 }
 
 // pauseInTransaction pauses writing agents until it catches one with an open sink transaction.
-func (f *fenceFaults) pauseInTransaction(ctx context.Context, c *fault.Conductor, t *target) error {
+func (f *fenceFaults) pauseInTransaction(ctx context.Context, faults *fault.Scheduler, t *target) error {
 	stop, caught := fault.Named("pause-agent"), false
 	for try, end := 0, time.Now().Add(time.Minute); time.Now().Before(end) && ctx.Err() == nil; try++ {
 		agent := f.cluster.Agents[try%len(f.cluster.Agents)]
-		if sink, err := evidence.LastAttempt(f.cluster.Ledger(agent.Name)); err != nil || sink != t.sink || !agent.Runs() {
+		if sink, err := evidence.LastAttempt(f.cluster.Ledger(agent.Name)); err != nil || sink != t.sink || !agent.Running() {
 			time.Sleep(time.Millisecond)
 			continue
 		}
-		err := c.Inject(ctx, stop, agent, func(r fault.Record) (err error) {
+		err := faults.Inject(ctx, stop, agent, func(r fault.Record) (err error) {
 			caught, err = f.hasStalledTransaction(ctx, t)
 			if !caught {
 				return err
@@ -72,7 +72,7 @@ func (f *fenceFaults) pauseInTransaction(ctx context.Context, c *fault.Conductor
 			}
 			// A SQLite file stays locked until the process exits, so kill the agent as a supervisor would.
 			pause(ctx, 2*f.Lease)
-			return c.Inject(ctx, fault.Named("kill-agent"), agent, lasting(ctx, 0))
+			return faults.Inject(ctx, fault.Named("kill-agent"), agent, lasting(ctx, 0))
 		})
 		if err != nil || caught {
 			return err
@@ -119,33 +119,33 @@ func locked(ctx context.Context, file string) (bool, error) {
 }
 
 // stallLeaderDisk freezes the leader's file system, or pauses the leader if it has none of its own.
-func (f *fenceFaults) stallLeaderDisk(ctx context.Context, c *fault.Conductor) error {
+func (f *fenceFaults) stallLeaderDisk(ctx context.Context, faults *fault.Scheduler) error {
 	leader, err := f.awaitLeader(ctx)
 	if err != nil {
 		return err
 	}
 	if !f.config.Disks {
-		return c.Inject(ctx, fault.Named("pause-leader"), leader, lasting(ctx, 3*f.Lease))
+		return faults.Inject(ctx, fault.Named("pause-leader"), leader, lasting(ctx, 3*f.Lease))
 	}
 	f.options.printf("freezing the disk of leader %s", leader.Name)
 	return f.cluster.FreezeDisk(ctx, leader, 3*f.Lease)
 }
 
 // stallSink pauses MariaDB and partitions an agent that writes to it.
-func (f *fenceFaults) stallSink(ctx context.Context, c *fault.Conductor) error {
+func (f *fenceFaults) stallSink(ctx context.Context, faults *fault.Scheduler) error {
 	t := f.targets[slices.IndexFunc(f.targets, func(t *target) bool { return t.title == database.MariaDB.String() })]
 	stall := sized(f.options, time.Minute, 4*time.Second)
 	f.options.printf("pausing %s for %v", t.title, stall)
 	if err := t.server.Freeze(); err != nil {
 		return err
 	}
-	err := c.Inject(ctx, fault.RelayCut(network.Both), f.cluster.Agents[0], lasting(ctx, 3*f.Lease))
+	err := faults.Inject(ctx, fault.RelayPartition(network.Both), f.cluster.Agents[0], lasting(ctx, 3*f.Lease))
 	pause(ctx, stall-3*f.Lease)
 	return errors.Join(err, t.server.Thaw())
 }
 
 // expireMany partitions an agent with hundreds of dispatchers, so that all of them expire in one tick.
-func (f *fenceFaults) expireMany(ctx context.Context, c *fault.Conductor) error {
+func (f *fenceFaults) expireMany(ctx context.Context, faults *fault.Scheduler) error {
 	f.unbalanced.Store(true)
 	defer f.unbalanced.Store(false)
 	agent, tables := f.cluster.Agents[1], sized(f.options, 500, 50)
@@ -153,7 +153,7 @@ func (f *fenceFaults) expireMany(ctx context.Context, c *fault.Conductor) error 
 	if err != nil {
 		return err
 	}
-	return c.Inject(ctx, fault.RelayCut(network.Both), agent, func(r fault.Record) error {
+	return faults.Inject(ctx, fault.RelayPartition(network.Both), agent, func(r fault.Record) error {
 		f.takeovers = append(f.takeovers, takeover{fmt.Sprintf("%d dispatchers expired at once", tables), agent.Name, t.sink, r.Begun, 0})
 		moved := func(d *weirv1.Dispatcher) bool {
 			return d.GetPhase() == weirv1.Phase_PHASE_RUNNING && d.GetNode() != agent.Name

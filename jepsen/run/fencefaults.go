@@ -41,7 +41,8 @@ func FenceFaults(ctx context.Context, o *Options) (err error) {
 	return errors.Join(normal, compose(ctx, &control, fenceWorkload(true)))
 }
 
-// brokenBuild returns the binary whose gate stays open. It looks next to the binary under test before building one.
+// brokenBuild returns the binary whose gate stays open. It uses the file BINARY-weirfault beside the binary under test if that
+// exists, and builds one otherwise.
 func brokenBuild(ctx context.Context, o *Options) (string, error) {
 	const tag = "weirfault"
 	if o.Binary != "" {
@@ -57,26 +58,30 @@ func brokenBuild(ctx context.Context, o *Options) (string, error) {
 }
 
 func fenceWorkload(control bool) *Workload {
-	name, env := "fence-faults", []string(nil)
+	name, variables := "fence-faults", []string(nil)
 	if control {
-		name, env = "fence-faults-open", []string{"WEIR_ACCEPT_PLANTED_FAULT=yes"}
+		name, variables = "fence-faults-open", []string{"WEIR_ACCEPT_PLANTED_FAULT=yes"}
 	}
 	return &Workload{
 		Name: name, Does: "six agents write to SQLite, PostgreSQL and MariaDB, and are partitioned and paused around lease expiry",
-		Tune:   func(c *cluster.Config) { c.Agents, c.Cuttable, c.Profile, c.Disks, c.Env = 6, true, "fast", true, env },
-		New:    func(s *Stage) (Play, error) { return &fenceFaults{Stage: s, control: control}, nil },
+		Tune: func(c *cluster.Config) {
+			c.Agents, c.Cuttable, c.Profile, c.Disks, c.Env = 6, true, "fast", true, variables
+		},
+		New: func(env *Environment) (Execution, error) {
+			return &fenceFaults{Environment: env, control: control}, nil
+		},
 		Checks: []Check{checkHashes, checkAvailability}, scripted: true, failStop: true,
 	}
 }
 
 type fenceFaults struct {
-	*Stage
+	*Environment
 	control bool // the gate stays open
 	targets []*target
 	load    []task
 	// unbalanced suspends rebalancing.
 	unbalanced atomic.Bool
-	faults     []nemesis.Trouble
+	faults     []nemesis.AgentFault
 	takeovers  []takeover
 }
 
@@ -197,24 +202,25 @@ func (f *fenceFaults) want() map[nemesis.Kind]int {
 	return map[nemesis.Kind]int{nemesis.Cut: sized(o, 200, 7), nemesis.Stop: sized(o, 200, 6), nemesis.Edge: sized(o, 60, 3)}
 }
 
-func (f *fenceFaults) inject(ctx context.Context, c *fault.Conductor) (err error) {
-	q, timeout := (&nemesis.Troubler{Want: f.want(), Together: 3, Lease: f.Lease, Ready: f.working}).Quota(), 25*time.Minute
+func (f *fenceFaults) inject(ctx context.Context, faults *fault.Scheduler) (err error) {
+	q, timeout := (&nemesis.AgentFaultPlan{Want: f.want(), Together: 3, Lease: f.Lease, Ready: f.working}).Quota(), 25*time.Minute
 	if f.control {
 		q.More, timeout = f.lacksRejection, 10*time.Minute
 	}
-	records, ok := f.fill(ctx, c, q, sized(f.options, timeout, 3*time.Minute))
-	f.faults, err = saveNemesisLog(f.Stage, records, nemesis.TroubleOf)
+	records, ok := f.fill(ctx, faults, q, sized(f.options, timeout, 3*time.Minute))
+	f.faults, err = saveNemesisLog(f.Environment, records, nemesis.AgentFaultOf)
 	if err != nil || !ok || f.control {
 		return err
 	}
-	return f.runScenarios(ctx, c)
+	return f.runScenarios(ctx, faults)
 }
 
-// lacksRejection reports whether some sink has not yet rejected a stale owner. A stale owner causes no rejection if its database
-// session is terminated first.
+// lacksRejection reports whether some sink has not yet rejected a stale owner. The control run injects further faults until
+// each has. One fault is not always enough, because the new owner may terminate the stale owner's database session before it
+// writes.
 func (f *fenceFaults) lacksRejection(context.Context) bool {
 	agents, err := f.ledgers() // the final check reports the error
-	return err == nil && slices.ContainsFunc(f.targets, func(t *target) bool { return checker.Refused(agents, t.sink) == 0 })
+	return err == nil && slices.ContainsFunc(f.targets, func(t *target) bool { return checker.FencedCalls(agents, t.sink) == 0 })
 }
 
 // Settle does not wait, because the checks concern ownership and not delivery.
@@ -225,7 +231,7 @@ func (f *fenceFaults) Collect(context.Context) error { return nil }
 
 func (f *fenceFaults) verify(ctx context.Context, agents *evidence.Agents) error {
 	s := f.summary
-	if gates := checker.Gates(agents, f.lives()); f.control {
+	if gates := checker.Gates(agents, f.incarnations()); f.control {
 		s.count("overlaps of owners with the gate disabled", float64(gates.Figures[checker.Overlaps]), 1)
 	} else {
 		s.add(gates)
@@ -238,7 +244,7 @@ func (f *fenceFaults) verify(ctx context.Context, agents *evidence.Agents) error
 		if err != nil {
 			return err
 		}
-		order, rejected := checker.SinkOrder(t.title, entries), checker.Refused(agents, t.sink)
+		order, rejected := checker.SinkOrder(t.title, entries), checker.FencedCalls(agents, t.sink)
 		s.add(order)
 		s.note("%s accepted %d writes, %d of them stale, and rejected %d", t.title, len(entries), order.Count, rejected)
 		if f.control {

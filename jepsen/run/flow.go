@@ -23,7 +23,7 @@ import (
 
 // flow replicates one growing log while clients move, split and merge its dispatchers.
 type flow struct {
-	*Stage
+	*Environment
 	feed *feed
 	// rate is the number of operator requests per second.
 	rate int
@@ -36,7 +36,7 @@ type flow struct {
 
 	clients []*workload.Client
 	race    *workload.Contest
-	marks   []checker.Mark
+	marks   []checker.WatermarkSample
 }
 
 const (
@@ -52,10 +52,10 @@ func ownership() *Workload {
 		}, checkFlow)
 }
 
-func ownershipBare() *Workload {
+func ownershipUnfenced() *Workload {
 	w := flowing("ownership-unfenced", "the same, with a sink declared as unfenced, so that only leases separate owners",
 		func(w *flow) {
-			w.feed.tables, w.feed.rate, w.rate, w.feed.bare = changelog.SmallTables("t", 24), 400, 100, true
+			w.feed.tables, w.feed.rate, w.rate, w.feed.unfenced = changelog.SmallTables("t", 24), 400, 100, true
 		}, checkFlow, checkRareEntries)
 	w.Tune = keepLog
 	return w
@@ -79,8 +79,9 @@ func barriers() *Workload {
 }
 
 func flowing(name, does string, tune func(*flow), checks ...Check) *Workload {
-	return &Workload{Name: name, Does: does, Checks: append([]Check{checkRest}, checks...), New: func(s *Stage) (Play, error) {
-		w := &flow{Stage: s, feed: &feed{name: flowFeed}}
+	checks = append([]Check{checkConvergence}, checks...)
+	return &Workload{Name: name, Does: does, Checks: checks, New: func(env *Environment) (Execution, error) {
+		w := &flow{Environment: env, feed: &feed{name: flowFeed}}
 		tune(w)
 		return w, nil
 	}}
@@ -104,8 +105,8 @@ func (w *flow) Prepare(ctx context.Context) error {
 
 func integerKey(n int64) string { return hex.EncodeToString(changelog.IntegerKey(n % 12_000)) }
 
-func (s *Stage) agents() (names []string) {
-	for _, a := range s.cluster.Agents {
+func (env *Environment) agents() (names []string) {
+	for _, a := range env.cluster.Agents {
 		names = append(names, a.Name)
 	}
 	return names
@@ -122,27 +123,27 @@ func (w *flow) keepBarriers(ctx context.Context) error {
 // Load appends to the change log while clients race for its dispatchers.
 func (w *flow) Load(ctx context.Context) error {
 	var wait sync.WaitGroup
-	var feeding, keeping, asking error
+	var feedErr, keeperErr, requestErr error
 	racing, stop := context.WithCancel(context.WithoutCancel(ctx))
 	wait.Go(func() {
 		defer stop()
-		feeding = w.write(ctx)
-		if feeding == nil && w.feed.every > 0 {
+		feedErr = w.write(ctx)
+		if feedErr == nil && w.feed.every > 0 {
 			w.awaitBacklog(racing)
 		}
 	})
-	wait.Go(func() { keeping = w.race.Run(racing) })
+	wait.Go(func() { keeperErr = w.race.Run(racing) })
 	wait.Go(func() {
 		admissions := &workload.Admissions{Clients: w.clients, Board: w.Board, Rate: w.rate, TwinShare: 20, Choose: w.race.Choose}
-		asking = admissions.Run(racing)
+		requestErr = admissions.Run(racing)
 	})
-	wait.Go(func() { w.lookAtWatermark(ctx) })
+	wait.Go(func() { w.sampleWatermark(ctx) })
 	wait.Wait()
-	return errors.Join(feeding, keeping, asking)
+	return errors.Join(feedErr, keeperErr, requestErr)
 }
 
-// awaitBacklog waits until half of the barriers have ended. If faults have held most of them up, they would otherwise meet no
-// operator.
+// awaitBacklog waits until the watermark has passed half of the change log. Faults can hold most barriers up until the load
+// ends. The clients keep racing during this wait, so that those barriers overlap operators too.
 func (w *flow) awaitBacklog(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -174,8 +175,8 @@ func (w *flow) write(ctx context.Context) error {
 	return nil
 }
 
-// lookAtWatermark samples the watermark until ctx is done.
-func (w *flow) lookAtWatermark(ctx context.Context) {
+// sampleWatermark samples the watermark until ctx is done.
+func (w *flow) sampleWatermark(ctx context.Context) {
 	for ctx.Err() == nil {
 		w.mark(ctx)
 		pause(ctx, 100*time.Millisecond)
@@ -186,7 +187,7 @@ func (w *flow) mark(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if c, err := w.admin.Changefeed(ctx, flowFeed, nil); err == nil {
-		w.marks = append(w.marks, checker.Mark{At: history.Now(), TS: c.GetWatermark().GetTs()})
+		w.marks = append(w.marks, checker.WatermarkSample{At: history.Now(), TS: c.GetWatermark().GetTs()})
 	}
 }
 
@@ -204,7 +205,7 @@ func (w *flow) Settle(ctx context.Context) error {
 	if err := w.awaitServing(ctx, 60*time.Second); err != nil {
 		w.summary.violate("the cluster did not serve within 60 s of the last fault: %v", err)
 	}
-	if err := w.settled(ctx, []*feed{w.feed}); err != nil {
+	if err := w.awaitConvergence(ctx, []*feed{w.feed}); err != nil {
 		return err
 	}
 	w.mark(ctx)
@@ -212,13 +213,13 @@ func (w *flow) Settle(ctx context.Context) error {
 }
 
 // killAll kills every process at once and starts them again.
-func (s *Stage) killAll() error {
+func (env *Environment) killAll() error {
 	var wait sync.WaitGroup
-	for _, p := range s.cluster.Processes() {
+	for _, p := range env.cluster.Processes() {
 		wait.Go(func() { _, _ = p.Kill() }) // fails only if the process is already down
 	}
 	wait.Wait()
-	return s.cluster.Start()
+	return env.cluster.Start()
 }
 
 // Collect saves the watermark samples and the finished barriers.
@@ -238,15 +239,15 @@ const (
 	eventsFile = "events.jsonl"
 )
 
-func (w *flow) events(ctx context.Context) ([]checker.Event, error) {
+func (w *flow) events(ctx context.Context) ([]checker.Barrier, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	var list []checker.Event
+	var list []checker.Barrier
 	for b, err := range w.admin.Barriers(ctx, &weirv1.ListBarriersRequest{Changefeed: flowFeed, Ended: true, PageSize: 500}) {
 		if err != nil {
 			return nil, fmt.Errorf("list finished barriers: %w", err)
 		}
-		list = append(list, checker.Event{
+		list = append(list, checker.Barrier{
 			TS: b.GetAt().GetTs(), Stage: enumName(b.GetAt().GetStage().String(), "STAGE_"),
 			Result:    enumName(b.GetResult().String(), "BARRIER_RESULT_"),
 			Statement: b.GetSpec().GetStatement(), Opened: b.GetOpenedAt(), Granted: b.GetGrantedAt(), Written: b.GetWrittenAt(),
@@ -256,13 +257,13 @@ func (w *flow) events(ctx context.Context) ([]checker.Event, error) {
 	return list, nil
 }
 
-// sinkOf reads what the sink of a run holds.
-func sinkOf(ctx context.Context, folder string, look func(*evidence.Sink, []evidence.Entry, *changelog.Replica) error) (err error) {
-	want, err := changelog.Replay(filepath.Join(folder, flowFeed+".wal2json"))
+// withSink calls check with the run's sink, its ledger, and the rows that it should have.
+func withSink(ctx context.Context, dir string, check func(*evidence.Sink, []evidence.Entry, *changelog.Replica) error) (err error) {
+	want, err := changelog.Replay(filepath.Join(dir, flowFeed+".wal2json"))
 	if err != nil {
 		return err
 	}
-	sink, err := evidence.OpenSink(filepath.Join(folder, flowFeed+".db"))
+	sink, err := evidence.OpenSink(filepath.Join(dir, flowFeed+".db"))
 	if err != nil {
 		return err
 	}
@@ -271,34 +272,34 @@ func sinkOf(ctx context.Context, folder string, look func(*evidence.Sink, []evid
 	if err != nil {
 		return err
 	}
-	return look(sink, entries, want)
+	return check(sink, entries, want)
 }
 
 // checkFlow compares the sink's change counts and rows with the change log. It allows duplicates if any ranges were merged.
-func checkFlow(ctx context.Context, folder string, s *Summary) error {
+func checkFlow(ctx context.Context, dir string, s *Summary) error {
 	var operators []checker.Operator
-	if err := jsonfile.Read(filepath.Join(folder, "operators.json"), &operators); err != nil {
+	if err := jsonfile.Read(filepath.Join(dir, "operators.json"), &operators); err != nil {
 		return err
 	}
 	delivered := checker.Delivery
 	if slices.ContainsFunc(operators, func(o checker.Operator) bool { return o.Kind == "merge" }) {
-		delivered = checker.Arrival
+		delivered = checker.AtLeastOnceDelivery
 	}
-	setting, err := ReadSetting(folder)
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
-	var rest checker.Rest
-	if err := jsonfile.Read(filepath.Join(folder, restFile), &rest); err != nil {
+	var convergence checker.Convergence
+	if err := jsonfile.Read(filepath.Join(dir, convergenceFile), &convergence); err != nil {
 		return err
 	}
-	return sinkOf(ctx, folder, func(sink *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
+	return withSink(ctx, dir, func(sink *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
 		s.add(checker.SinkOrder(flowFeed, entries))
-		if len(rest.Left) > 0 { // already a violation, which explains any missing rows
+		if len(convergence.Left) > 0 { // already a violation, which explains any missing rows
 			return nil
 		}
 		if len(setting.Restores) > 0 && checker.Widened(entries) { // a restore that undoes a split acts as a merge
-			delivered = checker.Arrival
+			delivered = checker.AtLeastOnceDelivery
 		}
 		s.add(delivered(flowFeed, entries, want))
 		return compareRows(ctx, s, flowFeed, sink, want)
@@ -316,41 +317,41 @@ func compareRows(ctx context.Context, s *Summary, feed string, sink *evidence.Si
 	return nil
 }
 
-func checkWatermark(ctx context.Context, folder string, s *Summary) error {
-	marks, err := jsonfile.ReadLines[checker.Mark](filepath.Join(folder, marksFile))
+func checkWatermark(ctx context.Context, dir string, s *Summary) error {
+	marks, err := jsonfile.ReadLines[checker.WatermarkSample](filepath.Join(dir, marksFile))
 	if err != nil {
 		return err
 	}
-	setting, err := ReadSetting(folder)
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
-	return sinkOf(ctx, folder, func(_ *evidence.Sink, entries []evidence.Entry, _ *changelog.Replica) error {
+	return withSink(ctx, dir, func(_ *evidence.Sink, entries []evidence.Entry, _ *changelog.Replica) error {
 		// A restore rewinds the watermark, so each generation is checked on its own.
 		for n := range len(setting.Restores) + 1 {
 			s.add(checker.Watermark(flowFeed,
-				slices.DeleteFunc(slices.Clone(marks), func(m checker.Mark) bool { return setting.Restores.Before(m.At) != n }),
+				slices.DeleteFunc(slices.Clone(marks), func(m checker.WatermarkSample) bool { return setting.Restores.Before(m.At) != n }),
 				slices.DeleteFunc(slices.Clone(entries), func(e evidence.Entry) bool { return setting.Restores.Before(e.At) != n })))
 		}
 		return nil
 	})
 }
 
-func checkBarriers(ctx context.Context, folder string, s *Summary) error {
-	events, err := jsonfile.ReadLines[checker.Event](filepath.Join(folder, eventsFile))
+func checkBarriers(ctx context.Context, dir string, s *Summary) error {
+	events, err := jsonfile.ReadLines[checker.Barrier](filepath.Join(dir, eventsFile))
 	if err != nil {
 		return err
 	}
 	var operators []checker.Operator
-	if err := jsonfile.Read(filepath.Join(folder, "operators.json"), &operators); err != nil {
+	if err := jsonfile.Read(filepath.Join(dir, "operators.json"), &operators); err != nil {
 		return err
 	}
-	agents, err := ledgersOf(folder)
+	agents, err := ledgersOf(dir)
 	if err != nil {
 		return err
 	}
-	return sinkOf(ctx, folder, func(_ *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
-		log := checker.EventLog{Every: barrierDistance, From: changelog.Start, To: want.LastTS, Truncates: want.Truncates}
+	return withSink(ctx, dir, func(_ *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
+		log := checker.ExpectedBarriers{Every: barrierDistance, From: changelog.Start, To: want.LastTS, Truncates: want.Truncates}
 		r := checker.Barriers(flowFeed, events, operators, entries, agents.Steps, &log)
 		s.add(r)
 		s.count("finished barriers", float64(len(events)), 10)

@@ -54,7 +54,7 @@ func newHarness(ctx context.Context, o *Options, name string, tune func(*cluster
 
 // startHarness is newHarness with a configuration step that can fail.
 func startHarness(ctx context.Context, o *Options, name string, configure func(*cluster.Config) error) (*harness, error) {
-	dir, binary, err := o.folder(ctx, name)
+	dir, binary, err := o.prepareDir(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -96,10 +96,10 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 }
 
 // newClient returns a Go client that no network fault reaches.
-func (b *harness) newClient(by string) (*client.Client, error) {
-	c, err := client.New(client.Config{Addresses: b.cluster.Addresses(), By: by, Dial: b.dialControl, Credentials: b.cluster.Credentials()})
+func (h *harness) newClient(by string) (*client.Client, error) {
+	c, err := client.New(client.Config{Addresses: h.cluster.Addresses(), By: by, Dial: h.dialControl, Credentials: h.cluster.Credentials()})
 	if err == nil {
-		b.onClose(func() error {
+		h.onClose(func() error {
 			c.Close()
 			return nil
 		})
@@ -108,12 +108,12 @@ func (b *harness) newClient(by string) (*client.Client, error) {
 }
 
 // onClose registers a function for the end of the run. The last one registered runs first.
-func (b *harness) onClose(release func() error) { b.closers = append(b.closers, release) }
+func (h *harness) onClose(release func() error) { h.closers = append(h.closers, release) }
 
 // resolving makes a dialer follow servers to their current addresses.
-func (b *harness) resolving(d *net.Dialer) func(ctx context.Context, network, address string) (net.Conn, error) {
+func (h *harness) resolving(d *net.Dialer) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		address, err := b.cluster.Resolve(address)
+		address, err := h.cluster.Resolve(address)
 		if err != nil {
 			return nil, err
 		}
@@ -121,58 +121,58 @@ func (b *harness) resolving(d *net.Dialer) func(ctx context.Context, network, ad
 	}
 }
 
-func (b *harness) dialControl(ctx context.Context, address string) (net.Conn, error) {
-	return b.resolving(&b.control)(ctx, "tcp", address)
+func (h *harness) dialControl(ctx context.Context, address string) (net.Conn, error) {
+	return h.resolving(&h.control)(ctx, "tcp", address)
 }
 
 // controlLinks connects to all servers and spares, unaffected by network faults.
-func (b *harness) controlLinks() (*caller.Links, error) {
+func (h *harness) controlLinks() (*caller.Links, error) {
 	var servers []caller.Server
-	for _, p := range b.cluster.Machines() {
-		servers = append(servers, caller.Server{ID: p.Name, Address: b.cluster.Address(p)})
+	for _, p := range h.cluster.Machines() {
+		servers = append(servers, caller.Server{ID: p.Name, Address: h.cluster.Address(p)})
 	}
-	l, err := caller.DialWith(servers, b.cluster.Credentials(), b.resolving(&b.control))
+	l, err := caller.DialWith(servers, h.cluster.Credentials(), h.resolving(&h.control))
 	if err != nil {
 		return nil, err
 	}
-	b.onClose(l.Close)
+	h.onClose(l.Close)
 	return l, nil
 }
 
 // dial makes the connections of one more client.
-func (b *harness) dial() (*caller.Links, error) {
-	l, err := caller.DialWith(b.servers, b.cluster.Credentials(), b.resolving(&net.Dialer{}))
+func (h *harness) dial() (*caller.Links, error) {
+	l, err := caller.DialWith(h.servers, h.cluster.Credentials(), h.resolving(&net.Dialer{}))
 	if err != nil {
 		return nil, err
 	}
-	b.onClose(l.Close)
+	h.onClose(l.Close)
 	return l, nil
 }
 
 // awaitServing waits until a leader serves and every agent is registered and live.
-func (b *harness) awaitServing(ctx context.Context, bound time.Duration) error {
+func (h *harness) awaitServing(ctx context.Context, bound time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
 	for {
-		live, err := b.liveNodes(ctx)
-		if err == nil && live == len(b.cluster.Agents) {
+		live, err := h.liveNodes(ctx)
+		if err == nil && live == len(h.cluster.Agents) {
 			return nil
 		}
-		if crashed := b.cluster.Crashed(); len(crashed) > 0 {
+		if crashed := h.cluster.Crashed(); len(crashed) > 0 {
 			return fmt.Errorf("start the cluster: %s", crashed[0])
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("after %v, %d of %d agents are live", bound, live, len(b.cluster.Agents)), err)
+			return errors.Join(fmt.Errorf("after %v, %d of %d agents are live", bound, live, len(h.cluster.Agents)), err)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
 
-func (b *harness) liveNodes(ctx context.Context) (int, error) {
+func (h *harness) liveNodes(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	nodes, err := b.admin.Nodes(ctx, nil)
+	nodes, err := h.admin.Nodes(ctx, nil)
 	live := 0
 	for _, n := range nodes {
 		if n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE {
@@ -183,58 +183,58 @@ func (b *harness) liveNodes(ctx context.Context) (int, error) {
 }
 
 // path names a file of the run.
-func (b *harness) path(name string) string { return filepath.Join(b.summary.Folder, name) }
+func (h *harness) path(name string) string { return filepath.Join(h.summary.Folder, name) }
 
 // sinkURI names a SQLite file of the run with a ledger.
-func (b *harness) sinkURI(name string) string { return "sqlite:" + b.path(name) + "?ledger=true" }
+func (h *harness) sinkURI(name string) string { return "sqlite:" + h.path(name) + "?ledger=true" }
 
 // sourceURI names a growing change log of the run.
-func (b *harness) sourceURI(name string) string { return "wal2json:" + b.path(name) + "?follow=true" }
+func (h *harness) sourceURI(name string) string { return "wal2json:" + h.path(name) + "?follow=true" }
 
 // ledgers reads the agent ledgers. They are complete only after the cluster has stopped.
-func (b *harness) ledgers() (*evidence.Agents, error) {
+func (h *harness) ledgers() (*evidence.Agents, error) {
 	var paths []string
-	for _, a := range b.cluster.Agents {
-		paths = append(paths, b.cluster.Ledger(a.Name))
+	for _, a := range h.cluster.Agents {
+		paths = append(paths, h.cluster.Ledger(a.Name))
 	}
 	return evidence.ReadLedgers(paths)
 }
 
-// lives returns the incarnations of all processes.
-func (b *harness) lives() []cluster.Life {
-	var all []cluster.Life
-	for _, p := range b.cluster.WithSpares() {
-		all = append(all, p.Lives()...)
+// incarnations returns the incarnations of all processes.
+func (h *harness) incarnations() []cluster.Incarnation {
+	var all []cluster.Incarnation
+	for _, p := range h.cluster.WithSpares() {
+		all = append(all, p.Incarnations()...)
 	}
 	return all
 }
 
 // stop shuts the cluster down gracefully. Timeouts and earlier crashes are violations.
-func (b *harness) stop() {
-	for _, name := range b.cluster.Stop(stopTimeout) {
-		b.summary.violate("%s did not stop within %v of SIGTERM", name, stopTimeout)
+func (h *harness) stop() {
+	for _, name := range h.cluster.Stop(stopTimeout) {
+		h.summary.violate("%s did not stop within %v of SIGTERM", name, stopTimeout)
 	}
-	for _, text := range b.cluster.Crashed() {
-		b.summary.violate("%s", text)
+	for _, text := range h.cluster.Crashed() {
+		h.summary.violate("%s", text)
 	}
 }
 
 // close releases all resources. It is safe in any state.
-func (b *harness) close() error {
+func (h *harness) close() error {
 	var errs []error
-	if b.cluster != nil {
-		b.cluster.Stop(2 * time.Second)
+	if h.cluster != nil {
+		h.cluster.Stop(2 * time.Second)
 	}
-	for _, release := range slices.Backward(b.closers) {
+	for _, release := range slices.Backward(h.closers) {
 		errs = append(errs, release())
 	}
-	b.closers = nil
+	h.closers = nil
 	return errors.Join(errs...)
 }
 
-// remove deletes the built binary from the run directory to save space.
-func (b *harness) remove() {
-	if b.options.Binary == "" {
-		_ = os.Remove(b.path("weir")) // best-effort cleanup
+// removeBinary deletes the built binary from the run directory to save space.
+func (h *harness) removeBinary() {
+	if h.options.Binary == "" {
+		_ = os.Remove(h.path("weir")) // best-effort cleanup
 	}
 }

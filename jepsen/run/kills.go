@@ -25,13 +25,13 @@ func Kills(ctx context.Context, o *Options) error { return compose(ctx, o, kills
 func killsWorkload() *Workload {
 	return &Workload{
 		Name: "kills", Does: "30 clients race operators on three changefeeds while leaders, followers and agents are killed",
-		New: func(s *Stage) (Play, error) { return &kills{Stage: s}, nil }, scripted: true,
-		Checks: []Check{checkHistory, checkHashes, checkLedgers, checkHarness, checkAvailability, checkRest},
+		New: func(env *Environment) (Execution, error) { return &kills{Environment: env}, nil }, scripted: true,
+		Checks: []Check{checkHistory, checkHashes, checkLedgers, checkHarness, checkAvailability, checkConvergence},
 	}
 }
 
 type kills struct {
-	*Stage
+	*Environment
 	feeds []*feed
 	load  []task
 	// seconds is the duration of the load, and rows is what it added to the busy log.
@@ -83,14 +83,14 @@ func (k *kills) Load(ctx context.Context) error {
 	})...)
 }
 
-func (k *kills) inject(ctx context.Context, c *fault.Conductor) error {
+func (k *kills) inject(ctx context.Context, faults *fault.Scheduler) error {
 	n := sized(k.options, 17, 3)
 	killer := &nemesis.Killer{
 		Want:     map[nemesis.Class]int{nemesis.Leader: n, nemesis.Follower: n - 1, nemesis.Owner: n},
 		PauseMin: 800 * time.Millisecond, PauseMax: 2400 * time.Millisecond, DownMax: 3 * time.Second,
 	}
-	records, _ := k.fill(ctx, c, killer.Quota(), sized(k.options, 8*time.Minute, 3*time.Minute))
-	_, err := saveNemesisLog(k.Stage, records, nemesis.KillOf)
+	records, _ := k.fill(ctx, faults, killer.Quota(), sized(k.options, 8*time.Minute, 3*time.Minute))
+	_, err := saveNemesisLog(k.Environment, records, nemesis.KillOf)
 	return err
 }
 
@@ -105,20 +105,21 @@ func (k *kills) Settle(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	decided, admitted, open := admissions(ops)
+	decided, admitted, open := countAdmissions(ops)
 	rate := sized(k.options, 200.0, 120)
 	k.summary.count("admission requests decided per second", float64(decided)/k.seconds, rate)
 	k.summary.count("operators admitted per second", float64(admitted)/k.seconds, rate/20)
 	k.summary.count("operations without a verdict, resent afterwards", float64(open), 1)
 	k.summary.count("rows per second in the busy log", k.rows/k.seconds, sized(k.options, 1000.0, 600))
-	if err := k.renew(ctx); err != nil {
+	if err := k.restoreTables(ctx); err != nil {
 		return err
 	}
-	return k.settled(ctx, k.feeds)
+	return k.awaitConvergence(ctx, k.feeds)
 }
 
-// admissions counts requests for admissions that were decided and admitted, and operations of any kind without a verdict.
-func admissions(ops []*history.Operation) (decided, admitted, open int) {
+// countAdmissions counts the admission requests that got a verdict, those among them that were admitted, and the operations of
+// any kind that got no verdict.
+func countAdmissions(ops []*history.Operation) (decided, admitted, open int) {
 	seen := map[string]bool{}
 	for _, op := range ops {
 		if !op.Answer.Outcome.Acknowledged() {
@@ -138,8 +139,9 @@ func admissions(ops []*history.Operation) (decided, admitted, open int) {
 	return decided, admitted, open
 }
 
-// renew re-adds tables that have no dispatcher. Resending can apply a removal that was not applied during the run.
-func (k *kills) renew(ctx context.Context) error {
+// restoreTables adds those tables again that have no dispatcher. A removal that was lost during the run is applied when it is
+// resent, and leaves its table without one.
+func (k *kills) restoreTables(ctx context.Context) error {
 	list, err := k.Observer.dispatchers(ctx)
 	if err != nil {
 		return err
@@ -171,10 +173,10 @@ func (k *kills) Collect(context.Context) error { return nil }
 
 func (k *kills) verify(ctx context.Context, agents *evidence.Agents) error {
 	k.summary.note("leaders: %v", slices.Sorted(maps.Keys(k.Observer.leaders)))
-	var rest checker.Rest
-	err := jsonfile.Read(k.path(restFile), &rest)
+	var convergence checker.Convergence
+	err := jsonfile.Read(k.path(convergenceFile), &convergence)
 	for _, f := range k.feeds {
-		err = errors.Join(err, k.checkSink(ctx, f, agents, len(rest.Left) == 0))
+		err = errors.Join(err, k.checkSink(ctx, f, agents, len(convergence.Left) == 0))
 	}
 	return err
 }
@@ -202,7 +204,7 @@ func (k *kills) checkSink(ctx context.Context, f *feed, agents *evidence.Agents,
 		return err
 	}
 	if f.every > 0 {
-		barriers := checker.Events(f.name, entries, agents.Steps, f.every, changelog.Start, f.log.Position())
+		barriers := checker.BarrierOrder(f.name, entries, agents.Steps, f.every, changelog.Start, f.log.Position())
 		k.summary.add(barriers)
 		k.summary.count("barriers written in the busy changefeed", float64(barriers.Figures["events written"]), sized(k.options, 20.0, 4))
 	}

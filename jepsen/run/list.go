@@ -1,10 +1,6 @@
 package run
 
-import (
-	"strings"
-
-	"github.com/weir-project/weir/jepsen/fault"
-)
+import "github.com/weir-project/weir/jepsen/fault"
 
 // List prints the workloads, cases and fault kinds, and why any kind is unavailable on this machine.
 func List(o *Options) {
@@ -16,15 +12,15 @@ func List(o *Options) {
 	for _, w := range scriptedWorkloads() {
 		o.printf("  %-18s %s", w.Name, w.Does)
 	}
-	here := fault.Here()
+	here := fault.LocalEnvironment()
 	var missing []*fault.Kind
 	o.printf("cases")
 	for _, c := range Cases() {
-		o.printf("  %-29s %s (%s)", c.Name, c.Story, strings.Join(c.Reports, ", "))
+		o.printf("  %-29s %s", c.Name, c.description())
 	}
 	o.printf("faults")
 	for _, k := range fault.Catalogue() {
-		if k.Lacks(here) != "" {
+		if k.Unavailable(here) != "" {
 			missing = append(missing, k)
 			continue
 		}
@@ -41,6 +37,6 @@ func List(o *Options) {
 	}
 	o.printf("unavailable faults")
 	for _, k := range missing {
-		o.printf("  %-18s %s", k.Name, k.Lacks(here))
+		o.printf("  %-18s %s", k.Name, k.Unavailable(here))
 	}
 }

@@ -27,8 +27,8 @@ func Lockout(ctx context.Context, o *Options) error { return compose(ctx, o, loc
 func lockoutWorkload() *Workload {
 	return &Workload{
 		Name: lockoutName, Does: "one agent sends heartbeats but cannot reach the source or the sink",
-		New: func(s *Stage) (Play, error) {
-			return &lockout{Stage: s, seen: map[string]string{}, arrivals: map[string][]int64{}}, nil
+		New: func(env *Environment) (Execution, error) {
+			return &lockout{Environment: env, seen: map[string]string{}, arrivals: map[string][]int64{}}, nil
 		},
 		Checks: []Check{checkHashes, checkAvailability}, scripted: true,
 	}
@@ -36,7 +36,8 @@ func lockoutWorkload() *Workload {
 
 const (
 	lockoutName = "lockout"
-	// lockoutFor leaves the scheduler time to offer work to the agent again, which by then is the emptiest.
+	// lockoutFor lasts beyond the time in which the work must leave the agent. The agent is then the least loaded, so the
+	// scheduler has a reason to move work back to it, which it must not do.
 	lockoutFor = checker.EscapeWithin + 15*time.Second
 	// The load updates three rows of each table. Those of table s are in different spans.
 	lockoutSchema = `CREATE TABLE a (id int PRIMARY KEY, v bigint); INSERT INTO a SELECT generate_series(1, 3000), 0;
@@ -48,15 +49,15 @@ const (
 )
 
 type lockout struct {
-	*Stage
+	*Environment
 	source, sink guardedDatabase
 	lockouts     []checker.Lockout
 
 	mu       sync.Mutex
 	seen     map[string]string  // each row's latest value at the sink
 	arrivals map[string][]int64 // when it changed
-	blames   []checker.Blame
-	named    bool // in the latest sample
+	concerns []checker.NodeConcern
+	named    bool // whether the latest sample of the concerns named a node
 }
 
 // guardedDatabase is a database that the agents reach at uri, through a link that can block one of them.
@@ -166,7 +167,7 @@ func (l *lockout) sampleConcerns(ctx context.Context) {
 	for _, c := range list.GetConcerns() {
 		if c.GetReason() == "NODE_CANNOT_CONNECT" || c.GetReason() == "NODE_SUSPECT" {
 			l.named = true
-			l.blames = append(l.blames, checker.Blame{Node: c.GetNode(), At: history.Now()})
+			l.concerns = append(l.concerns, checker.NodeConcern{Node: c.GetNode(), At: history.Now()})
 		}
 	}
 }
@@ -187,7 +188,7 @@ func (l *lockout) victim(ctx context.Context) (busiest string) {
 	return busiest
 }
 
-func (l *lockout) inject(ctx context.Context, c *fault.Conductor) error {
+func (l *lockout) inject(ctx context.Context, faults *fault.Scheduler) error {
 	source := &fault.Lockout{Peer: "source", Link: l.source.link, Victim: l.victim, For: lockoutFor}
 	sink := &fault.Lockout{Peer: "sink", Link: l.sink.link, Victim: l.victim, For: lockoutFor}
 	kinds := slices.Concat(source.Kinds(), sink.Kinds())
@@ -195,7 +196,7 @@ func (l *lockout) inject(ctx context.Context, c *fault.Conductor) error {
 		kinds = kinds[l.Seed%uint64(len(kinds)):][:1]
 	}
 	for _, kind := range kinds {
-		records, ok := l.fill(ctx, c, &fault.Quota{Goals: []fault.Goal{{Kind: kind, Count: 1, CountMisses: true}}}, 2*lockoutFor)
+		records, ok := l.fill(ctx, faults, &fault.Quota{Goals: []fault.Goal{{Kind: kind, Count: 1, CountMisses: true}}}, 2*lockoutFor)
 		if !ok || fault.Completed(records, kind.Name) == 0 {
 			return fmt.Errorf("fault %s has failed", kind.Name)
 		}
@@ -228,11 +229,12 @@ func (l *lockout) Settle(ctx context.Context) error {
 // Collect runs the checkers that need the databases.
 func (l *lockout) Collect(ctx context.Context) error {
 	l.summary.count("rows that were watched", float64(len(l.arrivals)), 9)
-	l.summary.add(checker.ProgressDuringLockouts(l.lockouts, l.arrivals), checker.LockoutsAreNamed(l.lockouts, l.blames))
+	l.summary.add(checker.ProgressDuringLockouts(l.lockouts, l.arrivals), checker.LockoutsAreNamed(l.lockouts, l.concerns))
 	return l.compare(ctx, l.summary.add)
 }
 
-// verify checks that the writes which a lockout held back were rejected.
+// verify checks the order of tokens at the sink. Writes that a lockout held back arrive after their work has moved, and the
+// sink must have rejected them.
 func (l *lockout) verify(ctx context.Context, agents *evidence.Agents) error {
 	entries, err := evidence.SinkOf(l.sink.db).Entries(ctx)
 	l.summary.add(checker.SinkOrder(lockoutName, entries), checker.Starts(agents, nil, nil))

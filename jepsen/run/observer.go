@@ -22,9 +22,9 @@ import (
 
 // observer polls the cluster for its leader, placements, finished operators and state hashes.
 type observer struct {
-	bench *harness
-	links *caller.Links
-	board *workload.Board
+	harness *harness
+	links   *caller.Links
+	view    *workload.ClusterView
 	// groups maps changefeeds to their workload groups.
 	groups map[string]workload.Group
 
@@ -32,7 +32,7 @@ type observer struct {
 	operators map[uint64]checker.Operator
 	hashes    []checker.Hash
 	leaders   map[string]int
-	// restores turn the log indexes that the observer records into positions.
+	// restores convert the log indexes that the observer records into positions; see [history.Restores].
 	restores history.Restores
 }
 
@@ -51,13 +51,13 @@ func (o *observer) timeline() history.Restores {
 // position maps a log index that was just observed to its position.
 func (o *observer) position(index uint64) uint64 { return o.timeline().Position(history.Now(), index) }
 
-func newObserver(b *harness, board *workload.Board, groups map[string]workload.Group) (*observer, error) {
-	links, err := b.controlLinks()
+func newObserver(h *harness, view *workload.ClusterView, groups map[string]workload.Group) (*observer, error) {
+	links, err := h.controlLinks()
 	if err != nil {
 		return nil, err
 	}
 	return &observer{
-		bench: b, links: links, board: board, groups: groups, operators: map[uint64]checker.Operator{},
+		harness: h, links: links, view: view, groups: groups, operators: map[uint64]checker.Operator{},
 		leaders: map[string]int{},
 	}, nil
 }
@@ -65,10 +65,10 @@ func newObserver(b *harness, board *workload.Board, groups map[string]workload.G
 // run polls until ctx is done. Errors are ignored, because the next poll retries.
 func (o *observer) run(ctx context.Context) {
 	var wait sync.WaitGroup
-	every := func(d time.Duration, look func(context.Context)) {
+	every := func(d time.Duration, poll func(context.Context)) {
 		wait.Go(func() {
 			for ctx.Err() == nil {
-				look(ctx)
+				poll(ctx)
 				select {
 				case <-ctx.Done():
 				case <-time.After(d):
@@ -76,8 +76,8 @@ func (o *observer) run(ctx context.Context) {
 			}
 		})
 	}
-	every(200*time.Millisecond, func(ctx context.Context) { _ = o.seeDispatchers(ctx) })
-	every(time.Second, func(ctx context.Context) { _ = o.seeOperators(ctx, weirv1.OperatorState_OPERATOR_STATE_FINISHED) })
+	every(200*time.Millisecond, func(ctx context.Context) { _ = o.pollDispatchers(ctx) })
+	every(time.Second, func(ctx context.Context) { _ = o.pollOperators(ctx, weirv1.OperatorState_OPERATOR_STATE_FINISHED) })
 	every(250*time.Millisecond, o.compareHashes)
 	wait.Wait()
 }
@@ -87,7 +87,7 @@ func (o *observer) dispatchers(ctx context.Context) ([]*weirv1.Dispatcher, error
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	var list []*weirv1.Dispatcher
-	for d, err := range o.bench.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{PageSize: 500}) {
+	for d, err := range o.harness.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{PageSize: 500}) {
 		if err != nil {
 			return nil, err
 		}
@@ -96,33 +96,34 @@ func (o *observer) dispatchers(ctx context.Context) ([]*weirv1.Dispatcher, error
 	return list, nil
 }
 
-func (o *observer) seeDispatchers(ctx context.Context) error {
+func (o *observer) pollDispatchers(ctx context.Context) error {
 	list, err := o.dispatchers(ctx)
 	if err != nil {
 		return err
 	}
-	var known []workload.Known
+	var known []workload.DispatcherInfo
 	for _, d := range list {
-		known = append(known, workload.Known{ID: d.GetId(), Group: o.groups[d.GetChangefeed()], Table: d.GetTable(), Owner: d.GetNode()})
+		known = append(known, workload.DispatcherInfo{ID: d.GetId(), Group: o.groups[d.GetChangefeed()], Table: d.GetTable(), Owner: d.GetNode()})
 	}
-	o.board.See(known)
+	o.view.SetDispatchers(known)
 	return nil
 }
 
-// seeOperators records the operators in a state. Finished ones are read newest first, until they overlap those already
-// known.
-func (o *observer) seeOperators(ctx context.Context, state weirv1.OperatorState) error {
+// pollOperators records the operators in a state. The cluster lists finished ones newest first, so the listing stops once it
+// has reached operators that are already known.
+func (o *observer) pollOperators(ctx context.Context, state weirv1.OperatorState) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	known := 0
-	for op, err := range o.bench.admin.Operators(ctx, &weirv1.ListOperatorsRequest{State: state, PageSize: 500}) {
+	for op, err := range o.harness.admin.Operators(ctx, &weirv1.ListOperatorsRequest{State: state, PageSize: 500}) {
 		if err != nil {
 			return err
 		}
-		if o.noteOperator(op) {
+		if o.recordOperator(op) {
 			known++
 		}
-		// A page may straddle a change; some overlap makes sure that nothing is missed.
+		// Operators can finish between two pages and shift the list. Reading on past the first known one ensures that none is
+		// missed.
 		if known > 1000 && state == weirv1.OperatorState_OPERATOR_STATE_FINISHED {
 			return nil
 		}
@@ -130,8 +131,8 @@ func (o *observer) seeOperators(ctx context.Context, state weirv1.OperatorState)
 	return nil
 }
 
-// noteOperator records an operator and reports whether it was already known to have finished.
-func (o *observer) noteOperator(op *weirv1.Operator) bool {
+// recordOperator records an operator and reports whether it was already known to have finished.
+func (o *observer) recordOperator(op *weirv1.Operator) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := history.Now()
@@ -149,13 +150,13 @@ func (o *observer) noteOperator(op *weirv1.Operator) bool {
 
 func enumName(name, prefix string) string { return strings.ToLower(strings.TrimPrefix(name, prefix)) }
 
-// each calls ask for all servers concurrently, with a short timeout.
-func (o *observer) each(ctx context.Context, ask func(ctx context.Context, i int, cc *grpc.ClientConn)) {
+// each calls request for all servers concurrently, with a short timeout.
+func (o *observer) each(ctx context.Context, request func(ctx context.Context, i int, cc *grpc.ClientConn)) {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	var wait sync.WaitGroup
 	for i := range o.links.Count() {
-		wait.Go(func() { ask(ctx, i, o.links.Conn(i)) })
+		wait.Go(func() { request(ctx, i, o.links.Conn(i)) })
 	}
 	wait.Wait()
 }
@@ -194,7 +195,7 @@ func (o *observer) compareHashes(ctx context.Context) {
 		o.leaders[leader]++
 	}
 	o.mu.Unlock()
-	if len(applied) < len(o.bench.servers) {
+	if len(applied) < len(o.harness.servers) {
 		return
 	}
 	o.hashesAt(ctx, slices.Min(slices.Collect(maps.Values(applied))))
@@ -203,15 +204,15 @@ func (o *observer) compareHashes(ctx context.Context) {
 // hashesAt notes every server's state hash at an index.
 func (o *observer) hashesAt(ctx context.Context, index uint64) {
 	o.each(ctx, func(ctx context.Context, i int, cc *grpc.ClientConn) {
-		life := len(o.bench.cluster.Machines()[i].Lives())
+		incarnation := len(o.harness.cluster.Machines()[i].Incarnations())
 		h, err := weirv1.NewClusterClient(cc).HashAt(ctx, &weirv1.HashAtRequest{Index: index})
-		if err != nil || len(o.bench.cluster.Machines()[i].Lives()) != life {
+		if err != nil || len(o.harness.cluster.Machines()[i].Incarnations()) != incarnation {
 			return
 		}
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.hashes = append(o.hashes, checker.Hash{
-			Server: o.links.Server(i).ID, Life: life, Index: o.restores.Position(history.Now(), index),
+			Server: o.links.Server(i).ID, Life: incarnation, Index: o.restores.Position(history.Now(), index),
 			A: h.GetHash().GetA(), B: h.GetHash().GetB(), At: history.Now(),
 		})
 	})
@@ -234,7 +235,7 @@ func (o *observer) listed() []checker.Operator {
 // last takes the final sample of operators and hashes.
 func (o *observer) last(ctx context.Context) error {
 	for _, state := range []weirv1.OperatorState{weirv1.OperatorState_OPERATOR_STATE_FINISHED, weirv1.OperatorState_OPERATOR_STATE_RUNNING} {
-		if err := o.seeOperators(ctx, state); err != nil {
+		if err := o.pollOperators(ctx, state); err != nil {
 			return fmt.Errorf("list operators: %w", err)
 		}
 	}
@@ -244,5 +245,8 @@ func (o *observer) last(ctx context.Context) error {
 
 // save writes the observations to the run directory.
 func (o *observer) save() error {
-	return errors.Join(jsonfile.Write(o.bench.path("operators.json"), o.listed()), jsonfile.Write(o.bench.path("hashes.json"), o.samples()))
+	return errors.Join(
+		jsonfile.Write(o.harness.path("operators.json"), o.listed()),
+		jsonfile.Write(o.harness.path("hashes.json"), o.samples()),
+	)
 }

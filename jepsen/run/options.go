@@ -29,7 +29,7 @@ type Options struct {
 	Workload string
 	Faults   []string
 	Time     time.Duration
-	// Require names further kinds of faults, each of which must come at least once if it works here.
+	// Require names further kinds of faults. Each must be injected at least once, if it is available.
 	Require []string
 	// Plaintext turns TLS off in a composed run.
 	Plaintext bool
@@ -39,14 +39,14 @@ type Options struct {
 	needs []string
 	// rerun overrides the command line that repeats the run.
 	rerun string
-	// Binary is the program under test; empty: it is built.
+	// Binary is the program under test. If it is empty, the run builds one.
 	Binary string
 	// Dir is the parent of the run directories.
 	Dir string
 	// Keep retains the directory of a successful run.
 	Keep bool
 	// Kept is an optional callback that receives a retained run directory once it is complete.
-	Kept func(folder string) error
+	Kept func(dir string) error
 	// Out receives progress messages and the summary.
 	Out io.Writer
 }
@@ -87,8 +87,8 @@ func (o *Options) printf(format string, args ...any) { _, _ = fmt.Fprintf(o.Out,
 // ErrFailed reports that a run found a violation or missed a minimum count.
 var ErrFailed = errors.New("the run failed")
 
-// folder creates the run directory and locates or builds the binary under test.
-func (o *Options) folder(ctx context.Context, name string) (dir, binary string, err error) {
+// prepareDir creates the run directory and locates or builds the binary under test.
+func (o *Options) prepareDir(ctx context.Context, name string) (dir, binary string, err error) {
 	dir, err = filepath.Abs(filepath.Join(o.Dir, fmt.Sprintf("%s-%s-seed%d", time.Now().Format("20060102-150405"), name, o.Seed)))
 	if err != nil {
 		return "", "", fmt.Errorf("name run directory: %w", err)

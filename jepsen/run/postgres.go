@@ -29,10 +29,10 @@ func postgresWorkload() *Workload {
 	return &Workload{
 		Name: PostgresWorkload,
 		Does: "pgbench and DDL are replicated with pgoutput through sink-rollback, sink-replaced, kills, pauses and partitions",
-		New: func(s *Stage) (Play, error) {
-			plan := postgresPlanOf(s.options)
-			moves := &shuffler{Stage: s, rand: rand.New(rand.NewPCG(s.Seed, 1)), accounts: plan.accounts}
-			return &postgres{Stage: s, plan: plan, shuffler: moves}, nil
+		New: func(env *Environment) (Execution, error) {
+			plan := postgresPlanOf(env.options)
+			moves := &shuffler{Environment: env, rand: rand.New(rand.NewPCG(env.Seed, 1)), accounts: plan.accounts}
+			return &postgres{Environment: env, plan: plan, shuffler: moves}, nil
 		},
 		Checks: []Check{checkHashes, checkAvailability}, scripted: true,
 	}
@@ -44,9 +44,9 @@ const PostgresWorkload = "pg-e2e"
 const benchFeed = "bench"
 
 type postgres struct {
-	*Stage
+	*Environment
 	plan                 postgresPlan
-	upstream, downstream side
+	upstream, downstream relayedDatabase
 	shuffler             *shuffler
 	lag                  lag
 	migrated, churned    atomic.Int64
@@ -61,20 +61,20 @@ type postgres struct {
 
 // postgresPlan holds the run's parameters and minimum counts.
 type postgresPlan struct {
-	// load and most bound the duration. In between, the load stops once all minimum counts are met.
-	load, most time.Duration
-	faults     map[nemesis.Class]int // that hit a write in flight
-	moves      int
-	splits     int
-	commits    int64
-	accounts   int
-	rate       int // pgbench's transactions per second
-	arrive     time.Duration
+	// The load lasts at least minDuration and at most maxDuration. In between, it stops once all minimum counts are met.
+	minDuration, maxDuration time.Duration
+	faults                   map[nemesis.Class]int // the minimum counts of faults that hit a write in flight
+	moves                    int
+	splits                   int
+	commits                  int64
+	accounts                 int
+	rate                     int // pgbench's transactions per second
+	arrive                   time.Duration
 
 	rollbacks, replacements int // of the sink
 }
 
-// accountsPerBranch is pgbench's.
+// accountsPerBranch is the number of accounts that pgbench creates per unit of its scale factor.
 const accountsPerBranch = 100_000
 
 func postgresPlanOf(o *Options) postgresPlan {
@@ -84,30 +84,30 @@ func postgresPlanOf(o *Options) postgresPlan {
 	switch {
 	case o.Time > 0: // as in a soak, where the tables are small so that the time goes to faults instead of copies
 		return postgresPlan{
-			load: o.Time, most: o.Time + overtime, moves: 3, splits: 1, commits: 200, accounts: 5000, rate: 100, arrive: 2 * time.Minute,
-			faults: map[nemesis.Class]int{nemesis.Owner: 1, nemesis.SinkCut: 1}, rollbacks: 2, replacements: 1,
+			minDuration: o.Time, maxDuration: o.Time + overtime, moves: 3, splits: 1, commits: 200, accounts: 5000, rate: 100,
+			arrive: 2 * time.Minute, faults: map[nemesis.Class]int{nemesis.Owner: 1, nemesis.SinkCut: 1}, rollbacks: 2, replacements: 1,
 		}
 	case o.Short:
 		return postgresPlan{
-			load: 40 * time.Second, most: 4 * time.Minute, moves: 5, splits: 1, commits: 1000, accounts: accountsPerBranch, rate: 300,
+			minDuration: 40 * time.Second, maxDuration: 4 * time.Minute, moves: 5, splits: 1, commits: 1000, accounts: accountsPerBranch, rate: 300,
 			arrive: 2 * time.Minute, faults: each(1), rollbacks: 2, replacements: 1,
 		}
 	default:
 		return postgresPlan{
-			load: 3 * time.Minute, most: 9 * time.Minute, moves: 30, splits: 5, commits: 10_000, accounts: 3 * accountsPerBranch, rate: 300,
-			arrive: 3 * time.Minute, faults: each(4), rollbacks: 4, replacements: 2,
+			minDuration: 3 * time.Minute, maxDuration: 9 * time.Minute, moves: 30, splits: 5, commits: 10_000, accounts: 3 * accountsPerBranch,
+			rate: 300, arrive: 3 * time.Minute, faults: each(4), rollbacks: 4, replacements: 2,
 		}
 	}
 }
 
-// side is a database that the agents reach at uri, through a link that can be partitioned.
-type side struct {
+// relayedDatabase is a database that the agents reach at uri, through a link that can be partitioned.
+type relayedDatabase struct {
 	testDatabase
 	link *link.Link
 	uri  string
 }
 
-func (p *postgres) startSide(ctx context.Context, kind database.Kind) (s side, err error) {
+func (p *postgres) startRelayed(ctx context.Context, kind database.Kind) (s relayedDatabase, err error) {
 	s.testDatabase, err = p.startDatabase(ctx, kind)
 	if err != nil {
 		return s, err
@@ -129,11 +129,11 @@ func (p *postgres) Prepare(ctx context.Context) (err error) {
 	if p.options.Postgres == 18 {
 		kind = database.Logical18
 	}
-	p.upstream, err = p.startSide(ctx, kind)
+	p.upstream, err = p.startRelayed(ctx, kind)
 	if err != nil {
 		return err
 	}
-	p.downstream, err = p.startSide(ctx, database.PostgreSQL)
+	p.downstream, err = p.startRelayed(ctx, database.PostgreSQL)
 	if err != nil {
 		return err
 	}
@@ -183,8 +183,8 @@ func (p *postgres) create(ctx context.Context, flags ...string) error {
 }
 
 // weir runs a CLI command against the cluster.
-func (s *Stage) weir(ctx context.Context, args ...string) error {
-	_, err := s.cluster.Offline(ctx, append(args, "--servers", strings.Join(s.cluster.Addresses(), ","), "--timeout", "60s")...)
+func (env *Environment) weir(ctx context.Context, args ...string) error {
+	_, err := env.cluster.Offline(ctx, append(args, "--servers", strings.Join(env.cluster.Addresses(), ","), "--timeout", "60s")...)
 	return err
 }
 
@@ -220,22 +220,23 @@ func (p *postgres) runPgbench(ctx context.Context) (err error) {
 	return err
 }
 
-func (p *postgres) inject(ctx context.Context, c *fault.Conductor) error {
-	if err := p.injectSinkFaults(ctx, c); err != nil {
+func (p *postgres) inject(ctx context.Context, faults *fault.Scheduler) error {
+	if err := p.injectSinkFaults(ctx, faults); err != nil {
 		return err
 	}
-	// The skipped table keeps health from being ok, so it comes after the comparisons.
+	// Weir skips a table without a primary key, and health is then not ok. The comparisons after the sink's faults need it to be
+	// ok, so the table is created only now.
 	if err := p.execNumbered(ctx, "CREATE TABLE "+keylessTable+" (line text)", 0); err != nil {
 		return err
 	}
 	p.sinkFaultsDone.Store(true)
 	links := map[nemesis.Class]*link.Link{nemesis.SourceCut: p.upstream.link, nemesis.SinkCut: p.downstream.link}
-	q, begun := (&nemesis.Breaker{Want: p.plan.faults, Links: links}).Quota(), time.Now()
+	q, begun := (&nemesis.ReplicationFaultPlan{Want: p.plan.faults, Links: links}).Quota(), time.Now()
 	q.More = func(ctx context.Context) bool {
 		counts, err := p.counts(ctx)
-		return err != nil || time.Since(begun) < p.plan.load || slices.ContainsFunc(counts, func(c Count) bool { return c.Have < c.Floor })
+		return err != nil || time.Since(begun) < p.plan.minDuration || slices.ContainsFunc(counts, func(c Count) bool { return c.Have < c.Floor })
 	}
-	p.fill(ctx, c, q, p.plan.most)
+	p.fill(ctx, faults, q, p.plan.maxDuration)
 	return nil
 }
 

@@ -10,17 +10,18 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// lag measures the watermark's lag in time, using samples of the source's WAL position.
+// lag measures how long ago the source wrote the WAL that the watermark has not passed yet. The watermark is a WAL position, so
+// samples of the source's position are needed to convert it to a time.
 type lag struct {
 	mu      sync.Mutex
 	begun   time.Time
-	start   uint64    // the watermark while the tables are copied
-	copied  time.Time // when it moved first
-	passed  []moment  // WAL position samples, oldest first
+	start   uint64      // the watermark while the tables are copied
+	copied  time.Time   // when the watermark first advanced
+	passed  []walSample // WAL position samples, oldest first
 	figures []time.Duration
 }
 
-type moment struct {
+type walSample struct {
 	at  time.Time
 	end uint64
 }
@@ -42,7 +43,7 @@ func (p *postgres) sampleLag(ctx context.Context) {
 func (l *lag) add(now time.Time, end, watermark uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.passed = append(l.passed, moment{now, end})
+	l.passed = append(l.passed, walSample{now, end})
 	switch {
 	case l.begun.IsZero():
 		l.begun, l.start = now, watermark
@@ -52,7 +53,7 @@ func (l *lag) add(now time.Time, end, watermark uint64) {
 	case l.copied.IsZero():
 		l.copied = now
 	}
-	at := slices.IndexFunc(l.passed, func(m moment) bool { return m.end > watermark })
+	at := slices.IndexFunc(l.passed, func(m walSample) bool { return m.end > watermark })
 	if at < 0 {
 		l.figures = append(l.figures, 0)
 		return
@@ -69,8 +70,8 @@ func (l *lag) text() string {
 		return "the watermark never advanced"
 	}
 	all := slices.Sorted(slices.Values(l.figures))
-	of := func(share float64) time.Duration {
-		return all[int(share*float64(len(all)-1))].Round(10 * time.Millisecond)
+	of := func(quantile float64) time.Duration {
+		return all[int(quantile*float64(len(all)-1))].Round(10 * time.Millisecond)
 	}
 	return fmt.Sprintf("initial copy %.1f s, then median %v, p95 %v, maximum %v (%d samples)",
 		l.copied.Sub(l.begun).Seconds(), of(0.5), of(0.95), of(1), len(all))

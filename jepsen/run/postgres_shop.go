@@ -48,7 +48,7 @@ var (
 // runShop executes the application's statements, and up to two rounds of migrations during the planned load. One goroutine
 // does both, so that they cannot deadlock.
 func (p *postgres) runShop(ctx context.Context) error {
-	interval, last := max(p.plan.load/time.Duration(2*len(shopMigrations)), 1500*time.Millisecond), time.Now()
+	interval, last := max(p.plan.minDuration/time.Duration(2*len(shopMigrations)), 1500*time.Millisecond), time.Now()
 	for n := 1; ctx.Err() == nil; n++ {
 		due := time.Since(last) > interval
 		if err := p.shopRound(ctx, n, due); err != nil {

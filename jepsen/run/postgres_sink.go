@@ -12,9 +12,11 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// injectSinkFaults takes commits away from the sink, one fault at a time. The remedy of a failed changefeed copies all tables,
-// which would erase the evidence of earlier faults. These faults therefore come first, and each is followed by a comparison.
-func (p *postgres) injectSinkFaults(ctx context.Context, c *fault.Conductor) error {
+// injectSinkFaults makes the sink lose commits, one fault at a time.
+//
+// The remedy for a changefeed that fails this way copies all tables again, which would also repair any rows that other faults
+// had lost. These faults therefore come before all others, and each is followed by a comparison of the tables.
+func (p *postgres) injectSinkFaults(ctx context.Context, faults *fault.Scheduler) error {
 	at := p.downstream.at
 	at.Name = "postgres"
 	admin, err := at.Open()
@@ -30,7 +32,7 @@ func (p *postgres) injectSinkFaults(ctx context.Context, c *fault.Conductor) err
 	for i, kind := range kinds {
 		// The first rollback hits the initial copy. Every second one loses only rows, which Weir must write again by itself.
 		rowsOnly := i < p.plan.rollbacks && i%2 == 1
-		records, err = p.injectSinkFault(ctx, c, kind, records, rowsOnly)
+		records, err = p.injectSinkFault(ctx, faults, kind, records, rowsOnly)
 		if err != nil {
 			return err
 		}
@@ -43,7 +45,7 @@ func (p *postgres) injectSinkFaults(ctx context.Context, c *fault.Conductor) err
 
 // injectSinkFault injects one fault and recovers from it. It takes and returns the records of all faults so far.
 func (p *postgres) injectSinkFault(
-	ctx context.Context, c *fault.Conductor, kind *fault.Kind, records []fault.Record, rowsOnly bool,
+	ctx context.Context, faults *fault.Scheduler, kind *fault.Kind, records []fault.Record, rowsOnly bool,
 ) ([]fault.Record, error) {
 	p.holdMigrations.Store(rowsOnly)
 	defer p.holdMigrations.Store(false)
@@ -56,7 +58,7 @@ func (p *postgres) injectSinkFault(
 		}
 	}
 	goal := fault.Goal{Kind: kind, Count: fault.Completed(records, kind.Name) + 1, CountMisses: true}
-	records, ok := c.Fill(ctx, &fault.Quota{Goals: []fault.Goal{goal}})
+	records, ok := faults.Fill(ctx, &fault.Quota{Goals: []fault.Goal{goal}})
 	if !ok {
 		return nil, fmt.Errorf("fault %s has failed", kind.Name)
 	}
@@ -107,12 +109,13 @@ func isHealthy(feed *weirv1.Changefeed) bool {
 
 // needsNewCopy reports whether the changefeed says that it cannot continue with its sink.
 func needsNewCopy(feed *weirv1.Changefeed) bool {
-	health := feed.GetHealth() // a dispatcher that starts in another sink retries, and gives the remedy meanwhile
+	health := feed.GetHealth() // a dispatcher that starts on a replaced sink keeps retrying, so only health has the remedy
 	return feed.GetReason() == "SINK_DIVERGED" || feed.GetReason() == "SINK_REPLACED" ||
 		(health.GetReason() == "SINK_REPLACED" && strings.Contains(health.GetDetail(), "weir changefeed remove"))
 }
 
-// awaitVerdict waits until the changefeed is healthy with a watermark beyond the present end of the WAL, or cannot get there.
+// awaitVerdict waits until the changefeed is healthy with a watermark beyond the current end of the WAL, or reports that it
+// cannot continue.
 func (p *postgres) awaitVerdict(ctx context.Context) (feed *weirv1.Changefeed, err error) {
 	var end uint64
 	const mark = "SELECT (pg_logical_emit_message(true, 'mark', '') - '0/0')::bigint"

@@ -15,7 +15,7 @@ func (p *postgres) churnTables(ctx context.Context) error {
 		pause(ctx, 100*time.Millisecond)
 	}
 	// Rounds are rare, because a paused changefeed has no writes for faults to hit.
-	interval := p.plan.load / 2
+	interval := p.plan.minDuration / 2
 	for pause(ctx, interval); ctx.Err() == nil; pause(ctx, interval) {
 		// A round must not end halfway, with the changefeed paused or a table missing.
 		if err := p.churnOnce(context.WithoutCancel(ctx), int(p.churned.Load())); err != nil {
@@ -26,7 +26,8 @@ func (p *postgres) churnTables(ctx context.Context) error {
 	return nil
 }
 
-// churnOnce migrates during a pause, and changes the set of tables before the trigger has seen the migrations.
+// churnOnce pauses the changefeed, changes the source's schema, and adds and drops tables before it resumes. The trigger
+// dispatcher then reads schema changes from before those tables were added.
 func (p *postgres) churnOnce(ctx context.Context, n int) error {
 	const (
 		create = "CREATE TABLE guests_# (id int PRIMARY KEY, v text); INSERT INTO guests_# SELECT n, 'first' FROM generate_series(1, 50) n"
@@ -50,7 +51,8 @@ func (p *postgres) churnOnce(ctx context.Context, n int) error {
 	return nil
 }
 
-// setStatus repeats a command, which faults can interrupt, until the changefeed has the status. It leaves a failure as it is.
+// setStatus pauses or resumes the changefeed. Faults can interrupt the command, so it is repeated until the changefeed has the
+// status. A failed changefeed is left alone.
 func (p *postgres) setStatus(ctx context.Context, command string, want weirv1.ChangefeedStatus) error {
 	return eventually(ctx, p.plan.arrive, func() error {
 		feed, err := p.admin.Changefeed(ctx, benchFeed, nil)

@@ -29,7 +29,7 @@ func (p *progress) print(ctx context.Context) { p.of.options.printf("%s", p.line
 // line formats the current status.
 func (p *progress) line(ctx context.Context) string {
 	outcomes := p.of.recorder.Outcomes()
-	leader := p.of.watch.leader(ctx)
+	leader := p.of.leaders.leader(ctx)
 	if leader == "" {
 		leader = "none"
 	}
@@ -46,7 +46,7 @@ func (p *progress) line(ctx context.Context) string {
 	return fmt.Sprintf(
 		"%4.0f s | ok %d, rejected %d, not proposed %d, unknown %d | faults %d, %d hit, active: %s | leader %s | violations %d",
 		time.Since(p.begun).Seconds(), outcomes[history.OK], outcomes[history.Rejected], outcomes[history.NotProposed],
-		outcomes[history.Unknown], p.over, p.hit, active, leader, p.of.summary.violations()+checker.Hashes(p.of.Observer.samples()).Count)
+		outcomes[history.Unknown], p.over, p.hit, active, leader, p.of.summary.ViolationCount()+checker.Hashes(p.of.Observer.samples()).Count)
 }
 
 // onFault is called when a fault is injected and when it is healed.

@@ -9,15 +9,15 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
-// Again reruns the checkers on the directory of a composed run.
-func Again(ctx context.Context, o *Options, folder string) error {
-	folder, err := filepath.Abs(folder)
+// Recheck reruns the checkers on the directory of a composed run.
+func Recheck(ctx context.Context, o *Options, dir string) error {
+	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
 	}
-	setting, err := ReadSetting(folder)
+	setting, err := ReadSetting(dir)
 	if errors.Is(err, os.ErrNotExist) {
-		return errors.New("there is no run.json in " + folder + ": only the directories of workloads can be checked")
+		return errors.New("there is no run.json in " + dir + ": only the directories of workloads can be checked")
 	}
 	if err != nil {
 		return err
@@ -27,19 +27,19 @@ func Again(ctx context.Context, o *Options, folder string) error {
 		return err
 	}
 	var before Summary
-	if err := jsonfile.Read(filepath.Join(folder, "summary.json"), &before); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := jsonfile.Read(filepath.Join(dir, "summary.json"), &before); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	// Keep the findings that required the live cluster.
 	s := &Summary{}
 	if w.scripted {
-		if err := jsonfile.Read(filepath.Join(folder, liveFile), s); err != nil {
+		if err := jsonfile.Read(filepath.Join(dir, liveFile), s); err != nil {
 			return err
 		}
 	} else {
 		s.Notes, s.Violations, s.Late = before.Notes, before.Violations, before.Late
 	}
-	s.Run, s.Seed, s.Folder, s.Rerun = w.runName(), setting.Seed, folder, setting.Rerun
+	s.Run, s.Seed, s.Folder, s.Rerun = w.runName(), setting.Seed, dir, setting.Rerun
 	if err := runChecks(ctx, w, s); err != nil {
 		return err
 	}

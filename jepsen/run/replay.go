@@ -26,7 +26,7 @@ type replay struct {
 	*harness
 	rand      *rand.Rand
 	observer  *observer
-	board     *workload.Board
+	view      *workload.ClusterView
 	clients   []*workload.Client
 	snapshots int // restarts that had a snapshot
 	restarts  int
@@ -41,8 +41,8 @@ func (p replayPlan) operations() int { return p.commands * 4 / 3 }
 // compared returns the minimum number of indexes to compare across restarts.
 func (p replayPlan) compared() int { return 10 * p.restarts }
 
-// Replay makes a few thousand commands while servers are killed and restart from snapshot and log, and compares their
-// state hashes at many indexes, before and after.
+// Replay checks that restarts reproduce the state. It sends a few thousand commands while it kills the servers in turn. Each
+// restarts from its snapshot and log, and must then report the same state hashes as before, and as the other servers.
 func Replay(ctx context.Context, o *Options) (err error) {
 	b, err := newHarness(ctx, o, "replay", func(c *cluster.Config) {
 		c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 200, time.Second, 100
@@ -55,7 +55,7 @@ func Replay(ctx context.Context, o *Options) (err error) {
 	if o.Short {
 		plan = replayPlan{commands: 1000, restarts: 3}
 	}
-	r := &replay{harness: b, rand: rand.New(rand.NewPCG(o.Seed, 0x5eed)), board: workload.NewBoard([]string{"n1", "n2", "n3"})}
+	r := &replay{harness: b, rand: rand.New(rand.NewPCG(o.Seed, 0x5eed)), view: workload.NewClusterView([]string{"n1", "n2", "n3"})}
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (r *replay) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.observer, err = newObserver(r.harness, r.board, map[string]workload.Group{replayFeed: workload.Small})
+	r.observer, err = newObserver(r.harness, r.view, map[string]workload.Group{replayFeed: workload.Small})
 	if err != nil {
 		return err
 	}
@@ -94,13 +94,13 @@ func (r *replay) drive(ctx context.Context, plan replayPlan) error {
 	var wait sync.WaitGroup
 	failed := make(chan error, 1)
 	wait.Go(func() { r.observer.run(work) })
-	admissions := &workload.Admissions{Clients: r.clients, Board: r.board, Rate: 200, TwinShare: 20}
+	admissions := &workload.Admissions{Clients: r.clients, Board: r.view, Rate: 200, TwinShare: 20}
 	wait.Go(func() {
 		if err := admissions.Run(work); err != nil {
 			failed <- err
 		}
 	})
-	wait.Go(func() { r.compare(work) })
+	wait.Go(func() { r.sampleHashes(work) })
 	err := r.restartAll(ctx, plan)
 	for err == nil && r.recorder.Count() < plan.operations() && ctx.Err() == nil {
 		time.Sleep(100 * time.Millisecond)
@@ -115,8 +115,8 @@ func (r *replay) drive(ctx context.Context, plan replayPlan) error {
 	return err
 }
 
-// compare asks for the hash at one index after another.
-func (r *replay) compare(ctx context.Context) {
+// sampleHashes keeps recording the servers' hashes at the newest index that all have applied.
+func (r *replay) sampleHashes(ctx context.Context) {
 	for last := uint64(0); ctx.Err() == nil; {
 		applied, _ := r.observer.applied(ctx)
 		if len(applied) == len(r.servers) {
@@ -146,7 +146,7 @@ func (r *replay) restartAll(ctx context.Context, plan replayPlan) error {
 		server := r.cluster.Servers[n%len(r.cluster.Servers)]
 		r.awaitSnapshot(ctx, server.Name)
 		r.awaitTail(ctx, n%len(r.servers), server.Name)
-		life, err := server.Kill()
+		incarnation, err := server.Kill()
 		if err != nil {
 			return err
 		}
@@ -160,15 +160,15 @@ func (r *replay) restartAll(ctx context.Context, plan replayPlan) error {
 		}
 		r.restarts++
 		r.options.printf("restart %d: %s (pid %d killed), %d snapshots on disk, %d commands so far",
-			n+1, server.Name, life.PID, found, r.recorder.Count())
-		if err := r.back(ctx, n%len(r.servers)); err != nil {
+			n+1, server.Name, incarnation.PID, found, r.recorder.Count())
+		if err := r.awaitRestart(ctx, n%len(r.servers)); err != nil {
 			if ctx.Err() != nil {
 				return err
 			}
 			r.summary.violate("after restart %d: %v", n+1, err)
 			return nil
 		}
-		r.again(ctx)
+		r.rereadHashes(ctx)
 	}
 	return nil
 }
@@ -188,9 +188,9 @@ func (r *replay) awaitSnapshot(ctx context.Context, server string) {
 	}
 }
 
-// tail is the number of entries that a server should have after its latest snapshot when killed. tailRoom is the tolerance,
-// which leaves time to record their hashes before the next snapshot at 200 entries.
-const tail, tailRoom = 50, 60
+// A server is killed when it has between minTail and minTail+tailSlack entries after its latest snapshot, so that its restart
+// has entries to replay. The upper bound leaves time to record their hashes before the next snapshot, at 200 entries.
+const minTail, tailSlack = 50, 60
 
 // awaitTail waits until a server has enough entries after its latest snapshot, and records their hashes. Replay after the
 // restart must reproduce them.
@@ -198,8 +198,8 @@ func (r *replay) awaitTail(ctx context.Context, server int, name string) {
 	for range 400 {
 		applied, _ := r.observer.applied(ctx)
 		behind := applied[server] - min(applied[server], r.newestSnapshot(name))
-		if behind >= tail && behind <= tail+tailRoom || ctx.Err() != nil {
-			for index := applied[server] - tail + 1; index <= applied[server] && ctx.Err() == nil; index++ {
+		if behind >= minTail && behind <= minTail+tailSlack || ctx.Err() != nil {
+			for index := applied[server] - minTail + 1; index <= applied[server] && ctx.Err() == nil; index++ {
 				r.observer.hashesAt(ctx, index)
 			}
 			return
@@ -216,8 +216,8 @@ func (r *replay) newestSnapshot(server string) uint64 {
 		if err != nil {
 			continue
 		}
-		for _, folder := range list {
-			parts := strings.Split(filepath.Base(folder), "-")
+		for _, dir := range list {
+			parts := strings.Split(filepath.Base(dir), "-")
 			if index, err := strconv.ParseUint(parts[1], 10, 64); err == nil {
 				newest = max(newest, index)
 			}
@@ -238,8 +238,8 @@ func (r *replay) snapshotsOf(server string) int {
 	return found
 }
 
-// back waits until a server has applied something again.
-func (r *replay) back(ctx context.Context, server int) error {
+// awaitRestart waits until a restarted server has applied entries again, and all servers respond.
+func (r *replay) awaitRestart(ctx context.Context, server int) error {
 	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
 	defer cancel()
 	for {
@@ -257,8 +257,8 @@ func (r *replay) back(ctx context.Context, server int) error {
 	}
 }
 
-// again rereads the most recently recorded hashes, which a restarted server has recomputed from its snapshot and log.
-func (r *replay) again(ctx context.Context) {
+// rereadHashes rereads the most recently recorded hashes, which a restarted server has recomputed from its snapshot and log.
+func (r *replay) rereadHashes(ctx context.Context) {
 	const newest = 60
 	seen := map[uint64]bool{}
 	for _, h := range r.observer.samples() {
@@ -279,11 +279,11 @@ func (r *replay) finish(ctx context.Context, plan replayPlan) error {
 		return err
 	}
 	for _, state := range []weirv1.OperatorState{weirv1.OperatorState_OPERATOR_STATE_FINISHED, weirv1.OperatorState_OPERATOR_STATE_RUNNING} {
-		if err := r.observer.seeOperators(ctx, state); err != nil {
+		if err := r.observer.pollOperators(ctx, state); err != nil {
 			r.summary.violate("operators cannot be listed: %v", err)
 		}
 	}
-	r.again(ctx)
+	r.rereadHashes(ctx)
 	r.stop()
 	if err := r.observer.save(); err != nil {
 		return err
@@ -298,7 +298,7 @@ func (r *replay) finish(ctx context.Context, plan replayPlan) error {
 	s.count("indexes compared on three servers", float64(hashes.Figures["indexes compared on three servers"]), float64(plan.commands/20))
 	s.count("indexes compared before and after a restart", float64(hashes.Figures[checker.AcrossRestarts]), float64(plan.compared()))
 	s.outcomes(ops)
-	r.remove()
+	r.removeBinary()
 	return s.finish(r.options)
 }
 

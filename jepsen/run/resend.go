@@ -11,24 +11,24 @@ import (
 )
 
 // checkDurable closes the history, resends every request and checks that no verdict has changed.
-func (b *harness) checkDurable(ctx context.Context) ([]*history.Operation, error) {
-	ops, err := b.recorder.Close()
+func (h *harness) checkDurable(ctx context.Context) ([]*history.Operation, error) {
+	ops, err := h.recorder.Close()
 	if err != nil {
 		return nil, err
 	}
-	if err := b.awaitServing(ctx, 30*time.Second); err != nil {
-		b.summary.violate("after the faults: %v", err)
+	if err := h.awaitServing(ctx, 30*time.Second); err != nil {
+		h.summary.violate("after the faults: %v", err)
 	}
-	again, err := resendAll(ctx, b, ops)
+	again, err := resendAll(ctx, h, ops)
 	if err != nil {
 		return nil, err
 	}
-	b.summary.add(checker.Replays(ops, again))
+	h.summary.add(checker.Replays(ops, again))
 	return ops, nil
 }
 
 // resendAll resends every request under its original id and returns the responses.
-func resendAll(ctx context.Context, b *harness, ops []*history.Operation) (map[string]history.Answer, error) {
+func resendAll(ctx context.Context, h *harness, ops []*history.Operation) (map[string]history.Response, error) {
 	const workers = 8
 	first := map[string]*history.Operation{}
 	var order []string
@@ -39,10 +39,10 @@ func resendAll(ctx context.Context, b *harness, ops []*history.Operation) (map[s
 		}
 	}
 	var mu sync.Mutex
-	answers := make(map[string]history.Answer, len(order))
+	responses := make(map[string]history.Response, len(order))
 	var wait sync.WaitGroup
 	for w := range workers {
-		links, err := b.dial()
+		links, err := h.dial()
 		if err != nil {
 			return nil, err
 		}
@@ -50,22 +50,22 @@ func resendAll(ctx context.Context, b *harness, ops []*history.Operation) (map[s
 		wait.Go(func() {
 			for i := w; i < len(order) && ctx.Err() == nil; i += workers {
 				op := first[order[i]]
-				a := verdict(ctx, c, (i+w)%links.Count(), op)
+				a := resend(ctx, c, (i+w)%links.Count(), op)
 				mu.Lock()
-				answers[op.Request] = a
+				responses[op.Request] = a
 				mu.Unlock()
 			}
 		})
 	}
 	wait.Wait()
-	return answers, nil
+	return responses, nil
 }
 
-// verdict retries a request for a few seconds. An attempt with an unknown outcome sets MayLinger, because a later attempt
-// may replay its verdict.
-func verdict(ctx context.Context, c *caller.Caller, at int, op *history.Operation) history.Answer {
+// resend retries a request for a few seconds until it gets a verdict. If an attempt ends with an unknown outcome, it sets
+// op.MayLinger: a later attempt may then return the stored verdict of that attempt, which is no violation.
+func resend(ctx context.Context, c *caller.Caller, at int, op *history.Operation) history.Response {
 	r := caller.Request{ID: op.Request, TimeMS: op.RequestTimeMS}
-	var a history.Answer
+	var a history.Response
 	for range 50 {
 		a = c.Once(ctx, at, r, &op.Spec)
 		if a.Outcome.Acknowledged() || ctx.Err() != nil {

@@ -10,14 +10,14 @@ import (
 // restartServers restarts each server in turn, since damage to a data directory shows only at the next start. It runs
 // after the workload has settled: an earlier leader change could hide a leader that was stuck.
 func (c *composed) restartServers(ctx context.Context) error {
-	if c.scene.Release != "" {
-		if err := c.scene.FinishUpgrade(ctx); err != nil {
+	if c.faultEnv.Release != "" {
+		if err := c.faultEnv.FinishUpgrade(ctx); err != nil {
 			return errors.Join(c.recordRecovery(err), ctx.Err())
 		}
 		c.summary.note("all servers were upgraded and the feature level was raised after the last fault")
 	}
 	for _, server := range c.cluster.Servers {
-		if err := c.scene.Restart(ctx, server); err != nil {
+		if err := c.faultEnv.Restart(ctx, server); err != nil {
 			return errors.Join(c.recordRecovery(err), ctx.Err())
 		}
 		c.Observer.compareHashes(ctx)
@@ -31,7 +31,7 @@ func (c *composed) recordRecovery(err error) error {
 	switch {
 	case errors.Is(err, fault.ErrRestartFailed), errors.Is(err, fault.ErrViolation):
 		c.summary.violate("%v", err)
-	case errors.Is(err, fault.ErrUnanswered):
+	case errors.Is(err, fault.ErrUnavailable):
 		c.summary.recordTimeout(err)
 	default:
 		return err

@@ -42,11 +42,11 @@ type rolling struct {
 func rollingOperations() *Workload {
 	return &Workload{
 		Name: "rolling", Does: "agents are drained and all processes restarted in turn, with 5 s client timeouts",
-		New: func(s *Stage) (Play, error) {
+		New: func(env *Environment) (Execution, error) {
 			f := &feed{name: flowFeed, tables: changelog.SmallTables("w", 24), rate: 200}
-			return &rolling{flow: &flow{Stage: s, feed: f, rate: 40}}, nil
+			return &rolling{flow: &flow{Environment: env, feed: f, rate: 40}}, nil
 		},
-		Checks: []Check{checkRest, checkFlow, checkWatermark, checkRolling}, Forbids: fault.Rewinds | fault.ControlsServers,
+		Checks: []Check{checkConvergence, checkFlow, checkWatermark, checkRolling}, Forbids: fault.Rewinds | fault.ControlsServers,
 	}
 }
 
@@ -95,7 +95,7 @@ func (w *rolling) enough() bool {
 
 // restart gracefully restarts a process and waits until it serves. If a fault prevents that, the restart is not counted.
 func (w *rolling) restart(ctx context.Context, p *cluster.Process) {
-	if !p.Runs() {
+	if !p.Running() {
 		return
 	}
 	one := roll{Process: p.Name, Begun: history.Now()}
@@ -151,20 +151,20 @@ func (w *rolling) Collect(ctx context.Context) error {
 	return errors.Join(w.flow.Collect(ctx), jsonfile.WriteLines(w.path(rollsFile), w.rolls))
 }
 
-func checkRolling(_ context.Context, folder string, s *Summary) error {
-	ops, err := history.Read(filepath.Join(folder, "history.jsonl"))
+func checkRolling(_ context.Context, dir string, s *Summary) error {
+	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
 	if err != nil {
 		return err
 	}
-	rolls, err := jsonfile.ReadLines[roll](filepath.Join(folder, rollsFile))
+	rolls, err := jsonfile.ReadLines[roll](filepath.Join(dir, rollsFile))
 	if err != nil {
 		return err
 	}
-	troubles, err := faultIntervals(folder)
+	faults, err := faultIntervals(dir)
 	if err != nil {
 		return err
 	}
-	if calm := checker.Budget(ops, troubles, clientTimeout); calm.Looked > 0 || len(troubles) == 0 {
+	if calm := checker.PlannedRestarts(ops, faults, clientTimeout); calm.Looked > 0 || len(faults) == 0 {
 		s.add(calm)
 	} else {
 		s.note("every request overlapped a fault, so the effect of planned restarts is unknown")
@@ -181,13 +181,13 @@ func checkRolling(_ context.Context, folder string, s *Summary) error {
 }
 
 // faultIntervals returns the interval of each fault of a run.
-func faultIntervals(folder string) (list []checker.Trouble, err error) {
-	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
+func faultIntervals(dir string) (list []checker.FaultInterval, err error) {
+	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
 	if errors.Is(err, os.ErrNotExist) { // a run without faults
 		return nil, nil
 	}
 	for i := range records {
-		list = append(list, checker.Trouble{Begun: records[i].Begun, Mended: records[i].Mended})
+		list = append(list, checker.FaultInterval{Begun: records[i].Begun, Mended: records[i].Mended})
 	}
 	return list, err
 }

@@ -18,13 +18,14 @@ var (
 	_ script = (*lockout)(nil)
 )
 
-// liveFile holds the summary of a scripted workload before its Checks ran, so that [Again] can keep those results.
+// liveFile holds the summary of a scripted workload from before its Checks ran. Those results needed the live cluster or its
+// databases, so [Recheck] takes them from this file.
 const liveFile = "live.json"
 
 // runScript runs a workload's own fault schedule.
-func (c *composed) runScript(ctx context.Context, conductor *fault.Conductor, s script) error {
+func (c *composed) runScript(ctx context.Context, scheduler *fault.Scheduler, s script) error {
 	begun := time.Now()
-	records, err := conductor.Script(func() error { return s.inject(ctx, conductor) })
+	records, err := scheduler.Script(func() error { return s.inject(ctx, scheduler) })
 	c.setting.Seconds = time.Since(begun).Seconds()
 	for i := range records {
 		if !slices.Contains(c.setting.Faults, records[i].Kind) {
@@ -37,7 +38,7 @@ func (c *composed) runScript(ctx context.Context, conductor *fault.Conductor, s 
 }
 
 func (c *composed) verifyScript(ctx context.Context) error {
-	s, ok := c.play.(script)
+	s, ok := c.execution.(script)
 	if !ok {
 		return nil
 	}
@@ -48,27 +49,27 @@ func (c *composed) verifyScript(ctx context.Context) error {
 	return errors.Join(s.verify(ctx, agents), jsonfile.Write(c.path(liveFile), c.summary))
 }
 
-// fill is [fault.Conductor.Fill] with a timeout. It records each goal as a minimum count.
-func (s *Stage) fill(ctx context.Context, c *fault.Conductor, q *fault.Quota, timeout time.Duration) ([]fault.Record, bool) {
+// fill is [fault.Scheduler.Fill] with a timeout. It records each goal as a minimum count.
+func (env *Environment) fill(ctx context.Context, faults *fault.Scheduler, q *fault.Quota, timeout time.Duration) ([]fault.Record, bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	records, ok := c.Fill(ctx, q)
+	records, ok := faults.Fill(ctx, q)
 	for _, g := range q.Goals {
 		name := g.Kind.Name + " faults"
 		if !g.CountMisses {
 			name += " that hit work in flight"
 		}
-		s.summary.count(name, float64(g.Reached(records)), float64(g.Count))
+		env.summary.count(name, float64(g.Reached(records)), float64(g.Count))
 	}
 	return records, ok
 }
 
 // saveNemesisLog writes nemesis.jsonl and returns its records.
-func saveNemesisLog[T any](s *Stage, records []fault.Record, convert func(fault.Record) T) (list []T, err error) {
+func saveNemesisLog[T any](env *Environment, records []fault.Record, convert func(fault.Record) T) (list []T, err error) {
 	for _, r := range records {
 		list = append(list, convert(r))
 	}
-	return list, jsonfile.WriteLines(s.path("nemesis.jsonl"), list)
+	return list, jsonfile.WriteLines(env.path("nemesis.jsonl"), list)
 }
 
 // sized chooses a parameter by the size of the run.

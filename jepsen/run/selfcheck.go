@@ -17,39 +17,39 @@ import (
 
 // checkHarness detects harness bugs that would let every run pass: faults that have no effect or heal at once, clients that
 // use only one server, and ledgers on a different clock.
-func checkHarness(_ context.Context, folder string, s *Summary) error {
-	setting, err := ReadSetting(folder)
+func checkHarness(_ context.Context, dir string, s *Summary) error {
+	setting, err := ReadSetting(dir)
 	if err != nil {
 		return err
 	}
-	agents, err := ledgersOf(folder)
+	agents, err := ledgersOf(dir)
 	if err != nil {
 		return err
 	}
-	sameClock(s, setting, agents)
-	ops, err := history.Read(filepath.Join(folder, "history.jsonl"))
+	checkSameClock(s, setting, agents)
+	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
 	if err != nil {
 		return err
 	}
-	answered := map[string]bool{}
+	responded := map[string]bool{}
 	for _, op := range ops {
 		if op.Answer.Outcome.Acknowledged() && len(op.Tries) > 0 {
-			answered[op.Tries[len(op.Tries)-1]] = true
+			responded[op.Tries[len(op.Tries)-1]] = true
 		}
 	}
-	s.count("servers that returned verdicts", float64(len(answered)), float64(setting.count(cluster.ServerRole)))
+	s.count("servers that returned verdicts", float64(len(responded)), float64(setting.count(cluster.ServerRole)))
 	if len(setting.Faults) == 0 {
 		return nil
 	}
-	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
+	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
 	if err != nil {
 		return err
 	}
-	blows, whole := expectedEffects(records)
-	// Faults still active at the end of the run are healed early.
+	effects, whole := expectedEffects(records)
+	// Faults that are still active at the end of the run are healed early, so only half must have lasted.
 	s.count("faults that lasted their minimum duration", float64(whole), float64(len(records))/2)
-	if len(blows) > 0 {
-		s.add(checker.Blows(blows, agents, setting.Lives, time.Duration(setting.LeaseMS)*time.Millisecond))
+	if len(effects) > 0 {
+		s.add(checker.FaultEffects(effects, agents, setting.Lives, time.Duration(setting.LeaseMS)*time.Millisecond))
 	}
 	return nil
 }
@@ -64,8 +64,8 @@ func (s *Setting) count(role cluster.Role) (n int) {
 	return n
 }
 
-// sameClock finds ledgers whose times lie outside of the run.
-func sameClock(s *Summary, setting *Setting, agents *evidence.Agents) {
+// checkSameClock reports ledgers whose times lie outside the run. Such an agent uses another clock than the checkers assume.
+func checkSameClock(s *Summary, setting *Setting, agents *evidence.Agents) {
 	begun := setting.Begun
 	for i := range setting.Lives {
 		begun = min(begun, setting.Lives[i].Started)
@@ -82,7 +82,7 @@ func sameClock(s *Summary, setting *Setting, agents *evidence.Agents) {
 
 // expectedEffects returns the observable effects that the faults should have had, and how many faults lasted their minimum
 // duration.
-func expectedEffects(records []fault.Record) (blows []checker.Blow, whole int) {
+func expectedEffects(records []fault.Record) (effects []checker.FaultEffect, whole int) {
 	kinds := fault.Catalogue()
 	for i := range records {
 		f := &records[i]
@@ -91,13 +91,13 @@ func expectedEffects(records []fault.Record) (blows []checker.Blow, whole int) {
 			whole++
 		}
 		for _, target := range f.Targets {
-			b := checker.Blow{N: f.N, Kind: f.Kind, Target: target, Begun: f.Begun, Mended: f.Mended}
+			b := checker.FaultEffect{N: f.N, Kind: f.Kind, Target: target, Begun: f.Begun, Mended: f.Mended}
 			b.Kills = strings.HasPrefix(f.Kind, "kill-")
 			b.Silences = f.Kind == "one-way-agent" || f.Kind == "isolate-agent" || f.Kind == "relay-cut"
 			if b.Kills || b.Silences {
-				blows = append(blows, b)
+				effects = append(effects, b)
 			}
 		}
 	}
-	return blows, whole
+	return effects, whole
 }

@@ -52,7 +52,7 @@ func newFakeRun() *fakeRun {
 		ledgers: map[string][]evidence.Line{},
 	}
 	for i, name := range []string{"s1", "s2", "s3", "n1", "n2"} {
-		role, life := cluster.ServerRole, cluster.Life{Process: name, Started: second(0), Signalled: second(29), Gone: second(29.1)}
+		role, incarnation := cluster.ServerRole, cluster.Incarnation{Process: name, Started: second(0), Signalled: second(29), Gone: second(29.1)}
 		if i > 2 {
 			role = cluster.AgentRole
 		} else {
@@ -60,18 +60,18 @@ func newFakeRun() *fakeRun {
 			e.ops = append(e.ops, history.Operation{
 				ID: i + 1, Client: "c", Request: name, Call: second(float64(i)), Return: second(float64(i) + 0.1), Tries: []string{name},
 				Spec:   history.Spec{Kind: history.Add, Dispatcher: n, To: "n1"},
-				Answer: history.Answer{Outcome: history.OK, Index: 10 * n, Operator: 100 * n, Epoch: 1000 * n, Dispatcher: n},
+				Answer: history.Response{Outcome: history.OK, Index: 10 * n, Operator: 100 * n, Epoch: 1000 * n, Dispatcher: n},
 			})
 			e.operators = append(e.operators, checker.Operator{ID: 100 * n, Dispatcher: n, Since: 10 * n})
 		}
 		if name == "s1" {
-			e.setting.Lives = append(e.setting.Lives, cluster.Life{
+			e.setting.Lives = append(e.setting.Lives, cluster.Incarnation{
 				Process: name, Started: second(0), Signalled: second(20.001), Gone: second(20.01),
 			})
-			life.Started = second(21)
+			incarnation.Started = second(21)
 		}
-		e.setting.Processes = append(e.setting.Processes, Seat{Name: name, Role: role})
-		e.setting.Lives = append(e.setting.Lives, life)
+		e.setting.Processes = append(e.setting.Processes, ProcessInfo{Name: name, Role: role})
+		e.setting.Lives = append(e.setting.Lives, incarnation)
 	}
 	e.owns("n1", "1.1", 1, 10.9, 2, 10.5)
 	e.owns("n2", "1.2", 1, 28, 13, 14)
@@ -102,26 +102,26 @@ func (e *fakeRun) owns(node, epoch string, opened, closed float64, calls ...floa
 // verdict writes the run directory and runs the checkers on it.
 func (e *fakeRun) verdict(t *testing.T) (string, error) {
 	t.Helper()
-	folder := t.TempDir()
+	dir := t.TempDir()
 	whole := func(name string, v any) {
 		raw, err := json.Marshal(v)
 		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(filepath.Join(folder, name), raw, 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), raw, 0o600))
 	}
 	whole("run.json", e.setting)
 	whole("operators.json", e.operators)
 	whole("hashes.json", e.hashes)
-	require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, "history.jsonl"), e.ops))
-	require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, "faults.jsonl"), e.faults))
-	require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, "states.jsonl"), []state{{At: second(1), Leader: "s1"}}))
-	require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, "owners.jsonl"), []Tenancy{
+	require.NoError(t, jsonfile.WriteLines(filepath.Join(dir, "history.jsonl"), e.ops))
+	require.NoError(t, jsonfile.WriteLines(filepath.Join(dir, "faults.jsonl"), e.faults))
+	require.NoError(t, jsonfile.WriteLines(filepath.Join(dir, "states.jsonl"), []state{{At: second(1), Leader: "s1"}}))
+	require.NoError(t, jsonfile.WriteLines(filepath.Join(dir, "owners.jsonl"), []Placement{
 		{Dispatcher: 1, Node: "n1", Epoch: 1<<36 | 1, Began: second(1), Ended: second(11.5), Reason: "NODE_EXPIRED"},
 	}))
 	for node, lines := range e.ledgers {
-		require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, node+".ledger.jsonl"), lines))
+		require.NoError(t, jsonfile.WriteLines(filepath.Join(dir, node+".ledger.jsonl"), lines))
 	}
 	var out bytes.Buffer
-	s := &Summary{Run: "run", Folder: folder}
+	s := &Summary{Run: "run", Folder: dir}
 	require.NoError(t, runChecks(t.Context(), &Workload{Name: "none"}, s))
 	err := s.finish(&Options{Out: &out, Keep: true})
 	return out.String(), err

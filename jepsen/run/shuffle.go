@@ -14,7 +14,7 @@ import (
 
 // shuffler moves random dispatchers, and splits and merges those of pgbench_accounts.
 type shuffler struct {
-	*Stage
+	*Environment
 	rand     *rand.Rand
 	accounts int
 	// moves counts admitted moves, and reshaped counts admitted splits and merges.
@@ -44,7 +44,7 @@ func (s *shuffler) once(ctx context.Context) {
 	}
 }
 
-// reshape splits a dispatcher of the accounts, or merges two neighbours when there are many.
+// reshape returns a split of a dispatcher of pgbench_accounts, or a merge of two neighbors if the table has many.
 func (s *shuffler) reshape(accounts []*weirv1.Dispatcher) *weirv1.OperatorSpec {
 	slices.SortFunc(accounts, func(a, b *weirv1.Dispatcher) int {
 		return bytes.Compare(a.GetSpan().GetStart(), b.GetSpan().GetStart())

@@ -25,7 +25,7 @@ const streamsFile = "streams.jsonl"
 
 // streams is a set of Watch clients that run alongside a workload.
 type streams struct {
-	*Stage
+	*Environment
 	watchers []*streamWatcher
 	running  sync.WaitGroup
 	stop     context.CancelFunc
@@ -40,23 +40,23 @@ type streamWatcher struct {
 	// expired is set while the watcher needs a new list.
 	expired bool
 	through atomic.Uint64
-	// finishing lets a pinned watcher leave a server that is gone for good.
+	// finishing lets a pinned watcher switch servers at the end of the run, because its own may have been removed.
 	finishing atomic.Bool
 }
 
 // startStreams starts a watcher pinned to each server, one that keeps changing servers, and one that uses the Go client.
-func (s *Stage) startStreams(ctx context.Context, state func(*weirv1.Change) string) (*streams, error) {
-	first, err := weirv1.NewOverviewClient(s.admin).ListOwnership(ctx, &weirv1.ListOwnershipRequest{PageSize: 1})
+func (env *Environment) startStreams(ctx context.Context, state func(*weirv1.Change) string) (*streams, error) {
+	first, err := weirv1.NewOverviewClient(env.admin).ListOwnership(ctx, &weirv1.ListOwnershipRequest{PageSize: 1})
 	if status.Code(errors.Unwrap(err)) == codes.Unimplemented {
-		s.summary.note("skipped: watch streams: the servers start with a version that lacks them")
-		return &streams{Stage: s}, nil
+		env.summary.note("skipped: watch streams: the servers start with release 40eab12, which lacks them")
+		return &streams{Environment: env}, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list before watching: %w", err)
 	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	all := &streams{Stage: s, stop: stop}
-	s.onClose(func() error {
+	all := &streams{Environment: env, stop: stop}
+	env.onClose(func() error {
 		stop()
 		return nil
 	})
@@ -66,19 +66,19 @@ func (s *Stage) startStreams(ctx context.Context, state func(*weirv1.Change) str
 		all.watchers = append(all.watchers, w)
 		return w
 	}
-	for pinned := -1; pinned < len(s.servers); pinned++ {
-		links, err := s.dial()
+	for pinned := -1; pinned < len(env.servers); pinned++ {
+		links, err := env.dial()
 		if err != nil {
 			return nil, err
 		}
 		name := "stream-roaming"
 		if pinned >= 0 {
-			name = "stream-" + s.servers[pinned].ID
+			name = "stream-" + env.servers[pinned].ID
 		}
-		w, r := add(name), rand.New(rand.NewPCG(s.Seed, uint64(7000+pinned)))
+		w, r := add(name), rand.New(rand.NewPCG(env.Seed, uint64(7000+pinned)))
 		all.running.Go(func() { w.runDirect(ctx, links, pinned, r) })
 	}
-	api, err := s.newClient("stream")
+	api, err := env.newClient("stream")
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +142,8 @@ func (w *streamWatcher) relist(ctx context.Context, api weirv1.OverviewClient) b
 	return !w.expired
 }
 
-// record adds the changes of whole entries, and trusts the server's index as a client would.
+// record adds the changes of complete entries. Like a real client, the watcher will resume after the index that the server
+// reported, so a wrong index shows as missing or repeated changes.
 func (w *streamWatcher) record(changes []*weirv1.Change, index uint64) {
 	s := w.segment()
 	for _, c := range changes {
@@ -175,7 +176,7 @@ func (w *streamWatcher) runDirect(ctx context.Context, links *caller.Links, pinn
 }
 
 func (w *streamWatcher) readStream(ctx context.Context, api weirv1.ChangesClient, stay time.Duration) error {
-	const silence = 6 * time.Second // three times the interval of empty responses
+	const silence = 6 * time.Second // a server sends an empty response every 2 s
 	ctx, cancel := context.WithTimeout(ctx, stay)
 	defer cancel()
 	lost := time.AfterFunc(silence, cancel)

@@ -39,18 +39,18 @@ func modelState(c *weirv1.Change) string {
 	}
 }
 
-func checkStreamsAgainstLog(ctx context.Context, folder string, s *Summary) error {
-	return checkStreams(folder, s, func() (expected []checker.Change, _ error) {
-		setting, err := ReadSetting(folder)
+func checkStreamsAgainstLog(ctx context.Context, dir string, s *Summary) error {
+	return checkStreams(dir, s, func() (expected []checker.Change, _ error) {
+		setting, err := ReadSetting(dir)
 		if err != nil {
 			return nil, err
 		}
-		log, err := logOf(ctx, folder, setting)
+		log, err := logOf(ctx, dir, setting)
 		if err != nil {
 			return nil, err
 		}
 		var before map[string]string
-		_, err = model.Play(setting.Aged.accepted(model.Read(log)), func(m *model.Model) {
+		_, err = model.Replay(setting.Aged.accepted(model.Read(log)), func(m *model.Model) {
 			now := m.Objects()
 			for object, state := range now {
 				if before[object] != state {
@@ -79,7 +79,8 @@ func (w *watching) placementState(c *weirv1.Change) string {
 	return ""
 }
 
-// savePlacements writes the beginnings of all placements. One that ended in the same entry is no net change.
+// savePlacements saves the beginning of each placement as a change that the watchers must have seen. It omits a placement that
+// ended in the entry that began it, because a stream has only the net change of an entry.
 func (w *watching) savePlacements(ctx context.Context) error {
 	var begun []checker.Change
 	for _, id := range w.follow {
@@ -100,14 +101,14 @@ func (w *watching) savePlacements(ctx context.Context) error {
 	return jsonfile.WriteLines(w.path(placementsFile), begun)
 }
 
-func checkStreamsAgainstHistory(_ context.Context, folder string, s *Summary) error {
-	return checkStreams(folder, s, func() ([]checker.Change, error) {
-		return jsonfile.ReadLines[checker.Change](filepath.Join(folder, placementsFile))
+func checkStreamsAgainstHistory(_ context.Context, dir string, s *Summary) error {
+	return checkStreams(dir, s, func() ([]checker.Change, error) {
+		return jsonfile.ReadLines[checker.Change](filepath.Join(dir, placementsFile))
 	})
 }
 
-func checkStreams(folder string, s *Summary, expect func() ([]checker.Change, error)) error {
-	path := filepath.Join(folder, streamsFile)
+func checkStreams(dir string, s *Summary, expect func() ([]checker.Change, error)) error {
+	path := filepath.Join(dir, streamsFile)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) { // the summary notes that the streams were skipped
 		return nil
 	}

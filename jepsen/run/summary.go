@@ -13,14 +13,14 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/figure"
 )
 
-// Count is a measured value and its required minimum.
+// Count is a measured value, Have, and its required minimum, Floor.
 type Count struct {
 	Name  string  `json:"name"`
 	Have  float64 `json:"have"`
 	Floor float64 `json:"floor"`
 }
 
-// Summary is the result of a run.
+// Summary is the result of a run. Folder is the run's directory, and Rerun the command that repeats it.
 type Summary struct {
 	Run      string            `json:"run"`
 	Seed     uint64            `json:"seed"`
@@ -44,8 +44,8 @@ func (s *Summary) note(format string, args ...any) {
 	s.Notes = append(s.Notes, fmt.Sprintf(format, args...))
 }
 
-func (s *Summary) count(name string, have, floor float64) {
-	s.Counts = append(s.Counts, Count{name, have, floor})
+func (s *Summary) count(name string, have, minimum float64) {
+	s.Counts = append(s.Counts, Count{name, have, minimum})
 }
 
 func (s *Summary) violate(format string, args ...any) {
@@ -88,11 +88,11 @@ func merge(into, r *checker.Report) {
 	into.Timely = into.Timely && r.Timely
 	into.Violations = append(into.Violations, r.Violations...)
 	into.Instants = append(into.Instants, r.Instants...)
-	for name, spread := range r.Spreads {
+	for name, histogram := range r.Spreads {
 		if into.Spreads == nil {
-			into.Spreads = map[string]checker.Spread{}
+			into.Spreads = map[string]checker.Histogram{}
 		}
-		into.Spreads[name] = into.Spreads[name].Plus(spread)
+		into.Spreads[name] = into.Spreads[name].Plus(histogram)
 	}
 	for name, value := range r.Figures {
 		old, there := into.Figures[name]
@@ -124,8 +124,8 @@ func (s *Summary) outcomes(ops []*history.Operation) {
 	}
 }
 
-// violations returns the total number of violations.
-func (s *Summary) violations() int {
+// ViolationCount returns the total number of violations.
+func (s *Summary) ViolationCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := len(s.Violations)
@@ -135,8 +135,8 @@ func (s *Summary) violations() int {
 	return n
 }
 
-// short describes the missed minimum counts and the checkers that examined nothing.
-func (s *Summary) short() []string {
+// MissedMinimums describes the missed minimum counts and the checkers that examined nothing.
+func (s *Summary) MissedMinimums() []string {
 	var list []string
 	for _, c := range s.Counts {
 		if c.Have < c.Floor {
@@ -157,14 +157,14 @@ func (s *Summary) finish(o *Options) error {
 	if err := s.write(s.Folder); err != nil {
 		return err
 	}
-	short := s.short()
-	s.print(o, short)
-	if kept := o.Keep || s.violations() > 0 || len(short) > 0; kept && o.Kept != nil {
+	missed := s.MissedMinimums()
+	s.print(o, missed)
+	if kept := o.Keep || s.ViolationCount() > 0 || len(missed) > 0; kept && o.Kept != nil {
 		if err := o.Kept(s.Folder); err != nil {
 			o.printf("process the run directory: %v", err)
 		}
 	}
-	if s.violations() > 0 || len(short) > 0 {
+	if s.ViolationCount() > 0 || len(missed) > 0 {
 		return ErrFailed
 	}
 	if !o.Keep {
@@ -175,7 +175,7 @@ func (s *Summary) finish(o *Options) error {
 	return nil
 }
 
-func (s *Summary) print(o *Options, short []string) {
+func (s *Summary) print(o *Options, missed []string) {
 	p := o.printf
 	p("")
 	p("%s, seed %d", s.Run, s.Seed)
@@ -203,14 +203,14 @@ func (s *Summary) print(o *Options, short []string) {
 	for _, v := range s.Violations {
 		p("    VIOLATION %s", v)
 	}
-	for _, v := range short {
+	for _, v := range missed {
 		p("    BELOW MINIMUM %s", v)
 	}
-	p("violations: %d", s.violations())
-	if o.Keep || s.violations() > 0 || len(short) > 0 {
-		p("folder: %s", s.Folder)
+	p("violations: %d", s.ViolationCount())
+	if o.Keep || s.ViolationCount() > 0 || len(missed) > 0 {
+		p("directory: %s", s.Folder)
 	} else {
-		p("folder: removed because the run passed; use --keep to retain it")
+		p("directory: removed because the run passed; use --keep to retain it")
 	}
 	p("rerun: %s", s.Rerun)
 }

@@ -15,24 +15,24 @@ import (
 )
 
 // ended finishes a run after applying a change to its summary.
-func ended(t *testing.T, change func(*Summary)) (out, folder string, err error) {
+func ended(t *testing.T, change func(*Summary)) (out, dir string, err error) {
 	t.Helper()
-	folder = filepath.Join(t.TempDir(), "run")
-	require.NoError(t, os.Mkdir(folder, 0o700))
+	dir = filepath.Join(t.TempDir(), "run")
+	require.NoError(t, os.Mkdir(dir, 0o700))
 	var printed bytes.Buffer
-	s := &Summary{Run: "kills", Seed: 7, Rerun: "jepsen kills --seed 7", Folder: folder, Reports: []*checker.Report{{Check: "one", Looked: 3}}}
+	s := &Summary{Run: "kills", Seed: 7, Rerun: "jepsen kills --seed 7", Folder: dir, Reports: []*checker.Report{{Check: "one", Looked: 3}}}
 	s.count("kills", 5, 5)
 	change(s)
 	err = s.finish(&Options{Out: &printed})
-	return printed.String(), folder, err
+	return printed.String(), dir, err
 }
 
 func TestACleanRunPassesAndLeavesNothing(t *testing.T) {
-	out, folder, err := ended(t, func(*Summary) {})
+	out, dir, err := ended(t, func(*Summary) {})
 	require.NoError(t, err)
 	require.Contains(t, out, "violations: 0")
 	require.Contains(t, out, "rerun: jepsen kills --seed 7")
-	require.NoDirExists(t, folder)
+	require.NoDirExists(t, dir)
 }
 
 func TestViolationsAndMissedMinimumsFailARun(t *testing.T) {
@@ -44,10 +44,10 @@ func TestViolationsAndMissedMinimumsFailARun(t *testing.T) {
 		},
 		"a violation outside of all checks": func(s *Summary) { s.violate("a server crashed") },
 	} {
-		out, folder, err := ended(t, change)
+		out, dir, err := ended(t, change)
 		require.ErrorIs(t, err, ErrFailed, name)
 		require.Regexp(t, "BELOW MINIMUM|VIOLATION", out, name)
-		require.FileExists(t, filepath.Join(folder, "summary.json"), name)
+		require.FileExists(t, filepath.Join(dir, "summary.json"), name)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestAnInconclusiveShortRunIsRetried(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var printed bytes.Buffer
 			runs, kept := 0, 0
-			err := Share(t.Context(), &Options{Out: &printed, Kept: func(string) error {
+			err := RetryInconclusive(t.Context(), &Options{Out: &printed, Kept: func(string) error {
 				kept++
 				return nil
 			}},
@@ -97,17 +97,17 @@ func TestReportsOfOneCheckAddUp(t *testing.T) {
 	require.Len(t, s.Reports, 2)
 	require.Equal(t, 3, s.Reports[0].Looked)
 	require.Equal(t, map[string]int64{"least gap": 3, "n": 2}, s.Reports[0].Figures)
-	require.Equal(t, 1, s.violations())
+	require.Equal(t, 1, s.ViolationCount())
 }
 
 func TestOnlyTimeoutsAreInconclusive(t *testing.T) {
 	late := &Summary{}
 	late.recordTimeout(errors.New("a server did not respond"))
 	late.add(&checker.Report{Check: "liveness", Looked: 1, Count: 1, Timely: true})
-	require.True(t, late.Doubtful())
-	require.Equal(t, 2, late.Broken(), "timeouts count until a retry passes")
+	require.True(t, late.Inconclusive())
+	require.Equal(t, 2, late.ViolationCount(), "timeouts count until a retry passes")
 	late.violate("a server panicked")
-	require.False(t, late.Doubtful())
+	require.False(t, late.Inconclusive())
 }
 
 func TestARunWithoutALeaderOrConvergenceIsNotRetried(t *testing.T) {
@@ -116,21 +116,21 @@ func TestARunWithoutALeaderOrConvergenceIsNotRetried(t *testing.T) {
 		report  *checker.Report
 		retried bool
 	}{
-		"no leader":        {checker.Availability([]checker.Reign{{Leader: "s1"}, {At: 1}}, nil, 2), false},
-		"a late leader":    {checker.Availability([]checker.Reign{{}, {At: late, Leader: "s1"}}, nil, 2), true},
-		"no convergence":   {checker.Progress(&checker.Rest{Ended: 2, Bound: 1, Left: []checker.Left{{What: "a barrier is open"}}}), false},
-		"late convergence": {checker.Progress(&checker.Rest{Ended: 2, Bound: 1}), true},
+		"no leader":        {checker.Availability([]checker.LeaderChange{{Leader: "s1"}, {At: 1}}, nil, 2), false},
+		"a late leader":    {checker.Availability([]checker.LeaderChange{{}, {At: late, Leader: "s1"}}, nil, 2), true},
+		"no convergence":   {checker.Progress(&checker.Convergence{Ended: 2, Bound: 1, Left: []checker.PendingWork{{What: "a barrier"}}}), false},
+		"late convergence": {checker.Progress(&checker.Convergence{Ended: 2, Bound: 1}), true},
 	} {
 		s := &Summary{}
 		s.add(c.report)
-		require.Equal(t, 1, s.Broken(), name)
-		require.Equal(t, c.retried, s.Doubtful(), name)
+		require.Equal(t, 1, s.ViolationCount(), name)
+		require.Equal(t, c.retried, s.Inconclusive(), name)
 	}
 }
 
 func TestAViolationInAnEarlierPhaseIsNotRetried(t *testing.T) {
 	runs := 0
-	err := Share(t.Context(), &Options{Out: io.Discard}, func(_ context.Context, o *Options) error {
+	err := RetryInconclusive(t.Context(), &Options{Out: io.Discard}, func(_ context.Context, o *Options) error {
 		runs++
 		normal, control := &Summary{Folder: t.TempDir()}, &Summary{Folder: t.TempDir()}
 		normal.violate("two owners")

@@ -11,19 +11,19 @@ import (
 )
 
 // supervise restarts processes that exit on their own.
-func (c *composed) supervise(ctx context.Context, conductor *fault.Conductor) {
+func (c *composed) supervise(ctx context.Context, scheduler *fault.Scheduler) {
 	for ; ctx.Err() == nil; pause(ctx, 50*time.Millisecond) {
 		for _, p := range c.cluster.WithSpares() {
-			lives := p.Lives()
-			if len(lives) == 0 {
+			incarnations := p.Incarnations()
+			if len(incarnations) == 0 {
 				continue
 			}
-			last := lives[len(lives)-1]
+			last := incarnations[len(incarnations)-1]
 			if last.Gone == 0 || last.Signalled != 0 || last.Status == cluster.StatusRemoved {
 				continue
 			}
-			if c.workload.excuses(last.Status, func(mine bool) bool { return conductor.Explains(p.Name, mine) }) {
-				p.Excuse()
+			if c.workload.expectsExit(last.Status, func(targetedOnly bool) bool { return scheduler.Explains(p.Name, targetedOnly) }) {
+				p.MarkExitExpected()
 			}
 			if err := p.Start(); err == nil { // on failure the next iteration retries
 				c.options.printf("%s exited (%s) and was restarted", p.Name, last.Status)
@@ -32,9 +32,13 @@ func (c *composed) supervise(ctx context.Context, conductor *fault.Conductor) {
 	}
 }
 
-// excuses reports whether an exit is expected. A fail-stop exit is expected during any fault, another exit code only if a
-// fault targeted the process, and a panic or a diverged state never. The fault that damages files excuses their report itself.
-func (w *Workload) excuses(status string, broken func(mine bool) bool) bool {
+// expectsExit reports whether a process may exit with a status. faultActive tells whether a fault can explain it.
+//
+//   - A fail-stop exit code is expected during any fault, because a fault of another process can cause it.
+//   - Any other exit code is expected only if a fault targeted this process.
+//   - A panic and a diverged state are never expected.
+//   - Neither is damaged data. The fault corruption, which causes that on purpose, marks the exit itself.
+func (w *Workload) expectsExit(status string, faultActive func(targetedOnly bool) bool) bool {
 	if status == cluster.StatusDiverged || status == cluster.StatusDamaged {
 		return false
 	}
@@ -43,5 +47,5 @@ func (w *Workload) excuses(status string, broken func(mine bool) bool) bool {
 	}
 	const panicked = 2
 	code, err := strconv.Atoi(strings.TrimPrefix(status, "exit status "))
-	return err == nil && code != panicked && broken(!cluster.FailStop(status))
+	return err == nil && code != panicked && faultActive(!cluster.FailStop(status))
 }

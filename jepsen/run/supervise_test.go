@@ -11,7 +11,7 @@ func TestAnExitIsExcusedOnlyByAFault(t *testing.T) {
 	nothing := func(bool) bool { return false }
 	elsewhere := func(mine bool) bool { return !mine }
 	here := func(bool) bool { return true }
-	excused := ownership().excuses
+	excused := ownership().expectsExit
 	require.False(t, excused("exit status 73", nothing))
 	require.True(t, excused("exit status 73", elsewhere))
 	require.False(t, excused("exit status 1", elsewhere))
@@ -24,8 +24,8 @@ func TestScriptedWorkloadsNeverExcuseACrash(t *testing.T) {
 	duringFault := func(bool) bool { return true }
 	for _, w := range append(scriptedWorkloads(), fenceWorkload(true)) {
 		for _, status := range []string{"exit status 0", "exit status 1", "exit status 2", "signal: segmentation fault"} {
-			require.False(t, w.excuses(status, duringFault), "%s: %s", w.Name, status)
+			require.False(t, w.expectsExit(status, duringFault), "%s: %s", w.Name, status)
 		}
-		require.Equal(t, strings.HasPrefix(w.Name, "fence-faults"), w.excuses("exit status 73", duringFault), w.Name)
+		require.Equal(t, strings.HasPrefix(w.Name, "fence-faults"), w.expectsExit("exit status 73", duringFault), w.Name)
 	}
 }

@@ -16,7 +16,7 @@ type Workload struct {
 	Name, Does string
 	// Tune optionally adjusts the cluster configuration.
 	Tune func(*cluster.Config)
-	New  func(*Stage) (Play, error)
+	New  func(*Environment) (Execution, error)
 	// Checks run in addition to the common checkers.
 	Checks []Check
 	// Forbids excludes the fault kinds that the workload or its checkers cannot handle.
@@ -32,8 +32,8 @@ type Workload struct {
 // Allows reports whether the workload can run with a kind of fault.
 func (w *Workload) Allows(k *fault.Kind) bool { return k.Needs&w.Forbids == 0 }
 
-// Play is one execution of a workload.
-type Play interface {
+// Execution is one run of a workload. The runner calls its methods in the order in which they are listed.
+type Execution interface {
 	// Prepare creates changefeeds and clients before the first fault.
 	Prepare(ctx context.Context) error
 	// Load generates load until ctx is done. Failures caused by faults are not errors.
@@ -47,20 +47,20 @@ type Play interface {
 
 // script is a workload with its own fault schedule, which ends at minimum counts instead of after a set time.
 type script interface {
-	Play
+	Execution
 	// inject runs the schedule while Load runs.
-	inject(ctx context.Context, c *fault.Conductor) error
+	inject(ctx context.Context, faults *fault.Scheduler) error
 	// verify runs after the cluster has stopped. It covers evidence outside the run directory, such as database servers.
 	verify(ctx context.Context, agents *evidence.Agents) error
 }
 
 // Check is a checker. It reads only the run directory, so that a retained run can be checked again.
-type Check func(ctx context.Context, folder string, s *Summary) error
+type Check func(ctx context.Context, dir string, s *Summary) error
 
 // Workloads returns the workloads that run under any choice of faults.
 func Workloads() []*Workload {
 	return []*Workload{
-		ownership(), ownershipBare(), admission(), reads(), delivery(), barriers(), watches(), rollingOperations(),
+		ownership(), ownershipUnfenced(), admission(), reads(), delivery(), barriers(), watches(), rollingOperations(),
 	}
 }
 

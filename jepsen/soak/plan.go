@@ -23,14 +23,15 @@ type plan struct {
 	aged     bool
 }
 
-// past aggregates the runs so far.
-type past struct {
+// progress aggregates the runs so far.
+type progress struct {
 	// runs includes unfinished runs, so that no seed is reused.
 	runs, violations int
 	clock            time.Duration
-	// played counts the runs of each workload.
-	played map[string]int
-	// hits counts the faults that hit, by workload and kind; a kind that works with a workload is there with 0.
+	// runsOf counts the runs of each workload.
+	runsOf map[string]int
+	// hits counts the faults that hit work in flight, by workload and kind. Every kind that is available for a workload has an
+	// entry, even if its count is 0.
 	hits map[string]map[string]int
 	// required counts the runs that had to include a kind.
 	required map[pairing]int
@@ -38,8 +39,8 @@ type past struct {
 	rare map[string]float64
 }
 
-func (c *Config) past() (*past, error) {
-	p := &past{played: map[string]int{}, hits: map[string]map[string]int{}, required: map[pairing]int{}, rare: map[string]float64{}}
+func (c *Config) progress() (*progress, error) {
+	p := &progress{runsOf: map[string]int{}, hits: map[string]map[string]int{}, required: map[pairing]int{}, rare: map[string]float64{}}
 	if found, err := filepath.Glob(filepath.Join(c.Folder, "*", run.SummaryFile)); err != nil || len(found) == 0 {
 		return p, err
 	}
@@ -54,17 +55,17 @@ func (c *Config) past() (*past, error) {
 	return p, nil
 }
 
-func (p *past) add(b *report.Brief) {
+func (p *progress) add(b *report.Brief) {
 	name := b.Setting.Workload
 	p.runs++
 	p.count(name, b.Setting.Required)
-	p.violations += b.Summary.Broken()
+	p.violations += b.Summary.ViolationCount()
 	p.clock += time.Duration(b.Setting.Ended - b.Setting.Begun)
 	for _, count := range b.Summary.Counts {
 		p.rare[count.Name] += count.Have
 	}
 	if b.Setting.Release != "" && p.hits[name] == nil {
-		return // such a run lacks kinds that otherwise work with the workload
+		return // a run with upgrades has fewer kinds available, so it must not define the workload's list
 	}
 	if p.hits[name] == nil {
 		p.hits[name] = map[string]int{}
@@ -79,8 +80,9 @@ func (p *past) add(b *report.Brief) {
 	}
 }
 
-// provoking returns the faults of a case whose rare state the workload's runs have not reached yet.
-func (p *past) provoking(workload string) []string {
+// provoking returns the faults of a case that aims at a rare state which no run has reached yet, if the workload has such a
+// case.
+func (p *progress) provoking(workload string) []string {
 	for _, c := range run.Cases() {
 		if c.Workload == workload && slices.ContainsFunc(c.Needs, func(state string) bool { return p.rare[run.Sometimes+state] == 0 }) {
 			return c.Faults
@@ -89,24 +91,24 @@ func (p *past) provoking(workload string) []string {
 	return nil
 }
 
-// fewest and most bound the number of fault kinds per run, so that each kind occurs often.
-const fewest, most = 4, 8
+// minKinds and maxKinds bound the number of fault kinds per run, so that each kind occurs often in it.
+const minKinds, maxKinds = 4, 8
 
 // next chooses the workload with the fewest runs and the fault kinds that have hit it least. A workload's first run enables
 // all kinds, to find out which are compatible.
-func (c *Config) next(p *past) plan {
+func (c *Config) next(p *progress) plan {
 	r := rand.New(rand.NewPCG(c.Seed, uint64(p.runs)))
 	next := plan{number: p.runs, seed: c.Seed + uint64(p.runs)}
-	next.workload = slices.MinFunc(c.Workloads, func(a, b string) int { return cmp.Compare(p.played[a], p.played[b]) })
+	next.workload = slices.MinFunc(c.Workloads, func(a, b string) int { return cmp.Compare(p.runsOf[a], p.runsOf[b]) })
 	if run.Scripted(next.workload) { // it has its own fault schedule
 		return next
 	}
-	// Half of each round is aged, and each workload alternates.
-	next.aged = (c.Seed+uint64(slices.Index(c.Workloads, next.workload)+p.played[next.workload]))%2 == 0
+	// Each workload alternates between aged and new clusters, and neighboring workloads start with opposite ones.
+	next.aged = (c.Seed+uint64(slices.Index(c.Workloads, next.workload)+p.runsOf[next.workload]))%2 == 0
 	provoking := p.provoking(next.workload)
 	next.required = c.nextProcedures(p, next.workload, len(provoking) > 0)
 	if anyKind(next.required, func(k *fault.Kind) bool { return k.Family == fault.Versions }) {
-		next.aged = false // the release has known bugs in aged clusters
+		next.aged = false // release 40eab12 has known bugs in aged clusters
 	}
 	var kinds []string
 	for kind := range p.hits[next.workload] {
@@ -125,7 +127,7 @@ func (c *Config) next(p *past) plan {
 	r.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	hits := p.hits[next.workload]
 	slices.SortStableFunc(kinds, func(a, b string) int { return cmp.Compare(hits[a], hits[b]) })
-	next.faults = firstWithOverlap(kinds, fewest+r.IntN(most-fewest+1))
+	next.faults = firstWithOverlap(kinds, minKinds+r.IntN(maxKinds-minKinds+1))
 	slices.Sort(next.faults)
 	return next
 }

@@ -10,8 +10,10 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// procedureSets are what runs are required to include, one set each. One round of the workloads covers all sets but one of the
-// first two, which take over a minute. The last set is the only one that every workload allows.
+// procedureSets returns the groups of procedures. Each run is required to include one group.
+//
+// The first two groups are restores, which take over a minute each. One round of the workloads covers one of them, chosen by
+// the seed, and all the other groups. The last group is the only one that every workload allows.
 func procedureSets(seed uint64) [][]string {
 	restores := []string{"restore", "quorum-loss"}
 	return [][]string{
@@ -27,15 +29,15 @@ func procedureSets(seed uint64) [][]string {
 	}
 }
 
-// nextProcedures returns the set that was required least often, among those that the workload allows. With wholeLog it
-// leaves out restores.
-func (c *Config) nextProcedures(p *past, workload string, wholeLog bool) []string {
+// nextProcedures returns the group of procedures that was required least often, among those that the workload allows. With
+// wholeLog it leaves out restores. It does so too for a workload's first run, unless that is the first run of the soak.
+func (c *Config) nextProcedures(p *progress, workload string, wholeLog bool) []string {
 	all := run.Workloads()
 	at := slices.IndexFunc(all, func(w *run.Workload) bool { return w.Name == workload })
 	if at < 0 {
 		return nil
 	}
-	noRestore := wholeLog || (p.played[workload] == 0 && p.runs > 0)
+	noRestore := wholeLog || (p.runsOf[workload] == 0 && p.runs > 0)
 	sets := slices.DeleteFunc(procedureSets(c.Seed), func(set []string) bool {
 		return anyKind(set, func(k *fault.Kind) bool { return !all[at].Allows(k) || (noRestore && k.Needs&fault.Rewinds != 0) })
 	})
@@ -46,18 +48,19 @@ func (c *Config) nextProcedures(p *past, workload string, wholeLog bool) []strin
 		)
 	})
 	if c.Each > 0 && c.Each < time.Minute {
-		// A required kind extends a short run, and the short suite has a time budget. These still come by chance.
+		// A run is extended until its required kinds have begun, and the short suite has a time budget. These three kinds are
+		// therefore not required there, but may still be injected at random.
 		return slices.DeleteFunc(chosen, func(kind string) bool { return kind == "corruption" || kind == "slow-dns" || kind == "load-balancer" })
 	}
 	return chosen
 }
 
-// pairing is a kind of fault with a workload, or with any if that is empty.
+// pairing is a kind of fault together with a workload. An empty workload stands for all workloads.
 type pairing struct{ workload, kind string }
 
 // count adds a run that has ended or is going on.
-func (p *past) count(workload string, required []string) {
-	p.played[workload]++
+func (p *progress) count(workload string, required []string) {
+	p.runsOf[workload]++
 	for _, kind := range required {
 		p.required[pairing{kind: kind}]++
 		p.required[pairing{workload, kind}]++

@@ -19,7 +19,7 @@ func TestEveryProcedureIsPlannedSeveralTimesInTwoHours(t *testing.T) {
 		for _, w := range run.Workloads() {
 			c.Workloads, workloads[w.Name] = append(c.Workloads, w.Name), w
 		}
-		p := &past{played: map[string]int{}, required: map[pairing]int{}}
+		p := &progress{runsOf: map[string]int{}, required: map[pairing]int{}}
 		plannedBelow := func(n int) (kinds []string) {
 			for _, k := range fault.Catalogue() {
 				if k.Procedure && p.required[pairing{kind: k.Name}] < n {

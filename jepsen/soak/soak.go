@@ -29,7 +29,7 @@ type Config struct {
 	Clusters int
 	// Seed chooses workloads, faults and the seeds of the runs.
 	Seed uint64
-	// Binary is the program under test; empty: it is built once, into Folder.
+	// Binary is the program under test. If it is empty, the soak builds one in Folder and keeps it for a resumption.
 	Binary string
 	// Plaintext turns TLS off.
 	Plaintext bool
@@ -74,7 +74,7 @@ func (c *Config) runWithRetry(ctx context.Context, p plan) error {
 		return err
 	}
 	s, err := run.ReadSummary(first)
-	if err != nil || !s.Doubtful() {
+	if err != nil || !s.Inconclusive() {
 		return err
 	}
 	c.printf("soak: the run missed a minimum count or a deadline, possibly because of machine load; retrying once")
@@ -83,10 +83,10 @@ func (c *Config) runWithRetry(ctx context.Context, p plan) error {
 		return err
 	}
 	s, err = run.ReadSummary(second)
-	if err != nil || s.Broken() > 0 || len(s.Lacks()) > 0 {
+	if err != nil || s.ViolationCount() > 0 || len(s.MissedMinimums()) > 0 {
 		return err
 	}
-	return run.Excuse(first, filepath.Base(second))
+	return run.MarkRetried(first, filepath.Base(second))
 }
 
 // runOnce executes a run and returns its directory if it completed. Only harness failures are errors.
@@ -115,7 +115,7 @@ func keep(dir string) error {
 		return err
 	}
 	s, err := run.ReadSummary(dir)
-	if err != nil || s.Broken() > 0 || len(s.Lacks()) > 0 {
+	if err != nil || s.ViolationCount() > 0 || len(s.MissedMinimums()) > 0 {
 		return err
 	}
 	files, err := os.ReadDir(dir)
@@ -148,11 +148,11 @@ func (c *Config) end() error {
 	}
 	c.printf("report: %s", page)
 	for _, b := range all.Runs {
-		if b.Summary.Broken() > 0 || len(b.Summary.Lacks()) > 0 {
+		if b.Summary.ViolationCount() > 0 || len(b.Summary.MissedMinimums()) > 0 {
 			return run.ErrFailed
 		}
 	}
-	if len(all.Unseen()) > 0 || !enough {
+	if len(all.UnreachedStates()) > 0 || !enough {
 		return run.ErrFailed
 	}
 	return nil

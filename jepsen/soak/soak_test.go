@@ -22,10 +22,10 @@ import (
 	"github.com/weir-project/weir/jepsen/soak"
 )
 
-// stage simulates runs by writing only their files.
-type stage struct {
+// fakeRunner simulates runs by writing only their files.
+type fakeRunner struct {
 	t      testing.TB
-	played []run.Options
+	runsOf []run.Options
 	// broken and stuck name the runs that find a violation, and that never end.
 	broken, stuck []int
 	// late names the runs that exceed a time bound.
@@ -36,15 +36,15 @@ type stage struct {
 
 var everything = []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"}
 
-func (s *stage) play(_ context.Context, o *run.Options) error {
-	s.played = append(s.played, *o)
-	n := len(s.played)
-	folder := filepath.Join(o.Dir, fmt.Sprintf("%04d-seed%d", n, o.Seed))
-	require.NoError(s.t, os.Mkdir(folder, 0o700))
+func (s *fakeRunner) execute(_ context.Context, o *run.Options) error {
+	s.runsOf = append(s.runsOf, *o)
+	n := len(s.runsOf)
+	dir := filepath.Join(o.Dir, fmt.Sprintf("%04d-seed%d", n, o.Seed))
+	require.NoError(s.t, os.Mkdir(dir, 0o700))
 	write := func(name string, value any) {
 		raw, err := json.Marshal(value)
 		require.NoError(s.t, err)
-		require.NoError(s.t, os.WriteFile(filepath.Join(folder, name), raw, 0o600))
+		require.NoError(s.t, os.WriteFile(filepath.Join(dir, name), raw, 0o600))
 	}
 	write("history.jsonl", map[string]any{"id": 1, "answer": map[string]string{"outcome": "ok"}})
 	if slices.Contains(s.stuck, n) {
@@ -61,12 +61,12 @@ func (s *stage) play(_ context.Context, o *run.Options) error {
 		require.NoError(s.t, err)
 		lines = append(lines, string(raw))
 	}
-	require.NoError(s.t, os.WriteFile(filepath.Join(folder, "faults.jsonl"), []byte(strings.Join(lines, "\n")), 0o600))
+	require.NoError(s.t, os.WriteFile(filepath.Join(dir, "faults.jsonl"), []byte(strings.Join(lines, "\n")), 0o600))
 	check := &checker.Report{
 		Check: "one writer per range", Looked: 5, Figures: map[string]int64{"least " + checker.Margins: int64(n) * 1_000_000},
 	}
 	summary := &run.Summary{
-		Run: "run", Seed: o.Seed, Folder: folder, Rerun: o.Rerun("run"), Outcomes: map[string]int{"ok": 10}, Reports: []*checker.Report{check},
+		Run: "run", Seed: o.Seed, Folder: dir, Rerun: o.Rerun("run"), Outcomes: map[string]int{"ok": 10}, Reports: []*checker.Report{check},
 	}
 	if slices.Contains(s.broken, n) {
 		check.Count, check.Violations = 1, []string{"two owners"}
@@ -76,7 +76,7 @@ func (s *stage) play(_ context.Context, o *run.Options) error {
 		check.Count, check.Violations, check.Timely = 1, []string{"it took a minute"}, true
 	}
 	write(run.SummaryFile, summary)
-	if err := o.Kept(folder); err != nil {
+	if err := o.Kept(dir); err != nil {
 		return err
 	}
 	if check.Count > 0 {
@@ -85,40 +85,40 @@ func (s *stage) play(_ context.Context, o *run.Options) error {
 	return nil
 }
 
-func soaked(t *testing.T, s *stage, folder string, total time.Duration) (printed string, err error) {
+func soaked(t *testing.T, s *fakeRunner, dir string, total time.Duration) (printed string, err error) {
 	t.Helper()
 	var out strings.Builder
 	err = soak.Run(t.Context(), &soak.Config{
-		Folder: folder, Total: total, Each: time.Minute, Workloads: []string{"ownership", "admission"}, Seed: 100, Binary: "weir", Play: s.play,
+		Folder: dir, Total: total, Each: time.Minute, Workloads: []string{"ownership", "admission"}, Seed: 100, Binary: "weir", Play: s.execute,
 		Out: &out,
 	})
 	return out.String(), err
 }
 
 func TestASoakResumes(t *testing.T) {
-	s, folder := &stage{t: t, rare: 1}, t.TempDir()
-	_, err := soaked(t, s, folder, time.Hour)
+	s, dir := &fakeRunner{t: t, rare: 1}, t.TempDir()
+	_, err := soaked(t, s, dir, time.Hour)
 	require.NoError(t, err)
-	require.Len(t, s.played, 6, "six runs of ten minutes make an hour")
-	_, err = soaked(t, s, folder, 2*time.Hour)
+	require.Len(t, s.runsOf, 6, "six runs of ten minutes make an hour")
+	_, err = soaked(t, s, dir, 2*time.Hour)
 	require.NoError(t, err)
-	require.Len(t, s.played, 12)
+	require.Len(t, s.runsOf, 12)
 	seeds := map[uint64]bool{}
-	for _, o := range s.played {
+	for _, o := range s.runsOf {
 		seeds[o.Seed] = true
 	}
 	require.Len(t, seeds, 12, "no run is repeated")
-	_, err = soaked(t, s, folder, 2*time.Hour)
+	_, err = soaked(t, s, dir, 2*time.Hour)
 	require.NoError(t, err)
-	require.Len(t, s.played, 12, "a finished soak starts no runs")
+	require.Len(t, s.runsOf, 12, "a finished soak starts no runs")
 }
 
 func TestEveryFaultMeetsEveryWorkload(t *testing.T) {
-	s := &stage{t: t, rare: 1}
+	s := &fakeRunner{t: t, rare: 1}
 	_, err := soaked(t, s, t.TempDir(), 4*time.Hour)
 	require.NoError(t, err)
 	met := map[string]int{}
-	for _, o := range s.played {
+	for _, o := range s.runsOf {
 		for _, kind := range o.Faults {
 			met[o.Workload+" "+kind]++
 		}
@@ -130,62 +130,62 @@ func TestEveryFaultMeetsEveryWorkload(t *testing.T) {
 }
 
 func TestAResumedSoakKeepsItsViolations(t *testing.T) {
-	s, folder := &stage{t: t, rare: 1, broken: []int{2}}, t.TempDir()
-	printed, err := soaked(t, s, folder, time.Hour)
+	s, dir := &fakeRunner{t: t, rare: 1, broken: []int{2}}, t.TempDir()
+	printed, err := soaked(t, s, dir, time.Hour)
 	require.ErrorIs(t, err, run.ErrFailed)
 	require.Contains(t, printed, "✗ failed: run admission, seed 101, 1 violations; rerun: go run ./jepsen/cmd/jepsen run --seed 101")
-	require.FileExists(t, filepath.Join(folder, "0002-seed101", "history.jsonl"), "the evidence of a violation is kept")
-	require.NoFileExists(t, filepath.Join(folder, "0001-seed100", "history.jsonl"))
-	require.FileExists(t, filepath.Join(folder, "0001-seed100", report.PageName))
-	page, err := os.ReadFile(filepath.Join(folder, report.PageName))
+	require.FileExists(t, filepath.Join(dir, "0002-seed101", "history.jsonl"), "the evidence of a violation is kept")
+	require.NoFileExists(t, filepath.Join(dir, "0001-seed100", "history.jsonl"))
+	require.FileExists(t, filepath.Join(dir, "0001-seed100", report.PageName))
+	page, err := os.ReadFile(filepath.Join(dir, report.PageName))
 	require.NoError(t, err)
 	require.Contains(t, string(page), `<a href="0002-seed101/report.html">run admission, seed 101</a>`)
-	_, err = soaked(t, s, folder, time.Hour)
+	_, err = soaked(t, s, dir, time.Hour)
 	require.ErrorIs(t, err, run.ErrFailed, "a resumed soak still fails")
 }
 
 func TestARunThatTimedOutIsRetried(t *testing.T) {
-	s, folder := &stage{t: t, rare: 1, late: []int{2}}, t.TempDir()
-	printed, err := soaked(t, s, folder, time.Hour)
+	s, dir := &fakeRunner{t: t, rare: 1, late: []int{2}}, t.TempDir()
+	printed, err := soaked(t, s, dir, time.Hour)
 	require.NoError(t, err)
-	require.Len(t, s.played, 7, "the first time does not count")
-	require.Equal(t, s.played[1].Seed, s.played[2].Seed)
-	require.Equal(t, s.played[1].Faults, s.played[2].Faults)
+	require.Len(t, s.runsOf, 7, "the first time does not count")
+	require.Equal(t, s.runsOf[1].Seed, s.runsOf[2].Seed)
+	require.Equal(t, s.runsOf[1].Faults, s.runsOf[2].Faults)
 	require.Contains(t, printed, "passed on retry: run admission, seed 101")
-	require.FileExists(t, filepath.Join(folder, "0002-seed101", "history.jsonl"))
+	require.FileExists(t, filepath.Join(dir, "0002-seed101", "history.jsonl"))
 
-	s = &stage{t: t, rare: 1, late: []int{2, 3}}
+	s = &fakeRunner{t: t, rare: 1, late: []int{2, 3}}
 	_, err = soaked(t, s, t.TempDir(), time.Hour)
 	require.ErrorIs(t, err, run.ErrFailed, "a second timeout fails the soak")
 
-	s = &stage{t: t, rare: 1, broken: []int{2}}
+	s = &fakeRunner{t: t, rare: 1, broken: []int{2}}
 	_, err = soaked(t, s, t.TempDir(), time.Hour)
 	require.ErrorIs(t, err, run.ErrFailed)
-	require.Len(t, s.played, 6, "a safety violation is never retried")
+	require.Len(t, s.runsOf, 6, "a safety violation is never retried")
 }
 
 func TestAnUnreachedRareStateIsReported(t *testing.T) {
-	s, folder := &stage{t: t}, t.TempDir()
-	_, err := soaked(t, s, folder, 50*time.Minute)
+	s, dir := &fakeRunner{t: t}, t.TempDir()
+	_, err := soaked(t, s, dir, 50*time.Minute)
 	require.NoError(t, err, "there is time left")
-	printed, err := soaked(t, s, folder, time.Hour)
+	printed, err := soaked(t, s, dir, time.Hour)
 	require.ErrorIs(t, err, run.ErrFailed)
 	require.Contains(t, printed, "it never happened that a leader stalls")
 	s.rare = 1
-	_, err = soaked(t, s, folder, 70*time.Minute)
+	_, err = soaked(t, s, dir, 70*time.Minute)
 	require.NoError(t, err)
 }
 
 func TestClustersRunConcurrently(t *testing.T) {
 	const all = 3
-	s, folder := &stage{t: t, rare: 1, broken: []int{4}}, t.TempDir()
+	s, dir := &fakeRunner{t: t, rare: 1, broken: []int{4}}, t.TempDir()
 	var out strings.Builder
 	var one sync.Mutex // the fake is not concurrency-safe; only concurrent starts matter here
 	var begun sync.WaitGroup
 	begun.Add(all)
 	first := make(chan struct{}, all)
 	c := &soak.Config{
-		Folder: folder, Total: 2 * time.Hour, Each: 10 * time.Minute, Workloads: []string{"a", "b", "c", "d"}, Clusters: all, Seed: 100,
+		Folder: dir, Total: 2 * time.Hour, Each: 10 * time.Minute, Workloads: []string{"a", "b", "c", "d"}, Clusters: all, Seed: 100,
 		Binary: "weir", Out: &out,
 		Play: func(ctx context.Context, o *run.Options) error {
 			select {
@@ -197,42 +197,42 @@ func TestClustersRunConcurrently(t *testing.T) {
 			one.Lock()
 			defer one.Unlock()
 			_, _ = fmt.Fprintf(o.Out, "two lines of\nrun %d\n", o.Seed)
-			return s.play(ctx, o)
+			return s.execute(ctx, o)
 		},
 	}
 	require.ErrorIs(t, soak.Run(t.Context(), c), run.ErrFailed, "a violation in any cluster fails the soak")
-	require.Len(t, s.played, 12, "twelve runs of ten minutes make two hours")
-	seeds, played := map[uint64]bool{}, map[string]int{}
-	for _, o := range s.played {
+	require.Len(t, s.runsOf, 12, "twelve runs of ten minutes make two hours")
+	seeds, runsOf := map[uint64]bool{}, map[string]int{}
+	for _, o := range s.runsOf {
 		seeds[o.Seed] = true
-		played[o.Workload]++
+		runsOf[o.Workload]++
 		require.Contains(t, out.String(), fmt.Sprintf("[%d] run %d\n", o.Seed, o.Seed))
 	}
 	require.Len(t, seeds, 12, "no run is repeated")
-	require.Equal(t, map[string]int{"a": 3, "b": 3, "c": 3, "d": 3}, played, "workloads take turns over all clusters")
+	require.Equal(t, map[string]int{"a": 3, "b": 3, "c": 3, "d": 3}, runsOf, "workloads take turns over all clusters")
 }
 
 func TestAbortedRunsAreReported(t *testing.T) {
-	s := &stage{t: t, rare: 1, stuck: []int{3}}
+	s := &fakeRunner{t: t, rare: 1, stuck: []int{3}}
 	printed, err := soaked(t, s, t.TempDir(), time.Hour)
 	require.ErrorContains(t, err, "the agents are not live")
 	require.Contains(t, printed, "--seed 102")
-	require.Len(t, s.played, 7)
-	require.NotEqual(t, s.played[2].Seed, s.played[3].Seed)
+	require.Len(t, s.runsOf, 7)
+	require.NotEqual(t, s.runsOf[2].Seed, s.runsOf[3].Seed)
 
-	s = &stage{t: t, rare: 1, stuck: []int{1, 2, 3, 4, 5, 6, 7}}
+	s = &fakeRunner{t: t, rare: 1, stuck: []int{1, 2, 3, 4, 5, 6, 7}}
 	_, err = soaked(t, s, t.TempDir(), time.Hour)
 	require.Error(t, err)
-	require.Len(t, s.played, 5, "the soak stops if every run aborts")
+	require.Len(t, s.runsOf, 5, "the soak stops if every run aborts")
 }
 
 func TestEveryWorkloadRunsOnAgedAndNewClusters(t *testing.T) {
-	s := &stage{t: t, rare: 1}
+	s := &fakeRunner{t: t, rare: 1}
 	require.NoError(t, soak.Run(t.Context(), &soak.Config{
-		Folder: t.TempDir(), MinRuns: 2, Workloads: []string{"ownership", "admission"}, Binary: "weir", Play: s.play, Out: t.Output(),
+		Folder: t.TempDir(), MinRuns: 2, Workloads: []string{"ownership", "admission"}, Binary: "weir", Play: s.execute, Out: t.Output(),
 	}))
 	var runs []string
-	for _, o := range s.played {
+	for _, o := range s.runsOf {
 		runs = append(runs, fmt.Sprint(o.Workload, " ", strings.Contains(o.Rerun("run"), " --aged")))
 	}
 	require.Equal(t, []string{"ownership true", "admission false", "ownership false", "admission true"}, runs)

@@ -40,8 +40,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// write simulates a follower's log. With cut, a new leader replaces the latest entries with fewer of its own.
-func write(kind, dir string, cut bool) error {
+// write simulates a follower's log. With truncate, a new leader replaces the latest entries with fewer of its own.
+func write(kind, dir string, truncate bool) error {
 	logs, err := open(kind, dir)
 	if err != nil {
 		return err
@@ -53,19 +53,19 @@ func write(kind, dir string, cut bool) error {
 		return err
 	}
 	err = store(1, entries, 1)
-	if cut {
+	if truncate {
 		err = errors.Join(err, logs.DeleteRange(kept+1, entries), store(kept+1, kept+newer, 2))
 	}
 	return err
 }
 
 // restart runs the writer process, then reads the whole log as a starting server does. It returns the last index.
-func restart(t *testing.T, kind string, cut bool) (last uint64, err error) {
+func restart(t *testing.T, kind string, truncate bool) (last uint64, err error) {
 	t.Helper()
 	dir := t.TempDir()
 	child := exec.CommandContext(t.Context(), os.Args[0])
 	child.Env = append(os.Environ(), kindVariable+"="+kind, dirVariable+"="+dir)
-	if cut {
+	if truncate {
 		child.Env = append(child.Env, cutVariable+"=1")
 	}
 	out, err := child.CombinedOutput()

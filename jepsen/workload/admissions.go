@@ -29,17 +29,17 @@ type Client struct {
 	Twin Doer
 	// Clock returns the log time to stamp on requests.
 	Clock func(context.Context) (uint64, error)
-	// NoCancel: this client cannot cancel.
+	// NoCancel is set for a client that cannot send cancels.
 	NoCancel bool
 	// Batch is the number of operators per RPC. Above 1, Doer and Twin must be BatchDoers.
 	Batch int
 	Rand  *rand.Rand
 }
 
-// Admissions is many clients that race for the same dispatchers.
+// Admissions is a load in which many clients race for the same dispatchers.
 type Admissions struct {
 	Clients []*Client
-	Board   *Board
+	Board   *ClusterView
 	// Rate limits the new requests per second across all clients.
 	Rate int
 	// TwinShare is the percentage of requests that are sent twice.
@@ -52,24 +52,24 @@ type Admissions struct {
 	// Insist optionally returns a Doer that resends a request whose outcome is unknown.
 	Insist func() Doer
 
-	insisting sync.WaitGroup
+	resending sync.WaitGroup
 	requests  sync.Mutex
 	count     int
 }
 
 // Run sends requests until ctx is done, and waits for those in flight.
 func (a *Admissions) Run(ctx context.Context) error {
-	pace := NewPace(a.Rate)
+	limiter := NewRateLimiter(a.Rate)
 	var wait sync.WaitGroup
 	errs := make(chan error, len(a.Clients))
 	for _, c := range a.Clients {
 		wait.Go(func() {
-			for pace.Turns(ctx, max(1, c.Batch)) && !a.enough() {
-				ask := a.one
+			for limiter.Wait(ctx, max(1, c.Batch)) && !a.enough() {
+				send := a.sendOne
 				if c.Batch > 1 {
-					ask = a.many
+					send = a.sendBatch
 				}
-				if err := ask(ctx, c); err != nil && ctx.Err() == nil {
+				if err := send(ctx, c); err != nil && ctx.Err() == nil {
 					errs <- err
 					return
 				}
@@ -77,13 +77,13 @@ func (a *Admissions) Run(ctx context.Context) error {
 		})
 	}
 	wait.Wait()
-	a.insisting.Wait()
+	a.resending.Wait()
 	close(errs)
 	return <-errs
 }
 
-// one sends one request. The end of the run does not cancel it, which would lose its outcome.
-func (a *Admissions) one(ctx context.Context, c *Client) error {
+// sendOne sends one request. The end of the run does not cancel it, which would lose its outcome.
+func (a *Admissions) sendOne(ctx context.Context, c *Client) error {
 	spec, ok := a.choose(c)
 	if !ok {
 		return nil
@@ -99,8 +99,8 @@ func (a *Admissions) one(ctx context.Context, c *Client) error {
 	return nil
 }
 
-// many makes one call with many requests.
-func (a *Admissions) many(ctx context.Context, c *Client) error {
+// sendBatch sends several requests in one RPC.
+func (a *Admissions) sendBatch(ctx context.Context, c *Client) error {
 	mine, can := c.Doer.(BatchDoer)
 	twin, twinCan := c.Twin.(BatchDoer)
 	if !can || !twinCan {
@@ -155,8 +155,10 @@ func (a *Admissions) twin(c *Client, r caller.Request, send func()) (wait func()
 
 func (a *Admissions) learn(ctx context.Context, op *history.Operation) {
 	if a.Insist != nil && op.Answer.Outcome == history.Unknown {
-		patient := a.Insist()
-		a.insisting.Go(func() { patient.Do(ctx, caller.Request{ID: op.Request, TimeMS: op.RequestTimeMS, Twin: true}, op.Spec) })
+		resender := a.Insist()
+		a.resending.Go(func() {
+			resender.Do(ctx, caller.Request{ID: op.Request, TimeMS: op.RequestTimeMS, Twin: true}, op.Spec)
+		})
 	}
 	if op.Answer.Outcome == history.OK && op.Answer.Operator != 0 {
 		a.Board.Admitted(op.Answer.Operator)
@@ -184,14 +186,14 @@ func (a *Admissions) choose(c *Client) (history.Spec, bool) {
 		return history.Spec{}, false
 	}
 	spec := history.Spec{Dispatcher: d.ID, To: a.Board.Node(r)}
-	switch dice := r.IntN(100); {
-	case dice < 35:
+	switch roll := r.IntN(100); {
+	case roll < 35:
 		spec.Kind, spec.FromAny = history.Move, true
-	case dice < 55:
+	case roll < 55:
 		spec.Kind, spec.From = history.Move, d.Owner
-	case dice < 60:
-		spec.Kind = history.Move // from nowhere: acts as an add
-	case dice < 80 || c.NoCancel:
+	case roll < 60:
+		spec.Kind = history.Move // a move that expects no owner acts as an add
+	case roll < 80 || c.NoCancel:
 		spec.Kind = history.Add
 	default:
 		operator, known := a.Board.Operator(r)
@@ -200,29 +202,29 @@ func (a *Admissions) choose(c *Client) (history.Spec, bool) {
 	return spec, true
 }
 
-// Pace is a rate limiter that allows a bounded burst after a stall.
-type Pace struct {
+// RateLimiter is a rate limiter that allows a bounded burst after a stall.
+type RateLimiter struct {
 	mu     sync.Mutex
 	period time.Duration
 	next   time.Time
 }
 
-// NewPace returns a limiter of rate tokens per second.
-func NewPace(rate int) *Pace {
-	return &Pace{period: time.Second / time.Duration(rate), next: time.Now()}
+// NewRateLimiter returns a limiter of rate tokens per second.
+func NewRateLimiter(rate int) *RateLimiter {
+	return &RateLimiter{period: time.Second / time.Duration(rate), next: time.Now()}
 }
 
-// Turns waits for n tokens. It returns false if ctx is done first.
-func (p *Pace) Turns(ctx context.Context, n int) bool {
+// Wait waits for n tokens. It returns false if ctx is done first.
+func (l *RateLimiter) Wait(ctx context.Context, n int) bool {
 	const behind = 4 * time.Second
-	p.mu.Lock()
+	l.mu.Lock()
 	now := time.Now()
-	if now.Sub(p.next) > behind {
-		p.next = now.Add(-behind)
+	if now.Sub(l.next) > behind {
+		l.next = now.Add(-behind)
 	}
-	p.next = p.next.Add(time.Duration(n) * p.period)
-	at := p.next
-	p.mu.Unlock()
+	l.next = l.next.Add(time.Duration(n) * l.period)
+	at := l.next
+	l.mu.Unlock()
 	timer := time.NewTimer(time.Until(at))
 	defer timer.Stop()
 	select {

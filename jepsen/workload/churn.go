@@ -9,14 +9,14 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Churner removes the dispatchers of some tables, in races with moves and cancels, then drops the tables and adds them
-// again, sometimes after so long that their changefeed has gone on without them.
+// Churner removes the dispatchers of some tables, in races with moves and cancels. It then drops each table and adds it again.
+// Sometimes it waits in between, so that the changefeed's watermark advances without the table.
 type Churner struct {
 	Client     *Client
-	Board      *Board
+	Board      *ClusterView
 	Changefeed string
 	Tables     []string
-	// Pause is the wait between two steps, Away how long a table may be out of the changefeed.
+	// Pause is the wait between two tables. Away is the occasional wait between a drop and the add.
 	Pause, Away time.Duration
 
 	count int
@@ -40,7 +40,7 @@ func (c *Churner) Run(ctx context.Context) error {
 }
 
 // remove removes a dispatcher, usually while a move is in progress.
-func (c *Churner) remove(ctx context.Context, d Known) error {
+func (c *Churner) remove(ctx context.Context, d DispatcherInfo) error {
 	r := c.Client.Rand
 	if r.IntN(3) > 0 {
 		op, err := c.do(ctx, history.Spec{Kind: history.Move, Dispatcher: d.ID, FromAny: true, To: c.Board.Node(r)})

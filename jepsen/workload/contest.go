@@ -14,8 +14,8 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Prize is a dispatcher that clients race for.
-type Prize struct {
+// Target is a dispatcher that clients race for.
+type Target struct {
 	ID    uint64
 	Table string
 	// From and To bound its keys, in hexadecimal; an empty To has no end.
@@ -28,10 +28,11 @@ type Prize struct {
 type Contest struct {
 	Changefeed string
 	Nodes      []string
-	// Keeper adds tables to the changefeed and drops those that are done; nil: the tables stay as they are.
+	// Keeper is the client that adds new tables, and drops those whose dispatchers have reached the request limit. If it is nil,
+	// the tables stay as they are.
 	Keeper *Client
 	// Look lists the changefeed's dispatchers, except those being removed.
-	Look func(context.Context) ([]Prize, error)
+	Look func(context.Context) ([]Target, error)
 	// Tables is the number of contested tables. Most is the request limit per dispatcher.
 	Tables, Most int
 	// Key encodes a number as an order-preserving hexadecimal key.
@@ -42,18 +43,18 @@ type Contest struct {
 	NoMerges, Still bool
 
 	// Board supplies recently admitted operators.
-	Board *Board
+	Board *ClusterView
 
-	mu      sync.Mutex
-	targets []Prize
-	asked   map[uint64]int
+	mu       sync.Mutex
+	targets  []Target
+	requests map[uint64]int
 }
 
 // Asked returns the number of dispatchers that have received requests.
 func (c *Contest) Asked() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.asked)
+	return len(c.requests)
 }
 
 // Run replaces exhausted tables until ctx is done.
@@ -85,22 +86,22 @@ func (c *Contest) Run(ctx context.Context) error {
 }
 
 // see updates the dispatcher list and returns the tables whose dispatchers have all reached the request limit.
-func (c *Contest) see(list []Prize) (done []string) {
+func (c *Contest) see(list []Target) (done []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.asked == nil {
-		c.asked = map[uint64]int{}
+	if c.requests == nil {
+		c.requests = map[uint64]int{}
 	}
 	c.targets = c.targets[:0]
 	open, all := map[string]bool{}, map[string]bool{}
 	for _, p := range list {
 		all[p.Table] = true
-		if c.asked[p.ID] < c.Most {
+		if c.requests[p.ID] < c.Most {
 			open[p.Table] = true
 			c.targets = append(c.targets, p)
 		}
 	}
-	slices.SortFunc(c.targets, func(a, b Prize) int { return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.From, b.From)) })
+	slices.SortFunc(c.targets, func(a, b Target) int { return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.From, b.From)) })
 	for table := range all {
 		if !open[table] {
 			done = append(done, table)
@@ -111,12 +112,12 @@ func (c *Contest) see(list []Prize) (done []string) {
 }
 
 // missing is how many tables are to be added.
-func (c *Contest) missing(list []Prize) int {
+func (c *Contest) missing(list []Target) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	open := map[string]bool{}
 	for _, p := range list {
-		if c.asked[p.ID] < c.Most {
+		if c.requests[p.ID] < c.Most {
 			open[p.Table] = true
 		}
 	}
@@ -131,31 +132,31 @@ func (c *Contest) Choose(client *Client) (history.Spec, bool) {
 	r := client.Rand
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	open := slices.DeleteFunc(slices.Clone(c.targets), func(p Prize) bool { return c.asked[p.ID] >= c.Most })
-	if len(open) == 0 || c.tablesOf(open) < c.Tables/2 { // too many would race for one
+	open := slices.DeleteFunc(slices.Clone(c.targets), func(p Target) bool { return c.requests[p.ID] >= c.Most })
+	if len(open) == 0 || c.tablesOf(open) < c.Tables/2 { // wait for new tables, or all clients would race for the few that remain
 		return history.Spec{}, false
 	}
 	at := r.IntN(len(open))
 	p := open[at]
-	c.asked[p.ID]++
+	c.requests[p.ID]++
 	if r.IntN(1000) < c.Removals {
 		return history.Spec{Kind: history.Remove, Dispatcher: p.ID}, true
 	}
 	spec := history.Spec{Kind: history.Move, Dispatcher: p.ID, To: c.Nodes[r.IntN(len(c.Nodes))]}
-	switch dice := r.IntN(100); {
-	case dice < 30:
+	switch roll := r.IntN(100); {
+	case roll < 30:
 		spec.FromAny = true
-	case dice < 50:
+	case roll < 50:
 		spec.From = p.Owner
-	case dice < 55: // from nowhere: acts as an add
-	case dice < 60 && !c.Still && c.partsOf(p.Table) < 4:
+	case roll < 55: // a move that expects no owner acts as an add
+	case roll < 60 && !c.Still && c.partsOf(p.Table) < 4:
 		if key, ok := c.keyInside(r, p); ok {
 			return history.Spec{Kind: history.Split, Dispatcher: p.ID, Keys: []string{key}}, true
 		}
-	case dice < 66 && !c.NoMerges && !c.Still && at+1 < len(open) && open[at+1].Table == p.Table:
-		c.asked[open[at+1].ID]++
+	case roll < 66 && !c.NoMerges && !c.Still && at+1 < len(open) && open[at+1].Table == p.Table:
+		c.requests[open[at+1].ID]++
 		return history.Spec{Kind: history.Merge, Sources: []uint64{open[at+1].ID, p.ID}}, true
-	case dice < 82 || client.NoCancel:
+	case roll < 82 || client.NoCancel:
 		spec.Kind = history.Add
 	default:
 		operator, known := c.Board.Operator(r)
@@ -164,22 +165,22 @@ func (c *Contest) Choose(client *Client) (history.Spec, bool) {
 	return spec, true
 }
 
-// Glance generates a read of a contested dispatcher. It counts toward the request limit.
-func (c *Contest) Glance(r *rand.Rand) (history.Spec, bool) {
+// ChooseRead generates a read of a contested dispatcher. It counts toward the request limit.
+func (c *Contest) ChooseRead(r *rand.Rand) (history.Spec, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.targets) == 0 {
 		return history.Spec{}, false
 	}
 	p := c.targets[r.IntN(len(c.targets))]
-	if c.asked[p.ID] >= c.Most {
+	if c.requests[p.ID] >= c.Most {
 		return history.Spec{}, false
 	}
-	c.asked[p.ID]++
+	c.requests[p.ID]++
 	return history.Spec{Kind: history.ReadDispatcher, Dispatcher: p.ID}, true
 }
 
-func (c *Contest) tablesOf(list []Prize) int {
+func (c *Contest) tablesOf(list []Target) int {
 	tables := map[string]bool{}
 	for _, p := range list {
 		tables[p.Table] = true
@@ -197,7 +198,7 @@ func (c *Contest) partsOf(table string) (n int) {
 }
 
 // keyInside finds a key between the bounds.
-func (c *Contest) keyInside(r *rand.Rand, p Prize) (string, bool) {
+func (c *Contest) keyInside(r *rand.Rand, p Target) (string, bool) {
 	for range 8 {
 		key := c.Key(r.Int64N(1 << 20))
 		if strings.Compare(key, p.From) > 0 && (p.To == "" || key < p.To) {

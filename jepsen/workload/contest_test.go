@@ -16,10 +16,10 @@ import (
 
 func TestAContestWaitsForItsFirstListing(t *testing.T) {
 	client := &workload.Client{Rand: rand.New(rand.NewPCG(1, 2))}
-	race := &workload.Contest{Board: workload.NewBoard(nil), Tables: 1, Most: 500, Nodes: []string{"n1"}}
+	race := &workload.Contest{Board: workload.NewClusterView(nil), Tables: 1, Most: 500, Nodes: []string{"n1"}}
 	_, ok := race.Choose(client)
 	require.False(t, ok)
-	_, ok = race.Glance(client.Rand)
+	_, ok = race.ChooseRead(client.Rand)
 	require.False(t, ok)
 }
 
@@ -27,15 +27,15 @@ func TestAContestLimitsRequestsPerDispatcher(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	looks := 0
 	race := &workload.Contest{
-		Board: workload.NewBoard(nil), Tables: 1, Most: 500, Nodes: []string{"n1", "n2"},
+		Board: workload.NewClusterView(nil), Tables: 1, Most: 500, Nodes: []string{"n1", "n2"},
 		Key: func(n int64) string { return hex.EncodeToString(changelog.IntegerKey(n)) },
-		Look: func(context.Context) ([]workload.Prize, error) {
+		Look: func(context.Context) ([]workload.Target, error) {
 			looks++
 			if looks == 1 {
 				return nil, errors.New("no leader")
 			}
 			stop()
-			return []workload.Prize{
+			return []workload.Target{
 				{ID: 3, Table: "t", To: hex.EncodeToString(changelog.IntegerKey(9000))},
 				{ID: 4, Table: "t", From: hex.EncodeToString(changelog.IntegerKey(9000))},
 			}, nil

@@ -49,11 +49,11 @@ type program struct {
 	Report reportCommand `cmd:"" help:"Write a self-contained HTML report of one or more runs."`
 	Rerun  rerunCommand  `cmd:"" help:"Repeat a run with the same seed."`
 	Check  struct {
-		Folder string `arg:"" type:"existingdir" help:"A run directory."`
+		Directory string `arg:"" type:"existingdir" help:"A run directory."`
 	} `cmd:"" help:"Rerun the checkers on a run directory."`
 	// Search is the subprocess of the linearizability checker.
 	Search struct {
-		Folder string `arg:"" type:"existingdir"`
+		Directory string `arg:"" type:"existingdir"`
 	} `cmd:"" hidden:""`
 
 	Kills     struct{} `cmd:"" help:"Kill leaders, followers and owners under admission and write load."`
@@ -112,7 +112,7 @@ func start(args []string) int {
 		return 0
 	case errors.Is(err, run.ErrFailed):
 		return 1
-	case strings.HasSuffix(command, "<folder>"): // it has no seed of its own
+	case strings.HasSuffix(command, "<directory>"): // the command works on a saved run, so there is no seed to print
 		fmt.Fprintln(os.Stderr, "jepsen:", err)
 		return 1
 	default:
@@ -133,36 +133,36 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 		return run.Compose(ctx, options)
 	case caseCommand:
 		options.Time = p.Case.Time
-		if err := options.Play(p.Case.Name); err != nil {
+		if err := options.UseCase(p.Case.Name); err != nil {
 			return err
 		}
 		return run.Compose(ctx, options)
 	case "list":
 		run.List(options)
 		return nil
-	case "check <folder>":
-		return run.Again(ctx, options, p.Check.Folder)
-	case "search <folder>":
-		return run.Search(p.Search.Folder, os.Stdout)
+	case "check <directory>":
+		return run.Recheck(ctx, options, p.Check.Directory)
+	case "search <directory>":
+		return run.Search(p.Search.Directory, os.Stdout)
 	case "soak":
 		return p.Soak.run(ctx, options)
-	case "report <folder>":
-		return page(p.Report.Folder)
-	case "rerun <folder>":
+	case "report <directory>":
+		return page(p.Report.Directory)
+	case "rerun <directory>":
 		return p.Rerun.run(p.Binary)
 	}
 	named := map[string]func(context.Context, *run.Options) error{
 		"kills": run.Kills, "admit-race": run.AdmitRace, "failover": run.Failover, "pg-e2e": run.Postgres, "replay": run.Replay,
 		"fence-faults": run.FenceFaults, "lockout": run.Lockout,
 	}
-	play, known := named[command]
+	execute, known := named[command]
 	switch {
 	case !known:
 		return fmt.Errorf("command %q is not implemented", command)
 	case options.Short:
-		return run.Share(ctx, options, play)
+		return run.RetryInconclusive(ctx, options, execute)
 	default:
-		return play(ctx, options)
+		return execute(ctx, options)
 	}
 }
 

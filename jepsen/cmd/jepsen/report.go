@@ -23,7 +23,7 @@ import (
 )
 
 type reportCommand struct {
-	Folder string `arg:"" type:"existingdir" help:"A run directory, or the parent of several."`
+	Directory string `arg:"" type:"existingdir" help:"A run directory, or the parent of several."`
 }
 
 // page writes the HTML report of a directory and prints its path.
@@ -36,18 +36,18 @@ func page(dir string) error {
 }
 
 type rerunCommand struct {
-	Folder string `arg:"" type:"existingdir" help:"A run directory."`
+	Directory string `arg:"" type:"existingdir" help:"A run directory."`
 }
 
 // run repeats a run from its recorded command line, optionally with another binary.
 func (c *rerunCommand) run(binary string) error {
-	s, err := run.ReadSummary(c.Folder)
+	s, err := run.ReadSummary(c.Directory)
 	if err != nil {
 		return err
 	}
 	_, line, found := strings.Cut(s.Rerun, "cmd/jepsen ")
 	if !found {
-		return fmt.Errorf("%s has no valid rerun command: %q", c.Folder, s.Rerun)
+		return fmt.Errorf("%s has no valid rerun command: %q", c.Directory, s.Rerun)
 	}
 	if binary != "" {
 		line, _, _ = strings.Cut(line, " --binary ")
@@ -119,11 +119,11 @@ func runInSubprocess(ctx context.Context, o *run.Options) error {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = time.Minute
 	ended := cmd.Run()
-	folders, err := filepath.Glob(filepath.Join(o.Dir, fmt.Sprintf("*-seed%d", o.Seed)))
+	dirs, err := filepath.Glob(filepath.Join(o.Dir, fmt.Sprintf("*-seed%d", o.Seed)))
 	if err != nil {
 		return fmt.Errorf("find run directory: %w", err)
 	}
-	for _, dir := range slices.Backward(folders) { // newest first: a run may have been retried
+	for _, dir := range slices.Backward(dirs) { // newest first: a run may have been retried
 		if _, err := os.Stat(filepath.Join(dir, run.SummaryFile)); err != nil {
 			continue
 		}

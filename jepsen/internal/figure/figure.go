@@ -1,4 +1,5 @@
-// Package figure labels the measurements of checkers. Their keys are part of summary.json and cannot be reworded.
+// Package figure maps the keys of the checkers' measurements to the labels that summaries and reports display. The keys are
+// stored in summary.json, so they keep their original wording.
 package figure
 
 import (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/fence/sqltoken" //nolint:depguard // the test plays a stale writer, which reaches a sink through this guard
+	"github.com/weir-project/weir/fence/sqltoken" //nolint:depguard // the test acts as a stale writer, which reaches a sink through this guard
 )
 
 // fencedSink is the sink of a changefeed and the claims that it accepted before a restore.

@@ -26,7 +26,7 @@ func rollingUpgrade(t *testing.T) {
 
 	var swaps, leaderChanges, kills int
 	restart := func(id, binary string) {
-		// The leader is read while the server is down: a restarted leader cannot win its own succession.
+		// The new leader is read while the server is still down. After its restart, the old leader could be elected again.
 		require.NotEqual(t, id, c.status().GetLeader())
 		c.restart(id, binary)
 		c.weir("cluster", "members", "--wait", "--timeout=1m")

@@ -111,7 +111,8 @@ func (i Identity) ClientConfig() (*tls.Config, error) {
 	roots.AppendCertsFromPEM(bundle)
 	return &tls.Config{
 		RootCAs: roots, ServerName: serverName, MinVersion: tls.VersionTLS13,
-		// Present the certificate even if the server does not list its issuer: rejecting it is the server's job.
+		// By default, Go withholds a certificate whose issuer the server does not list. The tests want the server to see it and
+		// reject it.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil },
 	}, nil
 }

@@ -126,7 +126,7 @@ func (r Release) compile(ctx context.Context, src, binary string) error {
 	for _, args := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, r.Commit},
 		{"tar", "-xf", archive},
-		{"nice", "go", "build", "-buildvcs=false", "-o", "weir.new", "./cmd/weir"}, // clusters may be running
+		{"nice", "go", "build", "-buildvcs=false", "-o", "weir.new", "./cmd/weir"}, // at low priority, because clusters may be running
 	} {
 		if _, err := run(ctx, src, args...); err != nil {
 			return err

@@ -19,8 +19,8 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
-// patience bounds each wait. Only a failing test uses it up.
-const patience = 90 * time.Second
+// waitLimit bounds each wait. Only a failing test reaches it.
+const waitLimit = 90 * time.Second
 
 // eventually retries check until it succeeds.
 func eventually(t *testing.T, within time.Duration, check func() error) {
@@ -95,7 +95,7 @@ func startCluster(t *testing.T, binary string) *testCluster {
 }
 
 func (c *testCluster) awaitAgents(t *testing.T) {
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		out, err := c.try(t, "node", "list")
 		if err == nil && strings.Count(out, " live ") != len(c.Agents) {
 			err = fmt.Errorf("not every agent is live:\n%s", out)

@@ -178,7 +178,7 @@ func (d *db) value(t *testing.T, query string) string {
 // await waits until a query returns one value.
 func (d *db) await(t *testing.T, query, want string) {
 	t.Helper()
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		rows, err := d.query(query)
 		if err == nil && (len(rows) != 1 || rows[0][0] != want) {
 			err = fmt.Errorf("%s returns %q, want %q", query, rows, want)

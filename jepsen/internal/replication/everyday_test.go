@@ -107,7 +107,7 @@ func TestTableCopyRepairsOneTable(t *testing.T) {
 	// A table that is added again must lose the rows that were deleted in between.
 	c.run(t, "table", "drop", f.name, "--table", "orders")
 	source.exec(t, "UPDATE orders SET id = 100 WHERE id = 2")
-	eventually(t, patience, func() error { // the drop completes in the background
+	eventually(t, waitLimit, func() error { // the drop completes in the background
 		_, err := c.try(t, "table", "add", f.name, "--table", "orders")
 		return err
 	})

@@ -146,7 +146,7 @@ func (s *standby) addSlot(t *testing.T, slot string, state []byte) {
 
 func recoverFromFailover(t *testing.T, f *feed) {
 	var s status
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		s = f.status(t)
 		if s.Status != "failed" {
 			return fmt.Errorf("the failover is not detected: %+v", s)

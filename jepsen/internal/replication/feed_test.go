@@ -80,7 +80,7 @@ func (f *feed) status(t *testing.T) (s status) {
 // await waits until check accepts the status. It gives up at once if the changefeed fails.
 func (f *feed) await(t *testing.T, check func(status) error) {
 	t.Helper()
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		s := f.status(t)
 		require.NotEqual(t, "failed", s.Status, "to %s: %s: %s", f.sink.product, s.Reason, s.Detail)
 		return check(s)
@@ -145,7 +145,7 @@ func (f *feed) dispatchers(t *testing.T) []dispatcher {
 // owner waits until the table's first dispatcher runs.
 func (f *feed) owner(t *testing.T, table string) (d dispatcher) {
 	t.Helper()
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		for _, d = range f.dispatchers(t) {
 			if d.Table == "public."+table && d.Phase == "running" && d.Operator == "" {
 				return nil
@@ -165,7 +165,7 @@ func (f *feed) pause(t *testing.T) {
 
 func (f *feed) awaitStopped(t *testing.T) {
 	t.Helper()
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		for _, d := range f.dispatchers(t) {
 			if d.Phase != "absent" || d.Operator != "" {
 				return fmt.Errorf("dispatcher %v has not stopped", d)

@@ -17,7 +17,7 @@ type migration struct {
 	queries []string
 }
 
-// manualSteps lists the migrations after which a table is skipped until somebody acts.
+// manualSteps lists the migrations after which a table is skipped until an operator intervenes.
 var manualSteps = map[string]struct{ table, reason, step string }{
 	"rails: create join table":   {"articles_users", "NO_PRIMARY_KEY", "ALTER TABLE articles_users ADD PRIMARY KEY (user_id, article_id)"},
 	"typeorm: add stored column": {"typeorm_metadata", "NO_PRIMARY_KEY", "ALTER TABLE typeorm_metadata ADD id serial PRIMARY KEY"},

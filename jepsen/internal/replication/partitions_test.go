@@ -151,8 +151,8 @@ func changePartitions(t *testing.T, f *feed, paused bool) {
 	require.Equal(t, replica, f.sink.value(t, identity), "the replica was dropped and created again")
 }
 
-// The triggers of an earlier release do not log partitions' parents, so the replicas are unrelated tables until they are replaced.
-// A new month must not create a parent that lacks the earlier ones.
+// The event triggers of release 6a412ac do not log the parents of partitions, so the replicas are unrelated tables until the
+// triggers are replaced. A partition for a new month must not make Weir create a parent that lacks the earlier partitions.
 func TestUnattachedReplicasAreAttached(t *testing.T) {
 	t.Parallel()
 	c, source := sharedCluster(t), newDB(t, postgres15)

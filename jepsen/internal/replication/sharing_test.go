@@ -25,7 +25,7 @@ func threeAgents(t *testing.T) *testCluster {
 	t.Cleanup(func() { c.Stop(0) })
 	require.NoError(t, c.Servers[0].Start())
 	require.NoError(t, c.Agents[0].Start())
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		_, err := c.try(t, "node", "get", c.Agents[0].Name)
 		return err
 	})
@@ -61,7 +61,7 @@ func TestAgentsThatStartTogetherShareTheWork(t *testing.T) {
 	source := filepath.Join(dir, "log.ndjson")
 	require.NoError(t, os.WriteFile(source, []byte(log.String()), 0o600))
 	c.run(t, append(args, "--source", "wal2json:"+source+"?follow=true", "--sink", "sqlite:"+filepath.Join(dir, "replica.db"))...)
-	require.True(t, c.Agents[0].Stop(patience))
+	require.True(t, c.Agents[0].Stop(waitLimit))
 
 	var last time.Time
 	for _, agent := range c.Agents {

@@ -48,7 +48,7 @@ func TestWeirNeverWritesToItsSource(t *testing.T) {
 	f.awaitEqual(t, "orders")
 	require.NoError(t, sinkServer.Stop())
 	c.run(t, "table", "copy", f.name, "--table", "orders")
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		if s := f.status(t); s.Reason != "SINK_IS_SOURCE" {
 			return fmt.Errorf("the changefeed has not failed for its sink: %+v", s)
 		}

@@ -11,7 +11,7 @@ import (
 // awaitReported waits until health is not ok for a reason, and returns the explanation.
 func (f *feed) awaitReported(t *testing.T, reason string) (text string) {
 	t.Helper()
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		text = f.run(t, "changefeed", "get", f.name)
 		if s := f.status(t); s.Health == "ok" || !strings.Contains(text, reason) {
 			return fmt.Errorf("the changefeed does not report %s:\n%s", reason, text)
@@ -59,7 +59,7 @@ func TestAnEmptiedSinkIsReportedAndFilledAgain(t *testing.T) {
 			f.awaitWatermark(t)
 			sink.exec(t, "DELETE FROM orders WHERE id % 2 = 0", "DELETE FROM weir_fence")
 			f.follow(t, f.awaitReported(t, "SINK_REPLACED"))
-			eventually(t, patience, func() error {
+			eventually(t, waitLimit, func() error {
 				_, err := c.try(t, "changefeed", "create", f.name, "--source", source.uri, "--sink", sink.uri, "--table", "orders",
 					"--existing-rows", "replace")
 				return err // the removal takes a moment

@@ -125,7 +125,7 @@ func TestLargeTransaction(t *testing.T) {
 	release := obstacle(t, sink, "narrow", rows/10)
 	source.exec(t, fmt.Sprintf("INSERT INTO narrow SELECT n, -n FROM generate_series(1, %d) n", rows))
 	began, crashed := time.Now(), false
-	eventually(t, 10*patience, func() error {
+	eventually(t, 10*waitLimit, func() error {
 		if !crashed && sink.value(t, blockedWriters) == "1" { // the first span is in the middle of the transaction
 			c.crash(t, f.owner(t, "narrow").Node)
 			release()

@@ -69,7 +69,8 @@ func TestARemovedSpanIsReportedAndNotEmptied(t *testing.T) {
 	f.awaitHealth(t, "ok")
 }
 
-// The test opens the gap itself, as the trigger of an older agent would at a barrier from before the table's start.
+// The test opens the gap itself. The trigger dispatcher of a release 6a412ac agent would do that at a barrier from before the
+// table's start.
 func TestADispatcherFindsAGapThatItWasNotToldOf(t *testing.T) {
 	onlyInFull(t) // it waits for a periodic check
 	c, source, sink := pair(t, orders)

@@ -116,7 +116,7 @@ func (s surroundings) around(t *testing.T, source *db, migrate func()) {
 	}
 	awaitWrites := func() {
 		want := rounds.Load() + 4
-		eventually(t, patience, func() error {
+		eventually(t, waitLimit, func() error {
 			if rounds.Load() < want {
 				return errors.New("the writers make no progress")
 			}

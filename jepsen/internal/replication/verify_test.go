@@ -66,10 +66,11 @@ func (v *tableVerification) counts() [3]int { return [3]int{v.Missing, v.Extra, 
 
 func (f *feed) wait(t *testing.T) {
 	t.Helper()
-	f.run(t, "changefeed", "wait", f.name, "--for", sized(patience, 5*time.Minute).String())
+	f.run(t, "changefeed", "wait", f.name, "--for", sized(waitLimit, 5*time.Minute).String())
 }
 
-// Each table has one type, in its key too. It loses a row and gains one, and each of its extreme values and NULL is overwritten.
+// Each table has one type, in its key too. At the sink, one of its rows is deleted, one is added, and each extreme value and
+// NULL is overwritten.
 func TestVerifyFindsAndRepairsPlantedDifferences(t *testing.T) {
 	t.Parallel()
 	cases := sized([]typeCase{typeCases[3], typeCases[6], typeCases[8], typeCases[13], typeCases[16], typeCases[35]}, typeCases)

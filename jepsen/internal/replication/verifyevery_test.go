@@ -9,7 +9,7 @@ import (
 
 func (f *feed) awaitHealthReason(t *testing.T, health, reason string) {
 	t.Helper()
-	eventually(t, patience, func() error {
+	eventually(t, waitLimit, func() error {
 		var s struct {
 			Health string
 			Reason string `json:"health_reason"`

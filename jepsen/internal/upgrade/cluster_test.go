@@ -122,7 +122,7 @@ func (c *testCluster) eventually(check func(ctx context.Context, t *assert.Colle
 
 func (c *testCluster) killAll() {
 	for _, p := range c.WithSpares() {
-		if p.Runs() {
+		if p.Running() {
 			_, err := p.Kill()
 			require.NoError(c.t, err)
 		}
@@ -144,7 +144,7 @@ func (c *testCluster) hashAt(index uint64) [2]uint64 {
 	require.Empty(c.t, c.Crashed())
 	var hashes [][2]uint64
 	for _, server := range c.Machines() {
-		if !server.Runs() {
+		if !server.Running() {
 			continue
 		}
 		address := c.Address(server)

@@ -13,7 +13,7 @@ import (
 // events returns the fault triggers.
 func (c *composed) events() map[string]func(context.Context) bool {
 	return map[string]func(context.Context) bool{
-		"new term":         c.watch.newTerm,
+		"new term":         c.leaders.newTerm,
 		"lease granted":    c.ledgerEvent(func(l *evidence.Line) bool { return l.Event == "gate" && l.Edge == "opened" }),
 		"event is written": c.ledgerEvent(func(l *evidence.Line) bool { return l.Event == "attempt" && l.Call == "event" }),
 		"snapshot begun":   c.snapshotBegun,

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	sightingsFile = "sightings.jsonl"
-	changesFile   = "changes.jsonl"
+	observationsFile = "sightings.jsonl"
+	changesFile      = "changes.jsonl"
 )
 
 // watching is a workload in which watchers follow placement histories while clients move the dispatchers.
@@ -38,17 +38,17 @@ type follower struct {
 	pinned, next int
 	index        uint64
 	last         map[uint64]uint64 // by dispatcher: the last change seen
-	seen         []checker.Sighting
+	seen         []checker.WatchObservation
 }
 
 func watches() *Workload {
 	return &Workload{
 		Name: "watch", Does: "watchers stream changes and poll placement histories at every server, and must see each change",
-		New: func(s *Stage) (Play, error) {
+		New: func(env *Environment) (Execution, error) {
 			f := &feed{name: flowFeed, tables: changelog.SmallTables("w", 8), rate: 40}
-			return &watching{flow: &flow{Stage: s, feed: f, rate: 60}}, nil
+			return &watching{flow: &flow{Environment: env, feed: f, rate: 60}}, nil
 		},
-		Checks: []Check{checkRest, checkFlow, checkWatches, checkStreamsAgainstHistory}, Forbids: fault.Rewinds,
+		Checks: []Check{checkConvergence, checkFlow, checkWatches, checkStreamsAgainstHistory}, Forbids: fault.Rewinds,
 	}
 }
 
@@ -105,7 +105,7 @@ func (w *watching) Collect(ctx context.Context) error {
 		return err
 	}
 	truth := &follower{name: "truth", links: w.followers[0].links, pinned: -1, last: map[uint64]uint64{}}
-	var seen []checker.Sighting
+	var seen []checker.WatchObservation
 	for _, f := range append([]*follower{truth}, w.followers...) {
 		f.index = max(f.index, truth.index)
 		for try := 0; ; try++ {
@@ -122,7 +122,7 @@ func (w *watching) Collect(ctx context.Context) error {
 			seen = append(seen, f.seen...)
 		}
 	}
-	return errors.Join(w.flow.Collect(ctx), jsonfile.WriteLines(w.path(sightingsFile), seen),
+	return errors.Join(w.flow.Collect(ctx), jsonfile.WriteLines(w.path(observationsFile), seen),
 		jsonfile.WriteLines(w.path(changesFile), truth.seen))
 }
 
@@ -161,7 +161,7 @@ func (f *follower) lookAt(ctx context.Context, api weirv1.DispatchersClient, d u
 			continue
 		}
 		f.last[d] = r.GetSeq()
-		f.seen = append(f.seen, checker.Sighting{
+		f.seen = append(f.seen, checker.WatchObservation{
 			Watcher: f.name, At: history.Now(), Index: index, Dispatcher: d, Seq: r.GetSeq(), Epoch: r.GetEpoch(), Node: r.GetNode(),
 			Ended: r.GetEndedAt(), Reason: r.GetReason(),
 		})
@@ -169,12 +169,12 @@ func (f *follower) lookAt(ctx context.Context, api weirv1.DispatchersClient, d u
 	return nil
 }
 
-func checkWatches(_ context.Context, folder string, s *Summary) error {
-	seen, err := jsonfile.ReadLines[checker.Sighting](filepath.Join(folder, sightingsFile))
+func checkWatches(_ context.Context, dir string, s *Summary) error {
+	seen, err := jsonfile.ReadLines[checker.WatchObservation](filepath.Join(dir, observationsFile))
 	if err != nil {
 		return err
 	}
-	truth, err := jsonfile.ReadLines[checker.Sighting](filepath.Join(folder, changesFile))
+	truth, err := jsonfile.ReadLines[checker.WatchObservation](filepath.Join(dir, changesFile))
 	if err != nil {
 		return err
 	}

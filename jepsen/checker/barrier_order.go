@@ -18,12 +18,14 @@ func (p position) compare(q position) int {
 	return cmp.Or(cmp.Compare(p.ts, q.ts), cmp.Compare(p.stage, q.stage))
 }
 
-// Events checks a changefeed's barriers against the sink and agent ledgers. Each barrier must be written once, in log order,
-// after all earlier rows and before any later row, and before any dispatcher passes it. A sync point is expected at each
+// BarrierOrder checks a changefeed's barriers against the sink and agent ledgers. Each barrier must be written once, in log
+// order, after all earlier rows and before any later row, and before any dispatcher passes it. A sync point is expected at each
 // multiple of every in (from, to).
-func Events(feed string, entries []evidence.Entry, steps []evidence.Step, every, from, to uint64) *Report {
+//
+// Unlike [Barriers], it does not need the cluster's records, and assumes that every barrier affects all tables.
+func BarrierOrder(feed string, entries []evidence.Entry, steps []evidence.Step, every, from, to uint64) *Report {
 	r := &Report{Check: "barriers are written once and in order"}
-	written := effects(r, feed, entries)
+	written := writtenBarriers(r, feed, entries)
 	r.Looked += len(written)
 	for ts := (from/every + 1) * every; ts < to; ts += every {
 		if !slices.ContainsFunc(written, func(p position) bool { return p.ts == ts }) {
@@ -31,13 +33,14 @@ func Events(feed string, entries []evidence.Entry, steps []evidence.Step, every,
 		}
 	}
 	r.figure("events written", int64(len(written)))
-	r.figure("events asked for again after they had been written", known(entries))
+	r.figure("events asked for again after they had been written", repeatedBarriers(entries))
 	passes(r, feed, steps)
 	return r
 }
 
-// effects returns the written barriers in order. The entries must be in commit order.
-func effects(r *Report, feed string, entries []evidence.Entry) []position {
+// writtenBarriers returns the barriers that the sink has written, and checks their order against each other and against the
+// rows. The entries must be in commit order.
+func writtenBarriers(r *Report, feed string, entries []evidence.Entry) []position {
 	var written []position
 	furthest := position{} // highest position written
 	for _, e := range entries {
@@ -67,7 +70,8 @@ func effects(r *Report, feed string, entries []evidence.Entry) []position {
 	return written
 }
 
-func known(entries []evidence.Entry) (n int64) {
+// repeatedBarriers counts the barrier writes that the sink recognized as repeats and did not apply again.
+func repeatedBarriers(entries []evidence.Entry) (n int64) {
 	for i := range entries {
 		if entries[i].Op == "ddl-known" {
 			n++
@@ -78,30 +82,30 @@ func known(entries []evidence.Entry) (n int64) {
 
 // passes checks that no dispatcher passed a barrier before an agent recorded it as written.
 func passes(r *Report, feed string, steps []evidence.Step) {
-	type event struct {
+	type barrier struct {
 		run uint64
 		key string
 	}
-	first := map[event]int64{}
+	first := map[barrier]int64{}
 	for i := range steps {
 		s := &steps[i]
-		at := event{s.Run, s.Key}
+		at := barrier{s.Run, s.Key}
 		if before, seen := first[at]; s.Changefeed == feed && s.Kind == "written" && (!seen || s.At < before) {
 			first[at] = s.At
 		}
 	}
-	words := map[string]int64{}
+	kinds := map[string]int64{}
 	for i := range steps {
 		s := &steps[i]
 		if s.Changefeed != feed {
 			continue
 		}
-		words[s.Kind]++
+		kinds[s.Kind]++
 		if s.Kind != "passed" {
 			continue
 		}
 		r.Looked++
-		switch at, written := first[event{s.Run, s.Key}]; {
+		switch at, written := first[barrier{s.Run, s.Key}]; {
 		case !written:
 			r.violate("%s: dispatcher %d under epoch %v on %s passed the barrier at %s, which was never written",
 				feed, s.Dispatcher, s.Epoch, s.Node, s.Key)
@@ -110,7 +114,7 @@ func passes(r *Report, feed string, steps []evidence.Step) {
 				feed, s.Dispatcher, s.Epoch, s.Node, s.Key)
 		}
 	}
-	for _, word := range slices.Sorted(maps.Keys(words)) {
-		r.figure("steps noted as "+word, words[word])
+	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+		r.figure("steps noted as "+kind, kinds[kind])
 	}
 }

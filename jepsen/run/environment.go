@@ -13,63 +13,65 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// Stage is a workload's environment: the running cluster, an observer and the lease timing.
-type Stage struct {
+// Environment is what a workload runs in: the running cluster, an observer and the lease timing.
+type Environment struct {
 	*harness
 	// Seed is the run's seed.
 	Seed uint64
 	// Observer polls the cluster.
 	Observer *observer
 	// Board is the clients' shared view of the cluster.
-	Board *workload.Board
+	Board *workload.ClusterView
 	// Lease and Heartbeat are those of the agents. Heartbeat is known only for the profile "fast".
 	Lease, Heartbeat time.Duration
 
 	net *hosts.Net // nil: the processes share the harness's network
 }
 
-// newStage wraps a harness and creates its observer.
-func newStage(ctx context.Context, b *harness, net *hosts.Net) (*Stage, error) {
-	node, err := b.admin.Node(ctx, b.cluster.Agents[0].Name, nil)
+// newEnvironment wraps a harness and creates its observer.
+func newEnvironment(ctx context.Context, h *harness, net *hosts.Net) (*Environment, error) {
+	node, err := h.admin.Node(ctx, h.cluster.Agents[0].Name, nil)
 	if err != nil {
 		return nil, fmt.Errorf("read the lease duration: %w", err)
 	}
-	s := &Stage{harness: b, Seed: b.options.Seed, Lease: time.Duration(node.GetLeaseMs()) * time.Millisecond, net: net}
-	if b.config.Profile == "fast" {
+	s := &Environment{harness: h, Seed: h.options.Seed, Lease: time.Duration(node.GetLeaseMs()) * time.Millisecond, net: net}
+	if h.config.Profile == "fast" {
 		s.Heartbeat = 250 * time.Millisecond
 	}
-	s.Board = workload.NewBoard(s.agents())
-	s.Observer, err = newObserver(b, s.Board, map[string]workload.Group{})
+	s.Board = workload.NewClusterView(s.agents())
+	s.Observer, err = newObserver(h, s.Board, map[string]workload.Group{})
 	return s, err
 }
 
 // Group assigns a changefeed to a workload group. It must be called before the load begins.
-func (s *Stage) Group(changefeed string, g workload.Group) { s.Observer.groups[changefeed] = g }
+func (env *Environment) Group(changefeed string, g workload.Group) {
+	env.Observer.groups[changefeed] = g
+}
 
 // Reach exposes a server of the harness, usually a database, to the agents and returns the URL for them. That traffic
 // crosses the virtual network and is subject to its faults.
-func (s *Stage) Reach(raw string) (string, error) {
-	if s.net == nil {
+func (env *Environment) Reach(raw string) (string, error) {
+	if env.net == nil {
 		return raw, nil
 	}
 	u, err := url.Parse(raw)
 	if err != nil {
 		return "", fmt.Errorf("let agents reach a server: %w", err)
 	}
-	relay, err := link.At(s.net.Address(hosts.Own), u.Host)
+	relay, err := link.At(env.net.Address(hosts.Own), u.Host)
 	if err != nil {
 		return "", fmt.Errorf("let agents reach %s: %w", u.Redacted(), err)
 	}
-	s.onClose(relay.Close)
+	env.onClose(relay.Close)
 	u.Host = relay.Address()
 	return u.String(), nil
 }
 
 // awaitLeader returns the current leader.
-func (s *Stage) awaitLeader(ctx context.Context) (leader *cluster.Process, err error) {
+func (env *Environment) awaitLeader(ctx context.Context) (leader *cluster.Process, err error) {
 	err = eventually(ctx, time.Minute, func() error {
-		name := s.Observer.leader(ctx)
-		for _, leader = range s.cluster.Servers {
+		name := env.Observer.leader(ctx)
+		for _, leader = range env.cluster.Servers {
 			if leader.Name == name {
 				return nil
 			}

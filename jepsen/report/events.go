@@ -29,25 +29,25 @@ type event struct {
 const maxEventsPerKind = 24
 
 // eventsAround collects the events that concern a violation's subjects around its time.
-func eventsAround(r *Run, b *violation, requests map[string][]*history.Operation) []event {
-	s := &story{run: r, violation: b, window: span{b.At - 2*before, b.At + 2*after}}
+func eventsAround(r *Run, v *violation, requests map[string][]*history.Operation) []event {
+	s := &eventCollector{run: r, violation: v, window: span{v.At - 2*before, v.At + 2*after}}
 	s.calls()
 	s.operations(requests)
 	s.gates()
 	s.faults()
 	s.leaders()
-	slices.SortStableFunc(s.events, func(x, y event) int { return cmp.Compare(distance(x.at, b.At), distance(y.at, b.At)) })
-	told := map[string]int{}
+	slices.SortStableFunc(s.events, func(x, y event) int { return cmp.Compare(distance(x.at, v.At), distance(y.at, v.At)) })
+	counts := map[string]int{}
 	s.events = slices.DeleteFunc(s.events, func(e event) bool {
-		told[e.Kind]++
-		return told[e.Kind] > maxEventsPerKind
+		counts[e.Kind]++
+		return counts[e.Kind] > maxEventsPerKind
 	})
 	slices.SortStableFunc(s.events, func(x, y event) int { return cmp.Compare(x.at, y.at) })
 	marked := false
 	for i := range s.events {
 		e := &s.events[i]
-		e.Offset = offset(e.at - b.At)
-		e.Near = !marked && e.at >= b.At
+		e.Offset = offset(e.at - v.At)
+		e.Near = !marked && e.at >= v.At
 		marked = marked || e.Near
 	}
 	return s.events
@@ -55,20 +55,20 @@ func eventsAround(r *Run, b *violation, requests map[string][]*history.Operation
 
 func distance(a, b int64) int64 { return max(a-b, b-a) }
 
-type story struct {
+type eventCollector struct {
 	run       *Run
 	violation *violation
 	window    span
 	events    []event
 }
 
-func (s *story) add(at int64, who, kind, format string, args ...any) {
+func (s *eventCollector) add(at int64, who, kind, format string, args ...any) {
 	if s.window.holds(at) {
 		s.events = append(s.events, event{at: at, Who: who, Kind: kind, Text: fmt.Sprintf(format, args...)})
 	}
 }
 
-func (s *story) calls() {
+func (s *eventCollector) calls() {
 	for i := range s.run.Agents.Calls {
 		if c := &s.run.Agents.Calls[i]; slices.Contains(s.violation.dispatchers, c.Dispatcher) {
 			s.add(c.Begun, c.Node, "call", "%s", describe(c))
@@ -97,20 +97,20 @@ func describe(c *evidence.Call) string {
 	}
 }
 
-func (s *story) operations(requests map[string][]*history.Operation) {
-	told := func(op *history.Operation) {
+func (s *eventCollector) operations(requests map[string][]*history.Operation) {
+	addOperation := func(op *history.Operation) {
 		s.add(op.Call, op.Client, "operation", "sends %s (request %s); response after %s: %s",
 			describeRequest(&op.Spec), op.Request, duration(op.Return-op.Call), op.Answer.Brief())
 	}
 	for _, id := range s.violation.requests {
 		for _, op := range requests[id] {
-			told(op)
+			addOperation(op)
 		}
 	}
 	for _, op := range s.run.Operations {
 		id := max(op.Spec.Dispatcher, op.Answer.Dispatcher)
 		if id != 0 && slices.Contains(s.violation.dispatchers, id) && !slices.Contains(s.violation.requests, op.Request) {
-			told(op)
+			addOperation(op)
 		}
 	}
 }
@@ -125,9 +125,9 @@ func describeRequest(spec *history.Spec) string {
 		from := spec.From
 		switch {
 		case spec.FromAny:
-			from = "anybody"
+			from = "any node"
 		case from == "":
-			from = "nobody"
+			from = "no node"
 		}
 		text += " from " + from
 	}
@@ -143,7 +143,7 @@ func describeRequest(spec *history.Spec) string {
 	return text
 }
 
-func (s *story) gates() {
+func (s *eventCollector) gates() {
 	for _, e := range s.run.Agents.Edges {
 		if !slices.Contains(s.violation.nodes, e.Node) {
 			continue
@@ -159,7 +159,7 @@ func (s *story) gates() {
 	}
 }
 
-func (s *story) faults() {
+func (s *eventCollector) faults() {
 	for i := range s.run.Faults {
 		f := &s.run.Faults[i]
 		concerns := slices.ContainsFunc(f.Targets, func(name string) bool {
@@ -175,7 +175,7 @@ func (s *story) faults() {
 	}
 }
 
-func (s *story) leaders() {
+func (s *eventCollector) leaders() {
 	last := State{}
 	for _, now := range s.run.States {
 		if now.Leader != last.Leader || now.Term != last.Term {

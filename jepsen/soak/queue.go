@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// clusters hands out runs to concurrent workers.
-type clusters struct {
+// runQueue hands out runs to the goroutines that each drive one cluster.
+type runQueue struct {
 	*Config
 	mu sync.Mutex
-	// fresh is the next unused run number.
-	fresh   int
-	running map[int]plan
-	failed  []error
+	// nextNumber is the next unused run number.
+	nextNumber int
+	running    map[int]plan
+	failed     []error
 }
 
 // maxAborted is the number of aborted runs that stops the soak. All are reported.
@@ -29,7 +29,7 @@ func (c *Config) runAll(ctx context.Context) error {
 	if c.Clusters > 1 {
 		c.Out = &lockedWriter{to: c.Out}
 	}
-	all := &clusters{Config: c, running: map[int]plan{}}
+	all := &runQueue{Config: c, running: map[int]plan{}}
 	var wait sync.WaitGroup
 	for range max(1, c.Clusters) {
 		wait.Go(func() {
@@ -38,7 +38,7 @@ func (c *Config) runAll(ctx context.Context) error {
 				if !ok {
 					return
 				}
-				all.leave(p, c.runWithRetry(ctx, p))
+				all.finish(p, c.runWithRetry(ctx, p))
 			}
 		})
 	}
@@ -47,42 +47,42 @@ func (c *Config) runAll(ctx context.Context) error {
 }
 
 // take plans the next run. ok is false when the soak is complete or must stop.
-func (c *clusters) take(ctx context.Context) (p plan, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if ctx.Err() != nil || len(c.failed) >= maxAborted {
+func (q *runQueue) take(ctx context.Context) (p plan, ok bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if ctx.Err() != nil || len(q.failed) >= maxAborted {
 		return p, false
 	}
-	past, err := c.past()
+	progress, err := q.progress()
 	if err != nil {
-		c.failed = append(c.failed, err)
+		q.failed = append(q.failed, err)
 		return p, false
 	}
-	past.runs = max(past.runs, c.fresh)
-	done := past.clock
-	for _, other := range c.running {
-		past.clock += c.Each
-		past.count(other.workload, other.required)
+	progress.runs = max(progress.runs, q.nextNumber)
+	done := progress.clock
+	for _, other := range q.running {
+		progress.clock += q.Each
+		progress.count(other.workload, other.required)
 	}
-	pending := slices.ContainsFunc(c.Workloads, func(w string) bool { return past.played[w] < c.MinRuns })
-	if past.clock >= c.Total && !pending {
+	pending := slices.ContainsFunc(q.Workloads, func(w string) bool { return progress.runsOf[w] < q.MinRuns })
+	if progress.clock >= q.Total && !pending {
 		return p, false
 	}
-	c.printf("soak: run %d, %v of %v done, %d violations so far", past.runs+1, done.Round(time.Second), c.Total, past.violations)
-	p = c.next(past)
-	c.fresh = p.number + 1
-	c.running[p.number] = p
+	q.printf("soak: run %d, %v of %v done, %d violations so far", progress.runs+1, done.Round(time.Second), q.Total, progress.violations)
+	p = q.next(progress)
+	q.nextNumber = p.number + 1
+	q.running[p.number] = p
 	return p, true
 }
 
-// leave records the end of a run, and its error if it aborted.
-func (c *clusters) leave(p plan, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.running, p.number)
+// finish records the end of a run, and its error if it aborted.
+func (q *runQueue) finish(p plan, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	delete(q.running, p.number)
 	if err != nil {
-		c.printf("%v", err)
-		c.failed = append(c.failed, err)
+		q.printf("%v", err)
+		q.failed = append(q.failed, err)
 	}
 }
 

@@ -27,24 +27,24 @@ type table struct {
 	dispatchers []fsm.DispatcherID
 }
 
-// world is a state machine and the harness's record of its contents. All randomness derives from one seed.
-type world struct {
-	state  *fsm.State
-	index  uint64
-	nodes  []fsm.NodeName
-	incs   []fsm.Incarnation
-	tables []table
-	places []place // one for each dispatcher
-	rng    *rand.Rand
-	made   int // tables created so far, for unique names
+// fixture is a state machine, together with the benchmark's own record of its contents. All randomness derives from one seed.
+type fixture struct {
+	state     *fsm.State
+	index     uint64
+	nodes     []fsm.NodeName
+	incs      []fsm.Incarnation
+	tables    []table
+	locations []location // one for each dispatcher
+	rng       *rand.Rand
+	made      int // tables created so far, for unique names
 }
 
-// place locates a dispatcher in world.tables.
-type place struct{ table, span int }
+// location locates a dispatcher in fixture.tables.
+type location struct{ table, span int }
 
-// newWorld builds n dispatchers, each running on a random node.
-func newWorld(n int, seed uint64) *world {
-	w := &world{state: fsm.New(), rng: rand.New(rand.NewPCG(seed, uint64(n)))}
+// newFixture builds n dispatchers, each running on a random node.
+func newFixture(n int, seed uint64) *fixture {
+	w := &fixture{state: fsm.New(), rng: rand.New(rand.NewPCG(seed, uint64(n)))}
 	w.do(&fsm.BeginTerm{Server: "s1"})
 	w.do(&fsm.BeginGeneration{Generation: 1000, Cluster: "bench", Why: fsm.GenerationBootstrap})
 	w.setPolicy(func(p *fsm.Policy) { p.KeepRequests, p.KeepOperators, p.KeepHistory = 1, 1, 1 })
@@ -63,45 +63,45 @@ func newWorld(n int, seed uint64) *world {
 }
 
 // setPolicy applies a modified default policy, with a placement limit high enough for every size.
-func (w *world) setPolicy(change func(*fsm.Policy)) {
+func (fx *fixture) setPolicy(change func(*fsm.Policy)) {
 	p := fsm.DefaultPolicy()
 	p.MaxPlacementsPerNode = 1 << 20
 	change(&p)
-	w.do(&fsm.SetPolicy{Policy: p})
+	fx.do(&fsm.SetPolicy{Policy: p})
 }
 
 // addDispatchers adds tables until there are n dispatchers. The changefeed begins with the first table.
-func (w *world) addDispatchers(n int) {
+func (fx *fixture) addDispatchers(n int) {
 	for left := n; left > 0; {
-		spans := min(left, 1+w.rng.IntN(maxSpans))
+		spans := min(left, 1+fx.rng.IntN(maxSpans))
 		left -= spans
-		t := table{name: w.newName(), keys: w.newKeys(spans - 1)}
+		t := table{name: fx.newName(), keys: fx.newKeys(spans - 1)}
 		specs := []fsm.TableSpec{t.spec()}
-		if len(w.tables) == 0 {
-			w.do(&fsm.CreateChangefeed{
+		if len(fx.tables) == 0 {
+			fx.do(&fsm.CreateChangefeed{
 				Name: feedName, Source: "wal:main", Sink: "sqlite:warehouse.db", SinkFenced: true, Start: fsm.At(1), Tables: specs,
 			})
 		} else {
-			w.do(&fsm.AddTables{Changefeed: feedName, Start: fsm.At(1), Tables: specs})
+			fx.do(&fsm.AddTables{Changefeed: feedName, Start: fsm.At(1), Tables: specs})
 		}
-		w.loadDispatchers(&t)
+		fx.loadDispatchers(&t)
 		for i := range t.dispatchers {
-			w.places = append(w.places, place{len(w.tables), i})
+			fx.locations = append(fx.locations, location{len(fx.tables), i})
 		}
-		w.tables = append(w.tables, t)
+		fx.tables = append(fx.tables, t)
 	}
 }
 
-func (w *world) newName() string {
-	w.made++
-	return fmt.Sprintf("orders_%07d", w.made)
+func (fx *fixture) newName() string {
+	fx.made++
+	return fmt.Sprintf("orders_%07d", fx.made)
 }
 
 // newKeys generates n ascending 16-byte keys.
-func (w *world) newKeys(n int) []string {
+func (fx *fixture) newKeys(n int) []string {
 	keys := make([]string, n)
 	for i := range keys {
-		keys[i] = fmt.Sprintf("%04d%012x", i, w.rng.Uint64()>>16)
+		keys[i] = fmt.Sprintf("%04d%012x", i, fx.rng.Uint64()>>16)
 	}
 	return keys
 }
@@ -111,14 +111,14 @@ func (t *table) spec() fsm.TableSpec {
 }
 
 // loadDispatchers reads the table's dispatcher ids from the state.
-func (w *world) loadDispatchers(t *table) {
-	feed, _ := w.state.Changefeed(feedName)
-	row, ok := w.state.TableNamed(feed, schemaName, t.name)
+func (fx *fixture) loadDispatchers(t *table) {
+	feed, _ := fx.state.Changefeed(feedName)
+	row, ok := fx.state.TableNamed(feed, schemaName, t.name)
 	if !ok {
 		panic("table " + t.name + " does not exist")
 	}
 	t.dispatchers = nil
-	for d := range w.state.DispatchersOfTable(row.ID) {
+	for d := range fx.state.DispatchersOfTable(row.ID) {
 		t.dispatchers = append(t.dispatchers, d.ID)
 	}
 	if len(t.dispatchers) != len(t.keys)+1 {
@@ -127,33 +127,33 @@ func (w *world) loadDispatchers(t *table) {
 }
 
 // placeAll gives each dispatcher a random node and reports it running.
-func (w *world) placeAll() {
-	for first := 0; first < len(w.places); first += buildBatch {
-		places := w.places[first:min(first+buildBatch, len(w.places))]
-		adds := make([]fsm.Command, len(places))
-		reports := make([]fsm.Command, len(places))
-		for i, p := range places {
-			adds[i] = w.add(w.tables[p.table].dispatchers[p.span])
+func (fx *fixture) placeAll() {
+	for first := 0; first < len(fx.locations); first += buildBatch {
+		locations := fx.locations[first:min(first+buildBatch, len(fx.locations))]
+		adds := make([]fsm.Command, len(locations))
+		reports := make([]fsm.Command, len(locations))
+		for i, p := range locations {
+			adds[i] = fx.add(fx.tables[p.table].dispatchers[p.span])
 		}
-		w.do(adds...)
-		for i, p := range places {
-			reports[i] = w.report(w.tables[p.table].dispatchers[p.span], fsm.ReportRunning)
+		fx.do(adds...)
+		for i, p := range locations {
+			reports[i] = fx.report(fx.tables[p.table].dispatchers[p.span], fsm.ReportRunning)
 		}
-		w.do(reports...)
+		fx.do(reports...)
 	}
 }
 
-func (w *world) add(id fsm.DispatcherID) fsm.Command {
-	return &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: w.nodes[w.rng.IntN(nodeCount)]}
+func (fx *fixture) add(id fsm.DispatcherID) fsm.Command {
+	return &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: fx.nodes[fx.rng.IntN(nodeCount)]}
 }
 
 // report builds a report for the dispatcher's current placement.
-func (w *world) report(id fsm.DispatcherID, what fsm.ReportKind) fsm.Command {
-	row, _ := w.state.Dispatcher(id)
-	node, _ := w.state.NodeOf(row.Incarnation)
+func (fx *fixture) report(id fsm.DispatcherID, what fsm.ReportKind) fsm.Command {
+	row, _ := fx.state.Dispatcher(id)
+	node, _ := fx.state.NodeOf(row.Incarnation)
 	p := fsm.PlacementPosition{Dispatcher: id, Epoch: row.Epoch}
 	if what == fsm.ReportStopped {
-		p.HasPosition, p.Position = true, fsm.At(w.index)
+		p.HasPosition, p.Position = true, fsm.At(fx.index)
 	}
 	return &fsm.ReportPlacements{
 		Node: node.Name, Incarnation: row.Incarnation, Reports: []fsm.PlacementReport{{PlacementPosition: p, What: what}},
@@ -161,20 +161,20 @@ func (w *world) report(id fsm.DispatcherID, what fsm.ReportKind) fsm.Command {
 }
 
 // do applies the commands as one entry; each must take effect.
-func (w *world) do(commands ...fsm.Command) []fsm.Verdict {
-	e := w.entry(commands)
-	verdicts := w.state.Apply(e)
+func (fx *fixture) do(commands ...fsm.Command) []fsm.Verdict {
+	e := fx.entry(commands)
+	verdicts := fx.state.Apply(e)
 	mustAccept(e, verdicts)
 	return verdicts
 }
 
-func (w *world) entry(commands []fsm.Command) fsm.Entry {
-	w.index++
+func (fx *fixture) entry(commands []fsm.Command) fsm.Entry {
+	fx.index++
 	var proposals []fsm.Proposal
 	for _, c := range commands {
-		proposals = append(proposals, w.policy(c))
+		proposals = append(proposals, fx.policy(c))
 	}
-	return roundTrip(w.index, proposals)
+	return roundTrip(fx.index, proposals)
 }
 
 // roundTrip encodes and decodes an entry as a server does, so that the state shares no memory with the harness.

@@ -8,7 +8,7 @@ import (
 )
 
 func TestSchedulingDelayIsReported(t *testing.T) {
-	var l lateness
+	var l schedulingDelay
 	for range 200 {
 		l.add(time.Millisecond)
 	}

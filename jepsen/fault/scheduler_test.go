@@ -19,8 +19,8 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// offlineConductor returns a conductor whose cluster is never started.
-func offlineConductor(t *testing.T, seed uint64, kinds ...*Kind) *Conductor {
+// offlineScheduler returns a scheduler whose cluster is never started.
+func offlineScheduler(t *testing.T, seed uint64, kinds ...*Kind) *Scheduler {
 	t.Helper()
 	c := &cluster.Cluster{}
 	for _, name := range []string{"s1", "s2", "s3"} {
@@ -35,8 +35,8 @@ func offlineConductor(t *testing.T, seed uint64, kinds ...*Kind) *Conductor {
 		_, err := recorder.Close()
 		require.NoError(t, err)
 	})
-	return &Conductor{
-		Scene: &Scene{Cluster: c, Leader: func(context.Context) string { return "s2" }}, Kinds: kinds, Seed: seed, Recorder: recorder,
+	return &Scheduler{
+		Scene: &Environment{Cluster: c, Leader: func(context.Context) string { return "s2" }}, Kinds: kinds, Seed: seed, Recorder: recorder,
 		LogFile: filepath.Join(t.TempDir(), "faults"),
 		Events: map[string]func(context.Context) bool{
 			"new term": func(ctx context.Context) bool {
@@ -58,7 +58,7 @@ type faultTracker struct {
 func (s *faultTracker) kind(name string, takes Takes, aim targetSelector) *Kind {
 	return &Kind{
 		Name: name, Family: Processes, Takes: takes, Aim: aim, Least: time.Second, Most: 5 * time.Second,
-		Begin: func(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
+		Begin: func(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.broken++
@@ -71,7 +71,7 @@ func (s *faultTracker) kind(name string, takes Takes, aim targetSelector) *Kind 
 			if takes != Majority {
 				require.LessOrEqual(s.t, len(s.lost), 1, "quorum is lost")
 			}
-			return Injury{Detail: name, Mend: func(context.Context) error {
+			return Injection{Detail: name, Mend: func(context.Context) error {
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				s.broken--
@@ -88,7 +88,7 @@ func TestFaultsKeepQuorumAndAreHealed(t *testing.T) {
 	for seed := range uint64(4) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &faultTracker{t: t}
-			c := offlineConductor(t, seed, s.kind("leader", ItsTargets, leader), s.kind("follower", ItsTargets, follower),
+			c := offlineScheduler(t, seed, s.kind("leader", ItsTargets, leader), s.kind("follower", ItsTargets, follower),
 				s.kind("anyone", ItsTargets, anyone),
 				s.kind("agent", Nothing, agent), s.kind("all", Majority, allServers))
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -115,10 +115,10 @@ func TestFaultsKeepQuorumAndAreHealed(t *testing.T) {
 
 func TestAnIneffectiveFaultIsRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := offlineConductor(t, 1, &Kind{
+		c := offlineScheduler(t, 1, &Kind{
 			Name: "idle", Aim: agent, Most: time.Second,
-			Begin: func(context.Context, *Scene, []*cluster.Process, *rand.Rand) (Injury, error) {
-				return Injury{Mend: nothing, Proof: func(context.Context) error { return errors.New("no effect") }}, nil
+			Begin: func(context.Context, *Environment, []*cluster.Process, *rand.Rand) (Injection, error) {
+				return Injection{Mend: nothing, Proof: func(context.Context) error { return errors.New("no effect") }}, nil
 			},
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -133,13 +133,13 @@ func TestAnIneffectiveFaultIsRecorded(t *testing.T) {
 func TestAPartialInjectionIsHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var healed atomic.Int64
-		results := []error{errNotNow, errors.New("no space")}
-		c := offlineConductor(t, 1, &Kind{
+		results := []error{errIneligible, errors.New("no space")}
+		c := offlineScheduler(t, 1, &Kind{
 			Name: "half", Aim: agent, Most: time.Second,
-			Begin: func(context.Context, *Scene, []*cluster.Process, *rand.Rand) (Injury, error) {
+			Begin: func(context.Context, *Environment, []*cluster.Process, *rand.Rand) (Injection, error) {
 				err := results[0]
 				results = results[1:]
-				return Injury{Mend: func(context.Context) error {
+				return Injection{Mend: func(context.Context) error {
 					healed.Add(1)
 					return nil
 				}}, err
@@ -155,11 +155,11 @@ func TestAPartialInjectionIsHealed(t *testing.T) {
 func TestAnInterruptedInjectionIsHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		healed := 0
-		c := offlineConductor(t, 1, &Kind{
+		c := offlineScheduler(t, 1, &Kind{
 			Name: "slow", Aim: agent, Most: time.Second,
-			Begin: func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) (Injury, error) {
+			Begin: func(ctx context.Context, _ *Environment, _ []*cluster.Process, _ *rand.Rand) (Injection, error) {
 				<-ctx.Done()
-				return Injury{Mend: func(ctx context.Context) error {
+				return Injection{Mend: func(ctx context.Context) error {
 					healed++
 					return ctx.Err()
 				}}, errors.New("signal: killed")

@@ -1,0 +1,13 @@
+package report
+
+// This file keeps the names that release 6a412ac exported and that have been replaced.
+
+// Must is the former name of Properties.
+//
+// Deprecated: Use [Properties].
+func Must() map[string]string { return Properties() }
+
+// Unseen is the former name of UnreachedStates.
+//
+// Deprecated: Use [Many.UnreachedStates].
+func (m *Many) Unseen() (list []string) { return m.UnreachedStates() }
