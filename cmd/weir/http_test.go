@@ -15,13 +15,12 @@ import (
 	"github.com/weir-project/weir/internal/doctest"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/identitytest"
+	"github.com/weir-project/weir/internal/testenv"
 )
 
 func needPrograms(t *testing.T, names ...string) {
 	for _, name := range names {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%s is not installed", name)
-		}
+		testenv.Program(t, name)
 	}
 }
 

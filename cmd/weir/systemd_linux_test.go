@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -85,9 +86,7 @@ func TestSystemdRestartsOnlyTransientFaults(t *testing.T) {
 }
 
 func TestSystemdAcceptsTheUnits(t *testing.T) {
-	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip("systemd-analyze is not installed")
-	}
+	testenv.Program(t, "systemd-analyze")
 	self, err := os.Executable()
 	require.NoError(t, err)
 	for _, role := range []string{"server", "agent"} {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testenv"
 )
 
 func needPostgreSQL(t *testing.T) {
@@ -17,8 +19,8 @@ func needPostgreSQL(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts two PostgreSQL servers and a whole Weir")
 	}
-	if found, err := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); (err != nil || len(found) == 0) && os.Getenv("CI") != "true" {
-		t.Skip("PostgreSQL is not installed")
+	if found, err := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); err != nil || len(found) == 0 {
+		testenv.Missing(t, "PostgreSQL is not installed; `make databases` installs it")
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testenv"
 )
 
 const day = 24 * time.Hour
@@ -110,9 +112,7 @@ func TestBadCertificatesAtStartup(t *testing.T) {
 }
 
 func TestCertificatesFromOpenSSL(t *testing.T) {
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed")
-	}
+	testenv.Program(t, "openssl")
 	t.Chdir(t.TempDir())
 	out, err := exec.Command("sh", "-ec", `
 sign() { # name, key, issuer, days, extensions

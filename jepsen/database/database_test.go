@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"strconv"
 	"testing"
 	"time"
 
@@ -172,13 +173,15 @@ func TestMissingDatabaseSkipsLocallyAndFailsInCI(t *testing.T) {
 	require.ErrorIs(t, err, ErrMissing)
 	require.ErrorContains(t, err, "make databases")
 	for _, ci := range []bool{false, true} {
+		t.Setenv("CI", strconv.FormatBool(ci))
 		v := &verdict{}
-		require.Panics(t, func() { skipOrFail(v, err, ci) })
+		require.Panics(t, func() { SkipOrFail(v, err) })
 		require.Equal(t, ci, v.failed)
 		require.Equal(t, !ci, v.skipped)
 	}
+	t.Setenv("CI", "")
 	v := &verdict{}
-	require.Panics(t, func() { skipOrFail(v, errors.New("it does not start"), false) })
+	require.Panics(t, func() { SkipOrFail(v, errors.New("it does not start")) })
 	require.True(t, v.failed, "only a missing installation skips a test")
 }
 
@@ -198,13 +201,15 @@ func TestFrozenServerDoesNotRespond(t *testing.T) {
 	}
 }
 
-func TestMissingOptionalKindSkipsInCI(t *testing.T) {
+func TestMissingKindFromCondaForgeFailsInCI(t *testing.T) {
 	t.Setenv(PrefixVariable, t.TempDir())
+	t.Setenv("CI", "true")
 	for _, kind := range []Kind{Logical18, MySQL} {
-		_, err := Start(t.Context(), kind)
+		_, _, err := programs(kind)
+		require.ErrorIs(t, err, ErrMissing)
 		v := &verdict{}
-		require.Panics(t, func() { skipOrFail(v, err, true) })
-		require.True(t, v.skipped, kind)
+		require.Panics(t, func() { SkipOrFail(v, err) })
+		require.True(t, v.failed, kind)
 	}
 }
 

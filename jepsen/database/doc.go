@@ -9,8 +9,8 @@
 //
 // Under `go test -short` no server starts, and the tests that need one are skipped.
 //
-// Tests call [New] for an empty database on a shared server. Programs call [Start]. The package does not depend on the rest
-// of Weir, so any test may import it.
+// Tests call [New] for an empty database on a shared server. Programs call [Start]. The package does not depend on the
+// product, so any of Weir's tests may import it.
 //
 // This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package database

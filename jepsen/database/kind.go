@@ -44,9 +44,6 @@ func (k Kind) String() string {
 // mysqlFamily reports whether the kind speaks MySQL's protocol.
 func (k Kind) mysqlFamily() bool { return k == MariaDB || k == MySQL }
 
-// errOptional accompanies ErrMissing for the kinds that CI may lack.
-var errOptional = errors.New("if micromamba is available")
-
 // ErrMissing reports that the database is not installed.
 var ErrMissing = errors.New("is not installed; `make databases` installs it")
 
@@ -63,7 +60,7 @@ func (k Kind) program(name string) (string, error) {
 	if dir := map[Kind]string{Logical18: "postgresql-18", MySQL: "mysql"}[k]; dir != "" {
 		path, err := exec.LookPath(filepath.Join(cmp.Or(os.Getenv(PrefixVariable), "/opt/weir-databases"), dir, "bin", name))
 		if err != nil {
-			return "", fmt.Errorf("%s %w %w (%w)", dir, ErrMissing, errOptional, err)
+			return "", fmt.Errorf("%s %w if micromamba is available (%w)", dir, ErrMissing, err)
 		}
 		return path, nil
 	}

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/weir-project/weir/internal/testenv"
 )
 
 // shared starts each kind once; its server ends with the process.
@@ -22,7 +23,7 @@ var shared = map[Kind]func() (*Server, error){
 var created atomic.Int64
 
 // New returns an empty database on a lazily started server that all tests of the process share. If the database is not
-// installed, the test is skipped, or fails if CI=true and the kind is not optional. With -short it is always skipped.
+// installed, the test is skipped, or fails if CI=true. With -short it is always skipped.
 func New(t testing.TB, kind Kind) Database {
 	t.Helper()
 	server, err := shared[kind]()
@@ -36,18 +37,16 @@ func New(t testing.TB, kind Kind) Database {
 	return d
 }
 
-// SkipOrFail ends a test whose database could not start. It skips if the tests run with -short or the database is not
-// installed. In CI, only an optional database may be missing.
+// SkipOrFail ends a test whose database could not start. With -short the test is skipped. If the database is not installed, the
+// test is skipped too, except in CI. Any other error fails it.
 func SkipOrFail(t testing.TB, err error) {
 	t.Helper()
-	skipOrFail(t, err, os.Getenv("CI") == "true")
-}
-
-func skipOrFail(t testing.TB, err error, ci bool) {
-	t.Helper()
-	mayBeMissing := !ci || errors.Is(err, errOptional)
-	if errors.Is(err, errShort) || (errors.Is(err, ErrMissing) && mayBeMissing) {
+	switch {
+	case errors.Is(err, errShort):
 		t.Skip(err)
+	case errors.Is(err, ErrMissing):
+		testenv.Missing(t, err.Error())
+	default:
+		t.Fatal(err)
 	}
-	t.Fatal(err)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/jepsen/hosts"
 )
 
@@ -23,6 +24,8 @@ func TestMain(m *testing.M) {
 
 func newDisk(t *testing.T) *Disk {
 	t.Helper()
+	testenv.Program(t, "ip")
+	testenv.Program(t, "mkfs.xfs")
 	if why := Missing(hosts.Isolated()); why != "" {
 		t.Skip(why)
 	}

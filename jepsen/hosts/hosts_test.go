@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testenv"
 )
 
 // TestMain runs the tests in namespaces of their own.
@@ -19,8 +21,9 @@ func TestMain(m *testing.M) {
 
 func network(t *testing.T, names ...string) *Net {
 	t.Helper()
+	testenv.Program(t, "ip")
 	if !Isolated() {
-		t.Skip("network namespaces need root, /dev/net/tun and ip (package iproute2)")
+		t.Skip("network namespaces need root and /dev/net/tun")
 	}
 	n, err := New(names, []uint16{7301, 7302}, 1)
 	require.NoError(t, err)

@@ -7,14 +7,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/jepsen/hosts"
 	"github.com/weir-project/weir/jepsen/link"
 )
 
 // The harness's databases listen on 127.0.0.1, which other namespaces cannot reach directly.
 func TestAHostReachesAServerOfTheHarnessByARelay(t *testing.T) {
+	testenv.Program(t, "ip")
 	if !hosts.Isolated() {
-		t.Skip("network namespaces need root, /dev/net/tun and ip (package iproute2)")
+		t.Skip("network namespaces need root and /dev/net/tun")
 	}
 	n, err := hosts.New([]string{"agent"}, nil, 1)
 	require.NoError(t, err)

@@ -13,18 +13,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testenv"
 )
 
 // browser finds a headless browser.
 func browser(t testing.TB) string {
 	t.Helper()
-	for _, name := range []string{"chromium-headless-shell", "chromium", "google-chrome", "chrome"} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	t.Skip("no browser is installed (package chromium-headless-shell)")
-	return ""
+	return testenv.Program(t, "chromium-headless-shell", "chromium", "google-chrome", "chrome")
 }
 
 // open shows a page in the browser and returns what the browser printed.

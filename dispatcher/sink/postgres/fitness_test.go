@@ -20,6 +20,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/dispatcher/sink/internal/sinktest"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/jepsen/database"
 )
 
@@ -118,10 +119,7 @@ func TestPoolerIsRejectedButNotAGateway(t *testing.T) {
 }
 
 func TestPgBouncerIsRejected(t *testing.T) {
-	program, err := exec.LookPath("pgbouncer")
-	if err != nil {
-		t.Skip("PgBouncer is not installed")
-	}
+	program := testenv.Program(t, "pgbouncer")
 	d := database.New(t, database.PostgreSQL)
 	for _, mode := range []string{"session", "transaction"} {
 		l, port := listen(t)

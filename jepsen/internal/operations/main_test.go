@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/hosts"
 	"github.com/weir-project/weir/jepsen/internal/release"
@@ -105,7 +106,7 @@ func withRelease(t *testing.T, from release.Release) string {
 	skipUnlessEnabled(t)
 	binary, err := from.Build(t.Context())
 	if errors.Is(err, release.ErrNoHistory) {
-		t.Skip(err)
+		testenv.Missing(t, err.Error())
 	}
 	require.NoError(t, err)
 	return releaseVar + "=" + binary

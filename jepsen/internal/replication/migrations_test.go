@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testenv"
 )
 
 type migration struct {
@@ -160,7 +162,7 @@ func TestRepack(t *testing.T) {
 	parallelWide(t)
 	program, err := kinds[postgres15].Program("pg_repack")
 	if err != nil {
-		t.Skip("pg_repack is not installed (Debian: postgresql-15-repack)")
+		testenv.Missing(t, "pg_repack is not installed; `make databases` installs it")
 	}
 	source := sharedCluster(t).install(t, newDB(t, postgres15))
 	source.exec(t, "CREATE TABLE bloated (id int PRIMARY KEY, hits int, v text)",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
@@ -15,7 +16,7 @@ func releasedBinary(t *testing.T) string {
 	build(t)
 	path, err := release.First.Build(t.Context())
 	if errors.Is(err, release.ErrNoHistory) && !full {
-		t.Skip(err)
+		testenv.Missing(t, err.Error())
 	}
 	require.NoError(t, err)
 	return path

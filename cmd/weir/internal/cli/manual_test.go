@@ -9,6 +9,8 @@ import (
 
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testenv"
 )
 
 func writeManual(t *testing.T) (dir string) {
@@ -44,9 +46,7 @@ func TestManualHasEveryCommandAndFlag(t *testing.T) {
 }
 
 func TestManualIsValidRoff(t *testing.T) {
-	if _, err := exec.LookPath("mandoc"); err != nil {
-		t.Skip("mandoc is not installed")
-	}
+	testenv.Program(t, "mandoc")
 	pages, err := filepath.Glob(filepath.Join(writeManual(t), "*.1"))
 	require.NoError(t, err)
 	out, err := exec.Command("mandoc", append([]string{"-Tlint", "-Wwarning"}, pages...)...).CombinedOutput()

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weir-project/weir/internal/testenv"
 )
 
 const (
@@ -121,9 +123,7 @@ func TestEveryAlertHasARunbookEntryAndATest(t *testing.T) {
 }
 
 func TestPromtoolAcceptsAlertsAndDashboard(t *testing.T) {
-	if _, err := exec.LookPath("promtool"); err != nil {
-		t.Skip("promtool is not installed (package prometheus)")
-	}
+	testenv.Program(t, "promtool")
 	// The test cache does not see the files that promtool reads. Listing their directory makes the result depend on them.
 	_, err := os.ReadDir(monitoringDir)
 	require.NoError(t, err)
