@@ -307,3 +307,11 @@ func (t *Tracker) Silenced(now clock.Reading) []uint64 {
 	slices.Sort(out)
 	return out
 }
+
+// IsSilenced reports whether [Tracker.Silenced] lists an incarnation.
+func (t *Tracker) IsSilenced(incarnation uint64, now clock.Reading) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c, ok := t.contacts[incarnation]
+	return ok && !c.rejected && c.silenced(now)
+}

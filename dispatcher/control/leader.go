@@ -139,5 +139,14 @@ func (l *Leader) Leases() []LeaseInfo {
 	return r.leases()
 }
 
+// Lease is one element of [Leader.Leases]. It returns false if the incarnation has ended, or this server is not the leader.
+func (l *Leader) Lease(inc fsm.Incarnation) (LeaseInfo, bool) {
+	r := l.current()
+	if r == nil {
+		return LeaseInfo{}, false
+	}
+	return r.lease(inc)
+}
+
 // Counters returns the totals across all terms of this Leader.
 func (l *Leader) Counters() Counters { return l.counters.read() }

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -38,23 +37,32 @@ type LeaseInfo struct {
 
 func (r *leaderTerm) leases() []LeaseInfo {
 	view, now := r.fresh(), r.cfg.Clock.Now()
-	silenced := r.tracker.Silenced(now)
 	var out []LeaseInfo
 	for n := range view.Nodes() {
-		if ended(n.Status) {
-			continue
+		if !ended(n.Status) {
+			out = append(out, r.leaseInfo(n, now))
 		}
-		info := LeaseInfo{
-			Node: n.Name, Incarnation: n.Incarnation, Status: n.Status, LastTick: n.LastTick, Lease: leaseOf(n),
-			ExpiresIn: r.expiresIn(n, now),
-		}
-		_, info.Silenced = slices.BinarySearch(silenced, uint64(n.Incarnation))
-		if c := r.peer(n.Incarnation); c != nil {
-			c.describe(&info, now)
-		}
-		out = append(out, info)
 	}
 	return out
+}
+
+func (r *leaderTerm) lease(inc fsm.Incarnation) (LeaseInfo, bool) {
+	n, ok := r.fresh().NodeOf(inc)
+	if !ok || ended(n.Status) {
+		return LeaseInfo{}, false
+	}
+	return r.leaseInfo(n, r.cfg.Clock.Now()), true
+}
+
+func (r *leaderTerm) leaseInfo(n fsm.Node, now clock.Reading) LeaseInfo {
+	info := LeaseInfo{
+		Node: n.Name, Incarnation: n.Incarnation, Status: n.Status, LastTick: n.LastTick, Lease: leaseOf(n),
+		ExpiresIn: r.expiresIn(n, now), Silenced: r.tracker.IsSilenced(uint64(n.Incarnation), now),
+	}
+	if c := r.peer(n.Incarnation); c != nil {
+		c.describe(&info, now)
+	}
+	return info
 }
 
 // progressOf returns the latest progress reported by a dispatcher's owner.

@@ -55,7 +55,8 @@ func (a admissionLogger) write(message string, p *fsm.Proposal, v *fsm.Verdict, 
 	a.log.Info(message, fields...)
 }
 
-// maxLoggedItems is the largest batch whose operators get a record each. A record costs as much as an admission.
+// maxLoggedItems is the largest batch whose operators are logged one by one. Writing a log line costs as much as admitting
+// the operator.
 const maxLoggedItems = 64
 
 func batchFields(items []fsm.Item) []any {

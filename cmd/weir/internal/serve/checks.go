@@ -25,8 +25,3 @@ func (c taskChecker) Check(ctx context.Context, node fsm.Node, feed fsm.Changefe
 	}
 	return out, err
 }
-
-// Ineligible tells the API which nodes may not run a changefeed.
-func (s softState) Ineligible(view *fsm.View, inc fsm.Incarnation, feed fsm.Changefeed) string {
-	return s.leader.Ineligible(view, inc, feed)
-}

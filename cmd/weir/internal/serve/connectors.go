@@ -77,9 +77,9 @@ func (p *connectors) Sink(uri string) (dispatcher.Sink, error) {
 	return sink, nil
 }
 
-func unsupported(what, uri, known string) error {
+func unsupported(role, uri, known string) error {
 	return &dispatcher.StopError{
-		Reason: "UNSUPPORTED_" + strings.ToUpper(what),
-		Text:   fmt.Sprintf("this agent has no %s for %q; it supports %s", what, address.WithoutPassword(uri), known),
+		Reason: "UNSUPPORTED_" + strings.ToUpper(role),
+		Text:   fmt.Sprintf("this agent has no %s for %q; it supports %s", role, address.WithoutPassword(uri), known),
 	}
 }

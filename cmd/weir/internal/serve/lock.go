@@ -53,9 +53,9 @@ func bootID() (string, error) {
 	return strings.TrimSpace(string(boot)), nil
 }
 
-// identify returns the boot id and the lock file's device and inode, which are unique while the file is open. It omits
-// device and inode on file systems that may be shared or may lose locks: such a lock excludes local agents, but does not
-// prove to the servers that the previous holder has exited.
+// identify returns what proves to the servers that this process holds its predecessor's lock, and so that the predecessor
+// has exited: the boot id, and the lock file's device and inode. It omits device and inode on a file system that may be
+// shared or may lose locks. There, holding the lock does not prove that the previous holder has exited.
 func identify(fd int) (dispatcher.LockIdentity, error) {
 	boot, err := bootID()
 	if err != nil {

@@ -137,9 +137,10 @@ func (p *Plane) fail(err error) {
 	}
 }
 
-// Run serves until the context ends or the server fails, and returns when everything has stopped. The replica stops first,
-// transferring leadership: one slow client can delay the API's shutdown for longer than a lease, and nodes cannot renew
-// their leases with a leader whose API is stopping.
+// Run serves until the context ends or the server fails, and returns when everything has stopped.
+//
+// The replica stops before the API, and transfers leadership as it does. In the other order, one slow client could delay the
+// API's shutdown for longer than a lease. This server would still lead meanwhile, but no node could renew its lease with it.
 func (p *Plane) Run(ctx context.Context) error {
 	defer close(p.stopped)
 	var joining sync.WaitGroup
@@ -177,11 +178,7 @@ func (p *Plane) Run(ctx context.Context) error {
 // timeLeft returns a function that reports the time until this leader can expire an incarnation.
 func timeLeft(leader *control.Leader) func(fsm.Incarnation) (time.Duration, bool) {
 	return func(inc fsm.Incarnation) (time.Duration, bool) {
-		for _, l := range leader.Leases() {
-			if l.Incarnation == inc {
-				return l.ExpiresIn, true
-			}
-		}
-		return 0, false
+		l, ok := leader.Lease(inc)
+		return l.ExpiresIn, ok
 	}
 }

@@ -7,15 +7,12 @@ import (
 
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/control"
-	"github.com/weir-project/weir/dispatcher/scheduler"
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/raftnode"
 )
 
-// replica is the Raft node as the control loop and the API use it. The node is set later, to break a construction cycle.
+// replica is the Raft node as the control loop and the API use it. The node's configuration refers to the control loop, so
+// the loop is created first, and Node is set afterwards.
 type replica struct {
 	*raftnode.Node
 	admissions admissionLogger
@@ -107,38 +104,4 @@ func (r *replica) Lag(id fsm.ServerID) (entries uint64, lagging bool) {
 		}
 	}
 	return 0, false
-}
-
-// softState exposes the leader's unreplicated state to the API.
-type softState struct{ leader *control.Leader }
-
-// Progress implements server.SoftState.
-func (s softState) Progress(id fsm.DispatcherID) (session.Progress, bool) {
-	return s.leader.Progress(id)
-}
-
-// ObserveSource makes the API server inspect sources.
-func (s softState) ObserveSource(feed fsm.Changefeed, report *inspection.Report, failure string) {
-	s.leader.ObserveSource(feed, report, failure)
-}
-
-// ExplainPlacement lets the API server explain the scheduler's decisions.
-func (s softState) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool) {
-	return s.leader.ExplainPlacement(id)
-}
-
-// DryRun lets the API server show the scheduler's next round.
-func (s softState) DryRun() (scheduler.Plan, bool) { return s.leader.DryRun() }
-
-// Lease implements server.SoftState.
-func (s softState) Lease(inc fsm.Incarnation) (server.LeaseState, bool) {
-	for _, l := range s.leader.Leases() {
-		if l.Incarnation == inc && l.Heard {
-			return server.LeaseState{
-				HeardAge: l.HeardAge, Named: l.Named, GateOpen: l.GateOpen, GateReason: l.GateReason, SetHashEqual: l.SetHashEqual,
-				ExpiresIn: l.ExpiresIn, Silenced: l.Silenced,
-			}, true
-		}
-	}
-	return server.LeaseState{}, false
 }

@@ -19,7 +19,9 @@ import (
 // starts a graceful shutdown with a leadership transfer.
 func Server(ctx context.Context, cfg ServerConfig) error {
 	lease := cfg.Lease
-	if lease != 0 { // the leader serves nodes with any lease, so a short one must change neither its periods nor its timeouts
+	// Each node registers its own lease, and the leader has to serve them all. A short --lease on the server must therefore
+	// not shorten the leader's periods and timeouts.
+	if lease != 0 {
 		lease = fence.Timing{Lease: lease}.TimeoutLease()
 	}
 	timing, err := timingOf(cfg.Profile, lease, cfg.TimingMultiplier)
@@ -85,7 +87,8 @@ func (p *Plane) inContact() bool {
 	return ok
 }
 
-// openReplica collects garbage less often than usual: nearly everything that a snapshot allocates stays live.
+// openReplica opens the Raft replica with less frequent garbage collection. Nearly everything that loading a snapshot
+// allocates stays live, so collecting meanwhile would only slow the start.
 func openReplica(cfg raftnode.Config) (*raftnode.Node, error) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	return raftnode.Open(cfg)
@@ -129,8 +132,8 @@ func (cfg *ServerConfig) raft() raftnode.Config {
 	}
 }
 
-// commitIndexDelay lets an idle leader send its commit index about once per tick. Twice the delay must stay below the period
-// of ticks, or followers would always be one entry behind.
+// commitIndexDelay is how long an idle leader waits before it tells the followers its commit index. The library waits up to
+// twice that long. That must be less than the period of ticks, or the followers would always be one entry behind.
 const commitIndexDelay = 40 * time.Millisecond
 
 // generation returns the Unix time in minutes. It only has to increase from one generation of a cluster to the next.
@@ -139,11 +142,11 @@ func generation() fsm.Generation { return fsm.Generation(clock.Wall().Unix() / 6
 func wallMS() int64 { return clock.Wall().UnixMilli() }
 
 // listen binds an address, which must be on loopback unless TLS is enabled.
-func (s security) listen(what, address string) (net.Listener, error) {
-	if err := identity.CheckAddress(what, address, s.self, s.store != nil); err != nil {
+func (s security) listen(name, address string) (net.Listener, error) {
+	if err := identity.CheckAddress(name, address, s.self, s.store != nil); err != nil {
 		return nil, err
 	}
-	l, err := bind(what, address)
+	l, err := bind(name, address)
 	if err != nil {
 		return nil, err
 	}
@@ -155,11 +158,11 @@ func (s security) listen(what, address string) (net.Listener, error) {
 	return l, nil
 }
 
-func bind(what, address string) (net.Listener, error) {
+func bind(name, address string) (net.Listener, error) {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s cannot be bound: %w; stop what uses the port, or choose another address of this machine",
-			what, address, err)
+			name, address, err)
 	}
 	return l, nil
 }

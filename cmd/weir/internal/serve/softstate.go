@@ -1,0 +1,59 @@
+package serve
+
+import (
+	"context"
+
+	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/dispatcher/control"
+	"github.com/weir-project/weir/dispatcher/scheduler"
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/inspection"
+)
+
+// softState exposes the leader's unreplicated state to the API.
+type softState struct{ leader *control.Leader }
+
+// Progress implements server.SoftState.
+func (s softState) Progress(id fsm.DispatcherID) (session.Progress, bool) {
+	return s.leader.Progress(id)
+}
+
+// ObserveSource makes the API server inspect sources.
+func (s softState) ObserveSource(feed fsm.Changefeed, report *inspection.Report, failure string) {
+	s.leader.ObserveSource(feed, report, failure)
+}
+
+// ExplainPlacement lets the API server explain the scheduler's decisions.
+func (s softState) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool) {
+	return s.leader.ExplainPlacement(id)
+}
+
+// DryRun lets the API server show the scheduler's next round.
+func (s softState) DryRun() (scheduler.Plan, bool) { return s.leader.DryRun() }
+
+// Lease implements server.SoftState.
+func (s softState) Lease(inc fsm.Incarnation) (server.LeaseState, bool) {
+	l, ok := s.leader.Lease(inc)
+	if !ok || !l.Heard {
+		return server.LeaseState{}, false
+	}
+	return server.LeaseState{
+		HeardAge: l.HeardAge, Named: l.Named, GateOpen: l.GateOpen, GateReason: l.GateReason, SetHashEqual: l.SetHashEqual,
+		ExpiresIn: l.ExpiresIn, Silenced: l.Silenced,
+	}, true
+}
+
+// Health gives the API the leader's view of a changefeed's health.
+func (s softState) Health(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (health.Health, bool) {
+	return s.leader.Health(ctx, view, feed)
+}
+
+// Schemes gives the API the URI schemes that a node advertised.
+func (s softState) Schemes(inc fsm.Incarnation) *session.Schemes { return s.leader.Schemes(inc) }
+
+// Ineligible tells the API which nodes may not run a changefeed.
+func (s softState) Ineligible(view *fsm.View, inc fsm.Incarnation, feed fsm.Changefeed) string {
+	return s.leader.Ineligible(view, inc, feed)
+}
