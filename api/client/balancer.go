@@ -38,8 +38,9 @@ func printable(text string) bool {
 	return true
 }
 
-// leaveServer reconnects after a failed attempt at an address that may belong to a load balancer. The minimum ages limit
-// the rate of reconnects, and keep a slow link from spending every attempt on a new handshake.
+// leaveServer reconnects after a failed attempt at an address that may belong to a load balancer, so that the balancer
+// chooses another server. It keeps a connection that is still young. Otherwise a slow link would spend every attempt on a
+// new handshake.
 func (c *Client) leaveServer(address string, e *Error) {
 	if c.finder.isAdvertised(address) {
 		return

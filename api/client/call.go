@@ -89,6 +89,16 @@ func (c *Client) withCallTimeout(ctx context.Context) (context.Context, context.
 }
 
 // call holds the state of one request across its attempts.
+//
+// An attempt can fail after the leader has proposed the request, so a failure does not show that nothing happened. A call
+// therefore works as follows:
+//
+//  1. It fixes the request's id and timestamp. The state machine applies an id at most once.
+//  2. It tries each known server once per round, and the leader first if a server names it. Between rounds it backs off.
+//  3. An attempt whose outcome is unknown sets maybeApplied. From then on, only the verdict that is cached for the id ends the call
+//     with a definite result. Any other rejection describes just its own attempt, and is returned with the class Unknown.
+//  4. If the timestamp is outside the deduplication window, the call takes a new one, unless maybeApplied is set. The first verdict
+//     may have been evicted by then, and a new timestamp would let the request be applied twice.
 type call struct {
 	client         *Client
 	method         string
@@ -97,13 +107,12 @@ type call struct {
 
 	header  *weirv1.RequestHeader // nil for a read
 	ownTime bool                  // this call chose the header's timestamp
-	// maybeApplied is set once an attempt has an unknown outcome. From then on only a verdict for the request id is
-	// conclusive.
+	// maybeApplied is set once an attempt has an unknown outcome.
 	maybeApplied bool
 	lastErr      *Error
 }
 
-// maxRestamps spans several ticks with the default backoff.
+// maxRestamps bounds the new timestamps of one call. With the default backoff, that many attempts span several ticks.
 const maxRestamps = 5
 
 // run tries servers until one has decided the request or the context ends.
@@ -201,8 +210,8 @@ func (k *call) finalError(e *Error) *Error {
 	return e
 }
 
-// moreInformative prefers a server's response to a TLS error, and both to an unreachable server. Any later result replaces a
-// lookup that had not finished.
+// moreInformative returns the one of two failures that tells the user more. A server's response is preferred to a TLS error,
+// and both to an unreachable server. A name lookup that had not finished says nothing, so any later failure replaces it.
 func moreInformative(last, e *Error) *Error {
 	if last != nil && last.awaitsLookup() {
 		return e

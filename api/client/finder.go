@@ -54,7 +54,8 @@ func (f *finder) failed(address string) {
 	}
 }
 
-// demoteIfOutdated moves a server from before a restore to the end, so that the next call may find the restored cluster.
+// demoteIfOutdated moves a server to the back if its cluster has since been restored elsewhere, so that the next call may
+// find the restored cluster.
 func (f *finder) demoteIfOutdated(address string, e *Error) {
 	if e.Reason == outcome.ReasonGenerationTooOld {
 		f.failed(address)

@@ -42,7 +42,8 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (string, err
 	return resp.GetLeader(), err
 }
 
-// discoveryPeriod is no longer than the leader waits before it promotes a server.
+// discoveryPeriod is how often the client refreshes the member addresses. It is no longer than the leader waits before it
+// promotes a new server, so the client knows a server by about the time that it can lead.
 const discoveryPeriod = 2 * time.Second
 
 // recordSuccess records a server that works, and starts discovery at the first one.
@@ -81,6 +82,9 @@ func (c *Client) discover(ctx context.Context) {
 	}
 }
 
+// learnMembers adds the members' advertised addresses to those that the client tries. from is the address that listed them.
+// If it is a member's own address, the client reaches the servers directly, and prefers their addresses to the configured
+// ones.
 func (c *Client) learnMembers(from string, members []*weirv1.MemberState) {
 	// Behind a tunnel or a proxy, a member's loopback address would lead to something else on this machine.
 	direct := slices.ContainsFunc(members, func(m *weirv1.MemberState) bool { return m.GetAddress() == from })

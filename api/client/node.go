@@ -40,8 +40,9 @@ func (c *Client) NodeDialer() *NodeDialer { return &NodeDialer{client: c} }
 // Register requests an incarnation, retrying until the context is done. After an unknown outcome, a call with the same
 // registration reuses the request id.
 //
-// If a successor is rejected with NODE_LIVE, it registers again and declares that the live incarnation has exited. Naming
-// that incarnation keeps a delayed request from ending a later one.
+// A successor is a process that knows that its predecessor has exited. If it is rejected with NODE_LIVE, it registers again
+// and reports the exit of the incarnation that the rejection names. Because the report names that incarnation, it cannot end
+// a later one even if it is delayed.
 func (d *NodeDialer) Register(ctx context.Context, r session.Registration) (session.Registered, error) {
 	registered, err := d.register(ctx, r, 0)
 	var e *Error
@@ -91,8 +92,9 @@ func (d *NodeDialer) header(a registrationKey) *weirv1.RequestHeader {
 	return d.newHeader(a.registration.Node)
 }
 
-// recordOutcome remembers a registration whose outcome is unknown, until it has a verdict or the verdict has been evicted. A new
-// registration is safe then: an incarnation created by the old one never held a lease, and expires.
+// recordOutcome remembers a registration whose outcome is unknown, so that the next one reuses its id. It forgets it once
+// there is a verdict, or the verdict has been evicted. A new id is safe in the latter case too: if the old request did
+// create an incarnation, that incarnation never held a lease, and expires.
 func (d *NodeDialer) recordOutcome(a registrationKey, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -112,8 +112,9 @@ func (k *call) restamp(ctx context.Context, wait *backoff, rejection *Error) *Er
 	return nil
 }
 
-// batchOutOfWindow turns timestamp rejections, which a batch response reports per item, into an error of the whole call
-// where they are not final: no item was applied and the batch can be restamped, or an earlier attempt may have applied them.
+// batchOutOfWindow returns an error for the whole call if a batch has items that were rejected for their timestamp, and that
+// rejection is not final. There are two such cases. If an earlier attempt may have applied the items, their outcome is
+// unknown. If no item was applied and the call chose the timestamp, the batch can be sent again with a new one.
 func (k *call) batchOutOfWindow() *Error {
 	batch, ok := k.resp.(interface{ GetVerdicts() []*weirv1.AdmitVerdict })
 	if !ok {

@@ -83,7 +83,8 @@ func (s *Server) batch(req *weirv1.AdmitBatchRequest) ([]fsm.Proposal, error) {
 	return proposals, nil
 }
 
-// checkBatch rejects a batch that is empty or too large, or whose request id leaves no room for a suffix.
+// checkBatch rejects a batch that is empty or too large. Its parts get the request id with a suffix such as #0, so the id
+// may have at most maxID bytes.
 func (s *Server) checkBatch(items int, id string, maxID int) error {
 	switch {
 	case items == 0:

@@ -10,14 +10,15 @@ import (
 )
 
 // Forward records this server's addresses and feature level through the leader, which may be this server. It accepts only
-// AnnounceServer and JoinServer; other commands come from API callers with their own request ids. Both are idempotent, so
-// the caller retries until it succeeds. A nil error implies an accepted verdict.
+// AnnounceServer and JoinServer, which are idempotent, so the caller can retry until one succeeds. A nil error implies an
+// accepted verdict.
 func (s *Server) Forward(ctx context.Context, p fsm.Proposal) (fsm.Verdict, error) {
 	view, err := s.host.LocalView()
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
-	// The id includes the index, so an announcement that another has since overwritten takes effect again.
+	// An identical announcement may have been applied earlier and overwritten since. The request id includes the log index,
+	// so that this one is not taken for a retry of that one.
 	header := &weirv1.RequestHeader{
 		RequestId:     fmt.Sprintf("announce-%016x-%d", hashStrings(fmt.Sprint(p.Command)), view.Meta().Index),
 		RequestTimeMs: view.RequestTimeMS(), By: p.By,

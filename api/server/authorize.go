@@ -142,11 +142,11 @@ func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity
 	return caller, s.checkForwarder(peer)
 }
 
-// checkForwarder lets only the cluster's members name another caller. The CA may have signed certificates for servers that
-// have never joined.
+// checkForwarder lets only the cluster's members call on behalf of another caller. A server certificate is not enough,
+// because the CA may have signed one for a server that has never joined.
 //
-// The error tells the original caller to try another server, because that caller is not at fault. Nor need the forwarder be:
-// this server may have just joined or restarted, and not know the members yet.
+// The error is transient, and tells the original caller to try another server. That caller has done nothing wrong, and the
+// forwarder may be a member too: a server that has just joined or restarted does not know the members yet.
 func (s *Server) checkForwarder(peer identity.Identity) error {
 	id := fsm.ServerID(peer.Name)
 	var row fsm.Server
@@ -178,7 +178,8 @@ func (s *Server) checkNotWithdrawn(id identity.Identity) error {
 	if isServer && view.ServerRemoved(server) {
 		return &apierror.RejectedError{Verdict: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: server}}}
 	}
-	// A member cannot be revoked, so the state is out of date if it says otherwise. This server needs that member to catch up.
+	// A member's name cannot be revoked. If this server's state says otherwise, the revocation ended before the member
+	// joined, and the state is out of date. Rejecting that member could keep this server from ever catching up.
 	if v := view.CheckNotRevoked(id.String()); !v.OK() && (!isServer || !s.inConfiguration(server)) {
 		return &apierror.RejectedError{Verdict: v}
 	}
@@ -207,8 +208,9 @@ func (s *Server) checkRole(caller identity.Identity, method string) error {
 	}
 }
 
-// bindRequest applies the rules that depend on a request's content, and records the caller as the requester. The full DNS
-// name cannot be mistaken for another role's, or for an internal requester such as "scheduler".
+// bindRequest applies the rules that depend on a request's content, and overwrites the requester in its header with the
+// caller's certificate name. It uses the full name, NAME.ROLE.weir, which cannot be mistaken for a name in another role or
+// for an internal requester such as "scheduler".
 func (s *Server) bindRequest(caller identity.Identity, method string, req any) error {
 	if p := s.permissions[method]; p.actsAs != nil && p.actsAs(req) != caller.Name {
 		return denied("certificate %s can act only as %q, not as %.150q; use that name, or a certificate from: weir tls issue %s NAME",

@@ -15,7 +15,7 @@ import (
 // backupChunk keeps messages well below gRPC's default limit of 4 MiB.
 const backupChunk = 256 << 10
 
-// CreateBackup implements weir.v1. A view is immutable, so a slow client delays nothing else.
+// CreateBackup implements weir.v1. It encodes an immutable view, so a slow client does not delay the state machine.
 func (s *Server) CreateBackup(req *weirv1.CreateBackupRequest, stream grpc.ServerStreamingServer[weirv1.CreateBackupResponse]) error {
 	s.calls.Add(1)
 	defer s.calls.Add(-1)

@@ -111,9 +111,9 @@ func (s *Server) GetBarrier(ctx context.Context, req *weirv1.GetBarrierRequest) 
 	}
 	b, open := view.Barrier(key)
 	if !open {
-		over := false
-		b, over = view.BarrierRecord(key)
-		if !over {
+		ended := false
+		b, ended = view.BarrierRecord(key)
+		if !ended {
 			return nil, unknownBarrier(view, req.GetChangefeed(), key)
 		}
 	}

@@ -111,7 +111,8 @@ func (s *Server) ListChangefeeds(
 			break
 		}
 		row := s.changefeedToProto(ctx, view, feed)
-		if h := row.GetHealth(); h != nil { // a page of these could exceed the message size
+		// With these lists, a page of changefeeds could exceed the message size. GetChangefeed returns them.
+		if h := row.GetHealth(); h != nil {
 			h.SkippedTables, h.Copies, h.SuspectNodes = nil, nil, nil
 			if source := h.GetSource(); source != nil {
 				source.Findings = nil

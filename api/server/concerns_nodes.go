@@ -16,7 +16,8 @@ type suspectConcern struct {
 	others  int
 }
 
-// checkSuspects lists each node once, because one wrong password can affect every changefeed.
+// checkSuspects lists the nodes that cannot run a changefeed although other nodes can. Each node gets one concern for all
+// changefeeds, because one wrong password can affect them all.
 func (c *concernList) checkSuspects(feed fsm.Changefeed, h *weirv1.ChangefeedHealth) {
 	for _, n := range h.GetSuspectNodes() {
 		if listed := c.suspects[n.GetNode()]; listed != nil {

@@ -13,8 +13,9 @@ type directoryChecker interface {
 	DirectoryConflict(id fsm.ServerID) (reason, detail string)
 }
 
-// checkDirectory reports whether it found a concern about a member's data directory. Such a member also looks unreachable or
-// lagging, but the advice for those conditions could destroy the only copy of a cluster's data.
+// checkDirectory lists a concern if a member's data directory is empty or belongs to another cluster, and reports whether it
+// did. Such a member also looks unreachable or lagging. That concern must not be listed instead, because its advice to
+// replace the server could destroy the only copy of a cluster's data.
 func (c *concernList) checkDirectory(m *weirv1.Member) bool {
 	checker, ok := c.server.replica.(directoryChecker)
 	if !ok || (m.GetReachable() && m.GetInContact() && !m.GetLagging() && c.hasLeader()) {

@@ -40,9 +40,12 @@ func exitOf(command fsm.Command) *fsm.Exit {
 	}
 }
 
-// proposeExit proposes a command that may report a process exit. It first waits out the process's in-flight writes, and
-// records the time waited in exit. The wait is measured from the first report, so a report that the state machine would
-// reject must not start it.
+// proposeExit proposes a command that may report the exit of a node's process.
+//
+// Writes that the process sent before it exited can still reach a sink, so the state machine accepts the report only after a
+// wait. The leader waits here, and records the time in exit. It measures that time from the first report of the exit. A
+// report that the state machine would reject must therefore not start the wait, or a later, valid one would not wait long
+// enough.
 func (s *Server) proposeExit(
 	ctx context.Context, h *weirv1.RequestHeader, command fsm.Command, exit *fsm.Exit,
 ) (fsm.Verdict, error) {

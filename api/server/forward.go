@@ -30,7 +30,7 @@ func (e *relayedError) Error() string { return e.status.Message() }
 // GRPCStatus lets a stream handler return the error as it is.
 func (e *relayedError) GRPCStatus() *status.Status { return e.status }
 
-// forward proxies a call to the leader. The deadline and request id are propagated; the proposing server stamps the term.
+// forward passes a call on to the leader, with its deadline and request id, and returns the leader's response.
 func (s *Server) forward(ctx context.Context, req any, method string, lead host.Leadership) (any, error) {
 	cc, out, err := s.dialLeader(ctx, lead)
 	if err != nil {

@@ -14,7 +14,8 @@ type healthSource interface {
 	Health(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (health.Health, bool)
 }
 
-// healthToProto returns nil for a running changefeed on a follower, which receives no heartbeats.
+// healthToProto returns a changefeed's health. That of a running changefeed depends on heartbeats, which only the leader
+// receives, so a follower returns nil for it.
 func (s *Server) healthToProto(ctx context.Context, view *fsm.View, feed fsm.Changefeed) *weirv1.ChangefeedHealth {
 	var h health.Health
 	known := false

@@ -45,7 +45,9 @@ func (s *Server) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.Joi
 	if want := req.GetCluster(); want != "" && want != cluster {
 		return nil, &apierror.Error{Kind: apierror.WrongCluster, Text: fmt.Sprintf("this is cluster %s, not %s; check --join and --cluster", cluster, want)}
 	}
-	if !req.GetMember() && req.GetServer() == string(s.config.ID) { // a restored leader may have no row yet
+	// A new server must not take this server's id. Apply checks that too, but the first server of a restored cluster has no
+	// row until it has announced itself.
+	if !req.GetMember() && req.GetServer() == string(s.config.ID) {
 		return nil, s.host.Rejection(fsm.Verdict{Reason: fsm.ServerExists, Facts: fsm.Facts{Server: s.config.ID}})
 	}
 	v, err := s.host.Propose(ctx, req.GetHeader(), &fsm.JoinServer{

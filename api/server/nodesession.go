@@ -92,8 +92,9 @@ func hedgeOf(ctx context.Context) string {
 	return ""
 }
 
-// claimHedge reports whether this is the only running session with the hedge id. A node's attempts at different addresses
-// can all lead here. It keeps the first that succeeds, so a later one must not replace that session.
+// claimHedge marks a session with its hedge id, unless a running session already has that id. A node tries several addresses
+// at once, and all of them may lead to this leader. The node keeps the first attempt that succeeds, so a later attempt must
+// not replace that session.
 func (s *Server) claimHedge(handle *sessionHandle, hedge string) bool {
 	if hedge == "" {
 		return true
@@ -159,8 +160,9 @@ func (s *Server) Session(
 	return s.serve(ctx, leader, hello)
 }
 
-// serve runs the session. When the term ends or the server shuts down, it returns within sessionGrace even if the session is
-// stuck. Only returning from the gRPC handler unblocks a pending Send or Recv.
+// serve runs the session. Once the term has ended or the server shuts down, it returns within sessionGrace, even if the
+// session is blocked in Send or Recv. gRPC unblocks those calls only when the handler returns, so waiting for them would
+// never end.
 func (s *Server) serve(ctx context.Context, stream *leaderStream, hello session.Hello) error {
 	done := make(chan error, 1)
 	go func() { done <- s.config.Sessions.Serve(ctx, stream, hello) }()

@@ -18,9 +18,12 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// mustRelay reports whether to pass a session, backup or task call on to the leader instead of redirecting the client.
-// These calls are long, and a relayed one ends when either of two servers fails. They are therefore relayed only for a
-// client that came through a load balancer or NAT, and has already failed to reach the leader's advertised address.
+// mustRelay reports whether a follower should pass a session, backup or task call on to the leader.
+//
+// Normally a follower redirects those calls, because they last long and a relayed one ends when either of two servers fails.
+// But a client behind a load balancer or NAT may have no route to the leader. The follower recognizes such a client by two
+// facts in its metadata: it has failed to reach the leader's advertised address, and it did not dial this server's
+// advertised address either.
 func (s *Server) mustRelay(ctx context.Context, lead host.Leadership) bool {
 	if lead.Leading || forwarded(ctx) {
 		return false
@@ -141,8 +144,9 @@ func (s *Server) relayResult(err error, lead host.Leadership) error {
 	case errors.Is(err, io.EOF):
 		return nil
 	case status.Code(err) == codes.PermissionDenied:
-		// This server has authorized the caller. A leader of an earlier release takes the relay for the caller and denies it,
-		// which must not end the client's search.
+		// This server has authorized the caller. A leader of release 6a412ac does not know relays: it takes this server for
+		// the caller, and denies the call. That must not end the client's search for a server, so the client is redirected
+		// instead.
 		return s.toStatus(s.host.NotLeader(lead), false).Err()
 	default:
 		return s.toStatus(forwardingError(err, nil, lead, s.host.AddressOf(lead.Leader)), false).Err()

@@ -170,7 +170,7 @@ func (s *Server) options() []grpc.ServerOption {
 		grpc.MaxSendMsgSize(maxSend),
 		grpc.MaxConcurrentStreams(s.limits.Streams),
 		grpc.NumStreamWorkers(streamWorkers),
-		// Estimating the windows would cost a ping and its response per heartbeat.
+		// With dynamic windows, gRPC would estimate the bandwidth with a ping and its response for every heartbeat.
 		grpc.StaticStreamWindowSize(1 << 20),
 		grpc.StaticConnWindowSize(4 << 20),
 		grpc.ConnectionTimeout(5 * time.Second),
@@ -231,8 +231,9 @@ func (s *Server) stop() {
 	}
 }
 
-// drained reports whether done was closed within the grace period. A watcher that has stopped reading keeps its connection
-// open but loses nothing, so with watchers the wait ends soon after the last other call.
+// drained waits until done is closed, and returns false if the grace period ends first. A watcher that has stopped reading
+// keeps its connection open for the whole period, although it loses nothing by being cut off. So if there were watchers, the
+// wait ends soon after the last other call.
 func (s *Server) drained(done <-chan struct{}) bool {
 	timer, ticker := s.config.Timers.NewTimer(s.limits.Stop), s.config.Timers.NewTicker(host.SweepPeriod)
 	defer timer.Stop()

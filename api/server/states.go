@@ -36,7 +36,8 @@ func (s *Server) PeerHash(ctx context.Context, id fsm.ServerID, index uint64) (f
 	return fsm.Digest{A: resp.GetHash().GetA(), B: resp.GetHash().GetB()}, checkResponder(resp.GetHeader(), id)
 }
 
-// checkResponder keeps a server that has taken over another's address from being counted twice.
+// checkResponder checks that a response comes from the server that was asked. A server may have taken over another's
+// address, and its state hash would then count twice.
 func checkResponder(h *weirv1.ResponseHeader, id fsm.ServerID) error {
 	if h.GetServer() != string(id) {
 		return fmt.Errorf("server %q responds at the address of server %s", h.GetServer(), id)

@@ -66,8 +66,8 @@ func (s *Server) toWireError(err error, mutates bool) wireError {
 	}
 }
 
-// isCreating reports whether the name is reserved for a changefeed whose slot is being created. The state machine treats such a
-// changefeed as unknown, although it is listed.
+// isCreating reports whether the name is reserved for a changefeed whose slot is being created. The state machine rejects
+// requests for such a changefeed with UNKNOWN_CHANGEFEED, which would puzzle a user who can see it in the list.
 func (s *Server) isCreating(name string) bool {
 	view, _, ok := s.replica.Local()
 	if !ok {

@@ -16,7 +16,8 @@ func (s *Server) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterR
 		return nil, err
 	}
 	level := cmp.Or(req.GetLevel(), fsm.HighestLevel)
-	// The state machine checks the servers that have announced a level.
+	// The state machine checks the level of every server that has announced one. It does not know the Raft configuration, so
+	// a voter that has announced nothing is checked here.
 	if supported, voter := s.supportedLevel(view); supported == 0 {
 		return nil, s.host.Rejection(fsm.Verdict{Reason: fsm.FeatureLevel, Facts: fsm.Facts{
 			Server: voter, Limit: "announced level", Want: uint64(level),

@@ -10,7 +10,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/address"
 )
 
-// connectionString matches text that has no scheme, and is more than the plain name that a custom worker may accept.
+// connectionString matches text such as "host=db password=x", which has no scheme and may contain a secret. It does not
+// match a plain name, which a custom worker may accept as its source or sink.
 var connectionString = regexp.MustCompile(`^[^:]*[=@\s]`)
 
 // prepareURIs checks and normalizes the sources and sinks of a request. It runs before the request is forwarded, proposed or
@@ -45,7 +46,7 @@ func prepareURIsOf(message protoreflect.Message) error {
 	return nil
 }
 
-// checkURI never quotes the URI.
+// checkURI rejects a URI that may contain a password. The error does not quote the URI.
 func checkURI(field, uri string) error {
 	switch {
 	case address.HoldsPassword(uri):

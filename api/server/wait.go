@@ -69,10 +69,12 @@ func (s *Server) WaitChangefeed(ctx context.Context, req *weirv1.WaitChangefeedR
 	}
 }
 
-// lacking says what keeps the sink from having everything up to a position, and when to ask again. It returns "" if nothing does.
+// lacking says what keeps the sink from having everything up to a position, and when to look again. It returns "" once the
+// sink has everything.
 //
-// The watermark shows that the state has every table that was created up to there. It does not show that the sink has them: it
-// ignores skipped tables, and a sink can lose what it has acknowledged. So the sink is asked too.
+// Two conditions must hold. The watermark must have reached the position, which shows that the state knows every table that
+// was created before it. That is not enough, because the watermark ignores skipped tables, and a sink can lose what it has
+// acknowledged. So an agent must also find each table's resume position at the sink.
 func (s *Server) lacking(ctx context.Context, view *fsm.View, name string, at fsm.Position) (lacks string, pause time.Duration, err error) {
 	feed, err := verification.ComparableFeed(view, name)
 	if err != nil {

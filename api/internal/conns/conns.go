@@ -164,7 +164,8 @@ func Ready(ctx context.Context, cc *Conn) error {
 			return nil
 		case connectivity.TransientFailure:
 			failure := cc.Failure(ErrNoResponse)
-			if _, rejected := errors.AsType[*identity.Error](failure); !rejected { // otherwise keep the backoff: handshakes are expensive
+			// Reconnect at once, unless a certificate was rejected. That would fail again, and handshakes are expensive.
+			if _, rejected := errors.AsType[*identity.Error](failure); !rejected {
 				cc.ResetConnectBackoff()
 			}
 			return failure
@@ -180,7 +181,7 @@ func Ready(ctx context.Context, cc *Conn) error {
 	}
 }
 
-// Failure returns why the connection is not established. The cause is otherwise if nothing has failed yet.
+// Failure returns why the connection is not established. If no attempt has failed yet, the cause is the error otherwise.
 func (c *Conn) Failure(otherwise error) error {
 	return &Error{Address: c.Target(), Cause: c.connector.cause(otherwise)}
 }

@@ -49,7 +49,8 @@ func (c *connector) record(err error) error {
 	return err
 }
 
-// cause returns why there is no connection, or otherwise if the first attempt is still waiting for the server.
+// cause returns why there is no connection. While the first attempt is still waiting for the server, it returns the error
+// otherwise.
 func (c *connector) cause(otherwise error) error {
 	if failure := c.failure.Load(); failure != nil {
 		return *failure

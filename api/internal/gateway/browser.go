@@ -10,8 +10,9 @@ import (
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
-// checkBrowser rejects requests that another site's page makes through a user's browser. The browser can reach loopback and
-// presents the user's certificate, so neither identifies the page.
+// checkBrowser rejects requests that another site's page makes through a user's browser. The browser can reach loopback, and
+// presents the user's certificate for any page, so neither the address nor the certificate shows that the user meant to make
+// the call.
 func (g *Gateway) checkBrowser(r *http.Request) error {
 	// DNS rebinding makes a foreign name point here, and its pages same-origin. With TLS the browser detects that, because
 	// the server's certificate lacks the name.

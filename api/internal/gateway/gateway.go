@@ -85,7 +85,8 @@ func New(config Config) (*Gateway, error) {
 	g := &Gateway{config: config, json: newMarshaler(), clients: clients}
 	g.mux = runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, g.json),
-		// By default, headers become metadata, in which servers tell each other who the caller is.
+		// By default, HTTP headers become gRPC metadata. Servers use metadata to tell each other who the caller is, so an
+		// HTTP client must not be able to set any.
 		runtime.WithIncomingHeaderMatcher(func(string) (string, bool) { return "", false }),
 		runtime.WithDisablePathLengthFallback(),
 		runtime.WithWriteContentLength(),
@@ -99,8 +100,9 @@ func New(config Config) (*Gateway, error) {
 	return g, nil
 }
 
-// Serve serves until stop is closed, and then lets calls in flight finish until drained returns, which reports whether done
-// was closed. It closes the listener, and returns after all handlers have returned.
+// Serve serves until stop is closed. It then starts a graceful shutdown, and calls drained with a channel that is closed
+// when the last call has ended. If drained returns false, the remaining calls are aborted. Serve closes the listener, and
+// returns after all handlers have returned.
 func (g *Gateway) Serve(l net.Listener, stop <-chan struct{}, drained func(done <-chan struct{}) bool) error {
 	var conns sync.WaitGroup
 	defer conns.Wait()

@@ -8,14 +8,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// answerMapping pairs the result of a barrier report with its wire value.
-type answerMapping struct {
+// resultMapping pairs the result of a barrier report with its wire value.
+type resultMapping struct {
 	reason fsm.Reason
 	wire   weirv1.ReportAnswer
 }
 
-func answerMappings() []answerMapping {
-	return []answerMapping{
+func resultMappings() []resultMapping {
+	return []resultMapping{
 		{fsm.ReportCounted, weirv1.ReportAnswer_REPORT_ANSWER_COUNTED},
 		{fsm.ReportInert, weirv1.ReportAnswer_REPORT_ANSWER_INERT},
 		{fsm.ReportStale, weirv1.ReportAnswer_REPORT_ANSWER_STALE},
@@ -31,8 +31,8 @@ func answerMappings() []answerMapping {
 	}
 }
 
-func fromAnswer(r fsm.Reason) (weirv1.ReportAnswer, error) {
-	for _, row := range answerMappings() {
+func fromResult(r fsm.Reason) (weirv1.ReportAnswer, error) {
+	for _, row := range resultMappings() {
 		if row.reason == r {
 			return row.wire, nil
 		}
@@ -40,8 +40,8 @@ func fromAnswer(r fsm.Reason) (weirv1.ReportAnswer, error) {
 	return 0, fmt.Errorf("%s is not a valid barrier report result", r)
 }
 
-func toAnswer(a weirv1.ReportAnswer) (fsm.Reason, error) {
-	for _, row := range answerMappings() {
+func toResult(a weirv1.ReportAnswer) (fsm.Reason, error) {
+	for _, row := range resultMappings() {
 		if row.wire == a {
 			return row.reason, nil
 		}
@@ -50,12 +50,12 @@ func toAnswer(a weirv1.ReportAnswer) (fsm.Reason, error) {
 }
 
 func fromBarrierAnswer(a *session.BarrierAnswer) (*weirv1.BarrierAnswer, error) {
-	answers, err := tryMap(a.Answers, fromAnswer)
+	answers, err := tryMap(a.Answers, fromResult)
 	return &weirv1.BarrierAnswer{Term: a.Term, Index: a.Index, Seq: a.Seq, Answers: answers}, err
 }
 
 func toBarrierAnswer(a *weirv1.BarrierAnswer) (*session.BarrierAnswer, error) {
-	answers, err := tryMap(a.GetAnswers(), toAnswer)
+	answers, err := tryMap(a.GetAnswers(), toResult)
 	return &session.BarrierAnswer{Term: a.GetTerm(), Index: a.GetIndex(), Seq: a.GetSeq(), Answers: answers}, err
 }
 

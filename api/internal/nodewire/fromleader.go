@@ -148,6 +148,6 @@ func fromReported(p session.ReportedPair) *weirv1.ReportedPair {
 }
 
 func toReported(p *weirv1.ReportedPair) (session.ReportedPair, error) {
-	what, err := toReportKind(p.GetWhat())
-	return session.ReportedPair{Pair: toPair(p.GetPair()), What: what}, err
+	kind, err := toReportKind(p.GetWhat())
+	return session.ReportedPair{Pair: toPair(p.GetPair()), What: kind}, err
 }

@@ -90,12 +90,12 @@ func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {
 	if err != nil {
 		return nil, err
 	}
-	crews, err := tryMap(h.GetCrews(), toRunningSet)
+	sets, err := tryMap(h.GetCrews(), toRunningSet)
 	return &session.Heartbeat{
 		Seq: h.GetSeq(), GateOpen: h.GetGateOpen(), GateReason: h.GetGateReason(), NewestAck: h.GetNewestAck(),
 		OrdersTerm: h.GetOrdersTerm(), OrdersIndex: h.GetOrdersIndex(), SetHash: h.GetSetHash(),
 		Dispatchers: h.GetDispatchers(), HighestGeneration: fsm.Generation(h.GetHighestGeneration()), Progress: progress,
-		Crews: crews,
+		Crews: sets,
 	}, err
 }
 
@@ -107,13 +107,13 @@ func fromReport(r fsm.PlacementReport) *weirv1.PlacementReport {
 }
 
 func toReport(r *weirv1.PlacementReport) (fsm.PlacementReport, error) {
-	what, err := toReportKind(r.GetWhat())
+	kind, err := toReportKind(r.GetWhat())
 	if err != nil {
 		return fsm.PlacementReport{}, err
 	}
 	at, err := ToStopped(r.GetPlacement())
 	return fsm.PlacementReport{
-		PlacementPosition: at, What: what, Reason: r.GetReason(), Detail: r.GetDetail(), Fatal: r.GetFatal(),
+		PlacementPosition: at, What: kind, Reason: r.GetReason(), Detail: r.GetDetail(), Fatal: r.GetFatal(),
 	}, err
 }
 

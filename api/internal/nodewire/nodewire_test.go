@@ -77,7 +77,7 @@ func fromLeaderMessages() map[string]session.FromLeader {
 		ChangefeedID: 5, Trigger: true, SyncPointEvery: 6,
 	}
 	var answers []fsm.Reason
-	for _, row := range answerMappings() {
+	for _, row := range resultMappings() {
 		answers = append(answers, row.reason)
 	}
 	return map[string]session.FromLeader{
@@ -165,10 +165,10 @@ func TestMalformedMessagesAreRejected(t *testing.T) {
 	require.Error(t, err)
 	_, err = ToPosition(&weirv1.Position{Ts: 1, Stage: 99})
 	require.ErrorContains(t, err, "unknown stage 99")
-	for name, what := range map[string]weirv1.ReportKind{"unset": 0, "unknown": 9, "negative": -1} {
+	for name, kind := range map[string]weirv1.ReportKind{"unset": 0, "unknown": 9, "negative": -1} {
 		t.Run("report kind "+name, func(t *testing.T) {
 			_, err := ToNode(&weirv1.SessionRequest{Message: &weirv1.SessionRequest_Report{Report: &weirv1.Report{
-				Reports: []*weirv1.PlacementReport{{What: weirv1.ReportKind_REPORT_KIND_RUNNING}, {What: what}},
+				Reports: []*weirv1.PlacementReport{{What: weirv1.ReportKind_REPORT_KIND_RUNNING}, {What: kind}},
 			}}})
 			require.ErrorContains(t, err, "element 1: unknown report kind")
 		})

@@ -1,5 +1,6 @@
 package outcome
 
-// RequestTimeOrigin is the request_time_ms that stands for log time zero. On the wire zero means "not set", which asks the
-// leader to stamp each attempt and would let a late retry of a cluster's very first requests be applied twice.
+// RequestTimeOrigin is the request_time_ms that stands for log time zero, which is the time of a cluster's first requests.
+// Zero itself means "not set" on the wire. The leader would then stamp each attempt anew, and a late retry could be applied
+// twice.
 const RequestTimeOrigin = 1

@@ -106,8 +106,9 @@ func (x *call) checkReplaceable(path string, state *fsm.View) error {
 		path, other)}
 }
 
-// foundedAgain tells apart two clusters to which --cluster gave the same id. A cluster that was never restored has had only one
-// generation, so a backup with any other generation is not its own.
+// foundedAgain reports whether the backup at path belongs to another cluster with the same id, which --cluster makes
+// possible. A cluster that was never restored has had only one generation, so a backup with any other generation is not its
+// own.
 func (x *call) foundedAgain(path string, m fsm.Meta) bool {
 	if m.GenerationWhy != fsm.GenerationBootstrap {
 		return false

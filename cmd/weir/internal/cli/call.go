@@ -214,11 +214,11 @@ func (x *call) printDone(h *weirv1.ResponseHeader, d Done, format string, args .
 // replayNote goes to standard error, so that standard output is the same on every attempt.
 const replayNote = "weir: this request was already applied; showing its first response"
 
-// token parses an epoch, operator id or incarnation. what names the argument in errors.
-func token(what, text string) (uint64, error) {
+// token parses an epoch, operator id or incarnation. argument names it in errors.
+func token(argument, text string) (uint64, error) {
 	v, err := fsm.ParseToken(text)
 	if err != nil || v == 0 {
-		return 0, usage("%s %q: want GENERATION.SEQUENCE as weir prints it, for example 29700000.17", what, text)
+		return 0, usage("%s %q: want GENERATION.SEQUENCE as weir prints it, for example 29700000.17", argument, text)
 	}
 	return v, nil
 }

@@ -118,7 +118,8 @@ func (x *call) warn(warnings []*weirv1.Problem) []ProblemRow {
 	return problemRows(warnings)
 }
 
-// noteOtherErrors lists the remaining errors for which a new changefeed was rejected. The rejection has room for only one.
+// noteOtherErrors prints the remaining errors after a new changefeed has been rejected. A rejection explains only the first
+// error, so the function runs the check again to get the others.
 func (x *call) noteOtherErrors(req *weirv1.CreateChangefeedRequest, rejection error) {
 	if rejection == nil || x.asJSON() || x.api == nil || x.sent.decided() || classify(rejection).Class != client.Invalid {
 		return

@@ -186,8 +186,8 @@ func (c *cursor) candidates(ctx context.Context, env Env, current string) []stri
 }
 
 // names fetches the candidate values of an argument from the cluster.
-func (c *cursor) names(ctx context.Context, env Env, what string) []string {
-	switch what {
+func (c *cursor) names(ctx context.Context, env Env, kind string) []string {
+	switch kind {
 	case "changefeed", "node", "to", "from", "dispatcher", "operator":
 	default:
 		return nil
@@ -204,7 +204,7 @@ func (c *cursor) names(ctx context.Context, env Env, what string) []string {
 	x := &call{Context: ctx, env: env, flags: flags}
 	var found []string
 	err := x.withClient(func(ctx context.Context, api *client.Client) (err error) {
-		found, err = namesOf(ctx, api, what)
+		found, err = namesOf(ctx, api, kind)
 		return err
 	})
 	if x.api != nil {
@@ -216,9 +216,9 @@ func (c *cursor) names(ctx context.Context, env Env, what string) []string {
 	return found
 }
 
-func namesOf(ctx context.Context, api *client.Client, what string) (names []string, err error) {
+func namesOf(ctx context.Context, api *client.Client, kind string) (names []string, err error) {
 	read := &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}
-	switch what {
+	switch kind {
 	case "changefeed":
 		all, err := api.Changefeeds(ctx, read)
 		for _, f := range all {

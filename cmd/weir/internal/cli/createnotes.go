@@ -34,8 +34,9 @@ func abbreviate(items []string, separator string) string {
 	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:maxNoted], separator), separator, len(items)-maxNoted)
 }
 
-// watchBlockers reports the transactions that hold up a request's slot. The returned function stops that, and adds them
-// to an error that is a timeout.
+// watchBlockers tells the user which open transactions keep PostgreSQL from creating a request's slot, while the request
+// waits. The caller passes the request's result to explain. That ends the watching and, if the request has timed out, adds
+// the transactions to the error.
 func (x *call) watchBlockers(ctx context.Context, req *weirv1.CreateChangefeedRequest) (explain func(error) error) {
 	if !fsm.HasSlot(req.GetSource()) || !position.IsZero(req.GetStart()) {
 		return func(err error) error { return err }

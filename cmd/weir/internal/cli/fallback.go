@@ -24,7 +24,7 @@ func runLocally(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult, err
 	return tasks.Run(ctx, task, nil)
 }
 
-// needsFallback reports whether the cluster could not plan a request. It has then stored nothing under the request id.
+// needsFallback reports whether a request failed because the cluster cannot run tasks. The request id is then still unused.
 func needsFallback(err error) bool {
 	return err != nil && (classify(err).Reason == taskreason.NoAgent || classify(err).Reason == fsm.FeatureLevel.String())
 }
@@ -128,8 +128,9 @@ func slotsLocally(ctx context.Context, api *client.Client, source string, read *
 	return result.GetSlots(), err
 }
 
-// administer runs a source command through an agent. Unlike changefeed commands it also falls back when there is no
-// cluster yet, or when the agents fail: the URI may name an administrator whose password only the user has.
+// administer runs a command of weir source through an agent, or else on this machine. Unlike a changefeed command, it also
+// falls back if there is no cluster yet, or if the agents fail. The URI may name an administrator, whose password only the
+// user has.
 func (x *call) administer(
 	ctx context.Context, api *client.Client, source string, remote func(weirv1.SourcesClient) error, local func() error,
 ) error {

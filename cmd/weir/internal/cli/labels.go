@@ -101,7 +101,8 @@ func (p *PlacementFlags) over(current *weirv1.PlacementRules) (*weirv1.Placement
 	return rules, err
 }
 
-// addTo gives a new changefeed its rules. Older servers would ignore them, and run the changefeed on any node.
+// addTo gives a new changefeed its rules. It checks the feature level first, because a server below level 4 would ignore
+// them and run the changefeed on any node.
 func (p *PlacementFlags) addTo(x *call, req *weirv1.CreateChangefeedRequest) error {
 	rules, err := p.over(nil)
 	if err != nil || proto.Size(rules) == 0 {

@@ -88,7 +88,8 @@ func (x *call) noteLeftovers(name string, feed *weirv1.Changefeed, left *weirv1.
 	}
 }
 
-// leftovers is only for notes, so it waits briefly for an unresponsive sink, and returns nothing for JSON output.
+// leftovers lists what a changefeed has written to a sink. The result is only shown as a note, so the function waits just
+// briefly for the sink, and does nothing if the output is JSON.
 func (x *call) leftovers(ctx context.Context, changefeed, sink string) (*weirv1.Leftovers, error) {
 	if x.asJSON() || !feeduri.BuiltInSink(sink) {
 		return nil, nil

@@ -52,7 +52,8 @@ func (c *operatorAdmitMany) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	if x.sent.decided() && !c.AllOrNothing { // chunks have ids of their own, so the verdict is another command's
+	// The chunks of this command are stored under ids with a suffix, so a verdict under the id itself is another command's.
+	if x.sent.decided() && !c.AllOrNothing {
 		return x.sent.reused()
 	}
 	req := &weirv1.AdmitManyRequest{Header: header, Operators: specs, AllOrNothing: c.AllOrNothing}

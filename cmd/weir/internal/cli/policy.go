@@ -55,8 +55,8 @@ type policySet struct {
 	Setting []string `arg:"" placeholder:"NAME=VALUE" help:"Settings, as named by weir policy get. Times are milliseconds of log time."`
 }
 
-// Run updates the policy. The request also carries the current values of the other limits, because a server that predates
-// update_fields replaces them all.
+// Run updates the policy. The request also carries the current values of the other limits, because a server of release
+// 40eab12 ignores update_fields and replaces them all.
 func (c *policySet) Run(x *call) error {
 	var names []string
 	for _, setting := range c.Setting {

@@ -47,7 +47,9 @@ func (c *changefeedRemove) Run(x *call) (err error) {
 		if err != nil {
 			return err
 		}
-		req.KeepSlot = c.KeepSlot && agents           // below level 3 only this command drops slots
+		// Below level 3 the cluster drops no slots, and this command does. The flag then only has to stop this command from
+		// doing so.
+		req.KeepSlot = c.KeepSlot && agents
 		feed, _ := x.api.Changefeed(ctx, c.Name, nil) // the request itself reports a missing changefeed
 		r, err := weirv1.NewChangefeedsClient(conn).RemoveChangefeed(ctx, req)
 		switch reason := client.Reason(err); {
@@ -88,8 +90,8 @@ func (x *call) cleanUp(ctx context.Context, feed *weirv1.Changefeed, agents bool
 	}
 }
 
-// awaitCleanup waits until the changefeed is gone, so that a script can go on to drop the database. After a failed
-// attempt or the timeout it returns the changefeed.
+// awaitCleanup waits until a removed changefeed is gone, so that a script can go on to drop the database. It returns nil
+// then. If an attempt to drop the slot fails or the time runs out, it returns the changefeed.
 func awaitCleanup(ctx context.Context, api *client.Client, feed *weirv1.Changefeed) *weirv1.Changefeed {
 	for {
 		switch now, err := api.Changefeed(ctx, feed.GetName(), nil); {

@@ -43,7 +43,8 @@ func sinkURI(flag, uri string) (string, error) {
 	}
 }
 
-// checkDatabaseURI leaves the options to the agent, because they name its files. The driver's check only words the error.
+// checkDatabaseURI checks the syntax of a database URI, but not its options, which may name files that only the agents have.
+// The driver's check is called only to get its message for a URI that is already known to be wrong.
 func checkDatabaseURI(flag, uri string, check func(string) error) error {
 	if _, err := address.Parse(withoutOptions(uri), session.SchemeOf(uri)); err == nil && !address.HoldsPassword(uri) {
 		return nil

@@ -54,7 +54,8 @@ func (c *check) checkLoops(ctx context.Context, sinkUnreachable, sinkDenied bool
 		return true
 	case len(cycle) > 1:
 		p := cycleProblem(cycle)
-		// Two changefeeds that both accept new tables can only be corrected one at a time.
+		// A cycle that only new tables could close is broken by making its changefeeds ignore new tables, one update at a
+		// time. The cycle may still exist after the first of those updates, so it must not reject that update.
 		p.Warning = c.purpose == toUpdate && task.GetTables() == nil && !feeduri.AcceptsNewTables(own.source) && !shareTable(cycle)
 		c.problems = append(c.problems, p)
 	case search.failure != nil && !sinkDenied: // otherwise the cause has been reported
@@ -185,7 +186,16 @@ type databases interface {
 	slots(ctx context.Context, sink string) ([]string, error)
 }
 
-// cycleSearch follows changes from a sink through the changefeeds that read it.
+// cycleSearch looks for a cycle of changefeeds, in which a change would circulate forever.
+//
+// The changefeeds are the edges of a graph whose nodes are databases. URIs do not identify those nodes, since one database
+// can have many addresses, so the search has to ask the databases. It goes depth first from the checked changefeed's sink:
+//
+//  1. If the current sink is the first source, the path is a cycle.
+//  2. Otherwise the path continues with each changefeed that reads the current sink, provided that some table, existing or new, would
+//     be carried by every changefeed of the longer path.
+//
+// A database that does not respond ends its branch. The check then warns that it is incomplete.
 type cycleSearch struct {
 	databases databases
 	others    []*link
@@ -212,7 +222,9 @@ func (s *cycleSearch) extend(ctx context.Context, path []*link) []*link {
 			s.note(err)
 			listed = true
 		}
-		// The slot saves a connection to every other source. It is no proof, because a snapshot of a server's files has it too.
+		// Comparing the sink with every other changefeed's source would take a connection to each. So only a changefeed
+		// whose slot exists in the sink's database is compared. The slot alone proves nothing, because a clone of a server's
+		// files has it too.
 		candidate := next.creating || slices.Contains(slots, next.slot) || sameAddress(sink, next.source)
 		if !candidate || !s.same(ctx, sink, next.source) {
 			continue

@@ -58,7 +58,8 @@ func runCheck(ctx context.Context, task *weirv1.Task, onAgent bool) (*weirv1.Tas
 	}
 	result := &weirv1.TaskResult{Tables: c.specs}
 	var err error
-	if !c.sourceFailed { // last, so that the watermark does not overtake the start
+	// The start is read last. The older it is, the likelier that the watermark passes it before the request commits.
+	if !c.sourceFailed {
 		result.Start, err = planStart(ctx, task)
 		if err != nil {
 			c.problems = append(c.problems, problemOf(err))
@@ -218,13 +219,16 @@ func (c *check) checkSink(ctx context.Context) error {
 		return !p.Warning && (p.Reason == reasonSinkDenied || p.Reason == sqlite.ReasonInvalidSink)
 	})
 	if c.checkLoops(ctx, unreachable, denied) {
-		return nil // remedies for the sink would be applied to the source
+		// The sink is the source. Its other problems are left out, because a user who followed their remedies would change
+		// the source.
+		return nil
 	}
 	for _, p := range found {
 		c.addSinkProblem(p)
 	}
 	switch {
-	case c.purpose == toReplaceSink && denied: // that rejects the request, and would hide the sink's records
+	// The denial already rejects the request. Without access, the sink would also seem to lack the changefeed's records.
+	case c.purpose == toReplaceSink && denied:
 	case c.purpose == toReplaceSink:
 		c.checkReplica(ctx, sink, unreachable)
 	case !unreachable && !c.sourceFailed:

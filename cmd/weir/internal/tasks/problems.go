@@ -50,8 +50,9 @@ func problemOf(err error) preflight.Problem {
 // oneLine joins the lines of a driver's error.
 func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
 
-// rank orders problems. The first one gives a rejection its reason code, and scripts depend on that. So a problem that older
-// versions accepted comes after those that they rejected, except that harm to the source comes before everything.
+// rank orders problems. The first one gives a rejection its reason code, on which scripts depend. A request that release
+// 6a412ac rejected should keep its code, so the errors that 6a412ac did not look for rank lower. The exception is a
+// sink that leads back to the source, which comes first because it would destroy data.
 func rank(p preflight.Problem) int {
 	switch {
 	case p.Warning && p.Reason == reasonSinkUnreachable:
@@ -87,7 +88,8 @@ func conclude(problems []preflight.Problem) ([]*weirv1.Problem, error) {
 	return nil, &problemsError{cause, EncodeProblems(problems)}
 }
 
-// summarize lists the reason codes with their tables. It belongs at the end of an error, because stored errors are truncated.
+// summarize lists the reason codes with their tables. Put it at the end of an error's text: the state machine truncates long
+// texts, and the list is the part that can be spared.
 func summarize(problems []preflight.Problem) string {
 	var reasons []string
 	tables := map[string][]string{}

@@ -22,8 +22,9 @@ func copyMode(task *weirv1.Task) schema.CopyMode {
 	}[task.GetExistingRows()]
 }
 
-// setupOf applies existing_rows only to the tables that have rows at the sink. The others are copied from their start
-// anyway, and a request would copy them twice.
+// setupOf returns the tables to publish, and what to do with their existing rows. If the task has existing_rows, only the
+// tables that have rows at the sink are listed. For each listed table, the source then logs a request for a copy. An empty
+// table is copied anyway because of its start position, and that request would make it a second copy.
 func setupOf(ctx context.Context, task *weirv1.Task) postgres.Setup {
 	setup := postgres.Setup{Tables: namesOf(task.GetTables()), Existing: copyMode(task)}
 	if setup.Existing != 0 {
@@ -61,7 +62,8 @@ func readsPgoutput(ctx context.Context, task *weirv1.Task) (bool, error) {
 	return plugin == pgoutput, err
 }
 
-// prepareTables returns nil if the planned start position stays.
+// prepareTables publishes added tables, and returns their start position. It returns nil if the changefeed reads wal2json,
+// which needs no publication, so that the planned start stays.
 func prepareTables(ctx context.Context, task *weirv1.Task) (*weirv1.Position, error) {
 	if tracked, err := readsPgoutput(ctx, task); err != nil || !tracked {
 		return nil, err
@@ -88,7 +90,8 @@ func prepareTables(ctx context.Context, task *weirv1.Task) (*weirv1.Position, er
 	}
 }
 
-// checkReplicatedBefore rejects tables that the changefeed has never had. It asks the sink, because the publication does not
+// checkReplicatedBefore rejects a start in the past for tables that the changefeed has never had, because its stream lacks
+// their earlier changes. It looks for the changefeed's fence rows at the sink. The publication is no evidence: it does not
 // say when a table was added, and a rejected attempt may have added it.
 func checkReplicatedBefore(ctx context.Context, task *weirv1.Task) error {
 	sink, err := openSink(task.GetSink(), 0)

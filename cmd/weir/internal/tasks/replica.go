@@ -15,8 +15,8 @@ import (
 // ReasonNotReplica rejects a new sink that lacks what the changefeed has written to its current one.
 const ReasonNotReplica = "SINK_NOT_REPLICA"
 
-// checkReplica checks that the changefeed's dispatchers can continue in a new sink. Each resumes at its own position, whatever
-// the sink has, so a sink that is behind would keep its hole without any error.
+// checkReplica checks that the changefeed's dispatchers can continue in a new sink. Each dispatcher resumes at the position
+// that the cluster has stored for it. A sink that is behind that position would never get the changes in between.
 func (c *check) checkReplica(ctx context.Context, sink builtInSink, unreachable bool) {
 	task := c.task
 	want, copying := c.writtenSpans()
@@ -55,7 +55,9 @@ func (c *check) checkReplica(ctx context.Context, sink builtInSink, unreachable 
 	}
 }
 
-// writtenSpans separates the spans that depend on the sink from the tables whose copy starts over in a sink that lacks them.
+// writtenSpans divides the changefeed's dispatchers into two groups. want has those that are streaming, whose positions the
+// new sink must have reached. copying has the tables whose copy has not ended, which can start over in a sink that lacks
+// them.
 func (c *check) writtenSpans() (want *preflight.Replica, copying []dispatcher.TableName) {
 	task := c.task
 	want = &preflight.Replica{Cluster: task.GetCluster(), Changefeed: task.GetChangefeed(), Run: task.GetPreflight().GetRun()}

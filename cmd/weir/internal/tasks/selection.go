@@ -171,7 +171,8 @@ func (s *selection) problemOf(t *weirv1.SourceTable) *dispatcher.StopError {
 		return &dispatcher.StopError{Reason: t.GetReason(), Text: t.GetDetail()}
 	}
 	children = slices.DeleteFunc(children, func(child dispatcher.TableName) bool { return s.included[child] || s.excludes(child) })
-	// The patterns that table add has left out are not always stored.
+	// A review does not report missing children. They may have been excluded by weir table add, whose exclusions are not
+	// always stored.
 	if len(children) > 0 && s.task.GetPreflight().GetPurpose() != toReview {
 		return inherited("has inheritance children, whose rows its replica would lack; replicate each as a table of its own with --table, "+
 			"or leave it out with --exclude: %s", listOf(children))

@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/internal/connector/verify"
 )
 
-// checkPatience bounds the lock waits of a check, which outlast its context.
+// checkPatience bounds how long a check waits for a lock at the sink. The context alone does not end such a wait.
 const checkPatience = 200 * time.Millisecond
 
 type builtInSink interface {
@@ -61,8 +61,9 @@ func checkExistingRows(ctx context.Context, task *weirv1.Task, tables []dispatch
 	if task.GetExistingRows() != 0 || task.GetCluster() == "" || !fsm.HasSlot(task.GetSource()) || !copies(task) {
 		return nil
 	}
-	// The state machine has a better rejection for the tables that the changefeed already has. A sink that cannot be queried
-	// fails no request: with pgoutput, the first claim repeats the check.
+	// Tables that the changefeed already has are left out, because the state machine rejects them with the clearer
+	// TABLE_EXISTS. An error is ignored too: a sink that cannot be queried now does not fail the request, and with pgoutput
+	// the first claim repeats this check.
 	filled, _ := foreignTables(ctx, task, "", without(tables, namesOf(task.GetExisting())))
 	if len(filled) == 0 {
 		return nil
@@ -82,8 +83,9 @@ func checkExistingRows(ctx context.Context, task *weirv1.Task, tables []dispatch
 		"keep them with --existing-rows merge, or skip the copy with --start now; the tables are: %s", remedy, listOf(filled))
 }
 
-// checkSplit rejects a split that a PostgreSQL sink cannot write safely. The tables that Weir creates at other sinks compare keys as
-// they are encoded, and writers check the rest.
+// checkSplit rejects a split that a PostgreSQL sink cannot write safely, because its table may consider two keys equal that
+// lie in different spans. Other sinks are not checked here: the tables that Weir creates there compare keys as Weir encodes
+// them, and a dispatcher checks any other table before it writes.
 func checkSplit(ctx context.Context, task *weirv1.Task, table *weirv1.SourceTable) error {
 	if table == nil || session.SchemeOf(task.GetSink()) != pgsink.Scheme {
 		return nil

@@ -45,7 +45,7 @@ func without(tables, others []dispatcher.TableName) []dispatcher.TableName {
 	return slices.DeleteFunc(tables, func(t dispatcher.TableName) bool { return slices.Contains(others, t) })
 }
 
-// listOf belongs at the end of an error, because stored errors are truncated.
+// listOf names some of the tables. Put it at the end of an error's text, for the same reason as summarize.
 func listOf(tables []dispatcher.TableName) string {
 	names := make([]string, len(tables))
 	for i, t := range tables {
@@ -131,7 +131,8 @@ func splitKeys(ctx context.Context, task *weirv1.Task, want *weirv1.TableSpec, t
 	return keys, err
 }
 
-// encodeKeys leaves the order to the state machine unless checkOrder is set; it can name the offending key.
+// encodeKeys converts split keys from text to their stored form. With checkOrder, it rejects keys that do not ascend. The
+// state machine checks that too, but cannot name the offending key.
 func encodeKeys(at []*weirv1.Key, table *weirv1.SourceTable, checkOrder bool) (keys []string, err error) {
 	previous := ""
 	for _, k := range at {

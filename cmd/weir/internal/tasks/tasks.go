@@ -17,7 +17,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// checkTimeout bounds an advisory check. Dispatchers repeat those, so an unresponsive database fails no request.
+// checkTimeout bounds an advisory check. A dispatcher makes the same check when it starts, so a database that does not
+// respond in time fails no request.
 const checkTimeout = 3 * time.Second
 
 // Run runs a task with this process's files and credentials. A task that changes a slot or a sink calls confirm first.
@@ -80,7 +81,8 @@ func malformed(format string, args ...any) error {
 	return reject(fsm.Malformed.String(), format, args...)
 }
 
-// checkContext leaves at least half of the remaining time for the request itself.
+// checkContext bounds an advisory check. The check may use at most half of the time until the context's deadline, so that
+// the request itself can still finish.
 func checkContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	limit := checkTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -89,7 +91,8 @@ func checkContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, limit)
 }
 
-// install warns about a server that cannot be a source yet. The triggers are installed anyway, so that one restart is enough.
+// install installs the event triggers, and warns if the server's wal_level does not allow replication. The triggers do not
+// need that level, so the user can change it afterwards.
 func install(ctx context.Context, source string) ([]*weirv1.Problem, error) {
 	if err := postgres.Install(ctx, source); err != nil {
 		return nil, err

@@ -27,9 +27,9 @@ const (
 	// maxInspections is higher, so that sources that hang do not hide the state of the others. The leader runs only one
 	// inspection per source database at a time.
 	maxInspections = 1024
-	// registrationPoll is how often an unregistered node is looked at.
+	// registrationPoll is how often the worker checks whether its node has registered.
 	registrationPoll = 50 * time.Millisecond
-	// pollBackoff follows a rejected poll; older servers reject all of them.
+	// pollBackoff follows a failed poll. Servers of release 40eab12 fail every poll.
 	pollBackoff = 500 * time.Millisecond
 	// stopGrace is how long canceled tasks are waited for. Opening a file cannot be interrupted.
 	stopGrace = time.Second
@@ -175,7 +175,8 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 	return result
 }
 
-// failureOf calls a failure final only if it cannot depend on this agent's files, credentials or network.
+// failureOf converts a task's error. It marks the failure as final, so that the leader tries no other agent, only if the
+// cause cannot be this agent's files, credentials or network.
 func failureOf(task *weirv1.Task, err error) *weirv1.TaskFailure {
 	stop, ok := errors.AsType[*dispatcher.StopError](err)
 	if !ok {
