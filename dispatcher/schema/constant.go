@@ -1,11 +1,42 @@
 package schema
 
-import "unicode/utf8"
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
 
-// constant parses a literal with an optional sign, parentheses and casts. It ignores the casts, because the column's type
-// determines the stored value.
-func constant(tokens []token) (Literal, bool) {
-	tokens, _ = unwrap(tokens)
+// constant parses the default of a column as a literal with optional parentheses and casts. A sink converts the literal
+// straight to the column's type, so a default is not a constant if a cast to another type may shorten it, as in 1.7::integer.
+func constant(tokens []token, columnType string) (Literal, bool) {
+	tokens, casts := unwrap(tokens)
+	value, ok := signedLiteral(tokens)
+	shortens := func(cast string) bool { return cast != columnType && mayShorten(cast, value) }
+	return value, ok && !slices.ContainsFunc(casts, shortens)
+}
+
+// mayShorten reports whether a cast may round or truncate a literal.
+func mayShorten(cast string, value Literal) bool {
+	name, modifier, bounded := strings.Cut(cast, "(")
+	switch {
+	case value.Kind == LiteralNull:
+		return false
+	case name == "smallint", name == "integer", name == "bigint":
+		return strings.Contains(value.Text, ".")
+	case name == "date":
+		return len(value.Text) > len(time.DateOnly)
+	case bounded && (name == "character varying" || name == "character"):
+		length, err := strconv.Atoi(strings.TrimSuffix(modifier, ")"))
+		return err != nil || utf8.RuneCountInString(value.Text) > length
+	default:
+		return bounded || name == "real"
+	}
+}
+
+// signedLiteral parses a literal with an optional sign.
+func signedLiteral(tokens []token) (Literal, bool) {
 	sign := ""
 	if len(tokens) == 2 && (tokens[0].punct("-") || tokens[0].punct("+")) && tokens[1].kind == tokenNumber {
 		if tokens[0].punct("-") {

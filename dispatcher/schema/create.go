@@ -118,7 +118,7 @@ func (c *cursor) column() (col Column, isKey bool, err error) {
 			isKey, col.NotNull = true, true
 		case c.accept("default"):
 			col.Default, col.Computed = nil, false
-			if value, ok := constant(c.expression()); ok {
+			if value, ok := constant(c.expression(), col.Type); ok {
 				col.Default = &value
 			} else {
 				col.Computed = true

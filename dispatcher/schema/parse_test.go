@@ -117,6 +117,15 @@ func statements() [][2]string {
 		{"alter table t alter a type int using (a::int)", "alter table public.t; type a integer"},
 		{"alter table t alter a type int using length(a)", "alter table public.t; type a integer using"},
 		{"alter table t alter a type int using b::int", "alter table public.t; type a integer using"},
+		// A default is not a constant if a cast to another type may round or truncate it.
+		{"alter table t add a numeric default 1.7::int", "alter table public.t; add a numeric computed"},
+		{"alter table t add a numeric default 1.75::numeric(3,1)", "alter table public.t; add a numeric computed"},
+		{"alter table t add a float8 default 0.1::real", "alter table public.t; add a double precision computed"},
+		{"alter table t add a text default 'abc'::varchar(2)", "alter table public.t; add a text computed"},
+		{"alter table t add a text default '2020-01-02 03:04'::date", "alter table public.t; add a text computed"},
+		{"alter table t add a numeric default 2::int", `alter table public.t; add a numeric = "2"`},
+		{"alter table t add a numeric(3,1) default 1.5::numeric(3,1)", `alter table public.t; add a numeric(3,1) = "1.5"`},
+		{"alter table t add a jsonb default '{}'::json", `alter table public.t; add a jsonb = "{}"`},
 		// A cast through another type computes new values, unless it cannot change them.
 		{"alter table t alter a type numeric using a::int", "alter table public.t; type a numeric using"},
 		{"alter table t alter a type timestamp using a::date", "alter table public.t; type a timestamp without time zone using"},
