@@ -84,6 +84,7 @@ test-full: ## run what `make test` leaves out: database and slow tests, and the 
 .PHONY: lint
 lint: ## compile, vet and lint every module and build tag; lint the protobuf files; check the import rules
 	$(if $(filter ./...,$(PKGS)),.ci/lint-all,$(TOOL) golangci-lint run --allow-parallel-runners $(PKGS))
+	go run ./internal/statementlint
 	$(TOOL) buf lint
 	$(TOOL) buf format --diff --exit-code
 	deps=$$(go list -deps ./dispatcher ./dispatcher/control); \
