@@ -44,7 +44,7 @@ linters:
       tb: {first: true, name: false, begin: false}
       fuzz: {first: true, name: true, begin: false}
       benchmark: {first: true, name: true, begin: false}
-    # Import rules. The lists work around three depguard pitfalls:
+    # Import rules, which enforce the layers of docs/design.md. The lists work around three depguard pitfalls:
     #   - `dir/**/*.go` does not match files directly in dir, so a rule for a directory tree needs both patterns.
     #     A pattern that matches nothing silently disables its rule.
     #   - An entry is a prefix of the import path unless it ends in `$`: a bare `math` would let math/rand in.
@@ -282,7 +282,6 @@ linters:
           files:
             - "${base-path}/dispatcher/*.go"
             - "${base-path}/dispatcher/control/**"
-            - "${base-path}/dispatcher/internal/**"
             - "!$test"
           deny:
             - {pkg: database/sql, desc: sinks are packages of their own so that importing dispatcher links no driver}
@@ -331,6 +330,144 @@ linters:
           deny:
             - {pkg: github.com/hashicorp/raft, desc: the API does not know Raft's internals}
             - {pkg: go.etcd.io/bbolt, desc: the API does not know Raft's store}
+        internal-is-below-api: # includes tests
+          list-mode: lax
+          files:
+            - "${base-path}/internal/*.go"
+            - "${base-path}/internal/**/*.go"
+          deny:
+            - {pkg: github.com/weir-project/weir/api, desc: api imports internal and never the reverse}
+        shared-values-know-only-the-core:
+          list-mode: lax
+          files:
+            - "${base-path}/dispatcher/session/*.go"
+            - "${base-path}/dispatcher/schema/*.go"
+            - "${base-path}/dispatcher/address/*.go"
+            - "${base-path}/internal/*.go"
+            - "${base-path}/internal/**/*.go"
+            - "!${base-path}/internal/connector/*.go"
+            - "!${base-path}/internal/connector/**/*.go"
+            - "!${base-path}/internal/noderuntime/*.go"
+            - "!${base-path}/internal/noderuntime/**/*.go"
+            - "!${base-path}/internal/schedbench/*.go"
+            - "!${base-path}/internal/schedbench/**/*.go"
+            - "!$test"
+          allow:
+            - github.com/weir-project/weir/dispatcher/session$
+          deny:
+            - {pkg: github.com/weir-project/weir/dispatcher, desc: every layer above the core imports these packages}
+            - {pkg: github.com/weir-project/weir/internal/connector, desc: every layer above the core imports these packages}
+            - {pkg: github.com/weir-project/weir/internal/noderuntime, desc: every layer above the core imports these packages}
+            - {pkg: github.com/weir-project/weir/raftnode, desc: every layer above the core imports these packages}
+        noderuntime-knows-no-workload:
+          list-mode: lax
+          files:
+            - "${base-path}/internal/noderuntime/*.go"
+            - "${base-path}/internal/noderuntime/**/*.go"
+            - "!$test"
+          allow:
+            - github.com/weir-project/weir/dispatcher/session$
+          deny:
+            - {pkg: database/sql, desc: the runtime runs any kind of work through its Runner interface}
+            - {pkg: github.com/weir-project/weir/dispatcher, desc: the runtime runs any kind of work through its Runner interface}
+            - {pkg: github.com/weir-project/weir/internal/connector, desc: the runtime runs any kind of work through its Runner interface}
+            - {pkg: github.com/weir-project/weir/raftnode, desc: the runtime runs any kind of work through its Runner interface}
+        control-knows-no-node-side:
+          list-mode: lax
+          files:
+            - "${base-path}/dispatcher/control/*.go"
+            - "${base-path}/dispatcher/control/**/*.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/dispatcher$, desc: the leader and the nodes share only dispatcher/session}
+            - {pkg: github.com/weir-project/weir/dispatcher/keycode, desc: the leader and the nodes share only dispatcher/session}
+            - {pkg: github.com/weir-project/weir/internal/connector, desc: the leader and the nodes share only dispatcher/session}
+            - {pkg: github.com/weir-project/weir/internal/noderuntime, desc: the leader and the nodes share only dispatcher/session}
+        replication-knows-no-leader-side:
+          list-mode: lax
+          files:
+            - "${base-path}/dispatcher/*.go"
+            - "${base-path}/dispatcher/keycode/*.go"
+            - "${base-path}/dispatcher/keycode/**/*.go"
+            - "${base-path}/dispatcher/schema/cast/*.go"
+            - "${base-path}/dispatcher/schema/cast/**/*.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/api, desc: replication imports only the node runtime and shared values}
+            - {pkg: github.com/weir-project/weir/dispatcher/control, desc: replication imports only the node runtime and shared values}
+            - {pkg: github.com/weir-project/weir/dispatcher/scheduler, desc: replication imports only the node runtime and shared values}
+            - {pkg: github.com/weir-project/weir/internal/connector, desc: replication imports only the node runtime and shared values}
+        connectors-know-no-other-adapter:
+          list-mode: lax
+          files:
+            - "${base-path}/dispatcher/sink/*.go"
+            - "${base-path}/dispatcher/sink/**/*.go"
+            - "${base-path}/dispatcher/source/*.go"
+            - "${base-path}/dispatcher/source/**/*.go"
+            - "${base-path}/internal/connector/*.go"
+            - "${base-path}/internal/connector/**/*.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/api, desc: cmd/weir connects the adapters}
+            - {pkg: github.com/weir-project/weir/dispatcher/control, desc: cmd/weir connects the adapters}
+            - {pkg: github.com/weir-project/weir/dispatcher/scheduler, desc: cmd/weir connects the adapters}
+            - {pkg: github.com/weir-project/weir/raftnode, desc: cmd/weir connects the adapters}
+        api-knows-no-other-adapter:
+          list-mode: lax
+          files:
+            - "${base-path}/api/*.go"
+            - "${base-path}/api/**/*.go"
+            - "!$test"
+          deny:
+            - {pkg: database/sql, desc: cmd/weir connects the adapters}
+            - {pkg: github.com/weir-project/weir/dispatcher/sink, desc: cmd/weir connects the adapters}
+            - {pkg: github.com/weir-project/weir/dispatcher/source, desc: cmd/weir connects the adapters}
+            - {pkg: github.com/weir-project/weir/raftnode, desc: cmd/weir connects the adapters}
+        api-internals-are-below-the-handlers:
+          list-mode: lax
+          files:
+            - "${base-path}/api/internal/*.go"
+            - "${base-path}/api/internal/**/*.go"
+            - "!${base-path}/api/internal/apitest/*.go"
+            - "!${base-path}/api/internal/apitest/**/*.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/api/client, desc: the server and the client import these packages}
+            - {pkg: github.com/weir-project/weir/api/server, desc: the server and the client import these packages}
+        plain-requests-know-no-planning:
+          list-mode: lax
+          files:
+            - "${base-path}/api/internal/apierror/*.go"
+            - "${base-path}/api/internal/apierror/**/*.go"
+            - "${base-path}/api/internal/commands/*.go"
+            - "${base-path}/api/internal/commands/**/*.go"
+            - "${base-path}/api/internal/host/*.go"
+            - "${base-path}/api/internal/host/**/*.go"
+            - "${base-path}/api/internal/render/*.go"
+            - "${base-path}/api/internal/render/**/*.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/api/internal/jobs, desc: a request that needs no agent touches no planning code}
+            - {pkg: github.com/weir-project/weir/api/internal/planning, desc: a request that needs no agent touches no planning code}
+            - {pkg: github.com/weir-project/weir/api/internal/taskboard, desc: a request that needs no agent touches no planning code}
+        planning-knows-no-runner:
+          list-mode: lax
+          files:
+            - "${base-path}/api/internal/planning/*.go"
+            - "${base-path}/api/internal/planning/**/*.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/api/internal/host, desc: the local and the remote runner share the sequence}
+            - {pkg: github.com/weir-project/weir/api/internal/jobs, desc: the local and the remote runner share the sequence}
+            - {pkg: github.com/weir-project/weir/api/internal/taskboard, desc: the local and the remote runner share the sequence}
+        handlers-plan-through-jobs:
+          list-mode: lax
+          files:
+            - "${base-path}/api/server/*.go"
+            - "${base-path}/api/server/**/*.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/api/internal/planning, desc: package jobs runs the planning sequence}
         black-box-jepsen: # includes tests
           list-mode: lax
           files:
