@@ -33,3 +33,15 @@ func TestAVerdictStoresTheReleasedTextAndDisplaysAClearerOne(t *testing.T) {
 	require.Equal(t, "a sink that checks no tokens needs its longest write time", v.Facts.Detail)
 	require.Equal(t, "the request is malformed: sink_max_write_ms is required when sink_fenced is false", v.Sentence())
 }
+
+func TestAcceptedVerdictsCountWhatTheyStopOrUnpin(t *testing.T) {
+	c := newCluster(t, 3)
+	c.s.SimulateLevel(fsm.Level4)
+	c.runs(1, "n1")
+	c.runs(2, "n2")
+	require.Equal(t, uint64(2), c.ok(&fsm.PauseChangefeed{Name: "shop"}).Facts.Stopping())
+
+	c.ok(&fsm.PinDispatcher{Dispatcher: 3, Node: "n3"})
+	c.expire("n3")
+	require.Equal(t, uint64(1), c.ok(&fsm.RemoveNode{Node: "n3"}).Facts.Unpinned())
+}
