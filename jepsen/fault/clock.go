@@ -29,7 +29,7 @@ func clockKinds() []*Kind {
 	return kinds
 }
 
-// setClock skews a process's clock. It returns errNotNow if the process has exited or restarted.
+// setClock skews a process's clock. It returns errIneligible if the process has exited or restarted.
 func setClock(p *cluster.Process, pid int, offset time.Duration, rate float64) error {
 	if pid == 0 || p.PID() != pid {
 		return errIneligible

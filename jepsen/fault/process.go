@@ -51,7 +51,7 @@ func killKinds() []*Kind {
 // errIneligible skips a fault whose targets are not eligible, for example because they have exited.
 var errIneligible = errors.New("the target is not eligible")
 
-// each calls do for every target. It returns errNotNow if any target is not running.
+// each calls do for every target. It returns errIneligible if any target is not running.
 func each(targets []*cluster.Process, do func(p *cluster.Process) error) error {
 	for _, p := range targets {
 		if !p.Running() {

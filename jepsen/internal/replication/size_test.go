@@ -32,7 +32,7 @@ func written(t *testing.T, sink *db, table string) string {
 
 const blockedWriters = "SELECT least(count(*), 1) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
 
-// obstacle blocks whoever writes a key at the sink, until the returned function is called.
+// obstacle blocks any transaction that writes a key at the sink, until the returned function is called.
 func obstacle(t *testing.T, sink *db, table string, id int) (release func()) {
 	tx, err := sink.pool.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
