@@ -36,7 +36,7 @@ func TestTutorial(t *testing.T) {
 	const cleanUp = `trap '[ ! -d "${WEIR_EXAMPLE:-}" ] || examples/postgres/stop' EXIT` + "\n"
 	shell := exec.CommandContext(t.Context(), "bash", "-euc", cleanUp+examples.Script())
 	shell.Dir = root
-	shell.Env = append(os.Environ(), "PSQLRC=/dev/null", "WEIR_EXAMPLE=")
+	shell.Env = append(os.Environ(), "PSQLRC=/dev/null", "LC_ALL=C", "WEIR_EXAMPLE=")
 	printed, err := shell.CombinedOutput()
 	require.NoError(t, err, "%s", printed)
 	examples.Check(t, string(printed), tutorialMasks()...)
