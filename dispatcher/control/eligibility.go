@@ -100,7 +100,7 @@ func (e *eligibility) obstacleOf(n *fsm.Node, feed *fsm.Changefeed) obstacle {
 	if o := e.schemeObstacle(n, feed); o != noObstacle {
 		return o
 	}
-	if writesFile(*feed) && !e.hostOf(feed).admits(n) {
+	if writesFile(*feed) && !e.admits(e.hostOf(feed), n, feed) {
 		return lacksSinkFile
 	}
 	return noObstacle
@@ -198,7 +198,7 @@ func (e *eligibility) whyNot(inc fsm.Incarnation, feed fsm.Changefeed) string {
 	case declaresNothing:
 		return fmt.Sprintf("it declares no URI schemes, so the changefeed is left to node %s and others that declare them", e.claimant(&feed))
 	case lacksSinkFile:
-		return e.hostOf(&feed).whyNot()
+		return e.hostOf(&feed).whyNot(&n)
 	case noObstacle:
 	}
 	return ""

@@ -19,6 +19,14 @@ func (h *harness) joinAgent(name fsm.NodeName, bootID string) *fakeNode {
 	return n
 }
 
+// joinContainer starts an agent with a host name of its own, on the host whose boot id is "boot".
+func (h *harness) joinContainer(name fsm.NodeName) *fakeNode {
+	n := h.registerAs(fsm.RegisterNode{Node: name, BootID: "boot", Address: string(name) + ", process 1"})
+	n.schemes = session.NewSchemes([]string{"wal2json"}, []string{"sqlite"})
+	n.open()
+	return n
+}
+
 // splitFeed creates the changefeed f with a table that the scheduler spreads over all eligible nodes.
 func (h *harness) splitFeed(sink string) {
 	v := h.log.do(&fsm.CreateChangefeed{Name: "f", Source: "wal2json:x", Sink: sink, SinkFenced: true, Tables: []fsm.TableSpec{splitTable(8)}})
@@ -111,6 +119,29 @@ func TestANewSQLiteFileIsCreatedOnOneHost(t *testing.T) {
 		c.with(func() { c.hasFile["b1"], c.hasFile["b2"] = true, true })
 		h.requireOwnersFor(2*time.Minute, "b1", "b2")
 		require.Empty(t, h.healthOfF().Suspects, "another host is not broken")
+	})
+}
+
+func TestAContainerGetsASQLiteSinkOnlyIfItHasTheFile(t *testing.T) {
+	withChecker(t, func(h *harness, c *fakeChecker) {
+		first, shared, apart := h.joinContainer("a"), h.joinContainer("shared"), h.joinContainer("apart")
+		h.pass(time.Second)
+		h.splitFeed("sqlite:/replica.db")
+		h.pass(3 * time.Second)
+		h.requireOwnersFor(3*time.Second, "a")
+
+		c.with(func() { c.hasFile["a"], c.hasFile["shared"] = true, true })
+		h.pass(time.Minute)
+		h.requireOwnersFor(time.Minute, "a", "shared")
+		held := shared.holds()
+		h.electAnother(first, shared, apart)
+		h.requireOwnersFor(time.Minute, "a", "shared")
+		require.Equal(t, held, shared.holds())
+
+		first.shutDown()
+		h.electAnother(shared, apart)
+		h.requireOwnersFor(time.Minute, "shared")
+		require.Equal(t, 9, shared.holds())
 	})
 }
 

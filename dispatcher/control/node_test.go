@@ -93,12 +93,18 @@ func (h *harness) register(name fsm.NodeName) *fakeNode { return h.registerOn(na
 
 func (h *harness) registerOn(name fsm.NodeName, bootID string) *fakeNode {
 	h.t.Helper()
-	v := h.log.do(&fsm.RegisterNode{
-		Node: name, LeaseMS: uint32(h.timing.Lease.Milliseconds()), ClockClass: fsm.ClockBootRaw, Protocol: 1, BootID: bootID,
-	})
+	return h.registerAs(fsm.RegisterNode{Node: name, BootID: bootID})
+}
+
+func (h *harness) registerAs(r fsm.RegisterNode) *fakeNode {
+	h.t.Helper()
+	r.LeaseMS = uint32(h.timing.Lease.Milliseconds())
+	r.ClockClass = fsm.ClockBootRaw
+	r.Protocol = 1
+	v := h.log.do(&r)
 	require.Equal(h.t, fsm.Accepted, v.Reason)
 	return &fakeNode{
-		h: h, name: name, inc: v.Facts.Incarnation, lease: h.timing.Lease, quit: make(chan struct{}),
+		h: h, name: r.Node, inc: v.Facts.Incarnation, lease: h.timing.Lease, quit: make(chan struct{}),
 		held: map[session.Pair]bool{}, set: map[session.Pair]bool{}, feeds: map[session.Pair]fsm.ChangefeedID{},
 		at: map[session.Pair]fsm.Position{}, ending: map[session.Pair]bool{},
 	}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
@@ -14,6 +15,9 @@ import (
 //     knows this at once, so failover does not wait for a check.
 //   - Checks say which nodes have the file. They cover what boot ids cannot: containers with different volumes, a host that has
 //     rebooted while that node stays down, and a file that has been moved.
+//
+// Containers on one host share its boot id, but not necessarily the file's volume. Their host names differ, so a node with
+// another host name gets no work until a check has found the file there. It would otherwise create a second file.
 
 func writesFile(feed fsm.Changefeed) bool { return session.SchemeOf(feed.Sink) == sqliteScheme }
 
@@ -28,16 +32,35 @@ type sinkHost struct {
 // sameHost is true if a boot id is unknown, as it is outside Linux.
 func sameHost(a, b *fsm.Node) bool { return a.BootID == b.BootID || a.BootID == "" || b.BootID == "" }
 
-func (h *sinkHost) admits(n *fsm.Node) bool {
-	found, checked := h.found[n.Incarnation]
-	if h.home == nil {
-		return found
+// sameContainer reports whether two nodes can be assumed to see the same files.
+func sameContainer(a, b *fsm.Node) bool { return sameHost(a, b) && hostName(a) == hostName(b) }
+
+// hostName relies on the address that the built-in agent registers, which is "HOST, process PID". It is empty for other nodes.
+func hostName(n *fsm.Node) string {
+	name, _, found := strings.Cut(n.Address, ", process ")
+	if !found {
+		return ""
 	}
-	return sameHost(n, h.home) && (found || !checked)
+	return name
 }
 
-func (h *sinkHost) whyNot() string {
-	if h.home == nil {
+// admits reports whether a node may write the changefeed's file.
+func (e *eligibility) admits(h *sinkHost, n *fsm.Node, feed *fsm.Changefeed) bool {
+	found, checked := h.found[n.Incarnation]
+	switch {
+	case h.home != nil && !sameHost(n, h.home):
+		return false
+	case h.home == nil || checked:
+		return found
+	}
+	// A new leader has no results yet, and must not move running work because of that. The agents of release 6a412ac perform no
+	// checks, and would wait forever.
+	running, _ := e.view.Crew(feed.ID, n.Incarnation)
+	return sameContainer(n, h.home) || running > 0 || !e.term.canCheck(n.Incarnation)
+}
+
+func (h *sinkHost) whyNot(n *fsm.Node) string {
+	if h.home == nil || sameHost(n, h.home) {
 		return "it has not been found to have the sink's SQLite file"
 	}
 	return "the sink's SQLite file is with node " + string(h.home.Name)
@@ -62,7 +85,7 @@ func (e *eligibility) findHost(feed *fsm.Changefeed) *sinkHost {
 	if last, ran := lastOwner(e.view, feed); ran {
 		h.home = &last
 		// While its host can run the changefeed, a file of the same name elsewhere is another file.
-		if h.found != nil && !slices.ContainsFunc(nodes, func(n fsm.Node) bool { return h.admits(&n) }) {
+		if h.found != nil && !slices.ContainsFunc(nodes, func(n fsm.Node) bool { return e.admits(h, &n, feed) }) {
 			h.home = nil
 		}
 		return h
@@ -90,7 +113,7 @@ func (e *eligibility) firstHost(feed *fsm.Changefeed, nodes []fsm.Node, found, f
 		_, checked := found[n.Incarnation]
 		return !checked && canCheck(n)
 	}
-	if slices.ContainsFunc(nodes, func(n fsm.Node) bool { return !sameHost(&n, &nodes[0]) }) && slices.ContainsFunc(nodes, awaited) {
+	if slices.ContainsFunc(nodes, func(n fsm.Node) bool { return !sameContainer(&n, &nodes[0]) }) && slices.ContainsFunc(nodes, awaited) {
 		return nil // the user may have prepared the file on one of the hosts
 	}
 	return &nodes[max(0, slices.IndexFunc(nodes, func(n fsm.Node) bool { return !failing[n.Incarnation] }))]

@@ -121,7 +121,7 @@ func (cfg *AgentConfig) dialer(api *client.Client) dispatcher.Dialer {
 	return tiedDialer{Dialer: api.NodeDialer(), contact: cfg.contact}
 }
 
-// processAddress describes the node's host and process, for display.
+// processAddress describes the node's host and process. The leader tells containers apart by the host name in it.
 func processAddress() string {
 	host, err := os.Hostname()
 	if err != nil {
