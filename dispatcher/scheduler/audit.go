@@ -68,7 +68,7 @@ func (p *planner) auditNodes(f *feed) int {
 
 // auditZones moves dispatchers from the fullest zone to the emptiest while they differ by more than one.
 func (p *planner) auditZones(f *feed) {
-	if f.Placement.SpreadBy == "" || p.past.goodbyeAgeMS < p.in.Limits.JoinMS {
+	if f.Placement.SpreadBy == "" || p.paused {
 		return
 	}
 	pool := p.pool(f)

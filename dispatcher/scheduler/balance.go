@@ -20,8 +20,8 @@ const (
 	// idlePartners is how many of the idlest nodes are tried for each busy one. As many are tried among those with a higher
 	// weight, because only they can relieve a node that has a single heavy dispatcher.
 	idlePartners = 3
-	// urgentFactor is the multiple of the mean above which a node is relieved even during a rolling restart. Without this limit,
-	// a node that restarts forever would stop all balancing.
+	// urgentFactor is the multiple of the mean above which a node may give work to a node that has yet to restart. Without this
+	// limit, a node that restarts forever would stop all balancing.
 	urgentFactor = 1.75
 	// rotateMS is how often the first node of a plan changes if there are too many for one plan.
 	rotateMS = 1_000
@@ -42,7 +42,7 @@ type balancer struct {
 
 // balance returns the number of dispatchers that it has read.
 func (p *planner) balance() int {
-	if !p.optimizing() || p.room() == 0 || p.ops.moves >= p.in.Limits.BalanceMoves || len(p.nodes) < 2 {
+	if !p.optimizing() || p.paused || p.room() == 0 || p.ops.moves >= p.in.Limits.BalanceMoves || len(p.nodes) < 2 {
 		return 0
 	}
 	b := &balancer{planner: p, budget: p.in.Limits.Scan, tolerance: float64(p.in.Limits.BalancePercent) / 100}
@@ -97,13 +97,14 @@ func (b *balancer) relieve(from *node) {
 		return len(partners[f]) > 0
 	}
 	stock := b.stockOf(from, hasPartners)
-	tried := make(map[*node]bool)
+	tried := make(map[*node]pair)
 	for _, u := range stock.units {
 		for _, pair := range partners[u.feed] {
-			if tried[pair.to] || len(tried) == 4*idlePartners || b.moveRoom() == 0 {
+			earlier, repeated := tried[pair.to]
+			if (repeated && b.covers(earlier, pair.pool)) || len(tried) == 4*idlePartners || b.moveRoom() == 0 {
 				continue
 			}
-			tried[pair.to] = true
+			tried[pair.to] = pair
 			if t := b.findTransfer(pair, stock); t != nil {
 				b.execute(t)
 				return
@@ -115,17 +116,24 @@ func (b *balancer) relieve(from *node) {
 // pair is a busy node and an idler one, as the pool of one changefeed sees them.
 type pair struct {
 	from, to *node
+	pool     *pool
 	level    float64 // the pressure that both should approach
 	cold     bool    // see Limits.ColdStartMS
 }
 
 // newPair takes the pool's mean as the level. If both nodes are on the same side of it, it takes their own mean instead: a
 // third node with work that cannot be moved must not make their difference look small.
-func newPair(from, to *node, mean float64, cold bool) pair {
+func newPair(from, to *node, o *pool, mean float64, cold bool) pair {
 	if mean <= to.pressure() || mean >= from.pressure() {
 		mean = (from.load + to.load) / (from.weight + to.weight)
 	}
-	return pair{from: from, to: to, level: mean, cold: cold}
+	return pair{from: from, to: to, pool: o, level: mean, cold: cold}
+}
+
+// covers reports whether a pair's transfer may include the work of another pool. If that pool has a lower mean, it has idler
+// members that the pair's pool lacks. Its work would fill the destination to the pair's level, and then have to move again.
+func (b *balancer) covers(pair pair, other *pool) bool {
+	return other.estimatedMean() >= pair.pool.estimatedMean()*(1-b.tolerance)
 }
 
 // partnersFor returns the nodes that should take some of a changefeed's work from a node, best first.
@@ -139,11 +147,7 @@ func (b *balancer) partnersFor(f *feed, from *node) []pair {
 	if !cold && !from.rateKnown {
 		return nil
 	}
-	urgent := cold || b.overloaded(from, mean)
-	if !urgent && b.past.goodbyeAgeMS < b.in.Limits.JoinMS {
-		return nil // the node that has left may be about to return
-	}
-	return b.idlerMembers(f, from, mean, cold, urgent)
+	return b.idlerMembers(f, from, mean, cold, cold || b.overloaded(from, mean))
 }
 
 // idlerMembers pairs a node with the idlest members of a pool, some heavier ones, and those that have a packed changefeed already.
@@ -157,7 +161,7 @@ func (b *balancer) idlerMembers(f *feed, from *node, mean float64, cold, urgent 
 			continue
 		}
 		wanted := len(partners) < idlePartners || (to.weight > from.weight && heavier < idlePartners) || (f.packed && m.held > 0)
-		pair := newPair(from, to, mean, cold)
+		pair := newPair(from, to, pool, mean, cold)
 		if !wanted || !b.needsTransfer(pair) || !b.worthTrying(f, m) {
 			continue
 		}

@@ -60,10 +60,7 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 		c.siblings = p.spread.of(p.groupOf(row))
 	}
 	if p.restarting() {
-		if pool.firstMean == 0 {
-			pool.firstMean = pool.mean()
-		}
-		c.mean = pool.firstMean
+		c.mean = pool.estimatedMean()
 	}
 	best := p.best(pool, &c, row)
 	if best == nil || !best.free() {

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
@@ -56,12 +55,11 @@ type past struct {
 	suspects map[suspicion]Suspect
 	// interruptedMS is when a dispatcher that had been running elsewhere last failed to start on each node.
 	interruptedMS map[fsm.NodeName]uint64
-	// goodbyeAgeMS is the time since a node with work last shut down gracefully.
-	goodbyeAgeMS uint64
+	shutdowns     shutdowns
 }
 
 func readPast(view *fsm.View) past {
-	h := past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), goodbyeAgeMS: math.MaxUint64}
+	h := past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), shutdowns: newShutdowns()}
 	nowMS := view.Meta().TimeMS
 	records, failures := 0, 0
 	for r := range view.RecentPlacements() {
@@ -70,7 +68,7 @@ func readPast(view *fsm.View) past {
 		}
 		records++
 		if r.Reason == fsm.EndedByGoodbye {
-			h.goodbyeAgeMS = min(h.goodbyeAgeMS, nowMS-r.EndedMS)
+			h.shutdowns.record(r.Node, nowMS-r.EndedMS)
 		}
 		if failed(&r) {
 			failures++

@@ -24,7 +24,7 @@ type part struct {
 // source. The two must fit into half of the load at which balancing would divide them again. It returns the number of
 // dispatchers that it has read.
 func (p *planner) gather(f *feed) int {
-	if p.past.goodbyeAgeMS < p.in.Limits.JoinMS || !p.hasTwoLightParts(f) {
+	if p.paused || !p.hasTwoLightParts(f) {
 		return 0
 	}
 	parts, read := p.partsOf(f)

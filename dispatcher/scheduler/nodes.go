@@ -51,14 +51,6 @@ func (n *node) adjust(dispatchers int, rate, idle float64) {
 // joined reports whether the node has been registered for long enough to get moves that are not urgent.
 func (p *planner) joined(n *node) bool { return n.ageMS >= p.in.Limits.JoinMS }
 
-// restarting reports whether a rolling restart may be under way.
-func (p *planner) restarting() bool { return p.past.goodbyeAgeMS < p.in.Limits.RestartMS }
-
-// restartsNext reports whether a rolling restart may be under way and has not reached the node yet.
-func (p *planner) restartsNext(n *node) bool {
-	return p.restarting() && n.ageMS >= p.in.Limits.RestartMS
-}
-
 func (p *planner) readNodes() {
 	p.nodeOf = make(map[fsm.Incarnation]*node)
 	for row := range p.in.View.Nodes() {

@@ -70,6 +70,7 @@ type planner struct {
 	slots    int     // operators that may still be admitted
 	ops      operatorStats
 	past     past
+	paused   bool    // see pausedForRestart
 	nodes    []*node // possible destinations, sorted by name
 	draining []*node
 	nodeOf   map[fsm.Incarnation]*node // both of the above
@@ -110,6 +111,7 @@ func newPlanner(in Input) *planner {
 	p.ops = scanOperators(in)
 	p.past = readPast(in.View)
 	p.readNodes()
+	p.paused = p.pausedForRestart()
 	p.spread = newSpread(in, p.nodes)
 	return p
 }

@@ -53,10 +53,9 @@ func (p *planner) eligible(f *feed, n *node) bool {
 
 // pool is the set of usable nodes that are eligible for a changefeed. Every destination is chosen from it.
 type pool struct {
-	members []member // by node number
-	zones   []zone   // only one unless the changefeed has a spread-by label
-	// firstMean caches mean for choose, which needs no more than an estimate.
-	firstMean float64
+	members   []member // by node number
+	zones     []zone   // only one unless the changefeed has a spread-by label
+	firstMean float64  // see estimatedMean
 }
 
 // member is a node as one changefeed sees it.
@@ -209,6 +208,14 @@ func (o *pool) mean() float64 {
 		return 0
 	}
 	return load / weight
+}
+
+// estimatedMean returns the mean as it was when this plan first asked for it, which avoids a pass over the members.
+func (o *pool) estimatedMean() float64 {
+	if o.firstMean == 0 {
+		o.firstMean = o.mean()
+	}
+	return o.firstMean
 }
 
 // coldStart reports whether all members of the pool have only just registered.

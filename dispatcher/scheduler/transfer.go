@@ -35,7 +35,9 @@ func (b *balancer) findTransfer(pair pair, stock stock) *transfer {
 	even := (from.load*to.weight - to.load*from.weight) / (from.weight + to.weight)
 	step := b.tolerance / 2 * pair.level * min(from.weight, to.weight)
 	want := min(even, max(step, min(from.load-pair.level*from.weight, pair.level*to.weight-to.load)))
-	units := slices.DeleteFunc(slices.Clone(stock.units), func(u unit) bool { return !b.mayMove(&u, pair, from, to, even) })
+	units := slices.DeleteFunc(slices.Clone(stock.units), func(u unit) bool {
+		return !b.mayMove(&u, pair, from, to, even) || !b.covers(pair, b.pool(u.feed))
+	})
 	if slices.ContainsFunc(units, func(u unit) bool { return u.divides }) {
 		want = max(want, min(even, b.packLimit(to)/2))
 	}
@@ -46,10 +48,17 @@ func (b *balancer) findTransfer(pair pair, stock stock) *transfer {
 	if len(plain.out) > 0 {
 		expected += min(stock.unread, max(0, want-plain.net))
 	}
-	if b.worthwhile(pair, expected) && pair.peak(plain.net) < from.pressure() {
-		return plain
+	if !b.worthwhile(pair, expected) || pair.peak(plain.net) >= from.pressure() {
+		return b.findSwap(pair, units, even)
 	}
-	return b.findSwap(pair, units, even)
+	// One unit that is too large, with a few in return, can take fewer moves than the many small ones that fit.
+	if len(plain.out) > 1 {
+		large := slices.DeleteFunc(units, func(u unit) bool { return u.load <= want })
+		if swap := b.findSwap(pair, large, even); swap != nil && swap.score() < plain.score() {
+			return swap
+		}
+	}
+	return plain
 }
 
 // findSwap returns the best transfer that consists of one unit which is too large by itself, and of units that come back.
@@ -227,7 +236,7 @@ func (b *balancer) worthwhile(p pair, net float64) bool {
 	return fall > 0 && ((high-p.level > margin && fall >= least) || (p.level-low > margin && rise >= least))
 }
 
-// score orders swaps by their result, and charges each move a little. Lower is better.
+// score orders transfers by their result, and charges each move a little. Lower is better.
 func (t *transfer) score() float64 {
 	return t.peak(t.net) + float64(t.moves())*minGain/2*t.level
 }
