@@ -51,9 +51,12 @@ func (b *balancer) findTransfer(pair pair, stock stock) *transfer {
 	if !b.worthwhile(pair, expected) || pair.peak(plain.net) >= from.pressure() {
 		return b.findSwap(pair, units, even)
 	}
-	// One unit that is too large, with a few in return, can take fewer moves than the many small ones that fit.
+	// One unit that is too large, with a few in return, can take fewer moves than the many small ones that fit. A unit that
+	// would overload a smaller node by itself stays, because it would soon have to move on.
 	if len(plain.out) > 1 {
-		large := slices.DeleteFunc(units, func(u unit) bool { return u.load <= want })
+		large := slices.DeleteFunc(units, func(u unit) bool {
+			return u.load <= want || (to.weight < from.weight && u.load > pair.level*to.weight)
+		})
 		if swap := b.findSwap(pair, large, even); swap != nil && swap.score() < plain.score() {
 			return swap
 		}
