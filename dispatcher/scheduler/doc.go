@@ -1,5 +1,5 @@
 // Package scheduler decides where dispatchers should run. It is a pure function from a view of the state to proposed
-// commands, and [Explain] gives the reasons for its decisions.
+// commands, and [Explain] gives the reasons for its decisions. The package is importable for compatibility only.
 //
 // Its other inputs are limits, reported row rates, and which nodes can reach what. It must not depend on clocks, sessions,
 // leases or the log. Time is state-machine time, and past failures are read from the placement history, so a new leader
