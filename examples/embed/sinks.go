@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -37,9 +38,16 @@ type line struct {
 	TS  uint64
 	Key string
 	By  string
+	Of  string
 }
 
-// Claim has no token to store. It only recovers the resume position from the lines that earlier owners have written.
+// origin names the rows that the writer replicates. Several writers can share the file, each at its own position.
+func (w *lineWriter) origin() string {
+	return fmt.Sprintf("%s %s %x-%x", w.spec.Changefeed, w.spec.Table, w.spec.Span.Start, w.spec.Span.End)
+}
+
+// Claim has no token to store. It only recovers the resume position from the lines that earlier owners of the same span
+// have written. After a split or merge there are none, so some rows may be appended twice.
 func (w *lineWriter) Claim(_ context.Context, _ dispatcher.Token, start fsm.Position, allow func() error) (fsm.Position, error) {
 	if err := allow(); err != nil || w.spec.Trigger {
 		return start, err
@@ -53,7 +61,9 @@ func (w *lineWriter) Claim(_ context.Context, _ dispatcher.Token, start fsm.Posi
 		if err := json.Unmarshal(scan.Bytes(), &last); err != nil {
 			return start, err
 		}
-		start = start.Max(fsm.Position{TS: last.TS, Stage: fsm.StageRows})
+		if last.Of == w.origin() {
+			start = start.Max(fsm.Position{TS: last.TS, Stage: fsm.StageRows})
+		}
 	}
 	return start, nil
 }
@@ -62,7 +72,7 @@ func (w *lineWriter) Claim(_ context.Context, _ dispatcher.Token, start fsm.Posi
 func (w *lineWriter) Write(_ context.Context, b dispatcher.Batch, allow func() error) error {
 	var out bytes.Buffer
 	for _, c := range b.Changes {
-		if err := json.NewEncoder(&out).Encode(line{TS: b.Resume.TS, Key: c.Key, By: w.spec.Session}); err != nil {
+		if err := json.NewEncoder(&out).Encode(line{TS: b.Resume.TS, Key: c.Key, By: w.spec.Session, Of: w.origin()}); err != nil {
 			return err
 		}
 	}
