@@ -188,7 +188,7 @@ func TestAServerAnnouncesItselfThroughTheLeader(t *testing.T) {
 	_, err := c.Server("s2").API.Forward(within(t, 20*time.Second), fsm.Proposal{Command: &fsm.Tick{}})
 	require.ErrorContains(t, err, "tick")
 	_, err = c.Server("s2").API.Forward(within(t, 20*time.Second), fsm.Proposal{Command: &fsm.AnnounceServer{Server: "s2"}})
-	require.ErrorContains(t, err, "announces")
+	require.ErrorContains(t, err, "must announce an id")
 	c.Server("s2").SetReady(false)
 	_, err = c.Server("s2").API.Forward(within(t, 20*time.Second), fsm.Proposal{Command: &fsm.AnnounceServer{Server: "s2"}})
 	var own *server.Error
