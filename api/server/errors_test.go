@@ -304,3 +304,22 @@ func TestDeprecatedConfigFieldsStillServe(t *testing.T) {
 		}
 	}
 }
+
+// The error types are aliases of internal ones, so the compatibility check does not see their fields and values.
+func TestErrorTypesKeepTheirExportedShape(t *testing.T) {
+	cause := errors.New("cause")
+	require.ErrorIs(t, &server.Error{
+		Kind: server.Internal, Text: "text", Leader: fsm.ServerID("s1"), Address: "s1:1", Field: "field",
+		Have: uint64(1), Want: uint64(2), RetryAfter: time.Second, Err: cause,
+	}, cause)
+	require.Error(t, &server.RejectedError{Verdict: fsm.Verdict{Reason: fsm.NodeLive}, TimeLeft: time.Second})
+	for i, kind := range []server.Kind{
+		server.NotLeader, server.NoLeader, server.LeaderUnreachable, server.Overloaded, server.Transferring, server.UnknownOutcome,
+		server.ShuttingDown, server.Fenced, server.NotReady, server.BadRequest, server.TooLarge, server.WrongCluster,
+		server.GenerationTooOld, server.IndexNotReached, server.HashNotKept, server.IndexTooOld, server.IndexNotYet,
+		server.UnknownRequest, server.Deadline, server.Internal, server.PermissionDenied, server.DiskSpaceLow, server.QuorumAtRisk,
+		server.TransferFailed, server.WatchExpired, server.StateDiffers,
+	} {
+		require.EqualValues(t, i+1, kind)
+	}
+}
