@@ -155,7 +155,9 @@ func (s *Server) checkForwarder(peer identity.Identity) error {
 	}
 	switch {
 	case row.Removed:
-		return &apierror.Error{Kind: apierror.LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", id)}
+		return &apierror.Error{
+			Kind: apierror.LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", id),
+		}
 	case row.Directory != "" || s.inConfiguration(id): // AnnounceServer alone creates a row without a directory
 		return nil
 	default:

@@ -14,7 +14,9 @@ import (
 // requireLog rejects a call of the services Changes and Overview if the backend does not implement [Log].
 func (s *Server) requireLog() error {
 	if s.log == nil {
-		return &apierror.Error{Kind: apierror.BadRequest, Text: "this server's backend cannot read its log; use a server started with: weir server"}
+		return &apierror.Error{
+			Kind: apierror.BadRequest, Text: "this server's backend cannot read its log; use a server started with: weir server",
+		}
 	}
 	return nil
 }

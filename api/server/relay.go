@@ -73,7 +73,9 @@ func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionReques
 		case <-ticker.C():
 		}
 	}
-	return s.toStatus(&apierror.Error{Kind: apierror.NoLeader, Text: "the server that relayed the session has lost its leader, or is stopping"}, false).Err()
+	return s.toStatus(
+		&apierror.Error{Kind: apierror.NoLeader, Text: "the server that relayed the session has lost its leader, or is stopping"}, false,
+	).Err()
 }
 
 // relayRequests returns the error of the node's stream. If the leader's stream ends first, relayResponses reports why.

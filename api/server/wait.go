@@ -64,7 +64,9 @@ func (s *Server) WaitChangefeed(ctx context.Context, req *weirv1.WaitChangefeedR
 			return nil, err
 		}
 		if lacks == "" || s.host.Sleep(waiting, pause) != nil {
-			return &weirv1.WaitChangefeedResponse{Header: s.header(view), Position: nodewire.FromPosition(at), Reached: lacks == "", WaitsFor: lacks}, nil
+			return &weirv1.WaitChangefeedResponse{
+				Header: s.header(view), Position: nodewire.FromPosition(at), Reached: lacks == "", WaitsFor: lacks,
+			}, nil
 		}
 	}
 }

@@ -60,7 +60,8 @@ func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.
 		return &update, nil
 	}
 	if !feeduri.BuiltInSink(req.GetSink()) {
-		return nil, apierror.Malformed("sink", "must be a sqlite, postgres or mysql URI, because no other sink can be compared with the current one")
+		return nil, apierror.Malformed("sink",
+			"must be a sqlite, postgres or mysql URI, because no other sink can be compared with the current one")
 	}
 	if err := requireLevel4(view); err != nil {
 		return nil, err

@@ -84,7 +84,8 @@ func BarrierKey(view *fsm.View, name string, run uint64, at *weirv1.Position) (f
 		key.Run = feed.Run
 	}
 	if !key.Valid() {
-		return key, apierror.Malformed("at", "is "+position.String()+", which is not a barrier position: use TS/ddl, or TS alone for a sync point")
+		return key, apierror.Malformed("at",
+			"is "+position.String()+", which is not a barrier position: use TS/ddl, or TS alone for a sync point")
 	}
 	return key, nil
 }

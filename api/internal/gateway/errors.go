@@ -134,7 +134,9 @@ func (g *Gateway) fail(w http.ResponseWriter, r *http.Request, err error) {
 	runtime.HTTPError(r.Context(), g.mux, g.json, quietWriter{w}, r, &runtime.HTTPStatusError{HTTPStatus: httpStatus, Err: st.Err()})
 }
 
-func (g *Gateway) routingError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int) {
+func (g *Gateway) routingError(
+	_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int,
+) {
 	e := invalid(code, reasonMethod, "no method is served at %.100q; /openapi.json lists the methods", r.URL.Path)
 	if code == http.StatusMethodNotAllowed {
 		w.Header().Set("Allow", http.MethodPost)

@@ -113,7 +113,8 @@ func (c *destinationCheck) destination(d destination) error {
 	if why == "" {
 		return nil
 	}
-	failure := fsm.RecordFailure(reasonNotEligible, fmt.Sprintf("node %s may not run changefeed %s: %s; choose another node", n.Name, feed.Name, why))
+	failure := fsm.RecordFailure(reasonNotEligible,
+		fmt.Sprintf("node %s may not run changefeed %s: %s; choose another node", n.Name, feed.Name, why))
 	failure.Facts.Node = n.Name
 	return apierror.RejectedAt(failure.Reason, failure.Facts, c.view.Meta().Index)
 }

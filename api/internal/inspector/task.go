@@ -11,7 +11,8 @@ func inspectTask(requests []inspection.Request) *weirv1.Task {
 	task := &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE, Source: requests[0].Source}
 	for _, r := range requests {
 		out := &weirv1.Inspection{
-			Source: r.Source, Slot: r.Slot, Running: r.Running, Watermark: nodewire.FromPosition(r.Watermark), KnownAnchor: r.KnownAnchor, Idle: r.Idle,
+			Source: r.Source, Slot: r.Slot, Running: r.Running, Watermark: nodewire.FromPosition(r.Watermark),
+			KnownAnchor: r.KnownAnchor, Idle: r.Idle,
 		}
 		for _, table := range r.Streaming {
 			out.Streaming = append(out.Streaming, &weirv1.TableRef{Schema: table.Schema, Name: table.Name})
@@ -23,7 +24,9 @@ func inspectTask(requests []inspection.Request) *weirv1.Task {
 
 // decodeReport converts one report in the result of an [inspectTask].
 func decodeReport(in *weirv1.SourceStatus) inspection.Report {
-	r := inspection.Report{Slot: in.GetSlot(), WALStatus: in.GetWalStatus(), Anchor: in.GetConfirmedLsn(), RetainedBytes: in.GetRetainedBytes()}
+	r := inspection.Report{
+		Slot: in.GetSlot(), WALStatus: in.GetWalStatus(), Anchor: in.GetConfirmedLsn(), RetainedBytes: in.GetRetainedBytes(),
+	}
 	if in.SafeWalBytes != nil {
 		r.SafeBytes = new(in.GetSafeWalBytes())
 	}

@@ -45,7 +45,9 @@ func resolveTask(req proto.Message, target Target) *weirv1.Task {
 }
 
 func createTask(r *weirv1.CreateChangefeedRequest, target Target) *weirv1.Task {
-	task := tablesTask(r, Target{Cluster: target.Cluster, Changefeed: target.Changefeed, Source: commands.CreationOf(r).ScopedSource(), Sink: r.GetSink()})
+	task := tablesTask(r, Target{
+		Cluster: target.Cluster, Changefeed: target.Changefeed, Source: commands.CreationOf(r).ScopedSource(), Sink: r.GetSink(),
+	})
 	task.Exclude = nil // the source URI has the patterns
 	// The request will be rejected because the name is taken. A full check would instead report the rows and claims of the
 	// existing changefeed, and hide that reason.

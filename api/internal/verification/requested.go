@@ -48,7 +48,9 @@ func (r *requestedVerification) isDone() bool {
 
 // Poll starts the verification that the request names, unless it is running. It returns the result, or the progress so far if the
 // context ends first. The verification continues in that case.
-func (vr *Verifier) Poll(ctx context.Context, view *fsm.View, req *weirv1.VerifyChangefeedRequest) (*weirv1.VerifyChangefeedResponse, error) {
+func (vr *Verifier) Poll(
+	ctx context.Context, view *fsm.View, req *weirv1.VerifyChangefeedRequest,
+) (*weirv1.VerifyChangefeedResponse, error) {
 	r, err := vr.join(ctx, view, req)
 	if err != nil {
 		return nil, err

@@ -35,7 +35,9 @@ func (e *Engine) addWatcher(ctx context.Context) (*watchBuffer, error) {
 	case e.host.Stopping():
 		return nil, &apierror.Error{Kind: apierror.ShuttingDown}
 	case w.watchers >= e.maxWatchers:
-		return nil, &apierror.Error{Kind: apierror.Overloaded, Text: fmt.Sprintf("this server has its limit of %d watchers; try another server", w.watchers)}
+		return nil, &apierror.Error{
+			Kind: apierror.Overloaded, Text: fmt.Sprintf("this server has its limit of %d watchers; try another server", w.watchers),
+		}
 	}
 	if w.buffer == nil {
 		view, _, ok := e.host.Replica.Local()

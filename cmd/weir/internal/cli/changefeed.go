@@ -216,7 +216,8 @@ func tableFacts(f *show.Changefeed) (facts [][2]string) {
 	}
 	more := func(label string, listed int, all uint32) {
 		if int(all) > listed {
-			facts = append(facts, [2]string{label, fmt.Sprintf("%d more; see: weir dispatcher list --changefeed %s -o json", int(all)-listed, f.Name)})
+			facts = append(facts,
+				[2]string{label, fmt.Sprintf("%d more; see: weir dispatcher list --changefeed %s -o json", int(all)-listed, f.Name)})
 		}
 	}
 	for _, c := range f.Copies {
@@ -243,7 +244,9 @@ func skipFacts(changefeed string, t show.SkippedTable) [][2]string {
 	if strings.Contains(t.Detail, "weir table copy") {
 		return facts
 	}
-	return append(facts, [2]string{"  remedy", "fix the cause, then run: weir table copy " + shellword.Quote(changefeed) + " --table " + shellword.Quote(t.Table)})
+	return append(facts, [2]string{
+		"  remedy", "fix the cause, then run: weir table copy " + shellword.Quote(changefeed) + " --table " + shellword.Quote(t.Table),
+	})
 }
 
 // feedStatus formats a changefeed's status with the entry, requester and reason that caused it.

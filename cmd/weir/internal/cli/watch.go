@@ -53,7 +53,8 @@ func (c *watchCmd) Run(x *call) error {
 		return err
 	}
 	var last *weirv1.WatchResponse
-	for resp, err := range api.Watch(x, &weirv1.WatchRequest{AfterIndex: c.After, Generation: c.Generation, Filter: filter, AllowStale: c.Stale}) {
+	for resp, err := range api.Watch(x,
+		&weirv1.WatchRequest{AfterIndex: c.After, Generation: c.Generation, Filter: filter, AllowStale: c.Stale}) {
 		if err != nil {
 			if client.Reason(err) != "WATCH_EXPIRED" {
 				x.noteResume(last)

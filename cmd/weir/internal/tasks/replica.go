@@ -23,7 +23,8 @@ func (c *check) checkReplica(ctx context.Context, sink builtInSink, unreachable 
 	if unreachable && len(want.Spans) == 0 {
 		return
 	}
-	recreate := fmt.Sprintf("run weir changefeed remove %s and create the changefeed again with the new sink", shellword.Quote(task.GetChangefeed()))
+	recreate := fmt.Sprintf("run weir changefeed remove %s and create the changefeed again with the new sink",
+		shellword.Quote(task.GetChangefeed()))
 	unverified := preflight.Problem{
 		Reason: ReasonNotReplica, Detail: "the changefeed has written to its current sink, and the new one cannot be read to compare them",
 		Remedy: "repeat the command once the agents can read the new sink",

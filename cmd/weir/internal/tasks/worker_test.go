@@ -23,7 +23,9 @@ type scriptedLeader struct {
 	results chan *weirv1.TaskResult
 }
 
-func (l *scriptedLeader) PollTasks(ctx context.Context, _ *weirv1.PollTasksRequest, _ ...grpc.CallOption) (*weirv1.PollTasksResponse, error) {
+func (l *scriptedLeader) PollTasks(
+	ctx context.Context, _ *weirv1.PollTasksRequest, _ ...grpc.CallOption,
+) (*weirv1.PollTasksResponse, error) {
 	select {
 	case resp := <-l.polls:
 		return resp, nil
@@ -32,11 +34,15 @@ func (l *scriptedLeader) PollTasks(ctx context.Context, _ *weirv1.PollTasksReque
 	}
 }
 
-func (*scriptedLeader) ConfirmTask(_ context.Context, req *weirv1.ConfirmTaskRequest, _ ...grpc.CallOption) (*weirv1.ConfirmTaskResponse, error) {
+func (*scriptedLeader) ConfirmTask(
+	_ context.Context, req *weirv1.ConfirmTaskRequest, _ ...grpc.CallOption,
+) (*weirv1.ConfirmTaskResponse, error) {
 	return &weirv1.ConfirmTaskResponse{Current: req.GetTask() != "obsolete"}, nil
 }
 
-func (l *scriptedLeader) FinishTask(_ context.Context, req *weirv1.FinishTaskRequest, _ ...grpc.CallOption) (*weirv1.FinishTaskResponse, error) {
+func (l *scriptedLeader) FinishTask(
+	_ context.Context, req *weirv1.FinishTaskRequest, _ ...grpc.CallOption,
+) (*weirv1.FinishTaskResponse, error) {
 	l.results <- req.GetResult()
 	return &weirv1.FinishTaskResponse{}, nil
 }
