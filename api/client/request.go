@@ -59,7 +59,8 @@ func (k *call) prepare(ctx context.Context) *Error {
 
 // completeHeader fills in the header's unset fields. An id without a timestamp gets the current log time.
 func (k *call) completeHeader(ctx context.Context, h *weirv1.RequestHeader) *Error {
-	full := &weirv1.RequestHeader{RequestId: h.GetRequestId(), RequestTimeMs: h.GetRequestTimeMs(), By: h.GetBy()}
+	full := &weirv1.RequestHeader{}
+	proto.Merge(full, h)
 	if full.GetBy() == "" {
 		full.By = k.client.config.By
 	}
@@ -108,7 +109,9 @@ func (k *call) restamp(ctx context.Context, wait *backoff, rejection *Error) *Er
 	if e != nil {
 		return k.withRequestID(e)
 	}
-	k.stamp(&weirv1.RequestHeader{RequestId: k.header.GetRequestId(), RequestTimeMs: now, By: k.header.GetBy()})
+	header := proto.CloneOf(k.header)
+	header.RequestTimeMs = now
+	k.stamp(header)
 	return nil
 }
 

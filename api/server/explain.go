@@ -85,6 +85,7 @@ func (s *Server) ExplainRequest(
 	}
 	return &weirv1.ExplainRequestResponse{
 		Header: header, Verdict: render.Verdict(view, r.Verdict), RequestTimeMs: r.TimeMS, AnsweredMs: r.KeptMS,
+		FingerprintMatches: r.Body == commands.FingerprintDigest(req.GetFingerprint()),
 	}, nil
 }
 

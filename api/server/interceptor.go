@@ -113,6 +113,9 @@ func (s *Server) checkMutation(m mutation) error {
 	if len(id) > fsm.MaxRequestID {
 		return apierror.Malformed("header.request_id", "is longer than 64 bytes")
 	}
+	if err := checkFingerprint(m); err != nil {
+		return err
+	}
 	limit := s.limits.Command
 	switch m := m.(type) {
 	case *weirv1.GoodbyeRequest:
@@ -126,6 +129,22 @@ func (s *Server) checkMutation(m mutation) error {
 	}
 	if size := proto.Size(m); size > limit {
 		return &apierror.Error{Kind: apierror.TooLarge, Have: uint64(size), Want: uint64(limit)}
+	}
+	return nil
+}
+
+// checkFingerprint rejects a fingerprint that is too long, or that would replay a verdict about the identity of a node or a
+// server. Those must always match the body, which is what the caller was authorized for.
+func checkFingerprint(m mutation) error {
+	fingerprint := m.GetHeader().GetFingerprint()
+	if len(fingerprint) > commands.MaxFingerprint {
+		return apierror.Malformed("header.fingerprint", "is longer than 64 bytes")
+	}
+	switch m.(type) {
+	case *weirv1.RegisterRequest, *weirv1.GoodbyeRequest, *weirv1.ReportExitRequest, *weirv1.AnnounceServerRequest, *weirv1.JoinRequest:
+		if fingerprint != "" {
+			return apierror.Malformed("header.fingerprint", "is not allowed in this request")
+		}
 	}
 	return nil
 }

@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"errors"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -18,11 +20,26 @@ func (s *Server) mutate(ctx context.Context, req mutation) (fsm.Verdict, error) 
 	if commands.NeedsAgent(view, req) {
 		return s.jobs.Decide(ctx, req)
 	}
-	command, err := commands.Of(view, req)
+	if first, retry := commands.CachedVerdict(view, req); retry {
+		return first, s.host.Rejection(first)
+	}
+	command, err := commandOf(view, req)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
 	return s.host.Propose(ctx, req.GetHeader(), command)
+}
+
+// commandOf converts a request. The conversion can reject it, for example for an unknown changefeed. If the caller's fingerprint
+// identifies the request, the result is then a command that stores this rejection for retries.
+func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
+	command, err := commands.Of(view, req)
+	if e, rejected := errors.AsType[*apierror.RejectedError](err); rejected {
+		if _, applies := commands.CallerFingerprint(view, req.GetHeader(), req.GetHeader().GetRequestId()); applies {
+			return &fsm.RecordVerdict{Reason: e.Verdict.Reason, Facts: e.Verdict.Facts}, nil
+		}
+	}
+	return command, err
 }
 
 // verdictHeader returns the response header for a verdict.

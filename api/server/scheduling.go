@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -24,9 +25,19 @@ func (s *Server) RemoveNode(ctx context.Context, req *weirv1.RemoveNodeRequest) 
 	return &weirv1.RemoveNodeResponse{Header: s.verdictHeader(v), Unpinned: v.Facts.Unpinned()}, nil
 }
 
-// SetPlacementRules implements weir.v1.
+// SetPlacementRules implements weir.v1. The command replaces all rules, so it is merged from the request and the current ones.
 func (s *Server) SetPlacementRules(ctx context.Context, req *weirv1.SetPlacementRulesRequest) (*weirv1.SetPlacementRulesResponse, error) {
-	v, err := s.mutate(ctx, req)
+	s.merging.Lock()
+	defer s.merging.Unlock()
+	view, err := s.replica.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	command, err := commands.Of(view, req)
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.proposeMerged(ctx, view, s.host.DerivedProposal(req, command))
 	if err != nil {
 		return nil, err
 	}

@@ -2,8 +2,11 @@ package server_test
 
 import (
 	"slices"
+	"strconv"
+	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
@@ -125,4 +128,28 @@ func TestTheLeaderExplainsPlacementAndShowsItsPlan(t *testing.T) {
 	explained, err = weirv1.NewExplainClient(follower).ExplainDispatcher(ctx, &weirv1.ExplainDispatcherRequest{Read: stale, Dispatcher: 2})
 	require.NoError(t, err)
 	require.Nil(t, explained.GetPlacement())
+}
+
+func TestConcurrentUpdatesOfDifferentPlacementRulesBothApply(t *testing.T) {
+	c, cl := seeded(t)
+	setLevel(t, c, fsm.Level4)
+	ctx, name := within(t, soonEnough), slices.Collect(c.Log.View().Changefeeds())[0].Name
+	update := func(id, value, field string) error {
+		_, err := weirv1.NewSchedulingClient(cl).SetPlacementRules(ctx, &weirv1.SetPlacementRulesRequest{
+			Header: &weirv1.RequestHeader{RequestId: id}, Changefeed: name, UpdateFields: []string{field},
+			Rules: &weirv1.PlacementRules{Require: map[string]string{"zone": value}, SpreadBy: value},
+		})
+		return err
+	}
+	for i := range 200 {
+		a, b := "a"+strconv.Itoa(i), "b"+strconv.Itoa(i)
+		var both sync.WaitGroup
+		both.Go(func() { assert.NoError(t, update(a, a, "require")) })
+		both.Go(func() { assert.NoError(t, update(b, b, "spread_by")) })
+		both.Wait()
+		feed, _ := c.Log.View().Changefeed(name)
+		require.Equal(t, fsm.PlacementRules{Require: fsm.Labels("zone=" + a), SpreadBy: b}, feed.Placement)
+	}
+	require.NoError(t, update("a0", "a0", "require"), "a retry, although the other rule has changed since")
+	require.Equal(t, "MALFORMED", client.Reason(update("c", "c", "spread")))
 }

@@ -200,7 +200,11 @@ type RequestHeader struct {
 	// rejected (REQUEST_TOO_OLD). Set it to the log_time_ms of a recent response, or to 1 if that is 0, and keep it on retries.
 	RequestTimeMs uint64 `protobuf:"varint,2,opt,name=request_time_ms,json=requestTimeMs,proto3" json:"request_time_ms,omitempty"`
 	// Name of the requester, for display.
-	By            string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
+	By string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
+	// Optional, at most 64 bytes. It identifies the request in place of its body: the same id and fingerprint return the original
+	// verdict whatever the body is. Set it if the body depends on earlier reads, and may therefore differ in a retry. It must be
+	// different for every different request. It is ignored below feature level 4, and not allowed in the requests of nodes.
+	Fingerprint   string `protobuf:"bytes,4,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -252,6 +256,13 @@ func (x *RequestHeader) GetRequestTimeMs() uint64 {
 func (x *RequestHeader) GetBy() string {
 	if x != nil {
 		return x.By
+	}
+	return ""
+}
+
+func (x *RequestHeader) GetFingerprint() string {
+	if x != nil {
+		return x.Fingerprint
 	}
 	return ""
 }
@@ -803,12 +814,13 @@ var File_weir_v1_common_proto protoreflect.FileDescriptor
 
 const file_weir_v1_common_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/common.proto\x12\aweir.v1\"f\n" +
+	"\x14weir/v1/common.proto\x12\aweir.v1\"\x88\x01\n" +
 	"\rRequestHeader\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12&\n" +
 	"\x0frequest_time_ms\x18\x02 \x01(\x04R\rrequestTimeMs\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\xbb\x01\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\x12 \n" +
+	"\vfingerprint\x18\x04 \x01(\tR\vfingerprint\"\xbb\x01\n" +
 	"\x0eResponseHeader\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +

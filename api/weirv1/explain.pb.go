@@ -610,9 +610,11 @@ func (x *ExplainBarrierResponse) GetExplanation() *Explanation {
 
 // ExplainRequestRequest names a request. Parts of a batch have ids of their own: see AdmitBatch and AdmitMany.
 type ExplainRequestRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Read          *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	RequestId     string                 `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Read      *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
+	RequestId string                 `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Optional. A RequestHeader.fingerprint to compare with the request's.
+	Fingerprint   string `protobuf:"bytes,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -657,6 +659,13 @@ func (x *ExplainRequestRequest) GetRead() *ReadOptions {
 func (x *ExplainRequestRequest) GetRequestId() string {
 	if x != nil {
 		return x.RequestId
+	}
+	return ""
+}
+
+func (x *ExplainRequestRequest) GetFingerprint() string {
+	if x != nil {
+		return x.Fingerprint
 	}
 	return ""
 }
@@ -778,9 +787,11 @@ type ExplainRequestResponse struct {
 	// Log time at which the client built the request.
 	RequestTimeMs uint64 `protobuf:"varint,3,opt,name=request_time_ms,json=requestTimeMs,proto3" json:"request_time_ms,omitempty"`
 	// State-machine time of the verdict.
-	AnsweredMs    uint64 `protobuf:"varint,4,opt,name=answered_ms,json=answeredMs,proto3" json:"answered_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AnsweredMs uint64 `protobuf:"varint,4,opt,name=answered_ms,json=answeredMs,proto3" json:"answered_ms,omitempty"`
+	// Whether the verdict is stored under the given fingerprint.
+	FingerprintMatches bool `protobuf:"varint,5,opt,name=fingerprint_matches,json=fingerprintMatches,proto3" json:"fingerprint_matches,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ExplainRequestResponse) Reset() {
@@ -839,6 +850,13 @@ func (x *ExplainRequestResponse) GetAnsweredMs() uint64 {
 		return x.AnsweredMs
 	}
 	return 0
+}
+
+func (x *ExplainRequestResponse) GetFingerprintMatches() bool {
+	if x != nil {
+		return x.FingerprintMatches
+	}
+	return false
 }
 
 // DryRunRequest wraps the request to evaluate, whose header may be empty. As in a real call, a request id with a cached
@@ -1752,11 +1770,12 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\x02at\x18\x04 \x01(\v2\x11.weir.v1.PositionR\x02at\"\x81\x01\n" +
 	"\x16ExplainBarrierResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x126\n" +
-	"\vexplanation\x18\x02 \x01(\v2\x14.weir.v1.ExplanationR\vexplanation\"`\n" +
+	"\vexplanation\x18\x02 \x01(\v2\x14.weir.v1.ExplanationR\vexplanation\"\x82\x01\n" +
 	"\x15ExplainRequestRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x02 \x01(\tR\trequestId\"\xb2\x02\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\x12 \n" +
+	"\vfingerprint\x18\x03 \x01(\tR\vfingerprint\"\xb2\x02\n" +
 	"\aVerdict\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\bR\baccepted\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -1769,13 +1788,14 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\n" +
 	"FactsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbe\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\x01\n" +
 	"\x16ExplainRequestResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12*\n" +
 	"\averdict\x18\x02 \x01(\v2\x10.weir.v1.VerdictR\averdict\x12&\n" +
 	"\x0frequest_time_ms\x18\x03 \x01(\x04R\rrequestTimeMs\x12\x1f\n" +
 	"\vanswered_ms\x18\x04 \x01(\x04R\n" +
-	"answeredMs\"\xc5\x0e\n" +
+	"answeredMs\x12/\n" +
+	"\x13fingerprint_matches\x18\x05 \x01(\bR\x12fingerprintMatches\"\xc5\x0e\n" +
 	"\rDryRunRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x19\n" +
 	"\bat_index\x18\x02 \x01(\x04R\aatIndex\x12O\n" +

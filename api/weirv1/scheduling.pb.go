@@ -258,8 +258,10 @@ type SetPlacementRulesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Header     *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Changefeed string                 `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
-	// Replaces all the rules. If not set, the changefeed has none.
-	Rules         *PlacementRules `protobuf:"bytes,3,opt,name=rules,proto3" json:"rules,omitempty"`
+	// The new rules. A rule that is not set is removed.
+	Rules *PlacementRules `protobuf:"bytes,3,opt,name=rules,proto3" json:"rules,omitempty"`
+	// The fields of rules to change: "require", "spread_by". The others keep their values. Empty means all.
+	UpdateFields  []string `protobuf:"bytes,4,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -311,6 +313,13 @@ func (x *SetPlacementRulesRequest) GetChangefeed() string {
 func (x *SetPlacementRulesRequest) GetRules() *PlacementRules {
 	if x != nil {
 		return x.Rules
+	}
+	return nil
+}
+
+func (x *SetPlacementRulesRequest) GetUpdateFields() []string {
+	if x != nil {
+		return x.UpdateFields
 	}
 	return nil
 }
@@ -775,13 +784,14 @@ const file_weir_v1_scheduling_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"a\n" +
 	"\x12RemoveNodeResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x1a\n" +
-	"\bunpinned\x18\x02 \x01(\x04R\bunpinned\"\x99\x01\n" +
+	"\bunpinned\x18\x02 \x01(\x04R\bunpinned\"\xbe\x01\n" +
 	"\x18SetPlacementRulesRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x02 \x01(\tR\n" +
 	"changefeed\x12-\n" +
-	"\x05rules\x18\x03 \x01(\v2\x17.weir.v1.PlacementRulesR\x05rules\"L\n" +
+	"\x05rules\x18\x03 \x01(\v2\x17.weir.v1.PlacementRulesR\x05rules\x12#\n" +
+	"\rupdate_fields\x18\x04 \x03(\tR\fupdateFields\"L\n" +
 	"\x19SetPlacementRulesResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"z\n" +
 	"\x14PinDispatcherRequest\x12.\n" +

@@ -38,7 +38,7 @@ type SchedulingClient interface {
 	// RemoveNode forgets a node that has ended, with its labels, its weight, its drain and the pins to it. A node that is live or
 	// fenced is rejected with NODE_LIVE. The name can register again.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
-	// SetPlacementRules replaces a changefeed's placement rules. The changefeed need not be paused.
+	// SetPlacementRules changes a changefeed's placement rules. The changefeed need not be paused.
 	SetPlacementRules(ctx context.Context, in *SetPlacementRulesRequest, opts ...grpc.CallOption) (*SetPlacementRulesResponse, error)
 	// PinDispatcher restricts a dispatcher to one node, or ends that restriction. While the node is down, the dispatcher is not
 	// placed. The children of a split and the result of a merge inherit the pin.
@@ -118,7 +118,7 @@ type SchedulingServer interface {
 	// RemoveNode forgets a node that has ended, with its labels, its weight, its drain and the pins to it. A node that is live or
 	// fenced is rejected with NODE_LIVE. The name can register again.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
-	// SetPlacementRules replaces a changefeed's placement rules. The changefeed need not be paused.
+	// SetPlacementRules changes a changefeed's placement rules. The changefeed need not be paused.
 	SetPlacementRules(context.Context, *SetPlacementRulesRequest) (*SetPlacementRulesResponse, error)
 	// PinDispatcher restricts a dispatcher to one node, or ends that restriction. While the node is down, the dispatcher is not
 	// placed. The children of a split and the result of a merge inherit the pin.

@@ -55,7 +55,7 @@ const (
 	TaskKind_TASK_KIND_LIST_LEFTOVERS TaskKind = 13
 	// Delete a changefeed's metadata at a sink.
 	TaskKind_TASK_KIND_CLEAN_SINK TaskKind = 14
-	// The same as TASK_KIND_PLAN_TABLES, for a caller that depends on Task.preflight, which older agents ignore.
+	// The same as TASK_KIND_PLAN_TABLES, for a caller that depends on Task.preflight, which agents of release 6a412ac ignore.
 	TaskKind_TASK_KIND_PREFLIGHT TaskKind = 15
 	// Report on the replication slots, publications and event triggers of the changefeeds that read one database.
 	TaskKind_TASK_KIND_INSPECT_SOURCE TaskKind = 30

@@ -18,10 +18,26 @@ func configureNode(view *fsm.View, req *weirv1.ConfigureNodeRequest) (fsm.Comman
 	}, requireLevel4(view)
 }
 
+// setPlacement takes the rules that the request leaves alone from the view, because the command replaces them all.
 func setPlacement(view *fsm.View, req *weirv1.SetPlacementRulesRequest) (fsm.Command, error) {
-	rules, err := placementRules(view, "rules", req.GetRules())
+	given, err := placementRules(view, "rules", req.GetRules())
 	if err != nil {
 		return nil, err
+	}
+	rules := given
+	if len(req.GetUpdateFields()) > 0 {
+		feed, _ := view.Changefeed(req.GetChangefeed())
+		rules = feed.Placement
+	}
+	for _, field := range req.GetUpdateFields() {
+		switch field {
+		case "require":
+			rules.Require = given.Require
+		case "spread_by":
+			rules.SpreadBy = given.SpreadBy
+		default:
+			return nil, apierror.Malformed("update_fields", "may contain only require and spread_by")
+		}
 	}
 	return &fsm.SetPlacement{Changefeed: req.GetChangefeed(), Rules: rules}, requireLevel4(view)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
@@ -20,9 +21,26 @@ func (h *Host) Proposal(header *weirv1.RequestHeader, id string, command fsm.Com
 	if len(by) > maxBy {
 		by = strings.ToValidUTF8(by[:maxBy], "") // half a character would break every response that shows it
 	}
-	return fsm.Proposal{
-		Request: fsm.RequestID(id), RequestTimeMS: header.GetRequestTimeMs(), WallMS: h.Wall(), By: by, Command: command,
+	p := fsm.Proposal{Request: fsm.RequestID(id), RequestTimeMS: header.GetRequestTimeMs(), WallMS: h.Wall(), By: by, Command: command}
+	if header.GetFingerprint() == "" {
+		return p
 	}
+	if view, _, ok := h.Replica.Local(); ok {
+		if digest, applies := commands.CallerFingerprint(view, header, id); applies {
+			p.Level, p.Fingerprint = fsm.Level3, digest
+		}
+	}
+	return p
+}
+
+// DerivedProposal wraps a command that depends on the state or on a source. Another attempt may derive a different command, so
+// the proposal is identified by the request.
+func (h *Host) DerivedProposal(req commands.Request, command fsm.Command) fsm.Proposal {
+	p := h.Proposal(req.GetHeader(), req.GetHeader().GetRequestId(), command)
+	if p.Fingerprint == (fsm.Digest{}) {
+		p.Level, p.Fingerprint = fsm.Level3, commands.ContentFingerprint(req)
+	}
+	return p
 }
 
 // maxBy bounds the requester's display name, in bytes.
@@ -30,11 +48,16 @@ const maxBy = 64
 
 // Propose proposes one command. It returns a rejection as an error, so that a handler cannot mistake it for success.
 func (h *Host) Propose(ctx context.Context, header *weirv1.RequestHeader, command fsm.Command) (fsm.Verdict, error) {
-	verdicts, err := h.ProposeAll(ctx, h.Proposal(header, header.GetRequestId(), command))
+	p := h.Proposal(header, header.GetRequestId(), command)
+	verdicts, err := h.ProposeAll(ctx, p)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
-	return verdicts[0], h.Rejection(verdicts[0])
+	v := verdicts[0]
+	if p.MayReplan(v) { // Apply has not stored the rejection, but there is no plan to revise
+		return h.Propose(ctx, header, &fsm.RecordVerdict{Reason: v.Reason, Facts: v.Facts})
+	}
+	return v, h.Rejection(v)
 }
 
 // ProposeAll proposes the commands of one request, and returns a verdict for each, accepted or not.

@@ -10,17 +10,10 @@ import (
 	"github.com/weir-project/weir/internal/connector/taskreason"
 )
 
-// proposal identifies a command by its request, because another attempt may derive a different command.
-func (m *Manager) proposal(req commands.Request, command fsm.Command) fsm.Proposal {
-	p := m.host.Proposal(req.GetHeader(), req.GetHeader().GetRequestId(), command)
-	p.Level, p.Fingerprint = fsm.Level3, commands.ContentFingerprint(req)
-	return p
-}
-
 // immediateVerdict returns the verdict of a request that needs no work: its cached one, or a rejection of its id, its
 // timestamp or the feature level. It finds those with the dry run of a command that changes nothing.
 func (m *Manager) immediateVerdict(view *fsm.View, req commands.Request) (fsm.Verdict, bool) {
-	v := m.host.DryRun(view, m.proposal(req, &fsm.RecordVerdict{Reason: fsm.Accepted}))
+	v := m.host.DryRun(view, m.host.DerivedProposal(req, &fsm.RecordVerdict{Reason: fsm.Accepted}))
 	if v.Reason == fsm.RequestTooOld && req.GetHeader().GetRequestTimeMs() == 0 {
 		// The timestamp is this server's, and ProposeAll will wait for a valid one. Only the level remains to be checked.
 		v = view.RequireLevel(fsm.Level3)
@@ -32,7 +25,7 @@ func (m *Manager) immediateVerdict(view *fsm.View, req commands.Request) (fsm.Ve
 // commit proposes a command under the request's id. It returns a *RejectedError only if the verdict was not stored, so that the
 // request is still undecided; see fsm.Proposal.MayReplan.
 func (m *Manager) commit(ctx context.Context, req commands.Request, command fsm.Command) (fsm.Verdict, error) {
-	p := m.proposal(req, command)
+	p := m.host.DerivedProposal(req, command)
 	verdicts, err := m.host.ProposeAll(ctx, p)
 	if err != nil {
 		return fsm.Verdict{}, err

@@ -113,7 +113,7 @@ func (m *Manager) Decide(ctx context.Context, req commands.Request) (fsm.Verdict
 
 // join returns nil if the request has no job yet, and too many are running.
 func (m *Manager) join(ctx context.Context, req commands.Request) *job {
-	p := m.proposal(req, nil)
+	p := m.host.DerivedProposal(req, nil)
 	key := jobKey{p.Request, p.Fingerprint}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -175,5 +175,5 @@ func (m *Manager) DryRun(ctx context.Context, view *fsm.View, req commands.Reque
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
-	return m.host.DryRun(view, m.proposal(req, command)), nil
+	return m.host.DryRun(view, m.host.DerivedProposal(req, command)), nil
 }

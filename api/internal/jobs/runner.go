@@ -95,7 +95,7 @@ func (r *agentRunner) Publish(ctx context.Context, plan *planning.Plan, task *we
 		return nil, err
 	}
 	// A start position that is too old is no obstacle, because the task returns a new one.
-	if v := m.host.DryRun(view, m.proposal(plan.Given, command)); !v.OK() && !overtaken(plan.Given, v) {
+	if v := m.host.DryRun(view, m.host.DerivedProposal(plan.Given, command)); !v.OK() && !overtaken(plan.Given, v) {
 		return nil, &apierror.RejectedError{Verdict: v}
 	}
 	result, err := m.tasks.Run(ctx, task)

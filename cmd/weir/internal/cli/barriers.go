@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 
 	"google.golang.org/grpc"
 
@@ -206,13 +207,8 @@ func (c *barrierDecide) Run(x *call) error {
 		req := &weirv1.DecideBarrierRequest{
 			Header: header, Changefeed: c.Changefeed, Run: c.InRun, At: at, Permission: c.Permission, Decision: decision,
 		}
-		// The read also precedes an explicit --permission: the server rejects an unknown changefeed without storing a verdict.
-		if !x.sent.repeated() && (c.Permission == 0 || !c.DryRun) {
-			b, err := api.Barrier(ctx, &weirv1.GetBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at, Missing: 1})
-			if err != nil {
-				return err
-			}
-			req.Permission = cmp.Or(c.Permission, b.GetPermission())
+		if err := c.readPermission(ctx, x, req); err != nil {
+			return err
 		}
 		return x.mutateWith(ctx, api, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 			r, err := weirv1.NewBarriersClient(conn).DecideBarrier(ctx, req)
@@ -224,4 +220,21 @@ func (c *barrierDecide) Run(x *call) error {
 				c.Changefeed, c.Position, c.As, c.Changefeed, c.Position)
 		})
 	})
+}
+
+// readPermission gives the request the barrier's current write permission, unless the user has named one. The read is made even
+// then, because a cluster below level 4 rejects an unknown changefeed without storing a verdict.
+func (c *barrierDecide) readPermission(ctx context.Context, x *call, req *weirv1.DecideBarrierRequest) error {
+	if x.sent.repeated() || c.Permission != 0 && c.DryRun {
+		return nil
+	}
+	b, err := x.api.Barrier(ctx, &weirv1.GetBarrierRequest{
+		Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: req.GetAt(), Missing: 1,
+	})
+	if err != nil && classify(err).Class == client.Rejected && x.sent.cachesRejections() {
+		req.Permission = cmp.Or(c.Permission, math.MaxUint64) // matches no barrier that has opened since
+		return nil
+	}
+	req.Permission = cmp.Or(c.Permission, b.GetPermission())
+	return err
 }

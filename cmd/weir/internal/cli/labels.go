@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -86,25 +85,28 @@ type PlacementFlags struct {
 
 func (p *PlacementFlags) given() bool { return len(p.Require) > 0 || p.SpreadBy != nil }
 
-// over returns the current rules, which may be nil, with those replaced that the flags give.
-func (p *PlacementFlags) over(current *weirv1.PlacementRules) (*weirv1.PlacementRules, error) {
-	rules := &weirv1.PlacementRules{Require: current.GetRequire(), SpreadBy: *cmp.Or(p.SpreadBy, new(current.GetSpreadBy()))}
+// rules returns the rules that the flags give, and the names of those fields.
+func (p *PlacementFlags) rules() (rules *weirv1.PlacementRules, fields []string, err error) {
+	rules = &weirv1.PlacementRules{}
+	if p.SpreadBy != nil {
+		rules.SpreadBy, fields = *p.SpreadBy, append(fields, "spread_by")
+	}
 	if key := rules.GetSpreadBy(); key != "" {
 		if err := fsm.CheckLabelKey(key); err != nil {
-			return nil, usage("--spread-by: %v", err)
+			return nil, nil, usage("--spread-by: %v", err)
 		}
 	}
-	var err error
 	if len(p.Require) > 0 {
+		fields = append(fields, "require")
 		rules.Require, err = parseLabels("--require", p.Require)
 	}
-	return rules, err
+	return rules, fields, err
 }
 
 // addTo gives a new changefeed its rules. It checks the feature level first, because a server below level 4 would ignore
 // them and run the changefeed on any node.
 func (p *PlacementFlags) addTo(x *call, req *weirv1.CreateChangefeedRequest) error {
-	rules, err := p.over(nil)
+	rules, _, err := p.rules()
 	if err != nil || proto.Size(rules) == 0 {
 		return err
 	}
@@ -114,26 +116,15 @@ func (p *PlacementFlags) addTo(x *call, req *weirv1.CreateChangefeedRequest) err
 
 // updateRules is changefeed update for the placement rules, which needs no pause.
 func (p *PlacementFlags) updateRules(x *call, m Mutation, name string) error {
-	if _, err := p.over(nil); err != nil {
+	rules, fields, err := p.rules()
+	if err != nil {
 		return err
 	}
 	header, err := x.header(m)
 	if err != nil {
 		return err
 	}
-	req := &weirv1.SetPlacementRulesRequest{Header: header, Changefeed: name}
-	err = x.withClient(func(ctx context.Context, api *client.Client) error {
-		// The read is linearizable even with --stale, or it could bring back an old value of the rule that the flags leave alone.
-		feed, err := api.Changefeed(ctx, name, nil)
-		if err != nil && client.Reason(err) != fsm.UnknownChangefeed.String() { // the request itself reports that
-			return err
-		}
-		req.Rules, err = p.over(feed.GetPlacement())
-		return err
-	})
-	if err != nil {
-		return err
-	}
+	req := &weirv1.SetPlacementRulesRequest{Header: header, Changefeed: name, Rules: rules, UpdateFields: fields}
 	return x.mutateAtLevel4(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewSchedulingClient(conn).SetPlacementRules(ctx, req)
 		if err != nil {

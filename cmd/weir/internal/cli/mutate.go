@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// sendFunc sends a mutation over conn and prints the response. For a repeated command, conn is a [replay].
+// sendFunc sends a mutation over conn and prints the response. See [request.via] for conn.
 type sendFunc func(ctx context.Context, conn grpc.ClientConnInterface) error
 
 // mutate sends a request through do or, with --dry-run, prints the verdict that it would get.
@@ -54,6 +54,9 @@ func (x *call) checkFirst(ctx context.Context, api *client.Client, m Mutation, r
 		return err
 	}
 	resp, err := api.DryRun(ctx, dry)
+	if err != nil && classify(err).Class == client.Rejected && x.sent.cachesRejections() {
+		return nil
+	}
 	if v := resp.GetVerdict(); v.GetFacts()["class"] != "" {
 		return &client.Error{
 			Class: verdictClass(v), Reason: v.GetReason(), Message: v.GetMessage(), Facts: map[string]string{"node": v.GetFacts()["node"]},

@@ -2,16 +2,12 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-
-	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
@@ -20,10 +16,10 @@ import (
 
 // request is the identity of a mutating command.
 //
-// The state machine deduplicates by request content, but a command derives that content from things that change: split
-// keys, WAL positions, permission numbers. So the CLI binds each request id to a fingerprint of the command line, and
-// answers a repeated command from the stored verdict without deriving anything. A generated id ends in the fingerprint; an
-// id that the user chose gets a requestRecord before the request is sent.
+// The cluster normally recognizes a retry by the request's content. But a command derives that content from things that
+// change: split keys, WAL positions, permission numbers. So the CLI sends a fingerprint of the command line, which
+// identifies the request instead, and a repeated command derives nothing. A cluster below feature level 4 ignores
+// fingerprints; see oldservers_requestid.go.
 type request struct {
 	id          string
 	time        uint64
@@ -36,19 +32,23 @@ type request struct {
 	bound bool
 	// first is the stored response for the id, if there is one.
 	first *weirv1.ExplainRequestResponse
+	// needsRecord: the user chose the id, and the cluster ignores fingerprints.
+	needsRecord bool
 	// built: the command has finished the reads that its request depends on.
 	built bool
 }
 
 const reasonReused = "REQUEST_ID_REUSED"
 
-var generatedID = regexp.MustCompile(`^[A-Z2-7]{26}-([0-9a-f]{16})$`)
-
 // decided reports whether the id has a verdict. The command must then cause no side effect.
 func (r *request) decided() bool { return r.first != nil }
 
 // repeated reports whether the id has a verdict for this very command line.
 func (r *request) repeated() bool { return r.decided() && r.bound }
+
+// cachesRejections reports whether the cluster will store any rejection of the request under an id that the user chose. A
+// command whose preliminary read is rejected then sends its request anyway, so that a repeat gets the same result.
+func (r *request) cachesRejections() bool { return r.header != nil && !r.generated && !r.needsRecord }
 
 // retryID returns the --request-id value that repeats the request, or "" if the command has no id.
 func (r *request) retryID(e *client.Error) string {
@@ -82,7 +82,7 @@ func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 	}
 	id, at, timed := strings.Cut(m.RequestID, "@")
 	if m.RequestID == "" {
-		id = rand.Text()[:26] + "-" + fingerprint
+		id = newRequestID(fingerprint)
 	}
 	var ms uint64
 	if timed {
@@ -100,7 +100,7 @@ func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 			return nil, err
 		}
 	}
-	header := &weirv1.RequestHeader{RequestId: id, RequestTimeMs: x.sent.time, By: x.env.User}
+	header := &weirv1.RequestHeader{RequestId: id, RequestTimeMs: x.sent.time, By: x.env.User, Fingerprint: fingerprint}
 	if !m.DryRun {
 		x.sent.header = header
 	}
@@ -133,38 +133,35 @@ func (x *call) fingerprint(input []any) (string, error) {
 	return fmt.Sprintf("%x", sum[:8]), nil
 }
 
-// lookUp reads what the cluster has stored for the id. The reads are linearizable even with --stale, and the verdict is
-// read first because the record is written first.
-func (r *request) lookUp(ctx context.Context, api *client.Client) error {
-	first, err := api.ExplainRequest(ctx, r.id, nil)
-	if client.Reason(err) == "UNKNOWN_REQUEST" {
-		first, err = nil, nil
-	}
+// lookUp reads what the cluster has stored for the id. The reads are linearizable even with --stale.
+func (r *request) lookUp(ctx context.Context, api *client.Client) (err error) {
+	r.first, err = r.explain(ctx, api, r.id)
 	if err != nil {
 		return err
 	}
-	record, err := getRecord(ctx, api, r.id)
-	if err != nil {
+	if r.first.GetFingerprintMatches() {
+		// With the first attempt's time, the request cannot count as new if its verdict is evicted before it arrives.
+		r.bound, r.time = true, max(r.first.GetRequestTimeMs(), 1)
+		return nil
+	}
+	if err := r.lookUpRecord(ctx, api); err != nil || r.bound || r.decided() || r.needsRecord {
 		return err
 	}
-	if parts := generatedID.FindStringSubmatch(r.id); parts != nil {
-		record.Fingerprint, record.RequestTimeMS = parts[1], 0
-	}
-	r.first, r.bound = first, record.Fingerprint == r.fingerprint
-	switch {
-	case r.decided():
-		// The CLI sends a request with its record's time. A verdict with another time belongs to another client.
-		r.bound = r.bound && (record.RequestTimeMS == 0 || record.RequestTimeMS == first.GetRequestTimeMs())
-	case record.Fingerprint != "" && !r.bound:
+	// The id may belong to a batch, whose parts have ids of their own.
+	part, err := r.explain(ctx, api, r.id+"#0")
+	if part != nil && !part.GetFingerprintMatches() {
 		return r.reused()
-	case record.Rejection != nil:
-		return &client.Error{
-			Class: client.Rejected, Reason: record.Rejection.Reason, Message: record.Rejection.Message, Facts: record.Rejection.Facts,
-		}
-	case record.RequestTimeMS != 0:
-		r.time = record.RequestTimeMS
 	}
-	return nil
+	return err
+}
+
+// explain returns the stored verdict of an id, or nil if there is none.
+func (r *request) explain(ctx context.Context, api *client.Client, id string) (*weirv1.ExplainRequestResponse, error) {
+	resp, err := weirv1.NewExplainClient(api).ExplainRequest(ctx, &weirv1.ExplainRequestRequest{RequestId: id, Fingerprint: r.fingerprint})
+	if client.Reason(err) == "UNKNOWN_REQUEST" {
+		return nil, nil //nolint:nilnil // An unused id is the normal case.
+	}
+	return resp, err
 }
 
 func (r *request) reused() error {
@@ -173,35 +170,21 @@ func (r *request) reused() error {
 	}
 }
 
-// send binds the id to the command line and runs do, which sends the request and prints the response.
+// send runs do, which sends the request and prints the response.
 func (r *request) send(ctx context.Context, api *client.Client, do sendFunc) error {
 	r.built = true
-	if !r.bound && !r.decided() {
-		if err := putRecord(ctx, api, r.header, requestRecord{Fingerprint: r.fingerprint}); err != nil {
-			return err
-		}
-		if err := r.lookUp(ctx, api); err != nil {
-			return err
-		}
-		r.header.RequestTimeMs = r.time
+	if err := r.bindWithRecord(ctx, api); err != nil {
+		return err
 	}
 	err := do(ctx, r.via(api))
 	if r.decided() || client.Reason(err) != reasonReused {
 		return err
 	}
-	// An earlier attempt was still in flight during the lookup, and had derived different content.
+	// An earlier attempt without a fingerprint may have been in flight during the lookup, with different content.
 	if err := r.lookUp(ctx, api); err != nil {
 		return err
 	}
 	return do(ctx, r.via(api))
-}
-
-// via returns the connection that serves the request.
-func (r *request) via(api *client.Client) grpc.ClientConnInterface {
-	if r.repeated() {
-		return replay{ClientConnInterface: api, first: r.first}
-	}
-	return api
 }
 
 // buildFailed handles an error that a mutating command met before it had a request, which the state machine therefore
@@ -215,10 +198,7 @@ func (r *request) buildFailed(ctx context.Context, api *client.Client, err error
 	case r.decided():
 		return r.reused()
 	case e.Class == client.Rejected:
-		// Best effort: the rejection is true either way, and nothing was changed.
-		_ = putRecord(ctx, api, r.header, requestRecord{
-			Fingerprint: r.fingerprint, Rejection: &storedRejection{Reason: e.Reason, Message: e.Message, Facts: e.Facts},
-		})
+		r.recordRejection(ctx, api, e)
 	}
 	return err
 }

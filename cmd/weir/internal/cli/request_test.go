@@ -28,11 +28,23 @@ func requireReused(t *testing.T, got result) {
 }
 
 func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
+	t.Run("with records, across an upgrade", func(t *testing.T) { repeatEveryMutation(t, fsm.Level1) })
+	t.Run("with fingerprints", func(t *testing.T) { repeatEveryMutation(t, fsm.Level4) })
+}
+
+func (r *rig) upgrade(level uint32) {
+	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel})
+	r.apply(&fsm.SetFeatureLevel{Level: level})
+}
+
+func repeatEveryMutation(t *testing.T, level uint32) {
+	t.Helper()
 	type attempt struct {
 		line, id string
 		first    result
 	}
 	r, log := newRig(t), logFile(t)
+	r.upgrade(level)
 	var history []attempt
 	do := func(code int, line string) {
 		t.Helper()
@@ -58,7 +70,9 @@ func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
 	register("n2")
 
 	do(ExitRejected, "table add shop --unseen --table early")
+	do(ExitRejected, "table add shop --table early --start 3/rows")
 	do(ExitRejected, "operator split 1 --key 2")
+	do(ExitRejected, "barrier decide shop 100 --as skip")
 	do(ExitRejected, "barrier decide shop 100 --as skip --permission 1")
 	do(ExitOK, createLine(t, "wal2json:"+log)+" --table accounts,split=3")
 	do(ExitRejected, createLine(t, "wal2json:"+log)+" --table accounts,split=2")
@@ -111,9 +125,10 @@ func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
 		requireReused(t, r.run(next.line+a.id))
 	}
 	require.Equal(t, before, r.contents())
-	require.EqualValues(t, 1, r.view().Meta().Level)
+	require.Equal(t, level, r.view().Meta().Level)
+	_, recorded := r.view().Request(fsm.RequestID(recordID("r0")))
+	require.Equal(t, level < fsm.Level4, recorded)
 
-	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel})
 	do(ExitOK, "cluster upgrade")
 	do(ExitUsage, "table copy shop --table accounts")
 	do(ExitRejected, "changefeed migrate missing")
@@ -133,6 +148,16 @@ func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
 			covered := slices.ContainsFunc(history, func(a attempt) bool { return strings.HasPrefix(a.line, command.Path()) })
 			require.True(t, covered, "add %q to this test", command.Path())
 		}
+	}
+}
+
+func TestAChosenIDTakesOneEntryAtLevel4(t *testing.T) {
+	r := newRig(t)
+	r.upgrade(fsm.Level4)
+	before := r.view().Meta().LastRequest
+	for range 2 {
+		r.must("policy set fail_after=7 --request-id r")
+		require.Equal(t, before+1, r.view().Meta().LastRequest)
 	}
 }
 

@@ -50,7 +50,11 @@ func (c *tableAdd) Run(x *call) error {
 	}
 	if c.Start == startNow && !x.sent.decided() {
 		if err := x.withClient(func(ctx context.Context, api *client.Client) error {
-			if feed, err := api.Changefeed(ctx, c.Changefeed, x.read()); err != nil || fsm.HasSlot(feed.GetSource()) {
+			feed, err := api.Changefeed(ctx, c.Changefeed, x.read())
+			if client.Reason(err) == fsm.UnknownChangefeed.String() && x.sent.cachesRejections() {
+				return nil
+			}
+			if err != nil || fsm.HasSlot(feed.GetSource()) {
 				return err
 			}
 			return usage("--start now: only a PostgreSQL source has a current position; want TS or TS/STAGE")
@@ -87,7 +91,9 @@ func (c *tableCopy) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	req := &weirv1.CopyTablesRequest{Header: header, Changefeed: c.Changefeed, Tables: tableRefs(c.Table), ExistingRows: c.ExistingRows.encode()}
+	req := &weirv1.CopyTablesRequest{
+		Header: header, Changefeed: c.Changefeed, Tables: tableRefs(c.Table), ExistingRows: c.ExistingRows.encode(),
+	}
 	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewTablesClient(conn).CopyTables(ctx, req)
 		if err != nil {
