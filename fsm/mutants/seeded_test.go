@@ -175,8 +175,8 @@ func serverBugs() []seededBug {
 			mutant: mutant{
 				id: "refusal-told-as-success", breaks: "a handler checks a proposal's error but not its verdict",
 				file: "api/internal/host/propose.go",
-				old:  "return verdicts[0], h.Rejection(verdicts[0])",
-				new:  "return verdicts[0], nil",
+				old:  "return v, h.Rejection(v)",
+				new:  "return v, nil",
 			},
 			workload: "Add against Move through two servers", fault: "the leader is lost between the two",
 			show: byCluster(clusters, "TestField_B01_TwoRacingAdmissions"),
