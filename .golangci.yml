@@ -165,6 +165,7 @@ linters:
             - unicode$
             - unicode/utf8$
             - github.com/weir-project/weir/fsm$
+            - github.com/weir-project/weir/fsm/internal/wording$
             - github.com/weir-project/weir/fsm/logcodec$
             - github.com/weir-project/weir/fsm/scenario/
         fence-is-pure:

@@ -17,6 +17,7 @@ func (d *Digest) add(o Digest) {
 	d.A += o.A
 	d.B += o.B
 }
+
 func (d *Digest) sub(o Digest) {
 	d.A -= o.A
 	d.B -= o.B

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// inspect runs a read-only task, and returns the state after it.
+// inspect runs a read-only task, and returns its result together with a view that was read after the task.
 func (s *Server) inspect(ctx context.Context, q query, task *weirv1.Task) (*weirv1.TaskResult, *fsm.View, *weirv1.ResponseHeader, error) {
 	result, err := s.tasks.Run(ctx, task)
 	if err != nil {

@@ -45,7 +45,7 @@ func weirWatch(ctx context.Context, b *bench) error {
 			}
 			notified.Go(func() { failures[i] = next() })
 		}
-		time.Sleep(2 * time.Second) // for the garbage of the lists
+		time.Sleep(2 * time.Second) // so that collecting the garbage of the lists does not count as the watchers' cost
 		with := corePercent(w.processes[follower], 10*time.Second)
 		w.record(cost("CPU that 1,000 idle watchers add to a server", "% of a core", 10), with-without)
 		began := time.Now()
@@ -64,7 +64,7 @@ func corePercent(p *exec.Cmd, over time.Duration) float64 {
 	return 100 * (cpuTime(p) - used).Seconds() / time.Since(began).Seconds()
 }
 
-// measureOwnership returns the index of the current list.
+// measureOwnership times a list of all owners, now and at an earlier log index. It returns the log index of the first list.
 func (w *weirCluster) measureOwnership(ctx context.Context, address string) (uint64, error) {
 	conn, err := dial(address)
 	if err != nil {

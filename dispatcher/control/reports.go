@@ -84,7 +84,7 @@ func (r *leaderTerm) processNext(ctx context.Context, k *nodeSession) bool {
 	return len(batch)+len(barriers) > 0
 }
 
-// processReports acknowledges no-op reports from the view, and proposes the rest in one entry.
+// processReports acknowledges the reports that would not change the applied state, and proposes the rest in one entry.
 func (r *leaderTerm) processReports(ctx context.Context, k *nodeSession, batch []fsm.PlacementReport) {
 	view := r.fresh()
 	if !r.owns(view) {

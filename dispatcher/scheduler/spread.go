@@ -2,7 +2,8 @@ package scheduler
 
 import "github.com/weir-project/weir/fsm"
 
-// tablesPerPlan limits one table to 1/tablesPerPlan of Limits.Spread.
+// tablesPerPlan divides Limits.Spread, the number of dispatchers that a plan may read to count spans per node. One table gets
+// at most this fraction, so that a very large table does not use up the budget of the others.
 const tablesPerPlan = 16
 
 // spreadGroup is an anti-affinity group: the dispatchers of one table, or the triggers of all changefeeds.
@@ -40,7 +41,8 @@ func newSpread(in Input, nodes []*node) spread {
 	return s
 }
 
-// of returns a group's counts, indexed by node number.
+// of returns a group's counts, indexed by node number. They are all zero if the group exceeds the budget, because a partial
+// count would make some nodes look empty.
 func (s *spread) of(k spreadGroup) []uint64 {
 	if counts, ok := s.counts[k]; ok {
 		return counts

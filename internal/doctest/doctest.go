@@ -29,7 +29,7 @@ type Mask struct{ Pattern, Replacement string }
 // Read returns the examples of the page at path.
 func Read(tb testing.TB, path string) Examples {
 	tb.Helper()
-	page, err := os.ReadFile(path) //nolint:gosec // the path is a test's constant
+	page, err := os.ReadFile(path)
 	require.NoError(tb, err)
 	var examples Examples
 	for _, block := range regexp.MustCompile("(?s)```(sh|text)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {

@@ -83,7 +83,7 @@ const (
 
 const lastCommand = doRepeat
 
-// action is a transition label: a kind and up to three operands.
+// action is a transition label: a kind and up to three operands, whose meaning the comment of each kind gives.
 type action struct {
 	kind    kind
 	a, b, c uint8

@@ -162,6 +162,7 @@ func (v *verdict) Skip(...any) {
 	v.skipped = true
 	panic(v)
 }
+
 func (v *verdict) Fatal(...any) {
 	v.failed = true
 	panic(v)

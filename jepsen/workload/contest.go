@@ -67,7 +67,7 @@ func (c *Contest) Run(ctx context.Context) error {
 			wait(ctx, 50*time.Millisecond)
 			continue
 		}
-		for _, table := range c.see(list) {
+		for _, table := range c.updateTargets(list) {
 			if !dropped[table] && c.Keeper != nil {
 				dropped[table] = true
 				err = errors.Join(err, keeper.changeTable(ctx, history.DropTable, table))
@@ -85,8 +85,8 @@ func (c *Contest) Run(ctx context.Context) error {
 	return nil
 }
 
-// see updates the dispatcher list and returns the tables whose dispatchers have all reached the request limit.
-func (c *Contest) see(list []Target) (done []string) {
+// updateTargets replaces the dispatcher list and returns the tables whose dispatchers have all reached the request limit.
+func (c *Contest) updateTargets(list []Target) (done []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.requests == nil {
@@ -111,7 +111,7 @@ func (c *Contest) see(list []Target) (done []string) {
 	return done
 }
 
-// missing is how many tables are to be added.
+// missing returns how many tables must be added so that Tables of them have a dispatcher below the request limit.
 func (c *Contest) missing(list []Target) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

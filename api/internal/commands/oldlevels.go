@@ -51,7 +51,7 @@ func updatePolicyBelowLevel4(view *fsm.View, settings []fsm.PolicySetting) (fsm.
 		return nil, requireLevel4(view)
 	}
 	settings = slices.DeleteFunc(settings, isSchedulingSetting)
-	if view.Meta().Level < fsm.Level3 { // see SetsSpanPolicy for the other values
+	if view.Meta().Level < fsm.Level3 { // values other than zero stay, and the caller rejects them; see SetsSpanPolicy
 		settings = slices.DeleteFunc(settings, func(s fsm.PolicySetting) bool { return isSpanSetting(s) && s.Value == 0 })
 	}
 	update := &fsm.UpdatePolicy{Settings: settings}

@@ -50,7 +50,8 @@ const (
 	ReasonTooFewKeys = "TOO_FEW_KEYS"
 	// ReasonNeedsPgoutput: the request needs a changefeed that reads pgoutput.
 	ReasonNeedsPgoutput = "NEEDS_PGOUTPUT"
-	// ReasonPluginSwitch: a migrated changefeed's dispatcher has read all that wal2json must deliver, and restarts.
+	// ReasonPluginSwitch: the changefeed is migrating from wal2json to pgoutput. The dispatcher has reached the position of the
+	// switch, and restarts to read the rest with pgoutput.
 	ReasonPluginSwitch = "PLUGIN_SWITCH"
 	// ReasonPublicationLost: the changefeed's publication was dropped or restricted.
 	ReasonPublicationLost = "PUBLICATION_LOST"

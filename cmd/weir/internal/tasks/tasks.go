@@ -86,7 +86,7 @@ func malformed(format string, args ...any) error {
 func checkContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	limit := checkTimeout
 	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/2) //nolint:forbidigo // context deadlines use the system clock
+		limit = min(limit, time.Until(deadline)/2) // context deadlines use the system clock
 	}
 	return context.WithTimeout(ctx, limit)
 }
