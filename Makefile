@@ -429,7 +429,7 @@ tidy-check: ## check that go.mod and go.sum are tidy and verify the modules
 check-generate: ## check that the generated code is up to date, without changing it
 	rm -rf $(SCRATCH)
 	$(TOOL) buf generate --output $(SCRATCH)
-	diff -ru --exclude=doc.go $(GENERATED) $(SCRATCH)/$(GENERATED) || { echo "$(GENERATED) is not what api/proto generates: run make generate and commit"; exit 1; }
+	diff -ru --exclude=doc.go --exclude='*_test.go' $(GENERATED) $(SCRATCH)/$(GENERATED) || { echo "$(GENERATED) is not what api/proto generates: run make generate and commit"; exit 1; }
 	diff -u $(OPENAPI) $(SCRATCH)/$(OPENAPI) || { echo "$(OPENAPI) is not what api/proto generates: run make generate and commit"; exit 1; }
 
 .PHONY: lint-proof
