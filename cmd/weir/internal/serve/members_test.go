@@ -86,7 +86,9 @@ func (f *fleet) start(cfg ServerConfig) *member {
 }
 
 func (f *fleet) join(self Peer, via *member) *member {
-	return f.start(ServerConfig{ID: self.ID, Peers: []Peer{self}, Join: []string{via.cfg.GRPCAddress}})
+	return f.start(ServerConfig{
+		ID: self.ID, Peers: []Peer{self}, Join: []string{via.cfg.GRPCAddress}, TimingMultiplier: via.cfg.TimingMultiplier,
+	})
 }
 
 func (f *fleet) client(members ...*member) *client.Client {
@@ -143,7 +145,7 @@ func newFleet(t *testing.T) (*fleet, []*member) {
 	peers := []Peer{f.peer("s1"), f.peer("s2"), f.peer("s3")}
 	var s []*member
 	for _, p := range peers {
-		s = append(s, f.start(ServerConfig{ID: p.ID, Peers: peers}))
+		s = append(s, f.start(ServerConfig{ID: p.ID, Peers: peers, TimingMultiplier: sharedThreadMultiplier}))
 	}
 	f.settled(s...)
 	return f, s
@@ -231,7 +233,7 @@ func TestServersChangeAddresses(t *testing.T) {
 		peers = append(peers, Peer{ID: m.cfg.ID, RaftAddress: next.RaftAddress, GRPCAddress: next.GRPCAddress})
 	}
 	for i, m := range s {
-		s[i] = f.start(ServerConfig{ID: m.cfg.ID, DataDir: m.cfg.DataDir, Peers: peers})
+		s[i] = f.start(ServerConfig{ID: m.cfg.ID, DataDir: m.cfg.DataDir, Peers: peers, TimingMultiplier: sharedThreadMultiplier})
 	}
 	f.settled(s...)
 }

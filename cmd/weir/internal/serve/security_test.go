@@ -68,7 +68,7 @@ func TestCARotation(t *testing.T) {
 		run(func(ctx context.Context) error {
 			return Server(ctx, ServerConfig{
 				ID: p.ID, DataDir: filepath.Join(dir, p.ID), RaftAddress: p.RaftAddress, GRPCAddress: p.GRPCAddress, Peers: peers,
-				TLS: ids[i+2].FilesIn(dir), MetricsAddress: metrics[ids[i+2]],
+				TLS: ids[i+2].FilesIn(dir), MetricsAddress: metrics[ids[i+2]], TimingMultiplier: sharedThreadMultiplier,
 			})
 		})
 	}
@@ -84,7 +84,7 @@ func TestCARotation(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, err := api.Node(t.Context(), "n1", nil)
 		return err == nil
-	}, 30*time.Second, 50*time.Millisecond)
+	}, 30*time.Second, 250*time.Millisecond)
 	state := func() string {
 		status, err := api.Status(t.Context(), false, nil)
 		require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -24,7 +25,13 @@ var issuedAddresses sync.Map
 // freeAddress returns an unused loopback address.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	// Until a server binds the port, the kernel can offer it to another process too. On Linux, each process therefore uses a
+	// loopback address of its own. Other systems have only one.
+	host := "127.0.0.1"
+	if pid := os.Getpid(); runtime.GOOS == "linux" {
+		host = fmt.Sprintf("127.%d.%d.%d", 64+pid>>16, pid>>8&255, pid&255)
+	}
+	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", host+":0")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
 	if _, issued := issuedAddresses.LoadOrStore(l.Addr().String(), true); issued {
@@ -32,6 +39,11 @@ func freeAddress(t *testing.T) string {
 	}
 	return l.Addr().String()
 }
+
+// sharedThreadMultiplier scales the Raft timeouts of a cluster that runs inside the test process. Under the race detector all
+// its servers share one thread (see internal/oneprocessor). While other packages are being compiled and tested, that thread gets
+// so little CPU time that a round of messages takes longer than the default election timeout, and no leader lasts.
+const sharedThreadMultiplier = 3
 
 func threePeers(t *testing.T) (peers []Peer, grpc []string) {
 	t.Helper()
@@ -70,7 +82,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 		go func() {
 			ended[i] <- Server(ctx, ServerConfig{
 				ID: p.ID, DataDir: filepath.Join(dir, p.ID), RaftAddress: p.RaftAddress, GRPCAddress: p.GRPCAddress, Peers: peers,
-				MetricsAddress: scraped[i],
+				MetricsAddress: scraped[i], TimingMultiplier: sharedThreadMultiplier,
 				Agent: &AgentConfig{
 					Node: "n" + p.ID, DataDir: filepath.Join(dir, "n"+p.ID), Servers: grpc,
 					LedgerFile: filepath.Join(dir, p.ID+".ledger"),
@@ -91,7 +103,8 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 		Tables: []*weirv1.TableSpec{{Schema: "public", Name: "t"}},
 	})
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return countRows(t, replica) == 300 }, 20*time.Second, 50*time.Millisecond)
+	// Each poll takes CPU time from the cluster, so polls are rare.
+	require.Eventually(t, func() bool { return countRows(t, replica) == 300 }, 20*time.Second, 500*time.Millisecond)
 
 	var figures map[string]float64
 	require.Eventually(t, func() bool { // the leader learns of an open gate from the next heartbeat
@@ -102,7 +115,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 			}
 		}
 		return figures["weir_leader_node_gate_open"] > 0
-	}, 20*time.Second, 50*time.Millisecond)
+	}, 20*time.Second, 500*time.Millisecond)
 	require.InDelta(t, 1, figures["weir_server_leading"], 0, "one leads")
 	require.Positive(t, figures["weir_node_gate_open"], "at least the one that has written")
 	require.Positive(t, figures["weir_leader_node_gate_open"], "as the leader sees it")

@@ -27,7 +27,7 @@ func divergentFleet(t *testing.T, planted *atomic.Bool, leader fsm.ServerID) (*f
 	peers := []Peer{f.peer("s1"), f.peer("s2"), f.peer("s3")}
 	var members []*member
 	for _, p := range peers {
-		members = append(members, f.start(ServerConfig{ID: p.ID, Peers: peers, TimingMultiplier: 3}))
+		members = append(members, f.start(ServerConfig{ID: p.ID, Peers: peers, TimingMultiplier: sharedThreadMultiplier}))
 	}
 	f.settled(members...)
 	if leaderOf(members).Node.ID() != leader {
