@@ -243,6 +243,15 @@ func TestField_B68_RestoreRenumbersNothing(t *testing.T) {
 
 // Readers iterate over views while commands are applied, under the race detector in `make test-full`. A view must never change.
 func TestField_B69_AViewNeverChanges(t *testing.T) {
+	// A view that shares mutable data can crash a concurrent reader, which says nothing about the cause. So check in order first.
+	first, state := scenario.NewRandomLog(scenario.Seeded(69)), fsm.New()
+	for range 300 {
+		view := state.View()
+		before := rowsOf(view)
+		state.Apply(first.Next())
+		require.Equal(t, before, rowsOf(view), "the view of entry %d has changed", view.Meta().Index)
+	}
+
 	const readers, each = 16, 8
 	l := scenario.NewRandomLog(scenario.Seeded(69))
 	views := make(chan *fsm.View, readers)
