@@ -48,7 +48,7 @@ func (x *simWorker) mayWrite() bool { return x.open && x.gate.Allow(0) == nil }
 
 func (w *simWorld) newNode(host int, name string) *simNode {
 	class, lease := clock.BootRaw, w.timing.Lease
-	if w.oneIn(4) {
+	if w.oneIn(2) {
 		class = clock.Monotonic
 	}
 	if w.oneIn(4) {

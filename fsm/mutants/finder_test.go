@@ -150,7 +150,7 @@ func (f *finder) expects(msg string) bool {
 
 // single runs the one test that names the bug's rule: it fails with the bug, and passes without it.
 func (l *runner) single(b *seededBug) detection {
-	s := stage{pkg: b.show.pkg, args: []string{"-test.run=^" + b.show.test + "$"}}
+	s := namedTest(b.show.pkg, b.show.test)
 	clean, err := l.run(s, 0)
 	if err != nil || clean.panicked || len(clean.failures) > 0 || clean.passed == 0 {
 		return detection{Why: fmt.Sprintf("the test does not pass without the bug: %v %v", err, clean.failures)}

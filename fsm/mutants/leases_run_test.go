@@ -92,10 +92,15 @@ func (l *runner) leaseKey(m *leaseMutant) string {
 
 var violationCount = regexp.MustCompile(`simulation: (\d+) of (\d+) schedules are violated, the first is number (\d+): (.*)`)
 
+// namedTest returns a stage that runs one test in full. Under -short, its cases that need a database server would be skipped.
+func namedTest(pkg, name string) stage {
+	return stage{pkg: pkg, args: []string{"-test.run=^" + name + "$", "-test.short=false"}}
+}
+
 // show runs the test that must fail with a mutant, or without one for zero.
 func (l *runner) show(m *leaseMutant, number int) (f leaseResult) {
 	f.mutant = m
-	s := stage{pkg: m.shown.pkg, args: []string{"-test.run=^" + m.shown.test + "$"}}
+	s := namedTest(m.shown.pkg, m.shown.test)
 	if m.shown.test == simulation {
 		schedules := *schedulesFlag
 		if number == 0 {
