@@ -67,10 +67,11 @@ test: ## run the quick tier: every package and the demo, cached, without the rac
 	export CGO_ENABLED=0 GOGC=400 RAPID_SEED=$(RAPID_SEED); packages=$$(.ci/test-packages $(QUICK_GROUP) $(PKGS)); \
 	$(call report-tests,go test -json -short -vet=off -p 4 $$packages $(if $(filter 1,$(RAPID_SEED)),,-count=1) $(ARGS))
 
-# With -exec, all tests that build weir share one build without cgo, and child processes exit without a delay.
-# $(1) is a group of .ci/test-packages, and $(2) turns on the race detector.
-full-test = set -- $$(.ci/test-packages $(1) $(PKGS)); [ $$\# = 0 ] || CGO_ENABLED=$(if $(2),1,0) go test -json $(if $(2),$(RACE_FLAGS)) -p 2 "$$@" \
-	-exec="env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0 RAPID_SEED=$(RAPID_SEED)" -shuffle=on -count=1 -timeout 12m $(ARGS)
+# $(1) is a group of .ci/test-packages, and $(2) turns on the race detector. The compiler and the linker have no deadlines, so they
+# get a lower priority than any test; see also .ci/run-test.
+full-test = set -- $$(.ci/test-packages $(1) $(PKGS)); [ $$\# = 0 ] || CGO_ENABLED=$(if $(2),1,0) RAPID_SEED=$(RAPID_SEED) \
+	go test -json $(if $(2),$(RACE_FLAGS)) -p 2 "$$@" -toolexec="nice -n 15" -exec="'$(CURDIR)/.ci/run-test'" \
+	-shuffle=on -count=1 -timeout 12m $(ARGS)
 
 # Both groups have tests with deadlines, so neither gets a lower priority.
 .PHONY: test-full
