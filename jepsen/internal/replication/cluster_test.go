@@ -19,8 +19,13 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
-// waitLimit bounds each wait. Only a failing test reaches it.
-const waitLimit = 90 * time.Second
+const (
+	// waitLimit bounds each wait. Only a failing test reaches it.
+	waitLimit = 90 * time.Second
+	// commandTimeout replaces the CLI's default. Parallel tests share one cluster, and a request is checked again each time that
+	// another test creates a changefeed meanwhile.
+	commandTimeout = "60s"
+)
 
 // eventually retries check until it succeeds.
 func eventually(t *testing.T, within time.Duration, check func() error) {
@@ -115,7 +120,7 @@ func (c *testCluster) command(program string, args ...string) *exec.Cmd {
 func (c *testCluster) try(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	var stderr bytes.Buffer
-	cmd := c.command(c.cli, append(args, "--timeout", "60s")...)
+	cmd := c.command(c.cli, append(args, "--timeout", commandTimeout)...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {

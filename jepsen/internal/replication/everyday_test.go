@@ -141,7 +141,7 @@ func TestCleanup(t *testing.T) {
 	cleaned.awaitEqual(t)
 	require.Equal(t, "SLOT_IN_USE", c.rejected(t, "source", "uninstall", source.uri).Reason)
 
-	out, err := c.command(c.cli, "changefeed", "remove", kept.name, "--timeout", "60s").CombinedOutput()
+	out, err := c.command(c.cli, "changefeed", "remove", kept.name, "--timeout", commandTimeout).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "weir_", "remove lists what it leaves")
 	require.NoError(t, compare(source, kept.sink))

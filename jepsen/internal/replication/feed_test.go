@@ -179,7 +179,7 @@ func (f *feed) awaitStopped(t *testing.T) {
 var advised = regexp.MustCompile(`weir (?:changefeed|table|source) [a-z]+ [^\s;,` + "`" + `]+(?: --[a-z-]+(?: (?:'[^']*'|[^\s;,` + "`" +
 	`-][^\s;,` + "`" + `]*))?)*|ALTER TABLE \S+(?: [A-Z]+)+`)
 
-// follow runs the first command of a message verbatim. Later ones are alternatives.
+// follow runs the first command of a message verbatim, with the timeout that all commands get. Later ones are alternatives.
 func (f *feed) follow(t *testing.T, message string) {
 	t.Helper()
 	command := advised.FindString(message)
@@ -188,6 +188,6 @@ func (f *feed) follow(t *testing.T, message string) {
 		f.source.exec(t, command)
 		return
 	}
-	out, err := f.command("bash", "-c", command).CombinedOutput()
+	out, err := f.command("bash", "-c", command+" --timeout "+commandTimeout).CombinedOutput()
 	require.NoError(t, err, "%s\n%s\nwas advised by: %s", command, out, message)
 }
