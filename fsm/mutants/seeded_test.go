@@ -283,7 +283,7 @@ func nodeBugs() []seededBug {
 				old:  "return w.resumeAt(soft, resumed)",
 				new:  "return w.resumeAt(soft, Resumed{Position: w.work.Start})",
 			},
-			workload: everything, fault: anyFault, show: bySchedules("events"),
+			workload: everything, fault: anyFault, show: bySchedules("delivery"),
 		},
 		{
 			mutant: mutant{

@@ -25,8 +25,8 @@ type reached struct {
 	known bool
 }
 
-// checkDelivery checks that each owner of a range continues where its predecessor stopped, so that every ts has its row.
-// events is true if schema changes replace some rows.
+// checkDelivery checks that each owner of a range continues where its predecessor stopped: every ts has its row, and no row is
+// written that the sink's resume position already covers. events is true if schema changes replace some rows.
 func checkDelivery(calls []effect, events bool) *delivery {
 	d := &delivery{events: events, ranges: map[place][]reached{}}
 	for i := range calls {
@@ -88,6 +88,10 @@ func (d *delivery) write(e *effect) {
 		d.violations = append(d.violations,
 			fmt.Sprintf("rows from %d to %d never reached %+v: %s resumes at %d", next, e.first-1, e.place, e.node, e.first))
 	}
+	if !e.stored.Less(fsm.At(e.first)) {
+		d.violations = append(d.violations,
+			fmt.Sprintf("%s repeats rows from %d on, although %+v has all rows up to %v", e.node, e.first, e.place, e.stored))
+	}
 	whole[i].row, whole[i].known = max(whole[i].row, e.last), true
 }
 
@@ -112,8 +116,7 @@ func (d *delivery) missing(at place, last uint64) []string {
 	return violations
 }
 
-// The checker detects lost rows.
-func TestDeliveryCheckerFindsLostRows(t *testing.T) {
+func TestDeliveryCheckerFindsLostAndRepeatedRows(t *testing.T) {
 	at := place{feed: "f", table: dispatcher.TableName{Schema: tableSchema, Name: "f.0"}}
 	left, right := at, at
 	left.span.End, right.span.Start = "m", "m"
@@ -123,6 +126,8 @@ func TestDeliveryCheckerFindsLostRows(t *testing.T) {
 	}
 	refused := write(at, 9, 9)
 	refused.accepted = false
+	repeated := write(at, 3, 4)
+	repeated.stored = fsm.At(3)
 	good := []effect{
 		claim(at), write(at, 3, 8), refused, claim(left), claim(right), write(right, 9, 12),
 		write(left, 7, 29), claim(at), write(at, 13, 29), write(at, 31, 40),
@@ -134,6 +139,7 @@ func TestDeliveryCheckerFindsLostRows(t *testing.T) {
 	require.Len(t, checkDelivery(good, false).violations, 1, "without events there is a row at 30")
 	for _, bad := range [][]effect{
 		{claim(at), write(at, 1, 3), write(at, 5, 6)},
+		{claim(at), write(at, 1, 3), claim(at), repeated},
 		{claim(at), write(at, 1, 3), claim(right), write(right, 5, 6)},
 		{claim(left), write(left, 1, 3), claim(right), write(right, 1, 9), claim(at), write(at, 10, 11)},
 	} {

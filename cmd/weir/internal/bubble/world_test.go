@@ -83,6 +83,8 @@ type effect struct {
 	// start is a claim's start position. first and last are the timestamps of a write's rows.
 	start       fsm.Position
 	first, last uint64
+	// stored is the resume position that a write found at the sink.
+	stored fsm.Position
 	// event is the barrier written. known is true if the sink deduplicated it.
 	event dispatcher.DDL
 	known bool
@@ -273,7 +275,10 @@ func (x *writer) Write(_ context.Context, b dispatcher.Batch, allow func() error
 	if n := len(b.Changes); n > 0 {
 		e.first, e.last = tsOf(&b.Changes[0]), tsOf(&b.Changes[n-1])
 	}
-	return x.do(e, allow, func(row *mark, _ *effect) { row.resume = row.resume.Max(b.Resume) })
+	return x.do(e, allow, func(row *mark, e *effect) {
+		e.stored = row.resume
+		row.resume = row.resume.Max(b.Resume)
+	})
 }
 
 var errLost = errors.New("the response was lost")
