@@ -214,23 +214,17 @@ func (p *Policy) code(c *wire.Coder) {
 	wire.Uint32(c, &p.DrainAtOnce)
 }
 
+// codeTail codes the settings that levels 3 and 4 add. The meta row is hashed after every entry, so this must not allocate, as
+// passing a copy of the settings to [wire.Trailing] would.
 func (p *Policy) codeTail(c *wire.Coder) {
-	tail := policyTail{p.Spans, p.Scheduling}
-	wire.Trailing(c, &tail, (*policyTail).code)
 	if c.Decoding() {
-		p.Spans, p.Scheduling = tail.spans, tail.scheduling
+		p.Spans, p.Scheduling = SpanPolicy{}, SchedulingPolicy{}
 	}
-}
-
-// policyTail holds the settings that levels 3 and 4 add.
-type policyTail struct {
-	spans      SpanPolicy
-	scheduling SchedulingPolicy
-}
-
-func (t *policyTail) code(c *wire.Coder) {
-	t.spans.code(c)
-	wire.Trailing(c, &t.scheduling, (*SchedulingPolicy).code)
+	isSet := func() bool { return p.Spans != SpanPolicy{} || p.Scheduling != SchedulingPolicy{} }
+	wire.TrailingFields(c, isSet, func() {
+		p.Spans.code(c)
+		wire.Trailing(c, &p.Scheduling, (*SchedulingPolicy).code)
+	})
 }
 
 func (p *SchedulingPolicy) code(c *wire.Coder) {

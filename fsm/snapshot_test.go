@@ -74,6 +74,15 @@ func BenchmarkBuilder(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/dispatcher")
 }
 
+// Whatever its commands are, each entry also updates the meta row and its share of the state hash.
+func TestApply_allocates_nothing_for_the_meta_row(t *testing.T) {
+	s, index := bigState(t, 10)
+	require.Zero(t, testing.AllocsPerRun(10, func() {
+		*index++
+		s.Apply(Entry{Index: *index, Term: 1})
+	}))
+}
+
 // A tick runs ten times per second on every server, and each is followed by a view.
 func TestTick_copies_only_node_rows(t *testing.T) {
 	s, index := bigState(t, 100)

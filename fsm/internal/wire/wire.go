@@ -238,18 +238,22 @@ func Slice[T any](c *Coder, v *[]T, each func(*Coder, *T)) {
 // their encoding and their hash.
 func Trailing[T comparable](c *Coder, v *T, code func(*T, *Coder)) {
 	var zero T
-	if !c.decoding {
-		if *v != zero {
-			code(v, c)
+	if c.decoding {
+		*v = zero
+	}
+	TrailingFields(c, func() bool { return *v != zero }, func() { code(v, c) })
+}
+
+// TrailingFields is [Trailing] for several fields that are coded together. isSet reports whether any of them is not zero. Before
+// decoding, the caller must have set them to zero.
+func TrailingFields(c *Coder, isSet func() bool, code func()) {
+	switch {
+	case !c.decoding && isSet():
+		code()
+	case c.decoding && c.pos < len(c.buf):
+		code()
+		if !isSet() {
+			c.Fail(ErrNotCanonical)
 		}
-		return
-	}
-	*v = zero
-	if c.pos == len(c.buf) {
-		return
-	}
-	code(v, c)
-	if *v == zero {
-		c.Fail(ErrNotCanonical)
 	}
 }
