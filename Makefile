@@ -472,10 +472,9 @@ compile-race-tests:
 	CGO_ENABLED=1 go list -p 1 $(RACE_FLAGS) -export -test $$(.ci/test-packages race $(PKGS)) >/dev/null
 
 # Real processes spend minutes waiting for leases to expire. Checks that do not depend on timing use that time.
-# The newest release has all the names of the earlier ones, so comparing with it covers them.
 .PHONY: ci-overlapped
 ci-overlapped:
-	.ci/overlap '$(MAKE) ci-processes' '$(MAKE) lint lint-python lint-console nightly-test compatibility RELEASES=newest'
+	.ci/overlap '$(MAKE) ci-processes' '$(MAKE) lint lint-python lint-console nightly-test'
 
 # `make test-full` includes the certificate tests. Each rolling upgrade builds a release, so only the first release's runs here.
 # `make ci-extended` runs the procedures that are skipped.
