@@ -81,7 +81,7 @@ func (f *failover) fill(ctx context.Context, many int, node string) (ids []uint6
 	if err := errors.Join(log.Touch(), log.Close()); err != nil {
 		return nil, err
 	}
-	req := &weirv1.CreateChangefeedRequest{ // the log does not grow, so the dispatchers are idle
+	req := &weirv1.CreateChangefeedRequest{
 		Name: drainFeed, Source: "wal2json:" + f.path(drainFeed+".wal2json"), Sink: f.sinkURI(drainFeed + ".db"), SinkFenced: true,
 		Start: &weirv1.Position{Ts: changelog.Start},
 	}
@@ -94,6 +94,9 @@ func (f *failover) fill(ctx context.Context, many int, node string) (ids []uint6
 	err = f.observer.awaitAll(ctx, 5*time.Minute, func(d *weirv1.Dispatcher) bool {
 		return steady(d) && d.GetNode() == node
 	})
+	if err == nil {
+		err = f.awaitIdle(ctx, log.Position())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("fill %s: %w", node, err)
 	}
@@ -104,4 +107,17 @@ func (f *failover) fill(ctx context.Context, many int, node string) (ids []uint6
 		}
 	}
 	return ids, err
+}
+
+// awaitIdle waits until the drained changefeed has reached the end of its log, which does not grow. A dispatcher counts as running
+// before its first write, and that write creates its table. The drain's bound allows for claims only, and they would have to share
+// the SQLite file's lock with those writes.
+func (f *failover) awaitIdle(ctx context.Context, end uint64) error {
+	return eventually(ctx, 5*time.Minute, func() error {
+		feed, err := f.admin.Changefeed(ctx, drainFeed, nil)
+		if at := feed.GetWatermark().GetTs(); err == nil && at < end {
+			err = fmt.Errorf("the watermark of %s is at %d of %d", drainFeed, at, end)
+		}
+		return err
+	})
 }
