@@ -109,8 +109,11 @@ func (c *logList) Run(x *call) error {
 		return err
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		// A server can replay the log only forward, so it replays thousands of entries for each page that it lists backward. That
+		// pays only if the list stops after the newest entries.
+		newestOnly := c.From == 0 && c.Limit > 0
 		req := &weirv1.ListEntriesRequest{
-			Read: x.read(), FromIndex: c.From, ToIndex: c.To, Descending: c.From == 0, Filter: filter, Periodic: c.Periodic,
+			Read: x.read(), FromIndex: c.From, ToIndex: c.To, Descending: newestOnly, Filter: filter, Periodic: c.Periodic,
 		}
 		entries, more, err := collect(api.Entries(ctx, req), c.Limit)
 		if err != nil {

@@ -58,8 +58,9 @@ func TestChangesAndOverviewCommands(t *testing.T) {
 
 		"log list --dispatcher 1 --limit 2": `^7  admit-operator op=add dispatcher=1 to=n1: OPERATOR_EXISTS\n7  tick.*\n` +
 			`8  report-placements .*: ACCEPTED\n8  tick.*\n    updated dispatcher 1 .*\n    deleted operator 7.1.*\n$`,
-		"log list --from 9 -o json": `(?s)"index": 9,.*"kind": "fence-node".*"accepted": true.*"change_count": 1.*"more": false`,
-		"log list --node n9":        `^no entries match\n$`,
+		"log list --dispatcher 1 --limit 0": `(?s)^\d+  create-changefeed .*\n6  admit-operator .*\n7  admit-operator .*\n8  report-placements `,
+		"log list --from 9 -o json":         `(?s)"index": 9,.*"kind": "fence-node".*"accepted": true.*"change_count": 1.*"more": false`,
+		"log list --node n9":                `^no entries match\n$`,
 
 		"dispatcher owners":                   `\nshop +t\\x1b +\[-inf, \+inf\) +1 +running +n1 +-\nshop +\(events\) `,
 		"dispatcher owners --at 6":            ` 1 +starting +n1 +7.1\n`,
