@@ -77,7 +77,7 @@ func (s surroundings) replay(t *testing.T, migrations []migration) {
 		feeds = fanOut(t, source, allSinks, "--table", "*.*")
 	}
 	for _, m := range migrations[first:] {
-		s.around(t, source, func() { migrate(m) })
+		s.around(t, source, m.name, func() { migrate(m) })
 		if s.dumped {
 			t.Log(m.name)
 			feeds[0].awaitEqualOrReported(t)
@@ -94,9 +94,13 @@ func (s surroundings) replay(t *testing.T, migrations []migration) {
 	}
 }
 
+// unlockedBackfill replaces the nulls in a column, and only then locks the table to make the column NOT NULL. If a writer inserts a
+// null in between, the migration fails at the source.
+const unlockedBackfill = "rails: change null with backfill"
+
 // around runs a migration between row changes, or during them.
-func (s surroundings) around(t *testing.T, source *db, migrate func()) {
-	if !s.writers {
+func (s surroundings) around(t *testing.T, source *db, name string, migrate func()) {
+	if !s.writers || name == unlockedBackfill {
 		churn(t, source)
 		migrate()
 		churn(t, source)
