@@ -4,18 +4,22 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/featurelevel"
 )
 
+// announcementWaitMS is how long an upgrade waits for a restarted server to announce its feature level.
+const announcementWaitMS = 3000
+
 // UpgradeCluster implements weir.v1.
 func (s *Server) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterRequest) (*weirv1.UpgradeClusterResponse, error) {
-	view, err := s.host.LocalView()
+	level := cmp.Or(req.GetLevel(), fsm.HighestLevel)
+	view, err := s.awaitAnnouncements(ctx, min(level, fsm.HighestLevel))
 	if err != nil {
 		return nil, err
 	}
-	level := cmp.Or(req.GetLevel(), fsm.HighestLevel)
 	// The state machine checks the level of every server that has announced one. It does not know the Raft configuration, so
 	// a voter that has announced nothing is checked here.
 	if supported, voter := s.supportedLevel(view); supported == 0 {
@@ -28,6 +32,25 @@ func (s *Server) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterR
 		return nil, err
 	}
 	return &weirv1.UpgradeClusterResponse{Header: s.verdictHeader(v), Level: level}, nil
+}
+
+// awaitAnnouncements returns the state once every voter has announced the level, or after a short wait.
+//
+// A server that restarts with a new version catches up with the log first, and announces its level a moment later. Until then the
+// state has the level of its old version. A script that upgrades as soon as all servers have caught up would be rejected at random.
+func (s *Server) awaitAnnouncements(ctx context.Context, level uint32) (*fsm.View, error) {
+	waiting, cancel := longPoll(ctx, announcementWaitMS)
+	defer cancel()
+	for {
+		view, err := s.host.LocalView()
+		if err != nil {
+			return nil, err
+		}
+		supported, _ := s.supportedLevel(view)
+		if supported >= level || s.host.Sleep(waiting, host.PollPeriod) != nil {
+			return view, nil
+		}
+	}
 }
 
 func (s *Server) supportedLevel(view *fsm.View) (level uint32, limitedBy fsm.ServerID) {

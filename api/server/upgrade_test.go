@@ -49,3 +49,19 @@ func TestUpgradeRequiresEveryVoter(t *testing.T) {
 		requireLevels(fsm.HighestLevel, 0)
 	}
 }
+
+func TestUpgradeWaitsForARestartedServerToAnnounceItsLevel(t *testing.T) {
+	c := apitest.New(t, 2)
+	cl, ctx := c.Client("s1"), within(t, 20*time.Second)
+	c.Log.MustApply(t, &fsm.AnnounceServer{Server: "s1", Address: apitest.Address("s1"), HighestLevel: fsm.HighestLevel})
+	_, err := cl.Status(ctx, false, nil) // connect first, so that the upgrade arrives before the announcement
+	require.NoError(t, err)
+	late := time.AfterFunc(300*time.Millisecond, func() {
+		c.Log.Apply(fsm.Proposal{Command: &fsm.AnnounceServer{Server: "s2", Address: apitest.Address("s2"), HighestLevel: fsm.HighestLevel}})
+	})
+	defer late.Stop()
+
+	resp, err := cl.UpgradeCluster(ctx, &weirv1.UpgradeClusterRequest{})
+	require.NoError(t, err)
+	require.EqualValues(t, fsm.HighestLevel, resp.GetLevel())
+}
