@@ -139,7 +139,7 @@ coverage: ## check statement coverage of fsm, and that scripts reach every reaso
 		END { printf "fsm: %s %% of statements, %s %% needed\n", total, least; exit total + 0 < least + 0 }'
 
 .PHONY: explore
-explore: ## run bounded model checking of the state machine and its nodes (25 million states, about 20 minutes)
+explore: ## run bounded model checking of the state machine and its nodes (31 million states, about 20 minutes)
 	go run ./internal/explore/cmd/explore $(ARGS)
 
 # The reduced run: 2 million states.

@@ -398,7 +398,8 @@ func processBugs() []seededBug {
 				old:  "found := findResume(own, rows)",
 				new:  "found := findResume(own, rows)\n\tfound.Resume = Position{}",
 			},
-			workload: racing, fault: faults, show: byRun(owners, "each change is delivered once", runnerCheck),
+			// The sink then seems to have lost commits, so the changefeed may stop with SINK_DIVERGED before it repeats a change.
+			workload: racing, fault: faults, show: byRun(owners, "each change is delivered once", "the cluster converges after the faults"),
 		},
 		{
 			mutant: mutant{
