@@ -342,8 +342,8 @@ func (m *AdmitOperator) resolveNodes(s *State, a *admissionArgs) Verdict {
 	return accepted(Facts{})
 }
 
-// checkFeedOf rejects requests that would start work in a changefeed that is stopped or being removed, and any request for a
-// trigger other than Add and Move.
+// checkFeedOf rejects requests that would start work in a changefeed that is stopped or being removed, or start a parked
+// shard. For a trigger or a shard, it rejects any request other than Add and Move.
 func (s *State) checkFeedOf(row Dispatcher, request RequestKind) Verdict {
 	t, _ := s.Table(row.Table)
 	feed, _ := s.ChangefeedByID(t.Changefeed)
@@ -353,7 +353,11 @@ func (s *State) checkFeedOf(row Dispatcher, request RequestKind) Verdict {
 	case feed.stopped() && starts:
 		return rejected(feed.stoppedReason(), feedFacts(feed))
 	case feed.Status == ChangefeedIsRemoving && starts:
-		return rejected(ChangefeedRemoving, feedFacts(feed))
+		return rejected(feed.removingReason(), feedFacts(feed))
+	case feed.IsGroup() && !places:
+		return rejected(ShardDispatcher, shardFacts(feed, t, row))
+	case t.IsParked():
+		return rejected(ShardParked, shardFacts(feed, t, row))
 	case t.Trigger && !places:
 		return rejected(TriggerDispatcher, Facts{Dispatcher: row.ID, Changefeed: feed.Name, ChangefeedID: feed.ID})
 	default:

@@ -94,7 +94,7 @@ func (d *data) answerPair(inc Incarnation, r *checkedReport, p Pair) Reason {
 	}
 	feed, _ := d.ChangefeedByID(r.Key.Changefeed)
 	t, _ := d.Table(row.Table)
-	if t.Changefeed != feed.ID || feed.Run != r.Key.Run {
+	if t.Changefeed != feed.ID || feed.Run != r.Key.Run || feed.IsGroup() {
 		return BarrierForget
 	}
 	if !r.Key.Valid() || !feed.hasKey(r.Key.At) {

@@ -20,13 +20,22 @@ func (m *CreateChangefeed) admissible(s *State, reservation ChangefeedID) Verdic
 	if v := s.checkPlacementRules(m.Placement); !v.OK() {
 		return v
 	}
-	if old, ok := s.Changefeed(m.Name); ok && (old.ID != reservation || old.Status != ChangefeedIsCreating) {
-		if old.Status == ChangefeedIsRemoving {
-			return rejected(ChangefeedRemoving, feedFacts(old))
-		}
-		return rejected(ChangefeedExists, feedFacts(old))
+	if old, ok := s.ChangefeedOrGroup(m.Name); ok && (old.ID != reservation || old.Status != ChangefeedIsCreating) {
+		return nameTaken(old)
 	}
 	return s.checkTables(m.Sink, m.Tables, 1)
+}
+
+// nameTaken rejects the creation of a changefeed or a group whose name belongs to old.
+func nameTaken(old Changefeed) Verdict {
+	switch {
+	case old.Status == ChangefeedIsRemoving:
+		return rejected(old.removingReason(), feedFacts(old))
+	case old.IsGroup():
+		return rejected(GroupExists, feedFacts(old))
+	default:
+		return rejected(ChangefeedExists, feedFacts(old))
+	}
 }
 
 func (m *CreateChangefeed) create(s *State, id ChangefeedID, x entryContext) Verdict {
@@ -73,17 +82,21 @@ func (s *State) feedNamed(name string) (Changefeed, Verdict) {
 	return feed, accepted(feedFacts(feed))
 }
 
-// Pausing atomically aborts the changefeed's operators, except removals, and gives each running dispatcher a Stop.
 func (m *PauseChangefeed) apply(s *State, x entryContext) Verdict {
 	feed, v := s.feedNamed(m.Name)
 	if !v.OK() {
 		return v
 	}
+	return s.pause(feed, x)
+}
+
+// pause atomically aborts the operators of a changefeed or group, except removals, and gives each running dispatcher a Stop.
+func (s *State) pause(feed Changefeed, x entryContext) Verdict {
 	if feed.stopped() {
 		return rejected(feed.stoppedReason(), feedFacts(feed))
 	}
 	feed.Status, feed.StatusAt, feed.StatusBy = ChangefeedIsPaused, x.index, x.by
-	stopping := s.stopFeed(feed, "CHANGEFEED_PAUSED", x)
+	stopping := s.stopFeed(feed, feed.stoppedReason().String(), x)
 	return accepted(pausedFacts(feed, stopping))
 }
 
@@ -117,7 +130,17 @@ func (f *Changefeed) stoppedReason() Reason {
 	if f.Status == ChangefeedIsFailed {
 		return ChangefeedFailed
 	}
+	if f.IsGroup() {
+		return GroupPaused
+	}
 	return ChangefeedPaused
+}
+
+func (f *Changefeed) removingReason() Reason {
+	if f.IsGroup() {
+		return GroupRemoving
+	}
+	return ChangefeedRemoving
 }
 
 // stopForPause makes sure that a dispatcher of a paused or failed changefeed will become absent. It returns false if it had

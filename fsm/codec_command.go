@@ -50,7 +50,7 @@ func (m *RegisterNode) Code(c *wire.Coder) {
 	c.Uint64(&m.LockDevice)
 	c.Uint64(&m.LockInode)
 	m.Gone.code(c)
-	wire.Trailing(c, &m.Declared, (*NodeSettings).code)
+	codeNodeTail(c, &m.Declared, &m.Group)
 }
 
 // Code implements [Command].

@@ -30,7 +30,7 @@ func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.DrainBy)
 	wire.Uint32(c, &n.DrainFrom)
 	c.Uint64(&n.DrainedAt)
-	wire.Trailing(c, &n.NodeSettings, (*NodeSettings).code)
+	codeNodeTail(c, &n.NodeSettings, &n.Group)
 }
 
 func (s *Server) code(c *wire.Coder) {
@@ -64,12 +64,13 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	level4 := changefeedTail4{f.Scope, changefeedTail4Rest{f.Verification, f.Placement}}
+	level4 := changefeedTail4{f.Scope, changefeedTail4Rest{f.Verification, changefeedTail4Last{f.Placement, f.Group}}}
 	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, level4}}
 	wire.Trailing(c, &tail, (*changefeedTail).code)
 	f.RewindFloor, f.Cleanup = tail.rewindFloor, tail.rest.cleanup
 	level4 = tail.rest.rest
-	f.Scope, f.Verification, f.Placement = level4.scope, level4.rest.verification, level4.rest.placement
+	f.Scope, f.Verification = level4.scope, level4.rest.verification
+	f.Placement, f.Group = level4.rest.last.placement, level4.rest.last.group
 }
 
 func (t *Table) code(c *wire.Coder) {
@@ -80,9 +81,10 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
-	tail := tableTail{t.Start, tableTailRest{t.Origin, t.Difference}}
+	tail := tableTail{t.Start, tableTailRest{t.Origin, tableTailLast{t.Difference, t.Parked}}}
 	wire.Trailing(c, &tail, (*tableTail).code)
-	t.Start, t.Origin, t.Difference = tail.start, tail.rest.origin, tail.rest.difference
+	t.Start, t.Origin = tail.start, tail.rest.origin
+	t.Difference, t.Parked = tail.rest.last.difference, tail.rest.last.parked
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {
@@ -316,12 +318,23 @@ func (t *changefeedTail4) code(c *wire.Coder) {
 // changefeedTail4Rest holds the fields of level 4 that follow the scope.
 type changefeedTail4Rest struct {
 	verification Verification
-	placement    PlacementRules
+	last         changefeedTail4Last
 }
 
 func (t *changefeedTail4Rest) code(c *wire.Coder) {
 	t.verification.code(c)
-	wire.Trailing(c, &t.placement, (*PlacementRules).code)
+	wire.Trailing(c, &t.last, (*changefeedTail4Last).code)
+}
+
+// changefeedTail4Last holds the fields of level 4 that follow the verification.
+type changefeedTail4Last struct {
+	placement PlacementRules
+	group     GroupSpec
+}
+
+func (t *changefeedTail4Last) code(c *wire.Coder) {
+	t.placement.code(c)
+	wire.Trailing(c, &t.group, (*GroupSpec).code)
 }
 
 func (s *Scope) code(c *wire.Coder) {
@@ -342,13 +355,24 @@ func (t *tableTail) code(c *wire.Coder) {
 
 // tableTailRest holds the fields of level 4 that follow the start position.
 type tableTailRest struct {
-	origin     Position
-	difference Difference
+	origin Position
+	last   tableTailLast
 }
 
 func (t *tableTailRest) code(c *wire.Coder) {
 	t.origin.code(c)
-	wire.Trailing(c, &t.difference, (*Difference).code)
+	wire.Trailing(c, &t.last, (*tableTailLast).code)
+}
+
+// tableTailLast holds the fields of level 4 that follow the origin.
+type tableTailLast struct {
+	difference Difference
+	parked     Parking
+}
+
+func (t *tableTailLast) code(c *wire.Coder) {
+	t.difference.code(c)
+	wire.Trailing(c, &t.parked, (*Parking).code)
 }
 
 func (v *Verdict) code(c *wire.Coder) {

@@ -107,7 +107,7 @@ type Tick struct {
 // RegisterNode starts an incarnation of a node. It counts as the incarnation's first tick.
 type RegisterNode struct {
 	Node    NodeName
-	Address string // display only
+	Address string // for display, and for routing requests to the owner of a shard
 	// LeaseMS is the node's lease duration. It determines how long the leader waits before reassigning the node's work.
 	LeaseMS uint32
 	// ClockClass names the drift bound of the clocks that the node reads.
@@ -123,6 +123,8 @@ type RegisterNode struct {
 	// atomically with the registration, so that the scheduler cannot place work according to the node's old labels. Declared must
 	// be zero below [Level4].
 	Declared NodeSettings
+	// Group is the shard group that the node joins, if any. Node must then be a [WorkerName]. Group must be empty below [Level4].
+	Group string
 }
 
 // PlacementPosition is a placement and the position it reached.
@@ -336,7 +338,8 @@ type PlacementReport struct {
 	PlacementPosition
 	// What is the kind of the report.
 	What ReportKind
-	// Fatal means that placing the dispatcher again would fail in the same way. The changefeed then fails with Reason.
+	// Fatal means that placing the dispatcher again would fail in the same way. The changefeed then fails with Reason, or the
+	// shard is parked.
 	Fatal  bool
 	Reason string // stable reason code of a failure, empty for none
 	Detail string // human-readable message

@@ -51,6 +51,12 @@ const (
 	KindRemoveNode
 	KindSetPlacement
 	KindPinDispatcher
+	KindCreateGroup
+	KindChangeShards
+	KindUpdateGroup
+	KindPauseGroup
+	KindResumeGroup
+	KindRemoveGroup
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -114,6 +120,12 @@ func (k CommandKind) info() kindInfo {
 		KindRemoveNode:           {"remove-node", func() Command { return &RemoveNode{} }},
 		KindSetPlacement:         {"set-placement", func() Command { return &SetPlacement{} }},
 		KindPinDispatcher:        {"pin-dispatcher", func() Command { return &PinDispatcher{} }},
+		KindCreateGroup:          {"create-group", func() Command { return &CreateGroup{} }},
+		KindChangeShards:         {"change-shards", func() Command { return &ChangeShards{} }},
+		KindUpdateGroup:          {"update-group", func() Command { return &UpdateGroup{} }},
+		KindPauseGroup:           {"pause-group", func() Command { return &PauseGroup{} }},
+		KindResumeGroup:          {"resume-group", func() Command { return &ResumeGroup{} }},
+		KindRemoveGroup:          {"remove-group", func() Command { return &RemoveGroup{} }},
 	}[k]
 }
 

@@ -25,9 +25,21 @@ func (d Diff) Servers() iter.Seq[Delta[Server]] { return diffRows(&d.Before.serv
 // Nodes yields the changed nodes.
 func (d Diff) Nodes() iter.Seq[Delta[Node]] { return diffRows(&d.Before.nodes, &d.After.nodes) }
 
-// Changefeeds yields the changed changefeeds.
-func (d Diff) Changefeeds() iter.Seq[Delta[Changefeed]] {
-	return diffRows(&d.Before.changefeeds, &d.After.changefeeds)
+// Changefeeds yields the changed changefeeds. It omits shard groups.
+func (d Diff) Changefeeds() iter.Seq[Delta[Changefeed]] { return d.changefeedRows(false) }
+
+// Groups yields the changed shard groups.
+func (d Diff) Groups() iter.Seq[Delta[Changefeed]] { return d.changefeedRows(true) }
+
+func (d Diff) changefeedRows(groups bool) iter.Seq[Delta[Changefeed]] {
+	return func(yield func(Delta[Changefeed]) bool) {
+		for delta := range diffRows(&d.Before.changefeeds, &d.After.changefeeds) {
+			isGroup := delta.Before.IsGroup() || delta.After.IsGroup()
+			if isGroup == groups && !yield(delta) {
+				return
+			}
+		}
+	}
 }
 
 // Dispatchers yields the changed dispatchers.

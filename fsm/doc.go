@@ -42,6 +42,12 @@
 //	split_merge.go                 operators that change spans
 //	orders.go, deadline.go         orders for nodes; stuck operators and barriers
 //
+// Shard groups:
+//
+//	group.go, group_names.go       how a group differs from a changefeed; the names of groups, shards and workers
+//	group_commands.go              the lifecycle of groups and shards
+//	group_failures.go              parking a shard
+//
 // Barriers and progress:
 //
 //	barrier_types.go, barrier.go   the lifecycle of a barrier and its write permission
@@ -66,5 +72,5 @@
 // invariant.go states what these rules guarantee. The remaining files are for reference: queries (read.go, history_read.go,
 // diff.go, fork.go), text for users (reason.go, sentence.go, explain.go, names.go), storage (rowset.go, request_row.go, index.go,
 // index_types.go, digest.go), lookups that keep the cost of large commands linear (barrier_index.go, pattern_set.go) and encoding
-// (command_kind.go, codec_command.go, codec_row.go, snapshot.go).
+// (command_kind.go, codec_command.go, codec_row.go, codec_group.go, snapshot.go).
 package fsm

@@ -62,8 +62,12 @@ func (d *data) ExplainDispatcherIn(n Notation, id DispatcherID) (e Explanation, 
 	past := 0
 	for r := range d.History(id) {
 		past++
-		e.addf(r.EndedAt, "", "epoch %s on node %s, placed at entry %d, ended: %s%s; the next placement starts at %s",
-			r.Epoch, r.Node, r.PlacedAt, r.Reason, prefixed(", ", DisplayText(r.Detail)), r.Position)
+		next := n.sprintf("; the next placement starts at %s", r.Position)
+		if feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row))); feed.IsGroup() {
+			next = ""
+		}
+		e.addf(r.EndedAt, "", "epoch %s on node %s, placed at entry %d, ended: %s%s%s",
+			r.Epoch, r.Node, r.PlacedAt, r.Reason, prefixed(", ", DisplayText(r.Detail)), next)
 	}
 	if !found && past > 0 {
 		e.addf(0, "", "the dispatcher no longer exists: it was removed, split or merged")
@@ -74,6 +78,13 @@ func (d *data) ExplainDispatcherIn(n Notation, id DispatcherID) (e Explanation, 
 func (d *data) explainWork(e *Explanation, row Dispatcher) {
 	t, _ := d.Table(row.Table)
 	feed, _ := d.ChangefeedByID(t.Changefeed)
+	if feed.IsGroup() {
+		e.addf(t.CreatedAt, "", "it is shard %s of group %s", t.Name, feed.Name)
+		if t.IsParked() {
+			e.addf(t.Parked.At, "", "%s", rejected(ShardParked, shardFacts(feed, t, row)).Sentence())
+		}
+		return
+	}
 	if t.Trigger {
 		e.addf(t.CreatedAt, "", "it is the trigger of changefeed %s, from %s on", feed.Name, row.Position)
 		return
@@ -99,13 +110,13 @@ func (d *data) explainPlacement(e *Explanation, row Dispatcher) {
 func (d *data) explainAbsence(e *Explanation, row Dispatcher) {
 	feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
 	if feed.Status != ChangefeedRunning {
-		e.addf(feed.StatusAt, feed.StatusBy, "changefeed %s is %s%s%s",
-			feed.Name, feed.Status, prefixed(": ", feed.Reason), prefixed(", ", feed.Detail))
+		e.addf(feed.StatusAt, feed.StatusBy, "%s %s is %s%s%s",
+			feed.Noun(), feed.Name, feed.Status, prefixed(": ", feed.Reason), prefixed(", ", feed.Detail))
 	}
 	if op, held := d.HeldBy(row); held {
 		e.addf(op.Since, op.By, "removal %s still holds a part of its range, waiting for node %s", op.ID, op.From)
 	}
-	if row.Failures > 0 {
+	if t, _ := d.Table(row.Table); row.Failures > 0 && !t.IsParked() {
 		e.addf(0, "", "its placements have failed %d times in a row, last at log time %d ms; the scheduler retries with backoff",
 			row.Failures, row.FailedMS)
 	}
@@ -117,11 +128,14 @@ func (d *data) explainAbsence(e *Explanation, row Dispatcher) {
 	}
 	candidates := 0
 	for n := range d.Nodes() {
-		if n.Status == NodeStatusLive && !n.Draining {
+		if n.Status == NodeStatusLive && !n.Draining && n.Serves(&feed) {
 			candidates++
 		}
 	}
-	if candidates == 0 {
+	switch {
+	case candidates == 0 && feed.IsGroup():
+		e.addf(0, "", "no worker of group %s is available; start one, or end its drain", feed.Name)
+	case candidates == 0:
 		e.addf(0, "", "no node is available: all are down, fenced or draining")
 	}
 }
@@ -143,7 +157,7 @@ func (d *data) explainWaiting(e *Explanation, row Dispatcher) {
 			e.addf(b.OpenedAt, "", "it has reached the barrier at %s, which is %s, and must pass it", b.Key.At, b.Status)
 		}
 	}
-	if bound, holder := d.CheckpointBound(feed); holder.Dispatcher == row.ID {
+	if bound, holder := d.CheckpointBound(feed); holder.Dispatcher == row.ID && !feed.IsGroup() {
 		e.addf(0, "", "it holds the watermark of changefeed %s at %s, because it is %s", feed.Name, bound, row.Phase)
 	}
 }

@@ -135,3 +135,20 @@ func requestTimeFacts(requestMS, boundMS uint64) Facts { return Facts{Have: requ
 // RequestTimeMS returns a request's time and the bound that it violates: the oldest accepted time for [RequestTooOld], and the
 // current time for [RequestTooNew].
 func (f Facts) RequestTimeMS() (request, bound uint64) { return f.Have, f.Want }
+
+// shardFacts describes a shard, and the failure that has parked it, if any.
+func shardFacts(group Changefeed, t Table, row Dispatcher) Facts {
+	return Facts{
+		Changefeed: group.Name, ChangefeedID: group.ID, Table: t.Name, TableID: t.ID, Dispatcher: row.ID,
+		Limit: t.Parked.Reason, Detail: t.Parked.Detail,
+	}
+}
+
+func shardCountFacts(group Changefeed, shards int) Facts {
+	f := feedFacts(group)
+	f.Have = uint64(shards)
+	return f
+}
+
+// Shards returns the number of shards that an accepted [ChangeShards] has added, or that an accepted [ResumeGroup] has unparked.
+func (f Facts) Shards() uint64 { return f.Have }

@@ -32,6 +32,7 @@ func (d *data) checkRows() error {
 		d.checkWatermarks(),
 		d.checkTableStarts(),
 		d.checkPlacementSettings(),
+		d.checkGroups(),
 		d.checkNumbers(),
 	)
 }
@@ -201,7 +202,7 @@ func (d *data) checkNumbers() error {
 			return violated(rule, "node %s", n.Name)
 		}
 	}
-	for f := range d.Changefeeds() {
+	for f := range d.ChangefeedsAndGroups() {
 		if f.ID > m.LastChangefeed {
 			return violated(rule, "changefeed %s", f.Name)
 		}
@@ -216,7 +217,7 @@ func (d *data) checkIndexes() error {
 	for n := range d.Nodes() {
 		fresh.indexNode(n)
 	}
-	for f := range d.Changefeeds() {
+	for f := range d.ChangefeedsAndGroups() {
 		fresh.feedByName.set(f.Name, f.ID)
 	}
 	for t := range d.tables.all() {

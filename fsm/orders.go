@@ -48,6 +48,10 @@ type Work struct {
 	// commits. Otherwise Origin is zero.
 	Written bool
 	Origin  Position
+	// Group and Shard are set for a shard of a group. Of the other fields, only ChangefeedID, Run, TableID and Span are then set.
+	// ShardCount is the group's count, or zero for named shards.
+	Group, Shard string
+	ShardCount   uint32
 }
 
 // Orders yields the incarnation's pending orders by dispatcher id: a start for each placement in Starting and a stop for
@@ -71,6 +75,13 @@ func (d *data) order(row Dispatcher) Order {
 	table, _ := d.Table(row.Table)
 	feed, _ := d.ChangefeedByID(table.Changefeed)
 	o.Kind = OrderStart
+	if feed.IsGroup() {
+		o.Work = Work{
+			Group: feed.Name, Shard: table.Name, ShardCount: feed.Group.Count,
+			ChangefeedID: feed.ID, Run: feed.Run, TableID: table.ID, Span: row.Span,
+		}
+		return o
+	}
 	o.Work = Work{
 		Changefeed: feed.Name, ChangefeedID: feed.ID, Trigger: table.Trigger, SyncPointEvery: feed.SyncPointEvery,
 		SyncPointAfter: feed.SyncPointAfter, Run: feed.Run, Source: feed.Source, Sink: feed.Sink, SinkFenced: feed.SinkFenced,

@@ -84,7 +84,7 @@ func (d *data) checkPin(row Dispatcher, name NodeName) Verdict {
 	case n.Draining:
 		return rejected(NodeDraining, nodeFacts(n))
 	}
-	v := d.checkLabels(row, n)
+	v := d.checkEligible(row, n)
 	if _, pinned := d.Pin(row.ID); pinned || !v.OK() {
 		return v
 	}

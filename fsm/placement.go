@@ -125,7 +125,8 @@ func (d *data) causeOf(r *PlacementReport, phase Phase) endCause {
 		why.reason = r.What.reason()
 	}
 	// A node that shuts down reports its stopped placements if its Goodbye is delayed. The dispatchers have not failed.
-	if why.reason == EndedByGoodbye && !why.fatal && d.atLevel(Level4) {
+	// Neither have the shards of a worker whose lease has lapsed.
+	if (why.reason == EndedByGoodbye || why.reason == EndedByLapse) && !why.fatal && d.atLevel(Level4) {
 		why.failure = false
 	}
 	return why
@@ -185,7 +186,7 @@ func (s *State) placementEnded(row Dispatcher, why endCause, x entryContext) {
 }
 
 // maybeFailFeed fails the changefeed after a fatal error or Policy.FailAfter consecutive failures of one dispatcher. An
-// ordered stop does not trigger that limit.
+// ordered stop does not trigger that limit. A group never fails; see group_failures.go.
 func (s *State) maybeFailFeed(row Dispatcher, ordered bool, why endCause, x entryContext) {
 	after := s.meta.Policy.FailAfter
 	if row.Leaving || !why.failure || (!why.fatal && (ordered || after == 0 || row.Failures < after)) {
@@ -194,7 +195,10 @@ func (s *State) maybeFailFeed(row Dispatcher, ordered bool, why endCause, x entr
 	if why.crashed != "" {
 		why.reason, why.detail = FailedByCrashLoop, CrashLoopDetail(why.crashed, row.Failures)
 	}
-	if feed, ok := s.ChangefeedByID(ChangefeedID(s.feedOf(row))); ok && !why.unproven {
+	switch feed, ok := s.ChangefeedByID(ChangefeedID(s.feedOf(row))); {
+	case feed.IsGroup() && why.fatal:
+		s.park(row.ID, why, x)
+	case ok && !feed.IsGroup() && !why.unproven:
 		s.failFeed(feed, row.ID, why, x)
 	}
 }

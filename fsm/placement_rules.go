@@ -57,16 +57,20 @@ func (m *SetPlacement) apply(s *State, _ entryContext) Verdict {
 	return v
 }
 
-// checkAllowed rejects a node that the dispatcher's pin or its changefeed's required labels exclude.
+// checkAllowed rejects a node that the dispatcher's pin excludes, or that is not eligible for it.
 func (d *data) checkAllowed(row Dispatcher, n Node) Verdict {
 	if pinned, ok := d.Pin(row.ID); ok && pinned != n.Name {
 		return rejected(DispatcherPinned, Facts{Dispatcher: row.ID, Node: pinned})
 	}
-	return d.checkLabels(row, n)
+	return d.checkEligible(row, n)
 }
 
-func (d *data) checkLabels(row Dispatcher, n Node) Verdict {
+// checkEligible rejects a node that does another kind of work, or lacks a required label.
+func (d *data) checkEligible(row Dispatcher, n Node) Verdict {
 	feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
+	if !n.Serves(&feed) {
+		return rejected(NodeNotEligible, Facts{Dispatcher: row.ID, Node: n.Name, Changefeed: feed.Name, ChangefeedID: feed.ID, Detail: n.Group})
+	}
 	if required := feed.Placement.Require; !n.Labels.Includes(required) {
 		return rejected(LabelsMissing, Facts{
 			Dispatcher: row.ID, Node: n.Name, Changefeed: feed.Name, ChangefeedID: feed.ID, Detail: string(required),
@@ -88,22 +92,24 @@ func (d *data) PlacementObstacle(row Dispatcher) (reason Reason, text string, fo
 		return 0, "", false
 	}
 	for n := range d.Nodes() {
-		if n.Status == NodeStatusLive && !n.Draining && n.Labels.Includes(required) {
+		if n.Status == NodeStatusLive && !n.Draining && n.Serves(&feed) && n.Labels.Includes(required) {
 			return 0, "", false
 		}
 	}
-	return LabelsMissing, fmt.Sprintf("changefeed %s requires the labels %s, and no node that takes work has them; "+
-		"start such a node, or label one with: weir node set NODE --label %s", feed.Name, required, required), true
+	return LabelsMissing, fmt.Sprintf("%s %s requires the labels %s, and no node that takes work has them; "+
+		"start such a node, or label one with: weir node set NODE --label %s", feed.Noun(), feed.Name, required, required), true
 }
 
 func (d *data) pinObstacle(row Dispatcher, pinned NodeName) (reason Reason, text string, found bool) {
 	n, _ := d.Node(pinned)
 	var why string
-	switch labels := d.checkLabels(row, n); {
+	switch labels := d.checkEligible(row, n); {
 	case n.Status != NodeStatusLive:
 		why = "is " + n.Status.String() + "; start that node"
 	case n.Draining:
 		why = "is being drained; end the drain"
+	case labels.Reason == NodeNotEligible:
+		why = "now does other work; restart that node as it was"
 	case !labels.OK():
 		why = "lacks the required labels " + labels.Facts.Detail + "; label that node"
 	default:
@@ -120,7 +126,7 @@ func (d *data) explainRules(e *Explanation, row Dispatcher) {
 	}
 	feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
 	if feed.Placement.Require != "" {
-		e.addf(0, "", "changefeed %s runs only on nodes with the labels %s", feed.Name, feed.Placement.Require)
+		e.addf(0, "", "%s %s runs only on nodes with the labels %s", feed.Noun(), feed.Name, feed.Placement.Require)
 	}
 	if _, text, found := d.PlacementObstacle(row); found {
 		e.addf(0, "", "%s", text)
@@ -135,7 +141,7 @@ func (d *data) checkPlacementSettings() error {
 			return violated(rule, "node %s: %v", n.Name, err)
 		}
 	}
-	for feed := range d.Changefeeds() {
+	for feed := range d.ChangefeedsAndGroups() {
 		if err := feed.Placement.Require.check(); err != nil {
 			return violated(rule, "changefeed %s: %v", feed.Name, err)
 		}

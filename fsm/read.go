@@ -40,19 +40,22 @@ func (d *data) NodeOf(inc Incarnation) (Node, bool) {
 	return d.Node(name)
 }
 
-// Changefeeds yields the changefeeds, oldest first, those being removed included.
-func (d *data) Changefeeds() iter.Seq[Changefeed] { return d.changefeeds.all() }
-
-// Changefeed looks up a changefeed by name.
-func (d *data) Changefeed(name string) (Changefeed, bool) {
-	id, ok := d.feedByName.get(name)
-	if !ok {
-		return Changefeed{}, false
+// Changefeeds yields the changefeeds, oldest first, those being removed included. It omits shard groups.
+func (d *data) Changefeeds() iter.Seq[Changefeed] {
+	return func(yield func(Changefeed) bool) {
+		d.changefeeds.all()(func(f Changefeed) bool { return f.IsGroup() || yield(f) })
 	}
-	return d.ChangefeedByID(id)
 }
 
-// ChangefeedByID returns a changefeed.
+// Changefeed looks up a changefeed by name. It does not find a shard group.
+func (d *data) Changefeed(name string) (Changefeed, bool) {
+	if f, ok := d.ChangefeedOrGroup(name); ok && !f.IsGroup() {
+		return f, true
+	}
+	return Changefeed{}, false
+}
+
+// ChangefeedByID returns a changefeed or a shard group.
 func (d *data) ChangefeedByID(id ChangefeedID) (Changefeed, bool) {
 	return d.changefeeds.get(id)
 }
@@ -74,7 +77,7 @@ func (d *data) Table(id TableID) (Table, bool) { return d.tables.get(id) }
 
 // TableNamed looks up a changefeed's table by name, ignoring tables that are being dropped.
 func (d *data) TableNamed(feed Changefeed, schema, name string) (Table, bool) {
-	id, ok := d.tableByTarget.get(target{feed.Sink, schema, name})
+	id, ok := d.tableByTarget.get(feed.target(schema, name))
 	if !ok {
 		return Table{}, false
 	}
@@ -96,7 +99,15 @@ func (d *data) targetOf(t Table) target {
 		return target{name: strconv.FormatInt(int64(t.ID), 10)}
 	}
 	feed, _ := d.ChangefeedByID(t.Changefeed)
-	return target{feed.Sink, t.Schema, t.Name}
+	return feed.target(t.Schema, t.Name)
+}
+
+// target returns the sink table with the given name. A group has no sink, so its own name sets its shards apart from all others.
+func (f *Changefeed) target(schema, name string) target {
+	if f.IsGroup() {
+		return target{schema: f.Name, name: name}
+	}
+	return target{f.Sink, schema, name}
 }
 
 // Dispatcher returns a dispatcher.

@@ -95,8 +95,16 @@ const (
 	RevocationUnsafe
 	DispatcherPinned
 	LabelsMissing
+	UnknownGroup
+	GroupExists
+	GroupPaused
+	GroupRemoving
+	UnknownShard
+	ShardParked
+	ShardDispatcher
+	NodeNotEligible
 
-	lastReason = LabelsMissing
+	lastReason = NodeNotEligible
 )
 
 // String returns the stable code.
@@ -127,6 +135,8 @@ func (r Reason) String() string {
 		UnknownServer: "UNKNOWN_SERVER", ServerExists: "SERVER_EXISTS", ServerRemoved: "SERVER_REMOVED",
 		CertRevoked: "TLS_CERT_REVOKED", NotRevoked: "NOT_REVOKED", RevocationUnsafe: "REVOCATION_UNSAFE",
 		DispatcherPinned: "DISPATCHER_PINNED", LabelsMissing: "LABELS_MISSING",
+		UnknownGroup: "UNKNOWN_GROUP", GroupExists: "GROUP_EXISTS", GroupPaused: "GROUP_PAUSED", GroupRemoving: "GROUP_REMOVING",
+		UnknownShard: "UNKNOWN_SHARD", ShardParked: "SHARD_PARKED", ShardDispatcher: "SHARD_DISPATCHER", NodeNotEligible: "NODE_NOT_ELIGIBLE",
 	}, r)
 }
 

@@ -42,6 +42,8 @@ type Node struct {
 	DrainedAt uint64
 	// NodeSettings persist across incarnations. They are zero below level 4.
 	NodeSettings
+	// Group is the shard group that the incarnation has joined, or empty for a node that runs changefeeds.
+	Group string
 }
 
 // Server is a control-plane server as it announced itself.
@@ -65,7 +67,7 @@ const (
 	ChangefeedIsCreating // reserved while its slot is created; it has no tables yet
 )
 
-// Changefeed is a replication job.
+// Changefeed is a replication job, or a shard group; see [Changefeed.IsGroup].
 type Changefeed struct {
 	ID             ChangefeedID
 	Name           string
@@ -107,9 +109,11 @@ type Changefeed struct {
 	Verification Verification
 	// Placement is zero below level 4.
 	Placement PlacementRules
+	// Group is set if the row is a shard group, which has no source, sink, trigger or positions.
+	Group GroupSpec
 }
 
-// Table is a table of a changefeed.
+// Table is a table of a changefeed, or a shard of a group.
 type Table struct {
 	ID           TableID
 	Changefeed   ChangefeedID
@@ -127,6 +131,7 @@ type Table struct {
 	Origin Position
 	// Difference is zero below level 4.
 	Difference Difference
+	Parked     Parking
 }
 
 // Phase is the state of a dispatcher's placement.

@@ -18,7 +18,7 @@ func (v Verdict) Sentence() string {
 	}
 	for _, table := range []map[Reason]func(Facts) string{
 		commonSentences(), generationSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(),
-		spanSentences(), barrierSentences(), revocationSentences(), placementSentences(),
+		spanSentences(), barrierSentences(), revocationSentences(), placementSentences(), groupSentences(),
 	} {
 		if format, ok := table[v.Reason]; ok {
 			return format(v.Facts)
@@ -382,5 +382,40 @@ func barrierSentences() map[Reason]func(Facts) string {
 		},
 		BarrierPass: singleReport, BarrierRetry: singleReport, BarrierForget: singleReport, BarrierUnwritten: singleReport,
 		EarlierEventOpen: singleReport, SpecMismatch: singleReport, SetMismatch: singleReport,
+	}
+}
+
+func groupSentences() map[Reason]func(Facts) string {
+	return map[Reason]func(Facts) string{
+		UnknownGroup: func(f Facts) string {
+			return fmt.Sprintf("no group is named %s; list them with: weir group list", f.Changefeed)
+		},
+		GroupExists: func(f Facts) string {
+			return fmt.Sprintf("group %s exists; choose another name, or remove it first", f.Changefeed)
+		},
+		GroupPaused: func(f Facts) string {
+			return fmt.Sprintf("group %s is paused; resume it with: weir group resume %s", f.Changefeed, f.Changefeed)
+		},
+		GroupRemoving: func(f Facts) string {
+			return fmt.Sprintf("group %s is being removed; its name is free when its last shard has stopped", f.Changefeed)
+		},
+		UnknownShard: func(f Facts) string {
+			return fmt.Sprintf("group %s has no shard %s; list its shards with: weir group shards %s", f.Changefeed, f.Table, f.Changefeed)
+		},
+		ShardParked: func(f Facts) string {
+			return fmt.Sprintf("shard %s of group %s is parked after a fatal error%s%s; fix the cause, then run: weir group resume %s",
+				f.Table, f.Changefeed, prefixed(": ", f.FailureCode()), prefixed(": ", f.Detail), f.Changefeed)
+		},
+		ShardDispatcher: func(f Facts) string {
+			return fmt.Sprintf("dispatcher %d is shard %s of group %s, which an operator can only place or move; "+
+				"remove a named shard with: weir group drop %s SHARD", f.Dispatcher, f.Table, f.Changefeed, f.Changefeed)
+		},
+		NodeNotEligible: func(f Facts) string {
+			if f.Detail == "" {
+				return fmt.Sprintf("node %s has not joined group %s; choose a node whose name begins with %s/", f.Node, f.Changefeed, f.Changefeed)
+			}
+			return fmt.Sprintf("node %s runs only the shards of group %s, and dispatcher %d belongs to %s; choose another node",
+				f.Node, f.Detail, f.Dispatcher, f.Changefeed)
+		},
 	}
 }

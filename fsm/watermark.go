@@ -18,7 +18,7 @@ func (m *AdvanceCheckpoint) apply(s *State, x entryContext) Verdict {
 	feed, ok := s.ChangefeedByID(m.Changefeed)
 	f := Facts{Changefeed: feed.Name, ChangefeedID: feed.ID, Run: feed.Run, At: feed.Watermark}
 	switch {
-	case !ok || feed.Run != m.Run || feed.Status == ChangefeedIsRemoving || feed.Status == ChangefeedIsCreating:
+	case !ok || feed.IsGroup() || feed.Run != m.Run || feed.Status == ChangefeedIsRemoving || feed.Status == ChangefeedIsCreating:
 		return rejected(StaleCheckpoint, f)
 	case !m.To.Valid():
 		return malformed("the position has no such stage")

@@ -342,7 +342,7 @@ type Progress struct {
 	Position   *Position              `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
 	// How far the sink is behind the source: 0 while the source is idle, the time spent so far during a copy, -1 if unknown.
 	LagMs int64 `protobuf:"varint,4,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
-	// Rows written under the epoch.
+	// Rows written under the epoch. For a shard, the load that its worker has counted under the epoch, in any unit.
 	Rows uint64 `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`
 	// The end of the source has been reached.
 	Idle bool `protobuf:"varint,6,opt,name=idle,proto3" json:"idle,omitempty"`

@@ -123,7 +123,9 @@ type Node struct {
 	// What placement rules match; see Scheduling.ConfigureNode.
 	Labels map[string]string `protobuf:"bytes,21,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The node's capacity relative to the others; 100 unless it was set.
-	Weight        uint32 `protobuf:"varint,22,opt,name=weight,proto3" json:"weight,omitempty"`
+	Weight uint32 `protobuf:"varint,22,opt,name=weight,proto3" json:"weight,omitempty"`
+	// The shard group that the node has joined; empty for a node that runs changefeeds.
+	Group         string `protobuf:"bytes,23,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -310,6 +312,13 @@ func (x *Node) GetWeight() uint32 {
 		return x.Weight
 	}
 	return 0
+}
+
+func (x *Node) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 // Drain is the progress of a node's drain.
@@ -1056,7 +1065,7 @@ var File_weir_v1_nodes_proto protoreflect.FileDescriptor
 
 const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\x94\x06\n" +
+	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xaa\x06\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12+\n" +
@@ -1083,7 +1092,8 @@ const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\fsink_schemes\x18\x13 \x03(\tR\vsinkSchemes\x12)\n" +
 	"\x10incarnation_text\x18\x14 \x01(\tR\x0fincarnationText\x121\n" +
 	"\x06labels\x18\x15 \x03(\v2\x19.weir.v1.Node.LabelsEntryR\x06labels\x12\x16\n" +
-	"\x06weight\x18\x16 \x01(\rR\x06weight\x1a9\n" +
+	"\x06weight\x18\x16 \x01(\rR\x06weight\x12\x14\n" +
+	"\x05group\x18\x17 \x01(\tR\x05group\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x95\x01\n" +

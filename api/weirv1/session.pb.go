@@ -349,12 +349,12 @@ type RegisterRequest struct {
 	// Expected cluster id; empty accepts any cluster.
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Node    string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	// For display.
+	// For display, and for routing: Groups.GetOwner returns it. Servers never connect to it.
 	Address string `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
 	// Requested lease duration.
 	LeaseMs uint32 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// Selects the drift bound of the node's clock. 1: the later of CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW. 2: any other
-	// monotonic clock.
+	// Selects the drift bound of the node's clock. Required. 1: the node measures each interval on both CLOCK_BOOTTIME and
+	// CLOCK_MONOTONIC_RAW, and takes the longer. 2: any other monotonic clock.
 	ClockClass uint32 `protobuf:"varint,6,opt,name=clock_class,json=clockClass,proto3" json:"clock_class,omitempty"`
 	Protocol   uint32 `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	// Identify the host's boot and the node's lock file.
@@ -368,8 +368,11 @@ type RegisterRequest struct {
 	Gone uint64 `protobuf:"varint,12,opt,name=gone,proto3" json:"gone,omitempty"`
 	// Labels to add to the node or replace, and its weight unless 0, as in Scheduling.ConfigureNode. They apply before the
 	// incarnation gets work, and need feature level 4.
-	Labels        map[string]string `protobuf:"bytes,13,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Weight        uint32            `protobuf:"varint,14,opt,name=weight,proto3" json:"weight,omitempty"`
+	Labels map[string]string `protobuf:"bytes,13,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Weight uint32            `protobuf:"varint,14,opt,name=weight,proto3" json:"weight,omitempty"`
+	// The shard group to join, which need not exist yet. The node's name must then be GROUP/NAME. It gets only that group's shards.
+	// This needs feature level 4.
+	Group         string `protobuf:"bytes,15,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -502,6 +505,13 @@ func (x *RegisterRequest) GetWeight() uint32 {
 	return 0
 }
 
+func (x *RegisterRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
 // RegisterResponse holds the incarnation and the lease that it must use.
 type RegisterResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -510,8 +520,11 @@ type RegisterResponse struct {
 	Incarnation uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	LeaseMs     uint32                 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// The cluster's tick and heartbeat intervals.
-	TickMs        uint32 `protobuf:"varint,5,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"`
-	HeartbeatMs   uint32 `protobuf:"varint,6,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	TickMs      uint32 `protobuf:"varint,5,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"`
+	HeartbeatMs uint32 `protobuf:"varint,6,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	// The group that the node has joined. Servers of releases 40eab12 and 6a412ac ignore RegisterRequest.group, and would send the
+	// node changefeeds. A worker must therefore not open a session unless this is its group.
+	Group         string `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -586,6 +599,13 @@ func (x *RegisterResponse) GetHeartbeatMs() uint32 {
 		return x.HeartbeatMs
 	}
 	return 0
+}
+
+func (x *RegisterResponse) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 // PlacementPosition is a placement and the position that it reached.
@@ -1173,7 +1193,7 @@ type PlacementReport struct {
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Human-readable description.
 	Detail string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
-	// The failure is not retryable, so the changefeed fails with this reason.
+	// The failure is not retryable, so the changefeed fails with this reason, or the shard is parked.
 	Fatal         bool `protobuf:"varint,5,opt,name=fatal,proto3" json:"fatal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1846,7 +1866,12 @@ type Work struct {
 	SyncPointAfter *Position `protobuf:"bytes,15,opt,name=sync_point_after,json=syncPointAfter,proto3" json:"sync_point_after,omitempty"`
 	// Set if earlier placements have written the span from this position up to start, so a sink that lacks this has lost
 	// commits. Never set below feature level 4.
-	Origin        *Position `protobuf:"bytes,16,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin *Position `protobuf:"bytes,16,opt,name=origin,proto3" json:"origin,omitempty"`
+	// Set for a shard of a group, whose worker needs none of the fields above.
+	Group string `protobuf:"bytes,17,opt,name=group,proto3" json:"group,omitempty"`
+	Shard string `protobuf:"bytes,18,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The group's count; 0 for named shards.
+	ShardCount    uint32 `protobuf:"varint,19,opt,name=shard_count,json=shardCount,proto3" json:"shard_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1991,6 +2016,27 @@ func (x *Work) GetOrigin() *Position {
 		return x.Origin
 	}
 	return nil
+}
+
+func (x *Work) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Work) GetShard() string {
+	if x != nil {
+		return x.Shard
+	}
+	return ""
+}
+
+func (x *Work) GetShardCount() uint32 {
+	if x != nil {
+		return x.ShardCount
+	}
+	return 0
 }
 
 // Order tells a node to start or stop one placement. The leader retransmits it until the state changes.
@@ -2833,7 +2879,7 @@ var File_weir_v1_session_proto protoreflect.FileDescriptor
 
 const file_weir_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\x8e\x04\n" +
+	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xa4\x04\n" +
 	"\x0fRegisterRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -2852,17 +2898,19 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x12highest_generation\x18\v \x01(\x04R\x11highestGeneration\x12\x12\n" +
 	"\x04gone\x18\f \x01(\x04R\x04gone\x12<\n" +
 	"\x06labels\x18\r \x03(\v2$.weir.v1.RegisterRequest.LabelsEntryR\x06labels\x12\x16\n" +
-	"\x06weight\x18\x0e \x01(\rR\x06weight\x1a9\n" +
+	"\x06weight\x18\x0e \x01(\rR\x06weight\x12\x14\n" +
+	"\x05group\x18\x0f \x01(\tR\x05group\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x01\n" +
 	"\x10RegisterResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x19\n" +
 	"\blease_ms\x18\x04 \x01(\rR\aleaseMs\x12\x17\n" +
 	"\atick_ms\x18\x05 \x01(\rR\x06tickMs\x12!\n" +
-	"\fheartbeat_ms\x18\x06 \x01(\rR\vheartbeatMs\"x\n" +
+	"\fheartbeat_ms\x18\x06 \x01(\rR\vheartbeatMs\x12\x14\n" +
+	"\x05group\x18\a \x01(\tR\x05group\"x\n" +
 	"\x11PlacementPosition\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -2957,7 +3005,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
-	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\"\x96\x04\n" +
+	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\"\xe3\x04\n" +
 	"\x04Work\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +
@@ -2978,7 +3026,11 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\atrigger\x18\r \x01(\bR\atrigger\x12(\n" +
 	"\x10sync_point_every\x18\x0e \x01(\x04R\x0esyncPointEvery\x12;\n" +
 	"\x10sync_point_after\x18\x0f \x01(\v2\x11.weir.v1.PositionR\x0esyncPointAfter\x12)\n" +
-	"\x06origin\x18\x10 \x01(\v2\x11.weir.v1.PositionR\x06origin\"\xa4\x01\n" +
+	"\x06origin\x18\x10 \x01(\v2\x11.weir.v1.PositionR\x06origin\x12\x14\n" +
+	"\x05group\x18\x11 \x01(\tR\x05group\x12\x14\n" +
+	"\x05shard\x18\x12 \x01(\tR\x05shard\x12\x1f\n" +
+	"\vshard_count\x18\x13 \x01(\rR\n" +
+	"shardCount\"\xa4\x01\n" +
 	"\x05Order\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.weir.v1.OrderKindR\x04kind\x12\x1e\n" +
 	"\n" +

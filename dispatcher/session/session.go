@@ -236,6 +236,8 @@ type Registration struct {
 	// lease. A node may set it if it holds the file lock that BootID, LockDevice and LockInode identify, which every process
 	// keeps until it exits, and has no workers left from an earlier incarnation.
 	Successor bool
+	// Group is the shard group to join, as in fsm.RegisterNode.
+	Group string
 }
 
 // Registered is the response to a Registration, with the lease duration that the node must use.
@@ -246,4 +248,6 @@ type Registered struct {
 	Index, Term uint64
 	// TickMS and HeartbeatMS are the cluster's periods.
 	TickMS, HeartbeatMS uint32
+	// Group is the shard group that the node has joined. It is empty if the server is too old to know groups.
+	Group string
 }

@@ -44,6 +44,12 @@ var catalog = []section{
 		{"NOT_OWNER EPOCH_MISMATCH", "The owner or epoch differs from `--from` or `--expect-epoch`.", "Check `weir dispatcher get`."},
 		{"SAME_NODE NODE_DRAINING", "The destination is the owner, or is draining.", "Choose another node."},
 		{"DISPATCHER_PINNED", "A pin allows the dispatcher only on one node.", "Run `weir dispatcher unpin`, or start that node."},
+		{"UNKNOWN_GROUP UNKNOWN_SHARD", "No group or shard has that name.", "List them with `weir group list` or `weir group shards`."},
+		{"GROUP_EXISTS", "A group has that name.", "Choose another name, or remove the group first."},
+		{"GROUP_PAUSED", "The group is paused.", "Run `weir group resume`."},
+		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
+		{"SHARD_PARKED", "A worker has reported a fatal error for the shard.", "Fix the cause, then run `weir group resume`."},
+		{"SHARD_DISPATCHER", "An operator cannot split, merge or remove a shard.", "Remove a named shard with `weir group drop`."},
 		{"LABELS_MISSING", "The node, or every available one, lacks a required label.", "Label a node with `weir node set`, or choose another."},
 		{
 			"RANGE_REMOVING CHANGEFEED_REMOVING CHANGEFEED_STOPPING NOT_CANCELLABLE",

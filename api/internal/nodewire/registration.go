@@ -15,7 +15,7 @@ func FromRegistration(r session.Registration) *weirv1.RegisterRequest {
 	return &weirv1.RegisterRequest{
 		Cluster: r.Cluster, Node: string(r.Node), Address: r.Address, LeaseMs: r.LeaseMS, ClockClass: uint32(r.ClockClass),
 		Protocol: r.Protocol, BootId: r.BootID, LockDevice: r.LockDevice, LockInode: r.LockInode,
-		HighestGeneration: uint64(r.HighestGeneration), Labels: labels.ToMap(r.Labels), Weight: r.Weight,
+		HighestGeneration: uint64(r.HighestGeneration), Labels: labels.ToMap(r.Labels), Weight: r.Weight, Group: r.Group,
 	}
 }
 
@@ -27,7 +27,7 @@ func ToRegisterNode(r *weirv1.RegisterRequest) (*fsm.RegisterNode, error) {
 	return &fsm.RegisterNode{
 		Node: fsm.NodeName(r.GetNode()), Address: r.GetAddress(), LeaseMS: r.GetLeaseMs(), ClockClass: uint8(r.GetClockClass()),
 		Protocol: r.GetProtocol(), BootID: r.GetBootId(), LockDevice: r.GetLockDevice(), LockInode: r.GetLockInode(),
-		Gone: fsm.Exit{Incarnation: fsm.Incarnation(r.GetGone())},
+		Gone: fsm.Exit{Incarnation: fsm.Incarnation(r.GetGone())}, Group: r.GetGroup(),
 	}, nil
 }
 
@@ -36,6 +36,7 @@ func ToRegistered(r *weirv1.RegisterResponse) session.Registered {
 	return session.Registered{
 		Cluster: r.GetCluster(), Incarnation: fsm.Incarnation(r.GetIncarnation()), LeaseMS: r.GetLeaseMs(),
 		Index: r.GetHeader().GetIndex(), Term: r.GetHeader().GetTerm(), TickMS: r.GetTickMs(), HeartbeatMS: r.GetHeartbeatMs(),
+		Group: r.GetGroup(),
 	}
 }
 

@@ -1,0 +1,146 @@
+package fsm
+
+import "iter"
+
+// A shard group gives each of its shards to one of a team's own workers. That needs the same admission, epochs, leases and drains
+// as replication, so a group is stored as a row of type Changefeed, and each shard as a Table with one Dispatcher. It differs
+// from a changefeed in these rules:
+//
+//   - Shards share no log position. A group has no trigger, no barriers and no watermark.
+//   - A shard's failure stays local. It never fails the group, and a fatal one parks only that shard (group_failures.go).
+//   - A shard is placed only on a node that has joined its group, and such a node gets nothing else (placement_rules.go).
+//   - A shard is not split or merged. Users key their fence rows by its name, so a changed shard would escape its fence.
+//
+// Most code that handles changefeeds would misread a group. Changefeed and Changefeeds therefore omit groups, and a command for
+// changefeeds does not find one. Only the lookups by id, which start from a dispatcher or a table, return both kinds.
+
+// GroupKind says how the shards of a group are named.
+type GroupKind uint8
+
+// The kinds of groups.
+const (
+	GroupCounted GroupKind = iota + 1 // a fixed number of shards, named by their numbers from 0
+	GroupNamed                        // shards that users add and remove by name
+)
+
+// GroupSpec is the part of a row that makes it a shard group. It never changes, and is zero for a changefeed.
+type GroupSpec struct {
+	Kind GroupKind
+	// Count is zero unless Kind is GroupCounted.
+	Count uint32
+}
+
+// IsGroup reports whether the row is a shard group.
+func (f *Changefeed) IsGroup() bool { return f.Group.Kind != 0 }
+
+// Noun returns "group" or "changefeed", for messages.
+func (f *Changefeed) Noun() string {
+	if f.IsGroup() {
+		return "group"
+	}
+	return "changefeed"
+}
+
+// Serves reports whether the node does the kind of work that feed has. A group's worker serves that group alone. Any other node
+// serves changefeeds, as far as its labels and URI schemes allow.
+func (n *Node) Serves(feed *Changefeed) bool {
+	if feed.IsGroup() {
+		return n.Group == feed.Name
+	}
+	return n.Group == ""
+}
+
+// Groups yields the shard groups, oldest first, those being removed included.
+func (d *data) Groups() iter.Seq[Changefeed] {
+	return func(yield func(Changefeed) bool) {
+		d.changefeeds.all()(func(f Changefeed) bool { return !f.IsGroup() || yield(f) })
+	}
+}
+
+// Group looks up a shard group by name.
+func (d *data) Group(name string) (Changefeed, bool) {
+	if f, ok := d.ChangefeedOrGroup(name); ok && f.IsGroup() {
+		return f, true
+	}
+	return Changefeed{}, false
+}
+
+// ChangefeedsAndGroups yields everything that has dispatchers to place, oldest first.
+func (d *data) ChangefeedsAndGroups() iter.Seq[Changefeed] { return d.changefeeds.all() }
+
+// ChangefeedOrGroup looks up a name in the namespace that changefeeds and groups share.
+func (d *data) ChangefeedOrGroup(name string) (Changefeed, bool) {
+	id, ok := d.feedByName.get(name)
+	if !ok {
+		return Changefeed{}, false
+	}
+	return d.ChangefeedByID(id)
+}
+
+// Shard looks up a group's shard by name, ignoring shards that are being removed.
+func (d *data) Shard(group Changefeed, name string) (Table, Dispatcher, bool) {
+	if t, ok := d.TableNamed(group, "", name); ok {
+		for row := range d.DispatchersOfTable(t.ID) {
+			return t, row, true
+		}
+	}
+	return Table{}, Dispatcher{}, false
+}
+
+// Shards yields a group's shards, oldest first, without those that are being removed.
+func (d *data) Shards(group ChangefeedID) iter.Seq2[Table, Dispatcher] {
+	return func(yield func(Table, Dispatcher) bool) {
+		for t := range d.Tables(group) {
+			for row := range d.DispatchersOfTable(t.ID) {
+				if !t.Dropping && !yield(t, row) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// checkGroups verifies the rules at the top of this file.
+func (d *data) checkGroups() error {
+	for row := range d.Dispatchers() {
+		t, _ := d.Table(row.Table)
+		feed, _ := d.ChangefeedByID(t.Changefeed)
+		if n, placed := d.NodeOf(row.Incarnation); placed && !n.Serves(&feed) {
+			return violated("work stays within its group", "dispatcher %d of %s is on node %s", row.ID, feed.Name, n.Name)
+		}
+		if t.IsParked() && (row.Phase == Starting || row.Phase == Running) {
+			return violated("a parked shard does not run", "dispatcher %d is %s", row.ID, row.Phase)
+		}
+	}
+	for group := range d.Groups() {
+		if err := d.checkGroup(group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *data) checkGroup(group Changefeed) error {
+	const independent = "shards are independent"
+	if group.Status == ChangefeedIsFailed || group.Trigger != 0 || group.Watermark != (Position{}) {
+		return violated(independent, "group %s is %s, with trigger %d and watermark %s", group.Name, group.Status, group.Trigger, group.Watermark)
+	}
+	for b := range d.Barriers(group.ID) {
+		return violated(independent, "group %s has the barrier %s", group.Name, b.Key)
+	}
+	shards := uint32(0)
+	for t := range d.Tables(group.ID) {
+		whole := false
+		for row := range d.DispatchersOfTable(t.ID) {
+			whole = row.Span == WholeTable()
+		}
+		if !whole {
+			return violated("a shard is one dispatcher", "shard %s of group %s", t.Name, group.Name)
+		}
+		shards++
+	}
+	if group.Group.Kind == GroupCounted && group.Status != ChangefeedIsRemoving && shards != group.Group.Count {
+		return violated("a count is fixed", "group %s has %d of %d shards", group.Name, shards, group.Group.Count)
+	}
+	return nil
+}

@@ -1,0 +1,214 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+// The commands in this file must not be proposed below [Level4]. Their verdicts have the group's name and id in Facts.Changefeed
+// and Facts.ChangefeedID, and a shard's name in Facts.Table.
+
+// MaxShardsPerCommand bounds the shards that one command creates or names, and thereby the count of a group. No lease is renewed
+// while a command is applied, so a larger set of named shards is added in several commands.
+const MaxShardsPerCommand = 10_000
+
+// CreateGroup creates a shard group. Its shards are initially absent.
+type CreateGroup struct {
+	Name string
+	// Count is the fixed number of shards. Zero creates a group of named shards, which starts with Shards.
+	Count     uint32
+	Shards    []string
+	Placement PlacementRules
+}
+
+func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
+	if v := m.admissible(s); !v.OK() {
+		return v
+	}
+	spec := GroupSpec{Kind: GroupNamed}
+	if m.Count > 0 {
+		spec = GroupSpec{Kind: GroupCounted, Count: m.Count}
+	}
+	s.meta.LastChangefeed++
+	group := Changefeed{
+		ID: s.meta.LastChangefeed, Name: m.Name, Status: ChangefeedRunning, SinkFenced: true, Run: s.nextRun(),
+		CreatedAt: x.index, StatusAt: x.index, StatusBy: x.by, Placement: m.Placement, Group: spec,
+	}
+	s.setChangefeed(group)
+	for i := range int(m.Count) {
+		s.addShard(group, strconv.Itoa(i), x)
+	}
+	for _, name := range m.Shards {
+		s.addShard(group, name, x)
+	}
+	return accepted(feedFacts(group))
+}
+
+func (m *CreateGroup) admissible(s *State) Verdict {
+	if v := s.RequireLevel(Level4); !v.OK() {
+		return v
+	}
+	switch err := CheckGroupName(m.Name); {
+	case err != nil:
+		return malformed(err.Error())
+	case m.Count > MaxShardsPerCommand:
+		return malformed(fmt.Sprintf("the count %d is above the limit of %d; a group of named shards can have more", m.Count, MaxShardsPerCommand))
+	case m.Count > 0 && len(m.Shards) > 0:
+		return malformed("a group has either a count or named shards")
+	}
+	if v := checkShardNames(m.Shards); !v.OK() {
+		return v
+	}
+	if v := s.checkPlacementRules(m.Placement); !v.OK() {
+		return v
+	}
+	if old, taken := s.ChangefeedOrGroup(m.Name); taken {
+		return nameTaken(old)
+	}
+	return s.roomForDispatchers(int(m.Count) + len(m.Shards))
+}
+
+// addShard creates an absent shard. If an earlier shard of that name is still stopping, the new one waits for it; see HeldBy.
+func (s *State) addShard(group Changefeed, name string, x entryContext) {
+	s.addTable(group, tableLayout{TableRef{Name: name}, []Span{WholeTable()}}, Position{}, x)
+}
+
+// groupNamed finds a group that is not being removed.
+func (s *State) groupNamed(name string) (Changefeed, Verdict) {
+	group, ok := s.Group(name)
+	switch {
+	case !ok:
+		return group, rejected(UnknownGroup, Facts{Changefeed: name})
+	case group.Status == ChangefeedIsRemoving:
+		return group, rejected(GroupRemoving, feedFacts(group))
+	default:
+		return group, accepted(feedFacts(group))
+	}
+}
+
+// shardsNamed returns the shards with the given names, or rejects the first name that the group lacks.
+func (s *State) shardsNamed(group Changefeed, names []string) ([]Table, Verdict) {
+	shards := make([]Table, len(names))
+	for i, name := range names {
+		t, ok := s.TableNamed(group, "", name)
+		if !ok {
+			return nil, rejected(UnknownShard, Facts{Changefeed: group.Name, ChangefeedID: group.ID, Table: name})
+		}
+		shards[i] = t
+	}
+	return shards, accepted(Facts{})
+}
+
+// ChangeShards adds and removes shards of a group of named shards. Adding a shard that exists changes nothing, so that a large
+// list can be sent again after an interruption. [Facts.Shards] is the number of new shards.
+type ChangeShards struct {
+	Group       string
+	Add, Remove []string
+}
+
+func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
+	group, v := s.groupNamed(m.Group)
+	switch {
+	case !v.OK():
+		return v
+	case group.Group.Kind != GroupNamed:
+		return malformed("group " + group.Name + " has a fixed number of shards, on which the routing of keys depends; create another group instead")
+	case len(m.Add)+len(m.Remove) == 0:
+		return malformed("no shard is named")
+	}
+	if v := checkShardNames(m.Add, m.Remove); !v.OK() {
+		return v
+	}
+	removed, v := s.shardsNamed(group, m.Remove)
+	if !v.OK() {
+		return v
+	}
+	added := slices.DeleteFunc(slices.Clone(m.Add), func(name string) bool {
+		_, exists := s.TableNamed(group, "", name)
+		return exists
+	})
+	// A state that is above a lowered limit must still be able to shrink.
+	if v := s.roomForDispatchers(len(added)); !v.OK() && len(added) > 0 {
+		return v
+	}
+	for _, t := range removed {
+		s.startDrop(t, x)
+	}
+	for _, name := range added {
+		s.addShard(group, name, x)
+	}
+	return accepted(shardCountFacts(group, len(added)))
+}
+
+// UpdateGroup replaces the placement rules of a group, which may be running.
+type UpdateGroup struct {
+	Name      string
+	Placement PlacementRules
+}
+
+func (m *UpdateGroup) apply(s *State, _ entryContext) Verdict {
+	if v := s.checkPlacementRules(m.Placement); !v.OK() {
+		return v
+	}
+	group, v := s.groupNamed(m.Name)
+	if v.OK() {
+		group.Placement = m.Placement
+		s.setChangefeed(group)
+	}
+	return v
+}
+
+// PauseGroup stops every shard of a group. [Facts.Stopping] is the number of shards that it is stopping.
+type PauseGroup struct{ Name string }
+
+func (m *PauseGroup) apply(s *State, x entryContext) Verdict {
+	group, v := s.groupNamed(m.Name)
+	if !v.OK() {
+		return v
+	}
+	return s.pause(group, x)
+}
+
+// ResumeGroup ends the pause of a group, unparks its shards and forgets their failures. [Facts.Shards] is the number of shards
+// that were parked.
+type ResumeGroup struct {
+	Name string
+	// Shards, unless empty, restricts the command to these shards. The group must then not be paused.
+	Shards []string
+}
+
+func (m *ResumeGroup) apply(s *State, x entryContext) Verdict {
+	group, v := s.groupNamed(m.Name)
+	if !v.OK() {
+		return v
+	}
+	if v := checkShardNames(m.Shards); !v.OK() {
+		return v
+	}
+	shards, v := s.shardsNamed(group, m.Shards)
+	switch {
+	case !v.OK():
+		return v
+	case len(shards) == 0:
+		shards = s.tablesOfFeed(group.ID)
+	case group.stopped():
+		return rejected(GroupPaused, feedFacts(group))
+	}
+	if group.stopped() {
+		group.Status, group.StatusAt, group.StatusBy = ChangefeedRunning, x.index, x.by
+		s.setChangefeed(group)
+	}
+	return accepted(shardCountFacts(group, s.resumeShards(shards)))
+}
+
+// RemoveGroup removes a group and its shards. The name is released when the last shard has stopped.
+type RemoveGroup struct{ Name string }
+
+func (m *RemoveGroup) apply(s *State, x entryContext) Verdict {
+	group, v := s.groupNamed(m.Name)
+	if v.OK() {
+		s.startRemoval(group, x)
+	}
+	return v
+}

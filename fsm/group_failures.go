@@ -1,0 +1,47 @@
+package fsm
+
+// The shards of a group are independent, so no failure of one stops another. An ordinary failure only lengthens the scheduler's
+// backoff, however often it repeats. A fatal one parks the shard: it is not placed again until a user resumes it.
+
+// EndedByLapse is the reason code with which a worker gives up a shard because its lease has lapsed. A shard's token is its epoch
+// alone, so the worker needs a new placement to fence its own delayed writes. The shard has not failed.
+const EndedByLapse = "LEASE_LAPSED"
+
+// Parking is the fatal failure that has stopped a shard. It is zero for a shard that is not parked, and for a changefeed's table.
+type Parking struct {
+	// At is the log index of the report, and WallMS its proposer's wall clock, for display.
+	At             uint64
+	WallMS         int64
+	Reason, Detail string
+}
+
+// IsParked reports whether the table is a parked shard.
+func (t *Table) IsParked() bool { return t.Parked.At != 0 }
+
+// park is called after a placement of the shard has ended with a fatal error.
+func (s *State) park(id DispatcherID, why endCause, x entryContext) {
+	row, _ := s.Dispatcher(id)
+	t, _ := s.Table(row.Table)
+	t.Parked = Parking{At: x.index, WallMS: x.wallMS, Reason: why.reason, Detail: why.detail}
+	s.setTable(t)
+	// If that placement was the origin of a move, its end has already started the destination.
+	s.stopForPause(row, ShardParked.String(), x)
+}
+
+// resumeShards assumes that the causes of the shards' failures have been fixed. It returns how many of them were parked.
+func (s *State) resumeShards(shards []Table) (unparked int) {
+	for _, t := range shards {
+		if t.IsParked() {
+			unparked++
+			t.Parked = Parking{}
+			s.setTable(t)
+		}
+		for _, row := range s.dispatchersOfTable(t.ID) {
+			if row.Failures > 0 {
+				row.Failures = 0
+				s.setDispatcher(row)
+			}
+		}
+	}
+	return unparked
+}
