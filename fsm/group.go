@@ -43,11 +43,14 @@ func (f *Changefeed) Noun() string {
 
 // Serves reports whether the node does the kind of work that feed has. A group's worker serves that group alone. Any other node
 // serves changefeeds, as far as its labels and URI schemes allow.
-func (n *Node) Serves(feed *Changefeed) bool {
-	if feed.IsGroup() {
-		return n.Group == feed.Name
+func (n *Node) Serves(feed *Changefeed) bool { return n.Group == feed.WorkerGroup() }
+
+// WorkerGroup returns the Node.Group of the nodes that serve the row: a group's own name, or nothing for a changefeed.
+func (f *Changefeed) WorkerGroup() string {
+	if f.IsGroup() {
+		return f.Name
 	}
-	return n.Group == ""
+	return ""
 }
 
 // Groups yields the shard groups, oldest first, those being removed included.

@@ -129,7 +129,7 @@ func (c *checkRound) check(route scheduler.Route, maxAge time.Duration) {
 }
 
 func (c *checkRound) checksNow(n fsm.Node) bool {
-	if n.Status != fsm.NodeStatusLive {
+	if n.Status != fsm.NodeStatusLive || n.Group != "" {
 		return false
 	}
 	can, _ := c.cfg.Checker.CanCheck(n.Incarnation)

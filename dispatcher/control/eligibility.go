@@ -79,6 +79,7 @@ type obstacle uint8
 
 const (
 	noObstacle obstacle = iota
+	doesOtherWork
 	lacksScheme
 	declaresNothing
 	lacksSinkFile
@@ -115,6 +116,10 @@ func (e *eligibility) obstacleOf(n *fsm.Node, feed *fsm.Changefeed) obstacle {
 func (e *eligibility) schemeObstacle(n *fsm.Node, feed *fsm.Changefeed) obstacle {
 	schemes, known := e.declared.of(n.Name)
 	switch {
+	case !n.Serves(feed):
+		return doesOtherWork
+	case feed.IsGroup(): // it has no URIs
+		return noObstacle
 	case !schemes.Supports(feed.Source, feed.Sink):
 		return lacksScheme
 	case known && schemes == nil && e.view.Meta().Level >= fsm.Level4 && e.claimant(feed) != "":
@@ -138,7 +143,7 @@ func (e *eligibility) claimant(feed *fsm.Changefeed) fsm.NodeName {
 
 func (e *eligibility) findClaimant(feed *fsm.Changefeed) fsm.NodeName {
 	for n := range e.view.Nodes() {
-		if schemes, _ := e.declared.of(n.Name); schemes != nil && schemes.Supports(feed.Source, feed.Sink) {
+		if schemes, _ := e.declared.of(n.Name); schemes != nil && n.Serves(feed) && schemes.Supports(feed.Source, feed.Sink) {
 			return n.Name
 		}
 	}
@@ -192,6 +197,11 @@ func (e *eligibility) candidates(feed fsm.Changefeed) (nodes []fsm.Node) {
 func (e *eligibility) whyNot(inc fsm.Incarnation, feed fsm.Changefeed) string {
 	n, _ := e.view.NodeOf(inc)
 	switch e.obstacleOf(&n, &feed) {
+	case doesOtherWork:
+		if feed.IsGroup() {
+			return "it has not joined group " + feed.Name
+		}
+		return "it runs only the shards of group " + n.Group
 	case lacksScheme:
 		return fmt.Sprintf("it does not support both source scheme %q and sink scheme %q", session.SchemeOf(feed.Source),
 			session.SchemeOf(feed.Sink))

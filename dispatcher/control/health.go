@@ -184,7 +184,7 @@ func (r *leaderTerm) awaitsNodes(view *fsm.View) bool {
 	}
 	nodes := r.nodeStates(view, now)
 	for n := range view.Nodes() {
-		if n.Status == fsm.NodeStatusLive && !nodes[n.Incarnation].Reachable {
+		if n.Status == fsm.NodeStatusLive && n.Group == "" && !nodes[n.Incarnation].Reachable {
 			return true
 		}
 	}

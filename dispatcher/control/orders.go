@@ -85,6 +85,7 @@ func (r *leaderTerm) reconcile(now clock.Reading) (outstanding bool, _ error) {
 	case term < r.term:
 		return false, errors.New("the view is older than the term; it must contain the term's first entry")
 	}
+	r.planForNewShards(view)
 	for _, c := range r.sortedPeers() {
 		k := c.connected()
 		node, ok := view.NodeOf(c.inc)

@@ -146,16 +146,19 @@ func barrierInfo(view *fsm.View, b fsm.Barrier) BarrierInfo {
 }
 
 func (r *leaderTerm) drainInfos(view *fsm.View) (out []DrainInfo) {
-	stays := true
+	available := make(map[string]bool) // by group, or under "" for changefeeds
 	for n := range view.Nodes() {
-		stays = stays && (n.Draining || n.Status != fsm.NodeStatusLive)
+		if n.Status == fsm.NodeStatusLive && !n.Draining {
+			available[n.Group] = true
+		}
 	}
 	for n := range view.Nodes() {
 		if !n.Draining || len(out) == overviewLimit {
 			continue
 		}
 		d := DrainInfo{
-			Node: n.Name, Incarnation: n.Incarnation, From: uint64(n.DrainFrom), Left: view.DrainLeft(n), Done: n.DrainedAt != 0, Stays: stays,
+			Node: n.Name, Incarnation: n.Incarnation, From: uint64(n.DrainFrom), Left: view.DrainLeft(n), Done: n.DrainedAt != 0,
+			Stays: !available[n.Group],
 		}
 		if c := r.peer(n.Incarnation); c != nil {
 			_, reported := c.drainState()

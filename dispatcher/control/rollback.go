@@ -40,7 +40,8 @@ func explainRollback(report *fsm.PlacementReport, meta fsm.Meta) {
 	report.Reason, report.Fatal = ReasonRolledBack, true
 	report.Detail = fmt.Sprintf("the sink has token %s, but the last that this cluster has issued is %s, so the servers' data "+
 		"directories went back in time, as after a return to disk snapshots; stop all servers, begin a new generation with "+
-		"weir server restore --from DIR, then resume the changefeed (runbook: The servers were rolled back)", found, meta.LastEpoch)
+		"weir server restore --from DIR, then resume the changefeed or group (runbook: The servers were rolled back)",
+		found, meta.LastEpoch)
 }
 
 // hasLaterOrders reports whether a node has applied orders from a later state than this one. Either this leader has been

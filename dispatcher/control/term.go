@@ -17,21 +17,23 @@ import (
 
 // leaderTerm holds the leader's in-memory state. It is discarded when leadership is lost.
 type leaderTerm struct {
-	cfg      *Config
-	counters *counters
-	term     uint64
-	log      hclog.Logger
-	tracker  *fence.Tracker
-	guard    *fence.Guard   // owned by expiryLoop
-	planning planning       // owned by scheduleLoop
-	kicked   chan struct{}  // wakes reconcileLoop
-	served   sync.WaitGroup // sessions
-	view     atomic.Pointer[fsm.View]
-	began    clock.Reading
-	health   healthResults
-	demands  demands
-	watchdog watchdog
-	checks   *checkResults
+	cfg       *Config
+	counters  *counters
+	term      uint64
+	log       hclog.Logger
+	tracker   *fence.Tracker
+	guard     *fence.Guard   // owned by expiryLoop
+	planning  planning       // owned by scheduleLoop
+	vacancies vacancies      // owned by reconcileLoop
+	kicked    chan struct{}  // wakes reconcileLoop
+	planDue   chan struct{}  // wakes scheduleLoop before its period has passed
+	served    sync.WaitGroup // sessions
+	view      atomic.Pointer[fsm.View]
+	began     clock.Reading
+	health    healthResults
+	demands   demands
+	watchdog  watchdog
+	checks    *checkResults
 	// declarations belongs to the Leader, and outlives the term.
 	declarations *declarations
 	// previousBegin is the log index at which this process began its previous term, or zero.
@@ -57,7 +59,7 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 	now := cfg.Clock.Now()
 	return &leaderTerm{
 		cfg: cfg, counters: n, term: term, log: cfg.Logger.With("term", term), tracker: tracker, guard: guard,
-		planning: planning{rejected: make(map[subject]rejection)}, kicked: make(chan struct{}, 1),
+		planning: planning{rejected: make(map[subject]rejection)}, kicked: make(chan struct{}, 1), planDue: make(chan struct{}, 1),
 		peers: make(map[fsm.Incarnation]*peer), holders: make(map[fsm.ChangefeedID]holderRecord),
 		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,
 		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)}, watchdog: watchdog{cfg: cfg},
@@ -98,6 +100,7 @@ func (r *leaderTerm) loops() []func(context.Context) error {
 		r.watchdog.watch("barrier poll", r.barrierPollLoop),
 		r.watchdog.watch("sync point", r.syncPointLoop),
 		r.watchdog.watch("drain", r.drainLoop),
+		r.watchdog.watch("worker removal", r.workerRemovalLoop),
 		r.watchdog.watch("health", r.monitorHealth),
 	}
 	if r.cfg.Checker != nil {
@@ -254,6 +257,11 @@ func (r *leaderTerm) kick() {
 
 // every calls f immediately and then once per period, until ctx is done or f fails.
 func (r *leaderTerm) every(ctx context.Context, period time.Duration, f func(context.Context) error) error {
+	return r.everyOrWhen(ctx, period, nil, f)
+}
+
+// everyOrWhen is every, but also calls f when woken.
+func (r *leaderTerm) everyOrWhen(ctx context.Context, period time.Duration, woken <-chan struct{}, f func(context.Context) error) error {
 	t := r.cfg.Timers.NewTicker(period)
 	defer t.Stop()
 	loop := loopOf(ctx)
@@ -265,6 +273,7 @@ func (r *leaderTerm) every(ctx context.Context, period time.Duration, f func(con
 		loop.idle()
 		select {
 		case <-t.C():
+		case <-woken:
 		case <-ctx.Done():
 			return nil
 		}

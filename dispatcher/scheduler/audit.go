@@ -19,7 +19,7 @@ func (p *planner) audit() (read int) {
 	p.auditPins()
 	budget := max(1, p.in.Limits.Scan/auditShare)
 	p.next.Audit = 0
-	for row := range p.in.View.Changefeeds() {
+	for row := range p.in.View.ChangefeedsAndGroups() {
 		if row.ID < p.in.From.Audit || row.Status != fsm.ChangefeedRunning {
 			continue
 		}
@@ -60,7 +60,7 @@ func (p *planner) auditNodes(f *feed) int {
 		nodes++
 		// A draining node is being emptied anyway, and Input.Supports may know nothing about it.
 		if n := p.nodeOf[inc]; n != nil && n.number >= 0 && !p.eligible(f, n) {
-			p.vacate(n, "its node is not eligible for the changefeed", func(other *feed) bool { return other == f })
+			p.vacate(n, "its node is not eligible for the "+f.Noun(), func(other *feed) bool { return other == f })
 		}
 	}
 	return nodes
@@ -68,7 +68,7 @@ func (p *planner) auditNodes(f *feed) int {
 
 // auditZones moves dispatchers from the fullest zone to the emptiest while they differ by more than one.
 func (p *planner) auditZones(f *feed) {
-	if f.Placement.SpreadBy == "" || p.paused {
+	if f.Placement.SpreadBy == "" || f.fleet.paused {
 		return
 	}
 	pool := p.pool(f)
@@ -88,7 +88,7 @@ func (p *planner) auditZones(f *feed) {
 		if to == nil || !p.joined(to.node) || pool.zones[to.zone].held+1 >= pool.zones[from.zone].held || !p.accepts(f, to) {
 			return
 		}
-		p.move(row, from.node, to, fmt.Sprintf("the changefeed is not spread evenly by %s", f.Placement.SpreadBy))
+		p.move(row, from.node, to, fmt.Sprintf("the %s is not spread evenly by %s", f.Noun(), f.Placement.SpreadBy))
 	}
 }
 

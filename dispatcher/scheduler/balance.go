@@ -42,12 +42,12 @@ type balancer struct {
 
 // balance returns the number of dispatchers that it has read.
 func (p *planner) balance() int {
-	if !p.optimizing() || p.paused || p.room() == 0 || p.ops.moves >= p.in.Limits.BalanceMoves || len(p.nodes) < 2 {
+	if !p.optimizing() || p.room() == 0 || len(p.nodes) < 2 {
 		return 0
 	}
 	b := &balancer{planner: p, budget: p.in.Limits.Scan, tolerance: float64(p.in.Limits.BalancePercent) / 100}
 	idlest := slices.MinFunc(p.nodes, comparePressure)
-	if !slices.ContainsFunc(p.nodes, func(n *node) bool { return b.apart(n, idlest) }) {
+	if !slices.ContainsFunc(p.nodes, func(n *node) bool { return p.mayGive(n) && b.apart(n, idlest) }) {
 		return 0
 	}
 	b.byLoad = slices.SortedStableFunc(slices.Values(p.nodes), comparePressure)
@@ -61,12 +61,17 @@ func (p *planner) balance() int {
 		skip = int(turn / 2 % uint64(len(p.nodes)))
 	}
 	for i := range b.byLoad {
-		if b.budget <= p.skipped || p.room() == 0 || p.ops.moves >= p.in.Limits.BalanceMoves {
+		if b.budget <= p.skipped || p.room() == 0 {
 			break
 		}
 		b.relieve(b.byLoad[len(b.byLoad)-1-(i+skip)%len(b.byLoad)])
 	}
 	return p.in.Limits.Scan - b.budget + p.skipped
+}
+
+// mayGive reports whether balancing may take work from the node now.
+func (p *planner) mayGive(n *node) bool {
+	return !n.fleet.paused && (p.ops.moves < p.in.Limits.BalanceMoves || n.fleet.startingGroup())
 }
 
 func comparePressure(a, b *node) int { return cmp.Compare(a.pressure(), b.pressure()) }
@@ -84,7 +89,10 @@ func (b *balancer) apart(from, to *node) bool {
 
 // relieve proposes transfers from one node.
 func (b *balancer) relieve(from *node) {
-	idlest := slices.IndexFunc(b.byLoad, func(n *node) bool { return !b.waiting[n] })
+	if !b.mayGive(from) {
+		return
+	}
+	idlest := slices.IndexFunc(b.byLoad, func(n *node) bool { return n.fleet == from.fleet && !b.waiting[n] })
 	if b.waiting[from] || !b.apart(from, b.byLoad[idlest]) {
 		return
 	}
@@ -101,7 +109,7 @@ func (b *balancer) relieve(from *node) {
 	for _, u := range stock.units {
 		for _, pair := range partners[u.feed] {
 			earlier, repeated := tried[pair.to]
-			if (repeated && b.covers(earlier, pair.pool)) || len(tried) == 4*idlePartners || b.moveRoom() == 0 {
+			if (repeated && b.covers(earlier, pair.pool)) || len(tried) == 4*idlePartners || b.moveRoom(from.fleet) == 0 {
 				continue
 			}
 			tried[pair.to] = pair

@@ -59,7 +59,7 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 	if split || (!f.packed && p.isTrigger(row)) {
 		c.siblings = p.spread.of(p.groupOf(row))
 	}
-	if p.restarting() {
+	if f.fleet.restarting {
 		c.mean = pool.estimatedMean()
 	}
 	best := p.best(pool, &c, row)
@@ -74,7 +74,6 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 	var bestRank rank
 	var lowest float64
 	ordinary := !c.failing && !c.packed && len(pool.zones) == 1
-	restarting := p.restarting()
 	for i := range pool.members {
 		m := &pool.members[i]
 		if m.placements >= m.capacity || (m.incarnation == row.Incarnation && p.leaves(row)) {
@@ -91,7 +90,7 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 		if c.siblings != nil {
 			load += float64(c.siblings[m.number]) * c.cost
 		}
-		if restarting && (p.restartsNext(m.node) || c.overloads(m)) {
+		if m.fleet.restarting && (p.restartsNext(m.node) || c.overloads(m)) {
 			r += rankRestart
 		}
 		if best == nil || r < bestRank || (r == bestRank && load < lowest*m.weight) {

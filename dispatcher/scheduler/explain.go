@@ -10,7 +10,8 @@ import (
 // Explanation says why a dispatcher is on its node, or why it has none. Code is stable, and Text is a sentence for people.
 type Explanation struct {
 	Code, Text string
-	// Nodes says why each other node is passed over. It is sorted by name.
+	// Nodes says why each other node is passed over. It is sorted by name. For a shard it has only the workers of its group,
+	// and for other dispatchers no such workers.
 	Nodes []NodeExplanation
 }
 
@@ -35,7 +36,7 @@ func Explain(in Input, id fsm.DispatcherID) (Explanation, bool) {
 	var out Explanation
 	out.Code, out.Text = e.situation()
 	for n := range in.View.Nodes() {
-		if n.Incarnation != row.Incarnation {
+		if n.Incarnation != row.Incarnation && n.Serves(&e.feed.Changefeed) {
 			code, text := e.passedOver(&n)
 			out.Nodes = append(out.Nodes, NodeExplanation{Node: n.Name, Code: code, Text: text})
 		}
@@ -86,7 +87,9 @@ func (e *explainer) whyAbsent() (code, text string) {
 	dueMS := e.row.FailedMS + e.in.Limits.backoff(e.row.Failures)
 	switch {
 	case e.feed.Status != fsm.ChangefeedRunning:
-		return "changefeed-stopped", "its changefeed is not running"
+		return "changefeed-stopped", "its " + e.feed.Noun() + " is not running"
+	case e.parked(e.row):
+		return "parked", "a fatal error has parked it; fix the cause, then run: weir group resume " + e.feed.Name
 	case e.in.View.HoldLeftMS() > 0:
 		return "restore-hold", fmt.Sprintf("nothing starts for another %v, until the leases from before the restore have ended",
 			seconds(e.in.View.HoldLeftMS()))
@@ -97,7 +100,8 @@ func (e *explainer) whyAbsent() (code, text string) {
 	case pinned:
 		return "pinned", fmt.Sprintf("it is pinned to %s, which cannot take it now; bring that node back, or unpin it", pin)
 	case len(e.members.members) == 0:
-		return "no-eligible-node", "no usable node is eligible for its changefeed; start one, or change the changefeed's required labels"
+		return "no-eligible-node", fmt.Sprintf("no usable node is eligible for its %[1]s; start one, or change the %[1]s's required labels",
+			e.feed.Noun())
 	default:
 		return "queued", "it waits for its turn, because the number of concurrent starts is limited"
 	}
@@ -118,7 +122,7 @@ func (e *explainer) whyHere() (code, text string) {
 	case moved && by != By:
 		return "moved-by-user", fmt.Sprintf("%s moved it here; balancing may move it again unless it is pinned", cmp.Or(by, "a client"))
 	case len(e.members.members) == 1:
-		return "only-node", "no other usable node is eligible for its changefeed"
+		return "only-node", "no other usable node is eligible for its " + e.feed.Noun()
 	case !e.optimizing():
 		return "balancing-off", "it was placed here, and balancing is switched off"
 	case e.packed() && e.own.held > 1:
@@ -149,7 +153,7 @@ func (e *explainer) passedOver(row *fsm.Node) (code, text string) {
 	case !e.supports(e.feed, n):
 		return "unsupported", e.whyUnsupported(n)
 	case !e.eligible(e.feed, n):
-		return "missing-labels", fmt.Sprintf("it lacks a label that the changefeed requires: %s", e.feed.Placement.Require)
+		return "missing-labels", fmt.Sprintf("it lacks a label that the %s requires: %s", e.feed.Noun(), e.feed.Placement.Require)
 	}
 	m := e.members.member(n)
 	code, text = e.troubleOf(m)
@@ -173,8 +177,10 @@ func (e *explainer) troubleOf(m *member) (code, text string) {
 		return "check-failed", "it cannot reach the source or the sink: " + e.checks[Route{m.incarnation, e.feed.ID}].Detail
 	case m.trust == suspect:
 		s := e.past.suspects[suspicion{m.name, e.feed.ID}]
-		return "suspect", fmt.Sprintf("the changefeed has failed there %d times, last %v ago with %s: %s",
-			s.Failures, seconds(e.nowMS-s.LastMS), s.Reason, s.Detail)
+		return "suspect", fmt.Sprintf("the %s has failed there %d times, last %v ago with %s: %s",
+			e.feed.Noun(), s.Failures, seconds(e.nowMS-s.LastMS), s.Reason, s.Detail)
+	case m.trust == waiting && e.feed.IsGroup():
+		return "probe-failed", "a shard has just failed to move there"
 	case m.trust == waiting:
 		return "probe-failed", "a dispatcher of another changefeed has just failed to move there"
 	case e.streakOf(e.row).failedOn[m.name] > 0:
@@ -194,7 +200,7 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 	case e.own == nil:
 		return "eligible", load
 	case !e.members.keepsSpread(e.own, m, 1):
-		return "spread", fmt.Sprintf("the move would spread the changefeed less evenly by %s", e.feed.Placement.SpreadBy)
+		return "spread", fmt.Sprintf("the move would spread the %s less evenly by %s", e.feed.Noun(), e.feed.Placement.SpreadBy)
 	case e.packed() && m.held == 0 && e.own.held > 1 && e.own.share <= e.packLimit(e.own.node):
 		return "costs-slot", fmt.Sprintf("it would cost the source another replication slot, which a load below %.0f does not justify",
 			e.packLimit(e.own.node))
@@ -208,7 +214,7 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 		return "may-restart", "other nodes have just restarted, and it may be next"
 	case !e.cooledDown(e.row):
 		return "cooldown", load + ", but the dispatcher has just started or failed, or is in a long write or at a barrier"
-	case e.moveRoom() == 0:
+	case e.moveRoom(e.feed.fleet) == 0:
 		return "move-budget", load + ", but the budget of moves is used up for now"
 	default:
 		return "no-gain", fmt.Sprintf("%s against %.0f, and moving this dispatcher would gain too little", load, e.own.pressure())

@@ -59,7 +59,7 @@ type past struct {
 }
 
 func readPast(view *fsm.View) past {
-	h := past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), shutdowns: newShutdowns()}
+	h := past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), shutdowns: make(shutdowns)}
 	nowMS := view.Meta().TimeMS
 	records, failures := 0, 0
 	for r := range view.RecentPlacements() {
@@ -82,7 +82,7 @@ func readPast(view *fsm.View) past {
 // failed reports whether a placement ended with an error, rather than by an order or together with its node.
 func failed(r *fsm.PlacementRecord) bool {
 	switch r.Reason {
-	case fsm.EndedByOperator, fsm.EndedByGoodbye, fsm.EndedByExpiry, fsm.EndedByExit, fsm.EndedByGeneration:
+	case fsm.EndedByOperator, fsm.EndedByGoodbye, fsm.EndedByExpiry, fsm.EndedByExit, fsm.EndedByGeneration, fsm.EndedByLapse:
 		return false
 	default:
 		return r.Operator == 0

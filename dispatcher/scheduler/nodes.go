@@ -14,6 +14,7 @@ type node struct {
 	name         fsm.NodeName
 	incarnation  fsm.Incarnation
 	labels       fsm.Labels
+	fleet        *fleet
 	registeredAt uint64 // log index
 	ageMS        uint64
 	// weight is relative to fsm.DefaultWeight, and is lowered for a node that has fallen behind.
@@ -63,6 +64,7 @@ func (p *planner) readNodes() {
 			p.draining = append(p.draining, n)
 			continue
 		}
+		n.fleet.established = n.fleet.established || n.ageMS >= p.in.Limits.ColdStartMS
 		n.number = len(p.nodes)
 		p.nodes = append(p.nodes, n)
 	}
@@ -74,7 +76,7 @@ func (p *planner) readNodes() {
 func (p *planner) readNode(row *fsm.Node) *node {
 	in := &p.in
 	n := &node{
-		number: -1, name: row.Name, incarnation: row.Incarnation, labels: row.Labels,
+		number: -1, name: row.Name, incarnation: row.Incarnation, labels: row.Labels, fleet: p.fleetOf(row.Group),
 		registeredAt: row.RegisteredAt, ageMS: p.nowMS - row.RegisteredMS,
 		weight:     float64(cmp.Or(row.Weight, fsm.DefaultWeight)) / fsm.DefaultWeight,
 		placements: in.View.DrainLeft(*row), capacity: uint64(p.meta.Policy.MaxPlacementsPerNode), rateKnown: true,
@@ -177,7 +179,7 @@ func (p *planner) mayRunAny(n *node, wanted func(*feed) bool) bool {
 		}
 		break
 	}
-	for f := range p.in.View.Changefeeds() {
+	for f := range p.in.View.ChangefeedsAndGroups() {
 		p.skipped++
 		if running, _ := p.in.View.RunningSet(f.ID, n.incarnation); running > 0 && wanted(p.feedByID(f.ID)) {
 			return true

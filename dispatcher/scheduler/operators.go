@@ -95,8 +95,11 @@ func (p *planner) optimizing() bool {
 	return p.in.Limits.BalanceMoves > 0 && (!p.meta.Policy.Scheduling.BalanceOff || p.in.DryRun)
 }
 
-// moveRoom returns how many more such moves the plan may propose.
-func (p *planner) moveRoom() int {
+// moveRoom returns how many more such moves the plan may propose within a fleet.
+func (p *planner) moveRoom(in *fleet) int {
+	if in.startingGroup() {
+		return max(0, min(p.room(), p.in.Limits.InFlight-p.ops.moves))
+	}
 	room := min(p.room(), p.in.Limits.BalanceMoves-p.ops.moves)
 	if room <= 0 || p.in.Limits.MovesPerMinute == 0 {
 		return max(room, 0)

@@ -17,7 +17,7 @@ func (p *planner) placeAbsent() {
 
 // walk scans the absent dispatchers in the wanted cursor range, and reports whether the scan completed.
 func (p *planner) walk(wanted func(Cursor) bool) bool {
-	for f := range p.in.View.Changefeeds() {
+	for f := range p.in.View.ChangefeedsAndGroups() {
 		if f.Status != fsm.ChangefeedRunning || !reaches(f.ID, wanted) {
 			continue
 		}
@@ -71,6 +71,9 @@ func (p *planner) placeable(row fsm.Dispatcher) bool {
 		return false
 	}
 	if p.in.Skip != nil && p.in.Skip(row) {
+		return false
+	}
+	if p.parked(row) {
 		return false
 	}
 	_, held := p.in.View.HeldBy(row)

@@ -70,8 +70,8 @@ type planner struct {
 	slots    int     // operators that may still be admitted
 	ops      operatorStats
 	past     past
-	paused   bool    // see pausedForRestart
-	nodes    []*node // possible destinations, sorted by name
+	fleets   map[string]*fleet // by group
+	nodes    []*node           // possible destinations, sorted by name
 	draining []*node
 	nodeOf   map[fsm.Incarnation]*node // both of the above
 	checks   map[Route]Check
@@ -103,7 +103,7 @@ func newPlanner(in Input) *planner {
 		in: in, meta: meta, nowMS: meta.TimeMS, idle: float64(in.Limits.IdleRate), left: in.Limits.Round,
 		slots: max(0, int(meta.Policy.MaxOperators)-in.View.OperatorCount()), next: in.From, movesLeft: -1,
 		feeds: make(map[fsm.ChangefeedID]*feed), tables: make(map[fsm.TableID]*feed),
-		taken: make(map[fsm.DispatcherID]bool), checks: make(map[Route]Check),
+		taken: make(map[fsm.DispatcherID]bool), checks: make(map[Route]Check), fleets: make(map[string]*fleet),
 	}
 	for _, c := range in.Checks {
 		p.checks[c.Route] = c
@@ -111,7 +111,7 @@ func newPlanner(in Input) *planner {
 	p.ops = scanOperators(in)
 	p.past = readPast(in.View)
 	p.readNodes()
-	p.paused = p.pausedForRestart()
+	p.inferRestarts()
 	p.spread = newSpread(in, p.nodes)
 	return p
 }

@@ -12,6 +12,7 @@ type feed struct {
 	// writers are the placements that hold a live write permission: nothing may move, split or merge them.
 	writers []fsm.Pair
 	packed  bool
+	fleet   *fleet
 	pool    *pool // nil until it is needed, because it costs a pass over all nodes
 }
 
@@ -32,6 +33,7 @@ func (p *planner) feedByID(id fsm.ChangefeedID) *feed {
 	}
 	f = &feed{}
 	f.Changefeed, _ = p.in.View.ChangefeedByID(id)
+	f.fleet = p.fleetOf(f.WorkerGroup())
 	f.packed = p.in.Limits.PackRate > 0 && p.in.Packed != nil && p.in.Packed(f.Changefeed)
 	for b := range p.in.View.Barriers(id) {
 		if b.Status == fsm.BarrierInWriting {
@@ -43,7 +45,7 @@ func (p *planner) feedByID(id fsm.ChangefeedID) *feed {
 }
 
 func (p *planner) supports(f *feed, n *node) bool {
-	return p.in.Supports == nil || p.in.Supports(n.incarnation, f.Changefeed)
+	return n.fleet == f.fleet && (p.in.Supports == nil || p.in.Supports(n.incarnation, f.Changefeed))
 }
 
 // eligible reports whether the node may run the changefeed.
@@ -93,7 +95,7 @@ func (p *planner) pool(f *feed) *pool {
 		if m := f.pool.member(p.nodeOf[inc]); m != nil {
 			running, _ := p.in.View.RunningSet(f.ID, inc)
 			m.held = int(running)
-			m.proven = true
+			m.proven = p.hasLastingWork(m.node)
 		}
 	}
 	for inc, change := range p.ops.changes[f.Name] { // each iteration changes another member, so the order does not matter

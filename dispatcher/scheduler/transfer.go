@@ -271,7 +271,7 @@ func (b *balancer) execute(t *transfer) {
 // swapCanStart reports whether both directions of a swap can begin in this plan, because half a swap makes the pair worse.
 // A swap that must balance two zones has to be complete.
 func (b *balancer) swapCanStart(t *transfer) bool {
-	ready := b.moveRoom() >= min(t.moves(), b.in.Limits.BalanceMoves)
+	ready := b.moveRoom(t.from.fleet) >= min(t.moves(), b.in.Limits.BalanceMoves)
 	for _, u := range t.out {
 		ready = b.accepts(u.feed, b.pool(u.feed).member(t.to)) && ready
 	}
@@ -287,7 +287,7 @@ func (b *balancer) moveUnits(units []unit, from, to *node, why string) bool {
 	for _, u := range units {
 		m := b.pool(u.feed).member(to)
 		for _, row := range u.rows {
-			if b.moveRoom() == 0 || !b.accepts(u.feed, m) {
+			if b.moveRoom(from.fleet) == 0 || !b.accepts(u.feed, m) {
 				complete = false
 				break
 			}

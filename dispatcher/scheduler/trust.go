@@ -23,7 +23,7 @@ const maxProbeDoublings = 3
 func (p *planner) proven(f *feed, n *node) bool {
 	running, _ := p.in.View.RunningSet(f.ID, n.incarnation)
 	_, suspected := p.past.suspects[suspicion{n.name, f.ID}]
-	return running > 0 && !suspected
+	return running > 0 && !suspected && p.hasLastingWork(n)
 }
 
 // judgeMembers sets the trust of a new pool's members.
@@ -80,6 +80,9 @@ func (p *planner) accepts(f *feed, m *member) bool {
 	}
 	if m.proven || p.in.Limits.ProbeMS == 0 || (p.in.DryRun && m.trust == trusted) {
 		return true
+	}
+	if f.IsGroup() && p.hasYoungShard(m.node) {
+		return false // its probe may still fail
 	}
 	// A node that has passed its checks is unlikely to be broken, so its probes for different changefeeds may overlap.
 	return !m.probed && (checked || !m.probing)

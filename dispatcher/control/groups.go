@@ -1,0 +1,84 @@
+package control
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// vacancies holds the counters of the state that advance whenever a dispatcher is created or loses its placement.
+type vacancies struct {
+	created fsm.DispatcherID
+	ended   uint64
+}
+
+// planForNewShards wakes the scheduler when a shard may have become absent. Starting a shard takes only a few milliseconds, so
+// waiting for the scheduler's period would be most of a handoff.
+func (r *leaderTerm) planForNewShards(view *fsm.View) {
+	meta := view.Meta()
+	now := vacancies{meta.LastDispatcher, meta.LastRecord}
+	if now == r.vacancies {
+		return
+	}
+	r.vacancies = now
+	for group := range view.Groups() {
+		if group.Status != fsm.ChangefeedRunning {
+			continue
+		}
+		for range view.AbsentDispatchers(group.ID) {
+			signal(r.planDue)
+			return
+		}
+	}
+}
+
+const (
+	// workerMemoryMS is how long a group's worker stays in the list of nodes after its incarnation has ended.
+	workerMemoryMS     = 600_000
+	workerRemovalEvery = 30 * time.Second
+)
+
+// workerRemovalLoop removes the workers that have ended long ago. Autoscaled workers never return under the same name, so their
+// rows would otherwise accumulate until Policy.MaxNodes. A worker stays if a user has drained it or pinned a shard to it, because
+// its removal would undo that.
+func (r *leaderTerm) workerRemovalLoop(ctx context.Context) error {
+	// The state records the log index of an end but not its time, so each leader counts from when it first sees it.
+	seenMS := make(map[fsm.Incarnation]uint64)
+	return r.every(ctx, workerRemovalEvery, func(ctx context.Context) error {
+		removals := workerRemovals(r.fresh(), seenMS)
+		if len(removals) == 0 {
+			return nil
+		}
+		if _, err := r.propose(ctx, byLeader, removals...); err != nil {
+			r.log.Debug("ended workers not removed; will retry", "error", err)
+		}
+		return nil
+	})
+}
+
+// workerRemovals returns the removals that are due, and brings seenMS up to date.
+func workerRemovals(view *fsm.View, seenMS map[fsm.Incarnation]uint64) (removals []fsm.Command) {
+	maps.DeleteFunc(seenMS, func(inc fsm.Incarnation, _ uint64) bool {
+		_, exists := view.NodeOf(inc)
+		return !exists
+	})
+	pinned := make(map[fsm.NodeName]bool)
+	for _, name := range view.Pins() {
+		pinned[name] = true
+	}
+	nowMS := view.Meta().TimeMS
+	for n := range view.Nodes() {
+		if n.Group == "" || !ended(n.Status) || n.Draining || pinned[n.Name] {
+			continue
+		}
+		switch sinceMS, seen := seenMS[n.Incarnation]; {
+		case !seen:
+			seenMS[n.Incarnation] = nowMS
+		case nowMS-sinceMS >= workerMemoryMS && len(removals) < perProposal:
+			removals = append(removals, &fsm.RemoveNode{Node: n.Name})
+		}
+	}
+	return removals
+}
