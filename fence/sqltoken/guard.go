@@ -20,6 +20,8 @@ type Config struct {
 	// Begin optionally starts transactions, for a database that needs custom lock waiting. The default runs Dialect.Begin
 	// once.
 	Begin func(context.Context, *sql.Conn) error
+	// AfterTx, if set, runs after each transaction, before its connection returns to the pool. It can undo settings of Begin.
+	AfterTx func(context.Context, *sql.Conn)
 	// Table is the downstream table's name as stored in fence rows, and Range the keys to claim.
 	Table string
 	Range Range
@@ -178,7 +180,12 @@ func (g *Guard) ensureSchema(ctx context.Context, allow func() error) error {
 	}
 	defer func() { _ = conn.Close() }()
 	s := store{tx: conn, dialect: g.cfg.Dialect, table: g.cfg.Table}
-	if missing := s.createLock(ctx); missing != nil {
+	// The tables are created one by one, so a concurrent or interrupted claim may have created only the lock table.
+	missing := s.createLock(ctx)
+	if missing == nil {
+		missing = s.exec(ctx, "find fence table", "SELECT 1 FROM "+FenceTable+" WHERE 1 = 0")
+	}
+	if missing != nil {
 		// Tables are created only on demand, so an account without the CREATE privilege can use existing ones.
 		if err := s.createTables(ctx); err != nil {
 			return errors.Join(missing, err)
@@ -290,6 +297,28 @@ func (g *Guard) Guarded(ctx context.Context, allow func() error, fn func(context
 	return nil
 }
 
+// Hold fences a transaction that the caller has begun and will end. It locks the guard's fence row in tx, and returns the errors
+// of [Guard.Guarded], or *OtherOwnerError. After an error the caller must roll back. Calls of Hold may run concurrently with each
+// other.
+func (g *Guard) Hold(ctx context.Context, tx Tx) error {
+	if !g.claimed {
+		return ErrNotClaimed
+	}
+	s := store{tx: tx, dialect: g.cfg.Dialect, table: g.cfg.Table}
+	if s.dialect.ForShare == "" {
+		// The database has no row locks, and tx may have begun without the lock that Dialect.Begin takes. Any write takes it.
+		if err := s.createLock(ctx); err != nil {
+			return err
+		}
+	}
+	own, err := g.check(ctx, s)
+	if err == nil && own.owner.Cluster != g.cfg.Owner.Cluster { // two clusters can issue the same token
+		return &OtherOwnerError{Table: g.cfg.Table, Owner: own.owner}
+	}
+	g.notifyRejected(err, false)
+	return err
+}
+
 // Check returns *LostError if the guard's fence row has gone back. It only reads, outside a transaction, so that an owner with
 // nothing to write can notice a loss.
 func (g *Guard) Check(ctx context.Context, tx Tx) error {
@@ -392,6 +421,9 @@ func (g *Guard) commitAfter(ctx context.Context, fn func(*sql.Conn) error) error
 	}
 	// An error from Close must not make a committed write look failed.
 	defer func() { _ = conn.Close() }()
+	if g.cfg.AfterTx != nil {
+		defer g.cfg.AfterTx(ctx, conn)
+	}
 	if err := fn(conn); err != nil {
 		rollback(ctx, conn)
 		return err

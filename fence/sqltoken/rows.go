@@ -18,11 +18,11 @@ type store struct {
 	table   string
 }
 
-// sql replaces each ? of a statement by the dialect's placeholder.
+// sql replaces each ? of a statement by the dialect's placeholder, and the names of the guard's tables by the dialect's.
 func (s store) sql(query string) string {
 	var b strings.Builder
 	n := 0
-	for _, part := range strings.SplitAfter(query, "?") {
+	for _, part := range strings.SplitAfter(s.dialect.renameTables(query), "?") {
 		if head, ok := strings.CutSuffix(part, "?"); ok {
 			n++
 			part = head + s.dialect.Placeholder(n)
@@ -41,7 +41,12 @@ func (s store) exec(ctx context.Context, what, query string, args ...any) error 
 
 func (s store) createTables(ctx context.Context) error {
 	for _, statement := range s.dialect.Schema {
-		if err := s.exec(ctx, "create fence tables", statement); err != nil {
+		err := s.exec(ctx, "create fence tables", statement)
+		if err != nil && s.dialect.schemaOutsideTx {
+			// In PostgreSQL, the loser of a race to create a table fails when the winner commits. A second attempt finds the table.
+			err = s.exec(ctx, "create fence tables", statement)
+		}
+		if err != nil {
 			return err
 		}
 	}

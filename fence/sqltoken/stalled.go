@@ -21,6 +21,7 @@ type blocking struct {
 type blockedClaim struct {
 	session      int64
 	table, start string
+	fenceTable   string
 }
 
 // BlockedError reports that a claim could not terminate the transaction of an older owner.
@@ -97,6 +98,7 @@ func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blocked
 		return fmt.Errorf("connect to terminate a stalled session: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
+	claim.fenceTable = g.cfg.Dialect.renameTables(FenceTable)
 	blocked := &BlockedError{Table: g.cfg.Table, Grant: b.grant}
 	blocked.Sessions, err = b.holders(ctx, conn, claim)
 	if err != nil {

@@ -416,6 +416,21 @@ var catalog = []section{
 			"Set the named field.",
 		},
 	}},
+	{"Workers of a group", "`weir group shards` shows the last failure of each shard.", []entry{
+		{
+			"HANDLER_FAILED HANDLER_PANICKED HANDLER_RETURNED",
+			"A shard's handler or command ended without having been told to stop. The shard starts again after a backoff.",
+			"Read the message and the worker's log.",
+		},
+		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
+		{"SHARD_COUNT_MISMATCH", "A process expects another count than its group has.", "Correct the process, or use another group."},
+		{
+			"SHARD_CLAIMED_BY_OTHER",
+			"A worker of another cluster has claimed the shard in the database.",
+			"Check the database's address. If that cluster is gone, run the statement in the message.",
+		},
+		{"SHARD_CLAIM_LOST", "The database has lost the owner's claim. The shard starts again.", "Check what else the database has lost."},
+	}},
 	{"A server exits", "", []entry{
 		{"ENTRY", "The log holds an unknown command (exit code 71).", "Run the other servers' version."},
 		{"APPLY", "The state machine has a bug (72).", "Keep the directory and log, and report it."},

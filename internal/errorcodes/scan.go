@@ -14,7 +14,7 @@ import (
 //
 //nolint:gochecknoglobals // read-only tables
 var (
-	product    = regexp.MustCompile(`^(\.|api|cmd|dispatcher|fence|fsm|internal|raftnode)(/|$)`)
+	product    = regexp.MustCompile(`^(\.|api|cmd|dispatcher|fence|fsm|internal|raftnode|shards)(/|$)`)
 	notProduct = regexp.MustCompile(`/(weirv1|testdata|sinktest|simulate|scenario|errorcodes)$`)
 	// In these packages, a single upper-case word is an SQL keyword.
 	sqlPackage = regexp.MustCompile(`^(dispatcher/(schema|sink|source)|fence/sqltoken|internal/connector/verify)/`)

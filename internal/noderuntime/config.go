@@ -45,6 +45,12 @@ type Config struct {
 	// Callee is the noun with which messages refer to the code that a runner calls and that may hang. Default: "runner".
 	Callee string
 
+	// Group is the shard group to join, or empty for a node that runs changefeeds. Shards have no positions, so the heartbeats of
+	// a group's worker carry no running sets, and only the progress that was marked with [Placement.MarkProgress].
+	Group string
+	// MinHeartbeat lengthens the heartbeat period that the cluster recommends, which suits the default lease.
+	MinHeartbeat time.Duration
+
 	// Cluster is the id of the cluster to join. Empty accepts any cluster.
 	Cluster string
 	// The following fields describe the node to the cluster. The runtime only passes them on, in [session.Registration] and

@@ -2,7 +2,8 @@
 // registers the node, keeps its lease and its session, applies orders, and reports what has started and stopped.
 //
 // The work itself is behind two interfaces: a [Workload] creates a [Runner] for each placement. Package dispatcher implements
-// them to replicate rows. This package must not depend on that one, on Raft, on gRPC or on a database driver.
+// them to replicate rows, and package shards to call a user's handler. This package must not depend on those, on Raft, on gRPC
+// or on a database driver.
 //
 // # Structure
 //

@@ -52,13 +52,14 @@ type Incarnation struct {
 	ackTerm   uint64 // the term of the latest ack; owned by the session's receive goroutine
 
 	fenced  chan struct{} // signalled when the gate is fenced
+	opened  chan struct{} // signalled when the gate opens, if heartbeats are infrequent
 	wake    chan struct{} // signalled when there may be something to send
 	drained chan struct{} // closed when the last runner returns after stopAll or dropAll
 	ended   chan struct{} // closed by dropAll
 
 	mu            sync.Mutex
 	dropped       bool // set by dropAll; no more orders are accepted
-	stopping      bool // set by stopAll; no more orders are accepted
+	stopping      bool // set by stopAll; no more placements start
 	holdReports   bool // placement reports are held back, because the Goodbye is expected to replace them
 	table         *placement.Table
 	active        map[session.Pair]*Placement // the placements whose runner has not returned
@@ -69,12 +70,13 @@ type Incarnation struct {
 
 func newIncarnation(n *Node, reg session.Registered) (*Incarnation, error) {
 	timing := grantedTiming(n.cfg.Timing, reg)
+	timing.Heartbeat = max(timing.Heartbeat, n.cfg.MinHeartbeat)
 	if err := timing.Validate(); err != nil { // the node's and the servers' settings may each be valid, yet incompatible
 		return nil, fmt.Errorf("the lease is incompatible with the cluster's heartbeat and tick periods: %w", err)
 	}
 	inc := &Incarnation{
 		ID: reg.Incarnation, Cluster: cmp.Or(reg.Cluster, n.cfg.Cluster), Timing: timing,
-		Log: n.log.With("incarnation", reg.Incarnation.String()), node: n,
+		Log: n.log.With("incarnation", reg.Incarnation.String()), node: n, opened: make(chan struct{}, 1),
 		fenced: make(chan struct{}, 1), wake: make(chan struct{}, 1), drained: make(chan struct{}), ended: make(chan struct{}),
 		table: placement.NewTable(), active: make(map[session.Pair]*Placement), unreported: make(map[session.Pair]int),
 	}
@@ -120,6 +122,10 @@ func (inc *Incarnation) onGateEdge(e fence.Edge) {
 	}
 	if e.Kind == fence.EdgeFenced {
 		signal(inc.fenced)
+	}
+	// The leader learns from the next heartbeat that the node can work, and should not have to wait a long period for it.
+	if e.Kind == fence.EdgeOpened && inc.node.cfg.MinHeartbeat > 0 {
+		signal(inc.opened)
 	}
 }
 

@@ -18,11 +18,14 @@ const ReasonClosing = "CLOSING"
 // The placement table therefore decides whether the message is recent enough, and whether each order is new. An incarnation
 // that is ending ignores all orders. That check and the starts happen under one lock, so that stopAll and dropAll see every
 // placement that will ever run.
+//
+// A group's worker can take many seconds to shut down, and a shard that was assigned to it just before would have no owner for that
+// long. Such a worker therefore still accepts orders, and declines each start.
 func (inc *Incarnation) ApplyOrders(o session.Orders) {
 	inc.Gate.SawTerm(o.Term)
 	var stops []*Placement
 	inc.mu.Lock()
-	accepted := !inc.dropped && !inc.stopping && inc.Gate.State().State != fence.Fenced &&
+	accepted := !inc.dropped && (!inc.stopping || inc.node.cfg.Group != "") && inc.Gate.State().State != fence.Fenced &&
 		inc.table.Admit(placement.Version{Term: o.Term, Index: o.Index})
 	if accepted {
 		for i := range o.Orders {
@@ -64,6 +67,10 @@ func (inc *Incarnation) applyOrder(o *fsm.Order) *Placement {
 // start locks the placement's key range and launches its runner, unless the placement is already known. inc.mu must be held.
 func (inc *Incarnation) start(pair session.Pair, work *fsm.Work) {
 	if !inc.table.Start(pair, work) {
+		return
+	}
+	if inc.stopping {
+		inc.table.End(pair, FinalReport{Reason: fsm.EndedByGoodbye, Detail: "the worker is shutting down"}.placementReport(pair, false))
 		return
 	}
 	resource := inc.workload.Resource(work)

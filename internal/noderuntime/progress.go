@@ -2,6 +2,7 @@ package noderuntime
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -50,9 +51,13 @@ func (inc *Incarnation) progress() []session.Progress {
 		idle bool
 	}
 	all, now := make([]ranked, 0, len(inc.unreported)), inc.node.Elapsed()
-	for pair, p := range inc.active {
+	for pair, p := range inc.progressCandidates() {
 		s := p.runner.Progress(now)
 		s.Dispatcher, s.Epoch = pair.Dispatcher, pair.Epoch
+		if inc.node.cfg.Group != "" && !hasNews(p.sent, s) { // a new session marks every shard
+			delete(inc.unreported, pair)
+			continue
+		}
 		waited, marked := inc.unreported[pair]
 		if !marked && s.LagMS == p.sent.LagMS && s.Copying == p.sent.Copying && s.StallReason == p.sent.StallReason {
 			continue
@@ -80,6 +85,26 @@ func (inc *Incarnation) progress() []session.Progress {
 		inc.unreported[pair]++
 	}
 	return out
+}
+
+// progressCandidates yields the placements whose progress may have changed. A shard's runner marks every change, so idle shards
+// add nothing to the cost of a heartbeat. inc.mu must be held.
+func (inc *Incarnation) progressCandidates() iter.Seq2[session.Pair, *Placement] {
+	if inc.node.cfg.Group == "" {
+		return maps.All(inc.active)
+	}
+	return func(yield func(session.Pair, *Placement) bool) {
+		for pair := range inc.unreported {
+			if !yield(pair, inc.active[pair]) {
+				return
+			}
+		}
+	}
+}
+
+// hasNews reports whether a shard's progress differs from what the leader knows.
+func hasNews(sent, now session.Progress) bool {
+	return now.Rows != sent.Rows || now.StallReason != sent.StallReason
 }
 
 // runningSets returns the hash and the minimum position of each changefeed's running set. A placement whose runner has returned

@@ -205,6 +205,8 @@ func (inc *Incarnation) send(ctx context.Context, stream session.NodeStream) err
 				return context.Cause(ctx)
 			case <-heartbeats.C():
 				due = true
+			case <-inc.opened:
+				due = true
 			case <-flushTimer.C():
 			case <-inc.wake:
 			}
@@ -230,7 +232,9 @@ func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
 	h.OrdersTerm, h.OrdersIndex = inc.table.Applied.Term, inc.table.Applied.Index
 	h.SetHash, h.Dispatchers = inc.table.SetHash, inc.table.Counted
 	h.Progress = inc.progress()
-	h.Crews = inc.runningSets()
+	if inc.node.cfg.Group == "" {
+		h.Crews = inc.runningSets()
+	}
 	inc.mu.Unlock()
 	if err := stream.Send(session.FromNode{Heartbeat: &h}); err != nil {
 		return fmt.Errorf("send heartbeat %d: %w", seq, err)

@@ -1,0 +1,127 @@
+package shards
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fsm"
+)
+
+// The defaults of [Config].
+const (
+	DefaultLease     = 10 * time.Second
+	DefaultStopGrace = 10 * time.Second
+)
+
+// TLSFiles are the paths of the cluster's CA bundle, and of a certificate and key from `weir tls issue worker GROUP`.
+type TLSFiles = client.TLSFiles
+
+// Config configures a worker or a [Router]. Only Group is required.
+type Config struct {
+	// Group names the group to join.
+	Group string
+	// Count is the group's number of shards. A worker creates a missing group with it, and fails with [ErrCountMismatch] if the
+	// group has another. With 0, the worker accepts any count or named shards, and waits for a missing group.
+	Count int
+
+	// Servers are the cluster's addresses, as HOST:PORT. The default is that of the weir command: WEIR_SERVERS, or else the
+	// `weir dev` that runs in WEIR_DIR, or else the default ports of `weir dev`.
+	Servers []string
+	// TLS enables mutual TLS. If it is zero, the paths come from WEIR_TLS_CA, WEIR_TLS_CERT and WEIR_TLS_KEY.
+	TLS TLSFiles
+	// Dial opens connections to the servers, instead of TCP. If it is set, TLS is not read from the environment.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+
+	// Name must be unique among the group's live workers. The cluster lists the worker as the node GROUP/NAME. The default is the
+	// host name with a random suffix. After a crash, a worker with the same name waits for its predecessor's lease to expire.
+	Name string
+	// Address is what routers return for this worker's shards. Weir never connects to it.
+	Address string
+	// Labels are matched against the group's placement rules.
+	Labels map[string]string
+	// Weight is the worker's capacity relative to the others. The default is 100.
+	Weight uint32
+
+	// Lease is how long the worker keeps its shards without reaching the cluster's leader, and therefore also how long the shards
+	// of a crashed worker have no owner. The default is 10 s, and the maximum 30 s.
+	Lease time.Duration
+	// StopGrace is how long a handler may take to return after its context is canceled. The default is 10 s.
+	StopGrace time.Duration
+	// MaxWrite is for stores that check no tokens: the longest time from [Shard.Check] until the write takes effect. Check then
+	// fails that long before the lease ends, and a successor starts no sooner than that long after the handler has returned.
+	MaxWrite time.Duration
+	// Abort is called for each handler that exceeds StopGrace. Go cannot stop a goroutine, so the default prints the error and exits
+	// the process with status 1. If Abort returns, the worker keeps the shard until the handler returns or the lease expires.
+	Abort func(error)
+
+	// Logger receives failures and connection problems. The default writes warnings to standard error.
+	Logger hclog.Logger
+}
+
+func (c Config) withDefaults() Config {
+	c.Lease = cmp.Or(c.Lease, DefaultLease)
+	c.StopGrace = cmp.Or(c.StopGrace, DefaultStopGrace)
+	if c.Name == "" {
+		c.Name = uniqueName()
+	}
+	if c.Logger == nil {
+		c.Logger = hclog.New(&hclog.LoggerOptions{Name: "weir", Level: hclog.Warn})
+	}
+	if c.Abort == nil {
+		c.Abort = exitProcess
+	}
+	return c
+}
+
+func exitProcess(err error) {
+	fmt.Fprintln(os.Stderr, "weir: exiting:", err)
+	os.Exit(1)
+}
+
+// uniqueName uses no process id, because containers can share both that and their host name.
+func uniqueName() string {
+	const maxHost = 55 // with the longest group name and the suffix, a node's name has 128 bytes
+	host, err := os.Hostname()
+	host = host[:min(len(host), maxHost)]
+	if err != nil || fsm.CheckShardName(host) != nil {
+		host = "worker"
+	}
+	return host + "-" + strings.ToLower(rand.Text()[:8])
+}
+
+// Validate returns an error if a setting is invalid. [Run] and [NewRouter] call it too.
+func (c Config) Validate() error {
+	c = c.withDefaults()
+	if err := fsm.CheckGroupName(c.Group); err != nil {
+		return fmt.Errorf("group %q: %w", c.Group, err)
+	}
+	switch {
+	case c.Count < 0 || c.Count > fsm.MaxShardsPerCommand:
+		return fmt.Errorf("the count of shards is %d; set it from 0 to %d, or use named shards", c.Count, fsm.MaxShardsPerCommand)
+	case fsm.CheckShardName(string(fsm.WorkerName(c.Group, c.Name))) != nil:
+		return fmt.Errorf("worker name %q: use printable text, so that GROUP/NAME has at most 128 bytes", c.Name)
+	case c.Lease < fence.MinLease || c.Lease > fence.MaxLease:
+		return fmt.Errorf("the lease is %v; set it from %v to %v", c.Lease, fence.MinLease, fence.MaxLease)
+	case c.StopGrace < 0 || c.MaxWrite < 0:
+		return errors.New("the stop grace and the maximum write time must not be negative")
+	}
+	return c.timing().CheckWriteTime(c.MaxWrite)
+}
+
+// timing sends ten heartbeats in the usable part of a long lease. That still leaves nine tenths of it to outlast an outage.
+func (c Config) timing() fence.Timing {
+	timing := fence.DefaultTiming().WithLease(c.Lease)
+	timing.Heartbeat = max(timing.Heartbeat, min((c.Lease-c.MaxWrite)/10, time.Second))
+	return timing
+}

@@ -1,0 +1,138 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime"
+)
+
+// runner calls the handler of one placement, and turns its result into the final report.
+type runner struct {
+	*Shard
+
+	parent context.Context //nolint:containedctx // the runtime's interface cannot pass the worker's context to Run
+	hung   atomic.Bool
+}
+
+// Run implements noderuntime.Runner. The end of the incarnation closes the gate, so the hard context adds nothing.
+func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
+	r.worker.Admit(r.Work())
+	if _, err := r.inc.Gate.WaitOpen(soft); err != nil || soft.Err() != nil || r.parent.Err() != nil {
+		return r.plannedStop()
+	}
+	leased, opening, release, err := r.inc.Gate.Bind(context.WithoutCancel(soft))
+	if err != nil {
+		return noderuntime.FinalReport{Reason: fsm.EndedByLapse, Detail: "the worker's lease lapsed before the handler was called"}
+	}
+	defer release()
+	ctx, cancel := context.WithCancelCause(r.parent)
+	defer cancel(nil)
+	r.opening, r.cancel = opening, cancel
+
+	r.placement.Running()
+	returned := make(chan noderuntime.FinalReport, 1)
+	go r.call(ctx, returned) //nolint:contextcheck // a handler inherits the values of the worker's context
+	select {
+	case <-ctx.Done(): // also when the handler returns
+	case <-soft.Done():
+	case <-leased.Done():
+		_ = r.loseLease()
+	}
+	if r.Check() == nil {
+		cancel(ErrStopping)
+	}
+	report := r.await(returned)
+	if r.worker.MaxWrite > 0 {
+		// The handler may have abandoned a write that is still on its way to a store that checks no tokens.
+		_ = clock.Sleep(context.WithoutCancel(soft), r.worker.Timers, fence.EffectWait(r.worker.MaxWrite, clock.Monotonic))
+	}
+	return report
+}
+
+// call runs the handler. It has a goroutine of its own, so that even runtime.Goexit ends only the handler.
+func (r *runner) call(ctx context.Context, returned chan<- noderuntime.FinalReport) {
+	report := noderuntime.FinalReport{Reason: reasonPanicked, Detail: "the handler called runtime.Goexit"}
+	defer func() {
+		if value := recover(); value != nil {
+			report.Detail = fmt.Sprint("panic: ", value)
+			r.placement.Log.Error("the handler panicked", "shard", r.Work().Shard, "panic", value, "stack", string(debug.Stack()))
+		}
+		// Goroutines that the handler has left behind must fail their checks before a successor can start.
+		_ = r.Lose(reasonReturned, "the shard's handler has returned, so this worker no longer owns the shard")
+		returned <- report
+	}()
+	report = r.classify(ctx, r.worker.Handler(ctx, r.Shard))
+	if report.Reason != "" && report.Reason != fsm.EndedByGoodbye && report.Reason != fsm.EndedByLapse {
+		r.placement.Log.Warn("shard failed", "shard", r.Work().Shard, "reason", report.Reason, "error", report.Detail, "fatal", report.Fatal)
+	}
+}
+
+// classify returns the report for a handler's result. Cancellation makes libraries fail with errors of their own, so an error that
+// follows it is no failure. Nor may a worker that has lost its shard park it: the loss is the likely cause of its error.
+func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalReport {
+	if lost, ok := errors.AsType[*LostError](r.Check()); ok {
+		return noderuntime.FinalReport{Reason: lost.Reason, Detail: lost.Detail}
+	}
+	_, fatal := errors.AsType[*FatalError](err)
+	switch canceled := ctx.Err() != nil || r.parent.Err() != nil; {
+	case canceled && (!fatal || errors.Is(err, context.Canceled)):
+		return r.plannedStop()
+	case err == nil:
+		return noderuntime.FinalReport{Reason: reasonReturned, Detail: "the handler returned nil before its context was canceled"}
+	default:
+		return noderuntime.FinalReport{Reason: reasonFailed, Detail: err.Error(), Fatal: fatal}
+	}
+}
+
+// plannedStop names a shutdown itself, because a handler can return before the runtime has noticed that shutdown.
+func (r *runner) plannedStop() noderuntime.FinalReport {
+	if r.parent.Err() != nil {
+		return noderuntime.FinalReport{Reason: fsm.EndedByGoodbye, Detail: "the worker is shutting down"}
+	}
+	return noderuntime.FinalReport{}
+}
+
+// await waits for a canceled handler. It never gives up, because the final report lets a successor start.
+func (r *runner) await(returned <-chan noderuntime.FinalReport) noderuntime.FinalReport {
+	grace := r.worker.Timers.NewTimer(r.worker.StopGrace)
+	defer grace.Stop()
+	select {
+	case report := <-returned:
+		return report
+	case <-grace.C():
+	}
+	r.hung.Store(true)
+	r.placement.MarkProgress()
+	r.worker.Abort(errors.New(reasonHung + ": " + r.hungDetail()))
+	return <-returned
+}
+
+func (r *runner) hungDetail() string {
+	return fmt.Sprintf("the handler of shard %q has not returned %v after its context was canceled; "+
+		"make it honor the context, or raise the stop grace", r.Work().Shard, r.worker.StopGrace)
+}
+
+// Progress implements noderuntime.Runner.
+func (r *runner) Progress(time.Duration) session.Progress {
+	r.loadChanged.Store(false) // before the load is read, so that no later addition goes unmarked
+	progress := session.Progress{LagMS: -1, Rows: r.load.Load()}
+	if r.hung.Load() {
+		progress.StallReason, progress.StallDetail = reasonHung, r.hungDetail()
+	}
+	return progress
+}
+
+// Position implements noderuntime.Runner. A shard has none.
+func (*runner) Position() fsm.Position { return fsm.Position{} }
+
+// Overdue implements noderuntime.Runner. await already aborts for a hung handler, whatever has canceled it.
+func (*runner) Overdue(string) (string, bool) { return "", false }

@@ -1,0 +1,83 @@
+package worker
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime"
+)
+
+// Shard is the ownership of one shard under one token. Its methods are safe for concurrent use.
+type Shard struct {
+	worker    *Worker
+	inc       *noderuntime.Incarnation
+	placement *noderuntime.Placement
+
+	// opening and cancel are set before the handler is called.
+	opening uint64
+	cancel  context.CancelCauseFunc
+
+	lost        atomic.Pointer[LostError]
+	load        atomic.Uint64
+	loadChanged atomic.Bool // the runtime has been told of load that it has not read yet
+	claims      sync.Map
+}
+
+// Work names the shard and its group.
+func (s *Shard) Work() *fsm.Work { return &s.placement.Work }
+
+// Epoch returns the fencing token.
+func (s *Shard) Epoch() fsm.Epoch { return s.placement.Pair.Epoch }
+
+// Worker returns the shard's owner.
+func (s *Shard) Worker() *Worker { return s.worker }
+
+// Incarnation returns the incarnation whose lease covers the shard.
+func (s *Shard) Incarnation() *noderuntime.Incarnation { return s.inc }
+
+// Claims holds package shardsql's state for each database, so that the state lasts exactly as long as the shard.
+func (s *Shard) Claims() *sync.Map { return &s.claims }
+
+// Check returns a *LostError unless a write may start now. A gate can admit writes again after it has refused one, so the first
+// refusal is remembered.
+func (s *Shard) Check() error {
+	if lost := s.lost.Load(); lost != nil {
+		return lost
+	}
+	if s.inc.Gate.AllowIn(s.opening, s.worker.MaxWrite) != nil {
+		return s.loseLease()
+	}
+	return nil
+}
+
+// Remaining returns for how long Check succeeds if the lease is not renewed.
+func (s *Shard) Remaining() time.Duration {
+	remaining := s.inc.Gate.State().Remaining - s.worker.MaxWrite
+	if s.Check() != nil { // after the reading, which might otherwise belong to a later opening of the gate
+		return 0
+	}
+	return max(remaining, 0)
+}
+
+// Lose ends the ownership and cancels the handler. It returns the *LostError of the first call.
+func (s *Shard) Lose(reason, detail string) error {
+	s.lost.CompareAndSwap(nil, &LostError{Reason: reason, Detail: detail})
+	lost := s.lost.Load()
+	s.cancel(lost)
+	return lost
+}
+
+func (s *Shard) loseLease() error {
+	return s.Lose(fsm.EndedByLapse, "the worker's lease was not renewed in time, so it no longer owns the shard")
+}
+
+// AddLoad counts work. It takes the incarnation's lock at most once per heartbeat.
+func (s *Shard) AddLoad(n uint64) {
+	s.load.Add(n)
+	if !s.loadChanged.Swap(true) {
+		s.placement.MarkProgress()
+	}
+}

@@ -1,0 +1,45 @@
+// Package worker runs a user's handler for each shard that the node runtime places on this process. It is the workload behind
+// package shards, and gives package shardsql the details of a shard that users do not need.
+package worker
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime"
+)
+
+// Worker holds what the shards of one worker share, across its incarnations. It must not change once the node runs.
+type Worker struct {
+	Name    fsm.NodeName
+	Node    *noderuntime.Node
+	Handler func(context.Context, *Shard) error
+	// Admit is called before each handler. It may end the worker's context, and the handler is then not called.
+	Admit func(*fsm.Work)
+	// Abort is called for a handler that has not returned StopGrace after its cancellation.
+	Abort               func(error)
+	StopGrace, MaxWrite time.Duration
+	Timers              clock.Timers
+}
+
+// Workload returns the workload of an incarnation. ctx ends when the worker shuts down, and is the parent of its handlers' contexts.
+func (w *Worker) Workload(ctx context.Context, inc *noderuntime.Incarnation) noderuntime.Workload {
+	return workload(func(p *noderuntime.Placement) noderuntime.Runner {
+		return &runner{Shard: &Shard{worker: w, inc: inc, placement: p}, parent: ctx}
+	})
+}
+
+type workload func(*noderuntime.Placement) noderuntime.Runner
+
+// NewRunner implements noderuntime.Workload.
+func (w workload) NewRunner(p *noderuntime.Placement) noderuntime.Runner { return w(p) }
+
+// Resource identifies a shard by name and not by id, so that a hung handler also excludes a shard that was removed and added again.
+func (workload) Resource(work *fsm.Work) noderuntime.Resource { return shardName(work.Shard) }
+
+type shardName string
+
+func (n shardName) String() string { return fmt.Sprintf("shard %q", string(n)) }

@@ -1,0 +1,106 @@
+package shards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/labels"
+	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+const (
+	// promptStop is how long a shutdown expects its handlers to take. If all return in about this time, one goodbye releases their
+	// shards. Otherwise each shard is released by itself, so that none waits for the slowest.
+	promptStop = 20 * time.Millisecond
+	// waitForName covers the expiry of a crashed predecessor with the same name. The runtime adds that predecessor's lease.
+	waitForName = 10 * time.Second
+)
+
+// Run joins a group as a worker, and calls handler on a new goroutine for each shard that the worker is given. When ctx is done, it
+// cancels the handlers, hands over each shard as its handler returns, and returns nil. If the cluster cannot be told of that, Run
+// returns an error, and the shards move when the lease expires.
+//
+// Run retries for as long as the servers are unreachable. It returns early only with an error that retrying cannot fix: an invalid
+// configuration, [ErrCountMismatch], a name that another live worker has, a rejected certificate, a missing permission, or servers
+// that do not support groups.
+func Run(ctx context.Context, config Config, handler Handler) error {
+	if handler == nil {
+		return errors.New("shards.Run needs a handler")
+	}
+	config = config.withDefaults()
+	if err := config.Validate(); err != nil {
+		return err
+	}
+	api, err := config.connect() //nolint:contextcheck // the client outlives ctx, to send the goodbye
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+
+	ctx, shutDown := context.WithCancel(ctx)
+	defer shutDown()
+	failure := make(chan error, 1)
+	node, err := newNode(ctx, config, api, handler, func(err error) {
+		select {
+		case failure <- err:
+		default:
+		}
+		shutDown()
+	})
+	if err != nil {
+		return err
+	}
+	err = node.Run(ctx)
+	select {
+	case cause := <-failure:
+		return errors.Join(fmt.Errorf("join group %s: %w", config.Group, cause), err)
+	default:
+		return err
+	}
+}
+
+// newNode connects the handler to a node runtime. fail ends ctx with a permanent error.
+func newNode(ctx context.Context, config Config, api *client.Client, handler Handler, fail func(error)) (*noderuntime.Node, error) {
+	declared, err := labels.FromMap(config.Labels)
+	if err != nil {
+		return nil, err
+	}
+	w := &worker.Worker{
+		Name: fsm.WorkerName(config.Group, config.Name), Timers: clock.SystemTimers{},
+		StopGrace: config.StopGrace, MaxWrite: config.MaxWrite, Abort: config.Abort,
+		Handler: func(ctx context.Context, s *worker.Shard) error { return handler(ctx, (*Shard)(s)) },
+		Admit: func(work *fsm.Work) { // the group may have been removed and created again since the registration
+			if err := config.checkCount(work.ShardCount); err != nil {
+				fail(err)
+			}
+		},
+	}
+	dialer := &groupDialer{
+		Dialer: api.NodeDialer(), config: config, groups: weirv1.NewGroupsClient(api), fail: fail,
+		hasLease: func() bool { return w.Node.Current().Gate.Allow(0) == nil },
+	}
+	timing := config.timing()
+	w.Node, err = noderuntime.New(noderuntime.Config{
+		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight,
+		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, WaitForName: waitForName,
+		Callee: "handler", Logger: config.Logger,
+		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },
+		Limits: noderuntime.Limits{
+			StopGrace: promptStop, StopDeadline: config.StopGrace + fence.EffectWait(config.MaxWrite, clock.Monotonic),
+		},
+		OnGateEdge: func(e fence.Edge) {
+			if e.Kind == fence.EdgeClosed { // a logger may block, which is not allowed under the gate's lock
+				go config.Logger.Warn("the lease has lapsed; stopping all shards", "node", string(w.Name))
+			}
+		},
+	})
+	return w.Node, err
+}

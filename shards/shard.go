@@ -1,0 +1,64 @@
+package shards
+
+import (
+	"context"
+	"time"
+
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+// Handler works on one shard until ctx is canceled by a move, a drain, a pause, the worker's shutdown or a lapsed lease. It must then
+// stop everything that it has started, and return within Config.StopGrace. An error after the cancellation is not a failure.
+//
+// If it returns earlier, even with nil, or panics, the shard has failed. The shard is started again after a backoff, preferably on
+// another worker, unless the error is [Fatal]. Other shards are not affected.
+type Handler func(ctx context.Context, s *Shard) error
+
+// Shard is the ownership of one shard, for one call of a [Handler]. Its methods are safe for concurrent use.
+type Shard worker.Shard
+
+// ErrNotOwner matches, with [errors.Is], every error of [Shard.Check]. It also matches the [context.Cause] of a handler that was
+// canceled because it had already lost its shard.
+var ErrNotOwner = worker.ErrNotOwner
+
+func (s *Shard) state() *worker.Shard { return (*worker.Shard)(s) }
+
+// Group returns the name of the shard's group.
+func (s *Shard) Group() string { return s.state().Work().Group }
+
+// Name returns the shard's name. In a group with a count, that is its number in decimal, from "0".
+func (s *Shard) Name() string { return s.state().Work().Shard }
+
+// Count returns the group's number of shards, or 0 for a group of named shards.
+func (s *Shard) Count() int { return int(s.state().Work().ShardCount) }
+
+// Token returns the fencing token, which is higher than that of every earlier owner of the shard. It fits a signed 64-bit integer,
+// but not a float64, so encode it as a string in JSON.
+func (s *Shard) Token() uint64 { return uint64(s.state().Epoch()) }
+
+// Check returns nil if the worker owns the shard now. Call it immediately before each side effect. It reads the local clock, and
+// sends no message.
+//
+// During a planned stop, Check succeeds until the handler returns, so that the handler can finish its work. Once Check has failed,
+// the handler's context is canceled, and Check never succeeds again.
+func (s *Shard) Check() error { return s.state().Check() }
+
+// Remaining returns for how long [Shard.Check] will succeed if the lease is not renewed, or 0 if the ownership has ended.
+func (s *Shard) Remaining() time.Duration { return s.state().Remaining() }
+
+// AddLoad counts work that was done for the shard, so that the cluster can spread busy shards over the workers. Use one fine unit
+// throughout a group, such as rows or milliseconds. Amounts below 1 are ignored.
+func (s *Shard) AddLoad(n int) {
+	if n > 0 {
+		s.state().AddLoad(uint64(n))
+	}
+}
+
+// Fatal marks an error that neither a retry nor another worker can fix. If a handler returns it, the shard is parked until
+// `weir group resume`. Fatal(nil) is nil.
+func Fatal(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &worker.FatalError{Err: err}
+}
