@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"iter"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -23,7 +22,11 @@ const watchSilence = conns.WatchProgress * 5 / 2
 // server has the next change, or the last failure if no server accepts the watch within Config.Call.
 func (c *Client) Watch(ctx context.Context, req *weirv1.WatchRequest) iter.Seq2[*weirv1.WatchResponse, error] {
 	return func(yield func(*weirv1.WatchResponse, error) bool) {
-		w := &watch{client: c, req: &weirv1.WatchRequest{}}
+		w := &watch{req: &weirv1.WatchRequest{}}
+		w.client = c
+		w.start = func(ctx context.Context, cc *conns.Conn) (grpc.ServerStreamingClient[weirv1.WatchResponse], error) {
+			return weirv1.NewChangesClient(cc).Watch(ctx, w.req)
+		}
 		proto.Merge(w.req, req)
 		if e := w.run(ctx, yield); e != nil && ctx.Err() == nil {
 			yield(nil, e)
@@ -54,11 +57,9 @@ func (w *watch) run(ctx context.Context, yield func(*weirv1.WatchResponse, error
 
 // watch is one logical watch. Its request always resumes after the last complete response.
 type watch struct {
-	client  *Client
-	req     *weirv1.WatchRequest
-	address string
-	stream  grpc.ServerStreamingClient[weirv1.WatchResponse]
-	close   context.CancelFunc
+	serverStream[weirv1.WatchResponse]
+
+	req *weirv1.WatchRequest
 }
 
 // open finds a server and returns its first response.
@@ -86,27 +87,6 @@ func (w *watch) open(ctx context.Context) (first *weirv1.WatchResponse, _ *Error
 	return first, e
 }
 
-func (w *watch) dial(ctx, search context.Context, address string) *Error {
-	try, cancel := context.WithTimeout(search, w.client.config.Try)
-	defer cancel()
-	cc, err := w.client.conns.Get(address)
-	if err == nil {
-		err = conns.Ready(try, cc)
-	}
-	if err != nil {
-		return unreachable(address, err)
-	}
-	ctx, cancelStream := context.WithCancel(ctx)
-	defer context.AfterFunc(try, cancelStream)()
-	w.address, w.close = address, cancelStream
-	w.stream, err = weirv1.NewChangesClient(cc).Watch(ctx, w.req)
-	if err != nil {
-		cancelStream()
-		return decode(err, address, false)
-	}
-	return nil
-}
-
 // next returns the next response, with the fragments of a large entry joined.
 func (w *watch) next(ctx context.Context) (*weirv1.WatchResponse, *Error) {
 	var held []*weirv1.Change
@@ -121,11 +101,4 @@ func (w *watch) next(ctx context.Context) (*weirv1.WatchResponse, *Error) {
 			return resp, nil
 		}
 	}
-}
-
-func (w *watch) receive(ctx context.Context, timeout time.Duration) (*weirv1.WatchResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	defer context.AfterFunc(ctx, w.close)()
-	return w.stream.Recv()
 }

@@ -32,7 +32,7 @@ func permissions() map[string]permission {
 		}
 	}
 
-	anyone := permission{roles: []identity.Role{identity.Reader, identity.Operator, identity.Server, identity.Agent}}
+	anyone := permission{roles: []identity.Role{identity.Reader, identity.Operator, identity.Server, identity.Agent, identity.Worker}}
 	grant(anyone, "grpc.health.v1.Health", "Check", "List", "Watch")
 	grant(anyone, "grpc.reflection.v1.ServerReflection", "ServerReflectionInfo")
 	grant(anyone, "grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo")
@@ -46,6 +46,7 @@ func permissions() map[string]permission {
 	grant(read, "weir.v1.Cluster", "GetServerStatus", "HashAt", "GetPolicy")
 	grant(read, "weir.v1.Dispatchers", "ListDispatchers", "GetDispatcher", "GetHistory")
 	grant(read, "weir.v1.Explain", "ExplainDispatcher", "ExplainOperator", "ExplainBarrier", "ExplainRequest", "DryRun", "GetStateAt")
+	grant(read, "weir.v1.Groups", "ListGroups")
 	grant(read, "weir.v1.Nodes", "ListNodes", "GetNode")
 	grant(read, "weir.v1.Operators", "GetOperator", "ListOperators", "WaitOperator")
 	grant(read, "weir.v1.Overview", "ListOwnership", "ListConcerns")
@@ -60,6 +61,7 @@ func permissions() map[string]permission {
 	grant(operate, "weir.v1.Changefeeds", "CreateChangefeed", "PauseChangefeed", "UpdateChangefeed", "ResumeChangefeed", "RemoveChangefeed",
 		"MigrateChangefeed", "CheckChangefeed")
 	grant(operate, "weir.v1.Cluster", "SetPolicy", "UpgradeCluster")
+	grant(operate, "weir.v1.Groups", "UpdateGroup", "ChangeShards", "PauseGroup", "ResumeGroup", "RemoveGroup")
 	grant(operate, "weir.v1.Members", "RemoveServer", "TransferLeadership")
 	grant(operate, "weir.v1.Nodes", "FenceNode", "StartDrain", "ClearDrain")
 	grant(operate, "weir.v1.Operators", "AdmitOperator", "AdmitBatch", "AdmitMany", "CancelOperator")
@@ -73,8 +75,11 @@ func permissions() map[string]permission {
 	grant(operate, "weir.v1.Verifications", "VerifyChangefeed", "ScheduleVerification") // they load both databases
 
 	ownNode := permission{roles: []identity.Role{identity.Agent, identity.Server}, actsAs: nodeNamedBy}
-	grant(ownNode, "weir.v1.NodeSession", "Register", "Goodbye", "ReportExit", "Session")
 	grant(ownNode, "weir.v1.NodeTasks", "PollTasks", "ConfirmTask", "FinishTask")
+
+	grant(ownNode.andWorkers(), "weir.v1.NodeSession", "Register", "Goodbye", "ReportExit", "Session")
+	grant(read.andWorkers(), "weir.v1.Groups", "GetGroup", "ListShards", "GetOwner", "WatchOwners")
+	grant(operate.andWorkers(), "weir.v1.Groups", "CreateGroup")
 
 	ownServer := permission{roles: []identity.Role{identity.Server}, actsAs: serverNamedBy}
 	grant(ownServer, "weir.v1.Cluster", "AnnounceServer")
@@ -214,9 +219,8 @@ func (s *Server) checkRole(caller identity.Identity, method string) error {
 // caller's certificate name. It uses the full name, NAME.ROLE.weir, which cannot be mistaken for a name in another role or
 // for an internal requester such as "scheduler".
 func (s *Server) bindRequest(caller identity.Identity, method string, req any) error {
-	if p := s.permissions[method]; p.actsAs != nil && p.actsAs(req) != caller.Name {
-		return denied("certificate %s can act only as %q, not as %.150q; use that name, or a certificate from: weir tls issue %s NAME",
-			caller, caller.Name, p.actsAs(req), p.roles[0])
+	if err := s.checkSubject(caller, s.permissions[method], req); err != nil {
+		return err
 	}
 	if dry, ok := req.(*weirv1.DryRunRequest); ok {
 		req = dryRequest(dry)
@@ -225,6 +229,22 @@ func (s *Server) bindRequest(caller identity.Identity, method string, req any) e
 		m.GetHeader().By = caller.String()
 	}
 	return nil
+}
+
+// checkSubject rejects a request about a node, server or group for which the caller's certificate does not stand.
+func (s *Server) checkSubject(caller identity.Identity, p permission, req any) error {
+	register, _ := req.(*weirv1.RegisterRequest)
+	switch {
+	case caller.Role == identity.Worker:
+		return s.confineWorker(caller, req)
+	case register.GetGroup() != "":
+		return denied("certificate %s cannot join a group; use a certificate from: weir tls issue worker GROUP", caller)
+	case p.actsAs != nil && p.actsAs(req) != caller.Name:
+		return denied("certificate %s can act only as %q, not as %.150q; use that name, or a certificate from: weir tls issue %s NAME",
+			caller, caller.Name, p.actsAs(req), p.roles[0])
+	default:
+		return nil
+	}
 }
 
 func denied(format string, args ...any) error {

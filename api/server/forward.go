@@ -105,7 +105,7 @@ func responseTypes() (map[string]protoreflect.MessageType, error) {
 		weirv1.File_weir_v1_members_proto, weirv1.File_weir_v1_backups_proto, weirv1.File_weir_v1_sources_proto,
 		weirv1.File_weir_v1_tasks_proto, weirv1.File_weir_v1_sinks_proto, weirv1.File_weir_v1_changes_proto,
 		weirv1.File_weir_v1_overview_proto, weirv1.File_weir_v1_verifications_proto, weirv1.File_weir_v1_revocations_proto,
-		weirv1.File_weir_v1_scheduling_proto,
+		weirv1.File_weir_v1_scheduling_proto, weirv1.File_weir_v1_groups_proto,
 	} {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)

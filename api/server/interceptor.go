@@ -99,6 +99,7 @@ func (s *Server) route(ctx context.Context, req any, method string, handler grpc
 		return nil, s.host.OutOfContact(lead)
 	}
 	if lead.Leading {
+		scopeRequestID(ctx, req)
 		return handler(ctx, req)
 	}
 	return s.forward(ctx, req, method, lead)

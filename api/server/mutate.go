@@ -52,6 +52,21 @@ func (s *Server) verdictHeader(v fsm.Verdict) *weirv1.ResponseHeader {
 	return h
 }
 
+// mutateMerged decides a request whose command takes the values that the request leaves alone from the current state.
+func (s *Server) mutateMerged(ctx context.Context, req mutation) (fsm.Verdict, error) {
+	s.merging.Lock()
+	defer s.merging.Unlock()
+	view, err := s.replica.Read(ctx)
+	if err != nil {
+		return fsm.Verdict{}, err
+	}
+	command, err := commands.Of(view, req)
+	if err != nil {
+		return fsm.Verdict{}, err
+	}
+	return s.proposeMerged(ctx, view, s.host.DerivedProposal(req, command))
+}
+
 // proposeMerged proposes commands that were computed from a linearizable view, and returns the first one's verdict. The caller
 // must have held s.merging since before that read.
 func (s *Server) proposeMerged(ctx context.Context, view *fsm.View, proposals ...fsm.Proposal) (fsm.Verdict, error) {

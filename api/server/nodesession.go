@@ -52,7 +52,7 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 	return &weirv1.RegisterResponse{
 		Header: s.verdictHeader(v), Cluster: view.Meta().Cluster, Incarnation: uint64(v.Facts.Incarnation),
 		LeaseMs: v.Facts.LeaseMS, TickMs: uint32(s.config.Tick.Milliseconds()),
-		HeartbeatMs: uint32(s.config.Heartbeat.Milliseconds()),
+		HeartbeatMs: uint32(s.config.Heartbeat.Milliseconds()), Group: req.GetGroup(),
 	}, nil
 }
 

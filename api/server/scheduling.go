@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -27,17 +26,7 @@ func (s *Server) RemoveNode(ctx context.Context, req *weirv1.RemoveNodeRequest) 
 
 // SetPlacementRules implements weir.v1. The command replaces all rules, so it is merged from the request and the current ones.
 func (s *Server) SetPlacementRules(ctx context.Context, req *weirv1.SetPlacementRulesRequest) (*weirv1.SetPlacementRulesResponse, error) {
-	s.merging.Lock()
-	defer s.merging.Unlock()
-	view, err := s.replica.Read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	command, err := commands.Of(view, req)
-	if err != nil {
-		return nil, err
-	}
-	v, err := s.proposeMerged(ctx, view, s.host.DerivedProposal(req, command))
+	v, err := s.mutateMerged(ctx, req)
 	if err != nil {
 		return nil, err
 	}

@@ -38,6 +38,7 @@ const (
 // Server serves weir.v1. Its methods are safe for concurrent use.
 type Server struct {
 	weirv1.UnimplementedChangefeedsServer
+	weirv1.UnimplementedGroupsServer
 	weirv1.UnimplementedTablesServer
 	weirv1.UnimplementedDispatchersServer
 	weirv1.UnimplementedOperatorsServer
@@ -107,6 +108,7 @@ func New(config Config) (*Server, error) {
 	s.responseTypes, s.permissions = types, permissions()
 	s.grpc = &recordingServer{Server: grpc.NewServer(s.options()...)}
 	weirv1.RegisterChangefeedsServer(s.grpc, s)
+	weirv1.RegisterGroupsServer(s.grpc, s)
 	weirv1.RegisterTablesServer(s.grpc, s)
 	weirv1.RegisterDispatchersServer(s.grpc, s)
 	weirv1.RegisterOperatorsServer(s.grpc, s)

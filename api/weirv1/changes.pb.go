@@ -33,6 +33,7 @@ const (
 	ObjectKind_OBJECT_KIND_DISPATCHER  ObjectKind = 4
 	ObjectKind_OBJECT_KIND_OPERATOR    ObjectKind = 5
 	ObjectKind_OBJECT_KIND_BARRIER     ObjectKind = 6
+	ObjectKind_OBJECT_KIND_GROUP       ObjectKind = 7
 )
 
 // Enum value maps for ObjectKind.
@@ -45,6 +46,7 @@ var (
 		4: "OBJECT_KIND_DISPATCHER",
 		5: "OBJECT_KIND_OPERATOR",
 		6: "OBJECT_KIND_BARRIER",
+		7: "OBJECT_KIND_GROUP",
 	}
 	ObjectKind_value = map[string]int32{
 		"OBJECT_KIND_UNSPECIFIED": 0,
@@ -54,6 +56,7 @@ var (
 		"OBJECT_KIND_DISPATCHER":  4,
 		"OBJECT_KIND_OPERATOR":    5,
 		"OBJECT_KIND_BARRIER":     6,
+		"OBJECT_KIND_GROUP":       7,
 	}
 )
 
@@ -251,6 +254,7 @@ type Change struct {
 	//	*Change_Dispatcher
 	//	*Change_Operator
 	//	*Change_Barrier
+	//	*Change_Group
 	Object isChange_Object `protobuf_oneof:"object"`
 	// The node that owned the dispatcher before the entry; empty if none did.
 	PreviousNode  string `protobuf:"bytes,9,opt,name=previous_node,json=previousNode,proto3" json:"previous_node,omitempty"`
@@ -363,6 +367,15 @@ func (x *Change) GetBarrier() *Barrier {
 	return nil
 }
 
+func (x *Change) GetGroup() *Group {
+	if x != nil {
+		if x, ok := x.Object.(*Change_Group); ok {
+			return x.Group
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetPreviousNode() string {
 	if x != nil {
 		return x.PreviousNode
@@ -398,6 +411,10 @@ type Change_Barrier struct {
 	Barrier *Barrier `protobuf:"bytes,8,opt,name=barrier,proto3,oneof"`
 }
 
+type Change_Group struct {
+	Group *Group `protobuf:"bytes,10,opt,name=group,proto3,oneof"`
+}
+
 func (*Change_Member) isChange_Object() {}
 
 func (*Change_Node) isChange_Object() {}
@@ -410,12 +427,14 @@ func (*Change_Operator) isChange_Object() {}
 
 func (*Change_Barrier) isChange_Object() {}
 
+func (*Change_Group) isChange_Object() {}
+
 // ChangeFilter selects the changes that match all its fields that are set. The objects that it names need not exist.
 type ChangeFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Any of these kinds.
 	Kinds []ObjectKind `protobuf:"varint,1,rep,packed,name=kinds,proto3,enum=weir.v1.ObjectKind" json:"kinds,omitempty"`
-	// The changefeed, and its dispatchers, operators and barriers.
+	// The changefeed, and its dispatchers, operators and barriers; or the group, and its shards, operators and workers.
 	Changefeed string `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
 	// The node, the dispatchers that it owns before or after the entry, and the operators from or to it.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
@@ -424,7 +443,10 @@ type ChangeFilter struct {
 	// The operator, and the dispatchers that it runs on before or after the entry.
 	Operator uint64 `protobuf:"varint,5,opt,name=operator,proto3" json:"operator,omitempty"`
 	// Also select changes that only advance a changefeed's watermark, which happens about once a second.
-	Watermarks    bool `protobuf:"varint,6,opt,name=watermarks,proto3" json:"watermarks,omitempty"`
+	Watermarks bool `protobuf:"varint,6,opt,name=watermarks,proto3" json:"watermarks,omitempty"`
+	// Also select groups and their shards, operators and workers. Otherwise those are selected only by a filter that names an
+	// object, or has the kind OBJECT_KIND_GROUP.
+	IncludeGroups bool `protobuf:"varint,7,opt,name=include_groups,json=includeGroups,proto3" json:"include_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -497,6 +519,13 @@ func (x *ChangeFilter) GetOperator() uint64 {
 func (x *ChangeFilter) GetWatermarks() bool {
 	if x != nil {
 		return x.Watermarks
+	}
+	return false
+}
+
+func (x *ChangeFilter) GetIncludeGroups() bool {
+	if x != nil {
+		return x.IncludeGroups
 	}
 	return false
 }
@@ -1037,14 +1066,14 @@ var File_weir_v1_changes_proto protoreflect.FileDescriptor
 
 const file_weir_v1_changes_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/changes.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x15weir/v1/explain.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\"\xb2\x01\n" +
+	"\x15weir/v1/changes.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x15weir/v1/explain.proto\x1a\x14weir/v1/groups.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\"\xb2\x01\n" +
 	"\fMemberRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12!\n" +
 	"\fraft_address\x18\x03 \x01(\tR\vraftAddress\x12#\n" +
 	"\rhighest_level\x18\x04 \x01(\rR\fhighestLevel\x12\x16\n" +
 	"\x06leader\x18\x05 \x01(\bR\x06leader\x12\x18\n" +
-	"\aleaving\x18\x06 \x01(\bR\aleaving\"\x99\x03\n" +
+	"\aleaving\x18\x06 \x01(\bR\aleaving\"\xc1\x03\n" +
 	"\x06Change\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12'\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x13.weir.v1.ChangeTypeR\x04type\x12/\n" +
@@ -1057,9 +1086,11 @@ const file_weir_v1_changes_proto_rawDesc = "" +
 	"dispatcher\x18\x06 \x01(\v2\x13.weir.v1.DispatcherH\x00R\n" +
 	"dispatcher\x12/\n" +
 	"\boperator\x18\a \x01(\v2\x11.weir.v1.OperatorH\x00R\boperator\x12,\n" +
-	"\abarrier\x18\b \x01(\v2\x10.weir.v1.BarrierH\x00R\abarrier\x12#\n" +
+	"\abarrier\x18\b \x01(\v2\x10.weir.v1.BarrierH\x00R\abarrier\x12&\n" +
+	"\x05group\x18\n" +
+	" \x01(\v2\x0e.weir.v1.GroupH\x00R\x05group\x12#\n" +
 	"\rprevious_node\x18\t \x01(\tR\fpreviousNodeB\b\n" +
-	"\x06object\"\xc9\x01\n" +
+	"\x06object\"\xf0\x01\n" +
 	"\fChangeFilter\x12)\n" +
 	"\x05kinds\x18\x01 \x03(\x0e2\x13.weir.v1.ObjectKindR\x05kinds\x12\x1e\n" +
 	"\n" +
@@ -1072,7 +1103,8 @@ const file_weir_v1_changes_proto_rawDesc = "" +
 	"\boperator\x18\x05 \x01(\x04R\boperator\x12\x1e\n" +
 	"\n" +
 	"watermarks\x18\x06 \x01(\bR\n" +
-	"watermarks\"\xb9\x01\n" +
+	"watermarks\x12%\n" +
+	"\x0einclude_groups\x18\a \x01(\bR\rincludeGroups\"\xb9\x01\n" +
 	"\fWatchRequest\x12\x1f\n" +
 	"\vafter_index\x18\x01 \x01(\x04R\n" +
 	"afterIndex\x12\x1e\n" +
@@ -1125,7 +1157,7 @@ const file_weir_v1_changes_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12+\n" +
 	"\aentries\x18\x02 \x03(\v2\x11.weir.v1.LogEntryR\aentries\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12!\n" +
-	"\foldest_index\x18\x04 \x01(\x04R\voldestIndex*\xc2\x01\n" +
+	"\foldest_index\x18\x04 \x01(\x04R\voldestIndex*\xd9\x01\n" +
 	"\n" +
 	"ObjectKind\x12\x1b\n" +
 	"\x17OBJECT_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
@@ -1134,7 +1166,8 @@ const file_weir_v1_changes_proto_rawDesc = "" +
 	"\x16OBJECT_KIND_CHANGEFEED\x10\x03\x12\x1a\n" +
 	"\x16OBJECT_KIND_DISPATCHER\x10\x04\x12\x18\n" +
 	"\x14OBJECT_KIND_OPERATOR\x10\x05\x12\x17\n" +
-	"\x13OBJECT_KIND_BARRIER\x10\x06*t\n" +
+	"\x13OBJECT_KIND_BARRIER\x10\x06\x12\x15\n" +
+	"\x11OBJECT_KIND_GROUP\x10\a*t\n" +
 	"\n" +
 	"ChangeType\x12\x1b\n" +
 	"\x17CHANGE_TYPE_UNSPECIFIED\x10\x00\x12\x17\n" +
@@ -1176,9 +1209,10 @@ var file_weir_v1_changes_proto_goTypes = []any{
 	(*Dispatcher)(nil),          // 13: weir.v1.Dispatcher
 	(*Operator)(nil),            // 14: weir.v1.Operator
 	(*Barrier)(nil),             // 15: weir.v1.Barrier
-	(*ReadOptions)(nil),         // 16: weir.v1.ReadOptions
-	(*Verdict)(nil),             // 17: weir.v1.Verdict
-	(*ResponseHeader)(nil),      // 18: weir.v1.ResponseHeader
+	(*Group)(nil),               // 16: weir.v1.Group
+	(*ReadOptions)(nil),         // 17: weir.v1.ReadOptions
+	(*Verdict)(nil),             // 18: weir.v1.Verdict
+	(*ResponseHeader)(nil),      // 19: weir.v1.ResponseHeader
 }
 var file_weir_v1_changes_proto_depIdxs = []int32{
 	1,  // 0: weir.v1.Change.type:type_name -> weir.v1.ChangeType
@@ -1188,25 +1222,26 @@ var file_weir_v1_changes_proto_depIdxs = []int32{
 	13, // 4: weir.v1.Change.dispatcher:type_name -> weir.v1.Dispatcher
 	14, // 5: weir.v1.Change.operator:type_name -> weir.v1.Operator
 	15, // 6: weir.v1.Change.barrier:type_name -> weir.v1.Barrier
-	0,  // 7: weir.v1.ChangeFilter.kinds:type_name -> weir.v1.ObjectKind
-	4,  // 8: weir.v1.WatchRequest.filter:type_name -> weir.v1.ChangeFilter
-	3,  // 9: weir.v1.WatchResponse.changes:type_name -> weir.v1.Change
-	16, // 10: weir.v1.ListEntriesRequest.read:type_name -> weir.v1.ReadOptions
-	4,  // 11: weir.v1.ListEntriesRequest.filter:type_name -> weir.v1.ChangeFilter
-	17, // 12: weir.v1.LogCommand.verdict:type_name -> weir.v1.Verdict
-	8,  // 13: weir.v1.LogEntry.commands:type_name -> weir.v1.LogCommand
-	3,  // 14: weir.v1.LogEntry.changes:type_name -> weir.v1.Change
-	18, // 15: weir.v1.ListEntriesResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 16: weir.v1.ListEntriesResponse.entries:type_name -> weir.v1.LogEntry
-	5,  // 17: weir.v1.Changes.Watch:input_type -> weir.v1.WatchRequest
-	7,  // 18: weir.v1.Changes.ListEntries:input_type -> weir.v1.ListEntriesRequest
-	6,  // 19: weir.v1.Changes.Watch:output_type -> weir.v1.WatchResponse
-	10, // 20: weir.v1.Changes.ListEntries:output_type -> weir.v1.ListEntriesResponse
-	19, // [19:21] is the sub-list for method output_type
-	17, // [17:19] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	16, // 7: weir.v1.Change.group:type_name -> weir.v1.Group
+	0,  // 8: weir.v1.ChangeFilter.kinds:type_name -> weir.v1.ObjectKind
+	4,  // 9: weir.v1.WatchRequest.filter:type_name -> weir.v1.ChangeFilter
+	3,  // 10: weir.v1.WatchResponse.changes:type_name -> weir.v1.Change
+	17, // 11: weir.v1.ListEntriesRequest.read:type_name -> weir.v1.ReadOptions
+	4,  // 12: weir.v1.ListEntriesRequest.filter:type_name -> weir.v1.ChangeFilter
+	18, // 13: weir.v1.LogCommand.verdict:type_name -> weir.v1.Verdict
+	8,  // 14: weir.v1.LogEntry.commands:type_name -> weir.v1.LogCommand
+	3,  // 15: weir.v1.LogEntry.changes:type_name -> weir.v1.Change
+	19, // 16: weir.v1.ListEntriesResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 17: weir.v1.ListEntriesResponse.entries:type_name -> weir.v1.LogEntry
+	5,  // 18: weir.v1.Changes.Watch:input_type -> weir.v1.WatchRequest
+	7,  // 19: weir.v1.Changes.ListEntries:input_type -> weir.v1.ListEntriesRequest
+	6,  // 20: weir.v1.Changes.Watch:output_type -> weir.v1.WatchResponse
+	10, // 21: weir.v1.Changes.ListEntries:output_type -> weir.v1.ListEntriesResponse
+	20, // [20:22] is the sub-list for method output_type
+	18, // [18:20] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_changes_proto_init() }
@@ -1219,6 +1254,7 @@ func file_weir_v1_changes_proto_init() {
 	file_weir_v1_common_proto_init()
 	file_weir_v1_dispatchers_proto_init()
 	file_weir_v1_explain_proto_init()
+	file_weir_v1_groups_proto_init()
 	file_weir_v1_nodes_proto_init()
 	file_weir_v1_operators_proto_init()
 	file_weir_v1_changes_proto_msgTypes[1].OneofWrappers = []any{
@@ -1228,6 +1264,7 @@ func file_weir_v1_changes_proto_init() {
 		(*Change_Dispatcher)(nil),
 		(*Change_Operator)(nil),
 		(*Change_Barrier)(nil),
+		(*Change_Group)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -451,8 +451,12 @@ type GetStatusResponse struct {
 	HashesEqual bool `protobuf:"varint,13,opt,name=hashes_equal,json=hashesEqual,proto3" json:"hashes_equal,omitempty"`
 	// The highest feature level that every voter has announced, if that is above level; otherwise 0.
 	AvailableLevel uint32 `protobuf:"varint,14,opt,name=available_level,json=availableLevel,proto3" json:"available_level,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Number of shard groups, their shards and their workers. dispatchers, running_operators and nodes count nothing of a group.
+	Groups        uint32 `protobuf:"varint,15,opt,name=groups,proto3" json:"groups,omitempty"`
+	Shards        uint64 `protobuf:"varint,16,opt,name=shards,proto3" json:"shards,omitempty"`
+	Workers       uint32 `protobuf:"varint,17,opt,name=workers,proto3" json:"workers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -579,6 +583,27 @@ func (x *GetStatusResponse) GetHashesEqual() bool {
 func (x *GetStatusResponse) GetAvailableLevel() uint32 {
 	if x != nil {
 		return x.AvailableLevel
+	}
+	return 0
+}
+
+func (x *GetStatusResponse) GetGroups() uint32 {
+	if x != nil {
+		return x.Groups
+	}
+	return 0
+}
+
+func (x *GetStatusResponse) GetShards() uint64 {
+	if x != nil {
+		return x.Shards
+	}
+	return 0
+}
+
+func (x *GetStatusResponse) GetWorkers() uint32 {
+	if x != nil {
+		return x.Workers
 	}
 	return 0
 }
@@ -1542,7 +1567,7 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x0erequired_bytes\x18\x03 \x01(\x04R\rrequiredBytes\"a\n" +
 	"\x10GetStatusRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12#\n" +
-	"\rprobe_members\x18\x02 \x01(\bR\fprobeMembers\"\xe6\x03\n" +
+	"\rprobe_members\x18\x02 \x01(\bR\fprobeMembers\"\xb0\x04\n" +
 	"\x11GetStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
@@ -1560,7 +1585,10 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\amembers\x18\v \x03(\v2\x0f.weir.v1.MemberR\amembers\x12!\n" +
 	"\fcommon_index\x18\f \x01(\x04R\vcommonIndex\x12!\n" +
 	"\fhashes_equal\x18\r \x01(\bR\vhashesEqual\x12'\n" +
-	"\x0favailable_level\x18\x0e \x01(\rR\x0eavailableLevel\"\x18\n" +
+	"\x0favailable_level\x18\x0e \x01(\rR\x0eavailableLevel\x12\x16\n" +
+	"\x06groups\x18\x0f \x01(\rR\x06groups\x12\x16\n" +
+	"\x06shards\x18\x10 \x01(\x04R\x06shards\x12\x18\n" +
+	"\aworkers\x18\x11 \x01(\rR\aworkers\"\x18\n" +
 	"\x16GetServerStatusRequest\"\xb4\x02\n" +
 	"\x17GetServerStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +

@@ -124,7 +124,9 @@ type Dispatcher struct {
 	EpochText       string `protobuf:"bytes,23,opt,name=epoch_text,json=epochText,proto3" json:"epoch_text,omitempty"`
 	OperatorText    string `protobuf:"bytes,24,opt,name=operator_text,json=operatorText,proto3" json:"operator_text,omitempty"`
 	// The only node on which it may be placed; empty unless it is pinned.
-	PinnedNode    string `protobuf:"bytes,25,opt,name=pinned_node,json=pinnedNode,proto3" json:"pinned_node,omitempty"`
+	PinnedNode string `protobuf:"bytes,25,opt,name=pinned_node,json=pinnedNode,proto3" json:"pinned_node,omitempty"`
+	// This is a shard: changefeed is the name of its group, and table is its own name. It has no keys and no position.
+	Shard         bool `protobuf:"varint,26,opt,name=shard,proto3" json:"shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -332,6 +334,13 @@ func (x *Dispatcher) GetPinnedNode() string {
 		return x.PinnedNode
 	}
 	return ""
+}
+
+func (x *Dispatcher) GetShard() bool {
+	if x != nil {
+		return x.Shard
+	}
+	return false
 }
 
 // Progress is a dispatcher's replication progress. The leader keeps it in memory; it is not replicated.
@@ -671,7 +680,7 @@ func (x *PlacementRecord) GetIncarnationText() string {
 type ListDispatchersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	// Filter by changefeed name, if set.
+	// Filter by the name of a changefeed or a group, if set.
 	Changefeed string `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
 	// Schema of the table; ignored unless table is set.
 	Schema string `protobuf:"bytes,3,opt,name=schema,proto3" json:"schema,omitempty"`
@@ -684,7 +693,9 @@ type ListDispatchersRequest struct {
 	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The previous response's next_page_token; empty for the first page. The filters must not change between pages.
-	PageToken     string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Also list shards. Otherwise they are listed only if a filter names their group or their worker.
+	IncludeGroups bool `protobuf:"varint,9,opt,name=include_groups,json=includeGroups,proto3" json:"include_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -773,6 +784,13 @@ func (x *ListDispatchersRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ListDispatchersRequest) GetIncludeGroups() bool {
+	if x != nil {
+		return x.IncludeGroups
+	}
+	return false
 }
 
 // ListDispatchersResponse is a page of dispatchers.
@@ -1063,7 +1081,7 @@ var File_weir_v1_dispatchers_proto protoreflect.FileDescriptor
 
 const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\n" +
-	"\x19weir/v1/dispatchers.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xf6\x05\n" +
+	"\x19weir/v1/dispatchers.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\x8c\x06\n" +
 	"\n" +
 	"Dispatcher\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1e\n" +
@@ -1095,7 +1113,8 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"epoch_text\x18\x17 \x01(\tR\tepochText\x12#\n" +
 	"\roperator_text\x18\x18 \x01(\tR\foperatorText\x12\x1f\n" +
 	"\vpinned_node\x18\x19 \x01(\tR\n" +
-	"pinnedNode\"\xef\x03\n" +
+	"pinnedNode\x12\x14\n" +
+	"\x05shard\x18\x1a \x01(\bR\x05shard\"\xef\x03\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -1137,7 +1156,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\bposition\x18\f \x01(\v2\x11.weir.v1.PositionR\bposition\x12\x1d\n" +
 	"\n" +
 	"epoch_text\x18\r \x01(\tR\tepochText\x12)\n" +
-	"\x10incarnation_text\x18\x0e \x01(\tR\x0fincarnationText\"\x86\x02\n" +
+	"\x10incarnation_text\x18\x0e \x01(\tR\x0fincarnationText\"\xad\x02\n" +
 	"\x16ListDispatchersRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1e\n" +
 	"\n" +
@@ -1149,7 +1168,8 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\x05phase\x18\x06 \x01(\x0e2\x0e.weir.v1.PhaseR\x05phase\x12\x1b\n" +
 	"\tpage_size\x18\a \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\b \x01(\tR\tpageToken\"\xa9\x01\n" +
+	"page_token\x18\b \x01(\tR\tpageToken\x12%\n" +
+	"\x0einclude_groups\x18\t \x01(\bR\rincludeGroups\"\xa9\x01\n" +
 	"\x17ListDispatchersResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x125\n" +
 	"\vdispatchers\x18\x02 \x03(\v2\x13.weir.v1.DispatcherR\vdispatchers\x12&\n" +

@@ -894,6 +894,12 @@ type DryRunRequest struct {
 	//	*DryRunRequest_RemoveNode
 	//	*DryRunRequest_SetPlacementRules
 	//	*DryRunRequest_PinDispatcher
+	//	*DryRunRequest_CreateGroup
+	//	*DryRunRequest_UpdateGroup
+	//	*DryRunRequest_ChangeShards
+	//	*DryRunRequest_PauseGroup
+	//	*DryRunRequest_ResumeGroup
+	//	*DryRunRequest_RemoveGroup
 	Request       isDryRunRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1175,6 +1181,60 @@ func (x *DryRunRequest) GetPinDispatcher() *PinDispatcherRequest {
 	return nil
 }
 
+func (x *DryRunRequest) GetCreateGroup() *CreateGroupRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_CreateGroup); ok {
+			return x.CreateGroup
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetUpdateGroup() *UpdateGroupRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_UpdateGroup); ok {
+			return x.UpdateGroup
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetChangeShards() *ChangeShardsRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_ChangeShards); ok {
+			return x.ChangeShards
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetPauseGroup() *PauseGroupRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_PauseGroup); ok {
+			return x.PauseGroup
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetResumeGroup() *ResumeGroupRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_ResumeGroup); ok {
+			return x.ResumeGroup
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetRemoveGroup() *RemoveGroupRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_RemoveGroup); ok {
+			return x.RemoveGroup
+		}
+	}
+	return nil
+}
+
 type isDryRunRequest_Request interface {
 	isDryRunRequest_Request()
 }
@@ -1279,6 +1339,30 @@ type DryRunRequest_PinDispatcher struct {
 	PinDispatcher *PinDispatcherRequest `protobuf:"bytes,27,opt,name=pin_dispatcher,json=pinDispatcher,proto3,oneof"`
 }
 
+type DryRunRequest_CreateGroup struct {
+	CreateGroup *CreateGroupRequest `protobuf:"bytes,28,opt,name=create_group,json=createGroup,proto3,oneof"`
+}
+
+type DryRunRequest_UpdateGroup struct {
+	UpdateGroup *UpdateGroupRequest `protobuf:"bytes,29,opt,name=update_group,json=updateGroup,proto3,oneof"`
+}
+
+type DryRunRequest_ChangeShards struct {
+	ChangeShards *ChangeShardsRequest `protobuf:"bytes,30,opt,name=change_shards,json=changeShards,proto3,oneof"`
+}
+
+type DryRunRequest_PauseGroup struct {
+	PauseGroup *PauseGroupRequest `protobuf:"bytes,31,opt,name=pause_group,json=pauseGroup,proto3,oneof"`
+}
+
+type DryRunRequest_ResumeGroup struct {
+	ResumeGroup *ResumeGroupRequest `protobuf:"bytes,32,opt,name=resume_group,json=resumeGroup,proto3,oneof"`
+}
+
+type DryRunRequest_RemoveGroup struct {
+	RemoveGroup *RemoveGroupRequest `protobuf:"bytes,33,opt,name=remove_group,json=removeGroup,proto3,oneof"`
+}
+
 func (*DryRunRequest_CreateChangefeed) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_UpdateChangefeed) isDryRunRequest_Request() {}
@@ -1328,6 +1412,18 @@ func (*DryRunRequest_RemoveNode) isDryRunRequest_Request() {}
 func (*DryRunRequest_SetPlacementRules) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_PinDispatcher) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_CreateGroup) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_UpdateGroup) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_ChangeShards) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_PauseGroup) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_ResumeGroup) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_RemoveGroup) isDryRunRequest_Request() {}
 
 // DryRunResponse holds the verdict that the request would get.
 type DryRunResponse struct {
@@ -1476,8 +1572,10 @@ type StateSummary struct {
 	StuckBarriers     uint32 `protobuf:"varint,20,opt,name=stuck_barriers,json=stuckBarriers,proto3" json:"stuck_barriers,omitempty"`
 	UndecidedBarriers uint32 `protobuf:"varint,21,opt,name=undecided_barriers,json=undecidedBarriers,proto3" json:"undecided_barriers,omitempty"`
 	// Number of known nodes and of live nodes.
-	Nodes         uint32 `protobuf:"varint,22,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	LiveNodes     uint32 `protobuf:"varint,23,opt,name=live_nodes,json=liveNodes,proto3" json:"live_nodes,omitempty"`
+	Nodes     uint32 `protobuf:"varint,22,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	LiveNodes uint32 `protobuf:"varint,23,opt,name=live_nodes,json=liveNodes,proto3" json:"live_nodes,omitempty"`
+	// The shard groups, without their health. The other fields hold nothing of a group.
+	Groups        []*Group `protobuf:"bytes,24,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1673,6 +1771,13 @@ func (x *StateSummary) GetLiveNodes() uint32 {
 	return 0
 }
 
+func (x *StateSummary) GetGroups() []*Group {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 // GetStateAtResponse holds the summary.
 type GetStateAtResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1730,7 +1835,7 @@ var File_weir_v1_explain_proto protoreflect.FileDescriptor
 
 const file_weir_v1_explain_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/explain.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x15weir/v1/cluster.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\x1a\x18weir/v1/scheduling.proto\x1a\x15weir/v1/session.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"K\n" +
+	"\x15weir/v1/explain.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x15weir/v1/cluster.proto\x1a\x14weir/v1/common.proto\x1a\x14weir/v1/groups.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\x1a\x18weir/v1/scheduling.proto\x1a\x15weir/v1/session.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"K\n" +
 	"\x0fExplanationLine\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
@@ -1795,7 +1900,7 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\x0frequest_time_ms\x18\x03 \x01(\x04R\rrequestTimeMs\x12\x1f\n" +
 	"\vanswered_ms\x18\x04 \x01(\x04R\n" +
 	"answeredMs\x12/\n" +
-	"\x13fingerprint_matches\x18\x05 \x01(\bR\x12fingerprintMatches\"\xc5\x0e\n" +
+	"\x13fingerprint_matches\x18\x05 \x01(\bR\x12fingerprintMatches\"\xd1\x11\n" +
 	"\rDryRunRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x19\n" +
 	"\bat_index\x18\x02 \x01(\x04R\aatIndex\x12O\n" +
@@ -1833,7 +1938,14 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\vremove_node\x18\x19 \x01(\v2\x1a.weir.v1.RemoveNodeRequestH\x00R\n" +
 	"removeNode\x12S\n" +
 	"\x13set_placement_rules\x18\x1a \x01(\v2!.weir.v1.SetPlacementRulesRequestH\x00R\x11setPlacementRules\x12F\n" +
-	"\x0epin_dispatcher\x18\x1b \x01(\v2\x1d.weir.v1.PinDispatcherRequestH\x00R\rpinDispatcherB\t\n" +
+	"\x0epin_dispatcher\x18\x1b \x01(\v2\x1d.weir.v1.PinDispatcherRequestH\x00R\rpinDispatcher\x12@\n" +
+	"\fcreate_group\x18\x1c \x01(\v2\x1b.weir.v1.CreateGroupRequestH\x00R\vcreateGroup\x12@\n" +
+	"\fupdate_group\x18\x1d \x01(\v2\x1b.weir.v1.UpdateGroupRequestH\x00R\vupdateGroup\x12C\n" +
+	"\rchange_shards\x18\x1e \x01(\v2\x1c.weir.v1.ChangeShardsRequestH\x00R\fchangeShards\x12=\n" +
+	"\vpause_group\x18\x1f \x01(\v2\x1a.weir.v1.PauseGroupRequestH\x00R\n" +
+	"pauseGroup\x12@\n" +
+	"\fresume_group\x18  \x01(\v2\x1b.weir.v1.ResumeGroupRequestH\x00R\vresumeGroup\x12@\n" +
+	"\fremove_group\x18! \x01(\v2\x1b.weir.v1.RemoveGroupRequestH\x00R\vremoveGroupB\t\n" +
 	"\arequest\"\x88\x01\n" +
 	"\x0eDryRunResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x19\n" +
@@ -1841,7 +1953,7 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\averdict\x18\x03 \x01(\v2\x10.weir.v1.VerdictR\averdict\"S\n" +
 	"\x11GetStateAtRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xaf\x05\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xd7\x05\n" +
 	"\fStateSummary\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1b\n" +
 	"\traft_term\x18\x02 \x01(\x04R\braftTerm\x12#\n" +
@@ -1869,7 +1981,8 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\x12undecided_barriers\x18\x15 \x01(\rR\x11undecidedBarriers\x12\x14\n" +
 	"\x05nodes\x18\x16 \x01(\rR\x05nodes\x12\x1d\n" +
 	"\n" +
-	"live_nodes\x18\x17 \x01(\rR\tliveNodes\"r\n" +
+	"live_nodes\x18\x17 \x01(\rR\tliveNodes\x12&\n" +
+	"\x06groups\x18\x18 \x03(\v2\x0e.weir.v1.GroupR\x06groups\"r\n" +
 	"\x12GetStateAtResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12+\n" +
 	"\x05state\x18\x02 \x01(\v2\x15.weir.v1.StateSummaryR\x05state2\xe3\x03\n" +
@@ -1943,7 +2056,14 @@ var file_weir_v1_explain_proto_goTypes = []any{
 	(*RemoveNodeRequest)(nil),           // 44: weir.v1.RemoveNodeRequest
 	(*SetPlacementRulesRequest)(nil),    // 45: weir.v1.SetPlacementRulesRequest
 	(*PinDispatcherRequest)(nil),        // 46: weir.v1.PinDispatcherRequest
-	(*Digest)(nil),                      // 47: weir.v1.Digest
+	(*CreateGroupRequest)(nil),          // 47: weir.v1.CreateGroupRequest
+	(*UpdateGroupRequest)(nil),          // 48: weir.v1.UpdateGroupRequest
+	(*ChangeShardsRequest)(nil),         // 49: weir.v1.ChangeShardsRequest
+	(*PauseGroupRequest)(nil),           // 50: weir.v1.PauseGroupRequest
+	(*ResumeGroupRequest)(nil),          // 51: weir.v1.ResumeGroupRequest
+	(*RemoveGroupRequest)(nil),          // 52: weir.v1.RemoveGroupRequest
+	(*Digest)(nil),                      // 53: weir.v1.Digest
+	(*Group)(nil),                       // 54: weir.v1.Group
 }
 var file_weir_v1_explain_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Explanation.lines:type_name -> weir.v1.ExplanationLine
@@ -1990,29 +2110,36 @@ var file_weir_v1_explain_proto_depIdxs = []int32{
 	44, // 41: weir.v1.DryRunRequest.remove_node:type_name -> weir.v1.RemoveNodeRequest
 	45, // 42: weir.v1.DryRunRequest.set_placement_rules:type_name -> weir.v1.SetPlacementRulesRequest
 	46, // 43: weir.v1.DryRunRequest.pin_dispatcher:type_name -> weir.v1.PinDispatcherRequest
-	20, // 44: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
-	11, // 45: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
-	19, // 46: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
-	47, // 47: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
-	20, // 48: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
-	16, // 49: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
-	2,  // 50: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
-	6,  // 51: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
-	8,  // 52: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
-	10, // 53: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
-	13, // 54: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
-	15, // 55: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
-	3,  // 56: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
-	7,  // 57: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
-	9,  // 58: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
-	12, // 59: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
-	14, // 60: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
-	17, // 61: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
-	56, // [56:62] is the sub-list for method output_type
-	50, // [50:56] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	47, // 44: weir.v1.DryRunRequest.create_group:type_name -> weir.v1.CreateGroupRequest
+	48, // 45: weir.v1.DryRunRequest.update_group:type_name -> weir.v1.UpdateGroupRequest
+	49, // 46: weir.v1.DryRunRequest.change_shards:type_name -> weir.v1.ChangeShardsRequest
+	50, // 47: weir.v1.DryRunRequest.pause_group:type_name -> weir.v1.PauseGroupRequest
+	51, // 48: weir.v1.DryRunRequest.resume_group:type_name -> weir.v1.ResumeGroupRequest
+	52, // 49: weir.v1.DryRunRequest.remove_group:type_name -> weir.v1.RemoveGroupRequest
+	20, // 50: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
+	11, // 51: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
+	19, // 52: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
+	53, // 53: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
+	54, // 54: weir.v1.StateSummary.groups:type_name -> weir.v1.Group
+	20, // 55: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
+	16, // 56: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
+	2,  // 57: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
+	6,  // 58: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
+	8,  // 59: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
+	10, // 60: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
+	13, // 61: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
+	15, // 62: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
+	3,  // 63: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
+	7,  // 64: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
+	9,  // 65: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
+	12, // 66: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
+	14, // 67: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
+	17, // 68: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
+	63, // [63:69] is the sub-list for method output_type
+	57, // [57:63] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_explain_proto_init() }
@@ -2024,6 +2151,7 @@ func file_weir_v1_explain_proto_init() {
 	file_weir_v1_changefeeds_proto_init()
 	file_weir_v1_cluster_proto_init()
 	file_weir_v1_common_proto_init()
+	file_weir_v1_groups_proto_init()
 	file_weir_v1_nodes_proto_init()
 	file_weir_v1_operators_proto_init()
 	file_weir_v1_scheduling_proto_init()
@@ -2056,6 +2184,12 @@ func file_weir_v1_explain_proto_init() {
 		(*DryRunRequest_RemoveNode)(nil),
 		(*DryRunRequest_SetPlacementRules)(nil),
 		(*DryRunRequest_PinDispatcher)(nil),
+		(*DryRunRequest_CreateGroup)(nil),
+		(*DryRunRequest_UpdateGroup)(nil),
+		(*DryRunRequest_ChangeShards)(nil),
+		(*DryRunRequest_PauseGroup)(nil),
+		(*DryRunRequest_ResumeGroup)(nil),
+		(*DryRunRequest_RemoveGroup)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

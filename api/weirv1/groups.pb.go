@@ -94,7 +94,11 @@ type Group struct {
 	Running uint32 `protobuf:"varint,8,opt,name=running,proto3" json:"running,omitempty"`
 	Parked  uint32 `protobuf:"varint,9,opt,name=parked,proto3" json:"parked,omitempty"`
 	// Number of live nodes that have joined the group. Not set in watches.
-	Workers       uint32 `protobuf:"varint,10,opt,name=workers,proto3" json:"workers,omitempty"`
+	Workers uint32 `protobuf:"varint,10,opt,name=workers,proto3" json:"workers,omitempty"`
+	// "ok", "degraded" (some shards or workers have a problem), "stalled" (no shard runs), "paused" or "removing". Not set in watches.
+	Health string `protobuf:"bytes,11,opt,name=health,proto3" json:"health,omitempty"`
+	// The causes of that health, at most one for each reason code. Not set in watches.
+	Concerns      []*Concern `protobuf:"bytes,12,rep,name=concerns,proto3" json:"concerns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,6 +203,20 @@ func (x *Group) GetWorkers() uint32 {
 	return 0
 }
 
+func (x *Group) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
+}
+
+func (x *Group) GetConcerns() []*Concern {
+	if x != nil {
+		return x.Concerns
+	}
+	return nil
+}
+
 // Owner says where a shard runs. It is a hint for routing: the receiver must check that it still owns the shard.
 type Owner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -294,8 +312,10 @@ type Shard struct {
 	// A fatal error has stopped the shard until ResumeGroup.
 	Parked bool `protobuf:"varint,7,opt,name=parked,proto3" json:"parked,omitempty"`
 	// Stable reason code and description of that error, or of the last failure.
-	Reason        string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	Detail        string `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"`
+	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	Detail string `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"`
+	// The load that its worker has counted under the token. Only the leader knows it.
+	Load          uint64 `protobuf:"varint,10,opt,name=load,proto3" json:"load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -391,6 +411,13 @@ func (x *Shard) GetDetail() string {
 		return x.Detail
 	}
 	return ""
+}
+
+func (x *Shard) GetLoad() uint64 {
+	if x != nil {
+		return x.Load
+	}
+	return 0
 }
 
 // CreateGroupRequest describes a new group.
@@ -1319,7 +1346,9 @@ type ListShardsRequest struct {
 	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The previous response's next_page_token; empty for the first page.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// List only the shards that are not running.
+	NotRunning    bool `protobuf:"varint,5,opt,name=not_running,json=notRunning,proto3" json:"not_running,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1380,6 +1409,13 @@ func (x *ListShardsRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ListShardsRequest) GetNotRunning() bool {
+	if x != nil {
+		return x.NotRunning
+	}
+	return false
 }
 
 // ListShardsResponse is a page of shards.
@@ -1657,7 +1693,9 @@ type WatchOwnersResponse struct {
 	// The shards that no longer exist.
 	Removed []string `protobuf:"bytes,5,rep,name=removed,proto3" json:"removed,omitempty"`
 	// The update continues in the next response.
-	Fragment      bool `protobuf:"varint,6,opt,name=fragment,proto3" json:"fragment,omitempty"`
+	Fragment bool `protobuf:"varint,6,opt,name=fragment,proto3" json:"fragment,omitempty"`
+	// The update has every shard, and replaces the table. It is set in all fragments of the first update.
+	Snapshot      bool `protobuf:"varint,7,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1734,11 +1772,18 @@ func (x *WatchOwnersResponse) GetFragment() bool {
 	return false
 }
 
+func (x *WatchOwnersResponse) GetSnapshot() bool {
+	if x != nil {
+		return x.Snapshot
+	}
+	return false
+}
+
 var File_weir_v1_groups_proto protoreflect.FileDescriptor
 
 const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\"\xa9\x02\n" +
+	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\xef\x02\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -1751,7 +1796,9 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\arunning\x18\b \x01(\rR\arunning\x12\x16\n" +
 	"\x06parked\x18\t \x01(\rR\x06parked\x12\x18\n" +
 	"\aworkers\x18\n" +
-	" \x01(\rR\aworkers\"\x81\x01\n" +
+	" \x01(\rR\aworkers\x12\x16\n" +
+	"\x06health\x18\v \x01(\tR\x06health\x12,\n" +
+	"\bconcerns\x18\f \x03(\v2\x10.weir.v1.ConcernR\bconcerns\"\x81\x01\n" +
 	"\x05Owner\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -1759,7 +1806,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x05 \x01(\x04R\n" +
-	"dispatcher\"\xef\x01\n" +
+	"dispatcher\"\x83\x02\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -1771,7 +1818,9 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\bfailures\x18\x06 \x01(\rR\bfailures\x12\x16\n" +
 	"\x06parked\x18\a \x01(\bR\x06parked\x12\x16\n" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\t \x01(\tR\x06detail\"\xbd\x01\n" +
+	"\x06detail\x18\t \x01(\tR\x06detail\x12\x12\n" +
+	"\x04load\x18\n" +
+	" \x01(\x04R\x04load\"\xbd\x01\n" +
 	"\x12CreateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1827,13 +1876,15 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"F\n" +
 	"\x13RemoveGroupResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x8f\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xb0\x01\n" +
 	"\x11ListShardsRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\x95\x01\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x1f\n" +
+	"\vnot_running\x18\x05 \x01(\bR\n" +
+	"notRunning\"\x95\x01\n" +
 	"\x12ListShardsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12&\n" +
 	"\x06shards\x18\x02 \x03(\v2\x0e.weir.v1.ShardR\x06shards\x12&\n" +
@@ -1848,7 +1899,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12$\n" +
 	"\x05owner\x18\x02 \x01(\v2\x0e.weir.v1.OwnerR\x05owner\"*\n" +
 	"\x12WatchOwnersRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\"\xbf\x01\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"\xdb\x01\n" +
 	"\x13WatchOwnersResponse\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -1857,7 +1908,8 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12&\n" +
 	"\x06owners\x18\x04 \x03(\v2\x0e.weir.v1.OwnerR\x06owners\x12\x18\n" +
 	"\aremoved\x18\x05 \x03(\tR\aremoved\x12\x1a\n" +
-	"\bfragment\x18\x06 \x01(\bR\bfragment*y\n" +
+	"\bfragment\x18\x06 \x01(\bR\bfragment\x12\x1a\n" +
+	"\bsnapshot\x18\a \x01(\bR\bsnapshot*y\n" +
 	"\vGroupStatus\x12\x1c\n" +
 	"\x18GROUP_STATUS_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14GROUP_STATUS_RUNNING\x10\x01\x12\x17\n" +
@@ -1921,69 +1973,71 @@ var file_weir_v1_groups_proto_goTypes = []any{
 	(*WatchOwnersRequest)(nil),   // 24: weir.v1.WatchOwnersRequest
 	(*WatchOwnersResponse)(nil),  // 25: weir.v1.WatchOwnersResponse
 	(*PlacementRules)(nil),       // 26: weir.v1.PlacementRules
-	(Phase)(0),                   // 27: weir.v1.Phase
-	(*RequestHeader)(nil),        // 28: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),       // 29: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),          // 30: weir.v1.ReadOptions
+	(*Concern)(nil),              // 27: weir.v1.Concern
+	(Phase)(0),                   // 28: weir.v1.Phase
+	(*RequestHeader)(nil),        // 29: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),       // 30: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),          // 31: weir.v1.ReadOptions
 }
 var file_weir_v1_groups_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Group.status:type_name -> weir.v1.GroupStatus
 	26, // 1: weir.v1.Group.placement:type_name -> weir.v1.PlacementRules
-	27, // 2: weir.v1.Shard.phase:type_name -> weir.v1.Phase
-	28, // 3: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	26, // 4: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	29, // 5: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	30, // 6: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
-	29, // 7: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 8: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
-	30, // 9: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
-	29, // 10: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 11: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
-	28, // 12: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	26, // 13: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	29, // 14: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	28, // 15: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
-	29, // 16: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	28, // 17: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
-	29, // 18: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	28, // 19: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	29, // 20: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	28, // 21: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
-	29, // 22: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	30, // 23: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
-	29, // 24: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	3,  // 25: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
-	30, // 26: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
-	29, // 27: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 28: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
-	2,  // 29: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
-	4,  // 30: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
-	6,  // 31: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
-	8,  // 32: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
-	10, // 33: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
-	12, // 34: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
-	14, // 35: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
-	16, // 36: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
-	18, // 37: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
-	20, // 38: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
-	22, // 39: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
-	24, // 40: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
-	5,  // 41: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
-	7,  // 42: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
-	9,  // 43: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
-	11, // 44: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
-	13, // 45: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
-	15, // 46: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
-	17, // 47: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
-	19, // 48: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
-	21, // 49: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
-	23, // 50: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
-	25, // 51: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
-	41, // [41:52] is the sub-list for method output_type
-	30, // [30:41] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	27, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
+	28, // 3: weir.v1.Shard.phase:type_name -> weir.v1.Phase
+	29, // 4: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	26, // 5: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	30, // 6: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	31, // 7: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
+	30, // 8: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 9: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
+	31, // 10: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
+	30, // 11: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 12: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
+	29, // 13: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	26, // 14: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	30, // 15: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	29, // 16: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
+	30, // 17: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	29, // 18: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
+	30, // 19: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	29, // 20: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	30, // 21: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	29, // 22: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
+	30, // 23: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	31, // 24: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
+	30, // 25: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	3,  // 26: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
+	31, // 27: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
+	30, // 28: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
+	2,  // 29: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
+	2,  // 30: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
+	4,  // 31: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
+	6,  // 32: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
+	8,  // 33: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
+	10, // 34: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
+	12, // 35: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
+	14, // 36: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
+	16, // 37: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
+	18, // 38: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
+	20, // 39: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
+	22, // 40: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
+	24, // 41: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
+	5,  // 42: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
+	7,  // 43: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
+	9,  // 44: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
+	11, // 45: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
+	13, // 46: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
+	15, // 47: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
+	17, // 48: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
+	19, // 49: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
+	21, // 50: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
+	23, // 51: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
+	25, // 52: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
+	42, // [42:53] is the sub-list for method output_type
+	31, // [31:42] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_groups_proto_init() }
@@ -1994,6 +2048,7 @@ func file_weir_v1_groups_proto_init() {
 	file_weir_v1_changefeeds_proto_init()
 	file_weir_v1_common_proto_init()
 	file_weir_v1_dispatchers_proto_init()
+	file_weir_v1_overview_proto_init()
 	file_weir_v1_groups_proto_msgTypes[21].OneofWrappers = []any{
 		(*GetOwnerRequest_Key)(nil),
 		(*GetOwnerRequest_Shard)(nil),

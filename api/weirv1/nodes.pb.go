@@ -517,7 +517,11 @@ type ListNodesRequest struct {
 	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The previous response's next_page_token; empty for the first page.
-	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Also list the workers of groups.
+	IncludeGroups bool `protobuf:"varint,4,opt,name=include_groups,json=includeGroups,proto3" json:"include_groups,omitempty"`
+	// List only the workers of this group, if set.
+	Group         string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -569,6 +573,20 @@ func (x *ListNodesRequest) GetPageSize() uint32 {
 func (x *ListNodesRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListNodesRequest) GetIncludeGroups() bool {
+	if x != nil {
+		return x.IncludeGroups
+	}
+	return false
+}
+
+func (x *ListNodesRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
 	}
 	return ""
 }
@@ -1113,12 +1131,14 @@ const file_weir_v1_nodes_proto_rawDesc = "" +
 	"gateReason\x12$\n" +
 	"\x0eset_hash_equal\x18\x05 \x01(\bR\fsetHashEqual\x12\"\n" +
 	"\rexpires_in_ms\x18\x06 \x01(\x04R\vexpiresInMs\x12\x1a\n" +
-	"\bsilenced\x18\a \x01(\bR\bsilenced\"x\n" +
+	"\bsilenced\x18\a \x01(\bR\bsilenced\"\xb5\x01\n" +
 	"\x10ListNodesRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\x91\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x12%\n" +
+	"\x0einclude_groups\x18\x04 \x01(\bR\rincludeGroups\x12\x14\n" +
+	"\x05group\x18\x05 \x01(\tR\x05group\"\x91\x01\n" +
 	"\x11ListNodesResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12#\n" +
 	"\x05nodes\x18\x02 \x03(\v2\r.weir.v1.NodeR\x05nodes\x12&\n" +

@@ -312,8 +312,10 @@ type Operator struct {
 	// The origin of a Move has stopped, and the destination has been ordered to start.
 	Moved bool `protobuf:"varint,29,opt,name=moved,proto3" json:"moved,omitempty"`
 	// The tokens as messages print them: GENERATION.SEQUENCE, or empty for 0.
-	IdText        string `protobuf:"bytes,30,opt,name=id_text,json=idText,proto3" json:"id_text,omitempty"`
-	EpochText     string `protobuf:"bytes,31,opt,name=epoch_text,json=epochText,proto3" json:"epoch_text,omitempty"`
+	IdText    string `protobuf:"bytes,30,opt,name=id_text,json=idText,proto3" json:"id_text,omitempty"`
+	EpochText string `protobuf:"bytes,31,opt,name=epoch_text,json=epochText,proto3" json:"epoch_text,omitempty"`
+	// The dispatcher is a shard: changefeed is the name of its group, and table is its own name.
+	Shard         bool `protobuf:"varint,32,opt,name=shard,proto3" json:"shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -563,6 +565,13 @@ func (x *Operator) GetEpochText() string {
 		return x.EpochText
 	}
 	return ""
+}
+
+func (x *Operator) GetShard() bool {
+	if x != nil {
+		return x.Shard
+	}
+	return false
 }
 
 // OperatorSpec describes a requested operator.
@@ -1416,7 +1425,7 @@ type ListOperatorsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
 	State OperatorState          `protobuf:"varint,2,opt,name=state,proto3,enum=weir.v1.OperatorState" json:"state,omitempty"`
-	// Filter by changefeed name, if set.
+	// Filter by the name of a changefeed or a group, if set.
 	Changefeed string `protobuf:"bytes,3,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
 	// Filter by dispatcher id, if set.
 	Dispatcher uint64 `protobuf:"varint,4,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
@@ -1425,7 +1434,9 @@ type ListOperatorsRequest struct {
 	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,6,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The previous response's next_page_token; empty for the first page. The filters must not change between pages.
-	PageToken     string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Also list the operators of shards. Otherwise they are listed only if a filter names their group, shard or worker.
+	IncludeGroups bool `protobuf:"varint,8,opt,name=include_groups,json=includeGroups,proto3" json:"include_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1507,6 +1518,13 @@ func (x *ListOperatorsRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ListOperatorsRequest) GetIncludeGroups() bool {
+	if x != nil {
+		return x.IncludeGroups
+	}
+	return false
 }
 
 // ListOperatorsResponse is a page of operators.
@@ -1702,7 +1720,7 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"\x17weir/v1/operators.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"F\n" +
 	"\x0eOperatorTarget\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\xf8\x06\n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\x8e\a\n" +
 	"\bOperator\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12)\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x15.weir.v1.OperatorKindR\x04kind\x12\x1e\n" +
@@ -1742,7 +1760,8 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"\x05moved\x18\x1d \x01(\bR\x05moved\x12\x17\n" +
 	"\aid_text\x18\x1e \x01(\tR\x06idText\x12\x1d\n" +
 	"\n" +
-	"epoch_text\x18\x1f \x01(\tR\tepochText\"\xdc\x02\n" +
+	"epoch_text\x18\x1f \x01(\tR\tepochText\x12\x14\n" +
+	"\x05shard\x18  \x01(\bR\x05shard\"\xdc\x02\n" +
 	"\fOperatorSpec\x12)\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x15.weir.v1.OperatorKindR\x04kind\x12\x1e\n" +
 	"\n" +
@@ -1802,7 +1821,7 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"\x05op_id\x18\x02 \x01(\x04R\x04opId\"u\n" +
 	"\x13GetOperatorResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12-\n" +
-	"\boperator\x18\x02 \x01(\v2\x11.weir.v1.OperatorR\boperator\"\xfe\x01\n" +
+	"\boperator\x18\x02 \x01(\v2\x11.weir.v1.OperatorR\boperator\"\xa5\x02\n" +
 	"\x14ListOperatorsRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12,\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x16.weir.v1.OperatorStateR\x05state\x12\x1e\n" +
@@ -1815,7 +1834,8 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x1b\n" +
 	"\tpage_size\x18\x06 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\a \x01(\tR\tpageToken\"\xa1\x01\n" +
+	"page_token\x18\a \x01(\tR\tpageToken\x12%\n" +
+	"\x0einclude_groups\x18\b \x01(\bR\rincludeGroups\"\xa1\x01\n" +
 	"\x15ListOperatorsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12/\n" +
 	"\toperators\x18\x02 \x03(\v2\x11.weir.v1.OperatorR\toperators\x12&\n" +

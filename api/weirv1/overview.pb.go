@@ -80,7 +80,7 @@ type ListOwnershipRequest struct {
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
 	// List the state after this log index; 0 means the current state. A compacted index is rejected with INDEX_TOO_OLD.
 	AtIndex uint64 `protobuf:"varint,2,opt,name=at_index,json=atIndex,proto3" json:"at_index,omitempty"`
-	// Filter by changefeed name, if set.
+	// Filter by the name of a changefeed or a group, if set.
 	Changefeed string `protobuf:"bytes,3,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
 	// Maximum number of dispatchers. Defaults to and is capped at 100,000. A page also ends at about 3 MiB.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
@@ -88,7 +88,9 @@ type ListOwnershipRequest struct {
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Leave out start_keys, start_texts and end_texts, for a client that has them: a dispatcher's keys never change. This field
 	// may change between pages.
-	OmitKeys      bool `protobuf:"varint,6,opt,name=omit_keys,json=omitKeys,proto3" json:"omit_keys,omitempty"`
+	OmitKeys bool `protobuf:"varint,6,opt,name=omit_keys,json=omitKeys,proto3" json:"omit_keys,omitempty"`
+	// Also list shards and workers. Otherwise they are listed only if the filter names their group.
+	IncludeGroups bool `protobuf:"varint,7,opt,name=include_groups,json=includeGroups,proto3" json:"include_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -165,6 +167,13 @@ func (x *ListOwnershipRequest) GetOmitKeys() bool {
 	return false
 }
 
+func (x *ListOwnershipRequest) GetIncludeGroups() bool {
+	if x != nil {
+		return x.IncludeGroups
+	}
+	return false
+}
+
 // OwnershipTable is a table and its share of a page.
 type OwnershipTable struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -177,7 +186,9 @@ type OwnershipTable struct {
 	// The table's dispatchers are being removed.
 	Dropping bool `protobuf:"varint,6,opt,name=dropping,proto3" json:"dropping,omitempty"`
 	// Number of consecutive rows of this page that belong to the table. A table may continue on the next page.
-	Rows          uint32 `protobuf:"varint,7,opt,name=rows,proto3" json:"rows,omitempty"`
+	Rows uint32 `protobuf:"varint,7,opt,name=rows,proto3" json:"rows,omitempty"`
+	// This is a shard, and changefeed is the name of its group.
+	Shard         bool `protobuf:"varint,8,opt,name=shard,proto3" json:"shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -259,6 +270,13 @@ func (x *OwnershipTable) GetRows() uint32 {
 		return x.Rows
 	}
 	return 0
+}
+
+func (x *OwnershipTable) GetShard() bool {
+	if x != nil {
+		return x.Shard
+	}
+	return false
 }
 
 // ListOwnershipResponse is a page of dispatchers in columns: element i of each column describes the same dispatcher.
@@ -458,7 +476,9 @@ type Concern struct {
 	Dispatcher uint64    `protobuf:"varint,14,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
 	Operator   uint64    `protobuf:"varint,15,opt,name=operator,proto3" json:"operator,omitempty"`
 	// Position of a barrier in the changefeed's current run.
-	Barrier       *Position `protobuf:"bytes,16,opt,name=barrier,proto3" json:"barrier,omitempty"`
+	Barrier *Position `protobuf:"bytes,16,opt,name=barrier,proto3" json:"barrier,omitempty"`
+	// The affected shard group. changefeed is then empty.
+	Group         string `protobuf:"bytes,17,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -605,6 +625,13 @@ func (x *Concern) GetBarrier() *Position {
 	return nil
 }
 
+func (x *Concern) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
 // ListConcernsRequest holds the options of ListConcerns.
 type ListConcernsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -725,7 +752,7 @@ var File_weir_v1_overview_proto protoreflect.FileDescriptor
 
 const file_weir_v1_overview_proto_rawDesc = "" +
 	"\n" +
-	"\x16weir/v1/overview.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/nodes.proto\x1a\x14weir/v1/tables.proto\"\xd4\x01\n" +
+	"\x16weir/v1/overview.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/nodes.proto\x1a\x14weir/v1/tables.proto\"\xfb\x01\n" +
 	"\x14ListOwnershipRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x19\n" +
 	"\bat_index\x18\x02 \x01(\x04R\aatIndex\x12\x1e\n" +
@@ -735,7 +762,8 @@ const file_weir_v1_overview_proto_rawDesc = "" +
 	"\tpage_size\x18\x04 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x05 \x01(\tR\tpageToken\x12\x1b\n" +
-	"\tomit_keys\x18\x06 \x01(\bR\bomitKeys\"\xb6\x01\n" +
+	"\tomit_keys\x18\x06 \x01(\bR\bomitKeys\x12%\n" +
+	"\x0einclude_groups\x18\a \x01(\bR\rincludeGroups\"\xcc\x01\n" +
 	"\x0eOwnershipTable\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x1e\n" +
 	"\n" +
@@ -745,7 +773,8 @@ const file_weir_v1_overview_proto_rawDesc = "" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x18\n" +
 	"\atrigger\x18\x05 \x01(\bR\atrigger\x12\x1a\n" +
 	"\bdropping\x18\x06 \x01(\bR\bdropping\x12\x12\n" +
-	"\x04rows\x18\a \x01(\rR\x04rows\"\xfa\x03\n" +
+	"\x04rows\x18\a \x01(\rR\x04rows\x12\x14\n" +
+	"\x05shard\x18\b \x01(\bR\x05shard\"\xfa\x03\n" +
 	"\x15ListOwnershipResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x19\n" +
 	"\bat_index\x18\x02 \x01(\x04R\aatIndex\x12\x1e\n" +
@@ -766,7 +795,7 @@ const file_weir_v1_overview_proto_rawDesc = "" +
 	"\x06owners\x18\f \x03(\rR\x06owners\x12\x16\n" +
 	"\x06phases\x18\r \x03(\rR\x06phases\x12\x1c\n" +
 	"\toperators\x18\x0e \x03(\x04R\toperators\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xef\x03\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x85\x04\n" +
 	"\aConcern\x12-\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x11.weir.v1.SeverityR\bseverity\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -788,7 +817,8 @@ const file_weir_v1_overview_proto_rawDesc = "" +
 	"dispatcher\x18\x0e \x01(\x04R\n" +
 	"dispatcher\x12\x1a\n" +
 	"\boperator\x18\x0f \x01(\x04R\boperator\x12+\n" +
-	"\abarrier\x18\x10 \x01(\v2\x11.weir.v1.PositionR\abarrier\"U\n" +
+	"\abarrier\x18\x10 \x01(\v2\x11.weir.v1.PositionR\abarrier\x12\x14\n" +
+	"\x05group\x18\x11 \x01(\tR\x05group\"U\n" +
 	"\x13ListConcernsRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\x8b\x01\n" +

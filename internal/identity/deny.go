@@ -19,7 +19,7 @@ func Expand(name string) []Identity {
 		return nil
 	}
 	var all []Identity
-	for _, role := range []Role{Agent, Operator, Reader, Server} {
+	for _, role := range []Role{Agent, Operator, Reader, Server, Worker} {
 		if id, ok := Parse(Identity{Name: name, Role: role}.String()); ok {
 			all = append(all, id)
 		}

@@ -25,6 +25,8 @@ const (
 	Agent    Role = "agent"
 	Operator Role = "operator"
 	Reader   Role = "reader"
+	// Worker is shared by all workers of a shard group. Its name is the group's.
+	Worker Role = "worker"
 )
 
 // ServerName is an additional DNS name of every server certificate, for clients that verify a host name.
@@ -33,7 +35,7 @@ const ServerName = "server.weir"
 // maxName is the state machine's limit on node names.
 const maxName = 128
 
-var dnsName = regexp.MustCompile(`^(\w[\w-]*(?:\.[\w-]+)*)\.(server|agent|operator|reader)\.weir$`)
+var dnsName = regexp.MustCompile(`^(\w[\w-]*(?:\.[\w-]+)*)\.(server|agent|operator|reader|worker)\.weir$`)
 
 // Identity is the holder of a certificate.
 type Identity struct {

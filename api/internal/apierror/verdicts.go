@@ -46,7 +46,7 @@ func Classify(v fsm.Verdict) (codes.Code, outcome.Class) {
 		return codes.FailedPrecondition, outcome.Fault
 	}
 	// A job may reject a request for one of the state machine's reasons, with a message of its own.
-	for _, reason := range []fsm.Reason{fsm.ChangefeedNotPaused, fsm.ChangefeedExists, fsm.TableExists} {
+	for _, reason := range []fsm.Reason{fsm.ChangefeedNotPaused, fsm.ChangefeedExists, fsm.GroupExists, fsm.TableExists} {
 		if v.Code() == reason.String() {
 			v.Reason = reason
 		}
@@ -61,13 +61,13 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch: // never the rejection of a command
 		return codes.OK
 	case fsm.OperatorExists, fsm.AlreadyOwned, fsm.ChangefeedExists, fsm.TableExists, fsm.NodeLive,
-		fsm.AlreadyBootstrapped, fsm.RequestIDReused, fsm.ServerExists:
+		fsm.AlreadyBootstrapped, fsm.RequestIDReused, fsm.ServerExists, fsm.GroupExists:
 		return codes.AlreadyExists
 	case fsm.StaleTerm, fsm.EpochMismatch, fsm.NotOwner, fsm.StaleIncarnation, fsm.StaleExpire, fsm.ReportStale,
 		fsm.StaleCheckpoint, fsm.CheckpointTooFar, fsm.StalePermission:
 		return codes.Aborted
 	case fsm.UnknownNode, fsm.UnknownChangefeed, fsm.UnknownTable, fsm.UnknownDispatcher, fsm.NoSuchOperator,
-		fsm.NodeExpired, fsm.UnknownBarrier, fsm.UnknownServer, fsm.NotRevoked:
+		fsm.NodeExpired, fsm.UnknownBarrier, fsm.UnknownServer, fsm.NotRevoked, fsm.UnknownGroup, fsm.UnknownShard:
 		return codes.NotFound
 	case fsm.CertRevoked:
 		return codes.PermissionDenied
@@ -81,7 +81,8 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.ChangefeedFailed, fsm.ChangefeedStopping, fsm.StartTooOld, fsm.NotRunning, fsm.SpansDoNotTile,
 		fsm.NotAdjacent, fsm.OtherChangefeed, fsm.TriggerDispatcher, fsm.BarrierWriting, fsm.ItemRefused,
 		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved,
-		fsm.RevocationUnsafe, fsm.DispatcherPinned, fsm.LabelsMissing:
+		fsm.RevocationUnsafe, fsm.DispatcherPinned, fsm.LabelsMissing, fsm.GroupPaused, fsm.GroupRemoving, fsm.ShardParked,
+		fsm.ShardDispatcher, fsm.NodeNotEligible:
 		return codes.FailedPrecondition
 	default:
 		return codes.Internal
@@ -103,4 +104,9 @@ func ReasonClass(r fsm.Reason) outcome.Class {
 // UnknownDispatcher rejects a request for a dispatcher that the view does not have.
 func UnknownDispatcher(view *fsm.View, id uint64) error {
 	return RejectedAt(fsm.UnknownDispatcher, fsm.Facts{Dispatcher: fsm.DispatcherID(id)}, view.Meta().Index)
+}
+
+// UnknownGroup rejects a request for a group that the view does not have.
+func UnknownGroup(view *fsm.View, name string) error {
+	return RejectedAt(fsm.UnknownGroup, fsm.Facts{Changefeed: name}, view.Meta().Index)
 }

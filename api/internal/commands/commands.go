@@ -62,7 +62,7 @@ func Of(view *fsm.View, req Request) (fsm.Command, error) {
 	case *weirv1.RegisterRequest:
 		return registerNode(view, r)
 	default:
-		return nodeCommandOf(req)
+		return groupCommandOf(view, req)
 	}
 }
 

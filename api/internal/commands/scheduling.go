@@ -18,28 +18,32 @@ func configureNode(view *fsm.View, req *weirv1.ConfigureNodeRequest) (fsm.Comman
 	}, requireLevel4(view)
 }
 
-// setPlacement takes the rules that the request leaves alone from the view, because the command replaces them all.
 func setPlacement(view *fsm.View, req *weirv1.SetPlacementRulesRequest) (fsm.Command, error) {
-	given, err := placementRules(view, "rules", req.GetRules())
+	feed, _ := view.Changefeed(req.GetChangefeed())
+	rules, err := mergedRules(view, feed.Placement, "rules", req.GetRules(), req.GetUpdateFields())
 	if err != nil {
 		return nil, err
 	}
-	rules := given
-	if len(req.GetUpdateFields()) > 0 {
-		feed, _ := view.Changefeed(req.GetChangefeed())
-		rules = feed.Placement
+	return &fsm.SetPlacement{Changefeed: req.GetChangefeed(), Rules: rules}, requireLevel4(view)
+}
+
+// mergedRules keeps the current rules that a request leaves alone, because the commands replace them all.
+func mergedRules(view *fsm.View, rules fsm.PlacementRules, field string, r *weirv1.PlacementRules, update []string) (fsm.PlacementRules, error) {
+	given, err := placementRules(view, field, r)
+	if err != nil || len(update) == 0 {
+		return given, err
 	}
-	for _, field := range req.GetUpdateFields() {
-		switch field {
+	for _, name := range update {
+		switch name {
 		case "require":
 			rules.Require = given.Require
 		case "spread_by":
 			rules.SpreadBy = given.SpreadBy
 		default:
-			return nil, apierror.Malformed("update_fields", "may contain only require and spread_by")
+			return rules, apierror.Malformed("update_fields", "may contain only require and spread_by")
 		}
 	}
-	return &fsm.SetPlacement{Changefeed: req.GetChangefeed(), Rules: rules}, requireLevel4(view)
+	return rules, nil
 }
 
 // placementRules decodes the rules in a request's field.
@@ -69,7 +73,7 @@ func registerNode(view *fsm.View, req *weirv1.RegisterRequest) (fsm.Command, err
 		return nil, apierror.Malformed("labels", "is invalid: "+err.Error())
 	}
 	command.Declared = fsm.NodeSettings{Labels: declared, Weight: req.GetWeight()}
-	if command.Declared == (fsm.NodeSettings{}) {
+	if command.Declared == (fsm.NodeSettings{}) && command.Group == "" {
 		return command, nil
 	}
 	return command, requireLevel4(view)

@@ -2,7 +2,6 @@ package nodewire
 
 import (
 	"fmt"
-	"math"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
@@ -21,8 +20,8 @@ func FromRegistration(r session.Registration) *weirv1.RegisterRequest {
 
 // ToRegisterNode converts a Register request to its command.
 func ToRegisterNode(r *weirv1.RegisterRequest) (*fsm.RegisterNode, error) {
-	if r.GetClockClass() > math.MaxUint8 {
-		return nil, fmt.Errorf("clock class %d is not known", r.GetClockClass())
+	if class := r.GetClockClass(); class != uint32(fsm.ClockBootRaw) && class != uint32(fsm.ClockMonotonic) {
+		return nil, fmt.Errorf("is %d; use 1 for a node that reads both CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW, or 2 for any other monotonic clock", class)
 	}
 	return &fsm.RegisterNode{
 		Node: fsm.NodeName(r.GetNode()), Address: r.GetAddress(), LeaseMS: r.GetLeaseMs(), ClockClass: uint8(r.GetClockClass()),

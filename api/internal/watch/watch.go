@@ -41,6 +41,7 @@ type Engine struct {
 
 	states   stateCache
 	registry watchRegistry
+	routers  routerCounts
 }
 
 // New returns an idle engine. bufferSize is the encoded size of the changes that all watchers share.
@@ -49,7 +50,7 @@ func New(h *host.Host, log Log, maxWatchers, bufferSize int) *Engine {
 }
 
 // Active reports whether a watch is being served.
-func (e *Engine) Active() bool { return e.registry.active() }
+func (e *Engine) Active() bool { return e.registry.active() || e.routers.active() }
 
 // Wait returns once the goroutines of a stopped server's engine have exited.
 func (e *Engine) Wait() { e.registry.wait() }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
 )
 
@@ -69,8 +70,8 @@ func (c *tlsCACmd) Run(x *call) error {
 }
 
 type tlsIssueCmd struct {
-	Role     string   `arg:"" enum:"server,agent,operator,reader" help:"server, agent, operator or reader."`
-	Names    []string `arg:"" name:"name" help:"A server's --id, an agent's --node, or a user's name."`
+	Role     string   `arg:"" enum:"server,agent,worker,operator,reader" help:"server, agent, worker, operator or reader."`
+	Names    []string `arg:"" name:"name" help:"A server's --id, an agent's --node, the group of workers, or a user's name."`
 	CA       string   `name:"ca" default:"tls" placeholder:"DIR" help:"Directory of ca.crt and ca.key. Default: tls."`
 	Out      string   `placeholder:"DIR" help:"Directory for NAME.ROLE.crt, NAME.ROLE.key and a copy of ca.crt. Default: that of --ca."`
 	ValidFor string   `default:"365d" placeholder:"DURATION" help:"Lifetime, such as 90d or 12h. Default: 365d."`
@@ -102,6 +103,9 @@ func (c *tlsIssueCmd) Run(x *call) error {
 	}
 	var ids []identity.Identity
 	for _, name := range c.Names {
+		if err := fsm.CheckGroupName(name); err != nil && identity.Role(c.Role) == identity.Worker {
+			return usage("a worker's certificate is named after its group, which %q cannot be: %v", name, err)
+		}
 		if id := (identity.Identity{Name: name, Role: identity.Role(c.Role)}); !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}

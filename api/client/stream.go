@@ -1,0 +1,49 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/internal/conns"
+)
+
+// serverStream is the current stream of a watch that moves between servers.
+type serverStream[M any] struct {
+	client *Client
+	start  func(context.Context, *conns.Conn) (grpc.ServerStreamingClient[M], error)
+
+	address string
+	stream  grpc.ServerStreamingClient[M]
+	close   context.CancelFunc
+}
+
+// dial opens a stream that lasts as long as ctx. search bounds only the attempt.
+func (w *serverStream[M]) dial(ctx, search context.Context, address string) *Error {
+	try, cancel := context.WithTimeout(search, w.client.config.Try)
+	defer cancel()
+	cc, err := w.client.conns.Get(address)
+	if err == nil {
+		err = conns.Ready(try, cc)
+	}
+	if err != nil {
+		return unreachable(address, err)
+	}
+	ctx, cancelStream := context.WithCancel(ctx)
+	defer context.AfterFunc(try, cancelStream)()
+	w.address, w.close = address, cancelStream
+	w.stream, err = w.start(ctx, cc)
+	if err != nil {
+		cancelStream()
+		return decode(err, address, false)
+	}
+	return nil
+}
+
+func (w *serverStream[M]) receive(ctx context.Context, timeout time.Duration) (*M, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, w.close)()
+	return w.stream.Recv()
+}

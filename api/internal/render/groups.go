@@ -1,0 +1,41 @@
+package render
+
+import (
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health"
+)
+
+// Group renders a group without its counts and its health.
+func Group(g fsm.Changefeed) *weirv1.Group {
+	status := weirv1.GroupStatus_GROUP_STATUS_PAUSED
+	switch g.Status { //nolint:exhaustive // a group has only three of a changefeed's statuses
+	case fsm.ChangefeedRunning:
+		status = weirv1.GroupStatus_GROUP_STATUS_RUNNING
+	case fsm.ChangefeedIsRemoving:
+		status = weirv1.GroupStatus_GROUP_STATUS_REMOVING
+	}
+	return &weirv1.Group{
+		Id: uint64(g.ID), Name: g.Name, Status: status, Count: g.Group.Count, Placement: placementRules(g.Placement), CreatedAt: g.CreatedAt,
+	}
+}
+
+// Shard renders a shard without its load.
+func Shard(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Shard {
+	node, _ := view.NodeOf(d.Incarnation)
+	reason, detail := health.ShardFailure(view, t, d)
+	return &weirv1.Shard{
+		Name: t.Name, Dispatcher: uint64(d.ID), Phase: weirv1.Phase(d.Phase), Node: string(node.Name), Token: uint64(d.Epoch),
+		Failures: d.Failures, Parked: t.IsParked(), Reason: ValidText(reason), Detail: ValidText(detail),
+	}
+}
+
+// Owner renders the route to a shard. A worker that is starting or stopping the shard would reject a request, so it is not named.
+func Owner(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Owner {
+	out := &weirv1.Owner{Shard: t.Name, Dispatcher: uint64(d.ID)}
+	if d.Phase == fsm.Running {
+		node, _ := view.NodeOf(d.Incarnation)
+		out.Node, out.Address, out.Token = string(node.Name), node.Address, uint64(d.Epoch)
+	}
+	return out
+}

@@ -1,0 +1,195 @@
+package watch
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/conns"
+	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// A router needs a group's current owners, and not every step that led to them. A watch of owners therefore uses neither the replay
+// nor the buffer. It keeps the view that it last sent, and compares that with the server's current one. The views share their
+// storage, so this costs as much as the changes between them. A slow client gets fewer, larger updates, and never expires.
+
+// ServeOwners sends the owners of a group's shards and then their changes. It always returns an error.
+func (e *Engine) ServeOwners(ctx context.Context, name string, send func(*weirv1.WatchOwnersResponse) error) error {
+	view, err := e.viewInContact()
+	if err != nil {
+		return err
+	}
+	group, ok := view.Group(name)
+	if !ok {
+		return apierror.UnknownGroup(view, name)
+	}
+	if !e.routers.add(name, e.maxWatchers) {
+		return &apierror.Error{Kind: apierror.Overloaded, Text: fmt.Sprintf(
+			"this server has its limit of %d watchers of group %s; try another server", e.maxWatchers, name)}
+	}
+	defer e.routers.remove(name)
+	w := &ownerWatcher{engine: e, group: group, send: send, view: view}
+	if err := w.sendSnapshot(); err != nil {
+		return err
+	}
+	return w.run(ctx)
+}
+
+// viewInContact fails if the server has lost the leader, so that its clients move to a server whose routes are current.
+func (e *Engine) viewInContact() (*fsm.View, error) {
+	if ok, _ := e.host.Replica.Contact(); !ok {
+		return nil, e.host.OutOfContact(e.host.Leadership())
+	}
+	return e.host.LocalView()
+}
+
+// ownerWatcher sends one client the updates of one group.
+type ownerWatcher struct {
+	engine *Engine
+	group  fsm.Changefeed
+	send   func(*weirv1.WatchOwnersResponse) error
+
+	// view is the state that the client has once the pending response is sent.
+	view        *fsm.View
+	pending     *weirv1.WatchOwnersResponse
+	pendingSize int
+}
+
+func (w *ownerWatcher) sendSnapshot() error {
+	w.pending = &weirv1.WatchOwnersResponse{Snapshot: true}
+	for t, d := range w.view.Shards(w.group.ID) {
+		if err := w.add(t.Name, render.Owner(w.view, t, d)); err != nil {
+			return err
+		}
+	}
+	return w.flush(false)
+}
+
+func (w *ownerWatcher) run(ctx context.Context) error {
+	h := w.engine.host
+	progress := h.Timers.NewTicker(conns.WatchProgress)
+	defer progress.Stop()
+	for due := false; ; {
+		changed := w.engine.log.Changed()
+		if err := w.sendChanges(due); err != nil {
+			return err
+		}
+		if err := h.Sleep(ctx, feedPause); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-h.Stopped():
+			return &apierror.Error{Kind: apierror.ShuttingDown}
+		case <-changed:
+			due = false
+		case <-progress.C():
+			due = true
+		}
+	}
+}
+
+// sendChanges advances to the server's current state. If no owner has changed, it sends a response only if progress is due.
+func (w *ownerWatcher) sendChanges(progressDue bool) error {
+	now, err := w.engine.viewInContact()
+	if err != nil {
+		return err
+	}
+	if group, _ := now.Group(w.group.Name); group.ID != w.group.ID {
+		return apierror.UnknownGroup(now, w.group.Name)
+	}
+	diff := fsm.Diff{Before: w.view, After: now}
+	w.view = now
+	seen := map[string]bool{} // a shard that was removed and added again has two dispatchers
+	for delta := range diff.Dispatchers() {
+		_, row, view := latest(diff, &delta)
+		t, _ := view.Table(row.Table)
+		if t.Changefeed != w.group.ID || seen[t.Name] {
+			continue
+		}
+		seen[t.Name] = true
+		was, is := w.ownerIn(diff.Before, t.Name), w.ownerIn(now, t.Name)
+		if was.GetDispatcher() == is.GetDispatcher() && was.GetToken() == is.GetToken() {
+			continue
+		}
+		if err := w.add(t.Name, is); err != nil {
+			return err
+		}
+	}
+	if w.pendingSize == 0 && !progressDue {
+		return nil
+	}
+	return w.flush(false)
+}
+
+// ownerIn returns nil if the view has no such shard.
+func (w *ownerWatcher) ownerIn(view *fsm.View, shard string) *weirv1.Owner {
+	if t, d, ok := view.Shard(w.group, shard); ok {
+		return render.Owner(view, t, d)
+	}
+	return nil
+}
+
+// add queues a shard's owner, or its removal if owner is nil.
+func (w *ownerWatcher) add(shard string, owner *weirv1.Owner) error {
+	if w.pendingSize >= watchResponseSize {
+		if err := w.flush(true); err != nil {
+			return err
+		}
+	}
+	if owner == nil {
+		w.pending.Removed = append(w.pending.Removed, shard)
+	} else {
+		w.pending.Owners = append(w.pending.Owners, owner)
+	}
+	w.pendingSize += max(len(shard), proto.Size(owner))
+	return nil
+}
+
+func (w *ownerWatcher) flush(fragment bool) error {
+	resp, m := w.pending, w.view.Meta()
+	resp.Generation, resp.Index, resp.Count, resp.Fragment = uint64(m.Generation), m.Index, w.group.Group.Count, fragment
+	w.pending, w.pendingSize = &weirv1.WatchOwnersResponse{Snapshot: fragment && resp.GetSnapshot()}, 0
+	return w.send(resp)
+}
+
+// routerCounts counts the watchers of each group's owners. Each group has its own limit, so that the holders of one group's
+// certificate cannot use up the watches of others.
+type routerCounts struct {
+	mu      sync.Mutex
+	byGroup map[string]int
+}
+
+func (r *routerCounts) add(group string, limit int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byGroup[group] >= limit {
+		return false
+	}
+	if r.byGroup == nil {
+		r.byGroup = map[string]int{}
+	}
+	r.byGroup[group]++
+	return true
+}
+
+func (r *routerCounts) remove(group string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.byGroup[group]--
+	if r.byGroup[group] == 0 {
+		delete(r.byGroup, group)
+	}
+}
+
+func (r *routerCounts) active() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.byGroup) > 0
+}

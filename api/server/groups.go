@@ -1,0 +1,122 @@
+package server
+
+import (
+	"context"
+
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// CreateGroup implements weir.v1.
+func (s *Server) CreateGroup(ctx context.Context, req *weirv1.CreateGroupRequest) (*weirv1.CreateGroupResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.CreateGroupResponse{Header: s.verdictHeader(v), Id: uint64(v.Facts.ChangefeedID)}, nil
+}
+
+// UpdateGroup implements weir.v1.
+func (s *Server) UpdateGroup(ctx context.Context, req *weirv1.UpdateGroupRequest) (*weirv1.UpdateGroupResponse, error) {
+	v, err := s.mutateMerged(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.UpdateGroupResponse{Header: s.verdictHeader(v)}, nil
+}
+
+// ChangeShards implements weir.v1.
+func (s *Server) ChangeShards(ctx context.Context, req *weirv1.ChangeShardsRequest) (*weirv1.ChangeShardsResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.ChangeShardsResponse{Header: s.verdictHeader(v), Added: v.Facts.Shards()}, nil
+}
+
+// PauseGroup implements weir.v1.
+func (s *Server) PauseGroup(ctx context.Context, req *weirv1.PauseGroupRequest) (*weirv1.PauseGroupResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.PauseGroupResponse{Header: s.verdictHeader(v)}, nil
+}
+
+// ResumeGroup implements weir.v1.
+func (s *Server) ResumeGroup(ctx context.Context, req *weirv1.ResumeGroupRequest) (*weirv1.ResumeGroupResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.ResumeGroupResponse{Header: s.verdictHeader(v), Unparked: v.Facts.Shards()}, nil
+}
+
+// RemoveGroup implements weir.v1.
+func (s *Server) RemoveGroup(ctx context.Context, req *weirv1.RemoveGroupRequest) (*weirv1.RemoveGroupResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.RemoveGroupResponse{Header: s.verdictHeader(v)}, nil
+}
+
+// GetGroup implements weir.v1.
+func (s *Server) GetGroup(ctx context.Context, req *weirv1.GetGroupRequest) (*weirv1.GetGroupResponse, error) {
+	view, header, err := s.view(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	group, ok := view.Group(req.GetName())
+	if !ok {
+		return nil, apierror.UnknownGroup(view, req.GetName())
+	}
+	return &weirv1.GetGroupResponse{Header: header, Group: s.groupToProto(view, group)}, nil
+}
+
+// ListGroups implements weir.v1.
+func (s *Server) ListGroups(ctx context.Context, req *weirv1.ListGroupsRequest) (*weirv1.ListGroupsResponse, error) {
+	filters := hashStrings("groups")
+	after, err := parseNumberPage(req.GetPageToken(), filters)
+	if err != nil {
+		return nil, err
+	}
+	view, header, err := s.view(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	resp := &weirv1.ListGroupsResponse{Header: header}
+	for group := range view.Groups() {
+		if uint64(group.ID) <= after {
+			continue
+		}
+		if len(resp.GetGroups()) == pageSize(req.GetPageSize()) {
+			resp.NextPageToken = numberPage(filters, after)
+			break
+		}
+		resp.Groups = append(resp.Groups, s.groupToProto(view, group))
+		after = uint64(group.ID)
+	}
+	return resp, nil
+}
+
+func (s *Server) groupToProto(view *fsm.View, group fsm.Changefeed) *weirv1.Group {
+	out := render.Group(group)
+	for t, d := range view.Shards(group.ID) {
+		out.Shards++
+		if d.Phase == fsm.Running {
+			out.Running++
+		}
+		if t.IsParked() {
+			out.Parked++
+		}
+	}
+	for n := range view.Nodes() {
+		if n.Group == group.Name && n.Status == fsm.NodeStatusLive {
+			out.Workers++
+		}
+	}
+	return out
+}

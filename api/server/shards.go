@@ -1,0 +1,89 @@
+package server
+
+import (
+	"context"
+	"strconv"
+
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/shardkey"
+)
+
+// ListShards implements weir.v1.
+func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) (*weirv1.ListShardsResponse, error) {
+	filters := hashStrings("shards", req.GetGroup(), strconv.FormatBool(req.GetNotRunning()))
+	after, err := parseNumberPage(req.GetPageToken(), filters)
+	if err != nil {
+		return nil, err
+	}
+	view, header, err := s.view(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	group, ok := view.Group(req.GetGroup())
+	if !ok {
+		return nil, apierror.UnknownGroup(view, req.GetGroup())
+	}
+	resp := &weirv1.ListShardsResponse{Header: header}
+	for t, d := range view.Shards(group.ID) {
+		if uint64(t.ID) <= after || req.GetNotRunning() && d.Phase == fsm.Running {
+			continue
+		}
+		if len(resp.GetShards()) == pageSize(req.GetPageSize()) {
+			resp.NextPageToken = numberPage(filters, after)
+			break
+		}
+		shard := render.Shard(view, t, d)
+		shard.Load = s.loadOf(d)
+		resp.Shards = append(resp.Shards, shard)
+		after = uint64(t.ID)
+	}
+	return resp, nil
+}
+
+func (s *Server) loadOf(d fsm.Dispatcher) uint64 {
+	if s.config.Soft == nil {
+		return 0
+	}
+	if p, ok := s.config.Soft.Progress(d.ID); ok && p.Epoch == d.Epoch {
+		return p.Rows
+	}
+	return 0
+}
+
+// GetOwner implements weir.v1.
+func (s *Server) GetOwner(ctx context.Context, req *weirv1.GetOwnerRequest) (*weirv1.GetOwnerResponse, error) {
+	if req.GetSubject() == nil {
+		return nil, apierror.Malformed("key", "is missing; set key or shard")
+	}
+	view, header, err := s.view(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	group, ok := view.Group(req.GetGroup())
+	if !ok {
+		return nil, apierror.UnknownGroup(view, req.GetGroup())
+	}
+	name := req.GetShard()
+	if _, byKey := req.GetSubject().(*weirv1.GetOwnerRequest_Key); byKey {
+		name = shardkey.ShardOf(req.GetKey(), group.Group.Count)
+	}
+	t, d, ok := view.Shard(group, name)
+	if !ok {
+		return nil, apierror.RejectedAt(fsm.UnknownShard, fsm.Facts{Changefeed: group.Name, Table: name}, view.Meta().Index)
+	}
+	return &weirv1.GetOwnerResponse{Header: header, Owner: render.Owner(view, t, d)}, nil
+}
+
+// WatchOwners implements weir.v1.
+func (s *Server) WatchOwners(req *weirv1.WatchOwnersRequest, stream grpc.ServerStreamingServer[weirv1.WatchOwnersResponse]) error {
+	err := s.requireLog()
+	if err == nil {
+		err = s.watches.ServeOwners(stream.Context(), req.GetGroup(), stream.Send)
+	}
+	return s.toStatus(err, false).Err()
+}
