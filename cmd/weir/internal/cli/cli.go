@@ -20,6 +20,7 @@ type commands struct {
 
 	Server     serverCmd       `cmd:"" group:"run" help:"Run a control-plane server, optionally with an embedded agent."`
 	Agent      agentCmd        `cmd:"" group:"run" help:"Run an agent, the worker node that hosts dispatchers."`
+	Run        runCmd          `cmd:"" group:"run" help:"Run a command as a singleton, or once for each shard that this worker owns."`
 	Dev        devCmd          `cmd:"" group:"run" help:"Run a local development cluster."`
 	Changefeed changefeedGroup `cmd:"" group:"use" help:"Manage changefeeds (replication jobs)."`
 	Source     sourceGroup     `cmd:"" group:"use" help:"Manage replication slots and event triggers at PostgreSQL sources."`

@@ -1,0 +1,158 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/cmd/weir/internal/proctree"
+	"github.com/weir-project/weir/shards"
+)
+
+type runCmd struct {
+	Group   string   `arg:"" help:"Name of the shard group."`
+	Command []string `arg:"" help:"The program and its arguments, after --."`
+
+	Shards  int      `placeholder:"N" help:"Number of shards. A missing group is created with it, and an existing one must have it. Default: any, and 1 for a new group."`
+	Name    string   `placeholder:"NAME" help:"Name of this worker within the group. Default: the host name with a random suffix."`
+	Address string   `placeholder:"HOST:PORT" help:"Address that weir group owner and routers return for this worker."`
+	Label   []string `placeholder:"KEY=VALUE" help:"Label of this worker; repeat it, or separate with commas."`
+	Weight  *uint32  `placeholder:"N" help:"Capacity relative to the other workers, 1 to 10000. Default: 100."`
+
+	Lease        time.Duration `default:"10s" help:"How long commands may run without contact to the cluster, 1s to 30s. A failover takes as long."`
+	StopGrace    time.Duration `default:"10s" help:"Time from SIGTERM to SIGKILL in a planned stop."`
+	MaxWrite     time.Duration `placeholder:"TIME" help:"How long a write can take effect after its process has died, at a store that checks no tokens. Successors wait that long."`
+	PIDNamespace string        `name:"pid-namespace" enum:"auto,always,never" default:"auto" help:"Run each command in a PID namespace: auto (if privileged), always (in a user namespace if necessary) or never."`
+
+	Servers   []string `env:"WEIR_SERVERS" placeholder:"HOST:PORT,..." help:"Server addresses. Default: those found in --dir, or else the default ports of weir dev."`
+	Dir       string   `env:"WEIR_DIR" type:"path" placeholder:"DIR" help:"Connect to the weir dev that runs in this directory."`
+	LogLevel  string   `enum:"trace,debug,info,warn,error" default:"info" help:"Level of the log on standard error: trace, debug, info, warn or error."`
+	LogFormat string   `enum:"text,json" default:"text" help:"Format of the log: text, or json with one object per line."`
+
+	TLSFlags
+}
+
+// killAllowance is how long a command may outlive SIGKILL before it is reported as hung.
+const killAllowance = 5 * time.Second
+
+// Help is the command's detailed help.
+func (*runCmd) Help() string {
+	return "Start the same line on several machines, for example: weir run nightly -- ./job.sh\n\n" +
+		"The command runs once for each shard that this worker owns, with WEIR_GROUP, WEIR_SHARD, WEIR_SHARD_COUNT and WEIR_TOKEN in its " +
+		"environment. If it exits, even with status 0, it is started again after a backoff. All its processes are gone before a successor " +
+		"starts: a watchdog kills them before the lease ends, even if weir run is paused or killed. This needs Linux.\n\n" +
+		"Only the token covers a paused machine or container, a write that is still in the network, work handed to another service " +
+		"(such as docker run or ssh), and a watchdog that fails together with weir run. To be safe in those cases, send WEIR_TOKEN with " +
+		"each write, and make the store reject a token that is lower than one it has seen for the shard."
+}
+
+// Run works for the group until a signal arrives.
+func (c *runCmd) Run(x *call) error {
+	config, err := c.config()
+	if err != nil {
+		return err
+	}
+	if _, err := exec.LookPath(c.Command[0]); err != nil {
+		return usage("%v", err)
+	}
+	wrapper, err := proctree.NewWrapper(proctree.Namespaces(c.PIDNamespace))
+	if err != nil {
+		return err
+	}
+	(&process{LogLevel: c.LogLevel, LogFormat: c.LogFormat}).openLog(x)
+	log := x.log.Logger("run")
+	config.Logger = log
+	// Exiting would let the lease expire, and a successor would start beside the surviving process.
+	config.Abort = func(err error) {
+		log.Error("a process has survived SIGKILL; its shard stays here until it is gone", "error", err)
+	}
+	log.Info("joining the group", "group", c.Group, "pid_namespace", wrapper.UsesNamespaces())
+
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	done := make(chan error, 1)
+	go func() { done <- c.work(x, config, c.handler(wrapper, log)) }()
+	for range 2 { // the first signal cancels x
+		select {
+		case err := <-done:
+			return err
+		case <-signals:
+		}
+	}
+	return failed("forced shutdown; the commands are killed, and their shards are reassigned when the lease expires")
+}
+
+func (c *runCmd) config() (config shards.Config, err error) {
+	if c.Lease < time.Second || c.StopGrace < 0 || c.MaxWrite < 0 {
+		return config, usage("want a --lease of at least 1s, and a --stop-grace and --max-write of at least 0s")
+	}
+	config = shards.Config{
+		Group: c.Group, Count: cmp.Or(c.Shards, 1), Name: c.Name, Address: c.Address, TLS: shards.TLSFiles(c.files()),
+		Lease: c.Lease, StopGrace: c.StopGrace + killAllowance, MaxWrite: c.MaxWrite,
+	}
+	if c.MaxWrite > c.Lease/2 {
+		return config, usage("--max-write %v: want at most half of --lease, which is %v", c.MaxWrite, c.Lease)
+	}
+	if err := config.Validate(); err != nil {
+		return config, usage("%v", err)
+	}
+	config.Labels, err = parseLabels("--label", c.Label)
+	if err != nil {
+		return config, err
+	}
+	config.Weight, err = parseWeight(c.Weight)
+	if err != nil {
+		return config, err
+	}
+	config.Servers, err = (&Connection{Servers: c.Servers, Dir: c.Dir}).addresses()
+	return config, err
+}
+
+// work runs the worker. Without --shards it first asks for a singleton, which creates a missing group, and then for any count.
+func (c *runCmd) work(ctx context.Context, config shards.Config, handler shards.Handler) error {
+	err := shards.Run(ctx, config, handler)
+	switch {
+	case !errors.Is(err, shards.ErrCountMismatch):
+		return err
+	case c.Shards != 0:
+		return &client.Error{Class: client.Rejected, Message: err.Error(), Err: err}
+	default:
+		config.Count = 0
+		return shards.Run(ctx, config, handler)
+	}
+}
+
+func (c *runCmd) handler(wrapper *proctree.Wrapper, log hclog.Logger) shards.Handler {
+	killMargin := min(c.Lease/5, time.Second) // the watchdog's time to be scheduled and to kill the tree
+	return func(ctx context.Context, s *shards.Shard) error {
+		token := strconv.FormatUint(s.Token(), 10)
+		log.Info("starting the command", "shard", s.Name(), "token", token)
+		err := wrapper.Run(ctx, proctree.Command{
+			Args: c.Command,
+			Env: append(os.Environ(),
+				"WEIR_GROUP="+s.Group(), "WEIR_SHARD="+s.Name(), "WEIR_SHARD_COUNT="+strconv.Itoa(s.Count()), "WEIR_TOKEN="+token),
+			Remaining: func() time.Duration { return s.Remaining() - killMargin },
+			Poll:      killMargin / 4,
+			Grace:     c.StopGrace,
+		})
+		log.Info("the command's processes are gone", "shard", s.Name(), "token", token)
+		if errors.Is(err, proctree.ErrExpired) {
+			// The lease usually lapses next, and that is not counted as a failure of the shard.
+			select {
+			case <-ctx.Done():
+			case <-time.After(killMargin):
+			}
+		}
+		return err
+	}
+}

@@ -1,0 +1,26 @@
+//go:build !linux
+
+package proctree
+
+import (
+	"context"
+	"errors"
+)
+
+var errPlatform = errors.New("weir run needs Linux, because it cannot find all processes of a command elsewhere; " +
+	"use a Linux container, or the Go package shards")
+
+// Wrapper cannot be created on this platform.
+type Wrapper struct{}
+
+// NewWrapper always fails.
+func NewWrapper(Namespaces) (*Wrapper, error) { return nil, errPlatform }
+
+// UsesNamespaces returns false.
+func (*Wrapper) UsesNamespaces() bool { return false }
+
+// Run always fails.
+func (*Wrapper) Run(context.Context, Command) error { return errPlatform }
+
+// Watchdog returns the exit code of a failure.
+func Watchdog() int { return 1 }

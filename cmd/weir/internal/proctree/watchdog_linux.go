@@ -1,0 +1,142 @@
+package proctree
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"runtime"
+	"syscall"
+	"time"
+
+	"github.com/weir-project/weir/cmd/weir/internal/spawn"
+	"github.com/weir-project/weir/fence/clock"
+)
+
+const (
+	// resultFD is the pipe on which a watchdog describes the end of its command. Its standard input carries the orders.
+	resultFD = 3
+	// maxResult keeps that description within a pipe's buffer, since the wrapper reads it only after the watchdog has exited.
+	maxResult = 1000
+	// clockPoll bounds each wait for the deadline, because Go's timers do not count the time for which a machine is suspended.
+	clockPoll = 250 * time.Millisecond
+)
+
+// order is a message from the wrapper. The deadline is absolute, so that a delayed message cannot extend it. Linux has the same
+// clock readings in both processes.
+type order struct {
+	Deadline  clock.Reading
+	Terminate bool
+}
+
+func (o order) remaining() time.Duration { return -clock.MaxElapsed(o.Deadline, clock.System().Now()) }
+
+// Watchdog is the main function of a watchdog. The exit code 0 certifies that no process of the command outlives it. Without a
+// command, it only tests its isolation.
+func Watchdog() int {
+	runtime.LockOSThread() // the command dies with the thread that has started it
+	syscall.CloseOnExec(resultFD)
+	// A service manager may signal all processes at once. Ignored signals would stay ignored in the command, so they are caught.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
+	err := isolation(os.Args[1]).enter()
+	if err == nil && len(os.Args) > 2 {
+		err = watch(os.Args[2:], readOrders(os.Stdin))
+	}
+	if err != nil {
+		_, _ = fmt.Fprintf(os.NewFile(resultFD, "result"), "%.*s", maxResult, err) // the wrapper may be gone
+	}
+	return 0
+}
+
+// readOrders closes the channel when the wrapper has exited.
+func readOrders(r io.Reader) <-chan order {
+	orders := make(chan order)
+	go func() {
+		defer close(orders)
+		var next order
+		for binary.Read(r, binary.NativeEndian, &next) == nil {
+			orders <- next
+		}
+	}()
+	return orders
+}
+
+// watch runs the command, and returns the cause of its end.
+func watch(args []string, orders <-chan order) error {
+	current := <-orders
+	if current.remaining() <= 0 {
+		return ErrExpired
+	}
+	exits := make(chan os.Signal, 1)
+	signal.Notify(exits, syscall.SIGCHLD)
+	cmd := exec.Command(args[0], args[1:]...) //nolint:noctx,gosec // the user's command, which the loop below ends
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, spawn.WithParent()
+	if err := cmd.Start(); err != nil {
+		return fmt.Errorf("start the command: %w", err)
+	}
+	t := &tree{root: cmd.Process.Pid}
+	defer t.kill()
+	for terminating := false; current.remaining() > 0; {
+		if current.Terminate && !terminating {
+			terminating = true
+			t.signal(syscall.SIGTERM)
+		}
+		select {
+		case current = <-orders: // a closed channel yields a deadline in the past
+		case <-time.After(min(current.remaining(), clockPoll)):
+		case <-exits:
+			// A shell exits at once on SIGTERM, so the grace period continues for its children.
+			if empty := t.reap(); empty || t.exit != nil && !terminating {
+				return t.exit
+			}
+		}
+	}
+	return ErrExpired
+}
+
+// tree is all descendants of the watchdog.
+type tree struct {
+	root int
+	exit error // set once root has been reaped
+}
+
+// reap collects the children that have exited. A subreaper without children has no descendants, so empty is exact.
+func (t *tree) reap() (empty bool) {
+	for {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG|syscall.WALL, nil)
+		switch {
+		case pid <= 0:
+			return errors.Is(err, syscall.ECHILD)
+		case pid == t.root && status.Signaled():
+			t.exit = fmt.Errorf("the command was ended by signal %d (%[1]v)", status.Signal())
+		case pid == t.root:
+			t.exit = fmt.Errorf("the command exited with status %d", status.ExitStatus())
+		}
+	}
+}
+
+func (*tree) signal(s syscall.Signal) {
+	if table, err := readProcesses(); err == nil { // kill tries again
+		table.signalDescendants(os.Getpid(), s)
+	}
+}
+
+func (t *tree) kill() {
+	if os.Getpid() == 1 {
+		return // the kernel kills the namespace's other processes, and reports this one's exit only when they are gone
+	}
+	if t.exit == nil { // until root is reaped, no other process group can have its id
+		_ = syscall.Kill(-t.root, syscall.SIGKILL) // usually the whole tree, and faster than reading /proc
+	}
+	repeatUntil(func() bool {
+		if t.reap() {
+			return true
+		}
+		t.signal(syscall.SIGKILL)
+		return false
+	})
+}
