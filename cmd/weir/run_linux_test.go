@@ -1,0 +1,182 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/weirv1"
+)
+
+// stubbornTree takes a file lock that all its descendants inherit, so the lock is free only when every one of them is gone. They
+// ignore SIGTERM, and leave the process group, the session and their parent.
+const stubbornTree = `exec 9<"$0"
+flock -n 9 || echo OVERLAP
+trap '' TERM
+sleep 100 &
+(setsid sh -c '(sleep 100 &); echo started; sleep 100' &)
+wait`
+
+const nobody = 65534
+
+// wrapper returns a weir run in a process group of its own.
+func (s singleServer) wrapper(t *testing.T, args ...string) (*exec.Cmd, *output) {
+	out := newOutput()
+	cmd := program(t, out, append([]string{"run", "--servers", s.address, "--lease", "2s"}, args...)...)
+	cmd.Path, cmd.Dir = "/proc/self/exe", "/" // another user cannot enter the test's directories
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.WaitDelay = time.Second
+	return cmd, out
+}
+
+func watchdogOf(t *testing.T, wrapper int) int {
+	paths, err := filepath.Glob("/proc/[0-9]*/status")
+	require.NoError(t, err)
+	for _, path := range paths {
+		if status, _ := os.ReadFile(path); strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", wrapper)) {
+			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+			require.NoError(t, err)
+			return pid
+		}
+	}
+	t.Fatal("the wrapper has no child")
+	return 0
+}
+
+type runFault struct {
+	name                            string
+	wrapper, processGroup, watchdog syscall.Signal
+	needsNamespace                  bool
+}
+
+func TestRunEndsTheProcessTreeBeforeASuccessorStarts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for leases")
+	}
+	needPrograms(t, "flock", "setsid", "unshare")
+	for _, mode := range []struct {
+		name, namespace string
+		root            bool
+	}{{"user", "auto", false}, {"user in a namespace", "always", false}, {"root", "auto", true}} {
+		t.Run(mode.name, func(t *testing.T) {
+			var user *syscall.Credential
+			if !mode.root && os.Geteuid() == 0 {
+				user = &syscall.Credential{Uid: nobody, Gid: nobody}
+			}
+			namespaced := mode.root || mode.namespace == "always"
+			if namespaced {
+				skipWithoutNamespaces(t, user, !mode.root)
+			}
+			server := startSingleServer(t)
+			var cases sync.WaitGroup // they mostly wait, so they need not be limited to one per processor
+			for _, fault := range []runFault{
+				{name: "terminated", wrapper: syscall.SIGTERM},
+				{name: "paused", wrapper: syscall.SIGSTOP},
+				{name: "process group paused", processGroup: syscall.SIGSTOP},
+				{name: "killed", processGroup: syscall.SIGKILL},
+				{name: "watchdog killed", watchdog: syscall.SIGKILL},
+				{name: "terminated with a paused watchdog", wrapper: syscall.SIGTERM, watchdog: syscall.SIGSTOP},
+				{name: "paused and watchdog killed", wrapper: syscall.SIGSTOP, watchdog: syscall.SIGKILL, needsNamespace: true},
+			} {
+				if namespaced || !fault.needsNamespace {
+					cases.Go(func() { t.Run(fault.name, func(t *testing.T) { fault.run(t, server, user, mode.namespace) }) })
+				}
+			}
+			cases.Wait()
+		})
+	}
+}
+
+func skipWithoutNamespaces(t *testing.T, user *syscall.Credential, unprivileged bool) {
+	flags := "-pf"
+	if unprivileged {
+		flags = "-rpf"
+	}
+	probe := exec.Command("unshare", flags, "--mount-proc", "true")
+	probe.SysProcAttr = &syscall.SysProcAttr{Credential: user}
+	if out, err := probe.CombinedOutput(); err != nil {
+		t.Skipf("this system does not allow the namespace: %s", out)
+	}
+}
+
+func (f runFault) run(t *testing.T, server singleServer, user *syscall.Credential, namespace string) {
+	lock, err := os.CreateTemp("", "weir-run-") //nolint:usetesting // another user must be able to open it
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = os.Remove(lock.Name()) })
+	require.NoError(t, lock.Chmod(0o644))
+	require.NoError(t, lock.Close())
+	start := func() (int, *output) {
+		cmd, out := server.wrapper(t, filepath.Base(lock.Name()), "--stop-grace", "300ms", "--pid-namespace", namespace,
+			"--", "sh", "-c", stubbornTree, lock.Name())
+		cmd.SysProcAttr.Credential = user
+		return startProcess(t, cmd).Process.Pid, out
+	}
+	first, firstOut := start()
+	firstOut.waitFor(t, "started\n")
+	_, secondOut := start()
+	secondOut.waitFor(t, "writes are allowed")
+	require.Error(t, exec.Command("flock", "-n", lock.Name(), "true").Run(), "the first tree must hold the lock")
+
+	watchdog := watchdogOf(t, first)
+	require.NoError(t, syscall.Kill(first, f.wrapper))
+	require.NoError(t, syscall.Kill(-first, f.processGroup))
+	if f.watchdog != 0 {
+		require.NoError(t, syscall.Kill(watchdog, f.watchdog))
+	}
+	secondOut.waitFor(t, "started\n")
+	require.NotContains(t, firstOut.String()+secondOut.String(), "OVERLAP")
+}
+
+func TestRunStartsOneCommandPerShard(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts processes")
+	}
+	server := startSingleServer(t)
+	// The outer shell dies of SIGTERM at once, and the inner one must still get its grace period.
+	const script = `[ $WEIR_SHARD = 1 ] && exit 7
+(trap 'sleep 0.2; echo flushed; exit' TERM; sleep 100 & echo "$WEIR_GROUP $WEIR_SHARD/$WEIR_SHARD_COUNT $WEIR_TOKEN $0"; wait) &
+wait`
+	_, err := server.api.CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Name: "jobs", Count: 2})
+	require.NoError(t, err)
+	cmd, out := server.wrapper(t, "jobs", "--lease", "10s", "--", "sh", "-c", script, "--help, a b")
+	startProcess(t, cmd)
+	var token uint64
+	wait(t, "a running and a failed shard", func(ctx context.Context) string {
+		resp, err := weirv1.NewGroupsClient(server.api).ListShards(ctx, &weirv1.ListShardsRequest{Group: "jobs"})
+		if err != nil || resp.GetShards()[0].GetToken() == 0 || resp.GetShards()[1].GetDetail() != "the command exited with status 7" {
+			return fmt.Sprint(resp, err, out)
+		}
+		token = resp.GetShards()[0].GetToken()
+		return ""
+	})
+	out.waitFor(t, fmt.Sprintf("jobs 0/2 %d --help, a b\n", token))
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, cmd.Wait(), out)
+	require.Contains(t, out.String(), "flushed")
+
+	for _, c := range []struct {
+		line, want string
+		code       int
+	}{
+		{"jobs --shards 3 -- true", "SHARD_COUNT_MISMATCH", 3},
+		{"jobs -- /no/such/program", "/no/such/program", 2},
+		{"Jobs -- true", "lowercase", 2},
+		{"jobs --lease 1m -- true", "30s", 2},
+		{"jobs --max-write 2s -- true", "half of --lease", 2},
+	} {
+		cmd, out := server.wrapper(t, strings.Fields(c.line)...)
+		require.Error(t, cmd.Run())
+		require.Equal(t, c.code, cmd.ProcessState.ExitCode(), out)
+		require.Contains(t, out.String(), c.want)
+	}
+}
