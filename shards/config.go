@@ -15,6 +15,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -67,6 +68,8 @@ type Config struct {
 
 	// Logger receives failures and connection problems. The default writes warnings to standard error.
 	Logger hclog.Logger
+	// Clock measures the lease. Only tests should replace the default, which is the system clock.
+	Clock clock.Clock
 }
 
 func (c Config) withDefaults() Config {

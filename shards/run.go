@@ -91,7 +91,7 @@ func newNode(ctx context.Context, config Config, api *client.Client, handler Han
 	w.Node, err = noderuntime.New(noderuntime.Config{
 		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight,
 		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, WaitForName: waitForName,
-		Callee: "handler", Logger: config.Logger,
+		Callee: "handler", Logger: config.Logger, Clock: config.Clock,
 		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },
 		Limits: noderuntime.Limits{
 			StopGrace: promptStop, StopDeadline: config.StopGrace + fence.EffectWait(config.MaxWrite, clock.Monotonic),

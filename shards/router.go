@@ -1,0 +1,185 @@
+package shards
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/shardkey"
+)
+
+// The errors of a [Router], for [errors.Is].
+var (
+	ErrUnknownGroup = errors.New("UNKNOWN_GROUP: the group does not exist")
+	ErrUnknownShard = errors.New("UNKNOWN_SHARD: the group has no shard of that name")
+	ErrRouterClosed = errors.New("the router is closed")
+)
+
+// rewatchAfter is the delay before a watch that has failed is started again.
+const rewatchAfter = 500 * time.Millisecond
+
+// ShardOf returns the name of a key's shard in a group with the given count: the first eight bytes of the key's SHA-256, as a
+// big-endian integer, modulo the count. For named shards, whose count is 0, it returns the key. The function never changes;
+// testdata/hash_vectors.json has test vectors for other languages.
+func ShardOf(key string, count int) string { return shardkey.ShardOf(key, uint32(max(count, 0))) }
+
+// Owner says where a shard runs. It may be outdated, so the worker that receives a request must call [Shard.Check].
+type Owner struct {
+	Shard string
+	// Node is the worker's name as GROUP/NAME, and Address its Config.Address.
+	Node, Address string
+	Token         uint64
+}
+
+// Router maps keys to their owners. It keeps a copy of the group's routing table up to date in the background, and continues to use
+// the last copy while the servers are unreachable. It is safe for concurrent use.
+type Router struct {
+	config Config
+	cancel context.CancelFunc
+	done   chan struct{}
+
+	mu                sync.RWMutex
+	owners            map[string]Owner // nil before the first snapshot; a shard that is not running has the token 0
+	count             uint32
+	generation, index uint64
+	err               error         // fails all lookups, until the next update
+	changed           chan struct{} // closed and replaced at each change
+}
+
+// NewRouter returns a router for config.Group, without waiting for the servers. It uses the connection settings and the Logger, and
+// checks Count unless that is 0. It neither joins nor creates the group. The caller must call Close.
+func NewRouter(config Config) (*Router, error) {
+	config = config.withDefaults()
+	if err := config.Validate(); err != nil {
+		return nil, err
+	}
+	api, err := config.connect()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	r := &Router{config: config, cancel: cancel, done: make(chan struct{}), changed: make(chan struct{})}
+	go func() {
+		defer close(r.done)
+		defer api.Close()
+		r.follow(ctx, api)
+		r.fail(ErrRouterClosed)
+	}()
+	return r, nil
+}
+
+// Close stops the router. Waiting and later lookups return [ErrRouterClosed].
+func (r *Router) Close() {
+	r.cancel()
+	<-r.done
+}
+
+// Owner returns the owner of the key's shard. In a group of named shards, the key is the shard's name. While the shard has no owner,
+// as during a move, Owner waits until it has one or ctx is done.
+func (r *Router) Owner(ctx context.Context, key string) (Owner, error) {
+	return r.OwnerAfter(ctx, key, 0)
+}
+
+// OwnerAfter is like [Router.Owner], but waits for an owner with a higher token than the given one. Call it after a worker has
+// responded that it has lost the shard.
+func (r *Router) OwnerAfter(ctx context.Context, key string, token uint64) (Owner, error) {
+	for {
+		owner, changed, err := r.lookup(key)
+		if err != nil || owner.Token > token {
+			return owner, err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			if owner.Shard == "" {
+				return Owner{}, fmt.Errorf("no server has sent the owners of group %s: %w", r.config.Group, ctx.Err())
+			}
+			return Owner{}, fmt.Errorf("wait for an owner of shard %q of group %s: %w", owner.Shard, r.config.Group, ctx.Err())
+		}
+	}
+}
+
+func (r *Router) lookup(key string) (Owner, <-chan struct{}, error) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	owner, exists := r.owners[shardkey.ShardOf(key, r.count)]
+	err := r.err
+	if err == nil && !exists && r.owners != nil {
+		err = ErrUnknownShard
+	}
+	if err != nil {
+		return Owner{}, nil, fmt.Errorf("route %q in group %s: %w", key, r.config.Group, err)
+	}
+	return owner, r.changed, nil
+}
+
+// follow watches until ctx is done. It continues after every error, because a group can be created, and a certificate replaced.
+func (r *Router) follow(ctx context.Context, api *client.Client) {
+	for ctx.Err() == nil {
+		switch err := r.watch(ctx, api); {
+		case client.Reason(err) == fsm.UnknownGroup.String():
+			r.fail(ErrUnknownGroup)
+		case permanent(err):
+			r.fail(err)
+		case err != nil:
+			r.config.Logger.Warn("cannot follow the owners; routes may be outdated", "group", r.config.Group, "error", err)
+		}
+		_ = clock.Sleep(ctx, clock.SystemTimers{}, rewatchAfter)
+	}
+}
+
+func (r *Router) watch(ctx context.Context, api *client.Client) error {
+	for update, err := range api.WatchOwners(ctx, r.config.Group) {
+		if err == nil {
+			err = r.apply(update)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Router) apply(update *weirv1.WatchOwnersResponse) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	// The client orders the updates of one watch, but a new watch may begin at a server that lags.
+	if cmp.Or(cmp.Compare(update.GetGeneration(), r.generation), cmp.Compare(update.GetIndex(), r.index)) < 0 {
+		return errors.New("the server's state is older than the router's")
+	}
+	if update.GetSnapshot() {
+		if err := r.config.checkCount(update.GetCount()); err != nil {
+			return err
+		}
+		r.owners, r.count = make(map[string]Owner, len(update.GetOwners())), update.GetCount()
+	}
+	for _, name := range update.GetRemoved() {
+		delete(r.owners, name)
+	}
+	for _, o := range update.GetOwners() {
+		r.owners[o.GetShard()] = Owner{Shard: o.GetShard(), Node: o.GetNode(), Address: o.GetAddress(), Token: o.GetToken()}
+	}
+	r.generation, r.index, r.err = update.GetGeneration(), update.GetIndex(), nil
+	r.wakeLookups()
+	return nil
+}
+
+func (r *Router) fail(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.err = err
+	r.wakeLookups()
+}
+
+// wakeLookups requires r.mu.
+func (r *Router) wakeLookups() {
+	close(r.changed)
+	r.changed = make(chan struct{})
+}

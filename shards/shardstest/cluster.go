@@ -1,0 +1,154 @@
+// Package shardstest runs a Weir cluster inside a test, so that the test can move a shard or cut a lease under its own handler.
+//
+// The cluster has Weir's real state machine, scheduler, leases and API. Its log and its connections are in memory. It does not balance,
+// so a shard stays with its worker until the test moves it, or the shard or the worker stops.
+//
+//	cluster := shardstest.New(t)
+//	config := shards.Config{Group: "outbox", Count: 4}
+//	a := cluster.Start(config, relay)
+//	b := cluster.Start(config, relay)
+//	cluster.Move("0", b)
+//	b.CutLease()
+//	if cluster.Owner("outbox", "0") != a { ... }
+//
+// Inside [testing/synctest.Test], leases and backoffs take no real time. Each cluster has its own id, so give each its own database.
+// The methods fail the test if their result does not occur within a minute, and must be called from the test's goroutine.
+package shardstest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/shards"
+)
+
+const (
+	defaultLease = 2 * time.Second
+	waitLimit    = time.Minute
+)
+
+// Cluster is a cluster that lasts until its test ends.
+type Cluster struct {
+	t        testing.TB
+	replica  *replica
+	listener *bufconn.Listener
+	api      *client.Client
+	workers  map[fsm.NodeName]*Worker
+}
+
+// New starts a cluster without groups.
+func New(t testing.TB) *Cluster {
+	t.Helper()
+	c := &Cluster{
+		t: t, listener: bufconn.Listen(1 << 16), workers: map[fsm.NodeName]*Worker{},
+		replica: &replica{clock: testClock{clock.Wall()}, appends: fence.NewAppends(), state: fsm.New(), changed: make(chan struct{})},
+	}
+	c.serve()
+	var err error
+	c.api, err = client.New(client.Config{Addresses: []string{serverAddress}, Dial: c.dial, By: "shardstest"})
+	c.must(err)
+	t.Cleanup(c.api.Close)
+	return c
+}
+
+// Client returns a client for everything else that a cluster can do, such as draining a worker or pausing a group.
+func (c *Cluster) Client() *client.Client { return c.api }
+
+// Config connects a configuration to the cluster, for [shards.NewRouter] or for code that calls [shards.Run] itself. It also changes
+// three defaults: the lease is 2 s, warnings go to the test's log, and a hung handler fails the test instead of exiting.
+func (c *Cluster) Config(config shards.Config) shards.Config {
+	config.Servers, config.Dial, config.TLS = []string{serverAddress}, c.dial, shards.TLSFiles{}
+	config.Clock = c.replica.clock
+	config.Lease = cmp.Or(config.Lease, defaultLease+config.MaxWrite)
+	if config.Logger == nil {
+		config.Logger = hclog.New(&hclog.LoggerOptions{Output: c.t.Output(), Level: hclog.Warn})
+	}
+	if config.Abort == nil {
+		config.Abort = func(err error) { c.t.Errorf("shardstest: %v", err) }
+	}
+	return config
+}
+
+// CreateGroup creates a group of named shards. A group with a count is created by its first worker.
+func (c *Cluster) CreateGroup(group string, names ...string) {
+	c.t.Helper()
+	_, err := c.api.CreateGroup(c.t.Context(), &weirv1.CreateGroupRequest{Name: group, Shards: names})
+	c.must(err)
+}
+
+// Owner waits until a shard is running, and returns its worker, or nil if that was not created by [Cluster.Start].
+func (c *Cluster) Owner(group, shard string) *Worker {
+	c.t.Helper()
+	_, node := c.awaitRunning(group, shard)
+	return c.workers[node]
+}
+
+// Move moves a shard of the worker's group to that worker, unless it is there already. It returns when the old handler has returned
+// and the new one has been started.
+func (c *Cluster) Move(shard string, to *Worker) {
+	c.t.Helper()
+	id, from := c.awaitRunning(to.group, shard)
+	if from == to.node {
+		return
+	}
+	c.apply(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: id, From: from, To: to.node})
+	if _, node := c.awaitRunning(to.group, shard); node != to.node {
+		c.t.Fatalf("shardstest: shard %q has failed on %s, and runs on %s", shard, to.node, node)
+	}
+}
+
+func (c *Cluster) awaitRunning(group, shard string) (id fsm.DispatcherID, node fsm.NodeName) {
+	c.t.Helper()
+	c.await(fmt.Sprintf("shard %q of group %s to run", shard, group), func(view *fsm.View) bool {
+		g, _ := view.Group(group)
+		_, row, exists := view.Shard(g, shard)
+		owner, _ := view.NodeOf(row.Incarnation)
+		id, node = row.ID, owner.Name
+		return exists && row.Phase == fsm.Running
+	})
+	return id, node
+}
+
+// await tests the condition after each log entry, and so at least once per tick.
+func (c *Cluster) await(what string, done func(*fsm.View) bool) {
+	c.t.Helper()
+	late := clock.SystemTimers{}.NewTimer(waitLimit)
+	defer late.Stop()
+	for changed := c.replica.Changed(); !done(c.replica.View()); changed = c.replica.Changed() {
+		select {
+		case <-changed:
+		case <-late.C():
+			c.t.Fatalf("shardstest: waited %v for %s", waitLimit, what)
+		}
+	}
+}
+
+func (c *Cluster) dial(ctx context.Context, _ string) (net.Conn, error) {
+	return c.listener.DialContext(ctx)
+}
+
+func (c *Cluster) apply(command fsm.Command) {
+	c.t.Helper()
+	if v := c.replica.commit(fsm.Proposal{Command: command})[0]; !v.OK() {
+		c.t.Fatalf("shardstest: %s", v.Sentence())
+	}
+}
+
+func (c *Cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatalf("shardstest: %v", err)
+	}
+}
