@@ -36,7 +36,11 @@ func (c *Client) Shards(ctx context.Context, req *weirv1.ListShardsRequest) iter
 
 // Workers lists the nodes that have joined a group, by name, including those that have recently ended.
 func (c *Client) Workers(ctx context.Context, group string, read *weirv1.ReadOptions) ([]*weirv1.Node, error) {
-	req := &weirv1.ListNodesRequest{Read: read, Group: group}
+	return c.ListNodes(ctx, &weirv1.ListNodesRequest{Read: read, Group: group})
+}
+
+// ListNodes lists the nodes that a request selects, by name. [Client.Nodes] omits the workers of groups.
+func (c *Client) ListNodes(ctx context.Context, req *weirv1.ListNodesRequest) ([]*weirv1.Node, error) {
 	return collect(paginate(ctx, c.nodes.ListNodes, req, (*weirv1.ListNodesResponse).GetNodes))
 }
 

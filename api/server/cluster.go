@@ -34,15 +34,15 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	m, lead := view.Meta(), s.host.Leadership()
 	resp := &weirv1.GetStatusResponse{
 		Header: header, Cluster: m.Cluster, Leader: string(lead.Leader), LeaderAddress: s.host.AddressOf(lead.Leader),
-		Term: m.Term, Generation: uint64(m.Generation), Level: m.Level, Dispatchers: uint64(view.DispatcherCount()),
-		RunningOperators: uint32(view.OperatorCount()), Members: s.members(view),
+		Term: m.Term, Generation: uint64(m.Generation), Level: m.Level, Members: s.members(view),
 	}
 	if level, _ := s.supportedLevel(view); level > m.Level {
 		resp.AvailableLevel = level
 	}
-	for range view.Nodes() {
-		resp.Nodes++
+	if _, worker := workerOf(ctx); worker { // it needs only the servers and the log time
+		return resp, nil
 	}
+	countWork(view, resp)
 	if req.GetProbeMembers() {
 		s.probe(ctx, resp)
 	}

@@ -52,11 +52,17 @@ func (s *Server) ListConcerns(ctx context.Context, req *weirv1.ListConcernsReque
 	c := &concernList{server: s, view: view, nowMS: s.config.Wall(), suspects: map[string]*suspectConcern{}}
 	c.checkServers(ctx)
 	for n := range view.Nodes() {
-		c.checkNode(n)
+		if n.Group == "" { // workers come and go; a group's health says whether its shards suffer
+			c.checkNode(n)
+		}
 		c.checkDrain(n)
 	}
 	for feed := range view.Changefeeds() {
 		c.checkChangefeed(ctx, feed)
+	}
+	toProto := s.groupRenderer(view)
+	for group := range view.Groups() {
+		c.all = append(c.all, toProto(group).GetConcerns()...)
 	}
 	c.checkOperators()
 	slices.SortStableFunc(c.all, func(a, b *weirv1.Concern) int {
@@ -147,9 +153,12 @@ func (c *concernList) checkDrain(n fsm.Node) {
 		return
 	}
 	nextStep := "Start another agent, or end the drain."
+	if n.Group != "" {
+		nextStep = "Start another worker, or end the drain."
+	}
 	_, unsupported := render.UnsupportedElsewhere(c.view, n, c.server.host.MayRun)
 	switch {
-	case !render.AnyAvailable(c.view, func(fsm.Node) bool { return true }):
+	case !render.HasSuccessor(c.view, n):
 	case render.RuleBlockingDrain(c.view, n) != "":
 		nextStep = "Change the pin or the labels, or end the drain."
 	case !unsupported:
@@ -157,7 +166,7 @@ func (c *concernList) checkDrain(n fsm.Node) {
 	}
 	c.all = append(c.all, &weirv1.Concern{
 		Severity: actionRequired, Reason: reasonDrainBlocked, Subject: "node " + string(n.Name), Node: string(n.Name), Index: n.DrainSince,
-		Detail: "its drain waits for " + drain.GetWaitsFor(), NextStep: nextStep,
+		Detail: "its drain waits for " + drain.GetWaitsFor(), NextStep: nextStep, Group: n.Group,
 		Command: "weir node clear " + shellword.Quote(string(n.Name)),
 	})
 }
@@ -267,6 +276,9 @@ func (c *concernList) checkOperators() {
 			Index: op.StuckAt, Detail: "it is past its deadline, and waits for " + cmp.Or(render.OperatorWaitsFor(c.view, op), "its dispatcher"),
 			NextStep: "Check the node's log and sink. Fence the node if it hangs, or cancel the operator.",
 			Command:  "weir operator explain " + op.ID.String(),
+		}
+		if render.IsShardOperator(c.view, &op) {
+			x.Group, x.Changefeed = op.Changefeed, ""
 		}
 		oldest[node.Name], c.all = x, append(c.all, x)
 	}

@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -23,6 +22,7 @@ type dispatcherFilter struct {
 	node        bool
 	incarnation fsm.Incarnation
 	phase       fsm.Phase // 0: all
+	shards      bool      // list shards even if feed is 0
 }
 
 // ListDispatchers implements weir.v1.
@@ -63,7 +63,7 @@ func (s *Server) ListDispatchers(
 }
 
 func resolveFilter(view *fsm.View, req *weirv1.ListDispatchersRequest) (dispatcherFilter, error) {
-	f := dispatcherFilter{phase: fsm.Phase(req.GetPhase())}
+	f := dispatcherFilter{phase: fsm.Phase(req.GetPhase()), shards: req.GetIncludeGroups() || req.GetNode() != ""}
 	if req.GetPhase() < 0 || req.GetPhase() > weirv1.Phase_PHASE_STOPPING {
 		return f, apierror.Malformed("phase", "is not known")
 	}
@@ -80,7 +80,7 @@ func resolveFilter(view *fsm.View, req *weirv1.ListDispatchersRequest) (dispatch
 		}
 		return f, nil
 	}
-	feed, err := commands.ChangefeedNamed(view, req.GetChangefeed())
+	feed, err := changefeedOrGroupNamed(view, req.GetChangefeed())
 	if err != nil {
 		return f, err
 	}
@@ -116,7 +116,7 @@ func (f dispatcherFilter) matches(view *fsm.View, row fsm.Dispatcher) bool {
 		return false
 	}
 	if f.feed == 0 {
-		return true
+		return f.shards || !isShard(view, row)
 	}
 	t, _ := view.Table(row.Table)
 	return t.Changefeed == f.feed

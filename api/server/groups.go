@@ -4,9 +4,7 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
 )
 
 // CreateGroup implements weir.v1.
@@ -73,7 +71,7 @@ func (s *Server) GetGroup(ctx context.Context, req *weirv1.GetGroupRequest) (*we
 	if !ok {
 		return nil, apierror.UnknownGroup(view, req.GetName())
 	}
-	return &weirv1.GetGroupResponse{Header: header, Group: s.groupToProto(view, group)}, nil
+	return &weirv1.GetGroupResponse{Header: header, Group: s.groupRenderer(view)(group)}, nil
 }
 
 // ListGroups implements weir.v1.
@@ -88,6 +86,7 @@ func (s *Server) ListGroups(ctx context.Context, req *weirv1.ListGroupsRequest) 
 		return nil, err
 	}
 	resp := &weirv1.ListGroupsResponse{Header: header}
+	toProto := s.groupRenderer(view)
 	for group := range view.Groups() {
 		if uint64(group.ID) <= after {
 			continue
@@ -96,27 +95,8 @@ func (s *Server) ListGroups(ctx context.Context, req *weirv1.ListGroupsRequest) 
 			resp.NextPageToken = numberPage(filters, after)
 			break
 		}
-		resp.Groups = append(resp.Groups, s.groupToProto(view, group))
+		resp.Groups = append(resp.Groups, toProto(group))
 		after = uint64(group.ID)
 	}
 	return resp, nil
-}
-
-func (s *Server) groupToProto(view *fsm.View, group fsm.Changefeed) *weirv1.Group {
-	out := render.Group(group)
-	for t, d := range view.Shards(group.ID) {
-		out.Shards++
-		if d.Phase == fsm.Running {
-			out.Running++
-		}
-		if t.IsParked() {
-			out.Parked++
-		}
-	}
-	for n := range view.Nodes() {
-		if n.Group == group.Name && n.Status == fsm.NodeStatusLive {
-			out.Workers++
-		}
-	}
-	return out
 }

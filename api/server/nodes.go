@@ -21,7 +21,7 @@ func (s *Server) ListNodes(ctx context.Context, req *weirv1.ListNodesRequest) (*
 	}
 	resp, size := &weirv1.ListNodesResponse{Header: header}, pageSize(req.GetPageSize())
 	for node := range view.Nodes() {
-		if !first && string(node.Name) <= after {
+		if !first && string(node.Name) <= after || !listsNode(&node, req.GetGroup(), req.GetIncludeGroups()) {
 			continue
 		}
 		if n := len(resp.GetNodes()); n == size {

@@ -66,8 +66,9 @@ func (s *Server) ListOperators(
 		return nil, err
 	}
 	resp, size := &weirv1.ListOperatorsResponse{Header: header}, pageSize(req.GetPageSize())
+	shards := req.GetIncludeGroups() || req.GetChangefeed() != "" || req.GetDispatcher() != 0 || req.GetNode() != ""
 	for op := range operators {
-		if !operatorMatches(req, op) {
+		if !operatorMatches(req, op) || !shards && render.IsShardOperator(view, &op) {
 			continue
 		}
 		if n := len(resp.GetOperators()); n == size {

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -23,6 +22,9 @@ func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipReq
 		return nil, err
 	}
 	filters := hashStrings("ownership", req.GetChangefeed(), strconv.FormatUint(req.GetAtIndex(), 10))
+	if req.GetIncludeGroups() { // the token counts rows, so it is valid for only one of the two lists
+		filters++
+	}
 	token, first, err := parsePage(req.GetPageToken(), filters)
 	if err != nil {
 		return nil, err
@@ -67,7 +69,7 @@ func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipReq
 
 func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64) (*weirv1.ListOwnershipResponse, bool, error) {
 	if name := req.GetChangefeed(); name != "" {
-		if _, err := commands.ChangefeedNamed(view, name); err != nil {
+		if _, err := changefeedOrGroupNamed(view, name); err != nil {
 			return nil, false, err
 		}
 	}
@@ -75,7 +77,11 @@ func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64
 		resp:   &weirv1.ListOwnershipResponse{Generation: uint64(view.Meta().Generation), TimeMs: view.Meta().TimeMS},
 		owners: map[fsm.Incarnation]uint32{}, omitKeys: req.GetOmitKeys(),
 	}
+	group, _ := view.Group(req.GetChangefeed())
 	for n := range view.Nodes() {
+		if !listsNode(&n, group.Name, req.GetIncludeGroups()) {
+			continue
+		}
 		p.resp.Nodes = append(p.resp.Nodes, render.Node(view, n))
 		p.owners[n.Incarnation] = uint32(len(p.resp.GetNodes()))
 	}
@@ -84,7 +90,7 @@ func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64
 	if n := req.GetPageSize(); n != 0 && n < maxOwnershipPage {
 		limit = int(n)
 	}
-	for feed, table := range tablesInOrder(view, req.GetChangefeed()) {
+	for feed, table := range tablesInOrder(view, req.GetChangefeed(), req.GetIncludeGroups()) {
 		for row := range view.DispatchersOfTable(table.ID) {
 			switch rows := len(p.resp.GetIds()); {
 			case skip > 0:
@@ -99,15 +105,15 @@ func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64
 	return p.resp, false, nil
 }
 
-// tablesInOrder yields the tables of one changefeed, or of all, with the name of their changefeed.
-func tablesInOrder(view *fsm.View, only string) iter.Seq2[string, fsm.Table] {
-	return func(yield func(string, fsm.Table) bool) {
-		for feed := range view.Changefeeds() {
-			if only != "" && only != feed.Name {
+// tablesInOrder yields the tables of one changefeed or group, or of all, each with its changefeed or group.
+func tablesInOrder(view *fsm.View, only string, includeGroups bool) iter.Seq2[*fsm.Changefeed, fsm.Table] {
+	return func(yield func(*fsm.Changefeed, fsm.Table) bool) {
+		for feed := range view.ChangefeedsAndGroups() {
+			if only != feed.Name && (only != "" || feed.IsGroup() && !includeGroups) {
 				continue
 			}
 			for table := range view.Tables(feed.ID) {
-				if !yield(feed.Name, table) {
+				if !yield(&feed, table) {
 					return
 				}
 			}
@@ -126,11 +132,12 @@ type ownershipColumns struct {
 	end, endText string
 }
 
-func (p *ownershipColumns) add(feed string, table *fsm.Table, row *fsm.Dispatcher) {
+func (p *ownershipColumns) add(feed *fsm.Changefeed, table *fsm.Table, row *fsm.Dispatcher) {
 	r := p.resp
 	if p.table.GetId() != int64(table.ID) {
 		p.table = &weirv1.OwnershipTable{
-			Id: int64(table.ID), Changefeed: feed, Schema: table.Schema, Name: table.Name, Trigger: table.Trigger, Dropping: table.Dropping,
+			Id: int64(table.ID), Changefeed: feed.Name, Schema: table.Schema, Name: table.Name, Trigger: table.Trigger, Dropping: table.Dropping,
+			Shard: feed.IsGroup(),
 		}
 		r.Tables, p.size = append(r.Tables, p.table), p.size+proto.Size(p.table)+8
 	}

@@ -2,11 +2,13 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health/grouphealth"
 )
 
 // GetStateAt implements weir.v1.
@@ -42,6 +44,9 @@ func Summary(view *fsm.View) *weirv1.StateSummary {
 		Level: m.Level, Term: m.Term, Leader: string(m.Leader), TimeMs: m.TimeMS,
 	}
 	for d := range view.Dispatchers() {
+		if isShard(view, d) {
+			continue
+		}
 		out.Dispatchers++
 		switch d.Phase {
 		case fsm.Absent:
@@ -57,18 +62,36 @@ func Summary(view *fsm.View) *weirv1.StateSummary {
 	}
 	sumChangefeeds(view, out)
 	for op := range view.Operators() {
+		if render.IsShardOperator(view, &op) {
+			continue
+		}
 		out.Operators++
 		if op.StuckAt != 0 {
 			out.StuckOperators++
 		}
 	}
+	sumNodes(view, out)
+	sumGroups(view, out)
+	return out
+}
+
+func sumNodes(view *fsm.View, out *weirv1.StateSummary) {
 	for n := range view.Nodes() {
+		if n.Group != "" {
+			continue
+		}
 		out.Nodes++
 		if n.Status == fsm.NodeStatusLive {
 			out.LiveNodes++
 		}
 	}
-	return out
+}
+
+func sumGroups(view *fsm.View, out *weirv1.StateSummary) {
+	evaluator := grouphealth.New(view, func(fsm.Incarnation) (time.Duration, bool) { return 0, false })
+	for group := range view.Groups() {
+		out.Groups = append(out.Groups, countedGroup(group, new(evaluator.Evaluate(group))))
+	}
 }
 
 func sumChangefeeds(view *fsm.View, out *weirv1.StateSummary) {

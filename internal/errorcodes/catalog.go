@@ -49,6 +49,9 @@ var catalog = []section{
 		{"GROUP_PAUSED", "The group is paused.", "Run `weir group resume`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
 		{"SHARD_PARKED", "A worker has reported a fatal error for the shard.", "Fix the cause, then run `weir group resume`."},
+		{"NO_WORKER", "No worker of the group can take its waiting shards.", "Start a worker, or end a drain."},
+		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir dispatcher explain GROUP/SHARD`."},
+		{"SHARD_FAILING", "A shard has failed, and is retried with backoff.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_DISPATCHER", "An operator cannot split, merge or remove a shard.", "Remove a named shard with `weir group drop`."},
 		{"LABELS_MISSING", "The node, or every available one, lacks a required label.", "Label a node with `weir node set`, or choose another."},
 		{
@@ -400,7 +403,8 @@ var catalog = []section{
 			"Compare its credentials, allow lists and network routes with theirs.",
 		},
 		{
-			"NODE_NOT_ELIGIBLE", "The destination is not on the host of the SQLite sink, or declares no URI schemes while other nodes do.",
+			"NODE_NOT_ELIGIBLE", "The destination has not joined the shard's group, or runs only shards. " +
+				"Or it is not on the host of the SQLite sink, or declares no URI schemes while other nodes do.",
 			"Choose another node.",
 		},
 		{"WRONG_CLUSTER", "The server belongs to another cluster.", "Correct `--servers` or `--cluster`."},

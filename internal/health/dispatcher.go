@@ -14,7 +14,7 @@ const handoverMS = 5_000
 func (e *evaluation) checkNodes() finding {
 	live, excluded := false, ""
 	for n := range e.View.Nodes() {
-		if n.Status != fsm.NodeStatusLive || n.Draining {
+		if n.Status != fsm.NodeStatusLive || n.Draining || !n.Serves(&e.feed) {
 			continue
 		}
 		live = true

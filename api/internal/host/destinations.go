@@ -106,6 +106,9 @@ func (c *destinationCheck) destination(d destination) error {
 	c.passed[d] = true
 	n, _ := c.view.Node(d.node)
 	feed, _ := c.view.ChangefeedByID(d.changefeed)
+	if feed.IsGroup() || n.Group != "" {
+		return nil // membership of a group is replicated, so Apply checks it
+	}
 	if n.Status != fsm.NodeStatusLive || n.Draining || !c.host.Schemes(n.Incarnation).Supports(feed.Source, feed.Sink) {
 		return nil
 	}

@@ -102,6 +102,9 @@ func (m *Manager) leaveSlotToWorkers(ctx context.Context, name string) {
 func (m *Manager) onlyTasklessNodes(view *fsm.View) bool {
 	found := false
 	for n := range view.Nodes() {
+		if n.Group != "" {
+			continue
+		}
 		if n.Status != fsm.NodeStatusLive || m.tasks.HasPolled(n.Incarnation) {
 			return false
 		}

@@ -31,6 +31,9 @@ func (c catalog) TableOf(_ context.Context, dispatcher uint64) (string, *weirv1.
 	}
 	t, _ := c.view.Table(row.Table)
 	feed, _ := c.view.ChangefeedByID(t.Changefeed)
+	if feed.IsGroup() {
+		return "", nil, apierror.RejectedAt(fsm.ShardDispatcher, fsm.Facts{Dispatcher: row.ID, Changefeed: feed.Name, Table: t.Name}, c.view.Meta().Index)
+	}
 	return feed.Name, &weirv1.TableRef{Schema: t.Schema, Name: t.Name}, nil
 }
 
@@ -98,7 +101,7 @@ func (m *Manager) preflightOf(view *fsm.View, name string) *weirv1.Preflight {
 func (m *Manager) countAgents(view *fsm.View) uint32 {
 	var live, agents uint32
 	for n := range view.Nodes() {
-		if n.Status != fsm.NodeStatusLive {
+		if n.Status != fsm.NodeStatusLive || n.Group != "" {
 			continue
 		}
 		live++

@@ -17,7 +17,7 @@ func Dispatcher(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatcher {
 		Span: Span(d.Span), Phase: weirv1.Phase(d.Phase), Incarnation: uint64(d.Incarnation),
 		Epoch: uint64(d.Epoch), Operator: uint64(d.Slot), Position: nodewire.FromPosition(d.Position),
 		PlacedAt: d.PlacedAt, PhaseAt: d.PhaseAt, PhaseMs: d.PhaseMS, Failures: d.Failures,
-		Trigger: table.Trigger, Waits: d.Waits, Leaving: d.Leaving,
+		Trigger: table.Trigger, Waits: d.Waits, Leaving: d.Leaving, Shard: feed.IsGroup(),
 		IncarnationText: tokenText(d.Incarnation), EpochText: tokenText(d.Epoch), OperatorText: tokenText(d.Slot),
 	}
 	if node, ok := view.NodeOf(d.Incarnation); ok {
@@ -52,7 +52,7 @@ func Operator(view *fsm.View, o fsm.Operator) *weirv1.Operator {
 		Since: o.Since, SinceMs: o.SinceMS, Result: weirv1.OperatorResult(o.Result), Reason: o.Reason,
 		Detail: ValidText(fsm.DisplayText(o.Detail)),
 		Ended:  o.Ended, EndedMs: o.EndedMS, ReplacedBy: uint64(o.ReplacedBy), WaitsFor: OperatorWaitsFor(view, o), Moved: o.Moved,
-		DeadlineMs: o.DeadlineMS, StuckAt: o.StuckAt, IdText: tokenText(o.ID), EpochText: tokenText(o.Epoch),
+		DeadlineMs: o.DeadlineMS, StuckAt: o.StuckAt, IdText: tokenText(o.ID), EpochText: tokenText(o.Epoch), Shard: IsShardOperator(view, &o),
 	}
 	for _, span := range o.Spans {
 		row.Spans = append(row.Spans, Span(span))

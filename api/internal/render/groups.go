@@ -1,9 +1,12 @@
 package render
 
 import (
+	"cmp"
+	"strings"
+
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/health/grouphealth"
 )
 
 // Group renders a group without its counts and its health.
@@ -23,7 +26,7 @@ func Group(g fsm.Changefeed) *weirv1.Group {
 // Shard renders a shard without its load.
 func Shard(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Shard {
 	node, _ := view.NodeOf(d.Incarnation)
-	reason, detail := health.ShardFailure(view, t, d)
+	reason, detail := grouphealth.Failure(view, t, d)
 	return &weirv1.Shard{
 		Name: t.Name, Dispatcher: uint64(d.ID), Phase: weirv1.Phase(d.Phase), Node: string(node.Name), Token: uint64(d.Epoch),
 		Failures: d.Failures, Parked: t.IsParked(), Reason: ValidText(reason), Detail: ValidText(detail),
@@ -38,4 +41,13 @@ func Owner(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Owner {
 		out.Node, out.Address, out.Token = string(node.Name), node.Address, uint64(d.Epoch)
 	}
 	return out
+}
+
+// IsShardOperator reports whether an operator acts on a shard. The record of a finished operator can outlive its group, whose name
+// may even have been reused. It is then recognized by its node, because a worker's name begins with that of its group.
+func IsShardOperator(view *fsm.View, op *fsm.Operator) bool {
+	if feed, ok := view.ChangefeedOrGroup(op.Changefeed); ok && feed.CreatedAt <= op.Since {
+		return feed.IsGroup()
+	}
+	return strings.HasPrefix(string(cmp.Or(op.From, op.To)), string(fsm.WorkerName(op.Changefeed, "")))
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/labels"
+	"github.com/weir-project/weir/internal/shellword"
 )
 
 // Node renders a node without its lease and its schemes. Its drain assumes that every node can run every changefeed.
@@ -38,7 +39,9 @@ func Drain(view *fsm.View, n fsm.Node, mayRun Eligibility) *weirv1.Drain {
 // drainWaitsFor describes what a drain is waiting for. It returns "" once the drain is complete.
 func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64, mayRun Eligibility) string {
 	switch {
-	case left > 0 && !AnyAvailable(view, func(fsm.Node) bool { return true }):
+	case left > 0 && n.Group != "" && !HasSuccessor(view, n):
+		return fmt.Sprintf("another worker of group %s to take its %d shards; start one, or end a drain with: weir node clear NAME", n.Group, left)
+	case left > 0 && !HasSuccessor(view, n):
 		return fmt.Sprintf("a node that can take its work: all are down, fenced or draining, so %d dispatchers cannot move; "+
 			"start another node, or end a drain with: weir node clear NAME", left)
 	case left > 0:
@@ -48,7 +51,7 @@ func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64, mayRun Eligibility) 
 		if feed, pinned := UnsupportedElsewhere(view, n, mayRun); pinned {
 			return fmt.Sprintf("another node that supports the source and the sink of changefeed %s; start one", feed.Name)
 		}
-		return fmt.Sprintf("%d dispatchers to leave it; see them with: weir dispatcher list --node %s", left, n.Name)
+		return fmt.Sprintf("%d dispatchers to leave it; see them with: weir dispatcher list --node %s", left, shellword.Quote(string(n.Name)))
 	case n.DrainedAt == 0 && n.Status == fsm.NodeStatusLive:
 		return "the node to confirm that it runs no dispatchers"
 	default:
@@ -59,16 +62,21 @@ func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64, mayRun Eligibility) 
 // UnsupportedElsewhere returns a changefeed that runs on a draining node and that no available node supports.
 func UnsupportedElsewhere(view *fsm.View, n fsm.Node, mayRun Eligibility) (fsm.Changefeed, bool) {
 	for feed := range view.Changefeeds() {
-		supports := func(other fsm.Node) bool { return mayRun(view, other, feed) }
-		if running, _ := view.RunningSet(feed.ID, n.Incarnation); running > 0 && !AnyAvailable(view, supports) {
+		supports := func(other fsm.Node) bool { return other.Serves(&feed) && mayRun(view, other, feed) }
+		if running, _ := view.RunningSet(feed.ID, n.Incarnation); running > 0 && !anyAvailable(view, supports) {
 			return feed, true
 		}
 	}
 	return fsm.Changefeed{}, false
 }
 
-// AnyAvailable reports whether a live node that is not draining matches.
-func AnyAvailable(view *fsm.View, matches func(fsm.Node) bool) bool {
+// HasSuccessor reports whether an available node does the same kind of work as n: changefeeds, or the shards of its group.
+func HasSuccessor(view *fsm.View, n fsm.Node) bool {
+	return anyAvailable(view, func(other fsm.Node) bool { return other.Group == n.Group })
+}
+
+// anyAvailable reports whether a live node that is not draining matches.
+func anyAvailable(view *fsm.View, matches func(fsm.Node) bool) bool {
 	for n := range view.Nodes() {
 		if n.Status == fsm.NodeStatusLive && !n.Draining && matches(n) {
 			return true
@@ -88,12 +96,13 @@ func RuleBlockingDrain(view *fsm.View, n fsm.Node) string {
 			return "a change to a pin: " + text
 		}
 	}
-	for feed := range view.Changefeeds() {
+	for feed := range view.ChangefeedsAndGroups() {
 		required := feed.Placement.Require
 		running, _ := view.RunningSet(feed.ID, n.Incarnation)
-		if required != "" && running > 0 && !AnyAvailable(view, func(other fsm.Node) bool { return other.Labels.Includes(required) }) {
-			return fmt.Sprintf("another node with the labels %s, which changefeed %s requires; "+
-				"start one, or label one with: weir node set NODE --label %s", required, feed.Name, required)
+		eligible := func(other fsm.Node) bool { return other.Serves(&feed) && other.Labels.Includes(required) }
+		if required != "" && running > 0 && !anyAvailable(view, eligible) {
+			return fmt.Sprintf("another node with the labels %s, which %s %s requires; "+
+				"start one, or label one with: weir node set NODE --label %s", required, feed.Noun(), feed.Name, required)
 		}
 	}
 	return ""

@@ -91,15 +91,17 @@ func (b *Board) pick(view *fsm.View, kind weirv1.TaskKind, tried map[fsm.Incarna
 	return best, pending && best.Name == ""
 }
 
-// takesTasks excludes a drained or fenced node, because a task reveals URIs and its result is trusted. A task that a draining
-// node has already begun may finish.
-func takesTasks(n fsm.Node) bool { return n.Status == fsm.NodeStatusLive && !n.Draining }
+// takesTasks excludes a group's worker and a drained or fenced node, because a task reveals URIs and its result is trusted. A task
+// that a draining node has already begun may finish.
+func takesTasks(n fsm.Node) bool {
+	return n.Status == fsm.NodeStatusLive && !n.Draining && n.Group == ""
+}
 
 // explainNoAgent says why no agent was found for a task.
 func (b *Board) explainNoAgent() string {
 	if view, _, ok := b.host.Replica.Local(); ok {
 		for n := range view.Nodes() {
-			if n.Status == fsm.NodeStatusLive && n.Draining {
+			if n.Status == fsm.NodeStatusLive && n.Draining && n.Group == "" {
 				return fmt.Sprintf("no agent can run tasks at a source or sink, because node %s is drained; start another agent, "+
 					"or run: weir node clear %s", n.Name, shellword.Quote(string(n.Name)))
 			}

@@ -21,10 +21,12 @@ type subject struct {
 	operators   [2]fsm.OpID
 	// watermarkOnly marks a change that only advances a changefeed's watermark.
 	watermarkOnly bool
+	// ofGroup marks a group, or one of its shards, operators or workers. changefeed is then the name of the group.
+	ofGroup bool
 }
 
 func (s *subject) matches(f *weirv1.ChangeFilter) bool {
-	return (!s.watermarkOnly || f.GetWatermarks()) &&
+	return (!s.watermarkOnly || f.GetWatermarks()) && (!s.ofGroup || selectsGroups(f)) &&
 		(len(f.GetKinds()) == 0 || slices.Contains(f.GetKinds(), s.kind)) &&
 		(f.GetChangefeed() == "" || f.GetChangefeed() == s.changefeed) &&
 		(f.GetNode() == "" || slices.Contains(s.nodes, fsm.NodeName(f.GetNode()))) &&
@@ -32,13 +34,20 @@ func (s *subject) matches(f *weirv1.ChangeFilter) bool {
 		(f.GetOperator() == 0 || slices.Contains(s.operators[:], fsm.OpID(f.GetOperator())))
 }
 
+// selectsGroups reports whether a filter asks for groups, or names the objects that it wants. A client that predates groups would
+// take a shard for a part of a changefeed.
+func selectsGroups(f *weirv1.ChangeFilter) bool {
+	return f.GetIncludeGroups() || f.GetChangefeed() != "" || f.GetNode() != "" || f.GetDispatcher() != 0 || f.GetOperator() != 0 ||
+		slices.Contains(f.GetKinds(), weirv1.ObjectKind_OBJECT_KIND_GROUP)
+}
+
 // CheckFilter rejects a malformed filter.
 func CheckFilter(f *weirv1.ChangeFilter) error {
-	if len(f.GetKinds()) > int(weirv1.ObjectKind_OBJECT_KIND_BARRIER) {
+	if len(f.GetKinds()) > int(weirv1.ObjectKind_OBJECT_KIND_GROUP) {
 		return apierror.Malformed("filter.kinds", "has more elements than there are kinds")
 	}
 	for _, kind := range f.GetKinds() {
-		if kind <= 0 || kind > weirv1.ObjectKind_OBJECT_KIND_BARRIER {
+		if kind <= 0 || kind > weirv1.ObjectKind_OBJECT_KIND_GROUP {
 			return apierror.Malformed("filter.kinds", "has a kind that is not known")
 		}
 	}
@@ -66,7 +75,7 @@ func (c *change) message(index uint64) *weirv1.Change {
 func changesOf(d fsm.Diff) iter.Seq[*change] {
 	return func(yield func(*change) bool) {
 		_ = memberChanges(d, yield) && nodeChanges(d, yield) && changefeedChanges(d, yield) && dispatcherChanges(d, yield) &&
-			operatorChanges(d, yield) && barrierChanges(d, yield)
+			operatorChanges(d, yield) && barrierChanges(d, yield) && groupChanges(d, yield)
 	}
 }
 
@@ -121,7 +130,7 @@ func nodeChanges(d fsm.Diff, yield func(*change) bool) bool {
 			continue
 		}
 		typ, row, view := latest(d, &delta)
-		about := subject{kind: weirv1.ObjectKind_OBJECT_KIND_NODE, nodes: []fsm.NodeName{row.Name}}
+		about := subject{kind: weirv1.ObjectKind_OBJECT_KIND_NODE, nodes: []fsm.NodeName{row.Name}, changefeed: row.Group, ofGroup: row.Group != ""}
 		if !yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Node{Node: render.Node(view, row)} }}) {
 			return false
 		}
@@ -144,6 +153,17 @@ func changefeedChanges(d fsm.Diff, yield func(*change) bool) bool {
 	return true
 }
 
+func groupChanges(d fsm.Diff, yield func(*change) bool) bool {
+	for delta := range d.Groups() {
+		typ, row, _ := latest(d, &delta)
+		about := subject{kind: weirv1.ObjectKind_OBJECT_KIND_GROUP, changefeed: row.Name, ofGroup: true}
+		if !yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Group{Group: render.Group(row)} }}) {
+			return false
+		}
+	}
+	return true
+}
+
 func dispatcherChanges(d fsm.Diff, yield func(*change) bool) bool {
 	for delta := range dispatcherDeltas(d) {
 		typ, row, view := latest(d, &delta)
@@ -153,7 +173,7 @@ func dispatcherChanges(d fsm.Diff, yield func(*change) bool) bool {
 		is, _ := d.After.NodeOf(delta.After.Incarnation)
 		about := subject{
 			kind: weirv1.ObjectKind_OBJECT_KIND_DISPATCHER, changefeed: feed.Name, nodes: []fsm.NodeName{was.Name, is.Name},
-			dispatchers: []fsm.DispatcherID{row.ID}, operators: [2]fsm.OpID{delta.Before.Slot, delta.After.Slot},
+			dispatchers: []fsm.DispatcherID{row.ID}, operators: [2]fsm.OpID{delta.Before.Slot, delta.After.Slot}, ofGroup: feed.IsGroup(),
 		}
 		previous := string(was.Name)
 		if !yield(&change{about, typ, func(c *weirv1.Change) {
@@ -215,6 +235,7 @@ func operatorChanges(d fsm.Diff, yield func(*change) bool) bool {
 		about := subject{
 			kind: weirv1.ObjectKind_OBJECT_KIND_OPERATOR, changefeed: op.Changefeed, nodes: []fsm.NodeName{op.From, op.To},
 			dispatchers: slices.Concat([]fsm.DispatcherID{op.Dispatcher}, op.Sources, op.Made), operators: [2]fsm.OpID{op.ID},
+			ofGroup: render.IsShardOperator(view, &op) || render.IsShardOperator(d.Before, &op), // the entry may have removed the group
 		}
 		for _, target := range op.Targets {
 			about.nodes = append(about.nodes, target.Node)

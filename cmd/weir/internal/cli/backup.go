@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/cmd/weir/internal/backupfile"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
@@ -183,6 +184,9 @@ type backupRow struct {
 	StateHash   string `json:"state_hash"`
 	Changefeeds uint64 `json:"changefeeds"`
 	Dispatchers uint64 `json:"dispatchers"`
+	// Groups and Shards are omitted without groups. Dispatchers does not count shards.
+	Groups uint64 `json:"groups,omitempty"`
+	Shards uint64 `json:"shards,omitempty"`
 	// Created is in RFC 3339 format, or empty if it is unknown.
 	Created string `json:"created"`
 }
@@ -190,12 +194,14 @@ type backupRow struct {
 func (x *call) printBackup(source string, backup backupfile.Backup) error {
 	view := backup.State
 	m, hash := view.Meta(), view.Hash()
+	summary := server.Summary(view)
 	row := backupRow{
 		Source: source, Cluster: m.Cluster, Generation: uint64(m.Generation), Term: m.RaftTerm, Index: m.Index, LogTimeMS: m.TimeMS,
-		Level: m.Level, StateHash: fmt.Sprintf("%016x%016x", hash.A, hash.B), Dispatchers: uint64(view.DispatcherCount()),
+		Level: m.Level, StateHash: fmt.Sprintf("%016x%016x", hash.A, hash.B),
+		Changefeeds: uint64(summary.GetChangefeeds()), Dispatchers: summary.GetDispatchers(), Groups: uint64(len(summary.GetGroups())),
 	}
-	for range view.Changefeeds() {
-		row.Changefeeds++
+	for _, group := range summary.GetGroups() {
+		row.Shards += uint64(group.GetShards())
 	}
 	if !backup.Created.IsZero() {
 		row.Created = backup.Created.UTC().Format(time.RFC3339)
@@ -203,7 +209,7 @@ func (x *call) printBackup(source string, backup backupfile.Backup) error {
 	if x.asJSON() {
 		return x.json(row)
 	}
-	return x.printFacts([][2]string{
+	return x.printFacts(append([][2]string{
 		{"verified", source},
 		{"created", orElse(row.Created, "unknown")},
 		{"cluster", row.Cluster},
@@ -215,5 +221,5 @@ func (x *call) printBackup(source string, backup backupfile.Backup) error {
 		{"state hash", row.StateHash},
 		{"changefeeds", number(row.Changefeeds)},
 		{"dispatchers", number(row.Dispatchers)},
-	})
+	}, presentFacts([2]string{"groups", unlessZero(row.Groups)}, [2]string{"shards", unlessZero(row.Shards)})...))
 }

@@ -192,6 +192,9 @@ type Done struct {
 	Incarnation  string `json:"incarnation,omitempty"`
 	// At is the start position of added tables, or the position up to which dropped tables were replicated.
 	At string `json:"at,omitempty"`
+	// Shards counts the shards of Group that were added, dropped or unparked.
+	Group  string  `json:"group,omitempty"`
+	Shards *uint64 `json:"shards,omitempty"`
 	// Unpinned counts the pins that ended with a node.
 	Unpinned uint64 `json:"unpinned,omitempty"`
 	// Warnings are the problems that did not reject the request.

@@ -44,6 +44,7 @@ type changefeedCreate struct {
 	Sink   string `required:"" placeholder:"URI" help:"sqlite:PATH, or postgres:// or mysql://USER@HOST:PORT/DATABASE (no password)."`
 
 	CreateFlags
+	CustomSinkFlags
 	PlacementFlags
 	VerifySchedule
 }
@@ -60,18 +61,24 @@ type CreateFlags struct {
 	ExistingRows existingRows `enum:",replace,merge" default:"" placeholder:"replace|merge" help:"Delete or keep the rows that a sink table has before its copy. Default: reject such a table."`
 }
 
-func (c *CreateFlags) request(name, source, sink string) (*weirv1.CreateChangefeedRequest, error) {
+func (c *CreateFlags) request(x *call, name, source, sink string) (*weirv1.CreateChangefeedRequest, error) {
 	tables, err := parseTables(c.Table, c.Start, c.Unseen)
 	if err != nil {
 		return nil, err
 	}
-	source, err = sourceURI(source)
+	source, err = x.anySource(source)
 	if err != nil {
 		return nil, err
 	}
-	sink, err = sinkURI("--sink", sink)
+	sink, err = x.anySink(sink)
 	if err != nil {
 		return nil, err
+	}
+	if customSource(source) {
+		tables.Exclude, tables.ExistingRows = c.Exclude, c.ExistingRows.encode()
+		if err := withoutPlanning(tables); err != nil {
+			return nil, err
+		}
 	}
 	req := &weirv1.CreateChangefeedRequest{
 		Name: name, Source: source, Sink: sink, SyncPointEvery: c.Sync,
@@ -92,7 +99,7 @@ func (c *CreateFlags) request(name, source, sink string) (*weirv1.CreateChangefe
 
 // Run creates a changefeed.
 func (c *changefeedCreate) Run(x *call) error {
-	req, err := c.request(c.Name, c.Source, c.Sink)
+	req, err := c.request(x, c.Name, c.Source, c.Sink)
 	if err != nil {
 		return err
 	}
@@ -100,6 +107,9 @@ func (c *changefeedCreate) Run(x *call) error {
 		return err
 	}
 	if err := c.addTo(x, req); err != nil {
+		return err
+	}
+	if err := c.describeSink(x, req); err != nil {
 		return err
 	}
 	given := proto.CloneOf(req) // planning on this machine rewrites the request
@@ -118,8 +128,8 @@ func (c *changefeedCreate) Run(x *call) error {
 			return err
 		}
 		warnings := x.warn(withFallback(slices.Concat(x.localWarnings, r.GetWarnings()), given.GetSource(), r.GetPlugin()))
-		warnings = append(warnings, x.warnUnmatched(ctx, given.GetPlacement())...)
-		if len(c.Table) == 0 && !x.sent.decided() {
+		warnings = append(warnings, x.warnUnmatched(ctx, "", given.GetPlacement())...)
+		if len(c.Table) == 0 && !x.sent.decided() && !customSource(given.GetSource()) {
 			defer x.noteOffered(ctx, c.Name, given.GetSource())
 		}
 		if fsm.HasSlot(given.GetSource()) {
@@ -343,10 +353,10 @@ func (c *changefeedUpdate) Run(x *call) error {
 }
 
 func (c *changefeedUpdate) update(x *call) error {
-	req := &weirv1.UpdateChangefeedRequest{Name: c.Name, SyncPointEvery: c.Sync, Validate: c.Source != ""}
+	req := &weirv1.UpdateChangefeedRequest{Name: c.Name, SyncPointEvery: c.Sync, Validate: c.Source != "" && !customSource(c.Source)}
 	var err error
 	if c.Source != "" {
-		req.Source, err = sourceURI(c.Source)
+		req.Source, err = x.anySource(c.Source)
 		if err != nil {
 			return err
 		}

@@ -48,7 +48,7 @@ func isError(p *weirv1.Problem) bool {
 
 // Run lists every problem of a new or existing changefeed.
 func (c *changefeedCheck) Run(x *call) error {
-	req, err := c.request()
+	req, err := c.request(x)
 	if err != nil {
 		return err
 	}
@@ -68,10 +68,10 @@ func (c *changefeedCheck) Run(x *call) error {
 	})
 }
 
-func (c *changefeedCheck) request() (*weirv1.CheckChangefeedRequest, error) {
+func (c *changefeedCheck) request(x *call) (*weirv1.CheckChangefeedRequest, error) {
 	switch {
 	case c.Source != "" && c.Sink != "":
-		create, err := c.CreateFlags.request(c.Name, c.Source, c.Sink)
+		create, err := c.CreateFlags.request(x, c.Name, c.Source, c.Sink)
 		return &weirv1.CheckChangefeedRequest{Changefeed: &weirv1.CheckChangefeedRequest_Create{Create: create}}, err
 	case c.Name != "" && c.Source == "" && c.Sink == "" && reflect.DeepEqual(c.CreateFlags, CreateFlags{Start: "0"}):
 		return &weirv1.CheckChangefeedRequest{Changefeed: &weirv1.CheckChangefeedRequest_Name{Name: c.Name}}, nil

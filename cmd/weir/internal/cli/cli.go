@@ -22,6 +22,7 @@ type commands struct {
 	Agent      agentCmd        `cmd:"" group:"run" help:"Run an agent, the worker node that hosts dispatchers."`
 	Run        runCmd          `cmd:"" group:"run" help:"Run a command as a singleton, or once for each shard that this worker owns."`
 	Dev        devCmd          `cmd:"" group:"run" help:"Run a local development cluster."`
+	Group      groupCommands   `cmd:"" group:"use" help:"Manage shard groups, whose shards run on your own workers."`
 	Changefeed changefeedGroup `cmd:"" group:"use" help:"Manage changefeeds (replication jobs)."`
 	Source     sourceGroup     `cmd:"" group:"use" help:"Manage replication slots and event triggers at PostgreSQL sources."`
 	Sink       sinkGroup       `cmd:"" group:"use" help:"Release stale claims at sinks."`
@@ -44,7 +45,7 @@ type commands struct {
 	Manual     manualCmd       `cmd:"" hidden:"" help:"Write the man pages."`
 }
 
-const description = "Weir assigns shards of replication work to workers and ensures that each shard has at most one writer.\n\n" +
+const description = "Weir assigns shards of work to workers and ensures that each shard has at most one writer.\n\n" +
 	"Exit codes: 0 success, 1 failure, 2 usage error, 3 rejected, 4 cluster unavailable, 5 outcome unknown."
 
 // exited requests an exit code without an error message. It unwinds the parser after help, and carries a supervised agent's

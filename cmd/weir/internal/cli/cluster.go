@@ -65,7 +65,7 @@ func (x *call) clusterTables(c *show.Cluster) error {
 	if c.AvailableLevel != 0 {
 		level += fmt.Sprintf(" (level %d is available: weir cluster upgrade)", c.AvailableLevel)
 	}
-	if err := x.printFacts([][2]string{
+	facts := [][2]string{
 		{"cluster", c.Cluster},
 		{"leader", leader},
 		{"term", number(c.Term)},
@@ -75,7 +75,11 @@ func (x *call) clusterTables(c *show.Cluster) error {
 		{"dispatchers", number(c.Dispatchers)},
 		{"running operators", strconv.FormatUint(uint64(c.RunningOperators), 10)},
 		{"nodes", strconv.FormatUint(uint64(c.Nodes), 10)},
-	}); err != nil {
+	}
+	if c.Groups+c.Workers > 0 {
+		facts = append(facts, [2]string{"groups", fmt.Sprintf("%d, with %s and %s", c.Groups, count(int(c.Shards), "shard"), count(int(c.Workers), "worker"))})
+	}
+	if err := x.printFacts(facts); err != nil {
 		return err
 	}
 	g := show.NewGrid("SERVER", "ADDRESS", "ROLE", "APPLIED", "CONTACT", "STATE HASH", "LAG", "DISK", "VERSION")

@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
+	"github.com/weir-project/weir/internal/shellword"
 )
 
 // completeWord is the hidden command that completion scripts call. weir __complete WORD... prints the candidates for the
@@ -136,6 +137,13 @@ func (c *cursor) take(word string) {
 			return
 		}
 	}
+	if c.positional < len(c.node.Positional) {
+		p := c.node.Positional[c.positional]
+		c.values[p.Name] = word
+		if p.IsCumulative() {
+			return
+		}
+	}
 	c.positional++
 }
 
@@ -155,7 +163,7 @@ func (c *cursor) candidates(ctx context.Context, env Env, current string) []stri
 		if c.flag.Enum != "" {
 			return c.flag.EnumSlice()
 		}
-		return c.names(ctx, env, c.flag.Name)
+		return c.names(ctx, env, c.flag.Name, current)
 	}
 	var all []string
 	if strings.HasPrefix(current, "-") {
@@ -180,15 +188,15 @@ func (c *cursor) candidates(ctx context.Context, env Env, current string) []stri
 		if name == "name" && c.node.Parent != nil && c.node.Name != "create" {
 			name = c.node.Parent.Name // the name in "changefeed get NAME" is a changefeed's
 		}
-		return append(all, c.names(ctx, env, name)...)
+		return append(all, c.names(ctx, env, name, current)...)
 	}
 	return all
 }
 
 // names fetches the candidate values of an argument from the cluster.
-func (c *cursor) names(ctx context.Context, env Env, kind string) []string {
+func (c *cursor) names(ctx context.Context, env Env, kind, current string) []string {
 	switch kind {
-	case "changefeed", "node", "to", "from", "dispatcher", "operator":
+	case "changefeed", "group", "shard", "node", "to", "from", "dispatcher", "operator":
 	default:
 		return nil
 	}
@@ -204,7 +212,14 @@ func (c *cursor) names(ctx context.Context, env Env, kind string) []string {
 	x := &call{Context: ctx, env: env, flags: flags}
 	var found []string
 	err := x.withClient(func(ctx context.Context, api *client.Client) (err error) {
-		found, err = namesOf(ctx, api, kind)
+		switch group, _, qualified := strings.Cut(current, "/"); {
+		case kind == "shard":
+			found, err = shardNames(ctx, api, c.values["group"], "")
+		case kind == "dispatcher" && qualified:
+			found, err = shardNames(ctx, api, group, group+"/")
+		default:
+			found, err = namesOf(ctx, api, kind)
+		}
 		return err
 	})
 	if x.api != nil {
@@ -225,6 +240,12 @@ func namesOf(ctx context.Context, api *client.Client, kind string) (names []stri
 			names = append(names, f.GetName())
 		}
 		return names, err
+	case "group":
+		all, err := api.Groups(ctx, read)
+		for _, g := range all {
+			names = append(names, g.GetName())
+		}
+		return names, err
 	case "dispatcher":
 		all, _, err := collect(api.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Read: read}), maxCompletions)
 		for _, d := range all {
@@ -239,10 +260,24 @@ func namesOf(ctx context.Context, api *client.Client, kind string) (names []stri
 		}
 		return names, err
 	default:
-		all, err := api.Nodes(ctx, read)
+		all, err := api.ListNodes(ctx, &weirv1.ListNodesRequest{Read: read, IncludeGroups: true})
 		for _, n := range all {
-			names = append(names, n.GetName())
+			if n.GetGroup() == "" || shellword.Quote(n.GetName()) == n.GetName() { // see shardNames
+				names = append(names, n.GetName())
+			}
 		}
 		return names, err
 	}
+}
+
+// shardNames offers the first shards of a group. Bash inserts a candidate unquoted, so names that need quoting are left out.
+func shardNames(ctx context.Context, api *client.Client, group, prefix string) (names []string, err error) {
+	read := &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}
+	all, _, err := collect(api.Shards(ctx, &weirv1.ListShardsRequest{Read: read, Group: group}), maxCompletions)
+	for _, s := range all {
+		if shellword.Quote(s.GetName()) == s.GetName() {
+			names = append(names, prefix+s.GetName())
+		}
+	}
+	return names, err
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/cmd/weir/internal/bundle"
+	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/version"
 	"github.com/weir-project/weir/internal/identity"
 )
@@ -98,7 +99,7 @@ func (b *collection) add(name, text string, err error) {
 	b.row.Files++
 }
 
-// maxBundledChangefeeds bounds the changefeeds that are described one by one.
+// maxBundledChangefeeds bounds the changefeeds, and the groups, that are described one by one.
 const maxBundledChangefeeds = 100
 
 // addCluster stores the JSON output of the commands that describe a cluster. Without a quorum it uses stale reads.
@@ -119,14 +120,14 @@ func (b *collection) addCluster() {
 		{"members", "cluster members"},
 		{"concerns", "cluster concerns"},
 		{"policy", "policy get"},
-		{"nodes", "node list"},
+		{"nodes", "node list --groups"},
 		{"changefeeds", "changefeed list"},
 		{"dispatchers", "dispatcher list --limit 10000"},
-		{"operators", "operator list --limit 1000"},
-		{"operators-finished", "operator list --finished --limit 1000"},
+		{"operators", "operator list --limit 1000 --groups"},
+		{"operators-finished", "operator list --finished --limit 1000 --groups"},
 		{"barriers", "barrier list --limit 1000"},
 		{"barriers-ended", "barrier list --ended --limit 1000"},
-		{"log", "log list --limit 1000"},
+		{"log", "log list --limit 1000 --groups"},
 	} {
 		outputs[q[0]], err = b.query(stale, strings.Fields(q[1])...)
 		b.add("cluster/"+q[0]+".json", outputs[q[0]], err)
@@ -140,6 +141,25 @@ func (b *collection) addCluster() {
 	for i, feed := range list.Changefeeds[:min(len(list.Changefeeds), maxBundledChangefeeds)] {
 		text, err := b.query(stale, "changefeed", "get", "--", feed.Name)
 		b.add(fmt.Sprintf("cluster/changefeed-%d.json", i+1), text, err)
+	}
+	b.addGroups(stale, status)
+}
+
+// addGroups describes the groups, if the cluster's status counts any. Servers of earlier releases lack the service.
+func (b *collection) addGroups(stale bool, status string) {
+	var cluster show.Cluster
+	if json.Unmarshal([]byte(status), &cluster) != nil || cluster.Groups == 0 {
+		return
+	}
+	text, err := b.query(stale, "group", "list")
+	b.add("cluster/groups.json", text, err)
+	var list struct {
+		Groups []show.Group `json:"groups"`
+	}
+	_ = json.Unmarshal([]byte(text), &list) // its failure is already recorded
+	for i := range min(len(list.Groups), maxBundledChangefeeds) {
+		text, err := b.query(stale, "group", "shards", "--limit=1000", "--", list.Groups[i].Name)
+		b.add(fmt.Sprintf("cluster/group-%d-shards.json", i+1), text, err)
 	}
 }
 

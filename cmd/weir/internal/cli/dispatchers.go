@@ -25,11 +25,12 @@ type dispatcherGroup struct {
 }
 
 type dispatcherList struct {
-	Changefeed string `placeholder:"NAME" help:"Filter by changefeed."`
-	Table      string `placeholder:"NAME" help:"Filter by table; requires --changefeed."`
-	Node       string `placeholder:"NAME" help:"Filter by node."`
-	Phase      string `enum:",absent,starting,running,stopping" default:"" help:"Filter by phase: absent, starting, running or stopping."`
-	Limit      int    `default:"100" help:"Maximum number of rows; 0 is unlimited."`
+	workFilter
+
+	Table string `placeholder:"NAME" help:"Filter by table; requires --changefeed."`
+	Node  string `placeholder:"NAME" help:"Filter by node."`
+	Phase string `enum:",absent,starting,running,stopping" default:"" help:"Filter by phase: absent, starting, running or stopping."`
+	Limit int    `default:"100" help:"Maximum number of rows; 0 is unlimited."`
 }
 
 // Run lists dispatchers.
@@ -37,7 +38,7 @@ func (c *dispatcherList) Run(x *call) error {
 	if c.Table != "" && c.Changefeed == "" {
 		return usage("--table %s: want --changefeed too", c.Table)
 	}
-	filters := &weirv1.ListDispatchersRequest{Changefeed: c.Changefeed, Node: c.Node, Phase: phaseOf(c.Phase)}
+	filters := &weirv1.ListDispatchersRequest{Changefeed: c.name(), IncludeGroups: c.Groups, Node: c.Node, Phase: phaseOf(c.Phase)}
 	if c.Table != "" {
 		table := tasks.Qualify(c.Table)
 		filters.Schema, filters.Table = table.GetSchema(), table.GetName()
@@ -81,7 +82,7 @@ func collect[T any](rows iter.Seq2[T, error], limit int) (all []T, more bool, er
 
 // latestProgress returns the progress last reported to the leader, or else the stored position.
 func latestProgress(d *show.Dispatcher) (position, lag string) {
-	if d.Progress == nil {
+	if d.Progress == nil || d.Shard {
 		return d.Position, ""
 	}
 	return d.Progress.Position, show.Ago(d.Progress.LagMS)
@@ -105,19 +106,26 @@ func phaseOf(word string) weirv1.Phase {
 }
 
 type dispatcherGet struct {
-	Dispatcher uint64 `arg:"" help:"Id of the dispatcher."`
+	Dispatcher dispatcherRef `arg:"" help:"Id of the dispatcher, or GROUP/SHARD."`
 }
 
 // Run shows one dispatcher.
 func (c *dispatcherGet) Run(x *call) error {
+	id, err := c.Dispatcher.resolve(x)
+	if err != nil {
+		return err
+	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		d, err := api.Dispatcher(ctx, c.Dispatcher, x.read())
+		d, err := api.Dispatcher(ctx, id, x.read())
 		if err != nil {
 			return err
 		}
 		row := show.DispatcherRow(d)
 		if x.asJSON() {
 			return x.json(row)
+		}
+		if row.Shard {
+			return x.printFacts(shardFacts(d))
 		}
 		pairs := [][2]string{
 			{"id", number(row.ID)},
@@ -154,25 +162,29 @@ func (c *dispatcherGet) Run(x *call) error {
 }
 
 type dispatcherHistory struct {
-	Dispatcher uint64 `arg:"" help:"Id of the dispatcher, which may have been removed."`
+	Dispatcher dispatcherRef `arg:"" help:"Id of the dispatcher, which may have been removed, or GROUP/SHARD."`
 }
 
 // Run shows a dispatcher's placement history.
 func (c *dispatcherHistory) Run(x *call) error {
+	id, err := c.Dispatcher.resolve(x)
+	if err != nil {
+		return err
+	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		r, err := api.History(ctx, c.Dispatcher, x.read())
+		r, err := api.History(ctx, id, x.read())
 		if err != nil {
 			return err
 		}
 		rows := show.History(r)
 		if x.asJSON() {
-			return x.json(map[string]any{"dispatcher": c.Dispatcher, "exists": r.GetDispatcher() != nil, "placements": rows})
+			return x.json(map[string]any{"dispatcher": id, "exists": r.GetDispatcher() != nil, "placements": rows})
 		}
-		if err := x.table(show.HistoryGrid(rows), fmt.Sprintf("dispatcher %d has had no placement yet", c.Dispatcher)); err != nil {
+		if err := x.table(show.HistoryGrid(rows), fmt.Sprintf("dispatcher %d has had no placement yet", id)); err != nil {
 			return err
 		}
 		if r.GetDispatcher() == nil {
-			x.note("weir: dispatcher %d no longer exists; showing its retained history", c.Dispatcher)
+			x.note("weir: dispatcher %d no longer exists; showing its retained history", id)
 		}
 		return nil
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/shellword"
 )
 
 type nodeDrain struct {
@@ -40,7 +41,7 @@ func (c *nodeDrain) Run(x *call) error {
 			return nil
 		}
 		return x.printDone(r.GetHeader(), Done{Node: c.Name},
-			"node %s is draining and gets no new dispatchers; check the progress with: weir node get %s", c.Name, c.Name)
+			"node %s is draining and gets no new dispatchers; check the progress with: weir node get %s", c.Name, shellword.Quote(c.Name))
 	})
 	if err != nil || !c.Wait || c.DryRun {
 		return err
@@ -72,7 +73,7 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 		row, err := drainOnce(ctx, api, name)
 		switch {
 		case err == nil && row.Drain == nil:
-			return failed("the drain of node %s was cleared; restart it with: weir node drain %s", name, name)
+			return failed("the drain of node %s was cleared; restart it with: weir node drain %s", name, shellword.Quote(name))
 		case err == nil && row.Drain.Complete():
 			return x.printDrained(row)
 		case err == nil:
@@ -91,7 +92,7 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 				return x.Err()
 			}
 			return failed("node %s is not drained after %s: %s; wait longer with --for, or cancel with: weir node clear %s",
-				name, limit, show.Dash(last), name)
+				name, limit, show.Dash(last), shellword.Quote(name))
 		}
 	}
 }
@@ -113,7 +114,7 @@ func (x *call) printDrained(n *show.Node) error {
 	}
 	return x.printLine("node %s is drained: it held %d dispatchers, and its incarnation %s has confirmed at %s that it holds none; "+
 		"it gets no work until: weir node clear %s",
-		n.Name, n.Drain.From, n.Incarnation, show.Entry(n.Drain.ConfirmedAt), n.Name)
+		n.Name, n.Drain.From, n.Incarnation, show.Entry(n.Drain.ConfirmedAt), shellword.Quote(n.Name))
 }
 
 type nodeClear struct {

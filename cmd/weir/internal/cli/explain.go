@@ -19,13 +19,17 @@ func (x *call) printExplanation(e *show.Explanation) error {
 }
 
 type dispatcherExplain struct {
-	Dispatcher uint64 `arg:"" help:"Id of the dispatcher, which may have been removed."`
+	Dispatcher dispatcherRef `arg:"" help:"Id of the dispatcher, which may have been removed, or GROUP/SHARD."`
 }
 
 // Run explains a dispatcher.
 func (c *dispatcherExplain) Run(x *call) error {
+	id, err := c.Dispatcher.resolve(x)
+	if err != nil {
+		return err
+	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		r, err := weirv1.NewExplainClient(api).ExplainDispatcher(ctx, &weirv1.ExplainDispatcherRequest{Read: x.read(), Dispatcher: c.Dispatcher})
+		r, err := weirv1.NewExplainClient(api).ExplainDispatcher(ctx, &weirv1.ExplainDispatcherRequest{Read: x.read(), Dispatcher: id})
 		if err != nil {
 			return err
 		}

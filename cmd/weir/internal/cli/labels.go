@@ -77,10 +77,10 @@ func (c *nodeSet) Run(x *call) error {
 	})
 }
 
-// PlacementFlags holds the placement rules that changefeed create and changefeed update share.
+// PlacementFlags holds the placement rules of a changefeed or a group.
 type PlacementFlags struct {
 	Require  []string `sep:"none" placeholder:"KEY=VALUE" help:"Run only on nodes with this label; repeat it, or separate with commas. An update replaces all required labels, and '' removes them."`
-	SpreadBy *string  `placeholder:"KEY" help:"Spread the dispatchers over the values of this node label, such as zone. In an update, '' ends that."`
+	SpreadBy *string  `placeholder:"KEY" help:"Spread the work over the values of this node label, such as zone. In an update, '' ends that."`
 }
 
 func (p *PlacementFlags) given() bool { return len(p.Require) > 0 || p.SpreadBy != nil }
@@ -130,19 +130,19 @@ func (p *PlacementFlags) updateRules(x *call, m Mutation, name string) error {
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Changefeed: name, Warnings: x.warnUnmatched(ctx, req.GetRules())},
+		return x.printDone(r.GetHeader(), Done{Changefeed: name, Warnings: x.warnUnmatched(ctx, "", req.GetRules())},
 			"the placement rules of changefeed %s are updated; the scheduler moves its dispatchers where necessary", name)
 	})
 }
 
 // warnUnmatched warns of required labels that no available node has, which is most likely a misspelling. It is best effort: the
-// command has succeeded either way.
-func (x *call) warnUnmatched(ctx context.Context, rules *weirv1.PlacementRules) []ProblemRow {
+// command has succeeded either way. group is empty for a changefeed.
+func (x *call) warnUnmatched(ctx context.Context, group string, rules *weirv1.PlacementRules) []ProblemRow {
 	required, _ := labels.FromMap(rules.GetRequire())
 	if required == "" || x.sent.decided() {
 		return nil
 	}
-	nodes, err := x.api.Nodes(ctx, nil)
+	nodes, err := x.api.ListNodes(ctx, &weirv1.ListNodesRequest{Group: group})
 	matches := func(n *weirv1.Node) bool {
 		have, _ := labels.FromMap(n.GetLabels())
 		return n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE && n.GetDrain() == nil && have.Includes(required)

@@ -32,7 +32,7 @@ const maxManyLine = 1 << 20
 
 // Run submits a batch of operators. It returns a rejection if any of them is rejected.
 func (c *operatorAdmitMany) Run(x *call) error {
-	text, err := c.input(x)
+	text, err := x.readInput(c.File)
 	if err != nil {
 		return err
 	}
@@ -66,17 +66,18 @@ func (c *operatorAdmitMany) Run(x *call) error {
 	})
 }
 
-func (c *operatorAdmitMany) input(x *call) ([]byte, error) {
-	if c.File == "-" {
+// readInput reads a file, or standard input for "-".
+func (x *call) readInput(path string) ([]byte, error) {
+	if path == "-" {
 		text, err := io.ReadAll(x.env.Stdin)
 		if err != nil {
 			return nil, usage("standard input cannot be read: %v", err)
 		}
 		return text, nil
 	}
-	text, err := os.ReadFile(c.File)
+	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, usage("file %s cannot be read: %v; check the path", c.File, err)
+		return nil, usage("file %s cannot be read: %v; check the path", path, err)
 	}
 	return text, nil
 }

@@ -30,12 +30,15 @@ type nodeGroup struct {
 	Remove nodeRemove `cmd:"" help:"Remove a node that has ended from the list, with its labels, its drain and the pins to it."`
 }
 
-type nodeList struct{}
+type nodeList struct {
+	Group  string `placeholder:"NAME" help:"List only the workers of this shard group."`
+	Groups bool   `help:"Include the workers of shard groups."`
+}
 
 // Run lists nodes.
 func (c *nodeList) Run(x *call) error {
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		all, err := api.Nodes(ctx, x.read())
+		all, err := api.ListNodes(ctx, &weirv1.ListNodesRequest{Read: x.read(), Group: c.Group, IncludeGroups: c.Groups})
 		if err != nil {
 			return err
 		}
@@ -58,7 +61,10 @@ func (c *nodeList) Run(x *call) error {
 			g.AddColumnIfUsed("WEIGHT", func(i int) string { return unlessZero(uint64(rows[i].Weight)) })
 		}
 		g.AddColumnIfUsed("LABELS", func(i int) string { return show.Labels(rows[i].Labels) })
-		return x.table(g, "no nodes have registered; start one with: weir agent --node NAME")
+		if c.Group != "" {
+			return x.table(g, "no worker has joined group "+c.Group)
+		}
+		return x.table(g, "no agents have registered; start one with: weir agent --node NAME; --groups lists the workers of groups too")
 	})
 }
 

@@ -99,28 +99,36 @@ func (a *admission) send(x *call, header *weirv1.RequestHeader, spec *weirv1.Ope
 type operatorAdd struct {
 	admission
 
-	Dispatcher uint64 `arg:"" help:"Id of an absent dispatcher."`
-	To         string `required:"" placeholder:"NODE" help:"Destination node."`
+	Dispatcher dispatcherRef `arg:"" help:"Id of an absent dispatcher, or GROUP/SHARD."`
+	To         string        `required:"" placeholder:"NODE" help:"Destination node."`
 }
 
 // Run submits an add operator.
 func (c *operatorAdd) Run(x *call) error {
-	return c.admit(x, &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_ADD, Dispatcher: c.Dispatcher, To: c.To})
+	id, err := c.Dispatcher.resolve(x)
+	if err != nil {
+		return err
+	}
+	return c.admit(x, &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_ADD, Dispatcher: id, To: c.To})
 }
 
 type operatorMove struct {
 	admission
 
-	Dispatcher uint64 `arg:"" help:"Id of the dispatcher."`
-	From       string `placeholder:"NODE" xor:"origin" help:"Reject unless this node owns the dispatcher. Default: any owner."`
-	FromAbsent bool   `xor:"origin" help:"Reject unless the dispatcher is absent; the move then acts as an add."`
-	To         string `required:"" placeholder:"NODE" help:"Destination node."`
+	Dispatcher dispatcherRef `arg:"" help:"Id of the dispatcher, or GROUP/SHARD."`
+	From       string        `placeholder:"NODE" xor:"origin" help:"Reject unless this node owns the dispatcher. Default: any owner."`
+	FromAbsent bool          `xor:"origin" help:"Reject unless the dispatcher is absent; the move then acts as an add."`
+	To         string        `required:"" placeholder:"NODE" help:"Destination node."`
 }
 
 // Run submits a move operator.
 func (c *operatorMove) Run(x *call) error {
+	id, err := c.Dispatcher.resolve(x)
+	if err != nil {
+		return err
+	}
 	return c.admit(x, &weirv1.OperatorSpec{
-		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: c.Dispatcher, From: c.From,
+		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: id, From: c.From,
 		FromAny: c.From == "" && !c.FromAbsent, To: c.To,
 	})
 }
@@ -164,17 +172,22 @@ func (c *operatorCancel) Run(x *call) error {
 }
 
 type operatorList struct {
-	Finished   bool   `help:"List recently finished operators, newest first."`
-	Changefeed string `placeholder:"NAME" help:"Filter by changefeed."`
-	Dispatcher uint64 `placeholder:"ID" help:"Filter by dispatcher."`
-	Node       string `placeholder:"NAME" help:"Filter by origin or destination node."`
-	Limit      int    `default:"100" help:"Maximum number of rows; 0 is unlimited."`
+	workFilter
+
+	Finished   bool          `help:"List recently finished operators, newest first."`
+	Dispatcher dispatcherRef `placeholder:"ID" help:"Filter by dispatcher id or GROUP/SHARD."`
+	Node       string        `placeholder:"NAME" help:"Filter by origin or destination node."`
+	Limit      int           `default:"100" help:"Maximum number of rows; 0 is unlimited."`
 }
 
 // Run lists operators.
 func (c *operatorList) Run(x *call) error {
+	id, err := c.Dispatcher.resolve(x)
+	if err != nil {
+		return err
+	}
 	filters := &weirv1.ListOperatorsRequest{
-		State: weirv1.OperatorState_OPERATOR_STATE_RUNNING, Changefeed: c.Changefeed, Dispatcher: c.Dispatcher, Node: c.Node,
+		State: weirv1.OperatorState_OPERATOR_STATE_RUNNING, Changefeed: c.name(), IncludeGroups: c.Groups, Dispatcher: id, Node: c.Node,
 	}
 	none := "no running operators; list finished ones with: weir operator list --finished"
 	if c.Finished {
@@ -245,7 +258,7 @@ func (c *operatorGet) Run(x *call) error {
 		pairs := [][2]string{
 			{"id", row.ID},
 			{"kind", row.Kind},
-			{"dispatcher", fmt.Sprintf("%d (%s of changefeed %s)", row.Dispatcher, row.Table, row.Changefeed)},
+			{"dispatcher", fmt.Sprintf("%d (%s)", row.Dispatcher, row.Subject())},
 			{"from", place(row.From, row.FromIncarnation)},
 			{"to", place(row.To, row.ToIncarnation)},
 			{"epoch", row.Epoch},

@@ -9,9 +9,10 @@ import (
 )
 
 type dispatcherOwners struct {
-	Changefeed string `placeholder:"NAME" help:"Filter by changefeed."`
-	At         uint64 `placeholder:"INDEX" help:"Show the state after this log entry. Default: the current state."`
-	Limit      uint32 `default:"100" help:"Maximum number of rows; 0 is unlimited."`
+	workFilter
+
+	At    uint64 `placeholder:"INDEX" help:"Show the state after this log entry. Default: the current state."`
+	Limit uint32 `default:"100" help:"Maximum number of rows; 0 is unlimited."`
 }
 
 // Run lists the owners of all key ranges in one state.
@@ -19,7 +20,7 @@ func (c *dispatcherOwners) Run(x *call) error {
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		rows, g := []show.Owner{}, show.NewGrid("CHANGEFEED", "TABLE", "KEYS", "DISPATCHER", "PHASE", "NODE", "OPERATOR")
 		var last *weirv1.ListOwnershipResponse
-		req := &weirv1.ListOwnershipRequest{Read: x.read(), AtIndex: c.At, Changefeed: c.Changefeed, PageSize: c.Limit}
+		req := &weirv1.ListOwnershipRequest{Read: x.read(), AtIndex: c.At, Changefeed: c.name(), IncludeGroups: c.Groups, PageSize: c.Limit}
 		more := false
 		for page, err := range api.Ownership(ctx, req) {
 			if err != nil {

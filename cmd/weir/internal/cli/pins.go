@@ -11,28 +11,36 @@ import (
 type dispatcherPin struct {
 	Mutation
 
-	Dispatcher uint64 `arg:"" help:"Id of the dispatcher."`
-	Node       string `arg:"" help:"Name of the node."`
+	Dispatcher dispatcherRef `arg:"" help:"Id of the dispatcher, or GROUP/SHARD."`
+	Node       string        `arg:"" help:"Name of the node."`
 }
 
 // Run pins a dispatcher.
 func (c *dispatcherPin) Run(x *call) error {
-	if c.Node == "" { // the API would take it for an unpin
-		return usage("the name of the node is empty; to end a pin, run: weir dispatcher unpin %d", c.Dispatcher)
+	id, err := c.Dispatcher.resolve(x)
+	if err != nil {
+		return err
 	}
-	return x.setPin(c.Mutation, c.Dispatcher, c.Node,
+	if c.Node == "" { // the API would take it for an unpin
+		return usage("the name of the node is empty; to end a pin, run: weir dispatcher unpin %d", id)
+	}
+	return x.setPin(c.Mutation, id, c.Node,
 		"is pinned to node "+c.Node+"; it runs only there, and does not fail over while that node is down")
 }
 
 type dispatcherUnpin struct {
 	Mutation
 
-	Dispatcher uint64 `arg:"" help:"Id of the dispatcher."`
+	Dispatcher dispatcherRef `arg:"" help:"Id of the dispatcher, or GROUP/SHARD."`
 }
 
 // Run unpins a dispatcher.
 func (c *dispatcherUnpin) Run(x *call) error {
-	return x.setPin(c.Mutation, c.Dispatcher, "", "is not pinned; the scheduler may move it")
+	id, err := c.Dispatcher.resolve(x)
+	if err != nil {
+		return err
+	}
+	return x.setPin(c.Mutation, id, "", "is not pinned; the scheduler may move it")
 }
 
 func (x *call) setPin(m Mutation, id uint64, node, result string) error {

@@ -48,6 +48,13 @@ func (c *tableAdd) Run(x *call) error {
 	if err != nil {
 		return err
 	}
+	custom, err := x.hasCustomSource(c.Changefeed)
+	if err == nil && custom {
+		err = withoutPlanning(req)
+	}
+	if err != nil {
+		return err
+	}
 	if c.Start == startNow && !x.sent.decided() {
 		if err := x.withClient(func(ctx context.Context, api *client.Client) error {
 			feed, err := api.Changefeed(ctx, c.Changefeed, x.read())

@@ -22,7 +22,7 @@ func sourceURI(uri string) (string, error) {
 	case postgres.Scheme:
 		return uri, checkDatabaseURI("--source", uri, postgres.CheckURI)
 	default:
-		return "", usage("--source %q: want wal2json:PATH or %s; other kinds are not built in",
+		return "", usage("--source %q: want wal2json:PATH or %s; other kinds are not built in, and need a live node that advertises them",
 			address.WithoutPassword(uri), address.Form(postgres.Scheme))
 	}
 }
@@ -38,7 +38,7 @@ func sinkURI(flag, uri string) (string, error) {
 	case mysql.Scheme:
 		return uri, checkDatabaseURI(flag, uri, mysql.CheckURI)
 	default:
-		return "", usage("%s %q: want sqlite:PATH, %s or %s; other kinds are not built in",
+		return "", usage("%s %q: want sqlite:PATH, %s or %s; other kinds are not built in, and need a live node that advertises them",
 			flag, address.WithoutPassword(uri), address.Form(pgsink.Scheme), address.Form(mysql.Scheme))
 	}
 }

@@ -12,16 +12,21 @@ import (
 
 // changeFilter holds the flags that select changes.
 type changeFilter struct {
-	Kind       []string `enum:"member,node,changefeed,dispatcher,operator,barrier" placeholder:"KIND" help:"Filter by kind of object: member, node, changefeed, dispatcher, operator or barrier."`
-	Changefeed string   `placeholder:"NAME" help:"Filter by changefeed."`
-	Node       string   `placeholder:"NAME" help:"Filter by node."`
-	Dispatcher uint64   `placeholder:"ID" help:"Filter by dispatcher."`
-	Operator   string   `placeholder:"ID" help:"Filter by operator."`
-	Watermarks bool     `help:"Also show changes that only advance a watermark."`
+	workFilter
+
+	Kind       []string      `enum:"member,node,changefeed,dispatcher,operator,barrier,group" placeholder:"KIND" help:"Filter by kind of object: member, node, changefeed, dispatcher, operator, barrier or group."`
+	Node       string        `placeholder:"NAME" help:"Filter by node."`
+	Dispatcher dispatcherRef `placeholder:"ID" help:"Filter by dispatcher id or GROUP/SHARD."`
+	Operator   string        `placeholder:"ID" help:"Filter by operator."`
+	Watermarks bool          `help:"Also show changes that only advance a watermark."`
 }
 
-func (f *changeFilter) filter() (out *weirv1.ChangeFilter, err error) {
-	out = &weirv1.ChangeFilter{Changefeed: f.Changefeed, Node: f.Node, Dispatcher: f.Dispatcher, Watermarks: f.Watermarks}
+func (f *changeFilter) filter(x *call) (out *weirv1.ChangeFilter, err error) {
+	id, err := f.Dispatcher.resolve(x)
+	if err != nil {
+		return nil, err
+	}
+	out = &weirv1.ChangeFilter{Changefeed: f.name(), IncludeGroups: f.Groups, Node: f.Node, Dispatcher: id, Watermarks: f.Watermarks}
 	for number, name := range weirv1.ObjectKind_name {
 		if slices.Contains(f.Kind, strings.ToLower(name[strings.LastIndex(name, "_")+1:])) {
 			out.Kinds = append(out.Kinds, weirv1.ObjectKind(number))
@@ -44,7 +49,7 @@ type watchCmd struct {
 
 // Run prints changes. --timeout bounds each search for a server, not the watch.
 func (c *watchCmd) Run(x *call) error {
-	filter, err := c.filter()
+	filter, err := c.filter(x)
 	if err != nil {
 		return err
 	}
@@ -104,7 +109,7 @@ type logList struct {
 
 // Run prints log entries, oldest first.
 func (c *logList) Run(x *call) error {
-	filter, err := c.filter()
+	filter, err := c.filter(x)
 	if err != nil {
 		return err
 	}

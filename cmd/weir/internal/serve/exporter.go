@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/weir-project/weir/cmd/weir/internal/logging"
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // exporter serves Prometheus metrics on its own listener. It stores no values: each scrape reads the components' status. A
@@ -64,7 +65,19 @@ func (x *exporter) serve(listener net.Listener, sec security) (stop func()) {
 		ErrorLog: sec.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
 	}))
 	mux.Handle("GET /debug/pprof/", profileHandler(sec.store != nil))
-	return serveHTTP(&http.Server{Handler: mux, ReadHeaderTimeout: scrapeTimeout, ConnContext: withConn}, listener, sec.log)
+	return serveHTTP(&http.Server{Handler: withoutWorkers(mux), ReadHeaderTimeout: scrapeTimeout, ConnContext: withConn}, listener, sec.log)
+}
+
+// withoutWorkers rejects the certificates of groups, because metrics name other groups, changefeeds and tables.
+func withoutWorkers(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn, _ := r.Context().Value(connKey{}).(net.Conn)
+		if identity.PeerOf(conn).Role == identity.Worker {
+			http.Error(w, "PERMISSION_DENIED: metrics need a certificate from: weir tls issue reader NAME", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // serveHTTP runs the server until stop is called. stop waits for the requests in flight.

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/health/grouphealth"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -23,6 +24,7 @@ type serverStatus struct {
 	leases           []control.LeaseInfo
 	watermarks       []control.WatermarkInfo
 	health           map[string]health.Health // by changefeed
+	groups           map[string]grouphealth.Health
 	disk             raftnode.DiskStatus
 	followers        []raftnode.FollowerLag
 	states           raftnode.StateComparison
@@ -36,13 +38,14 @@ func (p *Plane) status() serverStatus {
 		disk: p.Node.Disk(), followers: p.Node.FollowerLags(), states: p.Node.StateComparison(),
 	}
 	s.contact, s.contactAge = p.Node.Contact()
+	p.addGroups(&s)
 	return s
 }
 
 // serverMetrics lists a server's metrics. docs/runbook.md suggests alerts.
 func serverMetrics() []family[serverStatus] {
 	return slices.Concat(replicaMetrics(), diskMetrics(), followerMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(),
-		healthMetrics(), copyMetrics(), sourceMetrics(), verificationMetrics(), integrityMetrics())
+		healthMetrics(), copyMetrics(), sourceMetrics(), verificationMetrics(), integrityMetrics(), groupMetrics())
 }
 
 func replicaMetrics() []family[serverStatus] {

@@ -16,7 +16,7 @@ func withConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, conn)
 }
 
-// profileHandler serves Go's runtime profiles under /debug/pprof/. Every role may read the metrics on the same port, but a
+// profileHandler serves Go's runtime profiles under /debug/pprof/. Other roles may read the metrics on the same port, but a
 // profile slows the process down and shows its internals, so it needs the operator role.
 func profileHandler(secure bool) http.Handler {
 	profiles := http.NewServeMux()

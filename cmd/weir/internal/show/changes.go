@@ -19,6 +19,7 @@ type Change struct {
 	Dispatcher   *Dispatcher   `json:"dispatcher,omitempty"`
 	Operator     *Operator     `json:"operator,omitempty"`
 	Barrier      *Barrier      `json:"barrier,omitempty"`
+	Group        *Group        `json:"group,omitempty"`
 	PreviousNode string        `json:"previous_node,omitempty"`
 }
 
@@ -50,6 +51,8 @@ func ChangeRow(c *weirv1.Change) Change {
 		row.Kind, row.Dispatcher = "dispatcher", new(DispatcherRow(o.Dispatcher))
 	case *weirv1.Change_Operator:
 		row.Kind, row.Operator = "operator", new(OperatorRow(o.Operator))
+	case *weirv1.Change_Group:
+		row.Kind, row.Group = "group", new(GroupRow(o.Group))
 	case *weirv1.Change_Barrier:
 		row.Kind, row.Barrier = "barrier", new(BarrierRow(o.Barrier))
 	}
@@ -72,7 +75,7 @@ func (c *Change) Summary() string {
 		name, facts = f.Name, []string{f.Status, f.Reason, labeled("watermark", f.Watermark)}
 	case c.Dispatcher != nil:
 		d := c.Dispatcher
-		name, facts = fmt.Sprintf("%d (%s %s %s)", d.ID, d.Changefeed, d.Table, d.Keys), []string{
+		name, facts = fmt.Sprintf("%d (%s)", d.ID, d.Subject()), []string{
 			d.Phase, labeled("on", d.Node), textIf(c.PreviousNode != d.Node, labeled("was on", c.PreviousNode)), labeled("epoch", d.Epoch),
 			textIf(d.Waits, "at a barrier"),
 		}
@@ -82,6 +85,8 @@ func (c *Change) Summary() string {
 			fmt.Sprintf("%s of dispatcher %d", o.Kind, o.Dispatcher), labeled("to", o.To), labeled("by", o.By), o.Result, o.Reason,
 			textIf(o.StuckAt != 0, "stuck"),
 		}
+	case c.Group != nil:
+		name, facts = c.Group.Name, []string{c.Group.Status}
 	case c.Barrier != nil:
 		b := c.Barrier
 		name, facts = b.Changefeed+" "+b.At, []string{b.Status, b.Result, textIf(b.StuckAt != 0, "stuck")}

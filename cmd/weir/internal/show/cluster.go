@@ -30,6 +30,10 @@ type Cluster struct {
 	HashesEqual bool   `json:"hashes_equal"`
 	// AvailableLevel is the feature level that the cluster can be upgraded to, if any.
 	AvailableLevel uint32 `json:"available_level,omitempty"`
+	// These are omitted without groups. The other counts include nothing of a group.
+	Groups  uint32 `json:"groups,omitempty"`
+	Shards  uint64 `json:"shards,omitempty"`
+	Workers uint32 `json:"workers,omitempty"`
 }
 
 // Member is a server of the cluster.
@@ -90,6 +94,7 @@ func ClusterRow(s *weirv1.GetStatusResponse) Cluster {
 		Server: h.GetServer(), Stale: h.GetStale(), AgeMS: h.GetAgeMs(), Dispatchers: s.GetDispatchers(),
 		RunningOperators: s.GetRunningOperators(), Nodes: s.GetNodes(), CommonIndex: s.GetCommonIndex(),
 		HashesEqual: s.GetHashesEqual(), AvailableLevel: s.GetAvailableLevel(), Members: []Member{},
+		Groups: s.GetGroups(), Shards: s.GetShards(), Workers: s.GetWorkers(),
 	}
 	for _, m := range s.GetMembers() {
 		row := Member{

@@ -17,6 +17,8 @@ type Owner struct {
 	Phase      string `json:"phase"`
 	Node       string `json:"node"`
 	Operator   string `json:"operator"`
+	// Shard is omitted for a changefeed. If it is set, Changefeed is a group and Table is one of its shards.
+	Shard bool `json:"shard,omitempty"`
 }
 
 // Owners yields the rows of a page of columns.
@@ -28,8 +30,8 @@ func Owners(page *weirv1.ListOwnershipResponse) iter.Seq[Owner] {
 			for end := i + int(t.GetRows()); i < end; i++ {
 				row := Owner{
 					Dispatcher: page.GetIds()[i], Changefeed: t.GetChangefeed(), Table: name, Phase: Phase(weirv1.Phase(page.GetPhases()[i])),
-					Keys:     "[" + cmp.Or(page.GetStartTexts()[i], "-inf") + ", " + cmp.Or(page.GetEndTexts()[i], "+inf") + ")",
-					Operator: Token(page.GetOperators()[i]),
+					Keys:     textIf(!t.GetShard(), "["+cmp.Or(page.GetStartTexts()[i], "-inf")+", "+cmp.Or(page.GetEndTexts()[i], "+inf")+")"),
+					Operator: Token(page.GetOperators()[i]), Shard: t.GetShard(),
 				}
 				if owner := page.GetOwners()[i]; owner != 0 {
 					row.Node = page.GetNodes()[owner-1].GetName()
@@ -61,6 +63,7 @@ type Concern struct {
 	Dispatcher uint64 `json:"dispatcher"`
 	Operator   string `json:"operator"`
 	Barrier    string `json:"barrier"`
+	Group      string `json:"group,omitempty"`
 }
 
 // ConcernRow converts an API concern.
@@ -70,7 +73,7 @@ func ConcernRow(c *weirv1.Concern) Concern {
 		Since: textIf(c.GetSinceUnixMs() != 0, time.UnixMilli(c.GetSinceUnixMs()).UTC().Format(time.RFC3339)), Index: c.GetIndex(),
 		NextStep: c.GetNextStep(), Command: c.GetCommand(), Statement: c.GetStatement(), Server: c.GetServer(), Node: c.GetNode(),
 		Changefeed: c.GetChangefeed(), Table: Table(c.GetTable().GetSchema(), c.GetTable().GetName()), Dispatcher: c.GetDispatcher(),
-		Operator: Token(c.GetOperator()), Barrier: textIf(c.GetBarrier() != nil, Position(c.GetBarrier())),
+		Operator: Token(c.GetOperator()), Barrier: textIf(c.GetBarrier() != nil, Position(c.GetBarrier())), Group: c.GetGroup(),
 	}
 }
 

@@ -147,6 +147,8 @@ type Dispatcher struct {
 	Progress *Progress `json:"progress,omitempty"`
 	// PinnedNode is omitted unless the dispatcher is pinned.
 	PinnedNode string `json:"pinned_node,omitempty"`
+	// Shard is omitted for a changefeed. If it is set, Changefeed is a group and Table is one of its shards.
+	Shard bool `json:"shard,omitempty"`
 }
 
 // TriggerTable is the placeholder table name of a trigger dispatcher.
@@ -177,6 +179,9 @@ func DispatcherRow(d *weirv1.Dispatcher) Dispatcher {
 		Operator: Token(d.GetOperator()), HeldBy: Token(d.GetHeldBy()), Position: Position(d.GetPosition()),
 		PlacedAt: d.GetPlacedAt(), PhaseAt: d.GetPhaseAt(), PhaseMS: d.GetPhaseMs(), Failures: d.GetFailures(),
 		Trigger: d.GetTrigger(), Waits: d.GetWaits(), Leaving: d.GetLeaving(), PinnedNode: d.GetPinnedNode(),
+	}
+	if d.GetShard() {
+		row.Shard, row.Keys, row.Position = true, "", ""
 	}
 	if row.Trigger {
 		row.Table = TriggerTable
@@ -225,12 +230,17 @@ func History(h *weirv1.GetHistoryResponse) []Placement {
 			HasRun: d.GetPhase() == weirv1.Phase_PHASE_RUNNING, PlacedAt: d.GetPlacedAt(), Position: Position(d.GetPosition()),
 		})
 	}
+	if h.GetDispatcher().GetShard() {
+		for i := range placements {
+			placements[i].Position = ""
+		}
+	}
 	return placements
 }
 
 // HistoryGrid is the text table of placements.
 func HistoryGrid(rows []Placement) *Grid {
-	g := NewGrid("EPOCH", "NODE", "INCARNATION", "STARTED BY", "ENDED BY", "WHY IT ENDED", "POSITION")
+	g := NewGrid("EPOCH", "NODE", "INCARNATION", "STARTED BY", "ENDED BY", "WHY IT ENDED")
 	for _, r := range rows {
 		why := r.Reason
 		if r.Detail != "" {
@@ -239,8 +249,9 @@ func HistoryGrid(rows []Placement) *Grid {
 		if r.Phase != "" {
 			why = "(" + r.Phase + ")"
 		}
-		g.Add(r.Epoch, r.Node, r.Incarnation, Entry(r.PlacedAt), Entry(r.EndedAt), why, r.Position)
+		g.Add(r.Epoch, r.Node, r.Incarnation, Entry(r.PlacedAt), Entry(r.EndedAt), why)
 	}
+	g.AddColumnIfUsed("POSITION", func(i int) string { return rows[i].Position })
 	return g
 }
 
@@ -280,6 +291,8 @@ type Operator struct {
 	Targets []string `json:"targets"`
 	Sources []uint64 `json:"sources"`
 	Made    []uint64 `json:"made"`
+	// Shard is omitted for a changefeed. If it is set, Changefeed is a group and Table is one of its shards.
+	Shard bool `json:"shard,omitempty"`
 }
 
 // OperatorRow converts an API operator.
@@ -294,7 +307,7 @@ func OperatorRow(o *weirv1.Operator) Operator {
 		To: o.GetTo(), ToIncarnation: Token(o.GetToIncarnation()), Epoch: Token(o.GetEpoch()), Aborting: o.GetAborting(),
 		Drop: o.GetDrop(), By: o.GetBy(), Since: o.GetSince(), SinceMS: o.GetSinceMs(), Result: result, Reason: o.GetReason(),
 		Detail: o.GetDetail(), Ended: o.GetEnded(), EndedMS: o.GetEndedMs(), ReplacedBy: Token(o.GetReplacedBy()),
-		WaitsFor: o.GetWaitsFor(), DeadlineMS: o.GetDeadlineMs(), StuckAt: o.GetStuckAt(), Moved: o.GetMoved(),
+		WaitsFor: o.GetWaitsFor(), DeadlineMS: o.GetDeadlineMs(), StuckAt: o.GetStuckAt(), Moved: o.GetMoved(), Shard: o.GetShard(),
 		Spans: []string{}, Targets: []string{}, Sources: append([]uint64{}, o.GetSources()...), Made: append([]uint64{}, o.GetMade()...),
 	}
 	for _, s := range o.GetSpans() {
@@ -332,6 +345,8 @@ type Node struct {
 	// Labels is omitted if the node has none. Weight is omitted by servers of releases up to 6a412ac.
 	Labels map[string]string `json:"labels,omitempty"`
 	Weight uint32            `json:"weight,omitempty"`
+	// Group is omitted unless the node is a worker of a shard group.
+	Group string `json:"group,omitempty"`
 }
 
 // Drain is the progress of a node's drain.
@@ -375,7 +390,7 @@ func NodeRow(n *weirv1.Node) Node {
 		Address: n.GetAddress(), LeaseMS: n.GetLeaseMs(), ClockClass: n.GetClockClass(), Protocol: n.GetProtocol(),
 		BootID: n.GetBootId(), LastTick: n.GetLastTick(), RegisteredAt: n.GetRegisteredAt(), RegisteredMS: n.GetRegisteredMs(),
 		FenceWhy: n.GetFenceWhy(), Placements: n.GetPlacements(), Pending: n.GetPending(), EndedAt: n.GetEndedAt(),
-		SourceSchemes: n.GetSourceSchemes(), SinkSchemes: n.GetSinkSchemes(), Labels: n.GetLabels(), Weight: n.GetWeight(),
+		SourceSchemes: n.GetSourceSchemes(), SinkSchemes: n.GetSinkSchemes(), Labels: n.GetLabels(), Weight: n.GetWeight(), Group: n.GetGroup(),
 	}
 	if l := n.GetLease(); l != nil {
 		row.Lease = &Lease{

@@ -1,0 +1,113 @@
+package cli
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/tasks"
+	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/dispatcher/source/wal2json"
+	"github.com/weir-project/weir/internal/connector/feeduri"
+	"github.com/weir-project/weir/internal/connector/tablepattern"
+)
+
+// A program that embeds a node can bring its own source and sink. The CLI accepts their schemes only while a live node advertises
+// them, so that a misspelled built-in scheme is still an error. No agent can open such a source, so its requests are not planned.
+
+func customSource(uri string) bool {
+	scheme := session.SchemeOf(address.Normalize(uri))
+	return scheme != wal2json.Scheme && scheme != postgres.Scheme
+}
+
+// anySource is sourceURI for a changefeed, whose source need not be built in.
+func (x *call) anySource(uri string) (string, error) {
+	if customSource(uri) && x.advertised(uri, (*weirv1.Node).GetSourceSchemes) {
+		return uri, nil
+	}
+	return sourceURI(uri)
+}
+
+// anySink is anySource for a sink.
+func (x *call) anySink(uri string) (string, error) {
+	if !feeduri.BuiltInSink(address.Normalize(uri)) && x.advertised(uri, (*weirv1.Node).GetSinkSchemes) {
+		return uri, nil
+	}
+	return sinkURI("--sink", uri)
+}
+
+// advertised reports whether a live node has declared the URI's scheme. It gives up early, because the usual cause is a typing error.
+func (x *call) advertised(uri string, schemes func(*weirv1.Node) []string) bool {
+	if session.SchemeOf(uri) == uri || address.HoldsPassword(uri) {
+		return false
+	}
+	api, err := x.connect()
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(x.Context, x.flags.Timeout/5)
+	defer cancel()
+	nodes, _ := api.Nodes(ctx, nil)
+	return slices.ContainsFunc(nodes, func(n *weirv1.Node) bool {
+		return n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE && slices.Contains(schemes(n), session.SchemeOf(uri))
+	})
+}
+
+// hasCustomSource reports whether an existing changefeed has one. A rejection is left for the request itself to get.
+func (x *call) hasCustomSource(changefeed string) (custom bool, err error) {
+	if x.sent.repeated() {
+		return false, nil
+	}
+	err = x.withClient(func(ctx context.Context, api *client.Client) error {
+		feed, err := api.Changefeed(ctx, changefeed, x.read())
+		if isRejected(err) {
+			return nil
+		}
+		custom = customSource(feed.GetSource())
+		return err
+	})
+	return custom, err
+}
+
+// withoutPlanning rewrites the tables of a custom source, so that the request needs no agent.
+func withoutPlanning(req *weirv1.AddTablesRequest) error {
+	if req.GetStartMode() == weirv1.StartMode_START_MODE_NOW || req.GetExistingRows() != 0 || len(req.GetExclude()) > 0 {
+		return usage("--start now, --existing-rows and --exclude need a built-in source; omit them")
+	}
+	req.Validation, req.StartMode = 0, 0
+	for _, t := range req.GetTables() {
+		if t.GetSplitCount() > 0 || len(t.GetSplitAt()) > 0 || tablepattern.IsPattern(t.GetName()) {
+			return usage("--table %q: patterns, split= and at= need a built-in source; give a plain name", t.GetName())
+		}
+		ref := tasks.Qualify(t.GetName())
+		t.Schema, t.Name = ref.GetSchema(), ref.GetName()
+	}
+	return nil
+}
+
+// CustomSinkFlags holds what Weir cannot find out about a sink that is not built in.
+type CustomSinkFlags struct {
+	SinkMaxWrite time.Duration `placeholder:"DURATION" help:"For a custom sink that checks no fencing tokens: the longest time that a write can take."`
+}
+
+func (f *CustomSinkFlags) describeSink(x *call, req *weirv1.CreateChangefeedRequest) error {
+	builtIn, ms := feeduri.BuiltInSink(req.GetSink()), f.SinkMaxWrite.Milliseconds()
+	switch {
+	case f.SinkMaxWrite == 0:
+		if !builtIn && !x.asJSON() {
+			x.note("weir: assuming that the sink checks fencing tokens; a sink that does not needs --sink-max-write")
+		}
+	case builtIn:
+		return usage("--sink-max-write applies only to a custom sink, because the built-in ones check tokens; omit it")
+	case ms < 1 || ms > math.MaxUint32:
+		return usage("--sink-max-write %s: want a duration such as 500ms", f.SinkMaxWrite)
+	default:
+		req.SinkFenced, req.SinkMaxWriteMs = false, uint32(ms)
+	}
+	return nil
+}

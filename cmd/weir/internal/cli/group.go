@@ -1,0 +1,167 @@
+package cli
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+type groupCommands struct {
+	Connection
+
+	Create groupCreate `cmd:"" help:"Create a group with a fixed number of shards, or with named shards."`
+	List   groupList   `cmd:"" help:"List the groups."`
+	Get    groupGet    `cmd:"" help:"Show a group's health and workers."`
+	Shards groupShards `cmd:"" help:"List a group's shards with their owners and fencing tokens."`
+	Owner  groupOwner  `cmd:"" help:"Show the worker that owns a key or a shard, and its address."`
+	Add    groupAdd    `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
+	Drop   groupDrop   `cmd:"" help:"Stop and remove named shards."`
+	Update groupUpdate `cmd:"" help:"Change a group's placement rules."`
+	Pause  groupPause  `cmd:"" help:"Stop every shard of a group."`
+	Resume groupResume `cmd:"" help:"Resume a paused group, or shards that a fatal error has parked."`
+	Remove groupRemove `cmd:"" help:"Remove a group and its shards."`
+}
+
+type groupCreate struct {
+	Mutation
+
+	Name   string `arg:"" help:"Name of the new group: lowercase letters, digits, hyphens and underscores."`
+	Shards uint32 `xor:"kind" placeholder:"N" help:"Create the shards 0 to N-1, at most 10000. The number cannot be changed."`
+	Named  bool   `xor:"kind" help:"Create a group whose shards you add and drop by name."`
+
+	PlacementFlags
+}
+
+// Run creates a group.
+func (c *groupCreate) Run(x *call) error {
+	if err := fsm.CheckGroupName(c.Name); err != nil {
+		return usage("group %q: %v", c.Name, err)
+	}
+	if !c.Named && (c.Shards == 0 || c.Shards > fsm.MaxShardsPerCommand) {
+		return usage("want --shards with a number from 1 to %d, or --named", fsm.MaxShardsPerCommand)
+	}
+	rules, _, err := c.rules()
+	if err != nil {
+		return err
+	}
+	header, err := x.header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.CreateGroupRequest{Header: header, Name: c.Name, Count: c.Shards, Placement: rules}
+	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).CreateGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		if c.Named {
+			return x.printDone(r.GetHeader(), Done{Group: c.Name}, "group %s is created; add shards with: weir group add %s SHARD...", c.Name, c.Name)
+		}
+		return x.printDone(r.GetHeader(), Done{Group: c.Name}, "group %s is created with %s; start a worker, for example: weir run %s -- COMMAND",
+			c.Name, count(int(c.Shards), "shard"), c.Name)
+	})
+}
+
+type groupUpdate struct {
+	Mutation
+
+	Group string `arg:"" help:"Name of the group."`
+
+	PlacementFlags
+}
+
+// Run changes a group's placement rules.
+func (c *groupUpdate) Run(x *call) error {
+	if !c.given() {
+		return usage("nothing to update; want --require or --spread-by")
+	}
+	rules, fields, err := c.rules()
+	if err != nil {
+		return err
+	}
+	header, err := x.header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.UpdateGroupRequest{Header: header, Name: c.Group, Placement: rules, UpdateFields: fields}
+	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).UpdateGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		return x.printDone(r.GetHeader(), Done{Group: c.Group, Warnings: x.warnUnmatched(ctx, c.Group, rules)},
+			"the placement rules of group %s are updated; the scheduler moves its shards where necessary", c.Group)
+	})
+}
+
+type groupPause struct {
+	Mutation
+
+	Group string `arg:"" help:"Name of the group."`
+}
+
+// Run pauses a group.
+func (c *groupPause) Run(x *call) error {
+	header, err := x.header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.PauseGroupRequest{Header: header, Name: c.Group}
+	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).PauseGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		return x.printDone(r.GetHeader(), Done{Group: c.Group},
+			"group %s is paused, and its shards are stopping; resume it with: weir group resume %s", c.Group, c.Group)
+	})
+}
+
+type groupResume struct {
+	Mutation
+
+	Group string   `arg:"" help:"Name of the group."`
+	Shard []string `arg:"" optional:"" sep:"none" help:"Resume only these shards. Default: the group and all its shards."`
+}
+
+// Run resumes a group or some of its shards.
+func (c *groupResume) Run(x *call) error {
+	header, err := x.header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.ResumeGroupRequest{Header: header, Name: c.Group, Shards: c.Shard}
+	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).ResumeGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		return x.printDone(r.GetHeader(), Done{Group: c.Group, Shards: new(r.GetUnparked())}, "group %s is running; %s resumed",
+			c.Group, count(int(r.GetUnparked()), "parked shard"))
+	})
+}
+
+type groupRemove struct {
+	Mutation
+
+	Group string `arg:"" help:"Name of the group."`
+}
+
+// Run removes a group.
+func (c *groupRemove) Run(x *call) error {
+	header, err := x.header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.RemoveGroupRequest{Header: header, Name: c.Group}
+	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).RemoveGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		return x.printDone(r.GetHeader(), Done{Group: c.Group}, "group %s is being removed; its name is free when its last shard has stopped", c.Group)
+	})
+}

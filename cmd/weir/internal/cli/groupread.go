@@ -1,0 +1,168 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/show"
+)
+
+type groupList struct{}
+
+// Run lists groups.
+func (c *groupList) Run(x *call) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		all, err := api.Groups(ctx, x.read())
+		if err != nil {
+			return err
+		}
+		rows := make([]show.Group, 0, len(all))
+		g := show.NewGrid("NAME", "KIND", "HEALTH", "SHARDS", "RUNNING", "WORKERS", "REASON")
+		for _, group := range all {
+			row := show.GroupRow(group)
+			rows = append(rows, row)
+			var reasons []string
+			for i := range row.Concerns {
+				reasons = append(reasons, row.Concerns[i].Reason)
+			}
+			g.Add(row.Name, row.Kind(), row.Health, number(uint64(row.Shards)), number(uint64(row.Running)), number(uint64(row.Workers)),
+				strings.Join(reasons, ","))
+		}
+		if x.asJSON() {
+			return x.json(map[string]any{"groups": rows})
+		}
+		return x.table(g, "no groups; create one with: weir group create NAME --shards N")
+	})
+}
+
+type groupGet struct {
+	Group string `arg:"" help:"Name of the group."`
+}
+
+// Run shows one group.
+func (c *groupGet) Run(x *call) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		group, err := api.Group(ctx, c.Group, x.read())
+		if err != nil {
+			return err
+		}
+		workers, err := api.Workers(ctx, c.Group, x.read())
+		if err != nil && client.Reason(err) != "PERMISSION_DENIED" { // a worker's certificate can read its group, but no nodes
+			return err
+		}
+		row := show.GroupRow(group)
+		for _, n := range workers {
+			if n.GetEndedAt() == 0 {
+				row.Nodes = append(row.Nodes, show.NodeRow(n))
+			}
+		}
+		if x.asJSON() {
+			return x.json(row)
+		}
+		return x.printGroup(&row)
+	})
+}
+
+func (x *call) printGroup(row *show.Group) error {
+	if err := x.printFacts(presentFacts([][2]string{
+		{"name", row.Name},
+		{"status", row.Status},
+		{"health", row.Health},
+		{"shards", fmt.Sprintf("%d %s: %d running, %d parked", row.Shards, row.Kind(), row.Running, row.Parked)},
+		{"workers", number(uint64(row.Workers))},
+		{"requires", show.Labels(row.Require)},
+		{"spread by", row.SpreadBy},
+		{"created at", show.Entry(row.CreatedAt)},
+	}...)); err != nil {
+		return err
+	}
+	for i := range row.Concerns {
+		if err := x.printLines(append([]string{""}, row.Concerns[i].Lines()...), ""); err != nil {
+			return err
+		}
+	}
+	if len(row.Nodes) == 0 {
+		return nil
+	}
+	g := show.NewGrid("WORKER", "STATUS", "LEASE", "SHARDS", "ADDRESS")
+	for i := range row.Nodes {
+		n := &row.Nodes[i]
+		g.Add(n.Name, statusOf(n), n.LeaseSummary(), number(uint64(n.Placements)), n.Address)
+	}
+	g.AddColumnIfUsed("LABELS", func(i int) string { return show.Labels(row.Nodes[i].Labels) })
+	if err := x.printLine(""); err != nil {
+		return err
+	}
+	return x.table(g, "")
+}
+
+type groupShards struct {
+	Group      string `arg:"" help:"Name of the group."`
+	NotRunning bool   `help:"List only the shards that are not running."`
+	Limit      int    `default:"100" help:"Maximum number of rows; 0 is unlimited."`
+}
+
+// Run lists a group's shards.
+func (c *groupShards) Run(x *call) error {
+	const largestPage = 5000
+	req := &weirv1.ListShardsRequest{Read: x.read(), Group: c.Group, NotRunning: c.NotRunning, PageSize: largestPage}
+	if c.Limit > 0 && c.Limit < largestPage {
+		req.PageSize = uint32(c.Limit) + 1
+	}
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		all, more, err := collect(api.Shards(ctx, req), c.Limit)
+		if err != nil {
+			return err
+		}
+		rows := make([]show.Shard, 0, len(all))
+		g := show.NewGrid("SHARD", "PHASE", "WORKER", "TOKEN", "DISPATCHER")
+		for _, shard := range all {
+			row := show.ShardRow(shard)
+			rows = append(rows, row)
+			g.Add(row.Name, row.Phase, row.Node, row.Token, number(row.Dispatcher))
+		}
+		if x.asJSON() {
+			return x.json(map[string]any{"shards": rows, "more": more})
+		}
+		g.AddColumnIfUsed("LOAD", func(i int) string { return unlessZero(rows[i].Load) })
+		g.AddColumnIfUsed("PROBLEM", func(i int) string { return rows[i].Problem() })
+		defer x.limitNote(more, len(rows))
+		return x.table(g, "no shards match")
+	})
+}
+
+type groupOwner struct {
+	Group string  `arg:"" help:"Name of the group."`
+	Key   *string `xor:"subject" placeholder:"KEY" help:"Look up the shard that this key belongs to."`
+	Shard string  `xor:"subject" placeholder:"NAME" help:"Look up this shard."`
+}
+
+// Run shows the owner of a key or a shard.
+func (c *groupOwner) Run(x *call) error {
+	req := &weirv1.GetOwnerRequest{Read: x.read(), Group: c.Group}
+	switch {
+	case c.Key != nil:
+		req.Subject = &weirv1.GetOwnerRequest_Key{Key: *c.Key}
+	case c.Shard != "":
+		req.Subject = &weirv1.GetOwnerRequest_Shard{Shard: c.Shard}
+	default:
+		return usage("want --key KEY or --shard NAME")
+	}
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		owner, err := api.Owner(ctx, req)
+		if err != nil {
+			return err
+		}
+		row := show.RouteRow(owner)
+		if x.asJSON() {
+			return x.json(row)
+		}
+		if row.Node == "" {
+			defer x.note("weir: the shard has no owner now; see why with: weir dispatcher explain %d", row.Dispatcher)
+		}
+		return x.printFacts([][2]string{{"shard", row.Shard}, {"worker", row.Node}, {"address", row.Address}, {"token", row.Token}})
+	})
+}

@@ -1,0 +1,74 @@
+package serve
+
+import (
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/weir-project/weir/dispatcher/control"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health/grouphealth"
+)
+
+// addGroups adds the health of each group to the leader's status. It removes the workers from the leases: the alerts on those are
+// meant for agents, and autoscaled workers would add a time series with every new name.
+func (p *Plane) addGroups(s *serverStatus) {
+	view, _, ok := p.Node.Local()
+	if !ok || !s.leading {
+		return
+	}
+	s.leases = slices.DeleteFunc(s.leases, func(l control.LeaseInfo) bool {
+		n, _ := view.Node(l.Node)
+		return n.Group != ""
+	})
+	evaluator := grouphealth.New(view, func(inc fsm.Incarnation) (time.Duration, bool) {
+		lease, known := softState{p.Leader}.Lease(inc)
+		return lease.HeardAge, known
+	})
+	s.groups = map[string]grouphealth.Health{}
+	for group := range view.Groups() {
+		s.groups[group.Name] = evaluator.Evaluate(group)
+	}
+}
+
+func groupMetrics() []family[serverStatus] {
+	type health = grouphealth.Health
+	return []family[serverStatus]{
+		groupGauge("weir_group_shards", "Shards of the group.", func(h *health) int { return h.Shards }),
+		groupGauge("weir_group_running_shards", "Shards that a worker has reported running.", func(h *health) int { return h.Running }),
+		groupGauge("weir_group_parked_shards", "Shards that a fatal error has stopped until they are resumed.", func(h *health) int { return h.Parked }),
+		groupGauge("weir_group_failing_shards", "Shards that have failed and not yet recovered.", func(h *health) int { return h.Failing }),
+		groupGauge("weir_group_unowned_shards", "Other shards without a working owner, apart from brief planned moves.",
+			func(h *health) int { return h.Unowned }),
+		groupGauge("weir_group_workers", "Live workers of the group.", func(h *health) int { return h.Workers }),
+		labeled(prometheus.GaugeValue, "weir_group_health", "1 for the group's current health state, 0 for the others.",
+			[]string{"group", "health"}, emitGroupHealth),
+		labeled(prometheus.GaugeValue, "weir_group_concern", "Present for each concern of the group: 1 if it requires action, 0 for a warning.",
+			[]string{"group", "reason"}, emitGroupConcerns),
+	}
+}
+
+func groupGauge(name, help string, read func(*grouphealth.Health) int) family[serverStatus] {
+	return labeled(prometheus.GaugeValue, name, help, []string{"group"}, func(s serverStatus, emit func(float64, ...string)) {
+		for group, h := range s.groups {
+			emit(float64(read(&h)), group)
+		}
+	})
+}
+
+func emitGroupHealth(s serverStatus, emit func(float64, ...string)) {
+	for group, h := range s.groups {
+		for _, state := range grouphealth.States() {
+			emit(boolValue(state == h.State), group, string(state))
+		}
+	}
+}
+
+func emitGroupConcerns(s serverStatus, emit func(float64, ...string)) {
+	for group, h := range s.groups {
+		for _, f := range h.Findings {
+			emit(boolValue(f.NeedsAction), group, f.Reason)
+		}
+	}
+}

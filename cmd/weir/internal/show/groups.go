@@ -1,0 +1,109 @@
+package show
+
+import (
+	"strconv"
+
+	"github.com/weir-project/weir/api/weirv1"
+)
+
+// Group is a shard group. In a watch it has no counts and no health.
+type Group struct {
+	ID     uint64 `json:"id"`
+	Name   string `json:"name"`
+	Status string `json:"status"`
+	// Count is 0 for a group of named shards.
+	Count     uint32            `json:"count"`
+	Require   map[string]string `json:"require,omitempty"`
+	SpreadBy  string            `json:"spread_by,omitempty"`
+	CreatedAt uint64            `json:"created_at"`
+	Shards    uint32            `json:"shards"`
+	Running   uint32            `json:"running"`
+	Parked    uint32            `json:"parked"`
+	Workers   uint32            `json:"workers"`
+	Health    string            `json:"health"`
+	Concerns  []Concern         `json:"concerns"`
+	// Nodes are the workers that have not ended. They are omitted in lists.
+	Nodes []Node `json:"nodes,omitempty"`
+}
+
+// GroupRow converts an API group.
+func GroupRow(g *weirv1.Group) Group {
+	row := Group{
+		ID: g.GetId(), Name: g.GetName(), Status: Word(g.GetStatus().String(), "GROUP_STATUS_"), Count: g.GetCount(),
+		Require: g.GetPlacement().GetRequire(), SpreadBy: g.GetPlacement().GetSpreadBy(), CreatedAt: g.GetCreatedAt(),
+		Shards: g.GetShards(), Running: g.GetRunning(), Parked: g.GetParked(), Workers: g.GetWorkers(), Health: g.GetHealth(),
+		Concerns: []Concern{},
+	}
+	for _, c := range g.GetConcerns() {
+		row.Concerns = append(row.Concerns, ConcernRow(c))
+	}
+	return row
+}
+
+// Kind says how the group's shards are named.
+func (g *Group) Kind() string {
+	if g.Count == 0 {
+		return "named"
+	}
+	return "numbered"
+}
+
+// Shard is the status of one shard.
+type Shard struct {
+	Name       string `json:"name"`
+	Dispatcher uint64 `json:"dispatcher"`
+	Phase      string `json:"phase"`
+	Node       string `json:"node"`
+	Token      string `json:"token"`
+	Load       uint64 `json:"load"`
+	Failures   uint32 `json:"failures"`
+	Parked     bool   `json:"parked"`
+	Reason     string `json:"reason"`
+	Detail     string `json:"detail"`
+}
+
+// ShardRow converts an API shard.
+func ShardRow(s *weirv1.Shard) Shard {
+	return Shard{
+		Name: s.GetName(), Dispatcher: s.GetDispatcher(), Phase: Phase(s.GetPhase()), Node: s.GetNode(), Token: FencingToken(s.GetToken()),
+		Load: s.GetLoad(), Failures: s.GetFailures(), Parked: s.GetParked(), Reason: s.GetReason(), Detail: s.GetDetail(),
+	}
+}
+
+// Problem describes why the shard is parked or failing, if it is.
+func (s *Shard) Problem() string {
+	return textIf(s.Parked, "parked: ") + s.Reason + textIf(s.Detail != "", ": "+s.Detail)
+}
+
+// Route is a shard and its owner, whose fields are empty unless the shard is running.
+type Route struct {
+	Shard      string `json:"shard"`
+	Dispatcher uint64 `json:"dispatcher"`
+	Node       string `json:"node"`
+	Address    string `json:"address"`
+	Token      string `json:"token"`
+}
+
+// RouteRow converts an API owner.
+func RouteRow(o *weirv1.Owner) Route {
+	return Route{Shard: o.GetShard(), Dispatcher: o.GetDispatcher(), Node: o.GetNode(), Address: o.GetAddress(), Token: FencingToken(o.GetToken())}
+}
+
+// FencingToken formats an epoch as the integer that a worker stores. It is a string in JSON, because it exceeds 2^53.
+func FencingToken(epoch uint64) string { return textIf(epoch != 0, strconv.FormatUint(epoch, 10)) }
+
+// Subject names the dispatcher's work: GROUP/SHARD, or a changefeed's key range.
+func (d *Dispatcher) Subject() string {
+	if d.Shard {
+		return d.Changefeed + "/" + d.Table
+	}
+	return d.Changefeed + " " + d.Table + " " + d.Keys
+}
+
+// Subject names the table or the shard that the operator acts on.
+func (o *Operator) Subject() string {
+	if o.Shard {
+		return "shard " + o.Changefeed + "/" + o.Table
+	}
+	return o.Table + " of changefeed " + o.Changefeed
+}

@@ -1,0 +1,100 @@
+// Package grouphealth computes whether the shards of a group are running. Groups.GetGroup, the concerns and the metrics all report
+// its result, so they cannot disagree. Like a changefeed's health, it is derived and not stored.
+package grouphealth
+
+import (
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/scheduler"
+	"github.com/weir-project/weir/fsm"
+)
+
+// State summarizes a group. Its values are those of weir.v1.Group.health.
+type State string
+
+// The states.
+const (
+	OK       State = "ok"
+	Degraded State = "degraded" // some shards or workers have a problem
+	Stalled  State = "stalled"  // no shard works
+	Paused   State = "paused"
+	Removing State = "removing"
+)
+
+// States lists every state.
+func States() []State { return []State{OK, Degraded, Stalled, Paused, Removing} }
+
+// Reason codes that only groups have.
+const (
+	ReasonNoWorker     = "NO_WORKER"
+	ReasonShardUnowned = "SHARD_UNOWNED"
+	ReasonShardFailing = "SHARD_FAILING"
+)
+
+// Health is the result for one group.
+type Health struct {
+	State State
+	// Running counts the shards that the replicated state has in that phase, and Workers the live nodes of the group.
+	Shards, Running, Workers int
+	// A shard with a problem counts as the first of these that applies.
+	Parked, Failing, Unowned int
+	// Findings has at most one element for each reason code, however many shards are affected.
+	Findings []Finding
+}
+
+// Finding is a problem and its next step.
+type Finding struct {
+	Reason, Detail, NextStep, Command string
+	NeedsAction                       bool
+	// SinceMS is in state-machine time; 0 if unknown.
+	SinceMS uint64
+}
+
+// Evaluator evaluates the groups of one view.
+type Evaluator struct {
+	view *fsm.View
+	// workers holds the live nodes of each group.
+	workers map[string][]fsm.Node
+	// responsive holds those of them that are not known to have fallen silent.
+	responsive map[fsm.Incarnation]bool
+	suspects   []scheduler.Suspect
+}
+
+// New reads what all groups share. heardAge returns the time since a node's last heartbeat, which only the leader knows.
+func New(view *fsm.View, heardAge func(fsm.Incarnation) (time.Duration, bool)) *Evaluator {
+	e := &Evaluator{view: view, workers: map[string][]fsm.Node{}, responsive: map[fsm.Incarnation]bool{}}
+	for n := range view.Nodes() {
+		if n.Group == "" || n.Status != fsm.NodeStatusLive {
+			continue
+		}
+		e.workers[n.Group] = append(e.workers[n.Group], n)
+		age, known := heardAge(n.Incarnation)
+		e.responsive[n.Incarnation] = !known || age.Milliseconds() <= int64(n.LeaseMS)/2
+	}
+	if len(e.workers) > 0 {
+		e.suspects = scheduler.Suspects(view)
+	}
+	return e
+}
+
+// Evaluate reads every shard of the group.
+func (e *Evaluator) Evaluate(group fsm.Changefeed) Health {
+	c := e.count(group)
+	h := Health{
+		Shards: c.shards, Running: c.running, Workers: len(e.workers[group.Name]),
+		Parked: c.parked.count, Failing: c.failing.count, Unowned: c.unowned.count, Findings: e.findings(group, &c),
+	}
+	switch {
+	case group.Status == fsm.ChangefeedIsRemoving:
+		h.State = Removing
+	case group.Status != fsm.ChangefeedRunning:
+		h.State = Paused
+	case len(h.Findings) == 0:
+		h.State = OK
+	case h.Parked+h.Failing+h.Unowned == h.Shards:
+		h.State = Stalled
+	default:
+		h.State = Degraded
+	}
+	return h
+}
