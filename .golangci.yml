@@ -469,6 +469,41 @@ linters:
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/api/internal/planning, desc: package jobs runs the planning sequence}
+        shards-link-no-raft-or-driver:
+          list-mode: lax
+          files:
+            - "${base-path}/shards/*.go"
+            - "${base-path}/shards/**/*.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/go-sql-driver/mysql, desc: an application chooses its own driver}
+            - {pkg: github.com/jackc, desc: an application chooses its own driver}
+            - {pkg: github.com/lib/pq, desc: an application chooses its own driver}
+            - {pkg: modernc.org/sqlite, desc: an application chooses its own driver}
+            - {pkg: github.com/weir-project/weir/dispatcher/sink, desc: sinks link drivers}
+            - {pkg: github.com/weir-project/weir/dispatcher/source, desc: sources link drivers}
+            - {pkg: github.com/weir-project/weir/raftnode, desc: an application links no Raft}
+        shards-know-no-server:
+          list-mode: lax
+          files:
+            - "${base-path}/shards/*.go"
+            - "${base-path}/shards/**/*.go"
+            - "!${base-path}/shards/shardstest/*.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/api/server, desc: only the test cluster runs a server}
+            - {pkg: github.com/weir-project/weir/dispatcher/control, desc: only the test cluster runs a server}
+            - {pkg: github.com/weir-project/weir/dispatcher/scheduler, desc: only the test cluster runs a server}
+        shards-are-above-the-adapters:
+          list-mode: lax
+          files:
+            - "${base-path}/api/**"
+            - "${base-path}/dispatcher/**"
+            - "${base-path}/internal/**"
+            - "${base-path}/raftnode/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/shards, desc: shards imports the client and the node runtime and never the reverse}
         black-box-jepsen: # includes tests
           list-mode: lax
           files:

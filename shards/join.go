@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
@@ -16,27 +17,44 @@ import (
 // to other shards than its peers do.
 var ErrCountMismatch = errors.New("SHARD_COUNT_MISMATCH")
 
-const reasonFeatureLevel = "FEATURE_LEVEL"
+const (
+	reasonFeatureLevel = "FEATURE_LEVEL"
+	// waitForLevel is how long a low feature level is tolerated. A new cluster serves requests before it has raised its level, so
+	// workers that start together with their servers would otherwise fail.
+	waitForLevel = 15 * time.Second
+)
 
 // groupDialer adds the rules of a group to a node's connection. The runtime retries nearly every error, which suits an agent. An
 // application should learn that it can never get work, so groupDialer ends the worker after a permanent error.
 type groupDialer struct {
 	noderuntime.Dialer
 
-	config   Config
-	groups   weirv1.GroupsClient
-	hasLease func() bool
-	fail     func(error)
-	cluster  string // of the first registration; the tokens of another cluster would not be comparable
+	config  Config
+	groups  weirv1.GroupsClient
+	node    *noderuntime.Node
+	fail    func(error)
+	cluster string // of the first registration; the tokens of another cluster would not be comparable
+	// levelDeadline is the node's elapsed time at which waitForLevel ends, or zero if that wait has not begun.
+	levelDeadline time.Duration
 }
 
 // Register implements noderuntime.Dialer.
 func (d *groupDialer) Register(ctx context.Context, r session.Registration) (session.Registered, error) {
 	registered, err := d.join(ctx, r)
-	if permanent(err) {
+	if permanent(err) && !d.levelMayRise(err) {
 		d.fail(err)
 	}
 	return registered, err
+}
+
+func (d *groupDialer) levelMayRise(err error) bool {
+	if client.Reason(err) != reasonFeatureLevel {
+		return false
+	}
+	if d.levelDeadline == 0 {
+		d.levelDeadline = d.node.Elapsed() + waitForLevel
+	}
+	return d.node.Elapsed() < d.levelDeadline
 }
 
 // join looks for the group before every registration, because the cluster may have been restored from a backup that lacks it.
@@ -57,14 +75,14 @@ func (d *groupDialer) join(ctx context.Context, r session.Registration) (session
 			Message: "the servers do not support shard groups; upgrade every server, then run weir cluster upgrade",
 		}
 	}
-	d.cluster = registered.Cluster
+	d.cluster, d.levelDeadline = registered.Cluster, 0
 	return registered, nil
 }
 
 // Open implements noderuntime.Dialer. While the lease lasts, no error is permanent: it may come from one misconfigured server.
 func (d *groupDialer) Open(ctx context.Context, hello session.Hello) (session.NodeStream, error) {
 	stream, err := d.Dialer.Open(ctx, hello)
-	if permanent(err) && !d.hasLease() {
+	if permanent(err) && d.node.Current().Gate.Allow(0) != nil {
 		d.fail(err)
 	}
 	return stream, err

@@ -88,7 +88,8 @@ func (r *Router) Owner(ctx context.Context, key string) (Owner, error) {
 }
 
 // OwnerAfter is like [Router.Owner], but waits for an owner with a higher token than the given one. Call it after a worker has
-// responded that it has lost the shard.
+// responded that it does not own the shard. Give it a short timeout, and then use Owner again: that worker's handler may only have
+// been starting, in which case no other owner follows.
 func (r *Router) OwnerAfter(ctx context.Context, key string, token uint64) (Owner, error) {
 	for {
 		owner, changed, err := r.lookup(key)

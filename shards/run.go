@@ -83,10 +83,7 @@ func newNode(ctx context.Context, config Config, api *client.Client, handler Han
 			}
 		},
 	}
-	dialer := &groupDialer{
-		Dialer: api.NodeDialer(), config: config, groups: weirv1.NewGroupsClient(api), fail: fail,
-		hasLease: func() bool { return w.Node.Current().Gate.Allow(0) == nil },
-	}
+	dialer := &groupDialer{Dialer: api.NodeDialer(), config: config, groups: weirv1.NewGroupsClient(api), fail: fail}
 	timing := config.timing()
 	w.Node, err = noderuntime.New(noderuntime.Config{
 		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight,
@@ -102,5 +99,6 @@ func newNode(ctx context.Context, config Config, api *client.Client, handler Han
 			}
 		},
 	})
+	dialer.node = w.Node
 	return w.Node, err
 }

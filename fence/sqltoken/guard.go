@@ -312,7 +312,7 @@ func (g *Guard) Hold(ctx context.Context, tx Tx) error {
 		}
 	}
 	own, err := g.check(ctx, s)
-	if err == nil && own.owner.Cluster != g.cfg.Owner.Cluster { // two clusters can issue the same token
+	if own.owner.Cluster != "" && own.owner.Cluster != g.cfg.Owner.Cluster { // the tokens of two clusters are not comparable
 		return &OtherOwnerError{Table: g.cfg.Table, Owner: own.owner}
 	}
 	g.notifyRejected(err, false)
@@ -329,7 +329,7 @@ func (g *Guard) Check(ctx context.Context, tx Tx) error {
 	return err
 }
 
-// check locks the guard's fence row and verifies that the guard still owns it.
+// check locks the guard's fence row and verifies that the guard still owns it. It also returns a row that does not match.
 func (g *Guard) check(ctx context.Context, s store) (row, error) {
 	if g.cfg.Dialect.mark != "" {
 		if err := s.exec(ctx, "mark own fence row", g.cfg.Dialect.mark, g.cfg.Table, []byte(g.cfg.Range.Start)); err != nil {
@@ -348,7 +348,7 @@ func (g *Guard) check(ctx context.Context, s store) (row, error) {
 			return own, nil
 		}
 	}
-	return row{}, g.explainMismatch(ctx, s)
+	return own, g.explainMismatch(ctx, s)
 }
 
 // explainMismatch returns a *LostError, or a *StaleError with the highest token that overlaps the range.

@@ -45,10 +45,10 @@ func (k kind) guardConfig() sqltoken.Config {
 	switch k {
 	case postgres:
 		config.Dialect = sqltoken.PostgreSQL()
-		config.Begin = execAll(config.Dialect.Begin, "SET LOCAL idle_in_transaction_session_timeout = '5s'")
+		config.Begin = execAll(config.Dialect.Begin, "SET LOCAL idle_in_transaction_session_timeout = '3s'")
 	case mysql:
 		config.Dialect = sqltoken.MySQL()
-		config.Begin = execAll("SET @weir_wait_timeout = @@SESSION.wait_timeout", "SET SESSION wait_timeout = 5",
+		config.Begin = execAll("SET @weir_wait_timeout = @@SESSION.wait_timeout", "SET SESSION wait_timeout = 3",
 			"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", // gap locks would make the claims of different shards deadlock
 			config.Dialect.Begin)
 		config.AfterTx = restoreWaitTimeout

@@ -1,0 +1,154 @@
+package main
+
+import (
+	"encoding/json"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/jepsen/database"
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardstest"
+)
+
+const module = "github.com/weir-project/weir"
+
+func read(t *testing.T, path string) string {
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return string(text)
+}
+
+func TestWeirTakesUnderFortyLines(t *testing.T) {
+	require.Less(t, strings.Count(read(t, "main.go"), "\n"), 40)
+	require.NotContains(t, read(t, "relay.go"), module)
+}
+
+// buildOutside builds the example in a module of its own. That has the checkout's requirements, so nothing is downloaded.
+func buildOutside(t *testing.T) string {
+	dir := t.TempDir()
+	checkout, err := filepath.Abs("../..")
+	require.NoError(t, err)
+	for _, path := range []string{"main.go", "relay.go", "../../go.mod", "../../go.sum"} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, filepath.Base(path)), []byte(read(t, path)), 0o600))
+	}
+	for _, args := range [][]string{
+		{"mod", "edit", "-module=example.com/relay", "-require=" + module + "@v0.0.0", "-replace=" + module + "=" + checkout},
+		{"build", "-o", "relay"},
+	} {
+		cmd := exec.Command("go", args...)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off", "GOPROXY=off")
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	}
+	return filepath.Join(dir, "relay")
+}
+
+// expose makes the cluster reachable for other processes.
+func expose(t *testing.T, cluster *shardstest.Cluster) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = listener.Close() })
+	dial := cluster.Config(shards.Config{}).Dial
+	forward := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from)
+		_ = to.Close()
+	}
+	go func() {
+		for {
+			outer, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			if inner, err := dial(t.Context(), ""); err == nil {
+				go forward(inner, outer)
+				go forward(outer, inner)
+			}
+		}
+	}()
+	return listener.Addr().String()
+}
+
+// webhook rejects its first request, and records the ids of all later ones by key.
+type webhook struct {
+	mu  sync.Mutex
+	ids map[string][]int
+	// busy is called during each accepted request.
+	busy func()
+}
+
+func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var events []struct {
+		ID  int    `json:"id"`
+		Key string `json:"key"`
+	}
+	if h.ids == nil || json.NewDecoder(r.Body).Decode(&events) != nil {
+		h.ids = map[string][]int{}
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	for _, e := range events {
+		h.ids[e.Key] = append(h.ids[e.Key], e.ID)
+	}
+	h.busy()
+}
+
+func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
+	at := database.New(t, database.PostgreSQL)
+	db, err := at.Open()
+	require.NoError(t, err)
+	defer func() { _ = db.Close() }()
+	_, err = db.Exec(read(t, "schema.sql") + "INSERT INTO outbox (key, payload) SELECT i % 100, '{}' FROM generate_series(1, 5000) i")
+	require.NoError(t, err)
+
+	program := buildOutside(t)
+	servers := expose(t, shardstest.New(t))
+	firstRelay := make(chan *exec.Cmd, 1)
+	hook := &webhook{busy: sync.OnceFunc(func() {
+		assert.NoError(t, (<-firstRelay).Process.Signal(syscall.SIGTERM))
+		time.Sleep(100 * time.Millisecond)
+	})}
+	receiver := httptest.NewServer(hook)
+	defer receiver.Close()
+	start := func() *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), program)
+		cmd.Env = []string{"WEIR_SERVERS=" + servers, "DATABASE_URL=" + at.URL(), "WEBHOOK_URL=" + receiver.URL}
+		cmd.Stderr = os.Stderr
+		require.NoError(t, cmd.Start())
+		return cmd
+	}
+	drained := func() (empty bool) {
+		assert.NoError(t, db.QueryRow("SELECT count(*) = 0 FROM outbox").Scan(&empty))
+		return empty
+	}
+	first := start()
+	firstRelay <- first
+	require.NoError(t, first.Wait())
+	require.False(t, drained())
+	second := start()
+	require.Eventually(t, drained, time.Minute, 20*time.Millisecond)
+	require.NoError(t, second.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, second.Wait())
+
+	hook.mu.Lock()
+	defer hook.mu.Unlock()
+	require.Len(t, hook.ids, 100)
+	for _, ids := range hook.ids {
+		require.Len(t, ids, 50)
+		require.IsIncreasing(t, ids)
+	}
+}

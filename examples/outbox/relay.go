@@ -1,0 +1,94 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"fmt"
+	"log"
+	"net/http"
+	"os"
+	"time"
+
+	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
+)
+
+const (
+	shardCount = 16 // as in schema.sql
+	batchSize  = 100
+	pollEvery  = 200 * time.Millisecond
+	// publishTimeout is below half of the stop grace, so that a batch that is under way during a move can still commit.
+	publishTimeout = 4 * time.Second
+)
+
+// takeBatch deletes events instead of remembering the last id, because a transaction with a lower id can commit later.
+const takeBatch = `WITH batch AS (
+	DELETE FROM outbox WHERE id IN (SELECT id FROM outbox WHERE shard = $1 ORDER BY id LIMIT $2) RETURNING id, key, payload
+) SELECT count(*), jsonb_agg(batch ORDER BY id) FROM batch`
+
+// openDatabase exits the process if the outbox cannot be read.
+func openDatabase(ctx context.Context) *sql.DB {
+	url := os.Getenv("DATABASE_URL")
+	if url == "" {
+		log.Fatal("set DATABASE_URL to a PostgreSQL database with the table of schema.sql")
+	}
+	db, err := sql.Open("pgx", url)
+	if err != nil {
+		log.Fatal(err)
+	}
+	db.SetMaxOpenConns(8)
+	db.SetMaxIdleConns(8)
+	if _, err := db.ExecContext(ctx, "SELECT FROM outbox LIMIT 0"); err != nil {
+		log.Fatalf("read the table of schema.sql: %v", err)
+	}
+	return db
+}
+
+// relay publishes the oldest events of a shard, if allow succeeds. They leave the outbox only when tx commits.
+func relay(ctx context.Context, tx *sql.Tx, shard string, allow func() error) (sent int, err error) {
+	var events []byte
+	if err := tx.QueryRowContext(ctx, takeBatch, shard, batchSize).Scan(&sent, &events); err != nil || sent == 0 {
+		return 0, err
+	}
+	if err := allow(); err != nil {
+		return 0, err
+	}
+	// If a move interrupted the request, the successor would send the events again.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
+	defer cancel()
+	return sent, publish(ctx, events)
+}
+
+// publish posts a JSON array to WEBHOOK_URL, or prints it if that is not set.
+func publish(ctx context.Context, events []byte) error {
+	url := os.Getenv("WEBHOOK_URL")
+	if url == "" {
+		_, err := fmt.Printf("%s\n", events)
+		return err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(events))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	// A client would follow a redirect with an empty GET, and take its success for a delivery.
+	response, err := http.DefaultTransport.RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = response.Body.Close() }()
+	if response.StatusCode/100 != 2 {
+		return fmt.Errorf("the webhook responded with %s", response.Status)
+	}
+	return nil
+}
+
+// waitIfDrained waits for new events, unless the last batch was full.
+func waitIfDrained(ctx context.Context, sent int) {
+	if sent < batchSize {
+		select {
+		case <-ctx.Done():
+		case <-time.After(pollEvery):
+		}
+	}
+}
