@@ -63,12 +63,14 @@ func TestRunEndsTheProcessTreeBeforeASuccessorStarts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for leases")
 	}
+	t.Parallel()
 	needPrograms(t, "flock", "setsid", "unshare")
 	for _, mode := range []struct {
 		name, namespace string
 		root            bool
 	}{{"user", "auto", false}, {"user in a namespace", "always", false}, {"root", "auto", true}} {
 		t.Run(mode.name, func(t *testing.T) {
+			t.Parallel()
 			var user *syscall.Credential
 			if !mode.root && os.Geteuid() == 0 {
 				user = &syscall.Credential{Uid: nobody, Gid: nobody}

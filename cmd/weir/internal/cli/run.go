@@ -46,7 +46,7 @@ const killAllowance = 5 * time.Second
 
 // Help is the command's detailed help.
 func (*runCmd) Help() string {
-	return "Start the same line on several machines, for example: weir run nightly -- ./job.sh\n\n" +
+	return "Start the same line on several machines:\n\n  weir run nightly -- ./job.sh\n\n" +
 		"The command runs once for each shard that this worker owns, with WEIR_GROUP, WEIR_SHARD, WEIR_SHARD_COUNT and WEIR_TOKEN in its " +
 		"environment. If it exits, even with status 0, it is started again after a backoff. All its processes are gone before a successor " +
 		"starts: a watchdog kills them before the lease ends, even if weir run is paused or killed. This needs Linux.\n\n" +
