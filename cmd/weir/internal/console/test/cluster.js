@@ -62,6 +62,17 @@ export class DevCluster extends Sandbox {
     return this.run(...args, "--dir", this.dir, "--timeout", "60s");
   }
 
+  /**
+   * Starts a worker that does nothing with its shards. The caller stops it.
+   * @param {string} group
+   * @param {string} name
+   */
+  startWorker(group, name) {
+    const worker = new Sandbox();
+    worker.start("run", group, "--name", name, "--servers", this.#state().servers.join(","), "--", "sleep", "600");
+    return worker;
+  }
+
   /** @param {string} name A server or an agent. */
   kill(name) {
     const child = this.#state().processes.find((candidate) => candidate.name === name);

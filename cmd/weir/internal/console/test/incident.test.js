@@ -348,6 +348,26 @@ describe("the console", { skip }, () => {
     assert.equal(await page.locator("img, b").count(), 0);
   });
 
+  it("leads from a group without workers to its shards, and moves one", async (t) => {
+    await cluster.cli("group", "create", "tenants", "--named");
+    await cluster.cli("group", "add", "tenants", "acme", "globex", MARKUP);
+    await visit("");
+    await region("Groups").getByRole("link", { name: "tenants" }).click();
+    await page.getByRole("heading", { level: 1, name: "Group tenants" }).waitFor();
+    await region("Needs attention").getByText("NO_WORKER").waitFor();
+    const workers = ["a", "b"].map((name) => cluster.startWorker("tenants", name));
+    t.after(() => Promise.all(workers.map((worker) => worker.stop())));
+    await page.getByText("3 of 3 shards running").waitFor();
+    await audit(page, "group");
+
+    await region("Shards").getByRole("link", { name: MARKUP }).click();
+    await page.getByRole("link", { name: "tenants", exact: true }).waitFor();
+    await page.getByRole("link", { name: "Show on map" }).click();
+    await region("Selected shard").getByText(MARKUP).waitFor();
+    assert.equal(await button("Split…").count(), 0);
+    await act("Move", () => dialog().getByRole("radio").check()); // the other worker is the only choice
+  });
+
   it("says when there is no leader, and when the connection is lost", async () => {
     await visit("");
     cluster.kill("s2");

@@ -14,6 +14,7 @@ import { mapPage } from "./map/page.js";
 import { barrierPage } from "./pages/barrier.js";
 import { changefeedPage } from "./pages/changefeed.js";
 import { dispatcherPage } from "./pages/dispatcher.js";
+import { groupPage } from "./pages/group.js";
 import { entryPage, logPage } from "./pages/log.js";
 import { nodePage } from "./pages/node.js";
 import { operatorPage } from "./pages/operator.js";
@@ -34,6 +35,7 @@ const pages = new Map([
   ["barrier", barrierPage],
   ["node", nodePage],
   ["changefeed", changefeedPage],
+  ["group", groupPage],
   ["search", searchPage],
 ]);
 

@@ -15,7 +15,10 @@ import { actionButton, choice, group, textField } from "./dialog.js";
 import { mutation } from "./request.js";
 
 /** @param {api.Dispatcher} d */
-const context = (d) => `${tableOf(d)}, ${keys(d.span)}, ${d.node ? `on ${d.node}` : "absent"}`;
+const context = (d) => {
+  const work = d.shard ? `Group ${d.changefeed}` : `${tableOf(d)}, ${keys(d.span)}`;
+  return `${work}, ${d.node ? `on ${d.node}` : "absent"}`;
+};
 
 /** @param {api.Input<api.OperatorSpec>} operator */
 const admit = (operator) => mutation("admitOperator", { operator });
@@ -25,26 +28,29 @@ const admit = (operator) => mutation("admitOperator", { operator });
  * @returns {Action}
  */
 function move(d) {
+  const noun = d.shard ? "shard" : "dispatcher";
+  const joined = d.shard ? d.changefeed : "";
+  const start = d.shard ? "with a new token" : "from its checkpoint";
   /** @param {api.Node} node */
   const destination = (node) =>
     choice(
       { name: "to", value: node.name },
       [chip(node.name), node.name],
-      [nodeStatus(node), `, ${plural(node.placements, "dispatcher")}`],
+      [nodeStatus(node), `, ${plural(node.placements, noun)}`],
     );
   return {
     verb: "Move",
-    title: `Move dispatcher ${d.id}`,
+    title: `Move ${noun} ${d.shard ? d.table : d.id}`,
     context: context(d),
     fields: () =>
       loaded(nodeList(), ({ nodes }) => {
-        const others = nodes.filter((node) => !hasEnded(node) && node.name !== d.node);
+        const others = nodes.filter((node) => !hasEnded(node) && node.name !== d.node && node.group === joined);
         return others.length > 0 ? group("Destination", others.map(destination)) : note("No other node is live.");
       }),
     plan: ({ to }) =>
       to
         ? {
-            effect: `The dispatcher ${d.node ? `stops on ${d.node} and then ` : ""}starts on ${to} from its checkpoint.`,
+            effect: `The ${noun} ${d.node ? `stops on ${d.node} and then ` : ""}starts on ${to} ${start}.`,
             mutation: admit({ kind: "OPERATOR_KIND_MOVE", dispatcher: d.id, from: d.node, to }),
           }
         : "Choose a destination.",
@@ -113,7 +119,7 @@ function merge(d) {
 
 /** @param {api.Dispatcher} d */
 export function dispatcherActions(d) {
-  return [actionButton(move(d)), !d.trigger && [actionButton(split(d)), actionButton(merge(d))]];
+  return [actionButton(move(d)), !d.trigger && !d.shard && [actionButton(split(d)), actionButton(merge(d))]];
 }
 
 /** @param {api.Operator} operator */

@@ -20,6 +20,8 @@ const METHODS = /** @type {const} */ ({
   fenceNode: "Nodes/FenceNode",
   pauseChangefeed: "Changefeeds/PauseChangefeed",
   resumeChangefeed: "Changefeeds/ResumeChangefeed",
+  pauseGroup: "Groups/PauseGroup",
+  resumeGroup: "Groups/ResumeGroup",
   copyTables: "Tables/CopyTables",
   decideBarrier: "Barriers/DecideBarrier",
 });

@@ -48,7 +48,7 @@ export function serverStatus() {
 
 /** Polls the nodes, in natural order. */
 export function nodeList() {
-  const result = query("Nodes/ListNodes", { pageSize: 5000 });
+  const result = query("Nodes/ListNodes", { pageSize: 5000, includeGroups: true });
   result.data?.nodes.sort((a, b) => compareNames(a.name, b.name));
   return result;
 }

@@ -15,8 +15,9 @@ import { STALE } from "./cluster.js";
 export async function listEntries(request, limit, floor = 0) {
   /** @type {api.LogEntry[]} */
   const entries = [];
+  const filter = { ...request.filter, includeGroups: true };
   for (let pageToken = ""; ; ) {
-    const page = await call("Changes/ListEntries", { ...request, read: STALE, pageSize: limit, pageToken });
+    const page = await call("Changes/ListEntries", { ...request, filter, read: STALE, pageSize: limit, pageToken });
     const wanted = page.entries.filter((entry) => Number(entry.index) >= floor);
     entries.push(...wanted);
     pageToken = page.nextPageToken;

@@ -62,7 +62,7 @@ async function applyChanges(ownership, signal) {
   const request = {
     afterIndex: String(ownership.index),
     generation: ownership.generation,
-    filter: { kinds: ["OBJECT_KIND_NODE", "OBJECT_KIND_DISPATCHER"] },
+    filter: { kinds: ["OBJECT_KIND_NODE", "OBJECT_KIND_DISPATCHER"], includeGroups: true },
     allowStale: true,
     compact: true,
   };

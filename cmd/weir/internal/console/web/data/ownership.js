@@ -6,11 +6,15 @@ import { qualified } from "../lib/format.js";
 import { call } from "./client.js";
 import { STALE } from "./cluster.js";
 
-/** @typedef {{ changefeed: string, label: string, trigger: boolean, spans: Span[] }} Table */
+/**
+ * A row of the map. All shards of a group share one, because a row for each would not fit on any screen.
+ * @typedef {{ changefeed: string, label: string, trigger: boolean, shard: boolean, spans: Span[] }} Table
+ */
 /**
  * @typedef {object} Span
  * @property {string} id The dispatcher.
  * @property {Table} table
+ * @property {string} shard The name of a shard; empty for a span of a changefeed.
  * @property {string} key The start key in base64.
  * @property {string} startText
  * @property {string} endText
@@ -48,7 +52,7 @@ export class Ownership {
     const ownership = new Ownership();
     let pageToken = "";
     do {
-      const next = { ...request, read: STALE, pageSize: PAGE_SIZE, pageToken };
+      const next = { ...request, read: STALE, pageSize: PAGE_SIZE, pageToken, includeGroups: true };
       let page = other && (await call("Overview/ListOwnership", { ...next, omitKeys: true }, 30));
       const same = other?.generation === page?.generation ? other : undefined;
       if (!page?.ids.every((id) => same?.spans.has(id))) page = await call("Overview/ListOwnership", next, 30);
@@ -76,6 +80,7 @@ export class Ownership {
         this.#add({
           id: known?.id ?? page.ids[row] ?? "",
           table,
+          shard: listed.shard ? listed.name : "",
           key: known?.key ?? page.startKeys[row] ?? "",
           // Adjacent spans share one copy of their common bound.
           startText: known?.startText ?? (previousEnd === page.startTexts[row] ? previousEnd : page.startTexts[row]) ?? "",
@@ -91,12 +96,14 @@ export class Ownership {
     }
   }
 
-  /** @param {Pick<api.OwnershipTable, "id" | "changefeed" | "schema" | "name" | "trigger">} of */
+  /** @param {Pick<api.OwnershipTable, "id" | "changefeed" | "schema" | "name" | "trigger" | "shard">} of */
   #table(of) {
-    const { id, changefeed, trigger } = of;
+    const { changefeed, trigger, shard } = of;
+    const id = shard ? "shards" : of.id;
+    const label = shard ? "shards" : qualified(of);
     const tables = this.changefeeds.get(changefeed) ?? new Map();
     /** @type {Table} */
-    const table = tables.get(id) ?? { changefeed, label: trigger ? "(trigger)" : qualified(of), trigger, spans: [] };
+    const table = tables.get(id) ?? { changefeed, label: trigger ? "(trigger)" : label, trigger, shard, spans: [] };
     this.changefeeds.set(changefeed, tables.set(id, table));
     return table;
   }
@@ -142,7 +149,21 @@ export class Ownership {
     const { id, node, phase, operator, span } = dispatcher;
     const table = this.#table({ ...dispatcher, id: dispatcher.tableId, name: dispatcher.table });
     const { start: key = "", startText = "", endText = "" } = span ?? {};
-    return this.#add({ id, table, key, startText, endText, node, phase, operator, previous: "", movedAt: 0, createdAt: now });
+    const shard = dispatcher.shard ? dispatcher.table : "";
+    return this.#add({
+      id,
+      table,
+      shard,
+      key,
+      startText,
+      endText,
+      node,
+      phase,
+      operator,
+      previous: "",
+      movedAt: 0,
+      createdAt: now,
+    });
   }
 
   /**
@@ -151,8 +172,9 @@ export class Ownership {
    */
   #reorder(reshaped) {
     for (const table of reshaped) {
+      table.spans = table.spans.filter(({ id }) => this.spans.has(id));
       // atob yields one character per byte, so its strings compare like the keys.
-      table.spans = table.spans.filter(({ id }) => this.spans.has(id)).sort((a, b) => (atob(a.key) < atob(b.key) ? -1 : 1));
+      if (!table.shard) table.spans.sort((a, b) => (atob(a.key) < atob(b.key) ? -1 : 1));
     }
     for (const [name, tables] of this.changefeeds) {
       for (const [id, table] of tables) if (table.spans.length === 0) tables.delete(id);

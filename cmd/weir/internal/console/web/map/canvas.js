@@ -18,6 +18,7 @@ let revealed;
 /** @param {Span} span */
 function describe(span) {
   const owner = span.node ? `${word(span.phase)} on ${span.node}` : "absent";
+  if (span.shard) return `Shard ${span.table.changefeed}/${span.shard}, ${owner}`;
   return `Dispatcher ${span.id}, ${span.table.label}, ${keys(span)}, ${owner}`;
 }
 

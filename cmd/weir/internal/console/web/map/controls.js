@@ -67,7 +67,7 @@ export function filters(ownership, { changefeed = "", table = "", view }, { cell
     button(symbol, () => size && setParams({ cell: String(size) }), { "aria-label": label, "aria-disabled": !size });
   const list = view === "list";
   return toolbar(
-    select("Changefeed", "changefeed", changefeed, [["", "All changefeeds"], ...names.map((name) => [name, name])]),
+    select("Changefeed", "changefeed", changefeed, [["", "All changefeeds and groups"], ...names.map((name) => [name, name])]),
     h("input", { type: "search", "aria-label": "Filter tables", placeholder: "Filter tables", value: table, oninput }),
     button("List view", () => setParams({ view: list ? "" : "list", page: "" }), { "aria-pressed": list }),
     !list && [
@@ -90,7 +90,10 @@ export function legend(ownership, tables, highlighted) {
   /** @type {Map<string, number>} */
   const owned = new Map();
   for (const table of tables) for (const { node } of table.spans) owned.set(node, (owned.get(node) ?? 0) + 1);
-  const nodes = [...ownership.nodes.values()].sort((a, b) => compareNames(a.name, b.name));
+  // Autoscaled workers that have ended would crowd out the others.
+  const nodes = [...ownership.nodes.values()]
+    .filter((node) => !node.group || !hasEnded(node))
+    .sort((a, b) => compareNames(a.name, b.name));
   const owners = nodes.map((node) => {
     const { name } = node;
     const status = (node.status !== "NODE_STATUS_LIVE" || node.drain) && [" ", nodeStatus(node)];

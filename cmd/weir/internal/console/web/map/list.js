@@ -26,9 +26,9 @@ export function spanList(tables, node, requestedPage) {
     empty: "No span matches.",
     columns: [
       { label: "Dispatcher", cell: (span) => dispatcherLink(span.id) },
-      { label: "Changefeed", cell: (span) => span.table.changefeed },
-      { label: "Table", cell: (span) => span.table.label },
-      { label: "Keys", cell: keys },
+      { label: "Changefeed or group", cell: (span) => span.table.changefeed },
+      { label: "Table or shard", cell: (span) => span.shard || span.table.label },
+      { label: "Keys", cell: (span) => (span.shard ? "–" : keys(span)) },
       { label: "Owner", cell: (span) => ownerLink(span.node) },
       { label: "Phase", cell: (span) => toned(span.phase === "PHASE_RUNNING" ? "" : "warning", word(span.phase)) },
       { label: "Operator", cell: (span) => operatorLink(span.operator) },

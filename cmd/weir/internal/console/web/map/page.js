@@ -15,7 +15,7 @@ import { keys, nonzero, word } from "../lib/format.js";
 import { hrefWith, route } from "../lib/route.js";
 import { waitsFor } from "../pages/dispatcher.js";
 import { entryList, entryTime } from "../ui/history.js";
-import { changefeedLink, dispatcherLink, entryLink, operatorLink, ownerLink } from "../ui/links.js";
+import { dispatcherLink, entryLink, operatorLink, ownerLink, workLink } from "../ui/links.js";
 import { facts, loaded, note, section, toolbar } from "../ui/widgets.js";
 import { mapCanvas, paintMap } from "./canvas.js";
 import { filters, legend, mapSettings } from "./controls.js";
@@ -30,14 +30,14 @@ function selection(span, past) {
   const current = past ? undefined : query("Dispatchers/GetDispatcher", { dispatcher: span.id }).data?.dispatcher;
   const details = facts({
     Dispatcher: dispatcherLink(span.id),
-    Table: [changefeedLink(span.table.changefeed), ` / ${span.table.label}`],
-    Keys: keys(span),
+    [span.shard ? "Shard" : "Table"]: [workLink(span.table), ` / ${span.shard || span.table.label}`],
+    Keys: !span.shard && keys(span),
     Owner: [ownerLink(span.node), ", ", word(span.phase)],
     "Previous owner": span.previous && ownerLink(span.previous),
     Operator: nonzero(span.operator) && operatorLink(span.operator),
     Status: current && waitsFor(current),
   });
-  return section("Selected span", [details, current && toolbar(dispatcherActions(current))]);
+  return section(span.shard ? "Selected shard" : "Selected span", [details, current && toolbar(dispatcherActions(current))]);
 }
 
 /**

@@ -77,7 +77,7 @@ function marks(entries, min, max) {
 export function timeline(at, loading) {
   if (!live.data) return undefined;
   const { data } = recentEntries({
-    filter: { kinds: ["OBJECT_KIND_MEMBER", "OBJECT_KIND_NODE", "OBJECT_KIND_CHANGEFEED"] },
+    filter: { kinds: ["OBJECT_KIND_MEMBER", "OBJECT_KIND_NODE", "OBJECT_KIND_CHANGEFEED", "OBJECT_KIND_GROUP"] },
     limit: 200,
   });
   const [min, max] = [Math.max(1, live.data.oldest, data?.oldest ?? 0), live.data.index];

@@ -9,7 +9,7 @@ import { capitalize, count, duration, keys, nonzero, position, tableOf, waiting,
 import { href } from "../lib/route.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { entryList, explanation } from "../ui/history.js";
-import { changefeedLink, entryLink, nodeLink, operatorLink, ownerLink } from "../ui/links.js";
+import { entryLink, nodeLink, operatorLink, ownerLink, workLink } from "../ui/links.js";
 import { copyProgress } from "../ui/status.js";
 import { buttonLink, columns, facts, loaded, note, pageHeader, section, table, toned } from "../ui/widgets.js";
 
@@ -26,8 +26,19 @@ export function waitsFor({ operator, heldBy, waits, progress }) {
 }
 
 /** @param {api.Dispatcher} d */
-function state(d) {
+function progressFacts(d) {
   const { progress } = d;
+  if (d.shard) return { Token: nonzero(d.epoch) && d.epoch, "Load under this token": progress && count(progress.rows) };
+  return {
+    Position: position(progress?.position ?? d.position),
+    Lag: progress && (progress.idle ? "idle" : duration(progress.lagMs)),
+    "Rows in this epoch": progress && count(progress.rows),
+    Copy: progress?.copying && copyProgress({ rows: progress.copiedRows, total: progress.copyTotal, etaMs: progress.copyEtaMs }),
+  };
+}
+
+/** @param {api.Dispatcher} d */
+function state(d) {
   return facts({
     Phase: [word(d.phase), " since ", entryLink(d.phaseAt)],
     Owner: ownerLink(d.node),
@@ -35,10 +46,7 @@ function state(d) {
     Incarnation: d.incarnationText,
     Epoch: d.epochText,
     Operator: operatorLink(d.operator),
-    Position: position(progress?.position ?? d.position),
-    Lag: progress && (progress.idle ? "idle" : duration(progress.lagMs)),
-    "Rows in this epoch": progress && count(progress.rows),
-    Copy: progress?.copying && copyProgress({ rows: progress.copiedRows, total: progress.copyTotal, etaMs: progress.copyEtaMs }),
+    ...progressFacts(d),
     "Recent failures": d.failures > 0 && toned("warning", count(d.failures)),
   });
 }
@@ -66,9 +74,9 @@ export function dispatcherPage({ id = "" }) {
   const history = query("Dispatchers/GetHistory", { dispatcher: id });
   const d = history.data && query("Dispatchers/GetDispatcher", { dispatcher: id }).data?.dispatcher;
   const blocker = d && waitsFor(d);
-  const title = `Dispatcher ${id}`;
+  const title = d?.shard ? `Shard ${d.table}` : `Dispatcher ${id}`;
   const header = pageHeader({
-    context: d && [changefeedLink(d.changefeed), ` / ${tableOf(d)} / ${keys(d.span)}`],
+    context: d && [workLink(d), d.shard ? ` / dispatcher ${id}` : ` / ${tableOf(d)} / ${keys(d.span)}`],
     title,
     summary: d && [capitalize(word(d.phase)), d.node && [" on ", nodeLink(d.node)], ". ", blocker],
     actions: d && [dispatcherActions(d), buttonLink(href("map", { dispatcher: id }), "Show on map")],

@@ -9,7 +9,7 @@ import { count, duration, keys, labels, plural, tableOf, waiting, word } from ".
 import { href } from "../lib/route.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { entryList } from "../ui/history.js";
-import { changefeedLink, dispatcherLink, entryLink } from "../ui/links.js";
+import { dispatcherLink, entryLink, groupLink, workLink } from "../ui/links.js";
 import { chip } from "../ui/owners.js";
 import { leaseLeft, nodeStatus } from "../ui/status.js";
 import { buttonLink, columns, facts, loaded, pageHeader, pager, section, table, toned } from "../ui/widgets.js";
@@ -20,6 +20,7 @@ function state({ node }) {
   const { lease, drain } = node;
   return facts({
     Status: nodeStatus(node),
+    Group: node.group && groupLink(node.group),
     "Fenced because": node.fenceWhy,
     Incarnation: node.incarnationText,
     Address: node.address,
@@ -39,15 +40,18 @@ function state({ node }) {
 
 /** @param {api.ListDispatchersResponse} list */
 function dispatcherTable({ dispatchers, nextPageToken }) {
+  const shards = dispatchers.some((d) => d.shard);
   const rows = table(dispatchers, {
     key: (d) => d.id,
     empty: nextPageToken ? "None on this page." : "The node owns no dispatcher.",
     columns: [
       { label: "Id", cell: (d) => dispatcherLink(d.id) },
-      { label: "Changefeed", cell: (d) => changefeedLink(d.changefeed) },
-      { label: "Span", cell: (d) => [tableOf(d), " ", toned("muted", keys(d.span))] },
+      { label: shards ? "Group" : "Changefeed", cell: (d) => workLink(d) },
+      { label: shards ? "Shard" : "Span", cell: (d) => [tableOf(d), " ", !shards && toned("muted", keys(d.span))] },
       { label: "Phase", cell: (d) => toned(d.phase === "PHASE_RUNNING" ? "" : "warning", word(d.phase)) },
-      { label: "Lag", cell: (d) => (d.progress ? duration(d.progress.lagMs) : "–"), numeric: true },
+      shards
+        ? { label: "Load", cell: (d) => count(d.progress?.rows ?? 0), numeric: true }
+        : { label: "Lag", cell: (d) => (d.progress ? duration(d.progress.lagMs) : "–"), numeric: true },
     ],
   });
   return [rows, pager(nextPageToken)];
@@ -65,7 +69,7 @@ export function nodePage({ name = "", page }) {
     summary: node && [
       "The node is ",
       nodeStatus(node),
-      ` and owns ${plural(node.placements, "dispatcher")}. `,
+      ` and owns ${plural(node.placements, node.group ? "shard" : "dispatcher")}. `,
       waiting(node.drain?.waitsFor),
     ],
     actions: node && [nodeActions(node), buttonLink(href("map", { node: name }), "Show on map")],
@@ -77,7 +81,7 @@ export function nodePage({ name = "", page }) {
       header,
       columns(
         [concernsAbout((concern) => concern.node === name), section("State", loaded(result, state))],
-        dispatchers && section("Dispatchers", loaded(dispatchers, dispatcherTable)),
+        dispatchers && section(node.group ? "Shards" : "Dispatchers", loaded(dispatchers, dispatcherTable)),
         node && section("History", entryList({ filter: { node: name }, limit: 20 })),
       ),
     ],

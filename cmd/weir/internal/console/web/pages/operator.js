@@ -7,7 +7,7 @@ import { query } from "../data/cluster.js";
 import { duration, keys, nonzero, parseToken, waiting } from "../lib/format.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { entryList, explanation } from "../ui/history.js";
-import { changefeedLink, commas, dispatcherLink, entryLink, operatorLink, ownerLink } from "../ui/links.js";
+import { commas, dispatcherLink, entryLink, operatorLink, ownerLink, workLink } from "../ui/links.js";
 import { operatorState, operatorTitle } from "../ui/status.js";
 import { columns, facts, loaded, pageHeader, section } from "../ui/widgets.js";
 
@@ -45,7 +45,7 @@ export function operatorPage({ id = "" }) {
   const operator = result.data?.operator;
   const title = `Operator ${id}`;
   const header = pageHeader({
-    context: operator && [changefeedLink(operator.changefeed), operator.table && ` / ${operator.table}`],
+    context: operator && [workLink(operator), operator.table && ` / ${operator.table}`],
     title,
     summary: operator && [operatorTitle(operator), ": ", operatorState(operator), ". ", waiting(operator.waitsFor)],
     actions: operator && !nonzero(operator.ended) && cancelOperator(operator),

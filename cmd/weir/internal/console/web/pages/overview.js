@@ -1,4 +1,4 @@
-// What needs attention, what is in progress, and the health of servers, nodes and changefeeds.
+// What needs attention, what is in progress, and the health of servers, nodes, changefeeds and groups.
 
 /** @import * as api from "#api" */
 /** @import { Child } from "../lib/dom.js" */
@@ -11,8 +11,8 @@ import { count, duration, gibibytes, plural, word } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { concernCards, concernList, needsAction } from "../ui/concerns.js";
 import { entryList } from "../ui/history.js";
-import { changefeedLink, link, ownerLink } from "../ui/links.js";
-import { changefeedHealth, lag, leaseLeft, nodeStatus, throughput } from "../ui/status.js";
+import { changefeedLink, groupLink, link, ownerLink } from "../ui/links.js";
+import { changefeedHealth, groupHealth, lag, leaseLeft, nodeStatus, throughput } from "../ui/status.js";
 import { bar, columns, loaded, note, pageHeader, pager, section, table, toned } from "../ui/widgets.js";
 import { inProgress } from "./progress.js";
 
@@ -37,12 +37,12 @@ function concerns() {
 
 function nodes() {
   const result = nodeList();
-  const all = result.data?.nodes ?? [];
+  const all = result.data?.nodes.filter((node) => !node.group) ?? []; // a group's page lists its workers
   const most = Math.max(...all.map((node) => node.placements));
   const content = loaded(result, () =>
     table(all, {
       key: (node) => node.name,
-      empty: "No node has registered. Start one with weir agent.",
+      empty: "No agent has registered. Changefeeds need one: start it with weir agent.",
       columns: [
         { label: "Node", cell: (node) => ownerLink(node.name) },
         { label: "Status", cell: nodeStatus },
@@ -61,6 +61,31 @@ function nodes() {
     content,
     all.length > 0 && `${all.filter((node) => !hasEnded(node)).length} of ${all.length} with a lease`,
   );
+}
+
+/** @param {number} total */
+function groups(total) {
+  const content = loaded(query("Groups/ListGroups", { pageSize: 100 }, 2), (list) => [
+    table(list.groups, {
+      key: (group) => group.id,
+      empty: "There is no group.",
+      columns: [
+        { label: "Group", cell: (group) => groupLink(group.name) },
+        { label: "Health", cell: groupHealth },
+        { label: "Running shards", cell: (group) => `${count(group.running)} of ${count(group.shards)}`, numeric: true },
+        { label: "Workers", cell: (group) => count(group.workers), numeric: true },
+      ],
+    }),
+    list.nextPageToken && note("Use the search to find the other groups."),
+  ]);
+  return section("Groups", content, count(total));
+}
+
+/** @param {api.GetStatusResponse} status */
+function counts({ groups, shards, workers, dispatchers, runningOperators }) {
+  const replication = `${plural(dispatchers, "dispatcher")}, ${plural(runningOperators, "running operator")}.`;
+  if (groups === 0) return replication;
+  return `${plural(shards, "shard")}, ${plural(workers, "worker")}. ${Number(dispatchers) > 0 ? replication : ""}`;
 }
 
 /** @param {api.ListChangefeedsResponse} list */
@@ -130,9 +155,7 @@ function servers() {
 export function overviewPage({ page }) {
   const status = query("Cluster/GetStatus", {}).data;
   const changefeeds = query("Changefeeds/ListChangefeeds", { pageSize: 50, pageToken: page });
-  const summary = status
-    ? `${plural(status.dispatchers, "dispatcher")}, ${plural(status.runningOperators, "running operator")}.`
-    : "\u00a0";
+  const summary = status ? counts(status) : "\u00a0";
   const title = headline();
   return {
     title,
@@ -140,7 +163,12 @@ export function overviewPage({ page }) {
       pageHeader({ title: h("span", { "aria-live": "polite" }, title), summary }),
       columns(
         [concerns(), inProgress(status?.runningOperators ?? 0, changefeeds.data?.changefeeds ?? [])],
-        [section("Changefeeds", loaded(changefeeds, changefeedTable)), nodes(), servers()],
+        [
+          status && status.groups > 0 && groups(status.groups),
+          section("Changefeeds", loaded(changefeeds, changefeedTable)),
+          nodes(),
+          servers(),
+        ],
         section("Recent changes", entryList({ limit: 10 })),
       ),
     ],

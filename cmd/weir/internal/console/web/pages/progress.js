@@ -62,12 +62,12 @@ function copyCards({ name }) {
 }
 
 /**
- * @param {number} runningOperators
+ * @param {number} runningOperators Those of changefeeds. The status does not count those of shards.
  * @param {api.Changefeed[]} changefeeds
  */
 export function inProgress(runningOperators, changefeeds) {
   const barriers = query("Barriers/ListBarriers", { pageSize: SHOWN });
-  const operators = query("Operators/ListOperators", { pageSize: SHOWN });
+  const operators = query("Operators/ListOperators", { pageSize: SHOWN, includeGroups: true });
   const copying = changefeeds.filter(({ health }) => health?.copyCount).slice(0, SHOWN);
   const content = loaded(operators, ({ operators, header, nextPageToken }) => {
     const cards = [
@@ -80,7 +80,7 @@ export function inProgress(runningOperators, changefeeds) {
       barriers.error?.reason && errorNote(barriers.error),
       cards.length > 0 ? h("ul", { class: "cards" }, cards) : note("No operator, barrier, drain or copy is in progress."),
       barriers.data?.nextPageToken && note("More barriers are open. Each changefeed's page lists its own."),
-      nextPageToken && runningOperators > SHOWN && note(`${count(runningOperators - SHOWN)} more operators are running.`),
+      nextPageToken && note(`At least ${count(Math.max(1, runningOperators - SHOWN))} more running.`),
     ];
   });
   return section("In progress", content);

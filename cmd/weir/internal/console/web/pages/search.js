@@ -17,7 +17,12 @@ export function searchPage({ q = "" }) {
   const matches = ({ name }) => name.toLowerCase().includes(q.toLowerCase());
   const nodes = nodeList().data?.nodes.filter(matches) ?? [];
   const changefeeds = query("Changefeeds/ListChangefeeds", { pageSize: 5000 }, Infinity).data?.changefeeds.filter(matches) ?? [];
+  const groups = query("Groups/ListGroups", { pageSize: 5000 }, Infinity).data?.groups.filter(matches) ?? [];
+  const [, group, shard] = /^([^/]+)\/(.+)$/.exec(q) ?? [];
+  const owner = shard && query("Groups/GetOwner", { group, shard }, Infinity).data?.owner;
   const results = [
+    owner && dispatcherLink(owner.dispatcher, `Shard ${q}`),
+    ...groups.map(({ name }) => link(href("group", { name }), `Group ${name}`)),
     ...(/^\d+$/.test(q) ? [dispatcherLink(q, `Dispatcher ${q}`), entryLink(q, `Log entry ${q}`)] : []),
     ...(/^\d+\.\d+$/.test(q) ? [operatorLink(parseToken(q), `Operator ${q}`)] : []),
     ...nodes.map(({ name }) => link(href("node", { name }), `Node ${name}`)),

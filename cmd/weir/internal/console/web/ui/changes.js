@@ -9,7 +9,7 @@
  */
 
 import { capitalize, count, word } from "../lib/format.js";
-import { changefeedLink, dispatcherLink, nodeLink } from "./links.js";
+import { changefeedLink, dispatcherLink, groupLink, nodeLink } from "./links.js";
 import { barrierTitle, operatorTitle } from "./status.js";
 
 const COLLAPSE_FROM = 3;
@@ -60,13 +60,19 @@ function operatorEvent({ result, reason, since, stuckAt, by, aborting, moved }, 
   return { predicate: moved ? "handed over" : "advanced" };
 }
 
+/** @param {api.Dispatcher} dispatcher */
+function dispatcherSubject({ id, shard, changefeed, table }) {
+  if (shard) return { noun: "shards", subject: ["Shard ", dispatcherLink(id, `${changefeed}/${table}`)] };
+  return { noun: "dispatchers", subject: ["Dispatcher ", dispatcherLink(id)] };
+}
+
 /**
  * @param {api.Change} change
  * @param {api.LogEntry} entry
  * @returns {Sentence}
  */
 export function describeChange(change, entry) {
-  const { type, member, node, changefeed, dispatcher, operator, barrier, previousNode } = change;
+  const { type, member, node, changefeed, group, dispatcher, operator, barrier, previousNode } = change;
   const lifecycle = type !== "CHANGE_TYPE_UPDATED" && { predicate: type === "CHANGE_TYPE_CREATED" ? "created" : "removed" };
   if (node) {
     const event = type === "CHANGE_TYPE_DELETED" ? { predicate: "removed" } : nodeEvent(node, entry);
@@ -75,6 +81,10 @@ export function describeChange(change, entry) {
   if (changefeed) {
     const event = lifecycle || changefeedEvent(changefeed, entry.index);
     return { noun: "changefeeds", subject: ["Changefeed ", changefeedLink(changefeed.name)], ...event };
+  }
+  if (group) {
+    const event = lifecycle || { predicate: `changed, now ${word(group.status)}` };
+    return { noun: "groups", subject: ["Group ", groupLink(group.name)], ...event };
   }
   if (operator)
     return {
@@ -95,7 +105,7 @@ export function describeChange(change, entry) {
     const placed = dispatcher.node
       ? { predicate: word(dispatcher.phase), detail: [" on ", nodeLink(dispatcher.node)] }
       : { predicate: previousNode ? `released by ${previousNode}` : "absent" };
-    return { noun: "dispatchers", subject: ["Dispatcher ", dispatcherLink(dispatcher.id)], ...(lifecycle || placed) };
+    return { ...dispatcherSubject(dispatcher), ...(lifecycle || placed) };
   }
   const elected = member?.leader && entry.commands.some(({ kind }) => kind === "begin-term");
   const event = elected ? { predicate: `elected leader in term ${entry.term}` } : lifecycle || { predicate: "changed" };

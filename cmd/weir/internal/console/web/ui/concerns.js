@@ -16,7 +16,7 @@ export const concernList = () => query("Overview/ListConcerns", { limit: 50 });
 export const needsAction = (concern) => concern.severity === "SEVERITY_ACTION_REQUIRED";
 
 /** @param {api.Concern} concern */
-function nextSteps({ changefeed, table, barrier, operator, dispatcher, node, command }) {
+function nextSteps({ changefeed, group, table, barrier, operator, dispatcher, node, command }) {
   const owner = changefeed ? query("Changefeeds/GetChangefeed", { name: changefeed }, 2).data?.changefeed : undefined;
   const skipped = table && owner?.health?.skippedTables.some((skip) => qualified(skip.table) === qualified(table));
   return toolbar(
@@ -25,6 +25,7 @@ function nextSteps({ changefeed, table, barrier, operator, dispatcher, node, com
     barrier && barrierLink({ changefeed, at: barrier }, "Barrier"),
     nonzero(operator) && operatorLink(operator, `Operator ${token(operator)}`),
     nonzero(dispatcher) && dispatcherLink(dispatcher, `Dispatcher ${dispatcher}`),
+    group && link(href("group", { name: group }), `Group ${group}`),
     node && link(href("node", { name: node }), `Node ${node}`),
     changefeed && link(href("changefeed", { name: changefeed }), `Changefeed ${changefeed}`),
   );

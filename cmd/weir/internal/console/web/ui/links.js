@@ -23,6 +23,15 @@ export const ownerLink = (name) => (name ? h("span", { class: "owner" }, chip(na
 /** @param {string} name */
 export const changefeedLink = (name) => link(href("changefeed", { name }), name);
 
+/** @param {string} name */
+export const groupLink = (name) => link(href("group", { name }), name);
+
+/**
+ * Links to the changefeed or the group of a dispatcher, operator or table.
+ * @param {{ changefeed: string, shard: boolean }} work
+ */
+export const workLink = ({ changefeed, shard }) => (shard ? groupLink(changefeed) : changefeedLink(changefeed));
+
 /** @param {string} id */
 export const dispatcherLink = (id, label = id) => link(href("dispatcher", { id }), label);
 

@@ -35,6 +35,13 @@ export function changefeedHealth({ status, health }) {
   return toned(tones[health.state] ?? "critical", word(health.state));
 }
 
+/** @param {api.Group} group */
+export function groupHealth({ status, health, concerns }) {
+  if (status !== "GROUP_STATUS_RUNNING") return toned("muted", health);
+  if (concerns.some(({ severity }) => severity === "SEVERITY_ACTION_REQUIRED")) return toned("critical", health);
+  return toned(concerns.length > 0 ? "warning" : "", health);
+}
+
 /** @param {api.Changefeed} changefeed */
 export const lag = ({ health }) => (health && Number(health.lagMs) >= 0 ? duration(health.lagMs) : "–");
 
@@ -58,11 +65,11 @@ export const copyTitle = (copy) => `Copy of ${qualified(copy.table)}`;
  * @param {api.Operator} operator
  * @returns {Child}
  */
-export function operatorTitle({ id, kind, dispatcher, sources, from, to }) {
-  const subject =
-    sources.length > 0
-      ? ["dispatchers ", commas(sources.map((s) => dispatcherLink(s)))]
-      : ["dispatcher ", dispatcherLink(dispatcher)];
+export function operatorTitle({ id, kind, dispatcher, sources, from, to, shard, changefeed, table }) {
+  const single = shard
+    ? ["shard ", dispatcherLink(dispatcher, `${changefeed}/${table}`)]
+    : ["dispatcher ", dispatcherLink(dispatcher)];
+  const subject = sources.length > 0 ? ["dispatchers ", commas(sources.map((s) => dispatcherLink(s)))] : single;
   const origin = from && [kind === "OPERATOR_KIND_MOVE" ? " from " : " on ", nodeLink(from)];
   return [operatorLink(id, capitalize(word(kind))), " of ", subject, origin, to && [" to ", nodeLink(to)]];
 }
