@@ -168,6 +168,24 @@ groups:
           summary: "The watermark of {{ $labels.changefeed }} does not advance, although its source has changes."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirwatermarkstalled
 
+  - name: weir-groups
+    rules:
+      - alert: WeirGroupNeedsAction
+        expr: max by (job, group, reason) (weir_group_concern) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Shards of group {{ $labels.group }} are not running, because of {{ $labels.reason }}."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirgroupneedsaction
+
+      - alert: WeirGroupDegraded
+        expr: max by (job, group) (weir_group_concern{reason!="GROUP_PAUSED"}) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} has had problems with shards or workers for 15 minutes."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirgroupdegraded
+
   - name: weir-sources
     rules:
       - alert: WeirSourceNeedsAction

@@ -27,6 +27,9 @@ tests:
       - series: weir_changefeed_health_since_timestamp_seconds{job="weir", changefeed="a", health="stopped", reason="SLOT_LOST"}
         values: _x10 600x29 stale
       - {series: 'weir_changefeed_health{job="weir", changefeed="b", health="retrying"}', values: 0x9 1x29 0x80}
+      - {series: 'weir_group_concern{job="weir", group="g", reason="NO_WORKER"}', values: _x10 1x29 stale}
+      - {series: 'weir_group_concern{job="weir", group="h", reason="NODE_SUSPECT"}', values: _x10 0x29 stale}
+      - {series: 'weir_group_concern{job="weir", group="i", reason="GROUP_PAUSED"}', values: 0x120}
       - {series: 'weir_changefeed_skipped_tables{job="weir", changefeed="c"}', values: 0x9 2x29 0x80}
       - {series: 'weir_changefeed_suspect_nodes{job="weir", changefeed="c", node="n3"}', values: _x10 1x29 stale}
       - {series: 'weir_changefeed_differing_tables{job="weir", changefeed="c"}', values: 0x9 1x29 0x80}
@@ -76,6 +79,8 @@ tests:
           - {value: 1, labels: '{alertname="WeirReplicaNotVerified", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirChangefeedLagging", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirWatermarkStalled", changefeed="d"}'}
+          - {value: 1, labels: '{alertname="WeirGroupNeedsAction", group="g", reason="NO_WORKER"}'}
+          - {value: 1, labels: '{alertname="WeirGroupDegraded", group="h"}'}
           - {value: 1, labels: '{alertname="WeirSourceNeedsAction", changefeed="e", reason="SLOT_LOST"}'}
           - {value: 1, labels: '{alertname="WeirSourceRetainsWAL", changefeed="f", reason="WAL_RETAINED"}'}
           - {value: 1, labels: '{alertname="WeirSourceNotInspected", changefeed="g"}'}
