@@ -295,6 +295,10 @@ grpc-client: ## manage a PostgreSQL changefeed from a generated Python client (p
 rolling-upgrade: ## upgrade each release, roll back and upgrade again under 500 admissions/s
 	$(OPERATE) $(OPERATIONS) -run '^TestRollingUpgrade$$'
 
+.PHONY: old-clients
+old-clients: ## run the CLI and an agent of release 6a412ac beside a shard group
+	go test ./jepsen/internal/upgrade -count=1 -timeout 30m -run '^TestOldClientsBesideAGroup$$' -upgrade.old-clients $(ARGS)
+
 .PHONY: membership
 membership: ## go from 3 to 5 to 3 servers and replace each one under 500 admissions/s
 	$(OPERATE) $(OPERATIONS) -run '^TestMembership$$'

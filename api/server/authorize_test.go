@@ -81,6 +81,9 @@ func mayCall(role string, m protoreflect.MethodDescriptor, ownName bool) bool {
 	switch service, name := m.Parent().Name(), m.Name(); {
 	case strings.HasPrefix(string(m.FullName()), "grpc."), name == "GetStatus", name == "ListMembers":
 		return true
+	case role == "worker":
+		ofGroup := []protoreflect.Name{"CreateGroup", "GetGroup", "ListShards", "GetOwner", "WatchOwners"}
+		return ownName && (service == "NodeSession" || slices.Contains(ofGroup, name))
 	case service == "NodeSession", service == "NodeTasks":
 		return ownName && (role == "agent" || role == "server")
 	case name == "Join", name == "AnnounceServer":
@@ -93,14 +96,19 @@ func mayCall(role string, m protoreflect.MethodDescriptor, ownName bool) bool {
 	}
 }
 
-// callNaming calls a unary or streaming method with a request that names a node or server.
+// callNaming calls a unary or streaming method with a request that names a node or server. A name of the form GROUP/WORKER
+// names that group too.
 func callNaming(ctx context.Context, cc *grpc.ClientConn, m protoreflect.MethodDescriptor, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var req proto.Message = dynamicpb.NewMessage(m.Input())
-	for field, value := range map[protoreflect.Name]any{
+	fields := map[protoreflect.Name]any{
 		"node": name, "server": name, "header": header(string(m.Name())).ProtoReflect(), "hello": (&weirv1.Hello{Node: name}).ProtoReflect(),
-	} {
+	}
+	if group, _, isWorker := strings.Cut(name, "/"); isWorker {
+		fields["group"], fields["name"] = group, group
+	}
+	for field, value := range fields {
 		if f := m.Input().Fields().ByName(field); f != nil {
 			req.ProtoReflect().Set(f, protoreflect.ValueOf(value))
 		}
@@ -119,7 +127,8 @@ func TestEveryRoleAgainstEveryMethod(t *testing.T) {
 		forwarder := c.connAs(t, "s3.server", "s1")
 		methods := registeredMethods(t, forwarder)
 		counts := map[bool]int{}
-		for _, role := range []string{"reader", "operator", "agent", "server"} {
+		for _, role := range []string{"reader", "operator", "agent", "server", "worker"} {
+			suffix := map[string]string{"worker": "/w1"}[role]
 			routes := map[string]*grpc.ClientConn{
 				"leader": c.connAs(t, "me."+role, "s1"), "follower": c.connAs(t, "me."+role, "s2"), "forwarded": forwarder,
 			}
@@ -130,7 +139,7 @@ func TestEveryRoleAgainstEveryMethod(t *testing.T) {
 						ctx = metadata.AppendToOutgoingContext(ctx, "weir-forwarded", "s3", "weir-caller", "me."+role+".weir")
 					}
 					for _, name := range []string{"me", "s3"} {
-						err, allowed := callNaming(ctx, cc, m, name), mayCall(role, m, name == "me")
+						err, allowed := callNaming(ctx, cc, m, name+suffix), mayCall(role, m, name == "me")
 						require.Equal(t, allowed, status.Code(err) != codes.PermissionDenied, "%s calls %s for %s (%s): %v",
 							role, m.FullName(), name, route, err)
 						counts[allowed]++
@@ -143,7 +152,7 @@ func TestEveryRoleAgainstEveryMethod(t *testing.T) {
 				}
 			}
 		}
-		t.Logf("4 roles, %d methods, 3 routes: %d calls allowed, %d denied", len(methods), counts[true], counts[false])
+		t.Logf("5 roles, %d methods, 3 routes: %d calls allowed, %d denied", len(methods), counts[true], counts[false])
 		require.GreaterOrEqual(t, len(methods), 50)
 		require.Greater(t, min(counts[true], counts[false]), 400)
 	})

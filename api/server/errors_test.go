@@ -106,6 +106,9 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.ServerExists: codes.AlreadyExists, fsm.UnknownServer: codes.NotFound,
 		fsm.CertRevoked: codes.PermissionDenied, fsm.NotRevoked: codes.NotFound, fsm.RevocationUnsafe: codes.FailedPrecondition,
 		fsm.DispatcherPinned: codes.FailedPrecondition, fsm.LabelsMissing: codes.FailedPrecondition,
+		fsm.UnknownGroup: codes.NotFound, fsm.UnknownShard: codes.NotFound, fsm.GroupExists: codes.AlreadyExists,
+		fsm.GroupPaused: codes.FailedPrecondition, fsm.GroupRemoving: codes.FailedPrecondition, fsm.ShardParked: codes.FailedPrecondition,
+		fsm.ShardDispatcher: codes.FailedPrecondition, fsm.NodeNotEligible: codes.FailedPrecondition,
 		// These are never a command's verdict. If one is, it must be reported as an internal error.
 		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted,
 	}

@@ -46,7 +46,7 @@ func TestARevokedNameCanCallNothingUntilItIsUnrevoked(t *testing.T) {
 		methods := registeredMethods(t, c.connAs(t, "ann.operator", "s1"))
 		resp, err := admin.Revoke(t.Context(), &weirv1.RevokeRequest{Name: "bob", Why: "left"})
 		require.NoError(t, err)
-		require.Equal(t, []string{"bob.agent.weir", "bob.operator.weir", "bob.reader.weir", "bob.server.weir"}, resp.GetNames())
+		require.Equal(t, []string{"bob.agent.weir", "bob.operator.weir", "bob.reader.weir", "bob.server.weir", "bob.worker.weir"}, resp.GetNames())
 		relayed := metadata.AppendToOutgoingContext(t.Context(), "weir-forwarded", "s3", "weir-caller", "bob.operator.weir")
 		leader, follower, relay := c.connAs(t, "bob.agent", "s1"), c.connAs(t, "bob.operator", "s2"), c.connAs(t, "s3.server", "s1")
 		for _, m := range methods {
@@ -63,7 +63,7 @@ func TestARevokedNameCanCallNothingUntilItIsUnrevoked(t *testing.T) {
 		require.Len(t, first.GetRevocations(), 2)
 		last, err := bob.ListRevocations(t.Context(), &weirv1.ListRevocationsRequest{PageToken: first.GetNextPageToken()})
 		require.NoError(t, err)
-		require.Len(t, last.GetRevocations(), 1)
+		require.Len(t, last.GetRevocations(), 2)
 		row := last.GetRevocations()[0]
 		require.Equal(t, []string{"bob.server.weir", "ann.operator.weir", "left"}, []string{row.GetName(), row.GetBy(), row.GetWhy()})
 	})

@@ -62,7 +62,8 @@ func checkOwnGroup(caller identity.Identity, group string) error {
 // cluster used TLS, an agent could register under any name.
 func (s *Server) checkOwnWorker(caller identity.Identity, node string, incarnation uint64) error {
 	if !strings.HasPrefix(node, string(fsm.WorkerName(caller.Name, ""))) {
-		return denied("certificate %s cannot act as %.150q; use a name that begins with %s/", caller, node, caller.Name)
+		return denied("certificate %s cannot act as %.150q; use a name that begins with %s/, or a certificate from: "+
+			"weir tls issue worker GROUP", caller, node, caller.Name)
 	}
 	view, err := s.host.LocalView()
 	if err != nil {

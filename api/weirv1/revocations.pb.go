@@ -26,7 +26,7 @@ type RevokeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Request id and time.
 	Header *RequestHeader `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// NAME.ROLE.weir or NAME.ROLE; or NAME alone, for that name in all four roles.
+	// NAME.ROLE.weir or NAME.ROLE; or NAME alone, for that name in all five roles.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// An explanation for the list of revocations; up to 1,024 bytes.
 	Why           string `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`

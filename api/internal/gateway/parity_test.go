@@ -111,6 +111,18 @@ var rows = []row{
 	{"Scheduling/PinDispatcher", `"dispatcher": 1, "node": "n1"`, `"dispatcher": 1, "node": "n2"`, "LABELS_MISSING"},
 	{"Scheduling/RemoveNode", `"name": "retired"`, `"name": "n1"`, "NODE_LIVE"},
 
+	{"Groups/CreateGroup", `"name": "g", "shards": ["é<&>"]`, `"name": "feed"`, "CHANGEFEED_EXISTS"},
+	{"Groups/ChangeShards", `"group": "g", "add": ["b"]`, `"group": "g", "remove": ["x"]`, "UNKNOWN_SHARD"},
+	{"Groups/UpdateGroup", `"name": "g", "placement": {"spread_by": "zone"}`, `"name": "g", "update_fields": ["x"]`, "MALFORMED"},
+	{"Groups/PauseGroup", `"name": "g"`, `"name": "feed"`, "UNKNOWN_GROUP"},
+	{"Groups/GetGroup", `"name": "g"`, `"name": "feed"`, "UNKNOWN_GROUP"},
+	{"Groups/ListGroups", ``, `"page_token": "!"`, "MALFORMED"},
+	{"Groups/ListShards", `"group": "g"`, `"group": "x"`, "UNKNOWN_GROUP"},
+	{"Groups/GetOwner", `"group": "g", "key": "b"`, `"group": "g"`, "MALFORMED"},
+	{"Groups/WatchOwners", `"group": "g"`, `"group": "x"`, "UNKNOWN_GROUP"},
+	{"Groups/ResumeGroup", `"name": "g"`, `"name": "g", "shards": ["b"]`, "GROUP_PAUSED"},
+	{"Groups/RemoveGroup", `"name": "g"`, `"name": "x"`, "UNKNOWN_GROUP"},
+
 	{"Revocations/Revoke", `"name": "gone", "why": "test"`, `"name": "s1"`, "REVOCATION_UNSAFE"},
 	{"Revocations/ListRevocations", ``, `"page_token": "!"`, "MALFORMED"},
 	{"Revocations/Unrevoke", `"name": "gone.agent"`, `"name": "x"`, "NOT_REVOKED"},

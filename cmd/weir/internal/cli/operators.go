@@ -49,6 +49,19 @@ func (a *admission) admit(x *call, spec *weirv1.OperatorSpec) error {
 	return a.send(x, header, spec)
 }
 
+// admitFor is admit for an operator that may name a shard.
+func (a *admission) admitFor(x *call, ref *dispatcherRef, spec *weirv1.OperatorSpec) error {
+	header, err := a.prepare(x, spec)
+	if err != nil {
+		return err
+	}
+	spec.Dispatcher, err = ref.resolve(x)
+	if err != nil {
+		return err
+	}
+	return a.send(x, header, spec)
+}
+
 // prepare applies the common flags to spec and identifies the request.
 func (a *admission) prepare(x *call, spec *weirv1.OperatorSpec) (*weirv1.RequestHeader, error) {
 	if a.ExpectEpoch != "" {
@@ -105,11 +118,7 @@ type operatorAdd struct {
 
 // Run submits an add operator.
 func (c *operatorAdd) Run(x *call) error {
-	id, err := c.Dispatcher.resolve(x)
-	if err != nil {
-		return err
-	}
-	return c.admit(x, &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_ADD, Dispatcher: id, To: c.To})
+	return c.admitFor(x, &c.Dispatcher, &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_ADD, To: c.To})
 }
 
 type operatorMove struct {
@@ -123,12 +132,8 @@ type operatorMove struct {
 
 // Run submits a move operator.
 func (c *operatorMove) Run(x *call) error {
-	id, err := c.Dispatcher.resolve(x)
-	if err != nil {
-		return err
-	}
-	return c.admit(x, &weirv1.OperatorSpec{
-		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: id, From: c.From,
+	return c.admitFor(x, &c.Dispatcher, &weirv1.OperatorSpec{
+		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, From: c.From,
 		FromAny: c.From == "" && !c.FromAbsent, To: c.To,
 	})
 }

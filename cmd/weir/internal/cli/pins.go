@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/shellword"
 )
 
 type dispatcherPin struct {
@@ -17,14 +18,10 @@ type dispatcherPin struct {
 
 // Run pins a dispatcher.
 func (c *dispatcherPin) Run(x *call) error {
-	id, err := c.Dispatcher.resolve(x)
-	if err != nil {
-		return err
-	}
 	if c.Node == "" { // the API would take it for an unpin
-		return usage("the name of the node is empty; to end a pin, run: weir dispatcher unpin %d", id)
+		return usage("the name of the node is empty; to end a pin, run: weir dispatcher unpin %s", shellword.Quote(c.Dispatcher.String()))
 	}
-	return x.setPin(c.Mutation, id, c.Node,
+	return x.setPin(c.Mutation, &c.Dispatcher, c.Node,
 		"is pinned to node "+c.Node+"; it runs only there, and does not fail over while that node is down")
 }
 
@@ -36,15 +33,15 @@ type dispatcherUnpin struct {
 
 // Run unpins a dispatcher.
 func (c *dispatcherUnpin) Run(x *call) error {
-	id, err := c.Dispatcher.resolve(x)
+	return x.setPin(c.Mutation, &c.Dispatcher, "", "is not pinned; the scheduler may move it")
+}
+
+func (x *call) setPin(m Mutation, ref *dispatcherRef, node, result string) error {
+	header, err := x.header(m)
 	if err != nil {
 		return err
 	}
-	return x.setPin(c.Mutation, id, "", "is not pinned; the scheduler may move it")
-}
-
-func (x *call) setPin(m Mutation, id uint64, node, result string) error {
-	header, err := x.header(m)
+	id, err := ref.resolve(x)
 	if err != nil {
 		return err
 	}

@@ -139,6 +139,13 @@ func repeatEveryMutation(t *testing.T, level uint32) {
 	do(ExitOK, "dispatcher pin "+trigger+" n1")
 	do(ExitOK, "dispatcher unpin "+trigger)
 	do(ExitRejected, "node remove n2")
+	r.apply(&fsm.RegisterNode{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+	for _, line := range []string{
+		"group create g --named", "group add g a b", "operator add g/a --to g/w", "dispatcher pin g/a g/w", "dispatcher unpin g/a",
+		"group update g --spread-by zone", "group pause g", "group resume g", "group drop g a", "group remove g",
+	} {
+		do(ExitOK, line)
+	}
 	repeatAll()
 
 	parser, err := newParser(&call{}, nil)

@@ -37,13 +37,24 @@ func (r dispatcherRef) MarshalJSON() ([]byte, error) {
 	if r.group == "" {
 		return json.Marshal(r.id)
 	}
-	return json.Marshal(r.group + "/" + r.shard)
+	return json.Marshal(r.String())
+}
+
+func (r *dispatcherRef) String() string {
+	if r.group == "" {
+		return number(r.id)
+	}
+	return r.group + "/" + r.shard
 }
 
 // resolve returns the dispatcher's id, or 0 if the argument was not given.
 func (r *dispatcherRef) resolve(x *call) (id uint64, err error) {
 	if r.group == "" {
 		return r.id, nil
+	}
+	if x.sent.repeated() { // the request gets its first response, even if the shard has been dropped since
+		id, _ = strconv.ParseUint(x.sent.first.GetVerdict().GetFacts()["dispatcher"], 10, 64)
+		return id, nil
 	}
 	err = x.withClient(func(ctx context.Context, api *client.Client) error {
 		owner, err := api.Owner(ctx, &weirv1.GetOwnerRequest{Read: x.read(), Group: r.group, Subject: &weirv1.GetOwnerRequest_Shard{Shard: r.shard}})

@@ -21,6 +21,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/health/grouphealth"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/raftnode"
@@ -58,6 +59,9 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 				{Reason: "SOURCE_NOT_INSPECTED"},
 			},
 		}}}},
+		groups: map[string]grouphealth.Health{"g": {
+			State: grouphealth.Degraded, Shards: 4, Parked: 1, Findings: []grouphealth.Finding{{Reason: "SHARD_PARKED", NeedsAction: true}},
+		}},
 		leases: []control.LeaseInfo{{Node: "n1", Heard: true, HeardAge: 100 * time.Millisecond, GateOpen: true}},
 		watermarks: []control.WatermarkInfo{
 			{Changefeed: "f", Watermark: fsm.At(1000), Still: time.Second, Holder: control.Holder{Kind: control.HolderNode}},
@@ -137,6 +141,8 @@ func TestMetricsAreReadFromTheStatus(t *testing.T) {
 	require.Equal(t, []string{"changefeed=f health=retrying reason=SINK_ERROR 7"}, all["weir_changefeed_health_since_timestamp_seconds"])
 	require.Equal(t, []string{"changefeed=f 1.5"}, all["weir_changefeed_lag_seconds"])
 	require.Equal(t, []string{"server=s2 90"}, all["weir_leader_follower_entries_behind"])
+	require.Equal(t, []string{"group=g reason=SHARD_PARKED 1"}, all["weir_group_concern"])
+	require.Contains(t, all["weir_group_health"], "group=g health=degraded 1")
 	overlap := all["weir_lease_overlap_bound_seconds"]
 	require.Equal(t, "clocks=as_stated 0", overlap[0])
 	require.NotEqual(t, "clocks=off_by_a_tenth 0", overlap[1])

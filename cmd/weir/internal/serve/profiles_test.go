@@ -40,6 +40,9 @@ func TestOnlyOperatorsReadProfiles(t *testing.T) {
 			require.Equal(t, want, status, "%s: %s", caller, path)
 		}
 	}
+	status, err := get(ca.Files("g.worker", time.Hour), "/metrics")
+	require.NoError(t, err)
+	require.Equal(t, http.StatusForbidden, status, "metrics name the work of others")
 	_, err = get(identitytest.New(t).Files("a.operator", time.Hour), "/metrics")
 	require.ErrorContains(t, err, identity.ReasonUntrusted, "the client verifies the process too")
 }

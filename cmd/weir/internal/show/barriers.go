@@ -221,6 +221,8 @@ type State struct {
 	UndecidedBarriers uint32 `json:"undecided_barriers"`
 	Nodes             uint32 `json:"nodes"`
 	LiveNodes         uint32 `json:"live_nodes"`
+	// Groups is omitted if there are none. The other counts include nothing of a group.
+	Groups int `json:"groups,omitempty"`
 }
 
 // StateRow converts an API state summary.
@@ -231,13 +233,13 @@ func StateRow(s *weirv1.StateSummary) State {
 		Changefeeds: s.GetChangefeeds(), Tables: s.GetTables(), Dispatchers: s.GetDispatchers(), Absent: s.GetAbsent(),
 		Starting: s.GetStarting(), Running: s.GetRunning(), Stopping: s.GetStopping(), RunningOperators: s.GetOperators(),
 		StuckOperators: s.GetStuckOperators(), Barriers: s.GetBarriers(), StuckBarriers: s.GetStuckBarriers(),
-		UndecidedBarriers: s.GetUndecidedBarriers(), Nodes: s.GetNodes(), LiveNodes: s.GetLiveNodes(),
+		UndecidedBarriers: s.GetUndecidedBarriers(), Nodes: s.GetNodes(), LiveNodes: s.GetLiveNodes(), Groups: len(s.GetGroups()),
 	}
 }
 
 // Pairs returns the labels and values of the text output.
 func (s *State) Pairs() [][2]string {
-	return [][2]string{
+	pairs := [][2]string{
 		{"state at", Entry(s.Index)},
 		{"state hash", s.Hash},
 		{"cluster", s.Cluster},
@@ -254,4 +256,8 @@ func (s *State) Pairs() [][2]string {
 		{"open barriers", fmt.Sprintf("%d, of which %d are stuck and %d need a decision", s.Barriers, s.StuckBarriers, s.UndecidedBarriers)},
 		{"nodes", fmt.Sprintf("%d, of which %d are live", s.Nodes, s.LiveNodes)},
 	}
+	if s.Groups > 0 {
+		pairs = append(pairs, [2]string{"groups", fmt.Sprint(s.Groups)})
+	}
+	return pairs
 }

@@ -1,0 +1,153 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// newGroupRig adds the group g with the absent shards acme and eu/x,y, and its workers g/w1 and g/w2.
+func newGroupRig(t *testing.T) *rig {
+	t.Helper()
+	r := newPlacementRig(t, fsm.Level4)
+	r.must("group create g --named")
+	r.must("group add g acme eu/x,y")
+	for _, name := range []fsm.NodeName{"g/w1", "g/w2"} {
+		r.apply(&fsm.RegisterNode{Node: name, Group: "g", Address: "host:1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+	}
+	return r
+}
+
+func TestGroupCommands(t *testing.T) {
+	r := newGroupRig(t)
+	for _, step := range [][2]string{
+		{"group list", `g +named +stalled +2 +0 +2 +SHARD_UNOWNED`},
+		{"operator add g/acme --to g/w1", `admitted`},
+		{"operator add g/eu/x,y --to g/w1", `admitted`},
+		{"operator move g/acme --to g/w2", `admitted`},
+		{"group get g", `(?s)health +ok.*2 named: 2 running.*g/w1 +live.* 1 +host:1`},
+		{"group owner g --key acme -o json", `"node": "g/w2",\s+"address": "host:1",\s+"token": "\d+"`},
+		{"group shards g", `acme +running +g/w2 +\d+ +4\neu/x,y +running +g/w1`},
+		{"dispatcher pin g/acme g/w2", `pinned`},
+		{"dispatcher get g/acme", `(?s)shard +g/acme.*pinned to +g/w2`},
+		{"dispatcher history g/acme", `(?s)WHY IT ENDED\n.*g/w1.*g/w2`},
+		{"dispatcher explain g/acme", `shard acme of group g`},
+		{"operator list --finished --dispatcher g/acme", `move +4 +acme`},
+		{"node list --groups", `(?s)g/w1.*n1`},
+		{"log replay", `(?s)dispatchers +3:.*groups +1`},
+		{"group update g --require zone=a", `updated`},
+		{"group update g --spread-by rack", `updated`},
+		{"group pause g", `paused`},
+		{"group get g", `(?s)requires +zone=a.*spread by +rack.*GROUP_PAUSED`},
+		{"group resume g", `running`},
+		{"group add g acme new new", `^1 shard added to group g; 1 already existed`},
+		{"group drop g acme", `^1 shard dropped`},
+		{"group remove g --dry-run", `would be accepted`},
+		{"group remove g", `being removed`},
+		{"group list", `no groups`},
+		{"group create n --shards 256", `256 shards`},
+		{"group owner n --key abc", `shard +234\n`}, // the eighth byte of the SHA-256 of "abc" is 0xea
+	} {
+		require.Regexp(t, step[1], r.must(step[0]).stdout, step[0])
+		r.settle()
+	}
+}
+
+func TestGroupCommandsExplainMistakes(t *testing.T) {
+	r := newGroupRig(t)
+	r.fails("group create h", ExitUsage, "--shards")
+	r.fails("group create H --named", ExitUsage, "lowercase")
+	r.fails("group create shop --named", ExitRejected, "CHANGEFEED_EXISTS")
+	r.fails("group pause shop", ExitRejected, "UNKNOWN_GROUP")
+	r.fails("changefeed pause g", ExitRejected, "UNKNOWN_CHANGEFEED")
+	r.fails("group add g -", ExitUsage, "--file -")
+	r.fails("group owner g", ExitUsage, "--key")
+	r.fails("dispatcher get g/missing", ExitRejected, "UNKNOWN_SHARD")
+	r.fails("dispatcher get acme", ExitUsage, "GROUP/SHARD")
+	r.fails("operator add g/acme --to n1", ExitRejected, "has not joined group g")
+	r.fails("operator add 1 --to g/w1", ExitRejected, "NODE_NOT_ELIGIBLE")
+	newPlacementRig(t, fsm.Level3).fails("group create g --named", ExitRejected, "FEATURE_LEVEL")
+}
+
+func TestAnInterruptedListOfShardsIsCompletedByItsRequestID(t *testing.T) {
+	r := newGroupRig(t)
+	var text strings.Builder
+	for i := range 2500 {
+		fmt.Fprintf(&text, "%0128d\n", i)
+	}
+	file := filepath.Join(t.TempDir(), "names")
+	require.NoError(t, os.WriteFile(file, []byte(text.String()), 0o600))
+	require.Contains(t, r.must("group add g --file "+file).stdout, "2500 shards added")
+
+	r.intercept.Store(new(func(command fsm.Command) error {
+		if c, ok := command.(*fsm.ChangeShards); ok && len(c.Remove) < shardsPerRequest {
+			return &server.Error{Kind: server.PermissionDenied}
+		}
+		return nil
+	}))
+	drop := "group drop g --request-id r1 --file " + file
+	r.fails(drop, ExitRejected, "the first 2000 shards are done")
+	r.intercept.Store(nil)
+	require.Contains(t, r.must(drop).stdout, "2500 shards dropped")
+	require.Contains(t, r.must("group get g").stdout, " 2 named")
+}
+
+func TestShardNamesAreReadAsEditorsSaveThem(t *testing.T) {
+	for _, text := range []string{"a\né", "\ufeffa\r\né\r\n", "a\ré\r", "\n a\t\n\né \n", "\xff\xfea\x00\r\x00\n\x00\xe9\x00"} {
+		names, err := parseShardNames([]byte(text))
+		require.NoError(t, err)
+		require.Equal(t, []string{"a", "é"}, names, "%q", text)
+	}
+	for _, text := range []string{"a\n\xe9", "\ufeffa\n\xe9", "a\r\nb\tc"} {
+		_, err := parseShardNames([]byte(text))
+		require.ErrorContains(t, err, "line 2", "%q", text)
+	}
+}
+
+func TestGroupsAndShardsAreCompleted(t *testing.T) {
+	r := newGroupRig(t)
+	r.must("group add g a;b")
+	for line, want := range map[string]string{
+		"group get ": "g\n", "group drop g x a": "acme\n", "operator move g/a": "g/acme\n", "node drain g": "g/w1\ng/w2\n",
+	} {
+		var out strings.Builder
+		env := Env{Stdout: &out, Connect: func(config client.Config) (*client.Client, error) { return connectTo(r.listener, config) }}
+		require.Zero(t, Run(t.Context(), env, strings.Split(completeWord+" "+line, " ")))
+		require.Equal(t, want, out.String(), line)
+	}
+}
+
+func TestADispatcherIDKeepsItsFingerprint(t *testing.T) {
+	text, err := json.Marshal(dispatcherRef{id: 7})
+	require.NoError(t, err)
+	require.Equal(t, "7", string(text))
+}
+
+func TestCustomSchemesNeedALiveNode(t *testing.T) {
+	f := shop()
+	create := strings.Fields("changefeed create c --source cron:a --sink cron:b --table t --sink-max-write 300ms")
+	require.Equal(t, ExitUsage, run(t, f, create...).code)
+
+	f.nodes[0].SourceSchemes, f.nodes[0].SinkSchemes = []string{"cron"}, []string{"cron"}
+	r := run(t, f, create...)
+	require.Equal(t, ExitOK, r.code, r.stderr)
+	req, _ := f.request.(*weirv1.CreateChangefeedRequest)
+	require.EqualValues(t, 300, req.GetSinkMaxWriteMs())
+	require.False(t, req.GetSinkFenced())
+	require.Zero(t, req.GetValidation())
+
+	f.feeds[0].Source = "cron:a"
+	r = run(t, f, "table", "add", "shop", "--table", "u")
+	require.Equal(t, ExitOK, r.code, r.stderr)
+	require.Contains(t, run(t, f, "table", "add", "shop", "--table", "u,split=2").stderr, "need a built-in source")
+}

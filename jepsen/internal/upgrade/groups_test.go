@@ -1,0 +1,122 @@
+package upgrade
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/internal/release"
+	"github.com/weir-project/weir/shards"
+)
+
+var oldClients = flag.Bool("upgrade.old-clients", false, "run the test that builds the last release without shard groups")
+
+// The server is of this build. The agent and the CLI are of release 6a412ac, which knows nothing of groups.
+func TestOldClientsBesideAGroup(t *testing.T) {
+	if !*oldClients {
+		t.Skip("builds a release; run: make old-clients")
+	}
+	old, err := release.All[1].Build(t.Context())
+	require.NoError(t, err)
+	c := startWithOldAgent(t, old)
+	starts := c.runGroup("tenants", 4)
+	cli := func(line string) (string, error) {
+		args := append(strings.Fields(line), "-o", "json", "--timeout", "1m", "--servers", c.Addresses()[0])
+		output, err := exec.CommandContext(t.Context(), old, args...).CombinedOutput()
+		return string(output), err
+	}
+	must := func(line string) string {
+		output, err := cli(line)
+		require.NoError(t, err, "%s: %s", line, output)
+		return output
+	}
+
+	require.NoError(t, os.WriteFile(c.path(sourceLog), []byte(oneTransaction), 0o600))
+	must("changefeed create shop --table t --source wal2json:" + c.path(sourceLog) + "?follow=true --sink sqlite:" + c.path("replica.db"))
+	c.awaitWatermark("shop", 0x1000)
+
+	watch := fmt.Sprint("watch --after 1 --until ", c.status().GetHeader().GetIndex())
+	for _, line := range []string{"changefeed list", "dispatcher list", "dispatcher owners", "operator list --finished", "node list", watch} {
+		output := must(line)
+		require.Regexp(t, "shop|"+c.Agents[0].Name, output, line)
+		require.NotContains(t, output, "tenants", line)
+	}
+	var counts struct{ Dispatchers, Nodes int }
+	require.NoError(t, json.Unmarshal([]byte(must("cluster status")), &counts))
+	require.Equal(t, [2]int{2, 1}, [2]int{counts.Dispatchers, counts.Nodes})
+
+	// The group was created first, so dispatcher 1 is a shard.
+	for line, reason := range map[string]string{
+		"changefeed pause tenants": "UNKNOWN_CHANGEFEED", "changefeed remove tenants": "UNKNOWN_CHANGEFEED",
+		"table drop tenants --table 0": "UNKNOWN_CHANGEFEED", "operator remove 1": "SHARD_DISPATCHER",
+		"operator move 1 --to " + c.Agents[0].Name: "NODE_NOT_ELIGIBLE",
+	} {
+		output, err := cli(line)
+		require.Error(t, err, line)
+		require.Contains(t, output, reason, line)
+	}
+	c.awaitHealthy("tenants")
+	require.EqualValues(t, 4, starts.Load(), "no shard was restarted")
+	for d, err := range c.api.Dispatchers(t.Context(), &weirv1.ListDispatchersRequest{IncludeGroups: true}) {
+		require.NoError(t, err)
+		require.Equal(t, d.GetShard(), d.GetNode() == "tenants/w1", "%v", d)
+	}
+}
+
+const oneTransaction = `{"action":"B","nextlsn":"0/1000"}
+{"action":"I","schema":"public","table":"t","columns":[{"name":"id","type":"integer","value":1}],"pk":[{"name":"id","type":"integer"}]}
+{"action":"C","nextlsn":"0/1000"}
+`
+
+func startWithOldAgent(t *testing.T, old string) *testCluster {
+	c := &testCluster{t: t, dir: t.TempDir()}
+	var err error
+	c.Cluster, err = cluster.New(cluster.Config{Dir: c.dir, Binary: old, ServerBinary: currentBinary(t), Servers: 1, Agents: 1})
+	require.NoError(t, err)
+	t.Cleanup(func() { c.Stop(0) })
+	require.NoError(t, c.Start())
+	c.api, err = client.New(client.Config{Addresses: c.Addresses()})
+	require.NoError(t, err)
+	t.Cleanup(c.api.Close)
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		_, err := c.api.Node(ctx, c.Agents[0].Name, nil)
+		require.NoError(t, err)
+	})
+	return c
+}
+
+// runGroup runs all shards of a new group on one worker until the test ends. It returns the number of calls of the handler.
+func (c *testCluster) runGroup(name string, count int) *atomic.Int64 {
+	starts, done := new(atomic.Int64), make(chan error)
+	go func() {
+		config := shards.Config{Group: name, Count: count, Name: "w1", Servers: c.Addresses()}
+		done <- shards.Run(c.t.Context(), config, func(ctx context.Context, _ *shards.Shard) error {
+			starts.Add(1)
+			<-ctx.Done()
+			return nil
+		})
+	}()
+	c.t.Cleanup(func() { require.NoError(c.t, <-done) })
+	c.awaitHealthy(name)
+	return starts
+}
+
+func (c *testCluster) awaitHealthy(name string) {
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		group, err := c.api.Group(ctx, name, nil)
+		require.NoError(t, err)
+		require.Equal(t, "ok", group.GetHealth())
+	})
+}
