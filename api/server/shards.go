@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"iter"
 	"strconv"
 
 	"google.golang.org/grpc"
@@ -29,8 +30,8 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 		return nil, apierror.UnknownGroup(view, req.GetGroup())
 	}
 	resp := &weirv1.ListShardsResponse{Header: header}
-	for t, d := range view.Shards(group.ID) {
-		if uint64(t.ID) <= after || req.GetNotRunning() && d.Phase == fsm.Running {
+	for t, d := range shardsAfter(view, group.ID, fsm.TableID(after)) {
+		if req.GetNotRunning() && d.Phase == fsm.Running {
 			continue
 		}
 		if len(resp.GetShards()) == pageSize(req.GetPageSize()) {
@@ -43,6 +44,22 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 		after = uint64(t.ID)
 	}
 	return resp, nil
+}
+
+// shardsAfter is View.Shards from a page's start on. It does not look up the dispatchers of earlier pages.
+func shardsAfter(view *fsm.View, group fsm.ChangefeedID, after fsm.TableID) iter.Seq2[fsm.Table, fsm.Dispatcher] {
+	return func(yield func(fsm.Table, fsm.Dispatcher) bool) {
+		for t := range view.Tables(group) {
+			if t.ID <= after || t.Dropping {
+				continue
+			}
+			for d := range view.DispatchersOfTable(t.ID) {
+				if !yield(t, d) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (s *Server) loadOf(d fsm.Dispatcher) uint64 {

@@ -1,6 +1,8 @@
 package show
 
 import (
+	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -43,14 +45,15 @@ func (g *Grid) Print(w io.Writer, none string) error {
 		_, err := fmt.Fprintln(w, terminal.Escape(none))
 		return err
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	buffered := bufio.NewWriter(w) // tabwriter writes each cell separately, which takes seconds for 100,000 rows
+	tw := tabwriter.NewWriter(buffered, 0, 0, 2, ' ', 0)
 	for _, row := range append([][]string{g.head}, g.rows...) {
 		// The last column needs no padding: no line ends in spaces.
 		if _, err := fmt.Fprintln(tw, strings.Join(row, "\t")); err != nil {
 			return err
 		}
 	}
-	return tw.Flush()
+	return cmp.Or(tw.Flush(), buffered.Flush())
 }
 
 // printable escapes cells before they are measured, so that columns stay aligned.
