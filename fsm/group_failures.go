@@ -18,14 +18,17 @@ type Parking struct {
 // IsParked reports whether the table is a parked shard.
 func (t *Table) IsParked() bool { return t.Parked.At != 0 }
 
-// park is called after a placement of the shard has ended with a fatal error.
-func (s *State) park(id DispatcherID, why endCause, x entryContext) {
-	row, _ := s.Dispatcher(id)
+// parkIfShard is called for a placement that is ending with a fatal error, before its operator continues.
+func (s *State) parkIfShard(row Dispatcher, why endCause, x entryContext) {
 	t, _ := s.Table(row.Table)
+	if feed, _ := s.ChangefeedByID(t.Changefeed); !feed.IsGroup() || row.Leaving {
+		return
+	}
 	t.Parked = Parking{At: x.index, WallMS: x.wallMS, Reason: why.reason, Detail: why.detail}
 	s.setTable(t)
-	// If that placement was the origin of a move, its end has already started the destination.
-	s.stopForPause(row, ShardParked.String(), x)
+	if row.Phase == Stopping { // if it is the origin of a move, the destination must not start
+		s.stopForPause(row, ShardParked.String(), x)
+	}
 }
 
 // resumeShards assumes that the causes of the shards' failures have been fixed. It returns how many of them were parked.

@@ -170,6 +170,9 @@ func (s *State) placementEnded(row Dispatcher, why endCause, x entryContext) {
 	phase, op := row.Phase, row.Slot
 	s.recordHistory(row, why, x)
 	s.revokePermission(row)
+	if why.fatal {
+		s.parkIfShard(row, why, x)
+	}
 	if phase == Stopping {
 		s.originStopped(row, op, why, x)
 	} else {
@@ -195,10 +198,7 @@ func (s *State) maybeFailFeed(row Dispatcher, ordered bool, why endCause, x entr
 	if why.crashed != "" {
 		why.reason, why.detail = FailedByCrashLoop, CrashLoopDetail(why.crashed, row.Failures)
 	}
-	switch feed, ok := s.ChangefeedByID(ChangefeedID(s.feedOf(row))); {
-	case feed.IsGroup() && why.fatal:
-		s.park(row.ID, why, x)
-	case ok && !feed.IsGroup() && !why.unproven:
+	if feed, ok := s.ChangefeedByID(ChangefeedID(s.feedOf(row))); ok && !feed.IsGroup() && !why.unproven {
 		s.failFeed(feed, row.ID, why, x)
 	}
 }

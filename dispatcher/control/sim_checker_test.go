@@ -57,13 +57,15 @@ const (
 	countStalls
 	countFaults
 	countRequests
+	countLapsedShards
+	countFatalShards
 	countAll
 )
 
 func countNames() [countAll]string {
 	return [countAll]string{
 		"expiries", "terms", "accepted acks", "starts of dispatchers", "incarnations rejected by ticks",
-		"stalled clocks found", "faults", "requests admitted",
+		"stalled clocks found", "faults", "requests admitted", "shards ended by a lapse", "fatal errors of shards",
 	}
 }
 

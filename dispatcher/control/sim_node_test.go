@@ -32,15 +32,16 @@ type simNode struct {
 
 // simWorker is a placement on a node.
 type simWorker struct {
-	node  *simNode
-	inc   fsm.Incarnation
-	gate  *fence.Gate
-	pair  session.Pair
-	work  fsm.Work
-	open  bool // it writes whenever the gate lets it
-	stops bool
-	late  bool // a scripted sequence completes its startup
-	hangs bool // it never confirms that it has stopped
+	node   *simNode
+	inc    fsm.Incarnation
+	gate   *fence.Gate
+	pair   session.Pair
+	work   fsm.Work
+	open   bool // it writes whenever the gate lets it
+	stops  bool
+	late   bool // a scripted sequence completes its startup
+	hangs  bool // it never confirms that it has stopped
+	lapsed bool // it is a shard that has stopped because the lease lapsed
 }
 
 // mayWrite is the check before each write.
@@ -103,6 +104,7 @@ func (n *simNode) register() {
 	up.send(func() {
 		c := &fsm.RegisterNode{
 			Node: n.name, LeaseMS: uint32(n.lease.Milliseconds()), ClockClass: uint8(n.clock.class), Protocol: session.Protocol,
+			Group: w.group(),
 		}
 		s.request("node", c, func(v fsm.Verdict, err error) {
 			down.send(func() {
@@ -155,6 +157,7 @@ func (n *simNode) heartbeat() {
 		n.over()
 		return
 	}
+	n.endLapsedShards()
 	s := n.gate.State()
 	if s.NewestAck != n.newest {
 		n.newest, n.since = s.NewestAck, n.clock.Now()
@@ -336,11 +339,11 @@ func (n *simNode) stop(x *simWorker) {
 func (n *simNode) ended(x *simWorker, how fsm.ReportKind) {
 	x.open = false
 	n.workers = slices.DeleteFunc(n.workers, func(o *simWorker) bool { return o == x })
-	n.placements.End(x.pair, report(x.pair, how))
+	n.placements.End(x.pair, x.finalReport(how))
 	n.report()
 }
 
 // overlap reports whether two dispatchers have a key in common.
 func overlap(a, b *simWorker) bool {
-	return a.work.Table == b.work.Table && a.work.Trigger == b.work.Trigger && a.work.Span.Overlaps(b.work.Span)
+	return a.work.Shard == b.work.Shard && a.work.Table == b.work.Table && a.work.Trigger == b.work.Trigger && a.work.Span.Overlaps(b.work.Span)
 }

@@ -148,6 +148,10 @@ func (t *simTicker) C() <-chan time.Time {
 		k.wakeIn(t.due-w.now, k.parks+1)
 		k.wait()
 	}
+	select { // an early plan only saves time, and with two ready channels the loop would choose at random
+	case <-k.activeTerm.planDue:
+	default:
+	}
 	if k.ctx.Err() != nil {
 		return nil
 	}

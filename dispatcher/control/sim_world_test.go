@@ -290,12 +290,15 @@ func simSetup(w *simWorld) []fsm.Command {
 	if w.oneIn(2) {
 		spec.SplitKeys = spec.SplitKeys[:1]
 	}
-	return []fsm.Command{
+	cluster := []fsm.Command{
 		&fsm.BeginTerm{Server: "s1"},
 		&fsm.BeginGeneration{Generation: 7, Cluster: "sim", Why: fsm.GenerationBootstrap},
 		&fsm.SetPolicy{Policy: policy},
-		&fsm.CreateChangefeed{Name: "feed", Source: "sim:", Sink: "sim:", SinkFenced: true, Tables: []fsm.TableSpec{spec}},
 	}
+	if w.group() != "" {
+		return append(cluster, simGroupSetup(w.group())...)
+	}
+	return append(cluster, &fsm.CreateChangefeed{Name: "feed", Source: "sim:", Sink: "sim:", SinkFenced: true, Tables: []fsm.TableSpec{spec}})
 }
 
 // newSimWorld returns a bootstrapped cluster whose servers and nodes are starting.
@@ -324,9 +327,9 @@ func newSimWorld(seed uint64, traced bool) *simWorld {
 		s.heard = -time.Hour // there has never been a leader
 	}
 	for i := range simNodes {
-		w.nodes = append(w.nodes, w.newNode(simServers+i, fmt.Sprintf("n%d", i+1)))
+		w.nodes = append(w.nodes, w.newNode(simServers+i, w.nodeName(i)))
 	}
-	w.twin = w.newNode(simServers+simNodes, "n1")
+	w.twin = w.newNode(simServers+simNodes, w.nodeName(0))
 	w.twin.kills, w.twin.down = w.twin.kills+1, true
 	w.nodes = append(w.nodes, w.twin)
 	return w
@@ -347,6 +350,9 @@ func (w *simWorld) run() (calm time.Duration) {
 		}
 	}()
 	w.after(w.between(600*time.Millisecond, 1500*time.Millisecond), func() { w.faults.begin(w) })
+	if w.group() != "" {
+		w.after(time.Second, w.requestForGroup)
+	}
 	w.until(simFaultPhase, nil)
 	w.tracef("all faults are healed")
 	w.faults.over = true

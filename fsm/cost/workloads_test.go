@@ -22,7 +22,7 @@ const manyRows = 8_000
 
 func workloads() []workload {
 	return slices.Concat(tableWorkloads(), changefeedWorkloads(), operatorWorkloads(), nodeWorkloads(), barrierWorkloads(),
-		openBarrierWorkloads(), clusterWorkloads())
+		openBarrierWorkloads(), clusterWorkloads(), groupWorkloads())
 }
 
 func tableWorkloads() []workload {
@@ -297,5 +297,32 @@ func clusterWorkloads() []workload {
 		{"remove-server", 0, fixed(&fsm.RemoveServer{Server: "s1"})},
 		{"set-policy", 0, fixed(&fsm.SetPolicy{Policy: fsm.DefaultPolicy()})},
 		{"record-verdict", 0, fixed(&fsm.RecordVerdict{Reason: fsm.Accepted})},
+	}
+}
+
+func groupWorkloads() []workload {
+	const most = fsm.MaxShardsPerCommand
+	names := func(prefix string, n int) []string { return times(n, func(i int) string { return name(prefix, i) }) }
+	onPlaced := func(command func(n int) fsm.Command) func(*world, int) fsm.Command {
+		return func(w *world, n int) fsm.Command {
+			worker := registration("g/a")
+			worker.Group = "g"
+			w.apply(worker)
+			w.apply(&fsm.CreateGroup{Name: "g", Shards: names("s", n)})
+			for id := range n {
+				w.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: fsm.DispatcherID(id + 1), To: worker.Node})
+			}
+			return command(n)
+		}
+	}
+	return []workload{
+		{"create-group", most, func(_ *world, n int) fsm.Command { return &fsm.CreateGroup{Name: "g", Count: uint32(n)} }},
+		{"change-shards", most / 2, onPlaced(func(n int) fsm.Command {
+			return &fsm.ChangeShards{Group: "g", Add: names("t", n), Remove: names("s", n)}
+		})},
+		{"update-group", 0, onPlaced(func(int) fsm.Command { return &fsm.UpdateGroup{Name: "g"} })},
+		{"pause-group", manyRows, onPlaced(func(int) fsm.Command { return &fsm.PauseGroup{Name: "g"} })},
+		{"resume-shards", most, onPlaced(func(n int) fsm.Command { return &fsm.ResumeGroup{Name: "g", Shards: names("s", n)} })},
+		{"remove-group", manyRows, onPlaced(func(int) fsm.Command { return &fsm.RemoveGroup{Name: "g"} })},
 	}
 }

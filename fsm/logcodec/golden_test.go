@@ -29,7 +29,10 @@ func fill(v reflect.Value, n *uint64) {
 	*n++
 	switch v.Kind() {
 	case reflect.Struct:
-		for _, field := range v.Fields() {
+		for declared, field := range v.Fields() {
+			if v.Type() == reflect.TypeFor[fsm.RegisterNode]() && declared.Name == "Group" {
+				continue
+			}
 			fill(field, n)
 		}
 	case reflect.Slice:
@@ -130,6 +133,7 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		&fsm.CreateChangefeed{Name: "f", Placement: rules},
 		&fsm.SetPlacement{Changefeed: "f", Rules: rules},
 		&fsm.RegisterNode{Node: "n", Declared: fsm.NodeSettings{Labels: "a=b", Weight: 7}},
+		&fsm.RegisterNode{Node: "n", Group: "g"},
 		&fsm.SetPolicy{Policy: fsm.Policy{Scheduling: fsm.SchedulingPolicy{BalanceOff: true, MovesPerMinute: 2, PackRate: 3}}},
 	} {
 		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 3, Level: fsm.Level4, Command: cmd}})
@@ -147,11 +151,18 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		"remove-node 02012c0e0304000000000000057334343032",
 		"set-placement 02012d1003040000000000000573343530320000",
 		"pin-dispatcher 02012e12030400000000000090f19802057334363033",
+		"create-group 02012f21030400000000000005733437303298869f02020573343730350573343730360000",
+		"change-shards 0201302803040000000000000573343830320205733438303405733438303502057334383037057334383038",
+		"update-group 0201311003040000000000000573343930320000",
+		"pause-group 0201320e0304000000000000057335303032",
+		"resume-group 0201331b030400000000000005733531303202057335313034057335313035",
+		"remove-group 0201340e0304000000000000057335323032",
 		"create-changefeed 02010b1f03040000000000000166000000000000000007612e2a00622e6304612e782a",
 		"add-tables 02010f1a0304000000000000016600000007612e2a00622e6304612e782a",
 		"create-changefeed 02010b1a030400000000000001660000000000000000000003613d620163",
 		"set-placement 02012d100304000000000000016603613d620163",
 		"register-node 020107180304000000000000016e00000000000000000003613d6207",
+		"register-node 020107170304000000000000016e00000000000000000000000167",
 		"set-policy 02010521030400000000000000000000000000000000000000000000000000000001000203",
 	}, got)
 }

@@ -253,8 +253,8 @@ func barrierMutants() []mutant {
 			id: "report-of-another-run", rules: []string{"pause-resume", "runs", "invariant 8"},
 			breaks:   "a barrier report from an older run is accepted",
 			file:     reports,
-			old:      "if t.Changefeed != feed.ID || feed.Run != r.Key.Run {",
-			new:      "if t.Changefeed != feed.ID {",
+			old:      "if t.Changefeed != feed.ID || feed.Run != r.Key.Run || feed.IsGroup() {",
+			new:      "if t.Changefeed != feed.ID || feed.IsGroup() {",
 			catchers: []catcher{test("TestHazard_PauseResumeAndRemoveHaveRules"), script("runs"), invariant("no orphans")},
 		},
 		{

@@ -20,7 +20,7 @@ import (
 func mutants() []mutant {
 	all := slices.Concat(
 		admissionMutants(), nodeMutants(), requestMutants(), placementMutants(), spanMutants(), barrierMutants(), workMutants(),
-		generationMutants(), tableStartMutants(), scopeMutants(), syncPointSkipMutants(),
+		generationMutants(), tableStartMutants(), scopeMutants(), syncPointSkipMutants(), groupMutants(),
 	)
 	for i := range all {
 		all[i].number = i + 1
@@ -34,7 +34,7 @@ const minMutants = 40
 // checked on histories instead.
 func invariants() []string {
 	var all []string
-	for n := range 16 {
+	for n := range 18 {
 		all = append(all, fmt.Sprintf("invariant %d", n+1))
 	}
 	return all

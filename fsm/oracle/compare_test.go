@@ -14,23 +14,26 @@ import (
 func nodeRow(n fsm.Node) node {
 	return node{
 		name: n.Name, inc: n.Incarnation, status: n.Status, lastTick: n.LastTick, draining: n.Draining, confirmed: n.DrainedAt != 0,
-		lock: lock{n.BootID, n.LockDevice, n.LockInode}, label: n.Labels,
+		lock: lock{n.BootID, n.LockDevice, n.LockInode}, label: n.Labels, group: n.Group,
 	}
 }
 
 func feedRow(f fsm.Changefeed) feed {
+	if f.IsGroup() {
+		f.Sink = groupSink(f.Name)
+	}
 	return feed{
 		id: f.ID, name: f.Name, sink: f.Sink, source: f.Source, status: f.Status, run: f.Run, every: f.SyncPointEvery,
 		after: f.SyncPointAfter, watermark: f.Watermark, chain: f.Chain, granted: f.Granted, trigger: f.Trigger, failedBy: f.FailedBy,
-		advancedAt: f.WatermarkAt,
-		fenced:     f.SinkFenced, maxWrite: f.SinkMaxWriteMS, statusAt: f.StatusAt, required: f.Placement.Require,
+		advancedAt: f.WatermarkAt, group: f.WorkerGroup(), count: f.Group.Count,
+		fenced: f.SinkFenced, maxWrite: f.SinkMaxWriteMS, statusAt: f.StatusAt, required: f.Placement.Require,
 	}
 }
 
 func tableRow(t fsm.Table) table {
 	return table{
 		id: t.ID, feed: t.Changefeed, ref: fsm.TableRef{Schema: t.Schema, Name: t.Name}, trigger: t.Trigger, dropping: t.Dropping,
-		start: t.Start,
+		start: t.Start, parked: t.IsParked(),
 	}
 }
 
@@ -88,7 +91,7 @@ func (m *model) compare(s *fsm.State) error {
 	for n := range s.Nodes() {
 		nodes[n.Name] = nodeRow(n)
 	}
-	for f := range s.Changefeeds() {
+	for f := range s.ChangefeedsAndGroups() {
 		feeds[f.ID] = feedRow(f)
 		for t := range s.Tables(f.ID) {
 			tables[t.ID] = tableRow(t)
@@ -228,6 +231,9 @@ func (m *model) compareOrders(s *fsm.State, n *node) error {
 				Changefeed: f.name, ChangefeedID: f.id, Run: f.run, Trigger: t.trigger, SyncPointEvery: f.every, SyncPointAfter: f.after,
 				Source: f.source, Sink: f.sink, SinkFenced: f.fenced, SinkMaxWriteMS: f.maxWrite,
 				Schema: t.ref.Schema, Table: t.ref.Name, TableID: t.id, Span: d.span, Start: d.at,
+			}
+			if f.group != "" {
+				o.Work = fsm.Work{Group: f.name, Shard: t.ref.Name, ShardCount: f.count, ChangefeedID: f.id, Run: f.run, TableID: t.id}
 			}
 		}
 		want[d.id] = o

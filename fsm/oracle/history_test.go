@@ -115,7 +115,7 @@ func (w *historyChecker) checkStarts(before, after *fsm.View) error {
 		w.epochs[d.Epoch], w.newest[d.ID] = true, d.Epoch
 		t, _ := after.Table(d.Table)
 		f, _ := after.ChangefeedByID(t.Changefeed)
-		l := liveRange{inc: d.Incarnation, sink: f.Sink, ref: fsm.TableRef{Schema: t.Schema, Name: t.Name}, span: d.Span}
+		l := liveRange{inc: d.Incarnation, sink: feedRow(f).sink, ref: fsm.TableRef{Schema: t.Schema, Name: t.Name}, span: d.Span}
 		if t.Trigger {
 			l.sink, l.ref.Name = "", fmt.Sprintf("trigger %d", t.ID)
 		}
@@ -174,7 +174,7 @@ func (w *historyChecker) checkSpans(before, after *fsm.View) error {
 			w.removed[d.Table] = append(w.removed[d.Table], d.Span)
 		}
 	}
-	for f := range after.Changefeeds() {
+	for f := range after.ChangefeedsAndGroups() {
 		for t := range after.Tables(f.ID) {
 			spans := slices.Clone(w.removed[t.ID])
 			for d := range after.DispatchersOfTable(t.ID) {
@@ -191,7 +191,7 @@ func (w *historyChecker) checkSpans(before, after *fsm.View) error {
 
 // inheritGaps carries the spans that were removed, or being removed, over to the table that a rename has just created.
 func (w *historyChecker) inheritGaps(before, after *fsm.View) {
-	for f := range before.Changefeeds() {
+	for f := range before.ChangefeedsAndGroups() {
 		for b := range before.Barriers(f.ID) {
 			if now, open := after.Barrier(b.Key); b.Status == fsm.BarrierPassing || open && now.Status != fsm.BarrierPassing {
 				continue
@@ -288,7 +288,7 @@ func (w *historyChecker) checkBarriers(before, after *fsm.View, c fsm.Command, v
 	if err := w.recordReports(c, v, before, after); err != nil {
 		return err
 	}
-	for f := range after.Changefeeds() {
+	for f := range after.ChangefeedsAndGroups() {
 		for b := range after.Barriers(f.ID) {
 			old, open := before.Barrier(b.Key)
 			if !open { // a void barrier that is reopened continues its permission numbers
@@ -424,7 +424,7 @@ func tableOf(t fsm.Table) *table {
 // checkWatermarks checks that a watermark never regresses within a run, or passes an open barrier or a dispatcher that is
 // not running.
 func (w *historyChecker) checkWatermarks(before, after *fsm.View) error {
-	for f := range after.Changefeeds() {
+	for f := range after.ChangefeedsAndGroups() {
 		old, had := before.ChangefeedByID(f.ID)
 		if !had || old.Watermark == f.Watermark {
 			continue

@@ -75,7 +75,11 @@ func (m *model) feedAllows(d *dispatcher, kind fsm.OperatorKind) modelVerdict {
 	case kind != fsm.OpRemove && f.stopped():
 		return reject(m.stoppedReason(f))
 	case kind != fsm.OpRemove && f.status == fsm.ChangefeedIsRemoving:
-		return reject(fsm.ChangefeedRemoving)
+		return reject(f.removingReason())
+	case f.group != "" && kind != fsm.OpAdd && kind != fsm.OpMove:
+		return reject(fsm.ShardDispatcher)
+	case m.tables[d.table].parked:
+		return reject(fsm.ShardParked)
 	case d.id == f.trigger && kind != fsm.OpAdd && kind != fsm.OpMove:
 		return reject(fsm.TriggerDispatcher)
 	default:

@@ -194,7 +194,7 @@ func (m *model) barrierReport(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
 		return fsm.ReportStale
 	}
 	f, key := m.feedOf(d), r.Key
-	if f.id != key.Changefeed || f.run != key.Run {
+	if f.id != key.Changefeed || f.run != key.Run || f.group != "" {
 		return fsm.BarrierForget
 	}
 	if key.At.Stage == fsm.StageSyncPoint {
@@ -473,7 +473,7 @@ func (m *model) decide(c *fsm.DecideBarrier) modelVerdict {
 func (m *model) advance(c *fsm.AdvanceCheckpoint) modelVerdict {
 	f := m.feeds[c.Changefeed]
 	switch {
-	case f == nil || f.run != c.Run || f.status == fsm.ChangefeedIsRemoving:
+	case f == nil || f.group != "" || f.run != c.Run || f.status == fsm.ChangefeedIsRemoving:
 		return reject(fsm.StaleCheckpoint)
 	case !known(c.To):
 		return reject(fsm.Malformed)

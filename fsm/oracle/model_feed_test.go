@@ -20,7 +20,7 @@ func (m *model) feedNamed(name string) *feed {
 func (m *model) wanted(name string) (*feed, modelVerdict) {
 	f := m.feedNamed(name)
 	switch {
-	case f == nil:
+	case f == nil || f.group != "":
 		return nil, reject(fsm.UnknownChangefeed)
 	case f.status == fsm.ChangefeedIsRemoving:
 		return nil, reject(fsm.ChangefeedRemoving)
@@ -32,6 +32,9 @@ func (m *model) wanted(name string) (*feed, modelVerdict) {
 func (m *model) stoppedReason(f *feed) fsm.Reason {
 	if f.status == fsm.ChangefeedIsFailed {
 		return fsm.ChangefeedFailed
+	}
+	if f.group != "" {
+		return fsm.GroupPaused
 	}
 	return fsm.ChangefeedPaused
 }
@@ -73,10 +76,7 @@ func (m *model) create(c *fsm.CreateChangefeed) modelVerdict {
 		return reject(fsm.Malformed)
 	}
 	if old := m.feedNamed(c.Name); old != nil {
-		if old.status == fsm.ChangefeedIsRemoving {
-			return reject(fsm.ChangefeedRemoving)
-		}
-		return reject(fsm.ChangefeedExists)
+		return old.nameTaken()
 	}
 	if a := m.mayAdd(c.Sink, c.Tables, true); a.reason != fsm.Accepted {
 		return a
@@ -254,6 +254,10 @@ func (m *model) remove(c *fsm.RemoveChangefeed) modelVerdict {
 	if f == nil {
 		return a
 	}
+	return m.removeFeed(f)
+}
+
+func (m *model) removeFeed(f *feed) modelVerdict {
 	f.status, f.statusAt = fsm.ChangefeedIsRemoving, m.index
 	for _, t := range m.tablesOf(f.id) {
 		if !t.trigger && !t.dropping {
@@ -261,20 +265,24 @@ func (m *model) remove(c *fsm.RemoveChangefeed) modelVerdict {
 		}
 	}
 	m.removeRest(f)
-	return a
+	return accept()
 }
 
 func (m *model) pause(c *fsm.PauseChangefeed) modelVerdict {
 	f, a := m.wanted(c.Name)
-	switch {
-	case f == nil:
+	if f == nil {
 		return a
-	case f.stopped():
+	}
+	return m.pauseFeed(f)
+}
+
+func (m *model) pauseFeed(f *feed) modelVerdict {
+	if f.stopped() {
 		return reject(m.stoppedReason(f))
 	}
 	f.status, f.statusAt = fsm.ChangefeedIsPaused, m.index
 	m.stopAll(f)
-	return a
+	return accept()
 }
 
 // stopAll stops all dispatchers and cancels all operators except removals.

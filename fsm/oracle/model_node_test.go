@@ -74,7 +74,7 @@ func (m *model) register(c *fsm.RegisterNode) modelVerdict {
 		m.removeNode(oldest.name)
 	}
 	m.incarnation++
-	n := &node{name: c.Node, inc: m.incarnation, status: fsm.NodeStatusLive, lastTick: m.index, lock: own}
+	n := &node{name: c.Node, inc: m.incarnation, status: fsm.NodeStatusLive, lastTick: m.index, lock: own, group: c.Group}
 	if old != nil {
 		n.draining, n.label = old.draining, old.label
 	}

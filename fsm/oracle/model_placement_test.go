@@ -88,7 +88,8 @@ func (m *model) report(n *node, r *fsm.PlacementReport) fsm.Reason {
 		if r.What == fsm.ReportStopped && r.HasPosition && known(r.Position) {
 			d.at = m.stoppedAt(d, r.Position)
 		}
-		m.placementEnded(d, end{failure: r.Fatal || r.Reason != fsm.EndedByGoodbye || m.level < fsm.Level4, fatal: r.Fatal})
+		planned := r.Reason == fsm.EndedByGoodbye || r.Reason == fsm.EndedByLapse
+		m.placementEnded(d, end{failure: r.Fatal || !planned || m.level < fsm.Level4, fatal: r.Fatal})
 	default:
 		return fsm.ReportInert
 	}
@@ -118,6 +119,9 @@ func (m *model) placementEnded(d *dispatcher, why end) {
 	}
 	f, leaving := m.feedOf(d), d.leaving
 	m.remember(d, why)
+	if f.group != "" && why.fatal && !leaving {
+		m.park(d)
+	}
 	if phase == fsm.Stopping {
 		m.stopConfirmed(d, op)
 	} else {
@@ -128,7 +132,7 @@ func (m *model) placementEnded(d *dispatcher, why end) {
 		}
 	}
 	tooOften := m.policy.FailAfter > 0 && d.failures >= m.policy.FailAfter && phase != fsm.Stopping
-	if !leaving && why.failure && !why.shared && (why.fatal || tooOften) {
+	if f.group == "" && !leaving && why.failure && !why.shared && (why.fatal || tooOften) {
 		m.fail(f, d.id)
 	}
 }

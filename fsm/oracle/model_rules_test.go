@@ -94,6 +94,8 @@ func (m *model) allows(d *dispatcher, names ...fsm.NodeName) modelVerdict {
 		case name == "":
 		case d.pin != "" && d.pin != name:
 			return reject(fsm.DispatcherPinned)
+		case m.nodes[name].group != m.feedOf(d).group:
+			return reject(fsm.NodeNotEligible)
 		case !m.hasLabel(d, m.nodes[name]):
 			return reject(fsm.LabelsMissing)
 		}

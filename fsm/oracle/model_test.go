@@ -20,6 +20,7 @@ type node struct {
 	draining, confirmed bool
 	lock                lock
 	label               fsm.Labels
+	group               string
 }
 
 // lock identifies the lock file that a process holds until it exits.
@@ -43,6 +44,8 @@ type feed struct {
 	fenced                           bool
 	maxWrite                         uint32
 	required                         fsm.Labels
+	group                            string // its name, if it is a shard group
+	count                            uint32
 }
 
 func (f *feed) stopped() bool {
@@ -54,6 +57,7 @@ type table struct {
 	feed              fsm.ChangefeedID
 	ref               fsm.TableRef
 	trigger, dropping bool
+	parked            bool
 	start             fsm.Position // zero unless it joined an existing changefeed at level 4
 }
 
@@ -380,7 +384,7 @@ func (m *model) work(c fsm.Command) modelVerdict {
 	case *fsm.AdvanceCheckpoint:
 		return m.advance(c)
 	default:
-		panic("a command that the model does not know")
+		return m.groupCommand(c)
 	}
 }
 

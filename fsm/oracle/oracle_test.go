@@ -252,8 +252,8 @@ func TestGeneratorCoversAllOutcomes(t *testing.T) {
 		}
 	}
 	for _, r := range fsm.Reasons() {
-		// The first entry starts the cluster, and TestModelAgreesOnPlacementRules has the logs with pins and labels.
-		if r != fsm.NotBootstrapped && r != fsm.DispatcherPinned && r != fsm.LabelsMissing {
+		// The first entry starts the cluster, and placement rules and groups have logs of their own.
+		if r != fsm.NotBootstrapped && (r < fsm.DispatcherPinned || r > fsm.NodeNotEligible) {
 			assert.NotZero(t, reasons[r], "%s", r)
 		}
 	}

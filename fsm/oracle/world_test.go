@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -17,6 +18,8 @@ type world struct {
 	sent []fsm.Proposal // recent proposals, for retries
 	// placementRules selects feature level 4, and adds labels and pins.
 	placementRules bool
+	// groups selects feature level 4, adds shard groups, and makes two of the nodes workers.
+	groups bool
 }
 
 const (
@@ -40,7 +43,7 @@ func smallPolicy() fsm.Policy {
 // opening starts the cluster with every node registered and a changefeed on two tables.
 func (w *world) opening() []fsm.Command {
 	level := uint32(1 + w.pick(fsm.HighestLevel))
-	if w.placementRules {
+	if w.placementRules || w.groups {
 		level = fsm.Level4
 	}
 	cmds := []fsm.Command{
@@ -51,7 +54,7 @@ func (w *world) opening() []fsm.Command {
 		&fsm.SetPolicy{Policy: smallPolicy()},
 	}
 	for i := range 3 {
-		cmds = append(cmds, registerAs(nodeNamed(i)))
+		cmds = append(cmds, registerAs(w.nodeNames()[i]))
 	}
 	return append(cmds, w.createFeed())
 }
@@ -152,6 +155,9 @@ func (w *world) command() fsm.Command {
 	if w.placementRules {
 		makers = append(makers, generator{15, w.placementCommand})
 	}
+	if w.groups {
+		makers = append(makers, generator{25, w.groupCommand})
+	}
 	for _, name := range w.nodeNames() { // keep a node available
 		n := w.m.nodes[name]
 		if (n == nil || n.ended()) && w.one(8) {
@@ -219,16 +225,19 @@ func (w *world) injectFault(f *feed, writer *dispatcher) fsm.Command {
 	}
 }
 
-func nodeNamed(i int) fsm.NodeName { return fsm.NodeName(fmt.Sprintf("n%d", i+1)) }
-
-func (w *world) nodeNames() []fsm.NodeName { return []fsm.NodeName{"n1", "n2", "n3"} }
+func (w *world) nodeNames() []fsm.NodeName {
+	if w.groups {
+		return []fsm.NodeName{"g1/n1", "n2", "g1/n3"}
+	}
+	return []fsm.NodeName{"n1", "n2", "n3"}
+}
 
 // nodeName occasionally returns an unknown name.
 func (w *world) nodeName() fsm.NodeName {
 	if w.one(40) {
 		return "n4"
 	}
-	return nodeNamed(w.pick(3))
+	return w.nodeNames()[w.pick(3)]
 }
 
 func (w *world) feedName() string {
@@ -284,6 +293,7 @@ func (w *world) some(fits func(d *dispatcher) bool) *dispatcher {
 func registerAs(name fsm.NodeName) fsm.Command {
 	return &fsm.RegisterNode{
 		Node: name, LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1, BootID: "b", LockDevice: 1, LockInode: 1,
+		Group: string(name[:max(0, strings.Index(string(name), "/"))]),
 	}
 }
 
@@ -674,6 +684,9 @@ func (w *world) placementReport(d *dispatcher) fsm.PlacementReport {
 		}
 	case w.one(10):
 		r.What, r.Reason, r.Fatal = fsm.ReportStartFailed, "NO_SINK", w.one(20)
+	}
+	if w.groups && r.What != fsm.ReportRunning && w.one(2) {
+		r.Reason, r.Fatal = fsm.EndedByLapse, w.one(2)
 	}
 	return r
 }

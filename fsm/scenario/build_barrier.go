@@ -16,7 +16,7 @@ func formatKey(at fsm.Position) string {
 
 // key consumes a changefeed and ddl@TS or sync@TS. run= defaults to the current run.
 func (a *args) key() fsm.BarrierKey {
-	feed, _ := a.world.state.Changefeed(a.word("a changefeed"))
+	feed, _ := a.world.state.ChangefeedOrGroup(a.word("a changefeed"))
 	word := a.word("a barrier, ddl@TS or sync@TS")
 	stage, ts, _ := strings.Cut(word, "@")
 	at, err := fsm.ParsePosition(ts + "/" + stage)
@@ -172,7 +172,7 @@ func buildDecide(a *args) fsm.Command {
 
 // buildCheckpoint takes the set hashes from the state, and corrupts those of the nodes listed in wrong=.
 func buildCheckpoint(a *args) fsm.Command {
-	feed, _ := a.world.state.Changefeed(a.word("a changefeed"))
+	feed, _ := a.world.state.ChangefeedOrGroup(a.word("a changefeed"))
 	m := &fsm.AdvanceCheckpoint{
 		Changefeed: feed.ID, Run: a.number("run", feed.Run, 64), To: a.position("to", fsm.Position{}),
 	}

@@ -22,6 +22,7 @@ func buildRegister(a *args) fsm.Command {
 		LockInode:  a.number("inode", 1, 64),
 		Gone:       fsm.Exit{Incarnation: a.incarnation("gone"), WaitedMS: a.waited()},
 		Declared:   fsm.NodeSettings{Labels: a.labels("labels"), Weight: a.weight()},
+		Group:      a.text("group", ""),
 	}
 }
 

@@ -141,23 +141,23 @@ func printNodeChanges(p *printer, before, after *fsm.View) {
 }
 
 func printChangefeedChanges(p *printer, before, after *fsm.View) {
-	for is := range after.Changefeeds() {
+	for is := range after.ChangefeedsAndGroups() {
 		was, known := before.ChangefeedByID(is.ID)
 		switch {
 		case !known:
-			p.line("  changefeed %s: %s", quote(is.Name), is.Status)
+			p.line("  %s %s: %s", is.Noun(), quote(is.Name), is.Status)
 			continue
 		case was.Status != is.Status && is.Reason != "":
 			p.line("  changefeed %s: %s -> %s reason=%s by %s",
 				quote(is.Name), was.Status, is.Status, quote(is.Reason), formatDispatcher(is.FailedBy))
 		case was.Status != is.Status:
-			p.line("  changefeed %s: %s -> %s", quote(is.Name), was.Status, is.Status)
+			p.line("  %s %s: %s -> %s", is.Noun(), quote(is.Name), was.Status, is.Status)
 		}
 		printFeedFacts(p, was, is)
 	}
-	for was := range before.Changefeeds() {
+	for was := range before.ChangefeedsAndGroups() {
 		if _, known := after.ChangefeedByID(was.ID); !known {
-			p.line("  changefeed %s: gone", quote(was.Name))
+			p.line("  %s %s: gone", was.Noun(), quote(was.Name))
 		}
 	}
 }
@@ -181,13 +181,13 @@ func printFeedFacts(p *printer, was, is fsm.Changefeed) {
 		p.line("  changefeed %s: sync-points %d -> %d", name, was.SyncPointEvery, is.SyncPointEvery)
 	}
 	if was.Placement != is.Placement {
-		p.line("  changefeed %s: %s", name, cmp.Or(rulesLine(is.Placement), "no placement rules"))
+		p.line("  %s %s: %s", is.Noun(), name, cmp.Or(rulesLine(is.Placement), "no placement rules"))
 	}
 }
 
 // printBarrierChanges prints the barriers that opened, advanced or ended.
 func printBarrierChanges(p *printer, before, after *fsm.View) {
-	for feed := range before.Changefeeds() {
+	for feed := range before.ChangefeedsAndGroups() {
 		for was := range before.Barriers(feed.ID) {
 			name := barrierName(before, was)
 			is, open := after.Barrier(was.Key)
@@ -203,7 +203,7 @@ func printBarrierChanges(p *printer, before, after *fsm.View) {
 			}
 		}
 	}
-	for feed := range after.Changefeeds() {
+	for feed := range after.ChangefeedsAndGroups() {
 		for is := range after.Barriers(feed.ID) {
 			if _, known := before.Barrier(is.Key); !known {
 				p.line("  %s: new %s, %s", barrierName(after, is), specLine(is.Spec), barrierLine(after, is))
@@ -237,7 +237,7 @@ func printTableChanges(p *printer, before, after *fsm.View) {
 // tablesOf yields the tables of every changefeed, without the triggers' pseudo-tables.
 func tablesOf(v *fsm.View) iter.Seq[fsm.Table] {
 	return func(yield func(fsm.Table) bool) {
-		for feed := range v.Changefeeds() {
+		for feed := range v.ChangefeedsAndGroups() {
 			for t := range v.Tables(feed.ID) {
 				if !t.Trigger && !yield(t) {
 					return

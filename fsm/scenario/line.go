@@ -44,6 +44,8 @@ func placementLine(v *fsm.View, row fsm.Dispatcher) string {
 	line.addIf(row.Waits, "waits")
 	line.addIf(row.Leaving, "leaving")
 	line.addIf(row.Failures != 0, "failures=%d", row.Failures)
+	shard, _ := v.Table(row.Table)
+	line.addIf(shard.IsParked(), "parked=%s", quote(shard.Parked.Reason))
 	node, pinned := v.Pin(row.ID)
 	line.addIf(pinned, "pinned=%s", quote(string(node)))
 	return line.String()
@@ -119,6 +121,10 @@ func orderLine(fm formatter, o fsm.Order) string {
 	line.add("epoch=%s op=%s", fm.epoch(o.Epoch), fm.operator(o.Operator))
 	if o.Kind == fsm.OrderStart {
 		w := o.Work
+		if w.Group != "" {
+			line.add("group=%s shard=%s count=%d", w.Group, quote(w.Shard), w.ShardCount)
+			return line.String()
+		}
 		if w.Trigger {
 			line.add("changefeed=%s run=%d trigger start=%s", quote(w.Changefeed), w.Run, w.Start)
 			line.addIf(w.SyncPointEvery != 0, "sync-points=%d", w.SyncPointEvery)

@@ -24,7 +24,7 @@ func showState(w *world, a *args, p *printer) error {
 		}
 		return nil
 	}
-	if f, ok := v.Changefeed(name); ok {
+	if f, ok := v.ChangefeedOrGroup(name); ok {
 		a.word("a changefeed")
 		showChangefeed(p, v, f)
 		return nil
@@ -51,7 +51,7 @@ func showAll(p *printer, v *fsm.View) {
 	for n := range v.Nodes() {
 		showNode(p, v, n)
 	}
-	for f := range v.Changefeeds() {
+	for f := range v.ChangefeedsAndGroups() {
 		showChangefeed(p, v, f)
 	}
 	for op := range v.Operators() {
@@ -69,7 +69,7 @@ func showNode(p *printer, v *fsm.View, n fsm.Node) {
 }
 
 func showChangefeed(p *printer, v *fsm.View, f fsm.Changefeed) {
-	line := fields{"changefeed", quote(f.Name), f.Status.String()}
+	line := fields{f.Noun(), quote(f.Name), f.Status.String()}
 	line.add("run=%d watermark=%s", f.Run, f.Watermark)
 	line.addIf(f.SyncPointEvery != 0, "sync-points=%d", f.SyncPointEvery)
 	line.addIf(f.Scope.Include != "", "include=%s", quote(strings.Join(f.Scope.Include.All(), ",")))

@@ -38,7 +38,7 @@ func verbs() []verb {
 		{name: "tick", usage: "[MILLISECONDS] [NODE,...|*] [base=INCARNATION bits=01...]", build: buildTick},
 		// Nodes.
 		{name: "register", usage: "NODE [address=] [lease=] [class=] [protocol=] [boot=] [device=] [inode=] " +
-			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=]", build: buildRegister},
+			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=] [group=]", build: buildRegister},
 		{name: "configure-node", usage: "NODE [labels=KEY=VALUE,...] [remove=KEY,...] [weight=]", build: buildConfigureNode},
 		{name: "remove-node", usage: "NODE", build: buildRemoveNode},
 		{name: "goodbye", usage: "NODE [PLACEMENT...]", build: buildGoodbye},
@@ -63,6 +63,13 @@ func verbs() []verb {
 		{name: "add-tables", usage: "CHANGEFEED [start=POSITION] [include=PATTERN,...] [exclude=PATTERN,...] " +
 			"(table=SCHEMA.NAME [split=KEY,...])...", build: buildAddTables},
 		{name: "drop-tables", usage: "CHANGEFEED table=SCHEMA.NAME...", build: buildDropTables},
+		// Shard groups.
+		{name: "create-group", usage: "NAME [count=] [shards=NAME,...] [require=KEY=VALUE,...] [spread-by=KEY]", build: buildCreateGroup},
+		{name: "change-shards", usage: "GROUP [add=NAME,...] [remove=NAME,...]", build: buildChangeShards},
+		{name: "update-group", usage: "GROUP [require=KEY=VALUE,...] [spread-by=KEY]", build: buildUpdateGroup},
+		{name: "pause-group", usage: "GROUP", build: buildPauseGroup},
+		{name: "resume-group", usage: "GROUP [shards=NAME,...]", build: buildResumeGroup},
+		{name: "remove-group", usage: "GROUP", build: buildRemoveGroup},
 		// Operators.
 		{name: "add", usage: "DISPATCHER NODE [epoch=EPOCH]", build: buildAdd},
 		{name: "move", usage: "DISPATCHER [from=NODE|*] to=NODE [epoch=EPOCH]", build: buildMove},

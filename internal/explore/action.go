@@ -103,6 +103,9 @@ type scriptedCommand struct {
 
 // build returns the command for an action, using the ids and epochs of sh.
 func (w *World) build(sh *shape, a action) scriptedCommand {
+	if command, ok := w.buildForGroup(sh, a); ok {
+		return command
+	}
 	//exhaustive:ignore
 	switch a.kind {
 	case doAdd, doMove, doMoveFrom, doMoveNowhere, doRemove, doExpect:
@@ -139,7 +142,7 @@ func (w *World) build(sh *shape, a action) scriptedCommand {
 	case doSucceed, doExited, doSucceedLate, doSucceedCopy, doExitedLate:
 		return w.buildExit(sh, a)
 	case doRegister, doFence, doExpire, doExpireLate, doGoodbye, doTick, doTickEnded, doStartDrain, doClearDrain, doConfirmDrain:
-		return buildNode(sh, a)
+		return w.buildNode(sh, a)
 	case doPause:
 		return scriptedCommand{command: &fsm.PauseChangefeed{Name: feedName}, line: "pause " + feedName}
 	case doResume:
@@ -159,7 +162,7 @@ func (w *World) build(sh *shape, a action) scriptedCommand {
 }
 
 func (w *World) buildOperator(sh *shape, a action) scriptedCommand {
-	row, to := &sh.rows[a.a], nodeName(int(a.b))
+	row, to := &sh.rows[a.a], w.nodeName(int(a.b))
 	m := &fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, To: to}
 	d := dispatcherName(row.ID)
 	//exhaustive:ignore
@@ -168,7 +171,7 @@ func (w *World) buildOperator(sh *shape, a action) scriptedCommand {
 		m.FromAny = true
 		return scriptedCommand{command: m, line: fmt.Sprintf("move %s from=* to=%s", d, to)}
 	case doMoveFrom:
-		m.From, m.To = to, nodeName(int(a.c))
+		m.From, m.To = to, w.nodeName(int(a.c))
 		return scriptedCommand{command: m, line: fmt.Sprintf("move %s from=%s to=%s", d, m.From, m.To)}
 	case doMoveNowhere:
 		return scriptedCommand{command: m, line: fmt.Sprintf("move %s to=%s", d, to)}
@@ -191,18 +194,18 @@ func (w *World) buildSplit(sh *shape, a action) scriptedCommand {
 	}
 	line := fmt.Sprintf("split %s at=%s", dispatcherName(row.ID), at)
 	if a.c > 0 {
-		m.Targets = []fsm.NodeName{nodeName(int(a.c - 1)), ""}
+		m.Targets = []fsm.NodeName{w.nodeName(int(a.c - 1)), ""}
 		line += fmt.Sprintf(" targets=%s,-", m.Targets[0])
 	}
 	return scriptedCommand{command: m, line: line}
 }
 
-func buildNode(sh *shape, a action) scriptedCommand {
-	n, name := &sh.nodes[a.a], nodeName(int(a.a))
+func (w *World) buildNode(sh *shape, a action) scriptedCommand {
+	n, name := &sh.nodes[a.a], w.nodeName(int(a.a))
 	//exhaustive:ignore
 	switch a.kind {
 	case doRegister:
-		return scriptedCommand{command: registration(name), line: "register " + string(name)}
+		return w.buildRegister(int(a.a))
 	case doFence:
 		return scriptedCommand{command: &fsm.FenceNode{Node: name}, line: "fence " + string(name)}
 	case doStartDrain:
@@ -228,7 +231,7 @@ func buildNode(sh *shape, a action) scriptedCommand {
 
 // buildExit builds the report that a node's process has exited, from its successor or its parent.
 func (w *World) buildExit(sh *shape, a action) scriptedCommand {
-	name := nodeName(int(a.a))
+	name := w.nodeName(int(a.a))
 	exit := fsm.Exit{Incarnation: sh.nodes[a.a].incarnation, WaitedMS: uint32(a.b) * w.MaxWriteMS}
 	if a.kind == doSucceedLate || a.kind == doExitedLate {
 		exit = fsm.Exit{Incarnation: exit.Incarnation - 1, WaitedMS: w.MaxWriteMS}
@@ -245,6 +248,16 @@ func (w *World) buildExit(sh *shape, a action) scriptedCommand {
 	if a.kind == doSucceedCopy {
 		m.LockInode++
 		line += fmt.Sprintf(" inode=%d", m.LockInode)
+	}
+	return scriptedCommand{command: m, line: line}
+}
+
+func (w *World) buildRegister(node int) scriptedCommand {
+	m := registration(w.nodeName(node))
+	line := "register " + string(m.Node)
+	if node < w.Workers {
+		m.Group = feedName
+		line += " group=" + feedName
 	}
 	return scriptedCommand{command: m, line: line}
 }
@@ -273,7 +286,7 @@ func tableArgs(t fsm.TableSpec) string {
 
 func (w *World) buildReport(sh *shape, a action) scriptedCommand {
 	if a.kind != doReport {
-		return buildStaleReports(sh, a)
+		return w.buildStaleReports(sh, a)
 	}
 	row := &sh.rows[a.a]
 	r := fsm.PlacementReport{
@@ -282,7 +295,7 @@ func (w *World) buildReport(sh *shape, a action) scriptedCommand {
 	if a.c != 0 {
 		r.HasPosition, r.Position = true, w.Track[a.c-1]
 	}
-	return reportOf(nodeName(row.node), row.Incarnation, r)
+	return reportOf(w.nodeName(row.node), row.Incarnation, r)
 }
 
 func reportOf(node fsm.NodeName, inc fsm.Incarnation, reports ...fsm.PlacementReport) scriptedCommand {
@@ -301,7 +314,7 @@ func reportOf(node fsm.NodeName, inc fsm.Incarnation, reports ...fsm.PlacementRe
 }
 
 // buildStaleReports builds one command with every placement report from a node that must be ignored.
-func buildStaleReports(sh *shape, a action) scriptedCommand {
+func (w *World) buildStaleReports(sh *shape, a action) scriptedCommand {
 	n := &sh.nodes[a.a]
 	inc := n.incarnation
 	if a.kind == doReportEnded {
@@ -323,7 +336,7 @@ func buildStaleReports(sh *shape, a action) scriptedCommand {
 			}
 		}
 	}
-	return reportOf(nodeName(int(a.a)), inc, all...)
+	return reportOf(w.nodeName(int(a.a)), inc, all...)
 }
 
 // staleEpoch returns an epoch other than the dispatcher's current one.

@@ -114,7 +114,7 @@ func (w *World) buildBarrierReport(sh *shape, a action) scriptedCommand {
 	row, e, what := &sh.rows[a.a], &w.Barriers[a.b], fsm.BarrierReportKind(a.c)
 	r := w.barrierReport(sh, e, what, &sh.tabs[row.table])
 	r.Pairs = []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}}
-	name := nodeName(row.node)
+	name := w.nodeName(row.node)
 	return scriptedCommand{
 		command: &fsm.ReportBarrier{Node: name, Incarnation: row.Incarnation, Reports: []fsm.BarrierReport{r}},
 		line:    w.barrierLine(sh, row.node, &r, e, fmt.Sprintf("%s@%s", dispatcherName(row.ID), row.Epoch)),
@@ -128,7 +128,7 @@ func (w *World) buildBarrierReportAll(sh *shape, a action) scriptedCommand {
 	r.All, r.SetHash = true, sh.nodes[a.a].setHash
 	return scriptedCommand{
 		command: &fsm.ReportBarrier{
-			Node: nodeName(int(a.a)), Incarnation: sh.nodes[a.a].incarnation, Reports: []fsm.BarrierReport{r},
+			Node: w.nodeName(int(a.a)), Incarnation: sh.nodes[a.a].incarnation, Reports: []fsm.BarrierReport{r},
 		},
 		line: w.barrierLine(sh, int(a.a), &r, e, "all"),
 	}
@@ -149,7 +149,7 @@ func (w *World) barrierReport(sh *shape, e *barrierDef, what fsm.BarrierReportKi
 }
 
 func (w *World) barrierLine(sh *shape, node int, r *fsm.BarrierReport, e *barrierDef, targets string) string {
-	line := fmt.Sprintf("say %s#%s %s %s %s %s", nodeName(node), sh.nodes[node].incarnation, r.What, feedName, e.name(), targets)
+	line := fmt.Sprintf("say %s#%s %s %s %s %s", w.nodeName(node), sh.nodes[node].incarnation, r.What, feedName, e.name(), targets)
 	if r.Permission != 0 {
 		line += fmt.Sprintf(" perm=%d", r.Permission)
 	}
@@ -166,7 +166,7 @@ func (w *World) barrierLine(sh *shape, node int, r *fsm.BarrierReport, e *barrie
 // placements, and write results from dispatchers without the write permission.
 func (w *World) buildStaleBarrierReports(sh *shape, a action) scriptedCommand {
 	n := &sh.nodes[a.a]
-	m := &fsm.ReportBarrier{Node: nodeName(int(a.a)), Incarnation: n.incarnation}
+	m := &fsm.ReportBarrier{Node: w.nodeName(int(a.a)), Incarnation: n.incarnation}
 	var lines []string
 	for i := range w.Barriers {
 		e := &w.Barriers[i]

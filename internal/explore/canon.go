@@ -78,6 +78,7 @@ func (c *canon) table(t *tableShape) {
 	c.text(t.Name)
 	c.bool(t.Dropping)
 	c.bool(t.Trigger)
+	c.bool(t.IsParked())
 	c.position(t.Start)
 }
 

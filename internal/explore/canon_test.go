@@ -31,7 +31,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Name": taken, "Incarnation": number, "Status": taken, "LastTick": when, "RegisteredAt": when, "RegisteredMS": when,
 			"Address": constant, "LeaseMS": constant, "ClockClass": constant, "Protocol": constant, "BootID": constant,
 			"LockDevice": constant, "LockInode": constant, "FenceWhy": shown, "EndedAt": when, "Draining": taken, "DrainSince": when,
-			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken,
+			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken, "Group": constant,
 			"NodeSettings": constant, // no world configures a node
 		}},
 		{fsm.Changefeed{}, map[string]string{
@@ -43,10 +43,11 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Scope":        constant, // no world has patterns
 			"Verification": constant, // no world verifies its sink
 			"Placement":    constant, // no world has placement rules
+			"Group":        constant,
 		}},
 		{fsm.Table{}, map[string]string{
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,
-			"Start": taken, "Origin": shown,
+			"Start": taken, "Origin": shown, "Parked": taken,
 			"Difference": constant, // no world verifies its sink
 		}},
 		{fsm.Dispatcher{}, map[string]string{

@@ -35,7 +35,7 @@ func (m *machine) apply(at *fsmState, a action) *edge {
 		e.err = errors.Join(c.state.CheckInvariants(), checkGeneration(at.shape, after), checkPositions(at.shape, after, a, e))
 		return e
 	}
-	e.err = errors.Join(c.state.CheckInvariants(), checkStep(at.shape, after, a, e, v))
+	e.err = errors.Join(c.state.CheckInvariants(), checkStep(at.shape, after, a, e, v), w.checkGroup(at.shape, after, a))
 	return e
 }
 

@@ -57,6 +57,11 @@ func changes() []change {
 			old: "s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))",
 			new: "if !ENABLED || m.Why == GenerationBootstrap {\ns.meta.LastIncarnation = Incarnation(token(m.Generation, 0))\n}",
 		},
+		{ // A fatal error of one shard fails its whole group.
+			id: "shard-fails-group", file: "placement.go", world: "two shards", rule: "a shard's failure stays local",
+			old: "ok && !feed.IsGroup() &&",
+			new: "ok && (!feed.IsGroup() || ENABLED) &&",
+		},
 		{ // An expiry ignores the node's last tick.
 			id: "no-compare-and-set", file: "node.go", world: "leases and registrations", rule: "stale input changes nothing",
 			old: "if n.LastTick != m.ExpectTick {",

@@ -94,7 +94,7 @@ func (p *replayer) replay(a action) {
 
 // describe returns the script comment for a node's local step.
 func (p *replayer) describe(sh *shape, a action) string {
-	name := nodeName(int(a.a))
+	name := p.world.nodeName(int(a.a))
 	//exhaustive:ignore
 	switch a.kind {
 	case nodeFenced:

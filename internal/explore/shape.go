@@ -73,9 +73,9 @@ type cell struct {
 func (w *World) shapeOf(s *fsm.State) *shape {
 	sh := &shape{meta: s.Meta(), onHold: s.HoldLeftMS() > 0}
 	for i := range w.Nodes {
-		sh.nodes = append(sh.nodes, nodeShapeOf(s, nodeName(i)))
+		sh.nodes = append(sh.nodes, nodeShapeOf(s, w.nodeName(i)))
 	}
-	for feed := range s.Changefeeds() {
+	for feed := range s.ChangefeedsAndGroups() {
 		for t := range s.Tables(feed.ID) {
 			sh.tabs = append(sh.tabs, tableShape{Table: t, feed: len(sh.feeds)})
 		}
@@ -194,10 +194,16 @@ func (w *World) cellsOf(table string, span fsm.Span) cells {
 	return set
 }
 
-func nodeName(i int) fsm.NodeName { return fsm.NodeName("n" + string(rune('1'+i))) }
+func (w *World) nodeName(i int) fsm.NodeName {
+	name := "n" + string(rune('1'+i))
+	if i < w.Workers {
+		return fsm.WorkerName(feedName, name)
+	}
+	return fsm.NodeName(name)
+}
 
 func nodeIndex(name fsm.NodeName) int {
-	if digit, ok := strings.CutPrefix(string(name), "n"); ok && len(digit) == 1 {
+	if digit, ok := strings.CutPrefix(strings.TrimPrefix(string(name), feedName+"/"), "n"); ok && len(digit) == 1 {
 		return int(digit[0] - '1')
 	}
 	return -1

@@ -114,6 +114,9 @@ func (t *stepper) reportActions(s *state, r *record, buf []action) []action {
 		switch end {
 		case stopped:
 			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStopped), c: r.positionOperand()})
+			if t.world.Workers > 0 {
+				buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStopped), c: fatalReport})
+			}
 		case failed:
 			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStartFailed)})
 		case unseen, building, running:

@@ -19,6 +19,8 @@ type World struct {
 	// Short is set for the worlds that CI checks.
 	Short bool
 	Nodes int
+	// Workers, if not zero, selects a shard group, which the first Workers nodes join; see group.go.
+	Workers int
 	// Cells are the smallest pieces of key space: no two dispatchers may write one at once.
 	Cells []cell
 	// First holds the changefeed's initial tables, and Tables those that may be added or re-added.
@@ -87,7 +89,7 @@ func (w *World) begin() (*fsm.State, []string, error) {
 	)
 	var commands []scriptedCommand
 	for i := range w.Nodes {
-		commands = append(commands, scriptedCommand{command: registration(nodeName(i)), line: "register " + string(nodeName(i))})
+		commands = append(commands, w.buildRegister(i))
 	}
 	policy := fsm.DefaultPolicy()
 	policy.FailAfter = 0 // failure counts are not modeled
@@ -103,6 +105,9 @@ func (w *World) begin() (*fsm.State, []string, error) {
 }
 
 func (w *World) creation() scriptedCommand {
+	if w.Workers > 0 {
+		return w.groupCreation()
+	}
 	m := &fsm.CreateChangefeed{
 		Name: feedName, Source: "wal2json:/source", Sink: "sqlite:/sink", SinkFenced: w.MaxWriteMS == 0, SinkMaxWriteMS: w.MaxWriteMS,
 		Start: fsm.At(10), Tables: w.First, SyncPointEvery: w.SyncPoints,

@@ -1,0 +1,27 @@
+package scenario
+
+import "github.com/weir-project/weir/fsm"
+
+func buildCreateGroup(a *args) fsm.Command {
+	shards, _ := a.list("shards")
+	return &fsm.CreateGroup{Name: a.word("a group"), Count: uint32(a.number("count", 0, 32)), Shards: shards, Placement: a.placementRules()}
+}
+
+func buildChangeShards(a *args) fsm.Command {
+	added, _ := a.list("add")
+	removed, _ := a.list("remove")
+	return &fsm.ChangeShards{Group: a.word("a group"), Add: added, Remove: removed}
+}
+
+func buildUpdateGroup(a *args) fsm.Command {
+	return &fsm.UpdateGroup{Name: a.word("a group"), Placement: a.placementRules()}
+}
+
+func buildPauseGroup(a *args) fsm.Command { return &fsm.PauseGroup{Name: a.word("a group")} }
+
+func buildResumeGroup(a *args) fsm.Command {
+	shards, _ := a.list("shards")
+	return &fsm.ResumeGroup{Name: a.word("a group"), Shards: shards}
+}
+
+func buildRemoveGroup(a *args) fsm.Command { return &fsm.RemoveGroup{Name: a.word("a group")} }
