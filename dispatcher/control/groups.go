@@ -8,26 +8,37 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// vacancies holds the counters of the state that advance whenever a dispatcher is created or loses its placement.
-type vacancies struct {
+// earlyPlansPerTick limits the plans ahead of the scheduler's period. A shard that cannot be placed stays absent, and would
+// otherwise cause a plan whenever any placement ends.
+const earlyPlansPerTick = 3
+
+// earlyPlans is the state of planForNewShards.
+type earlyPlans struct {
+	// created and ended are the state's counters, which advance when a dispatcher is created or loses its placement.
 	created fsm.DispatcherID
 	ended   uint64
+	// count is the number of plans that were requested while the log time was timeMS.
+	count  int
+	timeMS uint64
 }
 
 // planForNewShards wakes the scheduler when a shard may have become absent. Starting a shard takes only a few milliseconds, so
 // waiting for the scheduler's period would be most of a handoff.
 func (r *leaderTerm) planForNewShards(view *fsm.View) {
-	meta := view.Meta()
-	now := vacancies{meta.LastDispatcher, meta.LastRecord}
-	if now == r.vacancies {
+	meta, early := view.Meta(), &r.earlyPlans
+	if early.timeMS != meta.TimeMS {
+		early.timeMS, early.count = meta.TimeMS, 0
+	}
+	if early.count == earlyPlansPerTick || (early.created == meta.LastDispatcher && early.ended == meta.LastRecord) {
 		return
 	}
-	r.vacancies = now
+	early.created, early.ended = meta.LastDispatcher, meta.LastRecord
 	for group := range view.Groups() {
 		if group.Status != fsm.ChangefeedRunning {
 			continue
 		}
 		for range view.AbsentDispatchers(group.ID) {
+			early.count++
 			signal(r.planDue)
 			return
 		}

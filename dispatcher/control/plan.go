@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/dispatcher/scheduler"
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -102,15 +101,7 @@ func subjectsOf(c fsm.Command) []subject {
 }
 
 func (r *leaderTerm) scheduleLoop(ctx context.Context) error {
-	return r.everyOrWhen(ctx, planEvery, r.planDue, func(ctx context.Context) error {
-		began := r.cfg.Clock.Now()
-		err := r.plan(ctx)
-		// Unowned shards can wake the loop after every entry. Resting as long as the round took leaves time for ticks.
-		if took := clock.MinElapsed(began, r.cfg.Clock.Now()); len(r.planDue) > 0 {
-			_ = clock.Sleep(ctx, r.cfg.Timers, min(max(took, reconcileEvery), planEvery))
-		}
-		return err
-	})
+	return r.everyOrWhen(ctx, planEvery, r.planDue, r.plan)
 }
 
 func (r *leaderTerm) plan(ctx context.Context) error {

@@ -17,23 +17,23 @@ import (
 
 // leaderTerm holds the leader's in-memory state. It is discarded when leadership is lost.
 type leaderTerm struct {
-	cfg       *Config
-	counters  *counters
-	term      uint64
-	log       hclog.Logger
-	tracker   *fence.Tracker
-	guard     *fence.Guard   // owned by expiryLoop
-	planning  planning       // owned by scheduleLoop
-	vacancies vacancies      // owned by reconcileLoop
-	kicked    chan struct{}  // wakes reconcileLoop
-	planDue   chan struct{}  // wakes scheduleLoop before its period has passed
-	served    sync.WaitGroup // sessions
-	view      atomic.Pointer[fsm.View]
-	began     clock.Reading
-	health    healthResults
-	demands   demands
-	watchdog  watchdog
-	checks    *checkResults
+	cfg        *Config
+	counters   *counters
+	term       uint64
+	log        hclog.Logger
+	tracker    *fence.Tracker
+	guard      *fence.Guard   // owned by expiryLoop
+	planning   planning       // owned by scheduleLoop
+	earlyPlans earlyPlans     // owned by reconcileLoop
+	kicked     chan struct{}  // wakes reconcileLoop
+	planDue    chan struct{}  // wakes scheduleLoop before its period has passed
+	served     sync.WaitGroup // sessions
+	view       atomic.Pointer[fsm.View]
+	began      clock.Reading
+	health     healthResults
+	demands    demands
+	watchdog   watchdog
+	checks     *checkResults
 	// declarations belongs to the Leader, and outlives the term.
 	declarations *declarations
 	// previousBegin is the log index at which this process began its previous term, or zero.

@@ -113,8 +113,12 @@ func (b *balancer) relieve(from *node) {
 				continue
 			}
 			tried[pair.to] = pair
-			if t := b.findTransfer(pair, stock); t != nil {
-				b.execute(t)
+			t := b.findTransfer(pair, stock)
+			if t == nil {
+				continue
+			}
+			b.execute(t)
+			if !from.fleet.startingGroup() { // the first worker of a group has enough for all its partners
 				return
 			}
 		}

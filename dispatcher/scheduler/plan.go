@@ -55,7 +55,7 @@ func (p *planner) optimize() {
 	}
 	read := p.audit() + p.balance()
 	p.next.RestUntilMS = 0
-	if read > 0 && len(p.proposals)+len(p.wanted)+p.ops.moves == 0 {
+	if read > 0 && len(p.proposals)+len(p.wanted)+p.ops.moves == 0 && !p.awaitsProbe {
 		p.next.RestUntilMS = p.nowMS + min(uint64(read)*restPerReadMS, maxRestMS)
 	}
 }
@@ -84,6 +84,8 @@ type planner struct {
 	skipped  int // dispatchers and changefeeds that dispatchersOf has passed over
 	// movesLeft is what remains of Limits.MovesPerMinute, or -1 until it is first needed.
 	movesLeft int
+	// awaitsProbe means that a move is waiting for a shard to prove its worker, so the search for it was not in vain.
+	awaitsProbe bool
 
 	proposals []fsm.Proposal
 	reasons   []string

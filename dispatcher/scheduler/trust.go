@@ -82,7 +82,8 @@ func (p *planner) accepts(f *feed, m *member) bool {
 		return true
 	}
 	if f.IsGroup() && p.hasYoungShard(m.node) {
-		return false // its probe may still fail
+		p.awaitsProbe = true
+		return false
 	}
 	// A node that has passed its checks is unlikely to be broken, so its probes for different changefeeds may overlap.
 	return !m.probed && (checked || !m.probing)

@@ -46,6 +46,9 @@ func (b *balancer) stockOf(n *node, wanted func(*feed) bool) stock {
 		}
 	}
 	limit := len(r.units) + unitsPerNode
+	if n.fleet.startingGroup() {
+		limit = max(limit, b.in.Limits.InFlight)
+	}
 	for row := range b.dispatchersOf(n, wanted) {
 		if b.budget <= 0 || len(r.units) >= limit || r.packedRows >= packedPerNode {
 			r.unread = max(0, n.load-r.load)
