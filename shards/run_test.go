@@ -26,7 +26,7 @@ func TestSuccessorStartsAfterTheHandlerAndItsLastWrite(t *testing.T) {
 			c.Start(shards.Config{Group: "g", Count: 1, MaxWrite: maxWrite}, r.record(func(ctx context.Context, s *shards.Shard) error {
 				<-ctx.Done()
 				time.Sleep(5 * time.Second)
-				assert.NoError(t, s.Check(), "a planned stop lets the handler finish")
+				assert.NoError(t, s.Check(), "a planned stop lets the handler finish") //nolint:testifylint // not the test's goroutine
 				assert.LessOrEqual(t, s.Remaining(), 2*time.Second)
 				return errors.New("a library's own error for the cancellation")
 			}))

@@ -119,7 +119,7 @@ func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
 	servers := expose(t, shardstest.New(t))
 	firstRelay := make(chan *exec.Cmd, 1)
 	hook := &webhook{busy: sync.OnceFunc(func() {
-		assert.NoError(t, (<-firstRelay).Process.Signal(syscall.SIGTERM))
+		assert.NoError(t, (<-firstRelay).Process.Signal(syscall.SIGTERM)) //nolint:testifylint // not the test's goroutine
 		time.Sleep(100 * time.Millisecond)
 	})}
 	receiver := httptest.NewServer(hook)

@@ -66,7 +66,7 @@ func publish(ctx context.Context, events []byte) error {
 		_, err := fmt.Printf("%s\n", events)
 		return err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(events))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(events)) //nolint:gosec // the operator sets the URL
 	if err != nil {
 		return err
 	}

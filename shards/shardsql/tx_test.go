@@ -189,7 +189,7 @@ func TestOwnerPausedInATransactionCannotCommitAfterItsSuccessor(t *testing.T) {
 		for range count {
 			s := next()
 			successors.Go(func() {
-				assert.NoError(t, r.write(r.db, s))
+				assert.NoError(t, r.write(r.db, s)) //nolint:testifylint // not the test's goroutine
 				assert.Equal(t, sqlite, paused.Err() != nil, "only SQLite has to wait for the old owner")
 			})
 		}
