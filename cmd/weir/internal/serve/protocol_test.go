@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/client"
@@ -19,22 +20,30 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A worker written from docs/protocol.md can register, hold its lease, run dispatchers and deregister.
-func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
+// startProtocolServer runs a cluster of one server until the test ends, and returns its address.
+func startProtocolServer(t *testing.T) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "s1")
 	peers, grpc := threePeers(t)
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
 		ended <- Server(ctx, ServerConfig{
-			ID: "s1", DataDir: filepath.Join(t.TempDir(), "s1"), RaftAddress: peers[0].RaftAddress, GRPCAddress: grpc[0],
+			ID: "s1", DataDir: dir, RaftAddress: peers[0].RaftAddress, GRPCAddress: grpc[0],
 			Peers: peers[:1],
 		})
 	}()
-	defer func() {
+	t.Cleanup(func() {
 		stop()
 		require.NoError(t, <-ended)
-	}()
-	api, err := client.New(client.Config{Addresses: grpc[:1], By: "test"})
+	})
+	return grpc[0]
+}
+
+// A worker written from docs/protocol.md can register, hold its lease, run dispatchers and deregister.
+func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
+	address := startProtocolServer(t)
+	api, err := client.New(client.Config{Addresses: []string{address}, By: "test"})
 	require.NoError(t, err)
 	defer api.Close()
 	call, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -44,7 +53,7 @@ func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	w, err := newProtocolWorker("java", grpc[0])
+	w, err := newProtocolWorker("java", address)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, w.conn.Close()) }()
 	require.NoError(t, w.register(call))
@@ -86,6 +95,25 @@ func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
 	}
 }
 
+func TestTheProtocolPagesRegistrationIsAccepted(t *testing.T) {
+	example := regexp.MustCompile("(?s)\n## Register\n.*?```json\n(.*?)```").FindStringSubmatch(protocolPage(t))
+	require.NotNil(t, example)
+	request := &weirv1.RegisterRequest{}
+	require.NoError(t, protojson.Unmarshal([]byte(example[1]), request))
+
+	w, err := newProtocolWorker("", startProtocolServer(t)) // its plain connection adds nothing to the request
+	require.NoError(t, err)
+	defer func() { require.NoError(t, w.conn.Close()) }()
+	require.Eventually(t, func() bool {
+		status, err := weirv1.NewClusterClient(w.conn).GetStatus(t.Context(), &weirv1.GetStatusRequest{})
+		return err == nil && status.GetLevel() >= uint32(fsm.Level4)
+	}, 30*time.Second, 50*time.Millisecond)
+	response, err := weirv1.NewNodeSessionClient(w.conn).Register(t.Context(), request)
+	require.NoError(t, err)
+	require.Equal(t, "outbox", response.GetGroup())
+	require.Equal(t, request.GetLeaseMs(), response.GetLeaseMs())
+}
+
 func protocolPage(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../../docs/protocol.md")
@@ -114,6 +142,7 @@ func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 	page := protocolPage(t)
 	known := map[string]bool{
 		"NodeSession.Register": true, "NodeSession.Session": true, "NodeSession.Goodbye": true, "NodeSession.ReportExit": true,
+		"CreateGroup": true, "CreateChangefeed": true, "CLOCK_MONOTONIC_RAW": true,
 	}
 	tasks := weirv1.File_weir_v1_tasks_proto.Services().Get(0)
 	known[string(tasks.Name())] = true
