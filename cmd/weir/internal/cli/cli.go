@@ -43,6 +43,7 @@ type commands struct {
 	Completion completionCmd   `cmd:"" group:"tools" help:"Print a completion script for a shell."`
 	Version    versionCmd      `cmd:"" group:"tools" help:"Print the version."`
 	Manual     manualCmd       `cmd:"" hidden:"" help:"Write the man pages."`
+	DemoWorker demoWorkerCmd   `cmd:"" hidden:"" help:"Run a worker of the demo shards."`
 }
 
 const description = "Weir assigns shards of work to workers and ensures that each shard has at most one writer.\n\n" +

@@ -315,11 +315,11 @@ type devCmd struct {
 	Dir     string        `type:"path" placeholder:"DIR" help:"Directory for all files. Default: a temporary one, removed on exit unless --keep."`
 	Keep    bool          `help:"Keep the temporary directory."`
 	Servers int           `default:"3" help:"Number of servers: 1, 3 or 5."`
-	Agents  int           `default:"3" help:"Number of agents."`
+	Agents  int           `default:"3" help:"Number of agents, or of workers with --demo shards."`
 	Port    int           `default:"${dev_port}" help:"First of the servers' ports. Random free ports are used if it is 0 or any port is taken."`
-	Demo    string        `enum:",shop" default:"" help:"Run a demo: shop replicates a recorded change log while injecting faults."`
+	Demo    string        `enum:",shop,shards" default:"" help:"Run a demo under faults: shop replicates a change log, shards runs a shard group."`
 	Exit    bool          `help:"With --demo: exit afterwards, with status 0 only if every check passed."`
-	Pace    time.Duration `default:"30s" help:"With --demo: time over which the change log is replayed."`
+	Pace    time.Duration `default:"30s" help:"With --demo: time over which shop replays its log. shards waits a tenth of it before each fault."`
 	Seed    int64         `help:"With --demo: seed for the targets and timing of faults. Default: random, and printed."`
 	Profile string        `enum:"normal,fast" default:"normal" help:"Timing of servers and agents: normal or fast."`
 }

@@ -12,21 +12,24 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/spawn"
 )
 
-// role distinguishes servers from agents.
+// role distinguishes the kinds of children.
 type role uint8
 
 const (
 	roleServer role = iota + 1
 	roleAgent
+	roleWorker // of the demo "shards"
 )
 
-// String returns the role's subcommand.
+// String returns the role's name, which for a server or an agent is its subcommand.
 func (r role) String() string {
 	switch r {
 	case roleServer:
 		return "server"
 	case roleAgent:
 		return "agent"
+	case roleWorker:
+		return "worker"
 	default:
 		return "unset"
 	}
@@ -135,6 +138,12 @@ func (c *child) unexpectedExit() (code int, ok bool) {
 	default:
 		return 0, false
 	}
+}
+
+func (c *child) signal(s os.Signal) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cmd.Process.Signal(s)
 }
 
 // kill sends SIGKILL and reports whether the process died of it.

@@ -15,11 +15,11 @@ type Config struct {
 	Servers, Agents int
 	// FirstPort is the first of the servers' ports. Random free ports are used if it is 0 or any port is taken.
 	FirstPort int
-	// Demo names a demo: "shop", or empty.
+	// Demo names a demo: "shop", "shards", or empty. The demo "shards" starts workers in place of the agents.
 	Demo string
 	// Exit ends the run after the demo.
 	Exit bool
-	// Pace is the time over which the demo replays its change log.
+	// Pace is the time over which the demo "shop" replays its change log. The demo "shards" waits a tenth of it before each fault.
 	Pace time.Duration
 	// Seed selects the targets and timing of faults.
 	Seed int64

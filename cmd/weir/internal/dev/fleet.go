@@ -37,6 +37,11 @@ type fleet struct {
 
 // newFleet prepares the children; none is started.
 func newFleet(ctx context.Context, cfg *Config, dir string) (*fleet, error) {
+	if cfg.Demo == shardsDemo {
+		if err := checkShardDemo(dir); err != nil {
+			return nil, err
+		}
+	}
 	program := cfg.Program
 	if program == "" {
 		own, err := os.Executable()
@@ -59,6 +64,10 @@ func newFleet(ctx context.Context, cfg *Config, dir string) (*fleet, error) {
 			"--http", f.state.HTTP[i])
 	}
 	for i := range cfg.Agents {
+		if cfg.Demo == shardsDemo {
+			f.addWorker("w" + strconv.Itoa(i+1))
+			continue
+		}
 		name := agentName(i)
 		f.add(roleAgent, name, "",
 			"--node", name, "--data", filepath.Join(dir, name), "--servers", strings.Join(f.state.Servers, ","), "--profile", cfg.Profile,
@@ -108,6 +117,13 @@ func (f *fleet) add(r role, name, addresses string, args ...string) {
 	})
 }
 
+func (f *fleet) addWorker(name string) {
+	f.children = append(f.children, &child{
+		role: roleWorker, name: name, log: filepath.Join(f.dir, name+".log"),
+		args: append([]string{"demo-worker", f.dir, name}, f.state.Servers...),
+	})
+}
+
 // byName finds a child; nil if there is none.
 func (f *fleet) byName(name string) *child {
 	for _, c := range f.children {
@@ -142,11 +158,11 @@ func (f *fleet) startAll() error {
 	return nil
 }
 
-// stop stops all children, agents first because they need a server to deregister. Closing force kills them immediately. It
+// stop stops all children, servers last because the others need a server to deregister. Closing force kills them immediately. It
 // returns the names of those that timed out.
 func (f *fleet) stop(force <-chan struct{}) []string {
 	var late []string
-	for _, r := range []role{roleAgent, roleServer} {
+	for _, r := range []role{roleWorker, roleAgent, roleServer} {
 		var wg sync.WaitGroup
 		results := make(chan string, len(f.children))
 		for _, c := range f.children {
@@ -244,16 +260,17 @@ func (f *fleet) missing(ctx context.Context, p *client.Client) string {
 			servers++
 		}
 	}
-	nodes, err := p.Nodes(ctx, nil)
+	nodes, err := weirv1.NewNodesClient(p).ListNodes(ctx, &weirv1.ListNodesRequest{IncludeGroups: f.count(roleWorker) > 0})
 	if err != nil {
 		return err.Error()
 	}
-	for _, n := range nodes {
-		if c := f.byName(n.GetName()); c != nil && n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE && n.GetLease().GetGateOpen() {
+	for _, n := range nodes.GetNodes() {
+		c := f.byName(strings.TrimPrefix(n.GetName(), demoGroup+"/"))
+		if c != nil && n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE && n.GetLease().GetGateOpen() {
 			agents++
 		}
 	}
-	wantServers, wantAgents := f.count(roleServer), f.count(roleAgent)
+	wantServers, wantAgents := f.count(roleServer), f.count(roleAgent)+f.count(roleWorker)
 	if servers < wantServers || agents < wantAgents {
 		return fmt.Sprintf("%d of %d servers are in contact, %d of %d agents may write", servers, wantServers, agents, wantAgents)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/weir-project/weir/api/client"
 )
@@ -91,7 +92,7 @@ func (f *fleet) live(ctx context.Context, cfg *Config, c *client.Client, out *sc
 		<-ctx.Done()
 		return nil
 	}
-	d, err := newDemo(ctx, cfg, f, c, out)
+	d, err := f.chooseDemo(ctx, cfg, c, out)
 	if err != nil {
 		return err
 	}
@@ -103,6 +104,19 @@ func (f *fleet) live(ctx context.Context, cfg *Config, c *client.Client, out *sc
 	f.examples(out, cfg)
 	<-ctx.Done()
 	return nil
+}
+
+// demonstration is a demo that is ready to run.
+type demonstration interface {
+	run(ctx context.Context) error
+	logf(format string, args ...any)
+}
+
+func (f *fleet) chooseDemo(ctx context.Context, cfg *Config, c *client.Client, out *screen) (demonstration, error) {
+	if cfg.Demo == shardsDemo {
+		return &shardDemo{cfg: cfg, fleet: f, api: c, out: out, began: time.Now()}, nil
+	}
+	return newDemo(ctx, cfg, f, c, out)
 }
 
 // errInterrupted means that a demo with Exit set was canceled before its checks.
@@ -174,10 +188,14 @@ func (f *fleet) examples(out *screen, cfg *Config) {
 	}
 	out.line("\nit stays up until Ctrl-C; try in another terminal:") // scripts wait for this line
 	out.line("  %s cluster status%s", program, flag)
-	if cfg.Demo != "" {
+	switch {
+	case cfg.Demo == shardsDemo:
+		out.line("  %s group shards %s%s", program, demoGroup, flag)
+		out.line("  %s node drain %s/w1%s", program, demoGroup, flag)
+	case cfg.Demo != "":
 		out.line("  %s dispatcher list%s", program, flag)
 		out.line("  %s operator move 1 --to %s --wait%s", program, agentName(0), flag)
-	} else {
+	default:
 		out.line("  %s node list%s", program, flag)
 		out.line("  %s changefeed create shop --source wal2json:PATH --sink sqlite:PATH --table NAME%s", program, flag)
 	}
