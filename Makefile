@@ -231,6 +231,10 @@ failover: ## measure replication stalls after kills, moves and drains against th
 fence-faults: ## check for overlapping owners and stale writes under 200 partitions and 200 pauses (needs `make databases`)
 	go run ./jepsen/cmd/jepsen fence-faults $(ARGS)
 
+.PHONY: shard-faults
+shard-faults: ## run Go workers, Python workers and `weir run` under faults for 30 minutes (as root; ARGS=--short: each fault once)
+	go run ./jepsen/cmd/jepsen shard-faults $(ARGS)
+
 .PHONY: lockout
 lockout: ## keep one agent at a time from the source or the sink while it sends heartbeats (ARGS=--short: one fault instead of four)
 	go run ./jepsen/cmd/jepsen lockout $(ARGS)
@@ -384,7 +388,7 @@ bench-console: $(CONSOLE)/node_modules ## measure the console with 100,000 dispa
 
 .PHONY: lint-python
 lint-python: ## lint and type-check examples/python (needs its packages, flake8 and mypy)
-	cd examples/python && ./generate && flake8 && mypy
+	cd examples/python && ./generate && flake8 . ../../jepsen/internal/shardworker && mypy
 
 ##@ Benchmarks
 

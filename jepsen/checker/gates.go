@@ -33,6 +33,13 @@ const Margins = "margin ns"
 // Gates checks that no two owners could write a range at the same time, and that writes were permitted only while the gate
 // was open. A killed process is assumed able to write until it exited.
 func Gates(agents *evidence.Agents, incarnations []cluster.Incarnation) *Report {
+	r := Owners(agents, incarnations)
+	insideGates(r, agents)
+	return r
+}
+
+// Owners is the part of [Gates] that compares the owners of a range. It needs no record of the gates' transitions.
+func Owners(agents *evidence.Agents, incarnations []cluster.Incarnation) *Report {
 	r := &Report{Check: "one writer per range"}
 	m := margins{all: Histogram{}}
 	tables := map[sinkTable][]*OwnershipInterval{}
@@ -47,7 +54,6 @@ func Gates(agents *evidence.Agents, incarnations []cluster.Incarnation) *Report 
 		r.figure(LongestOverlap, m.longest)
 	}
 	r.Spreads = map[string]Histogram{Margins: m.all}
-	insideGates(r, agents)
 	return r
 }
 

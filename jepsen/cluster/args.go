@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -28,6 +30,24 @@ func (c *Cluster) serverArgs(name string, me address, peers ...address) []string
 	}
 	return c.common(name, args)
 }
+
+// agent returns the process of an agent, or of the group worker that takes its place.
+func (c *Cluster) agent(name string) *Process {
+	if c.config.Group == "" {
+		return c.process(AgentRole, name, c.agentArgs(name, nil))
+	}
+	command := c.config.Worker(name)
+	p := c.process(AgentRole, name, command[1:])
+	p.binary = command[0]
+	p.env = append(slices.Clone(p.env), "WEIR_SERVERS="+strings.Join(c.Addresses(), ","))
+	if c.TLS() {
+		p.env = append(p.env, c.Identity(name).Environment()...)
+	}
+	return p
+}
+
+// Node returns the name under which an agent's process registers.
+func (c *Cluster) Node(agent string) string { return path.Join(c.config.Group, agent) }
 
 // agentArgs returns the command line of an agent. If servers is nil, the agent is given the servers' advertised addresses.
 func (c *Cluster) agentArgs(name string, servers []string) []string {

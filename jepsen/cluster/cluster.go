@@ -54,6 +54,10 @@ type Config struct {
 	// TLS turns on mutual TLS. Agents may then use only the files in Dir and the databases on AllowHost.
 	TLS       bool
 	AllowHost string
+	// Group, if set, makes the agents workers of that shard group. Worker returns the command line of each. The servers' addresses
+	// and the group's certificate are in its environment.
+	Group  string
+	Worker func(name string) []string
 }
 
 // Hosts provides a network namespace for each process.
@@ -147,7 +151,7 @@ func New(cfg Config) (*Cluster, error) {
 		c.Spares = append(c.Spares, c.process(ServerRole, name, nil))
 	}
 	for _, name := range cfg.Names()[cfg.Servers:] {
-		c.Agents = append(c.Agents, c.process(AgentRole, name, c.agentArgs(name, nil)))
+		c.Agents = append(c.Agents, c.agent(name))
 	}
 	if err := c.setUpEnvironment(); err != nil {
 		c.starts.close()

@@ -70,6 +70,9 @@ func (c *Cluster) Issue(ctx context.Context, p *Process, validity time.Duration)
 	if !c.TLS() {
 		return nil
 	}
+	if p.Role == AgentRole && c.config.Group != "" {
+		return c.CA.Issue(ctx, c.Identity(p.Name), "worker", c.config.Group, validity)
+	}
 	name := p.Name
 	if p.Role == ServerRole {
 		name = c.ServerID(p)

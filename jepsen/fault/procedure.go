@@ -76,7 +76,9 @@ func (env *Environment) awaitMember(ctx context.Context, server *cluster.Process
 }
 
 func (env *Environment) live(ctx context.Context, agent *cluster.Process) (bool, error) {
-	node, err := withTimeout(ctx, func(ctx context.Context) (*weirv1.Node, error) { return env.Admin.Node(ctx, agent.Name, nil) })
+	node, err := withTimeout(ctx, func(ctx context.Context) (*weirv1.Node, error) {
+		return env.Admin.Node(ctx, env.Cluster.Node(agent.Name), nil)
+	})
 	return node.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE, err
 }
 

@@ -29,6 +29,8 @@ func Properties() map[string]string {
 		"planned restarts cause no client timeouts":          "Every request gets a response in time during drains and restarts.",
 		"work with a healthy node makes progress":            "Work leaves an agent that cannot reach a database, and none is moved back to it.",
 		"only a broken node is named":                        "The concerns name an agent that cannot reach a database, and no other.",
+		"every shard makes progress":                         "No shard goes without a committed write for long, except during a restore.",
+		"ledgers and database agree":                         "Each acknowledged write is in the database, and each write there is in its worker's ledger.",
 		"faults take effect":                                 "Killed processes exit, and partitioned agents stop writing within a lease.",
 		"state hashes match":                                 "The hash at a log index is the same on all servers and across restarts.",
 	}

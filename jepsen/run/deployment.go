@@ -37,7 +37,12 @@ func (d *deployment) configure(ctx context.Context, o *Options, w *Workload, cfg
 	if w.Tune != nil {
 		w.Tune(cfg)
 	}
-	if w.scripted {
+	if w.install != nil {
+		if err := w.install(ctx, o, cfg); err != nil {
+			return err
+		}
+	}
+	if w.scripted && !w.isolated {
 		d.plaintext, cfg.Disks = "the workload is scripted", cfg.Disks && cluster.CanMount(ctx, cfg.Dir)
 		return nil
 	}
@@ -61,6 +66,9 @@ func (d *deployment) configure(ctx context.Context, o *Options, w *Workload, cfg
 		return err
 	}
 	cfg.Hosts, cfg.AllowHost = d.net, d.net.Address(hosts.Own)
+	if w.scripted { // these inject no disk faults
+		return nil
+	}
 	return d.disks.make(ctx, cfg)
 }
 

@@ -30,7 +30,7 @@ type Environment struct {
 
 // newEnvironment wraps a harness and creates its observer.
 func newEnvironment(ctx context.Context, h *harness, net *hosts.Net) (*Environment, error) {
-	node, err := h.admin.Node(ctx, h.cluster.Agents[0].Name, nil)
+	node, err := h.admin.Node(ctx, h.cluster.Node(h.cluster.Agents[0].Name), nil)
 	if err != nil {
 		return nil, fmt.Errorf("read the lease duration: %w", err)
 	}

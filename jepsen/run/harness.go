@@ -86,13 +86,38 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 	if err != nil {
 		return nil, errors.Join(err, b.close())
 	}
-	if err := b.cluster.Start(); err != nil {
+	if err := b.start(ctx); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
 	if err := b.awaitServing(ctx, 60*time.Second); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
 	return b, nil
+}
+
+// start starts all processes. The workers of a group start only when the new cluster has raised its feature level, which they need.
+func (h *harness) start(ctx context.Context) error {
+	if h.config.Group == "" {
+		return h.cluster.Start()
+	}
+	for _, server := range h.cluster.Servers {
+		if err := server.Start(); err != nil {
+			return err
+		}
+	}
+	err := eventually(ctx, time.Minute, func() error {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		status, err := h.admin.Status(ctx, false, nil)
+		if status.GetLevel() == 1 {
+			return errors.New("the feature level is still 1")
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return h.cluster.Start()
 }
 
 // newClient returns a Go client that no network fault reaches.
@@ -172,9 +197,9 @@ func (h *harness) awaitServing(ctx context.Context, bound time.Duration) error {
 func (h *harness) liveNodes(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	nodes, err := h.admin.Nodes(ctx, nil)
+	page, err := weirv1.NewNodesClient(h.admin).ListNodes(ctx, &weirv1.ListNodesRequest{Group: h.config.Group})
 	live := 0
-	for _, n := range nodes {
+	for _, n := range page.GetNodes() {
 		if n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE {
 			live++
 		}

@@ -87,7 +87,7 @@ func (o *observer) dispatchers(ctx context.Context) ([]*weirv1.Dispatcher, error
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	var list []*weirv1.Dispatcher
-	for d, err := range o.harness.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{PageSize: 500}) {
+	for d, err := range o.harness.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{PageSize: 500, Changefeed: o.harness.config.Group}) {
 		if err != nil {
 			return nil, err
 		}

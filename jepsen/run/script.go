@@ -16,6 +16,7 @@ var (
 	_ script = (*postgres)(nil)
 	_ script = (*fenceFaults)(nil)
 	_ script = (*lockout)(nil)
+	_ script = (*shardFaults)(nil)
 )
 
 // liveFile holds the summary of a scripted workload from before its Checks ran. Those results needed the live cluster or its

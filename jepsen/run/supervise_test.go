@@ -26,6 +26,6 @@ func TestScriptedWorkloadsNeverExcuseACrash(t *testing.T) {
 		for _, status := range []string{"exit status 0", "exit status 1", "exit status 2", "signal: segmentation fault"} {
 			require.False(t, w.expectsExit(status, duringFault), "%s: %s", w.Name, status)
 		}
-		require.Equal(t, strings.HasPrefix(w.Name, "fence-faults"), w.expectsExit("exit status 73", duringFault), w.Name)
+		require.Equal(t, strings.Contains(w.Name, "-faults"), w.expectsExit("exit status 73", duringFault), w.Name)
 	}
 }

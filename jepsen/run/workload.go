@@ -27,6 +27,10 @@ type Workload struct {
 	scripted bool
 	// failStop lets the processes of a scripted workload exit on purpose. Any other exit is a violation.
 	failStop bool
+	// install optionally builds further programs in the run's directory, and adds them to the configuration.
+	install func(context.Context, *Options, *cluster.Config) error
+	// isolated gives a scripted workload network namespaces and TLS, like the others.
+	isolated bool
 }
 
 // Allows reports whether the workload can run with a kind of fault.
@@ -66,7 +70,7 @@ func Workloads() []*Workload {
 
 // scriptedWorkloads returns the workloads that have their own fault schedule.
 func scriptedWorkloads() []*Workload {
-	return []*Workload{killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload()}
+	return []*Workload{killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload(), shardWorkload(false)}
 }
 
 // Scripted reports whether the named workload has its own fault schedule. It then also has a command of that name.
@@ -76,7 +80,7 @@ func Scripted(name string) bool {
 
 // workloadNamed finds a workload.
 func workloadNamed(name string) (*Workload, error) {
-	all := append(slices.Concat(Workloads(), scriptedWorkloads()), fenceWorkload(true))
+	all := append(slices.Concat(Workloads(), scriptedWorkloads()), fenceWorkload(true), shardWorkload(true))
 	at := slices.IndexFunc(all, func(w *Workload) bool { return w.Name == name })
 	if at < 0 {
 		return nil, fmt.Errorf("unknown workload %q; see `jepsen list`", name)

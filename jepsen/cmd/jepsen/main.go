@@ -69,6 +69,9 @@ type program struct {
 	Replay      struct{} `cmd:"" help:"Compare state hashes across servers, snapshots and restarts."`
 	FenceFaults struct{} `cmd:"" help:"Partition and pause agents around lease expiry, with each kind of sink database."`
 	Lockout     struct{} `cmd:"" help:"Keep one agent from the source or the sink while it sends heartbeats."`
+	ShardFaults struct {
+		Time time.Duration `help:"Duration of fault injection. Default: 30m, or one round of faults with --short."`
+	} `cmd:"" help:"Run Go workers, Python workers and weir run in one shard group, under faults and a restore (as root)."`
 }
 
 // caseCommand is the command `case NAME`.
@@ -95,7 +98,7 @@ func start(args []string) int {
 	if r := &p.Run; command == "run" && run.Scripted(r.Workload) && len(r.Faults)+len(r.Require) == 0 && !r.Aged {
 		command = r.Workload
 	}
-	if command == "run" || command == "list" || command == caseCommand {
+	if command == "run" || command == "list" || command == caseCommand || command == "shard-faults" {
 		if code, done := isolate(); done {
 			return code
 		}
@@ -104,7 +107,8 @@ func start(args []string) int {
 	defer stop()
 	options := &run.Options{
 		Seed: p.Seed, Short: p.Short, Binary: p.Binary, Dir: p.Dir, Keep: p.Keep, Out: os.Stdout,
-		Trials: p.Failover.Trials, Postgres: p.PgE2e.Postgres, Kept: page, Plaintext: p.Plaintext, Time: p.PgE2e.Time,
+		Trials: p.Failover.Trials, Postgres: p.PgE2e.Postgres, Kept: page, Plaintext: p.Plaintext,
+		Time: max(p.PgE2e.Time, p.ShardFaults.Time),
 	}
 	err = p.perform(ctx, command, options)
 	switch {
@@ -153,7 +157,7 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 	}
 	named := map[string]func(context.Context, *run.Options) error{
 		"kills": run.Kills, "admit-race": run.AdmitRace, "failover": run.Failover, "pg-e2e": run.Postgres, "replay": run.Replay,
-		"fence-faults": run.FenceFaults, "lockout": run.Lockout,
+		"fence-faults": run.FenceFaults, "lockout": run.Lockout, "shard-faults": run.ShardFaults,
 	}
 	execute, known := named[command]
 	switch {

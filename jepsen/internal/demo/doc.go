@@ -1,3 +1,3 @@
-// Package demo tests the demo that `make run` starts. The test has a package of its own because it mostly waits, and so
-// should run beside the others.
+// Package demo tests the demos of `weir dev` and the Python worker. The tests have a package of their own because they mostly wait,
+// and so should run beside the others.
 package demo

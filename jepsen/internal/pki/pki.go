@@ -75,6 +75,11 @@ func (i Identity) Flags() []string {
 	return []string{"--tls-ca", i.bundle(), "--tls-cert", i.cert(), "--tls-key", i.key()}
 }
 
+// Environment returns the variables that have the same effect as Flags.
+func (i Identity) Environment() []string {
+	return []string{"WEIR_TLS_CA=" + i.bundle(), "WEIR_TLS_CERT=" + i.cert(), "WEIR_TLS_KEY=" + i.key()}
+}
+
 // Trust replaces the CA bundle atomically.
 func (i Identity) Trust(authorities ...*Authority) error {
 	var bundle bytes.Buffer

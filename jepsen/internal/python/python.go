@@ -1,0 +1,41 @@
+// Package python prepares programs that use the modules in examples/python.
+package python
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// interpreter is the system's, which sees the modules from Debian's packages.
+const interpreter = "/usr/bin/python3"
+
+// ErrMissing means that a package is not installed.
+var ErrMissing = errors.New("a package for Python is missing; see examples/python/README.md and jepsen/README.md")
+
+// Command generates the protobuf modules in dir, and returns the command line that runs a script. The script's path is relative
+// to the repository. modules are its third-party imports other than gRPC.
+func Command(ctx context.Context, dir, script string, modules ...string) ([]string, error) {
+	imports := strings.Join(append([]string{"import grpc, google.protobuf"}, modules...), ", ")
+	if out, err := exec.CommandContext(ctx, interpreter, "-c", imports).CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("%w: %w: %s", ErrMissing, err, out)
+	}
+	for _, program := range []string{"protoc", "grpc_python_plugin", "protoc-gen-mypy"} {
+		if _, err := exec.LookPath(program); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrMissing, err)
+		}
+	}
+	goMod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+	if err != nil {
+		return nil, fmt.Errorf("find the repository: %w", err)
+	}
+	root := filepath.Dir(string(goMod))
+	example, generated := filepath.Join(root, "examples", "python"), filepath.Join(dir, "generated")
+	if out, err := exec.CommandContext(ctx, filepath.Join(example, "generate"), generated).CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("generate the Python modules: %w: %s", err, out)
+	}
+	return []string{"env", "PYTHONPATH=" + generated + ":" + example, interpreter, "-B", filepath.Join(root, script)}, nil
+}

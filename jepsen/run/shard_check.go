@@ -1,0 +1,195 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/weir-project/weir/jepsen/checker"
+	"github.com/weir-project/weir/jepsen/evidence"
+	"github.com/weir-project/weir/jepsen/fault"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+)
+
+const (
+	commitsFile = "commits.jsonl"
+	windowsFile = "progress-windows.json"
+	// shardStallBound allows for several faults in a row that hit one shard, and for its backoff after failures.
+	shardStallBound = time.Minute
+)
+
+// shardEvidence is what the workers and the database have recorded.
+type shardEvidence struct {
+	agents *evidence.Agents
+	writes []evidence.Entry
+	byKind map[workerKind]*workerTally
+}
+
+// workerTally counts the events of one kind of worker.
+type workerTally struct {
+	placements, committed, broken int
+	// overstayed counts the placements that could still write after a successor had begun.
+	overstayed                   int
+	staleAccepted, staleRejected int
+	// successors counts the handoffs by the kind of the next owner.
+	successors map[workerKind]int
+}
+
+func readShardEvidence(dir string) (*shardEvidence, error) {
+	agents, ledgerErr := ledgersOf(dir)
+	writes, err := jsonfile.ReadLines[evidence.Entry](filepath.Join(dir, commitsFile))
+	if err := errors.Join(ledgerErr, err); err != nil {
+		return nil, err
+	}
+	return newShardEvidence(agents, writes), nil
+}
+
+func newShardEvidence(agents *evidence.Agents, writes []evidence.Entry) *shardEvidence {
+	e := &shardEvidence{agents: agents, writes: writes, byKind: map[workerKind]*workerTally{}}
+	for _, kind := range workerKinds {
+		e.byKind[kind] = &workerTally{successors: map[workerKind]int{}}
+	}
+	for i := range agents.Calls {
+		switch c := &agents.Calls[i]; {
+		case c.Unfinished():
+			// An agent's unfinished call counts as permitted until its process exits, because its lease check is not on record.
+			// These workers record the check with the attempt.
+			c.Returned = c.Allowed
+		case c.Outcome == "fenced":
+			e.tally(c.Node).staleRejected++
+		case c.Outcome == "broken":
+			e.tally(c.Node).broken++
+		}
+	}
+	e.tallyWrites()
+	e.tallyPlacements()
+	return e
+}
+
+func (e *shardEvidence) tally(node string) *workerTally { return e.byKind[kindOfNode[node]] }
+
+func (e *shardEvidence) tallyWrites() {
+	newest := map[string]evidence.Epoch{}
+	for _, w := range e.writes {
+		e.tally(w.Session).committed++
+		if w.Epoch < newest[w.Table] {
+			e.tally(w.Session).staleAccepted++
+		}
+		newest[w.Table] = max(newest[w.Table], w.Epoch)
+	}
+}
+
+func (e *shardEvidence) tallyPlacements() {
+	previous := map[string]*checker.OwnershipInterval{}
+	for _, next := range checker.OwnershipIntervals(e.agents, nil) {
+		e.tally(next.Node).placements++
+		if before := previous[next.Table]; before != nil {
+			e.tally(before.Node).successors[kindOfNode[next.Node]]++
+			if before.To >= next.From {
+				e.tally(before.Node).overstayed++
+			}
+		}
+		previous[next.Table] = next
+	}
+}
+
+func (e *shardEvidence) noteTable(s *Summary) {
+	const row = "%-8v %11v %9v %9v %15v %15v"
+	s.note(row, "worker", "placements", "writes", "overlaps", "stale accepted", "stale rejected")
+	for _, kind := range workerKinds {
+		t := e.byKind[kind]
+		s.note(row, kind, t.placements, t.committed, t.overstayed, t.staleAccepted, t.staleRejected)
+	}
+}
+
+// checkShards is the checker of the run with fencing.
+func checkShards(_ context.Context, dir string, s *Summary) error {
+	e, evidenceErr := readShardEvidence(dir)
+	setting, settingErr := ReadSetting(dir)
+	records, faultsErr := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
+	var windows []checker.Window
+	if err := errors.Join(evidenceErr, settingErr, faultsErr, jsonfile.Read(filepath.Join(dir, windowsFile), &windows)); err != nil {
+		return err
+	}
+	var names []string
+	for i := range shardCount {
+		names = append(names, strconv.Itoa(i))
+	}
+	checkSameClock(s, setting, e.agents)
+	s.add(
+		checker.Owners(e.agents, nil), checker.SinkOrder("PostgreSQL", e.writes), checker.ShardEvidence(e.agents, e.writes),
+		checker.ShardProgress(names, e.writes, windows, shardStallBound),
+		checker.FaultEffects(shardFaultEffects(records), e.agents, setting.Lives, shardLease),
+	)
+	e.noteTable(s)
+	e.countCoverage(s, float64(max(1, int(setting.Seconds/slowestRound.Seconds()))))
+	return nil
+}
+
+// countCoverage sets the minimum counts for each kind of worker.
+func (e *shardEvidence) countCoverage(s *Summary, rounds float64) {
+	for _, kind := range workerKinds {
+		t := e.byKind[kind]
+		s.count(fmt.Sprintf("%s: committed writes", kind), float64(t.committed), 300*rounds)
+		s.count(fmt.Sprintf("%s: shards failed while broken", kind), float64(t.broken), rounds)
+		for _, next := range workerKinds {
+			s.count(fmt.Sprintf("%s: handoffs to %s", kind, next), float64(t.successors[next]), rounds)
+		}
+	}
+	generations := map[uint64]bool{}
+	for _, w := range e.writes {
+		generations[w.Epoch.Generation()] = true
+	}
+	s.count("generations with committed writes", float64(len(generations)), 2)
+}
+
+// shardFaultEffects lists the processes that had to die, and the workers that had to stop writing within a lease.
+func shardFaultEffects(records []fault.Record) (effects []checker.FaultEffect) {
+	for i := range records {
+		r := &records[i]
+		action := r.Kind[:max(0, strings.LastIndex(r.Kind, "-"))]
+		for _, target := range r.Targets {
+			effect := checker.FaultEffect{N: r.N, Kind: r.Kind, Target: target, Begun: r.Begun, Mended: r.Mended, Kills: action == "kill"}
+			if kindOfNode[target] != "" && slices.Contains([]string{"pause", "isolate", "one-way"}, action) {
+				effect.Silences = true
+				effect.Begun = r.Injected
+			}
+			effects = append(effects, effect)
+		}
+	}
+	return effects
+}
+
+// checkShardControl is the checker of the control run. The checkers' findings are minimum counts there, except on the shards that
+// still check tokens.
+func checkShardControl(_ context.Context, dir string, s *Summary) error {
+	e, err := readShardEvidence(dir)
+	if err != nil {
+		return err
+	}
+	s.note("control run: the workers ignore the end of their leases, and only the shards with odd numbers check tokens")
+	e.noteTable(s)
+	e.countAnomalies(s)
+	fenced := slices.DeleteFunc(slices.Clone(e.writes), func(w evidence.Entry) bool {
+		number, err := strconv.Atoi(w.Table)
+		return err == nil && number%2 == 0
+	})
+	s.add(checker.SinkOrder("PostgreSQL", fenced), checker.ShardEvidence(e.agents, e.writes))
+	return nil
+}
+
+func (e *shardEvidence) countAnomalies(s *Summary) {
+	s.count("overlaps that the ownership checker found", float64(checker.Owners(e.agents, nil).Figures[checker.Overlaps]), 1)
+	s.count("stale writes that the token checker found", float64(checker.SinkOrder("PostgreSQL", e.writes).Count), 1)
+	for _, kind := range workerKinds {
+		t := e.byKind[kind]
+		s.count(fmt.Sprintf("%s: overlaps", kind), float64(t.overstayed), 1)
+		s.count(fmt.Sprintf("%s: stale writes accepted without a token check", kind), float64(t.staleAccepted), 1)
+		s.count(fmt.Sprintf("%s: stale writes rejected by the token check", kind), float64(t.staleRejected), 1)
+	}
+}

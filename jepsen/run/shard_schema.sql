@@ -1,0 +1,42 @@
+-- The database of the workload shard-faults.
+
+CREATE TABLE writes (shard text, token bigint, worker text);
+
+-- A deferred trigger numbers each write when its transaction commits. A number from the time of the INSERT would hide a stale
+-- owner that inserts before its successor and commits after it.
+CREATE TABLE commits (id bigserial PRIMARY KEY, shard text, token bigint, worker text, at timestamptz DEFAULT clock_timestamp());
+
+CREATE FUNCTION record_commit() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+	INSERT INTO commits (shard, token, worker) VALUES (NEW.shard, NEW.token, NEW.worker);
+	RETURN NULL;
+END $$;
+
+CREATE CONSTRAINT TRIGGER record_commit AFTER INSERT ON writes INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION record_commit();
+
+-- All kinds of workers must fence each other, so all use the tables of package shardsql. They are created here because the first
+-- writer may not be a Go worker.
+CREATE TABLE weir_shard_fence_lock (table_name text COLLATE "C" PRIMARY KEY);
+CREATE TABLE weir_shard_fence (
+	table_name text COLLATE "C", start_key bytea, end_key bytea, epoch bigint, claim bigint, cluster text, changefeed text, run bigint,
+	resume_ts text, resume_stage smallint, session text, released smallint,
+	PRIMARY KEY (table_name, start_key)
+);
+
+-- write returns false if check_token is set and the shard has a newer token. Go workers leave that check to shardsql.
+CREATE FUNCTION write(group_name text, shard text, token bigint, worker text, check_token boolean) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+	name text := group_name || '/' || shard;
+BEGIN
+	IF check_token THEN
+		INSERT INTO weir_shard_fence_lock VALUES (name) ON CONFLICT DO NOTHING;
+		PERFORM FROM weir_shard_fence_lock WHERE table_name = name FOR UPDATE;
+		INSERT INTO weir_shard_fence AS fence VALUES (name, '', NULL, token, 0, 'jepsen', group_name, 0, '0', 0, worker, 0)
+		ON CONFLICT (table_name, start_key) DO UPDATE SET epoch = token, session = worker WHERE fence.epoch <= token;
+		IF NOT FOUND THEN
+			RETURN false;
+		END IF;
+	END IF;
+	INSERT INTO writes VALUES (shard, token, worker);
+	RETURN true;
+END $$;
