@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -33,11 +34,38 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 	nodes, live := leased(view)
 	due := r.tracker.Due(now, nodes)
 	due = slices.DeleteFunc(due, func(e fence.Expirable) bool { return r.graceLeft(now, e.ExpectTick, e.Fenced) > 0 })
-	for batch := range slices.Chunk(r.guard.Admit(now, due, live), perProposal) {
+	admitted, err := r.limitExpiries(view, now, due, live)
+	if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(admitted, perProposal) {
 		r.proposeExpiries(ctx, view, batch)
 	}
-	r.counters.held.Store(uint64(r.guard.Held(due)))
+	r.counters.held.Store(uint64(len(due) - len(admitted)))
 	return nil
+}
+
+// limitExpiries returns the due expiries that may be proposed now. The workers of each group have their own guard, as do the
+// nodes that run changefeeds. Otherwise one group that loses many workers would delay every other failover.
+func (r *leaderTerm) limitExpiries(
+	view *fsm.View, now clock.Reading, due []fence.Expirable, live map[string]int,
+) (admitted []fence.Expirable, err error) {
+	dueByGroup := make(map[string][]fence.Expirable)
+	for _, e := range due {
+		n, _ := view.NodeOf(fsm.Incarnation(e.Incarnation))
+		dueByGroup[n.Group] = append(dueByGroup[n.Group], e)
+	}
+	maps.DeleteFunc(r.guards, func(group string, _ *fence.Guard) bool { return live[group] == 0 })
+	for _, group := range slices.Sorted(maps.Keys(dueByGroup)) {
+		if r.guards[group] == nil {
+			r.guards[group], err = fence.NewGuard(fence.GuardConfig{SharePercent: r.cfg.SharePercent})
+			if err != nil {
+				return nil, err
+			}
+		}
+		admitted = append(admitted, r.guards[group].Admit(now, dueByGroup[group], live[group])...)
+	}
+	return admitted, nil
 }
 
 // graceLeft returns how much longer this leader waits for a node to reconnect, whatever the state of its lease.
@@ -52,14 +80,15 @@ func (r *leaderTerm) graceLeft(now clock.Reading, lastTick uint64, fenced bool) 
 	return max(0, r.cfg.Timing.ReconnectGrace()-clock.MinElapsed(r.began, now))
 }
 
-// leased returns the incarnations that can hold a lease, and how many of them are live.
-func leased(view *fsm.View) (nodes []fence.Node, live int) {
+// leased returns the incarnations that can hold a lease, and how many of them are live, by group.
+func leased(view *fsm.View) (nodes []fence.Node, live map[string]int) {
+	live = make(map[string]int)
 	for n := range view.Nodes() {
 		if ended(n.Status) {
 			continue
 		}
 		if n.Status == fsm.NodeStatusLive {
-			live++
+			live[n.Group]++
 		}
 		nodes = append(nodes, fence.Node{
 			Incarnation: uint64(n.Incarnation), LastTick: n.LastTick, Lease: leaseOf(n),

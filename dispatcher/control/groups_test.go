@@ -70,3 +70,19 @@ func TestEndedWorkersAreRemovedUnlessAUserReliesOnThem(t *testing.T) {
 		require.Equal(t, []fsm.NodeName{"agent", "g/drained", "g/pinned"}, listed())
 	})
 }
+
+func TestAGroupThatLosesManyWorkersDelaysNoOtherExpiry(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.createGroup(1)
+		workers := []*fakeNode{h.joinWorker("a"), h.joinWorker("b"), h.joinWorker("c"), h.joinWorker("d")}
+		agent := h.join("agent")
+		h.pass(time.Second)
+		for _, n := range append(workers, agent) {
+			n.p.cut()
+		}
+		h.pass(h.wait() + time.Second)
+		require.Equal(t, fsm.NodeStatusExpired, agent.row().Status)
+		require.Equal(t, fsm.NodeStatusExpired, workers[0].row().Status)
+		require.Equal(t, fsm.NodeStatusLive, workers[3].row().Status)
+	}, func(c *Config) { c.SharePercent = 0 })
+}

@@ -22,12 +22,12 @@ type leaderTerm struct {
 	term       uint64
 	log        hclog.Logger
 	tracker    *fence.Tracker
-	guard      *fence.Guard   // owned by expiryLoop
-	planning   planning       // owned by scheduleLoop
-	earlyPlans earlyPlans     // owned by reconcileLoop
-	kicked     chan struct{}  // wakes reconcileLoop
-	planDue    chan struct{}  // wakes scheduleLoop before its period has passed
-	served     sync.WaitGroup // sessions
+	guards     map[string]*fence.Guard // by group; owned by expiryLoop
+	planning   planning                // owned by scheduleLoop
+	earlyPlans earlyPlans              // owned by reconcileLoop
+	kicked     chan struct{}           // wakes reconcileLoop
+	planDue    chan struct{}           // wakes scheduleLoop before its period has passed
+	served     sync.WaitGroup          // sessions
 	view       atomic.Pointer[fsm.View]
 	began      clock.Reading
 	health     healthResults
@@ -52,13 +52,9 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 	if err != nil {
 		return nil, err
 	}
-	guard, err := fence.NewGuard(fence.GuardConfig{SharePercent: cfg.SharePercent})
-	if err != nil {
-		return nil, err
-	}
 	now := cfg.Clock.Now()
 	return &leaderTerm{
-		cfg: cfg, counters: n, term: term, log: cfg.Logger.With("term", term), tracker: tracker, guard: guard,
+		cfg: cfg, counters: n, term: term, log: cfg.Logger.With("term", term), tracker: tracker, guards: make(map[string]*fence.Guard),
 		planning: planning{rejected: make(map[subject]rejection)}, kicked: make(chan struct{}, 1), planDue: make(chan struct{}, 1),
 		peers: make(map[fsm.Incarnation]*peer), holders: make(map[fsm.ChangefeedID]holderRecord),
 		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,
