@@ -21,7 +21,7 @@ import (
 //	identity.json  server id, cluster id (empty until known) and a random directory id
 //	server.pid     the process using the directory, for error messages; the lock is on raft.db
 //	raft.db        log, term and vote
-//	raft.end       an index that the log must reach
+//	raft.end       the index of the last entry, which reveals a log that has lost its end
 //	raft.damaged   the log that the last repair replaced
 //	reserve        preallocated space, released when the disk is full
 //	snapshots/     one directory per snapshot

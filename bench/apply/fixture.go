@@ -172,7 +172,7 @@ func (fx *fixture) entry(commands []fsm.Command) fsm.Entry {
 	fx.index++
 	var proposals []fsm.Proposal
 	for _, c := range commands {
-		proposals = append(proposals, fx.policy(c))
+		proposals = append(proposals, fx.internalProposal(c))
 	}
 	return roundTrip(fx.index, proposals)
 }

@@ -52,7 +52,7 @@ func (fx *fixture) wave() []sequence {
 
 func move(id fsm.DispatcherID) sequence {
 	return sequence{
-		one(func(fx *fixture) fsm.Proposal { return fx.policy(fx.move(id)) }),
+		one(func(fx *fixture) fsm.Proposal { return fx.internalProposal(fx.move(id)) }),
 		stopped(id), running(id),
 	}
 }
@@ -103,15 +103,15 @@ func each(t *table, f func(fsm.DispatcherID) step) step {
 }
 
 func stopped(id fsm.DispatcherID) step {
-	return one(func(fx *fixture) fsm.Proposal { return fx.policy(fx.report(id, fsm.ReportStopped)) })
+	return one(func(fx *fixture) fsm.Proposal { return fx.internalProposal(fx.report(id, fsm.ReportStopped)) })
 }
 
 func running(id fsm.DispatcherID) step {
-	return one(func(fx *fixture) fsm.Proposal { return fx.policy(fx.report(id, fsm.ReportRunning)) })
+	return one(func(fx *fixture) fsm.Proposal { return fx.internalProposal(fx.report(id, fsm.ReportRunning)) })
 }
 
 func added(id fsm.DispatcherID) step {
-	return one(func(fx *fixture) fsm.Proposal { return fx.policy(fx.add(id)) })
+	return one(func(fx *fixture) fsm.Proposal { return fx.internalProposal(fx.add(id)) })
 }
 
 // move moves a dispatcher to a random other node.
@@ -122,14 +122,14 @@ func (fx *fixture) move(id fsm.DispatcherID) fsm.Command {
 	return &fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: id, From: fx.nodes[from], To: fx.nodes[to]}
 }
 
-// policy wraps a command as a proposal of the scheduler, which has no request id.
-func (fx *fixture) policy(c fsm.Command) fsm.Proposal {
+// internalProposal wraps a command of the leader or the scheduler, which has no request id.
+func (fx *fixture) internalProposal(c fsm.Command) fsm.Proposal {
 	return fsm.Proposal{Term: term, WallMS: int64(fx.index), By: "scheduler", Command: c}
 }
 
 // request wraps a command as a user's request, whose response is cached.
 func (fx *fixture) request(c fsm.Command) fsm.Proposal {
-	p := fx.policy(c)
+	p := fx.internalProposal(c)
 	p.By, p.RequestTimeMS = "alice", fx.state.Meta().TimeMS
 	p.Request = fsm.RequestID(fmt.Sprintf("%016x%016x", fx.rng.Uint64(), fx.rng.Uint64()))
 	return p
@@ -140,7 +140,7 @@ func (fx *fixture) tick() fsm.Proposal {
 	for i := range nodeCount {
 		bits[i/8] |= 1 << (i % 8)
 	}
-	return fx.policy(&fsm.Tick{ElapsedMS: tickMS, Base: fx.incs[0], Bits: bits})
+	return fx.internalProposal(&fsm.Tick{ElapsedMS: tickMS, Base: fx.incs[0], Bits: bits})
 }
 
 // round returns the entries for one step of all sequences. Commands are shuffled so that adjacent spans are not adjacent in

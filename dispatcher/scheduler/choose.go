@@ -57,7 +57,7 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 		packed: f.packed && !split, fewest: pool.fewestInZone(),
 	}
 	if split || (!f.packed && p.isTrigger(row)) {
-		c.siblings = p.spread.of(p.groupOf(row))
+		c.siblings = p.spread.of(p.spreadGroupOf(row))
 	}
 	if f.fleet.restarting {
 		c.mean = pool.estimatedMean()

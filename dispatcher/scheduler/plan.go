@@ -134,7 +134,7 @@ func (p *planner) admit(req *fsm.AdmitOperator, why string) {
 
 // assign accounts for a dispatcher that is about to start on a node.
 func (p *planner) assign(row fsm.Dispatcher, to *member, rate float64) {
-	p.spread.add(p.groupOf(row), to.node)
+	p.spread.add(p.spreadGroupOf(row), to.node)
 	to.placements++
 	to.starts--
 	to.adjust(1, rate, p.idle)

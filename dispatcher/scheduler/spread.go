@@ -12,7 +12,7 @@ type spreadGroup fsm.TableID
 // triggers is the group of trigger dispatchers. No table has id 0.
 const triggers spreadGroup = 0
 
-func (p *planner) groupOf(row fsm.Dispatcher) spreadGroup {
+func (p *planner) spreadGroupOf(row fsm.Dispatcher) spreadGroup {
 	if p.isTrigger(row) {
 		return triggers
 	}

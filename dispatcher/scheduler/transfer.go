@@ -138,7 +138,7 @@ func (b *balancer) spreadFirst(units []unit, pair pair) []unit {
 		if !isSplit(u.rows[0]) {
 			return false
 		}
-		siblings := b.spread.of(b.groupOf(u.rows[0]))
+		siblings := b.spread.of(b.spreadGroupOf(u.rows[0]))
 		return siblings[pair.from.number] > siblings[pair.to.number]
 	}
 	units = slices.Clone(units)

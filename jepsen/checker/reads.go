@@ -35,7 +35,8 @@ func Reads(ops []*history.Operation) *Report {
 	var concurrent int64
 	for _, op := range reads {
 		r.Looked++
-		// Compare with the operations that returned before the call, and with those called after the return.
+		// The read must have seen the entry of every operation that returned before it was called, and must not have seen the
+		// entry of any request that was sent after it returned.
 		before, _ := slices.BinarySearchFunc(returned, op.Call, func(i instant, at int64) int { return cmp.Or(cmp.Compare(i.at, at), 1) })
 		if w := newest[before]; w != nil && w.Answer.Index > op.Answer.Index {
 			r.violateAt(op.Return, "%s read from %v at %d and saw entry %d, although %s had seen entry %d at %d",

@@ -51,7 +51,8 @@ func updatePolicyBelowLevel4(view *fsm.View, settings []fsm.PolicySetting) (fsm.
 		return nil, requireLevel4(view)
 	}
 	settings = slices.DeleteFunc(settings, isSchedulingSetting)
-	if view.Meta().Level < fsm.Level3 { // values other than zero stay, and the caller rejects them; see SetsSpanPolicy
+	// The span settings need level 3. One that is not zero stays in the command, which the caller then rejects; see SetsSpanPolicy.
+	if view.Meta().Level < fsm.Level3 {
 		settings = slices.DeleteFunc(settings, func(s fsm.PolicySetting) bool { return isSpanSetting(s) && s.Value == 0 })
 	}
 	update := &fsm.UpdatePolicy{Settings: settings}

@@ -18,7 +18,8 @@ type rows struct{ db *replica.Database }
 
 // Write implements [replica.Rows]. Each column is sent as one text array, so the statement's text is the same for any
 // number of rows, and the server parses the values with the same input functions as the source. The statement casts each
-// array to its column's type. Sessions cache plans by text, so a change of the type then causes a new plan.
+// array to its column's type. Sessions cache plans by the statement's text, and the cast keeps them from reusing a plan after
+// the column's type has changed.
 func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) error {
 	net, err := replica.NetOf(tbl, changes)
 	if err != nil {

@@ -29,8 +29,8 @@ type pollers struct {
 // subscription is one reader's use of a poller.
 type subscription struct {
 	*poller
-	// next is the poller's channel from before the reader's latest read. Any change that this read has missed therefore
-	// closes it.
+	// next is closed when the poller sees the file change. The reader takes this channel before it reads, so it is also woken
+	// by a change that happens between the end of that read and its call of wait.
 	next  <-chan struct{}
 	close func()
 }
