@@ -49,9 +49,6 @@ var catalog = []section{
 		{"GROUP_PAUSED", "The group is paused.", "Run `weir group resume`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
 		{"SHARD_PARKED", "A worker has reported a fatal error for the shard.", "Fix the cause, then run `weir group resume`."},
-		{"NO_WORKER", "No worker of the group can take its waiting shards.", "Start a worker, or end a drain."},
-		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir dispatcher explain GROUP/SHARD`."},
-		{"SHARD_FAILING", "A shard has failed, and is retried with backoff.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_DISPATCHER", "An operator cannot split, merge or remove a shard.", "Remove a named shard with `weir group drop`."},
 		{"LABELS_MISSING", "The node, or every available one, lacks a required label.", "Label a node with `weir node set`, or choose another."},
 		{
@@ -362,6 +359,9 @@ var catalog = []section{
 		{"TABLE_CHANGING TABLE_LOCKED", "The table was being altered, or was locked, for a minute.", "Verify it after the migration."},
 	}},
 	{"Concerns", "`weir cluster concerns` lists these, besides codes from the other sections.", []entry{
+		{"NO_WORKER", "No worker of the group can take its waiting shards.", "Start a worker, or end a drain."},
+		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir dispatcher explain GROUP/SHARD`."},
+		{"SHARD_FAILING", "A shard has failed, and is retried with backoff.", "Fix the error that `weir group shards` shows."},
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operations.md#replace-a-server)."},
 		{
 			"DATA_DIR_LOST",
