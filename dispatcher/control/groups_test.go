@@ -26,8 +26,11 @@ func (h *harness) joinWorker(name string) *fakeNode {
 func TestShardsAreHandedOverBeforeTheSchedulersNextPeriod(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		h.createGroup(8)
-		first, second := h.joinWorker("a"), h.joinWorker("b")
-		h.pass(10*planEvery + planEvery/8)
+		first := h.joinWorker("a")
+		h.pass(2 * planEvery)
+		require.Equal(t, 8, first.holds())
+		second := h.joinWorker("b")
+		h.pass(5*time.Second + planEvery/8)
 		require.Equal(t, 4, second.holds())
 		first.shutDown()
 		h.pass(planEvery / 4)
@@ -82,7 +85,10 @@ func TestAGroupThatLosesManyWorkersDelaysNoOtherExpiry(t *testing.T) {
 		}
 		h.pass(h.wait() + time.Second)
 		require.Equal(t, fsm.NodeStatusExpired, agent.row().Status)
-		require.Equal(t, fsm.NodeStatusExpired, workers[0].row().Status)
-		require.Equal(t, fsm.NodeStatusLive, workers[3].row().Status)
+		statuses := make(map[fsm.NodeStatus]int) // which worker expires first depends on their last heartbeats
+		for _, n := range workers {
+			statuses[n.row().Status]++
+		}
+		require.Equal(t, map[fsm.NodeStatus]int{fsm.NodeStatusExpired: 1, fsm.NodeStatusLive: 3}, statuses)
 	}, func(c *Config) { c.SharePercent = 0 })
 }
