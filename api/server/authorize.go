@@ -23,14 +23,25 @@ type permission struct {
 	actsAs func(req any) string
 }
 
-// permissions is keyed by full method name. A method without an entry is denied to every role.
-func permissions() map[string]permission {
-	table := map[string]permission{}
-	grant := func(p permission, service string, methods ...string) {
-		for _, method := range methods {
-			table["/"+service+"/"+method] = p
-		}
+// permissionTable is keyed by full method name. A method without an entry is denied to every role.
+type permissionTable map[string]permission
+
+func (t permissionTable) grant(p permission, service string, methods ...string) {
+	for _, method := range methods {
+		t["/"+service+"/"+method] = p
 	}
+}
+
+func (t permissionTable) grantGroups(read, operate permission) {
+	t.grant(read, "weir.v1.Groups", "ListGroups")
+	t.grant(operate, "weir.v1.Groups", "UpdateGroup", "ChangeShards", "PauseGroup", "ResumeGroup", "RemoveGroup")
+	t.grant(read.andWorkers(), "weir.v1.Groups", "GetGroup", "ListShards", "GetOwner", "WatchOwners")
+	t.grant(operate.andWorkers(), "weir.v1.Groups", "CreateGroup")
+}
+
+func permissions() permissionTable {
+	table := permissionTable{}
+	grant := table.grant
 
 	anyone := permission{roles: []identity.Role{identity.Reader, identity.Operator, identity.Server, identity.Agent, identity.Worker}}
 	grant(anyone, "grpc.health.v1.Health", "Check", "List", "Watch")
@@ -46,7 +57,6 @@ func permissions() map[string]permission {
 	grant(read, "weir.v1.Cluster", "GetServerStatus", "HashAt", "GetPolicy")
 	grant(read, "weir.v1.Dispatchers", "ListDispatchers", "GetDispatcher", "GetHistory")
 	grant(read, "weir.v1.Explain", "ExplainDispatcher", "ExplainOperator", "ExplainBarrier", "ExplainRequest", "DryRun", "GetStateAt")
-	grant(read, "weir.v1.Groups", "ListGroups")
 	grant(read, "weir.v1.Nodes", "ListNodes", "GetNode")
 	grant(read, "weir.v1.Operators", "GetOperator", "ListOperators", "WaitOperator")
 	grant(read, "weir.v1.Overview", "ListOwnership", "ListConcerns")
@@ -61,7 +71,6 @@ func permissions() map[string]permission {
 	grant(operate, "weir.v1.Changefeeds", "CreateChangefeed", "PauseChangefeed", "UpdateChangefeed", "ResumeChangefeed", "RemoveChangefeed",
 		"MigrateChangefeed", "CheckChangefeed")
 	grant(operate, "weir.v1.Cluster", "SetPolicy", "UpgradeCluster")
-	grant(operate, "weir.v1.Groups", "UpdateGroup", "ChangeShards", "PauseGroup", "ResumeGroup", "RemoveGroup")
 	grant(operate, "weir.v1.Members", "RemoveServer", "TransferLeadership")
 	grant(operate, "weir.v1.Nodes", "FenceNode", "StartDrain", "ClearDrain")
 	grant(operate, "weir.v1.Operators", "AdmitOperator", "AdmitBatch", "AdmitMany", "CancelOperator")
@@ -73,13 +82,11 @@ func permissions() map[string]permission {
 	grant(operate, "weir.v1.Sinks", "ListLeftovers", "CleanSink")
 	grant(operate, "weir.v1.Tables", "AddTables", "DropTables", "CopyTables")
 	grant(operate, "weir.v1.Verifications", "VerifyChangefeed", "ScheduleVerification") // they load both databases
+	table.grantGroups(read, operate)
 
 	ownNode := permission{roles: []identity.Role{identity.Agent, identity.Server}, actsAs: nodeNamedBy}
 	grant(ownNode, "weir.v1.NodeTasks", "PollTasks", "ConfirmTask", "FinishTask")
-
 	grant(ownNode.andWorkers(), "weir.v1.NodeSession", "Register", "Goodbye", "ReportExit", "Session")
-	grant(read.andWorkers(), "weir.v1.Groups", "GetGroup", "ListShards", "GetOwner", "WatchOwners")
-	grant(operate.andWorkers(), "weir.v1.Groups", "CreateGroup")
 
 	ownServer := permission{roles: []identity.Role{identity.Server}, actsAs: serverNamedBy}
 	grant(ownServer, "weir.v1.Cluster", "AnnounceServer")

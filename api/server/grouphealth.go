@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health/grouphealth"
 )
@@ -10,6 +11,11 @@ import (
 // groupRenderer returns a function that renders the groups of a view with their counts, health and concerns.
 func (s *Server) groupRenderer(view *fsm.View) func(fsm.Changefeed) *weirv1.Group {
 	evaluator := grouphealth.New(view, s.heardAge)
+	for _, n := range scheduler.Suspects(view) {
+		evaluator.AddSuspect(grouphealth.Suspect{
+			Node: n.Node, Group: n.Changefeed, Failures: n.Failures, LastMS: n.LastMS, Reason: n.Reason, Detail: n.Detail,
+		})
+	}
 	logEpochMS := s.config.Wall() - int64(view.Meta().TimeMS)
 	return func(group fsm.Changefeed) *weirv1.Group {
 		h := evaluator.Evaluate(group)

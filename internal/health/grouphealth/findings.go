@@ -97,7 +97,7 @@ func (e *Evaluator) suspectWorkers(group fsm.Changefeed) (Finding, bool) {
 	}
 	count, first := 0, ""
 	for _, s := range e.suspects {
-		if n, _ := e.view.Node(s.Node); s.Changefeed != group.ID || n.Status != fsm.NodeStatusLive || !e.stillBroken(n, s.Failures) {
+		if n, _ := e.view.Node(s.Node); s.Group != group.ID || n.Status != fsm.NodeStatusLive || !e.stillBroken(n, s.Failures) {
 			continue
 		}
 		count++

@@ -5,7 +5,6 @@ package grouphealth
 import (
 	"time"
 
-	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -57,7 +56,7 @@ type Evaluator struct {
 	workers map[string][]fsm.Node
 	// responsive holds those of them that are not known to have fallen silent.
 	responsive map[fsm.Incarnation]bool
-	suspects   []scheduler.Suspect
+	suspects   []Suspect
 }
 
 // New reads what all groups share. heardAge returns the time since a node's last heartbeat, which only the leader knows.
@@ -71,11 +70,21 @@ func New(view *fsm.View, heardAge func(fsm.Incarnation) (time.Duration, bool)) *
 		age, known := heardAge(n.Incarnation)
 		e.responsive[n.Incarnation] = !known || age.Milliseconds() <= int64(n.LeaseMS)/2
 	}
-	if len(e.workers) > 0 {
-		e.suspects = scheduler.Suspects(view)
-	}
 	return e
 }
+
+// Suspect is a node that the scheduler avoids for a group. The scheduler is in a higher layer, so the callers ask it.
+type Suspect struct {
+	Node     fsm.NodeName
+	Group    fsm.ChangefeedID
+	Failures int
+	// LastMS, Reason and Detail describe the latest failure.
+	LastMS         uint64
+	Reason, Detail string
+}
+
+// AddSuspect makes later evaluations consider a suspect node.
+func (e *Evaluator) AddSuspect(s Suspect) { e.suspects = append(e.suspects, s) }
 
 // Evaluate reads every shard of the group.
 func (e *Evaluator) Evaluate(group fsm.Changefeed) Health {

@@ -58,20 +58,22 @@ func (x *call) advertised(uri string, schemes func(*weirv1.Node) []string) bool 
 	})
 }
 
-// hasCustomSource reports whether an existing changefeed has one. A rejection is left for the request itself to get.
-func (x *call) hasCustomSource(changefeed string) (custom bool, err error) {
+// adaptToCustomSource applies withoutPlanning if the changefeed has such a source. If the changefeed does not exist, the request
+// itself gets that rejection.
+func (x *call) adaptToCustomSource(req *weirv1.AddTablesRequest) error {
 	if x.sent.repeated() {
-		return false, nil
+		return nil
 	}
-	err = x.withClient(func(ctx context.Context, api *client.Client) error {
-		feed, err := api.Changefeed(ctx, changefeed, x.read())
-		if isRejected(err) {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		switch feed, err := api.Changefeed(ctx, req.GetChangefeed(), x.read()); {
+		case isRejected(err):
 			return nil
+		case err == nil && customSource(feed.GetSource()):
+			return withoutPlanning(req)
+		default:
+			return err
 		}
-		custom = customSource(feed.GetSource())
-		return err
 	})
-	return custom, err
 }
 
 // withoutPlanning rewrites the tables of a custom source, so that the request needs no agent.

@@ -48,11 +48,7 @@ func (c *tableAdd) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	custom, err := x.hasCustomSource(c.Changefeed)
-	if err == nil && custom {
-		err = withoutPlanning(req)
-	}
-	if err != nil {
+	if err := x.adaptToCustomSource(req); err != nil {
 		return err
 	}
 	if c.Start == startNow && !x.sent.decided() {

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weir-project/weir/dispatcher/control"
+	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health/grouphealth"
 )
@@ -26,6 +27,11 @@ func (p *Plane) addGroups(s *serverStatus) {
 		lease, known := softState{p.Leader}.Lease(inc)
 		return lease.HeardAge, known
 	})
+	for _, n := range scheduler.Suspects(view) {
+		evaluator.AddSuspect(grouphealth.Suspect{
+			Node: n.Node, Group: n.Changefeed, Failures: n.Failures, LastMS: n.LastMS, Reason: n.Reason, Detail: n.Detail,
+		})
+	}
 	s.groups = map[string]grouphealth.Health{}
 	for group := range view.Groups() {
 		s.groups[group.Name] = evaluator.Evaluate(group)
