@@ -31,6 +31,8 @@ var workloads = []workload{
 	{"moves", weirMoves, etcdMoves},
 	{"reads", weirReads, etcdReads},
 	{"nodes", weirNodes, etcdNodes},
+	{"shards", weirShards, etcdShards},
+	{"many-shards", weirManyShards, nil},
 	{"restart", weirRestart, etcdRestart},
 	{"watch", weirWatch, nil},
 	{"idle", weirIdle, nil},
