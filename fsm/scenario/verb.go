@@ -22,7 +22,9 @@ type verb struct {
 }
 
 // verbs returns the verb table.
-func verbs() []verb {
+func verbs() []verb { return append(commandVerbs(), inspectionVerbs()...) }
+
+func commandVerbs() []verb {
 	return []verb{
 		// The cluster.
 		{name: "begin-term", usage: "[SERVER] [term=TERM]", build: buildBeginTerm},
@@ -87,7 +89,12 @@ func verbs() []verb {
 			"[run=RUN] [perm=PERMISSION] [earlier=POSITION] [SPEC]", build: buildSay},
 		{name: "decide", usage: "CHANGEFEED ddl@TS|sync@TS written|write-again|skip [run=RUN] [perm=PERMISSION]", build: buildDecide},
 		{name: "checkpoint", usage: "CHANGEFEED to=POSITION [NODE|*=POSITION]... [wrong=NODE,...] [run=RUN]", build: buildCheckpoint},
-		// Inspection and snapshots.
+	}
+}
+
+// inspectionVerbs returns the verbs that show the state or work with snapshots.
+func inspectionVerbs() []verb {
+	return []verb{
 		{name: "state", usage: "[DISPATCHER|CHANGEFEED|NODE]", act: showState},
 		{name: "orders", usage: "NODE", act: showOrders},
 		{name: "operators", usage: "", act: showOperators},

@@ -120,11 +120,7 @@ func (w *World) build(sh *shape, a action) scriptedCommand {
 	case doSplit:
 		return w.buildSplit(sh, a)
 	case doMerge:
-		one, two := sh.rows[a.a].ID, sh.rows[a.b].ID
-		return scriptedCommand{
-			command: &fsm.AdmitOperator{Op: fsm.OpMerge, Sources: []fsm.DispatcherID{one, two}},
-			line:    fmt.Sprintf("merge %s,%s", dispatcherName(one), dispatcherName(two)),
-		}
+		return buildMerge(sh, a)
 	case doBarrierReport:
 		return w.buildBarrierReport(sh, a)
 	case doBarrierAll:
@@ -150,14 +146,26 @@ func (w *World) build(sh *shape, a action) scriptedCommand {
 	case doAddTable:
 		return buildAddTable(w.Tables[a.a], w.AddAt)
 	case doDropTable:
-		t := &sh.tabs[a.a]
-		ref := fsm.TableRef{Schema: t.Schema, Name: t.Name}
-		return scriptedCommand{
-			command: &fsm.DropTables{Changefeed: feedName, Tables: []fsm.TableRef{ref}},
-			line:    "drop-tables " + feedName + " table=" + ref.String(),
-		}
+		return buildDropTable(sh, a)
 	default:
 		return w.buildReport(sh, a)
+	}
+}
+
+func buildMerge(sh *shape, a action) scriptedCommand {
+	one, two := sh.rows[a.a].ID, sh.rows[a.b].ID
+	return scriptedCommand{
+		command: &fsm.AdmitOperator{Op: fsm.OpMerge, Sources: []fsm.DispatcherID{one, two}},
+		line:    fmt.Sprintf("merge %s,%s", dispatcherName(one), dispatcherName(two)),
+	}
+}
+
+func buildDropTable(sh *shape, a action) scriptedCommand {
+	t := &sh.tabs[a.a]
+	ref := fsm.TableRef{Schema: t.Schema, Name: t.Name}
+	return scriptedCommand{
+		command: &fsm.DropTables{Changefeed: feedName, Tables: []fsm.TableRef{ref}},
+		line:    "drop-tables " + feedName + " table=" + ref.String(),
 	}
 }
 

@@ -58,7 +58,7 @@ func changes() []change {
 			new: "if !ENABLED || m.Why == GenerationBootstrap {\ns.meta.LastIncarnation = Incarnation(token(m.Generation, 0))\n}",
 		},
 		{ // A fatal error of one shard fails its whole group.
-			id: "shard-fails-group", file: "placement.go", world: "two shards", rule: "a shard's failure stays local",
+			id: "shard-fails-group", file: "placement.go", world: "two shards", rule: "shards are independent",
 			old: "ok && !feed.IsGroup() &&",
 			new: "ok && (!feed.IsGroup() || ENABLED) &&",
 		},
@@ -89,7 +89,7 @@ func TestHazard_SeededStateMachineBugsAreFound(t *testing.T) {
 			out, err := cmd.CombinedOutput()
 			require.Error(t, err, "%s", out)
 			require.Contains(t, string(out), c.rule)
-			require.Contains(t, string(out), "\nregister n1\n")
+			require.Regexp(t, `\nregister (shop/)?n1\b`, string(out))
 		})
 	}
 }

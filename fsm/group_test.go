@@ -1,0 +1,60 @@
+package fsm_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// groupCluster has the group jobs with the shards a and b, of which a is starting on a worker.
+func groupCluster(t *testing.T) (*cluster, fsm.Changefeed) {
+	c := newCluster(t, 1)
+	c.ok(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level4})
+	c.ok(&fsm.SetFeatureLevel{Level: fsm.Level4})
+	c.ok(&fsm.CreateGroup{Name: "jobs", Shards: []string{"a", "b"}})
+	worker := fsm.WorkerName("jobs", "w")
+	c.ok(&fsm.RegisterNode{Node: worker, Group: "jobs", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+	group, _ := c.s.Group("jobs")
+	_, row, found := c.s.Shard(group, "a")
+	require.True(t, found)
+	c.ok(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: worker})
+	return c, group
+}
+
+func TestAShardIsHiddenFromLookupsWhileItsOwnerStopsIt(t *testing.T) {
+	c, group := groupCluster(t)
+	_, old, _ := c.s.Shard(group, "a")
+	c.ok(&fsm.ChangeShards{Group: "jobs", Remove: []string{"a"}})
+	_, _, found := c.s.Shard(group, "a")
+	require.False(t, found)
+
+	require.EqualValues(t, 1, c.ok(&fsm.ChangeShards{Group: "jobs", Add: []string{"a", "b"}}).Facts.Shards())
+	var names []string
+	for shard, row := range c.s.Shards(group.ID) {
+		require.NotEqual(t, old.ID, row.ID)
+		names = append(names, shard.Name)
+	}
+	require.Equal(t, []string{"b", "a"}, names)
+	stopping, _ := c.s.Dispatcher(old.ID)
+	require.Equal(t, fsm.Stopping, stopping.Phase)
+}
+
+func TestRejectedGroupCommandsSayWhatToDo(t *testing.T) {
+	c, group := groupCluster(t)
+	advises := func(command fsm.Command, advice string) {
+		t.Helper()
+		require.Contains(t, c.do(command).Sentence(), advice)
+	}
+	advises(&fsm.PauseGroup{Name: "other"}, "weir group list")
+	advises(&fsm.CreateGroup{Name: "jobs"}, "group jobs exists; choose another name")
+	advises(&fsm.ChangeShards{Group: "jobs", Remove: []string{"c"}}, "weir group shards jobs")
+	advises(&fsm.ChangeShards{Group: "jobs", Add: make([]string, fsm.MaxShardsPerCommand+1)}, "send several")
+
+	_, absent, _ := c.s.Shard(group, "b")
+	c.ok(&fsm.PauseGroup{Name: "jobs"})
+	advises(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: absent.ID, To: "jobs/w"}, "weir group resume jobs")
+	c.ok(&fsm.RemoveGroup{Name: "jobs"})
+	advises(&fsm.ChangeShards{Group: "jobs", Add: []string{"c"}}, "its name is free when its last shard has stopped")
+}
