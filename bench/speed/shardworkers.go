@@ -104,11 +104,25 @@ func etcdShards(ctx context.Context, b *bench) error {
 	return b.withEtcd(ctx, func(e *etcdCluster) error { return e.measureShards(ctx, e.campaign) })
 }
 
+// limitTransactions lets a worker enter 32 elections at a time. Without a limit, etcd rejects some of the 10,000 campaigns as too
+// many requests, and the first worker to connect wins nearly every shard.
+func limitTransactions() grpc.UnaryClientInterceptor {
+	slots := make(chan struct{}, 32)
+	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
+		if method == "/etcdserverpb.KV/Txn" {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+		}
+		return call(ctx, method, req, reply, cc, o...)
+	}
+}
+
 // campaign enters the election of every shard under one session. Each worker does so in its own random order, which spreads the
 // shards. At a shutdown it revokes its lease, which resigns all elections in one request.
 func (e *etcdCluster) campaign(ctx context.Context, worker *shardWorker) error {
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints: e.addresses, Logger: zap.NewNop(), DialOptions: append(windows(), grpc.WithContextDialer(worker.dial)),
+		Endpoints: e.addresses, Logger: zap.NewNop(),
+		DialOptions: append(windows(), grpc.WithContextDialer(worker.dial), grpc.WithChainUnaryInterceptor(limitTransactions())),
 	})
 	if err != nil {
 		return err
