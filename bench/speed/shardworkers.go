@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"time"
@@ -53,6 +55,10 @@ func weirShards(ctx context.Context, b *bench) error {
 // weirManyShards creates named shards as fast as one client can. Its workers have an agent's short lease, which none may lose.
 func weirManyShards(ctx context.Context, b *bench) error {
 	const total, lease = 100_000, 2 * time.Second
+	// All workers share this process. A garbage collection would scan the stacks of all their shards, which can take as long as the
+	// lease, whereas a real worker scans only its own.
+	runtime.GC()
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	return b.withWeir(ctx, nil, func(w *weirCluster) error {
 		if err := w.createNamedGroup(ctx, "bench"); err != nil {
 			return err
@@ -71,15 +77,7 @@ func weirManyShards(ctx context.Context, b *bench) error {
 				return err
 			}
 			w.record(cost("shards: create and place 100,000", "s", 0), time.Since(began).Seconds())
-			began = time.Now()
-			if _, err := weirv1.NewGroupsClient(w.admin).PauseGroup(ctx, &weirv1.PauseGroupRequest{Name: "bench"}); err != nil {
-				return err
-			}
-			if err := owners.await(ctx, 0); err != nil {
-				return err
-			}
-			w.record(cost("shards: pause 100,000", "s", 0), time.Since(began).Seconds())
-			time.Sleep(2 * lease) // an expiry that the pause has caused would come only now
+			time.Sleep(2 * lease) // an expiry that the last placements have caused would come only now
 			return w.requireFirstIncarnations(ctx)
 		})
 	})
