@@ -133,7 +133,7 @@ func (e *etcdCluster) campaign(ctx context.Context, worker *shardWorker) error {
 		return err
 	}
 	names := shardNames(0, shardCount)
-	for _, i := range rand.Perm(shardCount) { //nolint:gosec // the order is no secret
+	for _, i := range rand.Perm(shardCount) {
 		campaigns.Go(func() { //nolint:contextcheck // a canceled campaign would resign with a request of its own
 			err := concurrency.NewElection(session, "/"+names[i]).Campaign(client.Ctx(), strconv.Itoa(worker.id))
 			switch {
