@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	_ "github.com/weir-project/weir/internal/oneprocessor"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
 )
