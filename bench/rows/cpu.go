@@ -15,11 +15,16 @@ import (
 // cpuTables is the number of tables over which sourceCPU spreads its load.
 const cpuTables = 10
 
+// settleTime precedes the load, so that sourceCPU measures the steady state. A new changefeed has a stream of its own for its
+// first seconds.
+const settleTime = 4 * time.Second
+
 // sourceCPU measures the source server's processor time under the steady load, in percent of a core: that of the sessions that
 // replication opens, and that of all its processes.
 func sourceCPU(ctx context.Context, b *testbed, r replicator, sink role) (figures, error) {
 	f := figures{}
 	return f, b.streaming(ctx, r, sink, cpuTables, func(from, _ *db) error {
+		time.Sleep(settleTime)
 		writer, err := pgx.Connect(ctx, from.URL())
 		if err != nil {
 			return err

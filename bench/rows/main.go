@@ -36,7 +36,7 @@ func main() {
 	flag.StringVar(&o.run, "run", "", "run only the trials that match this regular expression, such as 'copy|lag/weir'")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of interleaved rounds")
 	flag.IntVar(&o.rows, "rows", 1_000_000, "rows to copy")
-	flag.IntVar(&o.changes, "changes", 300_000, "changes in the backlog")
+	flag.IntVar(&o.changes, "changes", 300_000, "changes in the backlog; the tpcb and generated backlogs have a tenth as many transactions")
 	flag.IntVar(&o.idle, "idle", 0, "idle tables to replicate while measuring lag")
 	flag.DurationVar(&o.steady, "steady", 5*time.Second, "duration of the steady load for lag and CPU")
 	flag.Parse()

@@ -31,6 +31,10 @@ func plan(o *options) (trials []trial, lines []comparison) {
 		{"backlog/postgres", backlog, &subscription{}, postgresSink},
 		{"backlog/weir", backlog, &weir{}, postgresSink},
 		{"backlog/mariadb", backlog, &weir{}, mariadbSink},
+		{"backlog-tpcb/postgres", tpcbBacklog, &subscription{}, postgresSink},
+		{"backlog-tpcb/weir", tpcbBacklog, &weir{}, postgresSink},
+		{"backlog-generated/without", ordinaryBacklog, &weir{}, postgresSink},
+		{"backlog-generated/with", generatedBacklog, &weir{}, postgresSink},
 		{"lag/postgres", lag, &subscription{}, postgresSink},
 		{"lag/weir", lag, &weir{}, postgresSink},
 		{"lag/postgres-sync", lag, &subscription{synchronous: true}, postgresSink},
@@ -42,6 +46,8 @@ func plan(o *options) (trials []trial, lines []comparison) {
 	add("copy", "s", 1, "time", "copy/weir", "copy/postgres")
 	add("copy in four spans", "s", 0.7, "time", "copy/weir-spans", "copy/postgres")
 	add("backlog", "s", 1, "time", "backlog/weir", "backlog/postgres")
+	add("TPC-B backlog", "s", 0.7, "time", "backlog-tpcb/weir", "backlog-tpcb/postgres")
+	add("backlog with a generated column, against Weir without", "s", 1.5, "time", "backlog-generated/with", "backlog-generated/without")
 	for _, figure := range []string{"median", "p99"} {
 		add(figure+" lag", "ms", 6, figure, "lag/weir", "lag/postgres")
 	}
@@ -56,6 +62,8 @@ func plan(o *options) (trials []trial, lines []comparison) {
 			trials = append(trials, trial{name, sourceCPU, &weir{agents: agents, changefeeds: changefeeds}, postgresSink})
 			if agents == 3 && changefeeds == 1 {
 				target = 1.5
+			} else if agents == 3 {
+				target = 3
 			}
 			size := fmt.Sprintf(" (agents: %d, changefeeds: %d)", agents, changefeeds)
 			add("source CPU for replication"+size, "%", target, "replication", name, "cpu/postgres")

@@ -63,7 +63,7 @@ func (b *testbed) streaming(ctx context.Context, r replicator, sink role, tables
 // catchUp inserts a marker row into each table, and waits until the sink has them all.
 func catchUp(ctx context.Context, from, to *db, id int) (err error) {
 	for n := 0; n < from.tables && err == nil; n++ {
-		err = from.exec(ctx, fmt.Sprintf("INSERT INTO %s VALUES (%d, 0, 'marker')", tableName(n), id))
+		err = from.exec(ctx, fmt.Sprintf("INSERT INTO %s (id, note) VALUES (%d, 'marker')", tableName(n), id))
 	}
 	for n := 0; n < from.tables && err == nil; n++ {
 		err = to.await(ctx, fmt.Sprintf("EXISTS (SELECT 1 FROM %s WHERE id = %d)", tableName(n), id))
