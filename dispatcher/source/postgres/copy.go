@@ -257,7 +257,7 @@ func (c *tableCopy) change(values [][]byte) (dispatcher.Change, *changelog.Probl
 // layout after such a change, but reach the replica before it.
 func (c *tableCopy) checkWindow(ctx context.Context) error {
 	from, name := c.spec.Start, c.spec.Table.Ref()
-	cur, err := c.upstream.join(ctx, from, true)
+	cur, err := c.upstream.join(ctx, from, noTable, true)
 	if err != nil {
 		return err
 	}
@@ -266,7 +266,7 @@ func (c *tableCopy) checkWindow(ctx context.Context) error {
 		t, end, notify, err := cur.poll()
 		switch {
 		case errors.Is(err, errBehind):
-			next, err := c.upstream.join(ctx, from, true)
+			next, err := c.upstream.join(ctx, from, noTable, true)
 			if err != nil {
 				return err
 			}

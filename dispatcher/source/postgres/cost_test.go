@@ -73,7 +73,7 @@ func TestAStreamWaitsForAReaderThatKeepsPace(t *testing.T) {
 }
 
 func newIdleStream(keep uint64) *stream {
-	return &stream{keep: keep, notify: make(chan struct{}), consumed: make(chan struct{}, 1), cursors: make(map[*cursor]struct{})}
+	return (&upstream{cfg: Config{KeepBytes: int(keep)}}).newStream(&decodingSession{}, 0)
 }
 
 func TestAnIdleReaderWakesOnlyForItsTable(t *testing.T) {
@@ -108,4 +108,21 @@ func TestAnIdleReaderWakesOnlyForItsTable(t *testing.T) {
 	require.True(t, wakes(bufferedLine{message: &message{changes: []*tableChange{{}}}}))
 	require.False(t, wakes(bufferedLine{message: rowOf("other"), size: s.keep / 4}))
 	require.True(t, wakes(bufferedLine{message: rowOf("other")}), "the buffer is filling up")
+}
+
+func TestABacklogWakesReadersInBursts(t *testing.T) {
+	s := newIdleStream(1 << 20)
+	s.session.sentMS = time.Hour.Milliseconds()
+	commit := func(timeMS int64, size uint64) (woke bool) {
+		before := s.notify
+		line := bufferedLine{commit: true, open: &changelog.Transaction{}, message: &message{timeMS: timeMS, end: s.end + 1}, size: size}
+		require.NoError(t, s.put(line, true, nil))
+		return s.notify != before
+	}
+	require.False(t, commit(0, 1))
+	require.True(t, commit(0, s.keep/readAheadDivisor/2))
+	require.True(t, commit(s.session.sentMS, 1), "a recent transaction does not wait")
+	require.False(t, commit(0, 1))
+	s.keepalive(s.end)
+	require.Zero(t, s.unseen, "the server has nothing more")
 }

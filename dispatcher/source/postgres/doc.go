@@ -33,8 +33,8 @@
 // Each of these files opens with an explanation of its protocol.
 //
 //  1. slot.go: the anchor and its temporary copies. slotlock.go fences their creation and removal.
-//  2. stream.go: one logical decoding session, which a changefeed's readers share. pace.go, streamlimit.go and idle.go
-//     bound its cost.
+//  2. stream.go: the output of a logical decoding session, which a changefeed's readers share. pace.go, streamlimit.go and
+//     idle.go bound its cost. sharedsession.go and sharinggroup.go let one session serve several changefeeds.
 //  3. tracked.go: the reader for pgoutput, which assembles transactions and barriers.
 //  4. install.go and migration.go: how event triggers log schema changes, and how those become barriers. messages.go
 //     rejects forged ones.

@@ -68,7 +68,7 @@ func (r *trackedReader) wait(ctx context.Context, notify <-chan struct{}) error 
 	var over <-chan time.Time
 	if r.sawCommit && !r.sawOwn {
 		if length, wake := r.cursor.beginSleep(r.access.name); length > 0 {
-			timer := r.cursor.stream.timers.NewTimer(length)
+			timer := r.cursor.stream.session.timers.NewTimer(length)
 			defer timer.Stop()
 			notify, over = wake, timer.C()
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -164,9 +165,14 @@ func awaitWriters(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) e
 	return pollWhile(ctx, conn, stillWriting, name.Schema, name.Name, open)
 }
 
-// awaitVisible returns once queries see a committed transaction. The stream delivers a commit as soon as it is flushed,
+// awaitVisible returns once queries see the committed transactions. The stream delivers a commit as soon as it is flushed,
 // which is before it becomes visible. The delay is long if the commit waits for a synchronous standby.
-func (u *upstream) awaitVisible(ctx context.Context, xid uint32) error {
-	return u.loc.await(ctx, "wait for a commit", `(SELECT age($1::xid) <= age(xid(pg_snapshot_xmax(s)))
-		OR $1::xid IN (SELECT xid(x) FROM pg_snapshot_xip(s) x) FROM pg_current_snapshot() s)`, strconv.FormatUint(uint64(xid), 10))
+func (l *location) awaitVisible(ctx context.Context, xids ...uint32) error {
+	list := make([]string, len(xids))
+	for i, xid := range xids {
+		list[i] = strconv.FormatUint(uint64(xid), 10)
+	}
+	return l.await(ctx, "wait for a commit", `EXISTS (SELECT FROM unnest($1::xid[]) AS id
+		WHERE age(id) <= (SELECT age(xid(pg_snapshot_xmax(pg_current_snapshot()))))
+			OR id IN (SELECT xid(x) FROM pg_snapshot_xip(pg_current_snapshot()) x))`, "{"+strings.Join(list, ",")+"}")
 }

@@ -60,7 +60,7 @@ func (c *messageChecker) check(ctx context.Context, xid uint32, lsn uint64) (*me
 	// The stream can have a transaction before queries see it, above all while its commit waits for a synchronous standby.
 	for attempt := 0; !c.snapshot.sees(xid); attempt++ {
 		if attempt > 0 {
-			if err := c.upstream.awaitVisible(ctx, xid); err != nil {
+			if err := c.upstream.loc.awaitVisible(ctx, xid); err != nil {
 				return nil, err
 			}
 		}

@@ -1,5 +1,7 @@
 package postgres
 
+import "time"
+
 // Readers share a stream's buffer but consume it at different speeds, so the stream needs flow control. It stops receiving
 // while either of these holds:
 //
@@ -20,6 +22,21 @@ const (
 	// maxLagging is the number of consecutive status intervals for which a stream waits for a lagging reader.
 	maxLagging = 30
 )
+
+// backlogAge is the age, by the server's clock, from which a transaction counts as part of a backlog when it is sent.
+const backlogAge = 250 * time.Millisecond
+
+// mustWake reports whether readers must be woken for a new line. s.mu must be held.
+//
+// Normally each commit wakes them. In a backlog, that would make each dispatcher write a few rows at a time, and the sink spend
+// most of its time on statements and commits. Lines then accumulate up to half of the read-ahead. The server sends a keepalive
+// when it reaches the end of the WAL and in reply to each status update, which wakes the readers for the rest.
+func (s *stream) mustWake(t *bufferedLine) bool {
+	if s.inBacklog {
+		return s.unseen > s.keep/readAheadDivisor/2
+	}
+	return t.commit || t.open == nil || s.unseen > notifyBytes
+}
 
 // offset returns the total size of the lines before a cursor, or false if its next line has been evicted. s.mu must be
 // held.

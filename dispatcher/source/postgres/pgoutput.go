@@ -59,8 +59,10 @@ func newPgoutputDecoder(loc *location, anchor string, messages *messageChecker) 
 	return &pgoutputDecoder{loc: loc, anchor: anchor, messages: messages, relations: make(map[uint32]*pglogrepl.RelationMessage)}
 }
 
-func (d *pgoutputDecoder) options() []string {
-	return []string{"proto_version '1'", "messages 'true'", "publication_names '" + d.anchor + "'"}
+func (d *pgoutputDecoder) options() []string { return pgoutputOptions(d.anchor) }
+
+func pgoutputOptions(publications ...string) []string {
+	return []string{"proto_version '1'", "messages 'true'", "publication_names '" + strings.Join(publications, ",") + "'"}
 }
 
 func (d *pgoutputDecoder) inTransaction() bool { return d.open != nil }

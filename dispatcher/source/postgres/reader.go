@@ -90,7 +90,7 @@ func (r *reader) nextCopied(ctx context.Context) (dispatcher.Transaction, error)
 // step processes one line, or waits for one.
 func (r *reader) step(ctx context.Context) error {
 	if r.cursor == nil {
-		c, err := r.upstream.join(ctx, r.assembler.Start(), r.allowsMissingWAL())
+		c, err := r.upstream.join(ctx, r.assembler.Start(), noTable, r.allowsMissingWAL())
 		if err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (r *reader) step(ctx context.Context) error {
 	if r.assembler.EmitProgress() {
 		return nil
 	}
-	if c := r.upstream.find(r.assembler.Restart().Start(), r.cursor.stream); c != nil {
+	if c := r.upstream.find(r.assembler.Restart().Start(), noTable, r.cursor.stream); c != nil {
 		r.switchCursor(c) // caught up with a stream that is further ahead
 		return nil
 	}

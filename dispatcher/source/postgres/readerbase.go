@@ -60,7 +60,11 @@ func (f *readerBase) Silence() time.Duration {
 	defer f.upstream.mu.Unlock()
 	most := f.upstream.waited.Load()
 	for _, s := range f.upstream.streams {
-		most = max(most, s.unanswered.Load())
+		s.mu.Lock()
+		if len(s.cursors) > 0 { // a shared session that is still starting delays no reader
+			most = max(most, s.session.unanswered.Load())
+		}
+		s.mu.Unlock()
 	}
 	return time.Duration(most) * statusInterval
 }

@@ -31,11 +31,11 @@ const (
 	chunkBytes = 2 << 20
 )
 
-// rowDecoder turns the row messages of one transaction into the changes of one span, chunk by chunk.
+// rowDecoder turns the row messages of a transaction, or of a [lookupBatch], into the changes of one span, chunk by chunk.
 type rowDecoder struct {
 	access *tableAccess
 	span   fsm.Span
-	xid    uint32
+	xids   []uint32 // of the rows' transactions
 	// lookupAt is the position of the rows. A lookup fails if the event triggers have logged a change of the table after
 	// it.
 	lookupAt uint64
@@ -45,6 +45,7 @@ type rowDecoder struct {
 	chunk      []dispatcher.Change
 	bytes      int
 	incomplete []int // indexes of the changes that need a lookup
+	lookedUp   int   // the bytes that lookups have returned
 }
 
 // decodeNow returns the changes of a spool that fits in memory.
@@ -82,15 +83,20 @@ func (d *rowDecoder) decode(ctx context.Context, rows *spool, shapes []*rowShape
 }
 
 func (d *rowDecoder) add(ctx context.Context, shape *rowShape, row []byte) error {
-	if len(row) == truncatedBytes {
-		return skipAt(d.access.upstream.loc.rowTooLarge(shape.table))
-	}
 	if shape != d.shape || len(d.chunk) >= chunkRows || d.bytes >= chunkBytes {
 		if err := d.flush(ctx); err != nil {
 			return err
 		}
 	}
 	d.shape = shape
+	return d.parse(row)
+}
+
+// parse appends the changes of a row message to the chunk.
+func (d *rowDecoder) parse(row []byte) error {
+	if len(row) == truncatedBytes {
+		return skipAt(d.access.upstream.loc.rowTooLarge(d.shape.table))
+	}
 	d.bytes += len(row)
 	oldTuple, newTuple, err := parseRow(row)
 	if err != nil {
@@ -196,7 +202,7 @@ func (d *rowDecoder) flush(ctx context.Context) error {
 // lookUp reads the values that the stream lacks from the table: generated columns, and the unchanged TOAST values of a row
 // whose key has changed.
 func (d *rowDecoder) lookUp(ctx context.Context) error {
-	if err := d.access.upstream.awaitVisible(ctx, d.xid); err != nil {
+	if err := d.access.upstream.loc.awaitVisible(ctx, d.xids...); err != nil {
 		return err
 	}
 	wanted, byKey, keys := slices.Clone(d.shape.key), make(map[string][]int), make([][]string, len(d.incomplete))
@@ -260,6 +266,7 @@ func (d *rowDecoder) complete(wanted []int, values [][]byte, byKey map[string][]
 	}
 	row := make([]dispatcher.Column, len(d.shape.columns))
 	for n, at := range wanted {
+		d.lookedUp += len(values[n])
 		row[at], p = d.shape.value(at, values[n], nil)
 		if p != nil {
 			return p

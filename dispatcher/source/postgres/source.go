@@ -41,10 +41,12 @@ const (
 
 // Source reads PostgreSQL servers. It implements [dispatcher.Source] and is safe for concurrent use.
 type Source struct {
-	cfg Config
+	cfg             Config
+	regroupInterval time.Duration // statusInterval, except in tests
 
 	mu        sync.Mutex
 	upstreams map[upstreamKey]*upstream
+	groups    map[string]*sharingGroup // by connection identity
 }
 
 type upstreamKey struct{ uri, anchor, plugin string }
@@ -64,7 +66,9 @@ func New(cfg Config) (*Source, error) {
 	}
 	cfg.KeepBytes = cmp.Or(cfg.KeepBytes, DefaultKeepBytes)
 	cfg.MaxRowBytes = cmp.Or(cfg.MaxRowBytes, DefaultMaxRowBytes)
-	return &Source{cfg: cfg, upstreams: make(map[upstreamKey]*upstream)}, nil
+	return &Source{
+		cfg: cfg, regroupInterval: statusInterval, upstreams: make(map[upstreamKey]*upstream), groups: make(map[string]*sharingGroup),
+	}, nil
 }
 
 // withAnchor runs fn with a connection that holds the shared lock on the changefeed's anchor. If fn will have to create the
@@ -264,6 +268,7 @@ func (s *Source) acquireUpstream(loc location, anchor, plugin string) *upstream 
 	if u == nil {
 		u = newUpstream(loc, anchor, plugin, s.cfg)
 		s.upstreams[key] = u
+		s.enterGroup(u)
 	}
 	u.users++
 	return u
@@ -278,6 +283,7 @@ func (s *Source) releaseUpstream(u *upstream) {
 	}
 	s.mu.Unlock()
 	if last {
+		s.leaveGroup(u)
 		u.pool.close()
 	}
 }

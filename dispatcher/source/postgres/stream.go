@@ -3,17 +3,12 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
-	"sync/atomic"
-	"time"
 
-	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -39,7 +34,8 @@ import (
 //  4. Whenever it has read all lines, it moves to a stream that is further ahead and covers its position, if there is one.
 //     A stream ends with its last cursor, so in steady state only one remains.
 //
-// pace.go says when a stream waits for its readers, and streamlimit.go bounds the number of streams.
+// pace.go says when a stream waits for its readers, and streamlimit.go bounds the number of streams. Changefeeds that
+// have caught up also share the session that fills their streams; see sharedsession.go.
 
 const (
 	// notifyBytes is how much of an open transaction is buffered before readers are woken, and how much a reader
@@ -47,11 +43,6 @@ const (
 	notifyBytes = 64 << 10
 	// lineOverhead is the approximate memory of a decoded line, excluding its text.
 	lineOverhead = 400
-
-	// statusInterval is the interval of standby status updates, each of which requests a reply.
-	statusInterval = time.Second
-	// maxUnanswered is the number of consecutive status updates without a reply after which the stream fails.
-	maxUnanswered = 60
 )
 
 // decoder parses the output of one plug-in. It returns false for output that readers do not need.
@@ -74,22 +65,21 @@ type bufferedLine struct {
 	size, before uint64
 }
 
-// stream is one logical decoding session and a buffer of its recent lines. It is shared by a changefeed's local readers
-// whose positions the buffer covers.
+// stream is a buffer of a changefeed's recent lines, which a decoding session fills. It is shared by the changefeed's local
+// readers whose positions the buffer covers.
 type stream struct {
-	loc    *location
-	conn   *pgconn.PgConn
-	timers clock.Timers
-	keep   uint64 // buffer capacity in bytes
+	session *decodingSession
+	keep    uint64 // buffer capacity in bytes
+
+	// A private stream has a session of its own, which ends with the stream's last cursor. For any other stream, member is
+	// set instead of stop and done.
 	stop   context.CancelCauseFunc
 	done   chan struct{} // closed when run has returned
+	member *sessionMember
 
 	// Owned by the receiving goroutine.
-	decoder  decoder
-	messages *messageChecker
-	limit    uint64 // total may reach it without waiting for readers
-
-	unanswered atomic.Int64 // status requests since the server's last message
+	decoder decoder
+	limit   uint64 // total may reach it without waiting for readers
 
 	mu          sync.Mutex
 	notify      chan struct{} // closed and replaced to wake readers
@@ -98,6 +88,7 @@ type stream struct {
 	lines       []bufferedLine
 	total       uint64 // size of all lines received
 	unseen      uint64 // size of the lines since readers were last woken
+	inBacklog   bool   // the latest commit arrived late; see mustWake
 	floor       uint64 // lines of transactions at or below this ts may be missing
 	end         uint64 // all transactions up to this ts have been received
 	began       uint64 // the value of end when the stream started
@@ -117,231 +108,114 @@ type cursor struct {
 	lagging int    // consecutive checks at which the reader was far behind
 }
 
-// errBehind means that a cursor's next line has been evicted from the buffer, or that its stream was closed to make room
-// for another. The reader must join a stream again.
+// errBehind means that a cursor's next line has been evicted from the buffer, that its stream was closed to make room for
+// another, or that its changefeed has left a shared session. The reader must join a stream again.
 var errBehind = errors.New("the reader has fallen behind the stream")
 
-// startStream starts logical decoding on a temporary copy of the anchor.
-func (u *upstream) startStream(ctx context.Context) (_ *stream, err error) {
+// newStream returns an empty stream for the transactions after floor.
+func (u *upstream) newStream(session *decodingSession, floor uint64) *stream {
 	s := &stream{
-		loc: &u.loc, timers: u.cfg.Timers, keep: uint64(u.cfg.KeepBytes), done: make(chan struct{}),
+		session: session, keep: uint64(u.cfg.KeepBytes), floor: floor, end: floor, began: floor,
 		notify: make(chan struct{}), consumed: make(chan struct{}, 1), cursors: make(map[*cursor]struct{}),
 	}
-	err = s.loc.query(ctx, "prepare the table weir_source.changes", func(conn *pgconn.PgConn) error { return recoverChanges(ctx, conn) })
+	messages := &messageChecker{upstream: u, slot: session.slot}
+	if u.plugin == pgoutput {
+		s.decoder = newPgoutputDecoder(&u.loc, u.anchor, messages)
+	} else {
+		s.decoder = &wal2jsonDecoder{loc: &u.loc, messages: messages}
+	}
+	return s
+}
+
+// startStream starts a private stream on a temporary copy of the anchor.
+func (u *upstream) startStream(ctx context.Context) (*stream, error) {
+	err := u.loc.query(ctx, "prepare the table weir_source.changes", func(conn *pgconn.PgConn) error { return recoverChanges(ctx, conn) })
 	if err != nil {
 		return nil, err
 	}
-	s.messages = &messageChecker{upstream: u}
 	loc := u.loc
-	if u.plugin == pgoutput {
-		s.decoder = newPgoutputDecoder(s.loc, u.anchor, s.messages)
-	} else {
-		s.decoder = &wal2jsonDecoder{loc: s.loc, messages: s.messages}
+	if u.plugin == wal2json {
 		loc.keepOfOversized = len(wal2jsonMessage)
 	}
-	s.conn, err = loc.connect(ctx, true)
+	conn, err := loc.connect(ctx, true)
 	if err != nil {
 		return nil, err
 	}
-	err = s.start(ctx, u.anchor, u.plugin)
+	s, err := u.startStreamOn(ctx, conn)
 	if err == nil {
 		return s, nil
 	}
-	closeConn(s.conn)
+	closeConn(conn)
 	if hasCode(err, codeNoSlot) {
-		return nil, s.loc.slotLost(u.anchor, "no longer exists")
+		return nil, u.loc.slotLost(u.anchor, "no longer exists")
 	}
-	return nil, s.loc.explain("read the log from slot "+u.anchor, err)
+	return nil, u.loc.explain("read the log from slot "+u.anchor, err)
 }
 
-func (s *stream) start(ctx context.Context, anchor, plugin string) error {
-	temp, err := copyAnchor(ctx, s.conn, anchor, plugin)
+func (u *upstream) startStreamOn(ctx context.Context, conn *pgconn.PgConn) (*stream, error) {
+	temp, err := copyAnchor(ctx, conn, u.anchor, u.plugin)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s.floor = temp.lsn
-	s.messages.slot = temp.slot
-	if plugin == pgoutput {
-		if err := allowRawText(ctx, s.conn); err != nil {
-			return err
+	floor := temp.lsn
+	if u.plugin == pgoutput {
+		if err := allowRawText(ctx, conn); err != nil {
+			return nil, err
 		}
-		note, err := s.loc.checkPublication(ctx, s.conn, anchor) // this session may have reached another server
+		note, err := u.loc.checkPublication(ctx, conn, u.anchor) // this session may have reached another server
 		if err != nil {
-			return err
+			return nil, err
 		}
-		s.floor = max(s.floor+1, note.From) - 1 // older changes predate the publication
+		floor = max(floor+1, note.From) - 1 // older changes predate the publication
 	}
-	s.end, s.began = s.floor, s.floor
-	if _, err := querySimple(ctx, s.conn, "SET "+printPath); err != nil { // the session runs no SQL after this
-		return err
-	}
-	return pglogrepl.StartReplication(ctx, s.conn, temp.slot, pglogrepl.LSN(s.floor),
-		pglogrepl.StartReplicationOptions{PluginArgs: s.decoder.options()})
+	session := &decodingSession{loc: &u.loc, conn: conn, timers: u.cfg.Timers, slot: temp.slot}
+	s := u.newStream(session, floor)
+	s.done = make(chan struct{})
+	session.consumer, session.paced = s, s
+	return s, session.start(ctx, floor, s.decoder.options())
 }
 
-// tempSlot is a temporary replication slot.
-type tempSlot struct {
-	slot string
-	lsn  uint64
-}
-
-// copyAnchor creates a temporary copy of the anchor. It retries if the anchor is advanced concurrently.
-func copyAnchor(ctx context.Context, conn *pgconn.PgConn, anchor, plugin string) (tempSlot, error) {
-	const tries = 10
-	var err error
-	for range tries {
-		name := tempSlotName(anchor)
-		var row textRow
-		row, err = singleRow(querySimple(ctx, conn,
-			fmt.Sprintf("SELECT lsn FROM pg_copy_logical_replication_slot('%s', '%s', true, '%s')", anchor, name, plugin)))
-		if err == nil {
-			lsn, err := pglogrepl.ParseLSN(row.at(0))
-			return tempSlot{name, uint64(lsn)}, err
-		}
-		if !hasCode(err, codeState) && !hasCode(err, codeBusy) {
-			break
-		}
-	}
-	return tempSlot{}, err
-}
-
-// run receives until the context ends or the session breaks.
+// run fills a private stream until the context ends or the session breaks.
 func (s *stream) run(ctx context.Context) {
 	defer close(s.done)
-	defer closeConn(s.conn)
-	err := s.receive(ctx)
+	defer closeConn(s.session.conn)
+	err := s.session.receive(ctx)
 	if errors.Is(context.Cause(ctx), errBehind) { // see reserveStream
 		err = errBehind
 	}
+	s.finish(err)
+}
+
+// finish ends the stream. Readers get err after the lines that it has received so far.
+func (s *stream) finish(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.err = err
-	close(s.notify)
+	s.wake()
 }
 
-func (s *stream) receive(ctx context.Context) error {
-	ticker := s.timers.NewTicker(statusInterval)
-	defer ticker.Stop()
-	// Cancellation interrupts a read by moving the socket's deadline. Passing ctx to each read would cost more than
-	// decoding a small message.
-	defer context.AfterFunc(ctx, func() { _ = s.conn.Conn().SetReadDeadline(clock.Wall()) })()
-	if err := s.extendDeadline(ctx); err != nil {
-		return err
-	}
-	for {
-		select {
-		case <-ticker.C():
-			if err := s.tick(ctx); err != nil {
-				return err
-			}
-		default:
-		}
-		if s.tooFarAhead() {
-			s.unanswered.Store(0)
-			if err := s.awaitConsumer(ctx, ticker.C()); err != nil {
-				return err
-			}
-			continue
-		}
-		m, err := s.message(ctx)
-		if err != nil {
-			return err
-		}
-		if m == nil {
-			continue
-		}
-		s.unanswered.Store(0)
-		if err := s.handleMessage(ctx, m); err != nil {
-			return err
-		}
+// output implements sessionConsumer.
+func (s *stream) output(ctx context.Context, lsn uint64, data []byte) error {
+	return s.put(s.decoder.decode(ctx, lsn, data))
+}
+
+// notice implements sessionConsumer.
+func (s *stream) notice(warning *pgproto3.NoticeResponse) error {
+	return s.put(s.decoder.notice(warning))
+}
+
+// keepalive implements sessionConsumer.
+func (s *stream) keepalive(end uint64) {
+	if !s.decoder.inTransaction() {
+		s.advanceEnd(end)
 	}
 }
 
-// tick runs once per statusInterval.
-func (s *stream) tick(ctx context.Context) error {
-	if s.unanswered.Add(1) > maxUnanswered {
-		return fmt.Errorf("%s has not responded for %v", s.loc.describe(), maxUnanswered*statusInterval)
-	}
-	s.checkPace()
-	return s.sendStatus(ctx)
-}
-
-// extendDeadline lets the next read wait for one statusInterval. That overwrites the deadline with which a cancellation
-// interrupts reads, so it must check ctx afterwards.
-func (s *stream) extendDeadline(ctx context.Context) error {
-	_ = s.conn.Conn().SetReadDeadline(clock.Wall().Add(statusInterval)) // the next read reports a closed socket
-	return context.Cause(ctx)
-}
-
-// message returns the server's next message, or nil once per statusInterval.
-func (s *stream) message(ctx context.Context) (pgproto3.BackendMessage, error) {
-	m, err := s.conn.ReceiveMessage(context.Background())
-	switch {
-	case err == nil:
-		return m, nil
-	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
-	case pgconn.Timeout(err):
-		return nil, s.extendDeadline(ctx)
-	default:
-		return nil, s.loc.translateError("read the log", err)
-	}
-}
-
-// sendStatus acknowledges all transactions received. That is safe before they are written, because it advances only this
-// session's temporary slot.
-func (s *stream) sendStatus(ctx context.Context) error {
+// received implements sessionConsumer.
+func (s *stream) received() uint64 {
 	s.mu.Lock()
-	at := pglogrepl.LSN(s.end)
-	s.mu.Unlock()
-	err := pglogrepl.SendStandbyStatusUpdate(ctx, s.conn, pglogrepl.StandbyStatusUpdate{WALWritePosition: at, ReplyRequested: true})
-	if err != nil {
-		return s.loc.translateError("read the log", err)
-	}
-	return nil
-}
-
-func (s *stream) handleMessage(ctx context.Context, m pgproto3.BackendMessage) error {
-	switch m := m.(type) {
-	case *pgproto3.CopyData:
-		return s.handleCopyData(ctx, m.Data)
-	case *pgproto3.ErrorResponse:
-		if m.Code == codeNoSlot { // a slot in use cannot be dropped, so the undefined object is the publication
-			return s.loc.publicationLost(m.Message)
-		}
-		return s.loc.translateError("read the log", pgconn.ErrorResponseToPgError(m))
-	case *pgproto3.CopyDone:
-		return fmt.Errorf("%s closed the stream; it is shutting down, or the session was terminated", s.loc.describe())
-	case *pgproto3.NoticeResponse:
-		return s.put(s.decoder.notice(m))
-	default:
-		return nil // for example ParameterStatus
-	}
-}
-
-func (s *stream) handleCopyData(ctx context.Context, data []byte) error {
-	if len(data) == 0 {
-		return fmt.Errorf("%s has sent an empty message", s.loc.describe())
-	}
-	switch data[0] {
-	case pglogrepl.PrimaryKeepaliveMessageByteID:
-		k, err := pglogrepl.ParsePrimaryKeepaliveMessage(data[1:])
-		if err != nil {
-			return fmt.Errorf("%s: %w", s.loc.describe(), err)
-		}
-		if !s.decoder.inTransaction() {
-			s.advanceEnd(uint64(k.ServerWALEnd))
-		}
-		return nil
-	case pglogrepl.XLogDataByteID:
-		x, err := pglogrepl.ParseXLogData(data[1:])
-		if err != nil {
-			return fmt.Errorf("%s: %w", s.loc.describe(), err)
-		}
-		return s.put(s.decoder.decode(ctx, uint64(x.WALStart), x.WALData))
-	default:
-		return nil
-	}
+	defer s.mu.Unlock()
+	return s.end
 }
 
 // put appends a decoder's result and evicts the oldest lines that exceed the capacity.
@@ -351,6 +225,9 @@ func (s *stream) put(t bufferedLine, needed bool, err error) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.err != nil {
+		return nil
+	}
 	// Count an oversized line as half the buffer. At its true size it would evict lines that no reader has seen. The
 	// readers would then open a new stream, where the same would happen again.
 	t.size = min(t.size, s.keep/2)
@@ -373,9 +250,10 @@ func (s *stream) put(t bufferedLine, needed bool, err error) error {
 		s.end = t.open.TS
 		if t.message != nil {
 			s.end = t.message.end
+			s.inBacklog = s.member == nil && s.session.sentMS-t.message.timeMS > backlogAge.Milliseconds()
 		}
 	}
-	if t.commit || t.open == nil || s.unseen > notifyBytes {
+	if s.mustWake(&t) {
 		s.wake()
 	}
 	return nil
@@ -385,8 +263,8 @@ func (s *stream) put(t bufferedLine, needed bool, err error) error {
 func (s *stream) advanceEnd(end uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.end < end {
-		s.end = end
+	if s.err == nil && (s.end < end || s.unseen > 0) {
+		s.end = max(s.end, end)
 		s.wake()
 	}
 }
@@ -396,19 +274,6 @@ func (s *stream) wake() {
 	s.unseen = 0
 	close(s.notify)
 	s.notify = make(chan struct{})
-}
-
-// awaitConsumer waits until a reader advances or a status update is due.
-func (s *stream) awaitConsumer(ctx context.Context, ticks <-chan time.Time) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-s.consumed:
-		return nil
-	case <-ticks:
-		s.checkPace()
-		return s.sendStatus(ctx)
-	}
 }
 
 // covers reports whether the stream can deliver everything after from. s.mu must be held.
@@ -442,7 +307,7 @@ func (s *stream) join(from fsm.Position) *cursor {
 }
 
 // poll returns the next line. If there is none yet, it returns the ts up to which the stream is complete, and a channel that
-// is closed when polling may succeed.
+// is closed when polling may succeed. After the last line of a stream that has ended, it returns that ts and the error.
 func (c *cursor) poll() (t bufferedLine, end uint64, notify <-chan struct{}, err error) {
 	s := c.stream
 	s.mu.Lock()
@@ -459,7 +324,7 @@ func (c *cursor) poll() (t bufferedLine, end uint64, notify <-chan struct{}, err
 		}
 		return t, 0, nil, nil
 	case s.err != nil:
-		return bufferedLine{}, 0, nil, s.err
+		return bufferedLine{}, s.end, nil, s.err
 	default:
 		return bufferedLine{}, s.end, s.notify, nil
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// maxStreams bounds a changefeed's streams in one process: the shared one, and two for lagging readers. Each occupies a
+	// maxStreams bounds a changefeed's private streams in one process: the main one, and two for lagging readers. Each occupies a
 	// replication slot and a WAL sender, of which a server has ten by default.
 	maxStreams = 3
 	// unreadIntervals is the number of status intervals without a read after which a stream can be closed for a waiting reader.
@@ -59,8 +59,8 @@ func (u *upstream) closeUnread(earlier []streamActivity) (now []streamActivity) 
 	defer u.mu.Unlock()
 	for _, s := range u.streams {
 		s.mu.Lock()
-		if s.err == nil {
-			now = append(now, streamActivity{s, s.end, s.polls, s.unanswered.Load() > 1 || (s.end == s.began && s.total == 0)})
+		if s.err == nil && s.member == nil {
+			now = append(now, streamActivity{s, s.end, s.polls, s.session.unanswered.Load() > 1 || (s.end == s.began && s.total == 0)})
 		}
 		s.mu.Unlock()
 	}

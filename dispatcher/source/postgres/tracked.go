@@ -38,9 +38,9 @@ import (
 //
 // The invariants are:
 //
-//   - Every change of the span up to r.read has been delivered, is in r.ready, or is covered by the sink or a gap. r.read
-//     advances only between transactions, so the reader can switch to another stream at any message, and read the open
-//     transaction again.
+//   - Every change of the span up to r.read has been delivered, is in r.ready or r.lookups, or is covered by the sink or a
+//     gap. r.read advances only between transactions, so the reader can switch to another stream at any message, and read
+//     the open transaction again.
 //   - Schema changes are delivered from spec.Start on, but rows only after spec.Written, which the sink has already.
 //   - Rows are never written under a definition that they may not fit. If the stream contradicts the known definition, the
 //     reader returns a [dispatcher.TableError], and the table is skipped or copied again. With ddl=false the user has taken
@@ -79,7 +79,9 @@ type trackedReader struct {
 	timeMS             int64 // of the newest commit
 	undeliveredCommits int   // commits since the last delivery
 	ready              []dispatcher.Transaction
-	err                error // returned once ready is empty
+	next               int         // index of the first undelivered transaction in ready
+	lookups            lookupBatch // transactions that come after those in ready
+	err                error       // returned once ready is empty
 
 	// sawCommit is set if the reader has passed a commit since it last waited, and sawOwn if it has passed a row of its
 	// table or any schema change. They decide whether it may sleep; see idle.go.
@@ -179,8 +181,12 @@ func (r *trackedReader) Next(ctx context.Context) (dispatcher.Transaction, error
 		}
 		r.err = r.step(ctx)
 	}
-	tx := r.ready[0]
-	r.ready = slices.Delete(r.ready, 0, 1)
+	tx := r.ready[r.next]
+	r.next++
+	if r.next == len(r.ready) {
+		clear(r.ready)
+		r.ready, r.next = r.ready[:0], 0
+	}
 	r.delivered, r.undeliveredCommits = tx.Position, 0
 	return tx, nil
 }
@@ -188,7 +194,7 @@ func (r *trackedReader) Next(ctx context.Context) (dispatcher.Transaction, error
 // step processes one message, or waits for one.
 func (r *trackedReader) step(ctx context.Context) (err error) {
 	if r.cursor == nil {
-		r.cursor, err = r.upstream.join(ctx, r.read, false)
+		r.cursor, err = r.upstream.join(ctx, r.read, r.neededTable(), false)
 		if err != nil {
 			return err
 		}
@@ -196,8 +202,9 @@ func (r *trackedReader) step(ctx context.Context) (err error) {
 	t, end, notify, err := r.cursor.poll()
 	switch {
 	case errors.Is(err, errBehind):
+		r.read = r.read.Max(changelog.RowsAt(end)) // the stream's successor may begin only there
 		r.switchCursor(nil)
-		return nil
+		return r.releaseHeld(ctx)
 	case err != nil:
 		return err
 	case notify == nil && !r.read.Less(changelog.RowsAt(t.open.TS)): // the reader has passed this transaction
@@ -208,14 +215,26 @@ func (r *trackedReader) step(ctx context.Context) (err error) {
 	// The reader has consumed the whole buffer, so it has seen every transaction up to end.
 	r.releasePoints.add(end)
 	r.read = r.read.Max(changelog.RowsAt(end))
-	if r.emitProgress() {
-		return nil
+	if err := r.emitProgress(ctx); err != nil || len(r.ready) > 0 {
+		return err
 	}
-	if c := r.upstream.find(r.read, r.cursor.stream); c != nil {
+	if c := r.upstream.find(r.read, r.neededTable(), r.cursor.stream); c != nil {
 		r.switchCursor(c) // caught up with a stream that is further ahead
 		return nil
 	}
 	return r.wait(ctx, notify)
+}
+
+// neededTable returns the oid of the table whose rows the reader needs; see [upstream.find].
+func (r *trackedReader) neededTable() uint32 {
+	switch {
+	case !r.wantsRows:
+		return noTable
+	case r.table == nil || r.table.OID == 0:
+		return unknownTable
+	default:
+		return r.table.OID
+	}
 }
 
 // switchCursor leaves the current stream and continues from c, which delivers the open transaction again from its
@@ -225,13 +244,16 @@ func (r *trackedReader) switchCursor(c *cursor) {
 	r.cursor = c
 }
 
-// emitProgress queues an empty transaction at r.read, and reports false if that position has been delivered already.
-func (r *trackedReader) emitProgress() bool {
-	if !r.delivered.Less(r.read) {
-		return false
+// emitProgress queues the held transactions. If there are none, it queues an empty transaction at r.read, unless that position
+// has been delivered already.
+func (r *trackedReader) emitProgress(ctx context.Context) error {
+	if len(r.lookups.held) > 0 {
+		return r.releaseHeld(ctx)
 	}
-	r.ready = append(r.ready, dispatcher.Transaction{Position: r.read, CommitTimeMS: r.timeMS})
-	return true
+	if r.delivered.Less(r.read) {
+		r.ready = append(r.ready, dispatcher.Transaction{Position: r.read, CommitTimeMS: r.timeMS})
+	}
+	return nil
 }
 
 func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
@@ -252,11 +274,12 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 		}
 		r.read, r.timeMS = changelog.RowsAt(m.end), m.timeMS
 		r.undeliveredCommits++
-		if r.undeliveredCommits >= progressEvery && len(r.ready) == 0 {
-			r.emitProgress()
+		if r.undeliveredCommits-len(r.lookups.held) >= progressEvery && len(r.ready) == 0 {
+			return r.emitProgress(ctx)
 		}
 	case m.repair != nil:
 		r.repair = m.repair
+		return r.releaseHeld(ctx)
 	case m.relation != nil:
 		return r.addRow(t.open.TS, m)
 	}
@@ -318,6 +341,9 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 	if len(steps) == 0 || (own < 0 && !r.spec.Trigger) {
 		return r.queueRows(ctx, tx, &r.before, m.xid, ts)
 	}
+	if err := r.releaseHeld(ctx); err != nil {
+		return err
+	}
 	early, barrier := tx, tx
 	early.Position = changelog.RowsAt(ts - 1)
 	barrier.Position = changelog.EventAt(ts - 1)
@@ -325,7 +351,7 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 	if r.spec.Trigger {
 		// The trigger's barrier resets tables and so starts their copies, which query the source. Wait until queries see
 		// the change.
-		if err := r.upstream.awaitVisible(ctx, m.xid); err != nil {
+		if err := r.upstream.loc.awaitVisible(ctx, m.xid); err != nil {
 			return err
 		}
 		r.queue(barrier)
@@ -381,7 +407,13 @@ func (r *trackedReader) queueRows(ctx context.Context, tx dispatcher.Transaction
 			return err
 		}
 	}
-	decoder := rowDecoder{access: r.access, span: r.spec.Span, xid: xid, lookupAt: lookupAt}
+	if len(r.migration.order) == 0 && canHold(from, shapes) {
+		return r.hold(ctx, tx, from, shapes[0], xid)
+	}
+	if err := r.releaseHeld(ctx); err != nil {
+		return err
+	}
+	decoder := rowDecoder{access: r.access, span: r.spec.Span, xids: []uint32{xid}, lookupAt: lookupAt}
 	if from.file != nil {
 		tx.More = decodeLater(decoder, *from, slices.Clone(shapes))
 		*from = spool{dir: from.dir}

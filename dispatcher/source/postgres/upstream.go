@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,8 @@ type upstream struct {
 	pool      *connPool // the reference keeps idle connections open between the readers' queries
 	typeNames sync.Map  // typeID to string
 
+	sharing *sharingGroup // nil with wal2json
+
 	users int // guarded by Source.mu
 
 	// waited is the number of status intervals for which a reader has been waiting for a stream.
@@ -43,16 +46,16 @@ func newUpstream(loc location, anchor, plugin string, cfg Config) *upstream {
 }
 
 // join returns a cursor that delivers everything after from, and opens a stream if necessary. If from precedes the retained
-// WAL, join fails, unless allowMissing is set. The cursor then starts where the WAL does.
-func (u *upstream) join(ctx context.Context, from fsm.Position, allowMissing bool) (*cursor, error) {
-	if c := u.find(from, nil); c != nil {
+// WAL, join fails, unless allowMissing is set. The cursor then starts where the WAL does. table is as for find.
+func (u *upstream) join(ctx context.Context, from fsm.Position, table uint32, allowMissing bool) (*cursor, error) {
+	if c := u.find(from, table, nil); c != nil {
 		return c, nil
 	}
 	if err := u.opening.acquire(ctx); err != nil {
 		return nil, err
 	}
 	defer u.opening.release()
-	if c := u.find(from, nil); c != nil { // another reader may have opened a stream meanwhile
+	if c := u.find(from, table, nil); c != nil { // another reader may have opened a stream meanwhile
 		return c, nil
 	}
 	if err := u.reserveStream(ctx); err != nil {
@@ -68,7 +71,7 @@ func (u *upstream) join(ctx context.Context, from fsm.Position, allowMissing boo
 	}
 	c := s.join(from)
 	if c == nil {
-		closeConn(s.conn)
+		closeConn(s.session.conn)
 		u.sessions.release()
 		return nil, u.loc.slotLost(u.anchor, fmt.Sprintf("begins at %d, after position %v", s.floor, from))
 	}
@@ -84,15 +87,46 @@ func (u *upstream) join(ctx context.Context, from fsm.Position, allowMissing boo
 	return c, nil
 }
 
-// find joins the most advanced stream that covers from. It returns nil if there is none, or if that stream is except.
-func (u *upstream) find(from fsm.Position, except *stream) *cursor {
+// These stand in for the oid of a reader's table.
+const (
+	noTable      = 0 // the reader needs no rows, or reads wal2json
+	unknownTable = math.MaxUint32
+)
+
+// streamRank orders the streams that can serve a reader, from worst to best.
+type streamRank int
+
+const (
+	rankStarting streamRank = iota // of a shared session that has yet to reach its start
+	rankPrivate
+	rankShared
+)
+
+func (s *stream) rank() streamRank {
+	switch {
+	case s.member == nil:
+		return rankPrivate
+	case s.member.shared.isReady():
+		return rankShared
+	default:
+		return rankStarting
+	}
+}
+
+// find joins the best stream that covers from and has the rows of the table with the given oid. Within a rank, the most
+// advanced stream is best. It returns nil if there is none, or if that stream is except.
+func (u *upstream) find(from fsm.Position, table uint32, except *stream) *cursor {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	var best *stream
-	most := uint64(0)
+	bestRank, most := rankStarting, uint64(0)
 	for _, s := range u.streams {
-		if floor, ok := s.has(from); ok && (best == nil || floor > most) {
-			best, most = s, floor
+		floor, ok := s.has(from)
+		if !ok || (s.member != nil && table != noTable && !s.member.publication.tables[table]) {
+			continue
+		}
+		if rank := s.rank(); best == nil || rank > bestRank || (rank == bestRank && floor > most) {
+			best, bestRank, most = s, rank, floor
 		}
 	}
 	if best == nil || best == except {
@@ -101,14 +135,14 @@ func (u *upstream) find(from fsm.Position, except *stream) *cursor {
 	return best.join(from)
 }
 
-// leave releases a cursor, and closes its stream if no other cursor remains.
+// leave releases a cursor, and closes a private stream if no other cursor remains.
 func (u *upstream) leave(c *cursor) {
 	s := c.stream
 	u.mu.Lock()
 	s.mu.Lock()
 	delete(s.cursors, c)
 	s.signalConsumed()
-	last := len(s.cursors) == 0
+	last := len(s.cursors) == 0 && s.member == nil
 	s.mu.Unlock()
 	if last {
 		u.streams = slices.DeleteFunc(u.streams, func(o *stream) bool { return o == s })
@@ -117,5 +151,30 @@ func (u *upstream) leave(c *cursor) {
 	if last {
 		s.stop(nil)
 		<-s.done
+	}
+}
+
+// leadingStream returns the running stream that has received the most, and its end. It returns nil if there is none.
+func (u *upstream) leadingStream() (leading *stream, end uint64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, s := range u.streams {
+		s.mu.Lock()
+		if s.err == nil && s.end > end {
+			leading, end = s, s.end
+		}
+		s.mu.Unlock()
+	}
+	return leading, end
+}
+
+// wakeReaders makes the waiting readers look for a better stream, which on an idle source nothing else would.
+func (u *upstream) wakeReaders() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, s := range u.streams {
+		s.mu.Lock()
+		s.wake()
+		s.mu.Unlock()
 	}
 }

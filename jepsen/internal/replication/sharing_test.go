@@ -83,7 +83,7 @@ func TestAgentsThatStartTogetherShareTheWork(t *testing.T) {
 	}
 }
 
-func TestIdleChangefeedsUseTwoSlotsEach(t *testing.T) {
+func TestIdleChangefeedsUseOneSlotEachAndOnePerAgent(t *testing.T) {
 	const feeds = 20
 	c := threeAgents(t)
 	for _, agent := range c.Agents[1:] {
@@ -100,12 +100,15 @@ func TestIdleChangefeedsUseTwoSlotsEach(t *testing.T) {
 		}
 		c.create(t, source, sink, append(tableFlags(tables...), "--new-tables", "ignore")...).awaitEqual(t, tables...)
 	}
+	const countSlots = "SELECT count(*) FROM pg_replication_slots"
+	slots := fmt.Sprint(feeds + len(c.Agents))
+	source.await(t, countSlots, slots)
 	// The scheduler may move a dispatcher once it has run for 30 s.
 	for end := time.Now().Add(40 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
-		require.Equal(t, fmt.Sprint(2*feeds), source.value(t, "SELECT count(*) FROM pg_replication_slots"))
+		require.Equal(t, slots, source.value(t, countSlots))
 	}
 	counts, total := c.runningByNode(t)
 	require.Equal(t, 4*feeds, total)
 	require.Len(t, counts, len(c.Agents))
-	t.Logf("%d changefeeds use %d slots, and the agents run %v", feeds, 2*feeds, counts)
+	t.Logf("%d changefeeds use %s slots, and the agents run %v", feeds, slots, counts)
 }

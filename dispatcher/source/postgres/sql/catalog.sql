@@ -379,6 +379,9 @@ BEGIN
 				THEN (SELECT max(reltype) FROM pg_class WHERE oid = item.objid) ELSE item.objid END);
 		ELSIF item.command_tag = 'ALTER PUBLICATION' AND item.object_type = 'publication' THEN
 			PERFORM weir_source.note_withheld(item.objid);
+			-- This option can hide changes from the other publications of a decoding session, so agents must stop sharing one.
+			PERFORM pg_logical_emit_message(true, 'weir_unshare', pubname::text) FROM pg_publication
+				WHERE oid = item.objid AND pubviaroot AND starts_with(pubname, 'weir_');
 		ELSIF item.command_tag = 'CREATE PUBLICATION' THEN
 			BEGIN
 				PERFORM weir_source.hide_from_publications();
