@@ -17,11 +17,12 @@ import (
 )
 
 // trialTimeout ends a trial whose replicator is stuck.
-const trialTimeout = 3 * time.Minute
+const trialTimeout = 10 * time.Minute
 
 type options struct {
 	weir, dir, docs, run        string
 	rounds, rows, changes, idle int
+	tables                      int
 	steady                      time.Duration
 }
 
@@ -36,6 +37,7 @@ func main() {
 	flag.StringVar(&o.run, "run", "", "run only the trials that match this regular expression, such as 'copy|lag/weir'")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of interleaved rounds")
 	flag.IntVar(&o.rows, "rows", 1_000_000, "rows to copy")
+	flag.IntVar(&o.tables, "tables", 300, "small tables to copy; a second trial has ten times as many")
 	flag.IntVar(&o.changes, "changes", 300_000, "changes in the backlog; the tpcb and generated backlogs have a tenth as many transactions")
 	flag.IntVar(&o.idle, "idle", 0, "idle tables to replicate while measuring lag")
 	flag.DurationVar(&o.steady, "steady", 5*time.Second, "duration of the steady load for lag and CPU")
@@ -47,8 +49,8 @@ func main() {
 }
 
 func run(ctx context.Context, o *options) (err error) {
-	if o.rounds < 1 || o.rows < 4 || o.changes < 3 || o.idle < 0 || o.transactions() < 1 || flag.NArg() > 0 {
-		return errors.New("-rounds, -rows, -changes, -idle or -steady is too small, or there are arguments; see -h")
+	if o.rounds < 1 || o.rows < 1000 || o.tables < 1 || o.changes < 3 || o.idle < 0 || o.transactions() < 1 || flag.NArg() > 0 {
+		return errors.New("-rounds, -rows, -tables, -changes, -idle or -steady is too small, or there are arguments; see -h")
 	}
 	selected, err := regexp.Compile(o.run)
 	if err != nil {

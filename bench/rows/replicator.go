@@ -151,6 +151,20 @@ func (w *weir) start(ctx context.Context) error {
 	return nil
 }
 
+// checkStarts fails if the start of a dispatcher has timed out. A retry would hide that from the checksums.
+func (w *weir) checkStarts() error {
+	for _, p := range w.cluster.Processes() {
+		log, err := os.ReadFile(p.LogFile)
+		if err != nil {
+			return err
+		}
+		if n := strings.Count(string(log), "START_TIMEOUT"); n > 0 {
+			return fmt.Errorf("%s has %d start timeouts", p.LogFile, n)
+		}
+	}
+	return nil
+}
+
 func (w *weir) each(ctx context.Context, verb string) (err error) {
 	for feed := 0; feed < w.changefeeds && err == nil; feed++ {
 		err = w.cluster.Command(ctx, "changefeed", verb, feedName(feed))

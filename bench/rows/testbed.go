@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -18,9 +19,7 @@ type testbed struct {
 	servers map[role]*database.Server
 	created int // databases
 
-	// filled is the source of all copies, and filledSum its checksum.
-	filled    *db
-	filledSum string
+	filled []*db // the sources of copies
 }
 
 // role is what a server is used for.
@@ -49,8 +48,8 @@ func (b *testbed) server(ctx context.Context, r role) (*database.Server, error) 
 }
 
 func (b *testbed) close() (err error) {
-	if b.filled != nil {
-		err = b.filled.pool.Close()
+	for _, d := range b.filled {
+		err = errors.Join(err, d.pool.Close())
 	}
 	for _, s := range b.servers {
 		err = errors.Join(err, s.Stop())
@@ -63,17 +62,20 @@ type db struct {
 	database.Database
 	pool   *sql.DB
 	tables int
+	// columns defines each table. An empty definition stands for the columns id, n and note.
+	columns []string
 }
 
 func tableName(n int) string { return fmt.Sprintf("t%d", n) }
 
-func (b *testbed) newDB(ctx context.Context, r role, tables int) (*db, error) {
+func (b *testbed) newDB(ctx context.Context, r role, tables int, columns ...string) (*db, error) {
 	s, err := b.server(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	b.created++
-	d := &db{tables: tables}
+	d := &db{tables: tables, columns: make([]string, tables)}
+	copy(d.columns, columns)
 	d.Database, err = s.Create(ctx, fmt.Sprintf("rows%d", b.created))
 	if err != nil {
 		return nil, err
@@ -87,7 +89,7 @@ func (b *testbed) newDB(ctx context.Context, r role, tables int) (*db, error) {
 		text = "longtext"
 	}
 	for n := 0; n < tables && err == nil; n++ {
-		err = d.exec(ctx, "CREATE TABLE "+tableName(n)+" (id bigint PRIMARY KEY, n integer, note "+text+")")
+		err = d.exec(ctx, "CREATE TABLE "+tableName(n)+" ("+cmp.Or(d.columns[n], "id bigint PRIMARY KEY, n integer, note "+text)+")")
 	}
 	return d, err
 }
@@ -112,11 +114,15 @@ func (d *db) discard(ctx context.Context) (err error) {
 
 // checksum returns each table's row count and the sum of its rows' hashes. It is the same in both products.
 func (d *db) checksum(ctx context.Context) (sum string, err error) {
-	hash := "('x' || left(md5(concat_ws('|', id, n, note)), 8))::bit(32)::bigint"
-	if d.Kind == database.MariaDB {
-		hash = "CAST(conv(left(md5(concat_ws('|', id, n, note)), 8), 16, 10) AS UNSIGNED)"
-	}
 	for n := range d.tables {
+		row := "concat_ws('|', id, n, note)"
+		if n < len(d.columns) && d.columns[n] != "" {
+			row = tableName(n) + "::text"
+		}
+		hash := "('x' || left(md5(" + row + "), 8))::bit(32)::bigint"
+		if d.Kind == database.MariaDB {
+			hash = "CAST(conv(left(md5(" + row + "), 8), 16, 10) AS UNSIGNED)"
+		}
 		var one string
 		if err := d.pool.QueryRowContext(ctx, "SELECT concat(count(*), ':', sum("+hash+")) FROM "+tableName(n)).Scan(&one); err != nil {
 			return "", fmt.Errorf("compute the checksum of %s: %w", tableName(n), err)

@@ -23,11 +23,20 @@ type comparison struct {
 
 // plan returns the trials of a round, and the lines that they yield.
 func plan(o *options) (trials []trial, lines []comparison) {
+	narrow, mixed, wide := narrowInQuarters(o.rows), mixedDataset(o.rows), wideInEighths(o.rows*15/100)
+	few, many := smallTables(o.tables), smallTables(10*o.tables)
 	trials = []trial{
-		{"copy/postgres", initialCopy, &subscription{}, postgresSink},
-		{"copy/weir", initialCopy, &weir{}, postgresSink},
-		{"copy/weir-spans", initialCopy, &weir{split: quarters(o.rows)}, postgresSink},
-		{"copy/mariadb", initialCopy, &weir{}, mariadbSink},
+		{"copy/postgres", narrow.initialCopy, &subscription{}, postgresSink},
+		{"copy/weir", narrow.initialCopy, &weir{}, postgresSink},
+		{"copy/weir-spans", narrow.initialCopy, &weir{split: narrow.split()}, postgresSink},
+		{"copy/mariadb", narrow.initialCopy, &weir{}, mariadbSink},
+		{"copy-mixed/postgres", mixed.initialCopy, &subscription{}, postgresSink},
+		{"copy-mixed/weir", mixed.initialCopy, &weir{}, postgresSink},
+		{"copy-uuid/postgres", wide.initialCopy, &subscription{}, postgresSink},
+		{"copy-uuid/weir", wide.initialCopy, &weir{split: wide.split()}, postgresSink},
+		{"copy-tables/postgres", few.initialCopy, &subscription{}, postgresSink},
+		{"copy-tables/weir", few.initialCopy, &weir{}, postgresSink},
+		{"copy-more-tables/weir", many.initialCopy, &weir{}, postgresSink},
 		{"backlog/postgres", backlog, &subscription{}, postgresSink},
 		{"backlog/weir", backlog, &weir{}, postgresSink},
 		{"backlog/mariadb", backlog, &weir{}, mariadbSink},
@@ -45,6 +54,10 @@ func plan(o *options) (trials []trial, lines []comparison) {
 	}
 	add("copy", "s", 1, "time", "copy/weir", "copy/postgres")
 	add("copy in four spans", "s", 0.7, "time", "copy/weir-spans", "copy/postgres")
+	add("mixed copy", "s", 1.2, "time", "copy-mixed/weir", "copy-mixed/postgres")
+	add("copy of a uuid table in eight spans", "s", 0, "time", "copy-uuid/weir", "copy-uuid/postgres")
+	add(fmt.Sprintf("copy of %d tables", o.tables), "s", 1, "time", "copy-tables/weir", "copy-tables/postgres")
+	add(fmt.Sprintf("copy of %d tables, against Weir with %d", 10*o.tables, o.tables), "s", 12, "time", "copy-more-tables/weir", "copy-tables/weir")
 	add("backlog", "s", 1, "time", "backlog/weir", "backlog/postgres")
 	add("TPC-B backlog", "s", 0.7, "time", "backlog-tpcb/weir", "backlog-tpcb/postgres")
 	add("backlog with a generated column, against Weir without", "s", 1.5, "time", "backlog-generated/with", "backlog-generated/without")

@@ -15,7 +15,7 @@ type workload func(ctx context.Context, b *testbed, r replicator, sink role) (fi
 
 // withReplicator runs fn with a prepared replicator and its new sink.
 func (b *testbed) withReplicator(ctx context.Context, r replicator, from *db, sink role, fn func(to *db) error) (err error) {
-	to, err := b.newDB(ctx, sink, from.tables)
+	to, err := b.newDB(ctx, sink, from.tables, from.columns...)
 	if err != nil {
 		return err
 	}
@@ -69,47 +69,6 @@ func catchUp(ctx context.Context, from, to *db, id int) (err error) {
 		err = to.await(ctx, fmt.Sprintf("EXISTS (SELECT 1 FROM %s WHERE id = %d)", tableName(n), id))
 	}
 	return err
-}
-
-func (b *testbed) fill(ctx context.Context) (err error) {
-	if b.filled != nil {
-		return nil
-	}
-	b.filled, err = b.newDB(ctx, source, 1)
-	if err != nil {
-		return err
-	}
-	err = b.filled.exec(ctx,
-		fmt.Sprintf("INSERT INTO t0 SELECT i, i %% 1000, 'note of row ' || i FROM generate_series(1, %d) i", b.options.rows),
-		"VACUUM ANALYZE t0", "CHECKPOINT")
-	if err == nil {
-		b.filledSum, err = b.filled.checksum(ctx)
-	}
-	return err
-}
-
-// quarters is the option that splits the filled table into four equal spans.
-func quarters(rows int) string { return fmt.Sprintf(",at=%d:%d:%d", rows/4+1, rows/2+1, 3*rows/4+1) }
-
-// initialCopy measures from the command that starts replication until the sink has all rows.
-func initialCopy(ctx context.Context, b *testbed, r replicator, sink role) (figures, error) {
-	if err := b.fill(ctx); err != nil {
-		return nil, err
-	}
-	f, rows := figures{}, b.options.rows
-	return f, b.withReplicator(ctx, r, b.filled, sink, func(to *db) error {
-		began := time.Now()
-		if err := r.start(ctx); err != nil {
-			return err
-		}
-		// Each span is copied in key order.
-		err := to.await(ctx, fmt.Sprintf("count(*) = 4 FROM t0 WHERE id IN (%d, %d, %d, %d)", rows/4, rows/2, 3*rows/4, rows))
-		f["time"] = time.Since(began).Seconds()
-		if err != nil {
-			return err
-		}
-		return to.verify(ctx, b.filledSum)
-	})
 }
 
 // backlogScript commits transactions of three changes: two inserts, and an update or, in every tenth, a delete. The rows that
