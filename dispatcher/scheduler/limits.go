@@ -76,7 +76,7 @@ func DefaultLimits() Limits {
 		Scan:           8_192,
 		Spread:         16_384,
 		Operators:      16_384,
-		InFlight:       256,
+		InFlight:       manyStarts,
 		BackoffMS:      500,
 		MaxBackoffMS:   30_000,
 		CooldownMS:     30_000,

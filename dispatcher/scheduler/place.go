@@ -21,12 +21,37 @@ func (p *planner) walk(wanted func(Cursor) bool) bool {
 		if f.Status != fsm.ChangefeedRunning || !reaches(f.ID, wanted) {
 			continue
 		}
+		p.placeTriggerFirst(f)
 		if !p.walkFeed(f.ID, wanted) {
 			return false
 		}
 	}
 	return true
 }
+
+// placeTriggerFirst places the trigger of a changefeed whose dispatchers may need several plans. A new changefeed writes nothing
+// until its trigger has claimed at the sink, and the trigger has the highest id, so all tables would poll the sink until the last
+// of them has started.
+func (p *planner) placeTriggerFirst(f fsm.Changefeed) {
+	trigger, ok := p.in.View.Dispatcher(f.Trigger)
+	if !ok || trigger.Phase != fsm.Absent || p.room() == 0 || p.taken[trigger.ID] {
+		return
+	}
+	ahead := 0
+	for row := range p.in.View.AbsentDispatchers(f.ID) {
+		if row.ID >= trigger.ID {
+			return
+		}
+		ahead++
+		if ahead == manyStarts {
+			p.taken[trigger.ID] = p.place(trigger)
+			return
+		}
+	}
+}
+
+// manyStarts is the default of Limits.InFlight.
+const manyStarts = 256
 
 // walkFeed is walk for one changefeed. A changefeed without a free node is skipped, so that it cannot block the others.
 func (p *planner) walkFeed(id fsm.ChangefeedID, wanted func(Cursor) bool) bool {
@@ -67,7 +92,7 @@ func (p *planner) place(row fsm.Dispatcher) bool {
 }
 
 func (p *planner) placeable(row fsm.Dispatcher) bool {
-	if row.Slot != 0 || p.nowMS < row.FailedMS+p.in.Limits.backoff(row.Failures) {
+	if row.Slot != 0 || p.taken[row.ID] || p.nowMS < row.FailedMS+p.in.Limits.backoff(row.Failures) {
 		return false
 	}
 	if p.in.Skip != nil && p.in.Skip(row) {

@@ -214,3 +214,13 @@ func TestLimitsUnderWhichNothingIsPlacedAreRejected(t *testing.T) {
 		require.ErrorContains(t, limits(change).Validate(), name)
 	}
 }
+
+func TestTheTriggerOfALargeChangefeedIsPlacedFirst(t *testing.T) {
+	w := newWorld(t)
+	w.node("n1")
+	w.node("n2")
+	w.feed("a", 300)
+	plan := scheduler.Make(scheduler.Input{View: w.s.View(), Limits: scheduler.DefaultLimits()})
+	require.Equal(t, "301->n1", shown(plan)[0])
+	require.Len(t, plan.Proposals, 301, "and only once")
+}

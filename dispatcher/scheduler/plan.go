@@ -78,7 +78,7 @@ type planner struct {
 	spread   spread
 	feeds    map[fsm.ChangefeedID]*feed
 	tables   map[fsm.TableID]*feed
-	taken    map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits or merges
+	taken    map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits, merges or places out of turn
 	next     Cursor
 	scanned  int // absent dispatchers scanned
 	skipped  int // dispatchers and changefeeds that dispatchersOf has passed over
