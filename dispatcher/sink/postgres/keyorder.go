@@ -20,7 +20,7 @@ const keyOperatorsQuery = `SELECT oprnamespace::regnamespace::text AS operators,
 		WITH RECURSIVE chain AS (
 			SELECT typname, typnamespace, typbasetype FROM pg_type
 				WHERE oid = CASE declared.typtype WHEN 'p' THEN a.atttypid ELSE opcintype END
-			UNION ALL SELECT b.typname, b.typnamespace, b.typbasetype FROM chain JOIN pg_type b ON b.oid = chain.typbasetype)
+			UNION ALL ` + baseOfChain + `)
 		SELECT format('%s.%I', typnamespace::regnamespace, typname) FROM chain WHERE typbasetype = 0) AS operand
 	FROM pg_opclass class JOIN pg_type declared ON declared.oid = opcintype
 		JOIN pg_amop ON amopfamily = opcfamily AND amoplefttype = opcintype AND amoprighttype = opcintype AND amopstrategy = 3

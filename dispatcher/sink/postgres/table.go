@@ -87,20 +87,37 @@ const declaredName = `CASE WHEN (n.nspname = 'public' OR n.nspname = ANY (` + co
 		AND NOT EXISTS (SELECT FROM pg_type WHERE typname = t.typname AND typnamespace = 'pg_catalog'::regnamespace)
 	THEN substr(format_type(a.atttypid, a.atttypmod), length(quote_ident(n.nspname)) + 2) ELSE format_type(a.atttypid, a.atttypmod) END`
 
+// baseOfChain is the recursive step from a domain to its base type. The LIMIT makes the server use the index. A join would scan
+// pg_type, which has two rows for each table of the database.
+const baseOfChain = `SELECT b.* FROM chain, LATERAL (SELECT typname, typnamespace, typbasetype FROM pg_type
+	WHERE oid = chain.typbasetype LIMIT 1) AS b`
+
 // castType is an expression for the type to which text is cast before it is assigned to the column a. It is the column's
 // base type, without a domain or a length. An explicit cast to varchar(n), or to a domain over it, would silently truncate
 // a value that is too long, whereas the assignment rejects it.
 const castType = `(WITH RECURSIVE chain AS (
 		SELECT t.typname, t.typnamespace, t.typbasetype
-		UNION ALL SELECT b.typname, b.typnamespace, b.typbasetype FROM chain JOIN pg_type b ON b.oid = chain.typbasetype)
+		UNION ALL ` + baseOfChain + `)
 	SELECT format('%s.%I', typnamespace::regnamespace, typname) FROM chain WHERE typbasetype = 0)`
 
-// Layout implements [replica.Tables].
-func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *replica.Layout, err error) {
+// errUserType means that a layout needs the structure of a user-defined type.
+var errUserType = errors.New("a column has a user-defined type")
+
+// Layout implements [replica.Tables]. Most tables have only built-in types, and the query for a type's structure is expensive
+// to plan and to start even if no column needs it. The first attempt therefore leaves it out.
+func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*replica.Layout, error) {
+	l, err := readLayout(ctx, tx, table, "NULL")
+	if errors.Is(err, errUserType) {
+		return readLayout(ctx, tx, table, pgtype.StructureQuery("a.atttypid", "a.atttypmod"))
+	}
+	return l, err
+}
+
+func readLayout(ctx context.Context, tx sqltoken.Tx, table, structureQuery string) (l *replica.Layout, err error) {
 	schema, name := splitTable(table)
 	rows, err := tx.QueryContext(ctx, `SELECT a.attname, `+declaredName+`, `+castType+`,
-	CASE WHEN a.atttypid >= 16384 THEN (`+pgtype.StructureQuery("a.atttypid", "a.atttypmod")+`) ELSE '' END,
-	EXISTS (SELECT FROM pg_collation WHERE oid = a.attcollation AND NOT collisdeterministic),
+	CASE WHEN a.atttypid >= 16384 THEN (`+structureQuery+`) ELSE '' END,
+	coalesce((SELECT NOT collisdeterministic FROM pg_collation WHERE oid = a.attcollation), false),
 	coalesce(k.operators, ''), coalesce(k.operand, ''),
 	coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum) - 1, -1),
 	(a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = '',
@@ -119,17 +136,20 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 		var col replica.Column
 		var place int
 		var plain bool
-		var structure string
+		var structure sql.NullString
 		err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &structure, &col.Nondeterministic, &col.Operators, &col.Operand, &place,
 			&col.Required, &col.Generated, &col.Identity, &col.NotNull, &plain, &found.Unreadable)
 		if err != nil {
 			return nil, err
 		}
+		if !structure.Valid {
+			return nil, errUserType
+		}
 		if plain { // on a partitioned table, ONLY would leave out all rows
 			found.Only = "ONLY "
 		}
-		if structure != "" {
-			col.Declared = pgtype.Describe(col.Declared, structure)
+		if structure.String != "" {
+			col.Declared = pgtype.Describe(col.Declared, structure.String)
 		}
 		col.Source = col.Declared
 		found.Columns = append(found.Columns, col)
