@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/connector/libpq"
 )
 
 // Callers borrow a connection of the pool through one of these methods, all of which translate the error that they return:
@@ -65,10 +66,11 @@ func (l *location) borrowLive(ctx context.Context) (*pooledConn, error) {
 	}
 }
 
-// reset restores the state of a new session, or closes the connection.
+// reset restores the state of a new session, or closes the connection. Callers change only settings and advisory locks. DISCARD ALL
+// would also drop the statements of queryPrepared.
 func (c *pooledConn) reset(ctx context.Context) {
 	c.rollBack(ctx)
-	if _, err := querySimple(ctx, c.conn, "DISCARD ALL"); err != nil {
+	if _, err := querySimple(ctx, c.conn, "RESET ALL; SELECT pg_catalog.pg_advisory_unlock_all(); "+libpq.FlushCommits); err != nil {
 		closeConn(c.conn)
 	}
 }

@@ -63,7 +63,7 @@ const installationQuery = `WITH weir AS (
 		(SELECT count(*) = 2 FROM pg_class WHERE relnamespace = (SELECT oid FROM weir) AND relname IN ('changes', 'definitions'))`
 
 func readInstallation(ctx context.Context, conn *pgconn.PgConn) (installation, error) {
-	row, err := singleRow(queryParams(ctx, conn, installationQuery))
+	row, err := singleRow(queryPrepared(ctx, conn, installationQuery))
 	if err != nil {
 		return installation{}, err
 	}
@@ -113,7 +113,7 @@ func (l *location) checkTrigger(ctx context.Context, conn *pgconn.PgConn, plugin
 
 // functionsAreIntact compares the functions with their checksum. A dump that was restored without comments has none.
 func functionsAreIntact(ctx context.Context, conn *pgconn.PgConn) (bool, error) {
-	row, err := singleRow(queryParams(ctx, conn, "SELECT obj_description('weir_source'::regnamespace, 'pg_namespace'), ("+checksumQuery+")"))
+	row, err := singleRow(queryPrepared(ctx, conn, "SELECT obj_description('weir_source'::regnamespace, 'pg_namespace'), ("+checksumQuery+")"))
 	if err != nil {
 		return false, err
 	}

@@ -55,7 +55,7 @@ func (a *tableAccess) keyOrder(ctx context.Context, conn *pgconn.PgConn, t *tabl
 	if cached := a.key.Load(); cached != nil && reflect.DeepEqual(cached.columns, key.columns) {
 		return cached.order, nil
 	}
-	row, err := singleRow(queryParams(ctx, conn, keyOrderQuery, strconv.FormatUint(uint64(t.OID), 10)))
+	row, err := singleRow(queryPrepared(ctx, conn, keyOrderQuery, strconv.FormatUint(uint64(t.OID), 10)))
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func readLiveTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef, 
 	if catalog {
 		changedAt = "coalesce((SELECT changed_at - '0/0' FROM weir_source.definitions WHERE id = $1::oid), 0)"
 	}
-	row, err := singleRow(queryParams(ctx, conn, "SELECT "+changedAt+", EXISTS (SELECT FROM pg_publication_rel JOIN pg_publication p "+
+	row, err := singleRow(queryPrepared(ctx, conn, "SELECT "+changedAt+", EXISTS (SELECT FROM pg_publication_rel JOIN pg_publication p "+
 		"ON p.oid = prpubid WHERE prrelid = $1::oid AND pubname = $2), "+unflushedWAL, strconv.FormatUint(uint64(t.OID), 10), publication))
 	if err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ const stillWriting = "EXISTS (SELECT " + writersOfTable + " AND (virtualtransact
 // writers returns the virtual ids of the transactions that are writing to a table, as an array literal. A transaction
 // releases its locks only after its commit is visible, so once those locks are gone, queries see all of its changes.
 func writers(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (string, error) {
-	row, err := singleRow(queryParams(ctx, conn, "SELECT coalesce(array_agg(virtualtransaction), '{}') "+writersOfTable, name.Schema, name.Name))
+	row, err := singleRow(queryPrepared(ctx, conn, "SELECT coalesce(array_agg(virtualtransaction), '{}') "+writersOfTable, name.Schema, name.Name))
 	if err != nil {
 		return "", err
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -231,20 +232,75 @@ func (l *location) setUpPublication(ctx context.Context, conn *pgconn.PgConn, na
 func (l *location) publishAll(
 	ctx context.Context, conn *pgconn.PgConn, name string, tables []dispatcher.TableName,
 ) (added []dispatcher.TableName, err error) {
-	for _, want := range tables {
-		var isNew bool
-		err := retryLocks(ctx, conn, func() (err error) {
-			isNew, err = l.publish(ctx, conn, name, want.Ref())
-			return err
-		})
-		if err != nil {
+	for group := range slices.Chunk(tables, publishAtOnce) {
+		together, err := l.publishTogether(ctx, conn, name, group)
+		if err == nil {
+			added = append(added, together...)
+			continue
+		}
+		if conn.IsClosed() {
 			return nil, err
 		}
-		if isNew {
-			added = append(added, want)
+		// Table by table, a conflict is retried without holding other locks, and any other error names its table.
+		for _, want := range group {
+			var isNew bool
+			err := retryLocks(ctx, conn, func() (err error) {
+				isNew, err = l.publish(ctx, conn, name, want.Ref())
+				return err
+			})
+			if err != nil {
+				return nil, err
+			}
+			if isNew {
+				added = append(added, want)
+			}
 		}
 	}
 	return added, nil
+}
+
+// publishAtOnce is the number of tables that one transaction publishes. It is below the default max_locks_per_transaction.
+const publishAtOnce = 32
+
+// publishTogether publishes tables in one statement, and returns those that were not published before. The statement holds the
+// locks of earlier tables while it waits for a later one, so its whole duration gets the limit of a single wait; see locks.go.
+func (l *location) publishTogether(
+	ctx context.Context, conn *pgconn.PgConn, name string, tables []dispatcher.TableName,
+) (added []dispatcher.TableName, err error) {
+	var targets, calls []string
+	for _, want := range tables {
+		needed, err := l.needsPublishing(ctx, conn, name, want.Ref())
+		if err != nil {
+			return nil, err
+		}
+		if needed && !slices.Contains(added, want) {
+			added = append(added, want)
+			targets = append(targets, "ONLY "+quoteTable(want.Ref()))
+			calls = append(calls, "weir_source.publish("+literal(name)+", "+literal(quoteTable(want.Ref()))+")")
+		}
+	}
+	installed, err := readInstallation(ctx, conn)
+	if err != nil || len(added) == 0 {
+		return nil, err
+	}
+	statement := "ALTER PUBLICATION " + quote(name) + " ADD TABLE " + strings.Join(targets, ", ")
+	if installed.hasFunctions {
+		statement = "SELECT " + strings.Join(calls, ", ")
+	}
+	_, err = querySimple(ctx, conn, "SET LOCAL statement_timeout = '200ms'; "+statement)
+	return added, err
+}
+
+// needsPublishing returns false if the table is already published, is missing, or cannot be replicated at all.
+func (l *location) needsPublishing(ctx context.Context, conn *pgconn.PgConn, name string, table fsm.TableRef) (bool, error) {
+	t, err := readLiveTable(ctx, conn, table, name, false)
+	if err != nil || t == nil || t.published || cmp.Or(t.check(), t.checkPrimaryKey()) != nil {
+		return false, err
+	}
+	if p := t.checkPublished(); p != nil {
+		return false, l.stopAt(p)
+	}
+	return true, nil
 }
 
 // publish adds a table to a publication. It returns false if the table is already published, is missing, or cannot be
@@ -253,12 +309,9 @@ func (l *location) publishAll(
 // The stream has all changes of a transaction only if its first write to the table comes after this call. Callers must
 // therefore wait for the table's open writers.
 func (l *location) publish(ctx context.Context, conn *pgconn.PgConn, name string, table fsm.TableRef) (bool, error) {
-	t, err := readLiveTable(ctx, conn, table, name, false)
-	if err != nil || t == nil || t.published || cmp.Or(t.check(), t.checkPrimaryKey()) != nil {
+	needed, err := l.needsPublishing(ctx, conn, name, table)
+	if !needed {
 		return false, err
-	}
-	if p := t.checkPublished(); p != nil {
-		return false, l.stopAt(p)
 	}
 	err = alterPublication(ctx, conn, "ALTER PUBLICATION "+quote(name)+" ADD TABLE ONLY "+quoteTable(table), "publish", name, quoteTable(table))
 	if alreadyExists(err) {

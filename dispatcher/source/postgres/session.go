@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -84,11 +85,34 @@ func (t textRow) at(i int) string { return string(t[i]) }
 
 // queryParams runs one statement with text parameters and returns its rows.
 func queryParams(ctx context.Context, conn *pgconn.PgConn, sql string, params ...string) ([]textRow, error) {
+	return readRows(conn.ExecParams(ctx, sql, textParams(params), nil, nil, nil))
+}
+
+// queryPrepared is queryParams for the catalog queries that run for every table or page, and that take much longer to plan than
+// to run. The session keeps the statement, so sql must be one of a fixed set of texts.
+func queryPrepared(ctx context.Context, conn *pgconn.PgConn, sql string, params ...string) ([]textRow, error) {
+	prepared := conn.CustomData()
+	name, ok := prepared[sql].(string)
+	if !ok {
+		name = "weir_" + rand.Text() // a failed Prepare may leave its statement behind, so names are never reused
+		if _, err := conn.Prepare(ctx, name, sql, nil); err != nil {
+			return nil, err
+		}
+		prepared[sql] = name
+	}
+	return readRows(conn.ExecPrepared(ctx, name, textParams(params), nil, nil))
+}
+
+func textParams(params []string) [][]byte {
 	values := make([][]byte, len(params))
 	for i, p := range params {
 		values[i] = []byte(p)
 	}
-	result := conn.ExecParams(ctx, sql, values, nil, nil, nil).Read()
+	return values
+}
+
+func readRows(reader *pgconn.ResultReader) ([]textRow, error) {
+	result := reader.Read()
 	rows := make([]textRow, len(result.Rows))
 	for i, r := range result.Rows {
 		rows[i] = r

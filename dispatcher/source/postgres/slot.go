@@ -151,7 +151,7 @@ func ensureAnchor(ctx context.Context, conn *pgconn.PgConn, name, plugin string)
 }
 
 func findSlot(ctx context.Context, conn *pgconn.PgConn, name string) (s Slot, ok bool, err error) {
-	rows, err := queryParams(ctx, conn, slotColumns+"slot_name = $1", name)
+	rows, err := queryPrepared(ctx, conn, slotColumns+"slot_name = $1", name)
 	if err != nil || len(rows) == 0 {
 		return Slot{}, false, err
 	}

@@ -130,7 +130,7 @@ const tableOID = `(SELECT c.oid AS table_oid FROM pg_class c JOIN pg_namespace n
 
 // readTable loads a table from the catalog. It returns nil if the table does not exist.
 func readTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*table, error) {
-	rows, err := queryParams(ctx, conn, "SELECT ("+definitionQuery()+"), row_security_active(table_oid), "+logsPartitions+" FROM "+tableOID,
+	rows, err := queryPrepared(ctx, conn, "SELECT ("+definitionQuery()+"), row_security_active(table_oid), "+logsPartitions+" FROM "+tableOID,
 		name.Schema, name.Name)
 	if err != nil || len(rows) == 0 {
 		return nil, err
