@@ -91,7 +91,7 @@ func (a *activity) write(now time.Duration, wallMS int64, batch []Transaction) {
 	a.writing.start(now)
 	for i := range batch {
 		tx := &batch[i]
-		if len(tx.Changes) == 0 && (tx.CommitTimeMS <= 0 || tx.CommitTimeMS == a.commitMS) {
+		if tx.rowCount() == 0 && (tx.CommitTimeMS <= 0 || tx.CommitTimeMS == a.commitMS) {
 			continue
 		}
 		a.unwritten, a.quiet = true, stopwatch{}

@@ -131,6 +131,8 @@ type Transaction struct {
 	// restarts there repeats the whole copy, unless it reports its progress in Copy.
 	Copied bool
 	Copy   *CopyProgress
+	// Raw replaces Changes in a page of a copy, and needs Copy; see [RawPageReader].
+	Raw *RawPage
 	// FirstTS is the ts of the first part if the source transaction has several, else 0. A source that sets it must
 	// deliver the last part to the trigger, as progress if that part has no schema change.
 	FirstTS uint64
@@ -158,6 +160,9 @@ func (t *Transaction) stream(ctx context.Context, rows *int) ChangeStream {
 	}
 }
 
+// rowCount leaves out the rows of More.
+func (t *Transaction) rowCount() int { return len(t.Changes) + t.Raw.rowCount() }
+
 func (t *Transaction) hasNoWrites() bool { return len(t.Changes) == 0 && !t.endsBatch() }
 
 // The approximate sizes of the structs in a transaction.
@@ -166,6 +171,9 @@ const transactionBytes, changeBytes, columnBytes = 128, 128, 56
 // memory estimates the bytes that the transaction occupies.
 func (t *Transaction) memory() int {
 	n := transactionBytes
+	if t.Raw != nil {
+		n += cap(t.Raw.Text)
+	}
 	for i := range t.Changes {
 		c := &t.Changes[i]
 		n += changeBytes + columnBytes*(len(c.Columns)+len(c.PK))

@@ -96,6 +96,7 @@ type Config struct {
 type Limits struct {
 	// ConcurrentStarts limits how many dispatchers start concurrently. A start stops counting after StartPatience, so that a
 	// hung sink cannot block the others.
+	// One trigger may start in addition.
 	ConcurrentStarts int
 	StartPatience    time.Duration
 	// StartTimeout bounds the startup of a dispatcher.

@@ -161,7 +161,7 @@ func (w *worker) probeIfIdle(hard, soft context.Context) *exitStatus {
 	w.loss.timer.Reset(probeEvery)
 	wrote := w.loss.wrote
 	w.loss.wrote = false
-	if wrote {
+	if wrote || w.yieldsToStarts() {
 		return nil
 	}
 	return w.probe(hard, soft)

@@ -17,8 +17,10 @@ type Node struct {
 	cfg     Config
 	runtime *noderuntime.Node
 
-	starts    chan struct{} // semaphore for Limits.ConcurrentStarts
-	readAhead atomic.Int64  // bytes that the dispatchers have read and not yet written
+	starts       chan struct{} // semaphore for Limits.ConcurrentStarts
+	triggerStart chan struct{} // one more slot, for triggers only
+	starting     startCounts
+	readAhead    atomic.Int64 // bytes that the dispatchers have read and not yet written
 
 	mu       sync.Mutex
 	counters Counters // only those of sink calls and rows; the runtime has the others
@@ -40,6 +42,7 @@ func New(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.starts = make(chan struct{}, n.cfg.Limits.ConcurrentStarts)
+	n.triggerStart = make(chan struct{}, 1)
 	return n, nil
 }
 

@@ -74,6 +74,8 @@ type Batch struct {
 	Changes []Change
 	// More, unless nil, follows Changes. Only a [CopyTracker] receives it.
 	More ChangeStream
+	// Raw, unless nil, follows Changes, and comes with Copy. Only a [RawPageWriter] receives it.
+	Raw *RawPage
 	// Copy, unless nil, is stored in the same transaction as the rows. Only a [CopyTracker] receives it.
 	Copy *CopyProgress
 	// Resume is the span's position after the batch. The sink stores it in the same transaction as the rows.

@@ -45,6 +45,8 @@ func (w *worker) start(hard, soft context.Context) *exitStatus {
 	if _, err := w.inc.Gate.WaitOpen(soft); err != nil {
 		return stopped()
 	}
+	w.node.starting.add(w.work.Changefeed, 1)
+	defer w.node.starting.add(w.work.Changefeed, -1)
 	release, err := w.acquireStartSlot(soft)
 	if err != nil {
 		return stopped()
@@ -94,8 +96,15 @@ func (w *worker) checkSchemes() *exitStatus {
 // comes first.
 func (w *worker) acquireStartSlot(ctx context.Context) (release func(), err error) {
 	n := w.node
+	slots := n.starts
+	var reserved chan struct{}
+	if w.work.Trigger { // the tables ahead of it in the queue cannot write until it has started; see awaitIdentity
+		reserved = n.triggerStart
+	}
 	select {
-	case n.starts <- struct{}{}:
+	case slots <- struct{}{}:
+	case reserved <- struct{}{}:
+		slots = reserved
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
@@ -108,7 +117,7 @@ func (w *worker) acquireStartSlot(ctx context.Context) (release func(), err erro
 		case <-started:
 		case <-timer.C():
 		}
-		<-n.starts
+		<-slots
 	})
 	return func() {
 		close(started)
@@ -204,6 +213,7 @@ func (w *worker) openSource(timed, soft context.Context) *exitStatus {
 	if reader == nil {
 		return failed(ReasonSource, "source "+work.Source+" returned a nil reader and a nil error from Open; this is a bug in the source")
 	}
+	w.negotiateRawPages(reader)
 	w.activity.opened(w.node.elapsed(), reader)
 	if c, ok := reader.(Copier); ok && c.Copying() {
 		w.startCopy()

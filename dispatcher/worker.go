@@ -63,6 +63,7 @@ type worker struct {
 	tracker      CopyTracker    // the writer, if copies are tracked
 	gaps         []Gap          // the span's gaps as of the time when the source was opened
 	gapTimer     clock.Timer    // see gapCheckDue
+	yielding     stopwatch      // see yieldsToStarts
 
 	resumesBarriers bool // see SinkProperties.ResumesBarriers
 

@@ -123,7 +123,10 @@ func (w *worker) fillBatch(hard, soft context.Context) (end *exitStatus, readErr
 			}
 			w.loss.timer.Reset(probeEvery)
 		case <-full:
-			return nil, nil
+			if rows || !w.yieldsToStarts() {
+				return nil, nil
+			}
+			timer.Reset(w.delay())
 		}
 	}
 }
@@ -186,7 +189,7 @@ func (w *worker) addTransaction(tx Transaction) {
 	}
 	if tx.Copied {
 		w.startCopy()
-		w.copied += len(tx.Changes)
+		w.copied += tx.rowCount()
 	}
 	if n := len(w.pending); n > 0 && tx.hasNoWrites() && w.pending[n-1].hasNoWrites() {
 		w.pending[n-1] = tx // coalesce consecutive progress-only transactions
@@ -233,7 +236,7 @@ func (w *worker) write(hard, soft context.Context) *exitStatus {
 		if w.sinkPos.Less(w.lastChange) {
 			batch.SchemaChange = w.lastChange
 		}
-		c := w.call(hard, SinkCall{Kind: CallWrite, Resume: batch.Resume, Rows: len(batch.Changes)},
+		c := w.call(hard, SinkCall{Kind: CallWrite, Resume: batch.Resume, Rows: len(batch.Changes) + batch.Raw.rowCount()},
 			func(ctx context.Context, a *attempt) error {
 				batch.More = w.pending[len(w.pending)-1].stream(ctx, &streamed)
 				return w.writer.Write(ctx, batch, a.allow)
@@ -253,12 +256,13 @@ func (w *worker) write(hard, soft context.Context) *exitStatus {
 
 func (w *worker) batch() Batch {
 	if tx := &w.pending[0]; len(w.pending) == 1 { // avoid copying the rows of a single transaction, which may be a page of a table copy
-		return Batch{Changes: tx.Changes, Resume: w.sinkPos.Max(tx.Position), Copy: tx.Copy}
+		return Batch{Changes: tx.Changes, Resume: w.sinkPos.Max(tx.Position), Copy: tx.Copy, Raw: tx.Raw}
 	}
 	b := Batch{Changes: make([]Change, 0, w.rows), Resume: w.sinkPos}
 	for i := range w.pending {
 		tx := &w.pending[i]
 		b.Changes, b.Resume, b.Copy = append(b.Changes, tx.Changes...), b.Resume.Max(tx.Position), tx.Copy
+		b.Raw = tx.Raw
 	}
 	return b
 }
@@ -273,7 +277,7 @@ func (w *worker) markWritten(b Batch, streamed int) {
 	w.splits.observeWrite(w.writer, w.node.elapsed(), b.Changes)
 	w.updateStatus(func(s *WorkerStatus) {
 		s.Position, s.LastError, s.Idle = at, "", false
-		s.Rows += uint64(len(b.Changes) + streamed)
+		s.Rows += uint64(len(b.Changes) + b.Raw.rowCount() + streamed)
 		if b.Copy != nil {
 			s.CopiedRows, s.CopyTotal = b.Copy.Gap.Rows, b.Copy.Total
 		}

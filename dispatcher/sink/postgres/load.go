@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -16,17 +17,26 @@ import (
 
 // Load implements [replica.Loader] with COPY.
 func (r rows) Load(ctx context.Context, s replica.Session, tbl *replica.Layout, changes []dispatcher.Change) error {
-	own, err := ownSession(s)
-	if err != nil {
-		return err
-	}
 	text := &copyText{changes: changes}
-	conn := own.Conn.Conn().PgConn()
-	_, err = conn.CopyFrom(ctx, text, "COPY "+quoteTable(tbl.Name)+" ("+r.db.List(replica.Names(changes[0].Columns))+") FROM STDIN")
+	err := r.copyFrom(ctx, s, tbl, changes[0].Columns, text)
 	if _, responded := errors.AsType[*pgconn.PgError](err); responded && text.tooLarge.Load() {
 		return replica.ErrFallBack
 	}
 	return markRejected(err)
+}
+
+// LoadRaw implements [replica.RawLoader].
+func (r rows) LoadRaw(ctx context.Context, s replica.Session, tbl *replica.Layout, page *dispatcher.RawPage) error {
+	return markRejected(r.copyFrom(ctx, s, tbl, page.Sample.Columns, bytes.NewReader(page.Text)))
+}
+
+func (r rows) copyFrom(ctx context.Context, s replica.Session, tbl *replica.Layout, columns []dispatcher.Column, text io.Reader) error {
+	own, err := ownSession(s)
+	if err != nil {
+		return err
+	}
+	_, err = own.Conn.Conn().PgConn().CopyFrom(ctx, text, "COPY "+quoteTable(tbl.Name)+" ("+r.db.List(replica.Names(columns))+") FROM STDIN")
+	return err
 }
 
 // CanLoad implements [replica.Loader]. It accepts only an ordinary table, which is one with Layout.Only set. Views and

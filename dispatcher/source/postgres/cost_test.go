@@ -20,9 +20,9 @@ func TestACopiedRowAllocatesOnlyItsKey(t *testing.T) {
 	shape.add("note", "text", false)
 	var p page
 	allocations := testing.AllocsPerRun(3, func() {
-		p = page{changes: make([]dispatcher.Change, 0, rows)}
+		p = page{shape: shape, lastKey: make([][]byte, 1), changes: make([]dispatcher.Change, 0, rows)}
 		for range rows {
-			p.add(nil, shape, &dispatcher.Gap{}, values)
+			p.add(values)
 		}
 	})
 	require.Len(t, p.changes, rows)

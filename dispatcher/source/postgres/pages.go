@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+	"github.com/weir-project/weir/fsm"
 )
 
 // This file is the copy for pgoutput. Copying a large table takes hours, during which its dispatcher may be moved, split or
@@ -44,6 +45,11 @@ const (
 	minPageRows = 32
 	maxPageRows = 16 << 10
 	pageBytes   = 6 << 20 // of memory
+
+	// A table of at most smallTableBytes on disk cannot have many wide rows. Its first page has up to smallTableRows rows, so
+	// that one transaction usually copies all of it.
+	smallTableBytes = 64 << 10
+	smallTableRows  = 1024
 )
 
 // pageCursor is the JSON form of [dispatcher.Gap.After].
@@ -67,56 +73,79 @@ type pagedCopy struct {
 	table      *table
 	definition *schema.Table
 
-	limit int
-	total uint64 // estimated rows of gaps[0]
+	raw       bool // pages may be raw; see page.go
+	inSpan    bool // the previous page had rows of gaps[0]
+	lineBytes int  // raw text per row of the previous page
+	limit     int
+	total     uint64 // estimated rows of gaps[0]
 }
 
 // prepare checks and publishes the table, and waits for its open writers. Afterwards the stream has every change that a
 // page may lack.
 func (c *pagedCopy) prepare(ctx context.Context) error {
 	var t *liveTable
+	var open string
 	err := c.access.query(ctx, "check", c.at, func(conn *pgconn.PgConn, now *liveTable) (err error) {
 		t = now
 		if cmp.Or(t.checkPublished(), t.checkRowSecurity()) != nil {
 			return skipAt(cmp.Or(t.checkPublished(), t.checkRowSecurity()))
 		}
 		c.definition, err = readDefinition(ctx, conn, &t.table)
+		if err == nil {
+			c.limit, err = firstLimit(ctx, conn, &t.table)
+		}
+		if err == nil && t.published { // as are all tables with which a changefeed is created
+			open, err = writers(ctx, conn, t.ref())
+		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	u, action, open := c.access.upstream, fmt.Sprintf("publish table %v", t.ref()), ""
-	err = u.loc.withLockRetry(ctx, action, func(conn *pgconn.PgConn) error {
-		_, err := u.loc.publish(ctx, conn, u.anchor, t.ref())
-		if err != nil && !isMissing(err) {
-			return c.access.classify(err)
-		}
-		open, err = writers(ctx, conn, t.ref())
-		return err
-	})
+	u, action := c.access.upstream, fmt.Sprintf("publish table %v", t.ref())
+	if !t.published {
+		err = u.loc.withLockRetry(ctx, action, func(conn *pgconn.PgConn) error {
+			_, err := u.loc.publish(ctx, conn, u.anchor, t.ref())
+			if err != nil && !isMissing(err) {
+				return c.access.classify(err)
+			}
+			open, err = writers(ctx, conn, t.ref())
+			return err
+		})
+	}
 	if err == nil && open != "{}" {
 		err = u.loc.await(ctx, action, stillWriting, t.Schema, t.Name, open)
 	}
 	if err == nil {
-		c.table, c.limit = &t.table, minPageRows
+		c.table = &t.table
 	}
 	return err
 }
 
+// firstLimit returns the number of rows for the first page of a copy.
+func firstLimit(ctx context.Context, conn *pgconn.PgConn, t *table) (int, error) {
+	row, err := singleRow(queryPrepared(ctx, conn,
+		"SELECT pg_relation_size(oid) + coalesce(pg_relation_size(nullif(reltoastrelid, 0)), 0) <= $2::bigint FROM pg_class WHERE oid = $1::oid",
+		strconv.FormatUint(uint64(t.OID), 10), strconv.Itoa(smallTableBytes)))
+	if err == nil && row.at(0) == "t" {
+		return smallTableRows, nil
+	}
+	return minPageRows, err
+}
+
 // next returns the next page of the first gap.
-func (c *pagedCopy) next(ctx context.Context) (changes []dispatcher.Change, progress *dispatcher.CopyProgress, err error) {
+func (c *pagedCopy) next(ctx context.Context) (tx dispatcher.Transaction, err error) {
 	if c.table == nil {
 		if err := c.prepare(ctx); err != nil {
-			return nil, nil, err
+			return tx, err
 		}
 	}
 	gap := c.gaps[0]
 	var after pageCursor
 	if gap.After != "" && (json.Unmarshal([]byte(gap.After), &after) != nil || len(after.Key) != len(c.table.Key) || after.Base < c.base) {
-		return nil, nil, copyNeeded(c.access.name, "has an unfinished copy that cannot be continued")
+		return tx, copyNeeded(c.access.name, "has an unfinished copy that cannot be continued")
 	}
-	var p page
+	var p *page
 	err = c.access.query(ctx, "copy", c.at, func(conn *pgconn.PgConn, now *liveTable) (err error) {
 		if !now.published || !reflect.DeepEqual(&now.table, c.table) {
 			return copyNeeded(c.access.name, "has changed during its copy")
@@ -128,116 +157,99 @@ func (c *pagedCopy) next(ctx context.Context) (changes []dispatcher.Change, prog
 		return err
 	})
 	if err != nil {
-		return nil, nil, err
+		return tx, err
 	}
-	cursor, _ := json.Marshal(pageCursor{Key: p.last, Base: c.base}) // it cannot fail
+	tx.Raw, err = p.rawPage()
+	if err != nil {
+		return tx, err
+	}
+	cursor, _ := json.Marshal(pageCursor{Key: p.cursorKey(c.table), Base: c.base}) // it cannot fail
 	gap.After = string(cursor)
-	gap.Rows += uint64(len(p.changes))
-	progress = &dispatcher.CopyProgress{Gap: gap, Done: p.done, ReadUpTo: p.readUpTo, Table: c.definition, Total: max(c.total, gap.Rows)}
+	gap.Rows += uint64(p.kept)
+	tx.Changes, tx.Copied = p.changes, true
+	tx.Copy = &dispatcher.CopyProgress{Gap: gap, Done: p.done, ReadUpTo: p.readUpTo, Table: c.definition, Total: max(c.total, gap.Rows)}
 	c.limit = min(max(p.rows*pageBytes/max(p.bytes, 1), 1), 4*c.limit, maxPageRows)
 	c.gaps[0] = gap
+	c.lineBytes = len(p.lines) / max(p.rows, 1)
+	c.inSpan = p.kept > 0 && !p.done
 	if p.done {
 		c.gaps = c.gaps[1:]
 		c.total = 0
 		c.limit = minPageRows
 	}
-	return p.changes, progress, nil
+	return tx, nil
 }
 
-// page is the result of one query.
-type page struct {
-	changes     []dispatcher.Change // within the gap
-	rows, bytes int                 // of all rows up to last
-	last        []string
-	done        bool
-	readUpTo    uint64 // if done; see [dispatcher.CopyProgress]
-
-	text    textArena
-	columns []dispatcher.Column // allocated and not yet used
+// newPage returns an empty page with room for the rows that are expected.
+func (c *pagedCopy) newPage(gap *dispatcher.Gap) *page {
+	p := &page{shape: shapeOfTable(c.table), span: gap.Span, raw: c.raw, lastKey: make([][]byte, len(c.table.Key))}
+	if c.raw {
+		p.lines = make([]byte, 0, c.limit*c.lineBytes*9/8)
+	} else {
+		p.changes = make([]dispatcher.Change, 0, c.limit)
+	}
+	return p
 }
 
-// rowsPerBlock is how many rows share the allocation of their columns.
-const rowsPerBlock = 64
-
-func (c *pagedCopy) read(ctx context.Context, conn *pgconn.PgConn, gap *dispatcher.Gap, after []string) (p page, err error) {
-	ranges := []string{"true"}
+// selection returns the conditions for the rest of a gap: the ranges of the index to read in turn, and a filter for all of them.
+func (c *pagedCopy) selection(ctx context.Context, conn *pgconn.PgConn, span fsm.Span, after []string) (ranges, filter []string, err error) {
+	ranges = []string{"true"}
 	if after != nil {
 		key, err := c.access.keyOrder(ctx, conn, c.table)
 		if err != nil {
-			return p, err
+			return nil, nil, err
 		}
 		ranges = key.after(after)
 	}
+	// The cursor has passed the span's start. Given both, the server may begin each scan of a composite key at the start.
+	if c.inSpan && c.table.key()[0].Number == c.table.Key[0] {
+		span.Start = ""
+	}
+	filter, err = c.access.spanConditions(ctx, conn, c.table, span)
+	return ranges, filter, err
+}
+
+func (c *pagedCopy) read(ctx context.Context, conn *pgconn.PgConn, gap *dispatcher.Gap, after []string) (*page, error) {
+	ranges, filter, err := c.selection(ctx, conn, gap.Span, after)
+	if err != nil {
+		return nil, err
+	}
 	from := func(condition string) string {
-		return " FROM ONLY " + quoteTable(c.table.ref()) + where(append(c.table.spanFilter(gap.Span), "("+condition+")"))
+		return " FROM ONLY " + quoteTable(c.table.ref()) + where(append(slices.Clip(filter), "("+condition+")"))
 	}
 	// Without statistics, the planner may prefer to sort the whole table for each page.
 	if _, err := querySimple(ctx, conn, "SET LOCAL enable_sort = off; SET LOCAL "+printPath); err != nil {
-		return p, err
-	}
-	if c.total == 0 {
-		left, err := estimate(ctx, conn, from(strings.Join(ranges, " OR ")))
-		if err != nil {
-			return p, err
-		}
-		c.total = gap.Rows + left
+		return nil, err
 	}
 	var problem *changelog.Problem
-	shape, last := shapeOfTable(c.table), []dispatcher.Column(nil)
-	p.changes = make([]dispatcher.Change, 0, c.limit)
+	p := c.newPage(gap)
 	hasRoom := func() bool { return problem == nil && p.rows < c.limit && p.bytes < 2*pageBytes }
 	for i := 0; i < len(ranges) && hasRoom(); i++ {
 		result := conn.ExecParams(ctx, "SELECT "+selectList(c.table.Columns)+from(ranges[i])+
 			" ORDER BY "+selectList(c.table.indexKey())+" LIMIT "+strconv.Itoa(c.limit-p.rows), nil, nil, nil, nil)
 		for hasRoom() && result.NextRow() {
-			last, problem = p.add(c, shape, gap, result.Values())
+			if len(result.Values()) == 0 { // see sizeLimiter
+				problem = c.access.upstream.loc.rowTooLarge(c.access.name)
+			} else {
+				problem = p.add(result.Values())
+			}
 		}
 		if _, err := result.Close(); err != nil {
-			return p, err
+			return nil, err
 		}
 	}
 	if problem != nil {
-		return p, skipAt(problem)
+		return nil, skipAt(problem)
 	}
-	p.last, p.done = c.printKey(last), hasRoom()
+	p.done = hasRoom()
+	if c.total == 0 && !p.done {
+		left, err := estimate(ctx, conn, from(strings.Join(ranges, " OR ")))
+		if err != nil {
+			return nil, err
+		}
+		c.total = gap.Rows + left
+	}
 	return p, nil
-}
-
-// add appends a row to the page if it lies within the gap, and returns the columns of its key in any case.
-func (p *page) add(c *pagedCopy, shape *rowShape, gap *dispatcher.Gap, values [][]byte) ([]dispatcher.Column, *changelog.Problem) {
-	if len(values) == 0 {
-		return nil, c.access.upstream.loc.rowTooLarge(c.access.name)
-	}
-	if len(p.columns) == 0 {
-		p.columns = make([]dispatcher.Column, rowsPerBlock*len(values))
-	}
-	columns := p.columns[:len(values):len(values)]
-	p.columns = p.columns[len(values):]
-	p.bytes += changeOverhead
-	for i, raw := range values {
-		var problem *changelog.Problem
-		columns[i], problem = shape.value(i, raw, &p.text)
-		if problem != nil {
-			return nil, problem
-		}
-		p.bytes += len(raw) + columnOverhead
-	}
-	key, problem := shape.sharedKeyOf(columns)
-	p.rows++
-	if problem == nil && gap.Span.Contains(key.Bytes) {
-		p.changes = append(p.changes, shape.upsert(key, columns))
-	}
-	return key.Columns, problem
-}
-
-// printKey returns a key's values in index order.
-func (c *pagedCopy) printKey(key []dispatcher.Column) (printed []string) {
-	for _, want := range c.table.indexKey() {
-		if i := slices.IndexFunc(key, func(have dispatcher.Column) bool { return have.Name == want.Name }); i >= 0 {
-			printed = append(printed, printValue(key[i].Value))
-		}
-	}
-	return printed
 }
 
 // insertPosition returns the end of the WAL. Every transaction that an earlier snapshot sees has committed before it.

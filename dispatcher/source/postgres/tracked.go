@@ -162,11 +162,12 @@ func (r *trackedReader) begin(now *liveTable, base uint64) {
 // Next returns the next transaction; see [dispatcher.Reader].
 func (r *trackedReader) Next(ctx context.Context) (dispatcher.Transaction, error) {
 	if r.copy != nil {
-		changes, progress, err := r.copy.next(ctx)
+		tx, err := r.copy.next(ctx)
+		tx.Position = r.spec.Start
 		if len(r.copy.gaps) == 0 {
 			r.copy = nil
 		}
-		return dispatcher.Transaction{Position: r.spec.Start, Changes: changes, Copied: true, Copy: progress}, err
+		return tx, err
 	}
 	if r.mustSendDefinition {
 		r.mustSendDefinition = false
@@ -214,6 +215,9 @@ func (r *trackedReader) step(ctx context.Context) (err error) {
 	}
 	// The reader has consumed the whole buffer, so it has seen every transaction up to end.
 	r.releasePoints.add(end)
+	if r.read.TS < end { // the commits of other databases and of unpublished tables arrive only as progress
+		r.sawCommit = true
+	}
 	r.read = r.read.Max(changelog.RowsAt(end))
 	if err := r.emitProgress(ctx); err != nil || len(r.ready) > 0 {
 		return err
@@ -446,6 +450,13 @@ func (r *trackedReader) shapeOf(ctx context.Context, relation *pglogrepl.Relatio
 
 // Copying reports whether the reader begins with a copy; see [dispatcher.Copier].
 func (r *trackedReader) Copying() bool { return r.copy != nil }
+
+// AllowRawPages implements [dispatcher.RawPageReader].
+func (r *trackedReader) AllowRawPages() {
+	if r.copy != nil {
+		r.copy.raw = true
+	}
+}
 
 // RequestCopy implements [dispatcher.CopyRequester]. It requests a copy for [dispatcher.ReasonCopyNeeded]. For
 // SCHEMA_MISMATCH it does so only with ddl=recopy, because the copy would alter a sink table that the user may have

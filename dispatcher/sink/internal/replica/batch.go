@@ -29,7 +29,7 @@ import (
 // Write applies a batch; see [dispatcher.SpanWriter].
 func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func() error) error {
 	event := WriteEvent{Op: OpWrite, Rows: len(batch.Changes), Resume: batch.Resume}
-	if len(batch.Changes) > 0 || batch.More != nil {
+	if len(batch.Changes) > 0 || batch.More != nil || batch.Raw != nil {
 		if w.cfg.Spec.Trigger {
 			return errors.New("a trigger writes no rows")
 		}
@@ -129,6 +129,10 @@ func (w *Writer) writeBatch(ctx context.Context, tx sqltoken.Tx, batch *dispatch
 		rows += len(changes)
 		return w.writeChanges(ctx, tx, changes, batch.Copy != nil, allow)
 	})
+	if err == nil && batch.Raw != nil {
+		rows += batch.Raw.Rows
+		err = w.writeRaw(ctx, tx, batch.Raw, allow)
+	}
 	if err == nil && batch.Copy != nil {
 		err = w.storeProgress(ctx, tx, batch.Copy)
 	}
@@ -141,15 +145,8 @@ func (w *Writer) writeChanges(ctx context.Context, tx sqltoken.Tx, changes []dis
 		return nil
 	}
 	d := w.cfg.Database
-	tbl, err := w.checkTable(ctx, tx, changes)
+	tbl, uniform, err := w.checkRows(ctx, tx, changes)
 	if err != nil || tbl == nil {
-		return err
-	}
-	uniform, err := tbl.checkChanges(changes)
-	if err != nil {
-		return err
-	}
-	if err := w.checkSplit(tbl, changes[0].PK); err != nil {
 		return err
 	}
 	if page && uniform && !w.pace.isReduced() {
@@ -163,6 +160,20 @@ func (w *Writer) writeChanges(ctx context.Context, tx sqltoken.Tx, changes []dis
 		}
 	}
 	return w.writeChunks(ctx, tx, tbl, changes, allow)
+}
+
+// checkRows checks the table against changes, and reports whether all have the same shape. The layout is nil if there is
+// nothing to write.
+func (w *Writer) checkRows(ctx context.Context, tx sqltoken.Tx, changes []dispatcher.Change) (tbl *Layout, uniform bool, err error) {
+	tbl, err = w.checkTable(ctx, tx, changes)
+	if err != nil || tbl == nil {
+		return nil, false, err
+	}
+	uniform, err = tbl.checkChanges(changes)
+	if err != nil {
+		return nil, false, err
+	}
+	return tbl, uniform, w.checkSplit(tbl, changes[0].PK)
 }
 
 // prepareCopy makes a table ready for a page of a copy. If create is set, it creates a missing table. It compares the table

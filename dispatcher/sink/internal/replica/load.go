@@ -6,6 +6,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/connector/copytext"
 )
 
 // Loader is a [Rows] that can bulk-load, with COPY or LOAD DATA. That is faster than upserts, but fails if a row exists. It
@@ -56,23 +57,27 @@ func (d *Database) LoadInserts(ctx context.Context, tx sqltoken.Tx, tbl *Layout,
 
 // load writes changes with the same shape through the database's Loader, and reports false if it cannot.
 func (d *Database) load(ctx context.Context, tx sqltoken.Tx, tbl *Layout, changes []dispatcher.Change) (loaded bool, err error) {
+	if len(tbl.withoutGenerated(changes[:1])[0].Columns) == 0 {
+		return false, nil
+	}
+	return d.tryLoad(tx, tbl, &changes[0], func(loader Loader, s Session) error { return loader.Load(ctx, s, tbl, tbl.withoutGenerated(changes)) })
+}
+
+// tryLoad calls load if rows with the shape of sample can be loaded now, and otherwise reports false.
+func (d *Database) tryLoad(tx sqltoken.Tx, tbl *Layout, sample *dispatcher.Change, load func(Loader, Session) error) (loaded bool, err error) {
 	loader, ok := d.Rows.(Loader)
 	leased, _ := tx.(leasedTx)
 	conn, _ := leased.Tx.(*sql.Conn)
-	if !ok || conn == nil || leased.loads == nil || *leased.loads > 0 || !loader.CanLoad(tbl) || changes[0].Op != dispatcher.OpUpsert {
+	if !ok || conn == nil || leased.loads == nil || *leased.loads > 0 || !loader.CanLoad(tbl) || sample.Op != dispatcher.OpUpsert {
 		return false, nil
 	}
-	if tbl.omitsRequired(&changes[0]) { // MySQL would fill the column without a warning
-		return false, nil
-	}
-	changes = tbl.withoutGenerated(changes)
-	if len(changes[0].Columns) == 0 {
+	if tbl.omitsRequired(sample) { // MySQL would fill the column without a warning
 		return false, nil
 	}
 	if err := leased.allow(); err != nil {
 		return false, err
 	}
-	err = withSession(conn, func(s Session) error { return loader.Load(ctx, s, tbl, changes) })
+	err = withSession(conn, func(s Session) error { return load(loader, s) })
 	if err != nil {
 		*leased.loads = writesAfterFailedLoad
 	}
@@ -80,25 +85,4 @@ func (d *Database) load(ctx context.Context, tx sqltoken.Tx, tbl *Layout, change
 }
 
 // AppendEscaped appends a field of the tab-separated format that COPY and LOAD DATA share.
-func AppendEscaped(b []byte, text string) []byte {
-	done := 0
-	for i := range len(text) {
-		var letter byte
-		switch text[i] {
-		case '\\':
-			letter = '\\'
-		case '\t':
-			letter = 't'
-		case '\n':
-			letter = 'n'
-		case '\r':
-			letter = 'r'
-		default:
-			continue
-		}
-		b = append(b, text[done:i]...)
-		b = append(b, '\\', letter)
-		done = i + 1
-	}
-	return append(b, text[done:]...)
-}
+func AppendEscaped(b []byte, text string) []byte { return copytext.AppendField(b, Bytes(text)) }

@@ -1,0 +1,46 @@
+package dispatcher
+
+// RawPage holds the rows of one page of a copy in the text format of PostgreSQL's COPY. A sink that loads this format can pass
+// it on as it is, which saves building a [Change] for each row.
+//
+// Raw pages are used only if the reader is a [RawPageReader] and the writer is a [RawPageWriter]. A program that wraps either
+// one to filter or transform rows therefore keeps seeing all of them as changes.
+type RawPage struct {
+	// Text is valid UTF-8 with one line for each of Rows rows, and is never empty. All rows lie within the page's gap. Booleans
+	// are spelled true and false, and bytes are in the hex format of bytea.
+	Text []byte
+	Rows int
+	// Sample is one of the rows. All have its columns and types, in the same order.
+	Sample Change
+	// Decode returns the rows as changes, for a sink that cannot load this page.
+	Decode func() ([]Change, error)
+}
+
+// RawPageReader is a [Reader] that can deliver the pages of a copy as [Transaction.Raw].
+type RawPageReader interface {
+	// AllowRawPages is called before the first Next. The reader may still deliver any page as changes.
+	AllowRawPages()
+}
+
+// RawPageWriter is a [CopyTracker] that may accept [Batch.Raw].
+type RawPageWriter interface {
+	// AcceptsRawPages reports whether Write does. It must then store exactly what it would for the decoded rows.
+	AcceptsRawPages() bool
+}
+
+// rowCount accepts a nil page.
+func (p *RawPage) rowCount() int {
+	if p == nil {
+		return 0
+	}
+	return p.Rows
+}
+
+// negotiateRawPages allows raw pages if both ends support them.
+func (w *worker) negotiateRawPages(reader Reader) {
+	from, reads := reader.(RawPageReader)
+	to, writes := w.tracker.(RawPageWriter)
+	if reads && writes && to.AcceptsRawPages() {
+		from.AllowRawPages()
+	}
+}

@@ -1,0 +1,47 @@
+package replica
+
+import (
+	"context"
+	"slices"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/sqltoken"
+)
+
+// RawLoader is a [Loader] that loads the format of a [dispatcher.RawPage].
+type RawLoader interface {
+	// LoadRaw has the effect and the errors of Load for the page's decoded rows.
+	LoadRaw(ctx context.Context, s Session, tbl *Layout, page *dispatcher.RawPage) error
+}
+
+// AcceptsRawPages implements [dispatcher.RawPageWriter].
+func (w *Writer) AcceptsRawPages() bool {
+	_, ok := w.cfg.Database.Rows.(RawLoader)
+	return ok
+}
+
+// writeRaw loads a page as it is if the decoded rows would be loaded with all of their columns. Otherwise it decodes them. The
+// checks of the table depend only on the names and types of columns, so the sample stands for all rows.
+func (w *Writer) writeRaw(ctx context.Context, tx sqltoken.Tx, page *dispatcher.RawPage, allow func() error) error {
+	d := w.cfg.Database
+	tbl, _, err := w.checkRows(ctx, tx, []dispatcher.Change{page.Sample})
+	if err != nil {
+		return err
+	}
+	loader, ok := d.Rows.(RawLoader)
+	if ok && tbl != nil && !w.pace.isReduced() && !slices.ContainsFunc(tbl.Columns, func(c Column) bool { return c.Generated }) {
+		var loaded bool
+		err := w.pace.measure(page.Rows, func() (err error) {
+			loaded, err = d.tryLoad(tx, tbl, &page.Sample, func(_ Loader, s Session) error { return loader.LoadRaw(ctx, s, tbl, page) })
+			return err
+		})
+		if loaded || err != nil {
+			return err
+		}
+	}
+	changes, err := page.Decode()
+	if err != nil {
+		return err
+	}
+	return w.writeChanges(ctx, tx, changes, true, allow)
+}

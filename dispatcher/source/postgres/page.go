@@ -1,0 +1,186 @@
+package postgres
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/keycode"
+	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/copytext"
+)
+
+// A page collects its rows either as changes, or as the text that a PostgreSQL sink would make of those changes for COPY (see
+// [dispatcher.RawPage]). Both come from the same query, and the sink's server receives the same bytes, so the replica does not
+// depend on the form. The binary format would not allow that: it needs identical column types at both ends.
+//
+// A raw page turns into changes at the first row that is very large or invalid, so only one path has to handle those.
+
+const (
+	// rowsPerBlock is how many rows share the allocation of their columns.
+	rowsPerBlock = 64
+	// maxRawRow bounds the bytes of a row in a raw page.
+	maxRawRow = 1 << 20
+)
+
+// page is the result of one query.
+type page struct {
+	shape *rowShape
+	span  fsm.Span // of the gap
+	raw   bool
+
+	// The rows within span are in lines if raw is set, and otherwise in changes. kept counts them.
+	lines   []byte
+	changes []dispatcher.Change
+	kept    int
+
+	rows, bytes int      // of all rows read; bytes is their memory as changes
+	lastKey     [][]byte // the key of the last row read, in the order of shape.key
+	done        bool
+	readUpTo    uint64 // if done; see [dispatcher.CopyProgress]
+
+	text    textArena
+	columns []dispatcher.Column // allocated and not yet used
+}
+
+// add reads a row, and keeps it if it lies within the span.
+func (p *page) add(values [][]byte) *changelog.Problem {
+	size := 0
+	for _, value := range values {
+		size += len(value)
+	}
+	p.rows++
+	p.bytes += changeOverhead + len(values)*columnOverhead + size
+	for i, at := range p.shape.key {
+		p.lastKey[i] = append(p.lastKey[i][:0], values[at]...)
+	}
+	if p.raw {
+		if size <= maxRawRow && p.addLine(values) {
+			return nil
+		}
+		if problem := p.decodeLines(); problem != nil {
+			return problem
+		}
+	}
+	return p.addChange(values)
+}
+
+func (p *page) allocate(n int) []dispatcher.Column {
+	if len(p.columns) < n {
+		p.columns = make([]dispatcher.Column, rowsPerBlock*n)
+	}
+	columns := p.columns[:n:n]
+	p.columns = p.columns[n:]
+	return columns
+}
+
+func (p *page) addChange(values [][]byte) (problem *changelog.Problem) {
+	columns := p.allocate(len(values))
+	for i, value := range values {
+		columns[i], problem = p.shape.value(i, value, &p.text)
+		if problem != nil {
+			return problem
+		}
+	}
+	key, problem := p.shape.sharedKeyOf(columns)
+	if problem == nil && p.span.Contains(key.Bytes) {
+		p.changes = append(p.changes, p.shape.upsert(key, columns))
+		p.kept++
+	}
+	return problem
+}
+
+// addLine is addChange for a raw page. It returns false, and adds nothing, if the row is invalid.
+func (p *page) addLine(values [][]byte) bool {
+	if p.span != fsm.WholeTable() {
+		key, problem := p.keyOf(values)
+		if problem != nil || !p.span.Contains(key.Bytes) {
+			return problem == nil
+		}
+	}
+	lines := p.lines
+	for i, value := range values {
+		switch {
+		case value == nil:
+			lines = append(lines, copytext.Null...)
+		case p.shape.columns[i].class == keycode.ClassBool: // a text column at the sink must get the spelling of streamed values
+			lines = strconv.AppendBool(lines, string(value) == "t")
+		default:
+			lines = copytext.AppendField(lines, value)
+		}
+		lines = append(lines, '\t')
+	}
+	lines[len(lines)-1] = '\n'
+	if !utf8.Valid(lines[len(p.lines):]) {
+		return false
+	}
+	p.lines = lines
+	p.kept++
+	return true
+}
+
+func (p *page) keyOf(values [][]byte) (_ changelog.Key, problem *changelog.Problem) {
+	key := p.allocate(len(p.shape.key))
+	for i, at := range p.shape.key {
+		key[i], problem = p.shape.value(at, values[at], &p.text)
+		if problem != nil {
+			return changelog.Key{}, problem
+		}
+	}
+	return changelog.KeyOf(p.shape.table, key)
+}
+
+// decodeLines turns a raw page into one with changes.
+func (p *page) decodeLines() *changelog.Problem {
+	lines := p.lines
+	p.changes = make([]dispatcher.Change, 0, p.kept)
+	p.raw, p.lines, p.kept = false, nil, 0
+	for line := range bytes.Lines(lines) {
+		values := copytext.Fields(line)
+		for i, value := range values {
+			if value != nil && p.shape.columns[i].class == keycode.ClassBool {
+				values[i] = value[:1] // the server prints t and f
+			}
+		}
+		if problem := p.addChange(values); problem != nil {
+			return problem
+		}
+	}
+	return nil
+}
+
+// rawPage returns nil unless the page has rows in raw form.
+func (p *page) rawPage() (*dispatcher.RawPage, error) {
+	if len(p.lines) == 0 {
+		return nil, nil
+	}
+	decode := func(lines []byte, rows int) ([]dispatcher.Change, error) {
+		decoded := page{shape: p.shape, span: p.span, lines: lines, kept: rows}
+		if problem := decoded.decodeLines(); problem != nil {
+			return nil, skipAt(problem)
+		}
+		return decoded.changes, nil
+	}
+	first, err := decode(p.lines[:bytes.IndexByte(p.lines, '\n')+1], 1)
+	if err != nil {
+		return nil, err
+	}
+	return &dispatcher.RawPage{
+		Text: p.lines, Rows: p.kept, Sample: first[0], Decode: func() ([]dispatcher.Change, error) { return decode(p.lines, p.kept) },
+	}, nil
+}
+
+// cursorKey returns the last key read, in index order.
+func (p *page) cursorKey(t *table) (printed []string) {
+	if p.rows == 0 {
+		return nil
+	}
+	for _, number := range t.Key {
+		i := slices.IndexFunc(p.shape.key, func(at int) bool { return t.Columns[at].Number == number })
+		printed = append(printed, string(p.lastKey[i]))
+	}
+	return printed
+}
