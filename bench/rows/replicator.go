@@ -144,7 +144,9 @@ func (w *weir) start(ctx context.Context) error {
 		for n := feed; n < w.from.tables; n += w.changefeeds {
 			args = append(args, "--table", tableName(n)+w.split)
 		}
-		if err := w.cluster.Command(ctx, args...); err != nil {
+		// Checking and publishing thousands of tables can outlast the timeout of Cluster.Command.
+		args = append(args, "--servers", strings.Join(w.cluster.Addresses(), ","), "--timeout", trialTimeout.String())
+		if _, err := w.cluster.Offline(ctx, args...); err != nil {
 			return err
 		}
 	}
