@@ -25,9 +25,26 @@ func (r rows) Load(ctx context.Context, s replica.Session, tbl *replica.Layout, 
 	return markRejected(err)
 }
 
+// The server cancels a statement that outlasts the lease, so a raw page is loaded in parts of about this size at most.
+const (
+	rawPartRows  = 16 << 10
+	rawPartBytes = 3 << 20
+)
+
 // LoadRaw implements [replica.RawLoader].
 func (r rows) LoadRaw(ctx context.Context, s replica.Session, tbl *replica.Layout, page *dispatcher.RawPage) error {
-	return markRejected(r.copyFrom(ctx, s, tbl, page.Sample.Columns, bytes.NewReader(page.Text)))
+	size := min(len(page.Text)/(page.Rows/rawPartRows+1), rawPartBytes)
+	for rest := page.Text; len(rest) > 0; {
+		end := len(rest)
+		if i := bytes.IndexByte(rest[min(size, end):], '\n'); i >= 0 {
+			end = size + i + 1
+		}
+		if err := r.copyFrom(ctx, s, tbl, page.Sample.Columns, bytes.NewReader(rest[:end])); err != nil {
+			return markRejected(err)
+		}
+		rest = rest[end:]
+	}
+	return nil
 }
 
 func (r rows) copyFrom(ctx context.Context, s replica.Session, tbl *replica.Layout, columns []dispatcher.Column, text io.Reader) error {

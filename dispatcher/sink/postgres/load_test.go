@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -23,6 +24,19 @@ func TestAPageIsLoadedWithCopy(t *testing.T) {
 	require.Equal(t, []string{"5000|1"}, p.Query(t, "SELECT count(*), count(DISTINCT cmin::text) FROM t"))
 	require.NoError(t, f.Write(w, page(sinktest.Put(5000, "b"), sinktest.Put(1, "b"))))
 	require.Equal(t, []string{"1", "5000"}, p.Query(t, "SELECT id FROM t WHERE v = 'b' ORDER BY id"))
+}
+
+func TestALargeRawPageIsOneTransactionOfSeveralStatements(t *testing.T) {
+	p := newFixture(t)
+	f := sinktest.NewTracked(t, p)
+	batch := page()
+	batch.Raw = &dispatcher.RawPage{Rows: 40_000, Sample: sinktest.Put(0, "0")}
+	for id := range batch.Raw.Rows {
+		batch.Raw.Text = fmt.Appendf(batch.Raw.Text, "%d\t%[1]d\n", id)
+	}
+	require.NoError(t, f.Write(f.Add("t"), batch))
+	require.Equal(t, []string{"40000|1|3"},
+		p.Query(t, "SELECT count(*), count(DISTINCT xmin::text), count(DISTINCT cmin::text) FROM t WHERE v = id::text"))
 }
 
 func TestCopyKeepsEveryValue(t *testing.T) {

@@ -24,6 +24,9 @@ const (
 	rowsPerBlock = 64
 	// maxRawRow bounds the bytes of a row in a raw page.
 	maxRawRow = 1 << 20
+	// Raw rows take less memory, so a page holds more of them, which saves commits at the sink. It holds at most rawGrowth times
+	// as many, because the sink may have to decode them.
+	rawGrowth = 4
 )
 
 // page is the result of one query.
@@ -37,7 +40,7 @@ type page struct {
 	changes []dispatcher.Change
 	kept    int
 
-	rows, bytes int      // of all rows read; bytes is their memory as changes
+	rows, bytes int      // of all rows read; bytes estimates their memory
 	lastKey     [][]byte // the key of the last row read, in the order of shape.key
 	done        bool
 	readUpTo    uint64 // if done; see [dispatcher.CopyProgress]
@@ -53,18 +56,20 @@ func (p *page) add(values [][]byte) *changelog.Problem {
 		size += len(value)
 	}
 	p.rows++
-	p.bytes += changeOverhead + len(values)*columnOverhead + size
+	decoded := changeOverhead + len(values)*columnOverhead + size
 	for i, at := range p.shape.key {
 		p.lastKey[i] = append(p.lastKey[i][:0], values[at]...)
 	}
 	if p.raw {
 		if size <= maxRawRow && p.addLine(values) {
+			p.bytes += max(size+len(values), decoded/rawGrowth)
 			return nil
 		}
 		if problem := p.decodeLines(); problem != nil {
 			return problem
 		}
 	}
+	p.bytes += decoded
 	return p.addChange(values)
 }
 

@@ -168,7 +168,11 @@ func (c *pagedCopy) next(ctx context.Context) (tx dispatcher.Transaction, err er
 	gap.Rows += uint64(p.kept)
 	tx.Changes, tx.Copied = p.changes, true
 	tx.Copy = &dispatcher.CopyProgress{Gap: gap, Done: p.done, ReadUpTo: p.readUpTo, Table: c.definition, Total: max(c.total, gap.Rows)}
-	c.limit = min(max(p.rows*pageBytes/max(p.bytes, 1), 1), 4*c.limit, maxPageRows)
+	most := maxPageRows
+	if p.raw {
+		most *= rawGrowth
+	}
+	c.limit = min(max(p.rows*pageBytes/max(p.bytes, 1), 1), 4*c.limit, most)
 	c.gaps[0] = gap
 	c.lineBytes = len(p.lines) / max(p.rows, 1)
 	c.inSpan = p.kept > 0 && !p.done
