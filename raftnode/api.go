@@ -47,6 +47,16 @@ func (n *Node) Read(ctx context.Context) (*fsm.View, error) {
 	return view, n.withHint(err)
 }
 
+// Confirm returns nil if no leader of a later term had been elected when it was called. Unlike Read, it waits for no entry,
+// and so for no disk.
+func (n *Node) Confirm(ctx context.Context, term uint64) error {
+	t := n.lead.current.Load()
+	if t == nil || t.term != term || !n.gate.quorum.run(ctx, t) || n.latch.get() != nil {
+		return classError(ClassNotLeader, "leadership could not be confirmed")
+	}
+	return nil
+}
+
 // withHint adds the leader hint to a ClassNotLeader error.
 func (n *Node) withHint(err error) error {
 	var e *Error

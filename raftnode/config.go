@@ -45,9 +45,8 @@ func (t Timing) Heartbeat() time.Duration { return t.times(baseHeartbeat) }
 // Election is how long a candidate waits for votes.
 func (t Timing) Election() time.Duration { return t.times(baseElection) }
 
-// Lease is how long a leader remains leader without contact with a quorum. It is as long as the library allows. A server does not
-// respond to heartbeats while it writes to its disk, so with a shorter lease, slow disks would make one leader after another step
-// down.
+// Lease is how long a leader remains leader without contact with a quorum. It is as long as the library allows, because no
+// decision relies on it, and a shorter one would only turn brief pauses into elections.
 func (t Timing) Lease() time.Duration { return t.times(baseLease) }
 
 // Commit is how often an idle leader sends its commit index to the followers.
@@ -129,6 +128,9 @@ type Config struct {
 	// Lead is called once per leader term, after BeginTerm is applied. Its context is canceled when the term ends, and it
 	// must then return promptly because the next term waits for it. It may be nil.
 	Lead func(ctx context.Context, term uint64)
+	// Prefix returns commands to put at the start of the next entry of a leader term. Their verdicts are discarded. It must not
+	// block, and may be nil.
+	Prefix func(term uint64) []fsm.Proposal
 	// Forward sends a proposal to the leader. Followers use it to announce themselves; if it is nil, only leaders do.
 	Forward func(ctx context.Context, p fsm.Proposal) (fsm.Verdict, error)
 	// Prober queries the other servers. If it is nil, states are not compared, and a leader assumes that its followers have disk

@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
-
-	"github.com/weir-project/weir/fence/clock"
 )
 
 // A disk can return other data than was written. Raft assumes that it does not, so every read is verified (checkedlog.go,
@@ -145,7 +143,10 @@ func (n *Node) repairFromMemory(ctx context.Context) error {
 
 // watchDamage repairs the damage that reads have found, until the context ends.
 func (n *Node) watchDamage(ctx context.Context) {
-	for n.disk != nil && clock.Sleep(ctx, n.cfg.Timers, watchPeriod) == nil {
+	if n.disk == nil {
+		return
+	}
+	for range n.every(ctx, watchPeriod) {
 		if err := n.repairFromMemory(ctx); err != nil && ctx.Err() == nil {
 			n.peerLog.Error("this server's disk holds damaged data, which cannot be replaced yet", "error", err)
 		}

@@ -58,6 +58,9 @@
 //     loop stores entries. TestRandomFaults_applied_entries_are_on_a_majority_and_reads_are_current.
 //   - quorum.go: VerifyLeader counts old responses. A follower responds to a heartbeat that Weir has built as it does to the
 //     library's. TestTrap_the_read_gate_rejects_where_VerifyLeader_passes.
+//   - inbox.go: It raises its term before it votes, so a heartbeat can be answered from the term alone.
+//     TestConfirm_needs_no_disk, TestConfirm_fails_once_a_successor_is_elected.
+//   - pacing.go: The success of a request without entries counts only as contact. TestPacing_spares_requests_and_delays_no_entry.
 //   - transport.go, progress.go: Each replication error doubles an uninterruptible backoff, while heartbeats have their own. A
 //     heartbeat is a request without entries or indexes. TestLaggingFollowerIsReportedAndCatchesUpWithoutBackoff.
 //   - corrections.go: A follower commits up to the end of its log, instead of up to the last entry of the request.

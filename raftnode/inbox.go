@@ -71,6 +71,9 @@ func (b *inbox) run(in <-chan raft.RPC) {
 				continue
 			}
 			b.observe(rpc, b.stamp())
+			if b.respondToHeartbeat(rpc) {
+				continue
+			}
 			rpc.Command = b.corrected(rpc.Command)
 			select {
 			case b.out <- rpc:
@@ -88,6 +91,30 @@ func (b *inbox) intercept(rpc raft.RPC) bool {
 		return true
 	}
 	return b.respondToOldSnapshot(rpc)
+}
+
+// respondToHeartbeat responds to a heartbeat of the current term, and reports whether it has. Raft's main loop does not respond
+// while it waits for the disk. A stall of the followers' disks would then depose the leader, and interrupt lease renewals.
+//
+// The response says only that this server has not voted in a later term. That is true, because the library raises its term before
+// it votes. Unlike the library's fast path (see transport), this changes nothing outside the main loop.
+func (b *inbox) respondToHeartbeat(rpc raft.RPC) bool {
+	q, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok || !isHeartbeat(q) || q.Term != b.n.raft.CurrentTerm() || b.n.latch.get() != nil {
+		return false
+	}
+	if writing := b.n.guard.waiting.Load(); writing != nil && b.n.since(writing) > 3*b.n.cfg.Timing.Heartbeat() {
+		return false // more than a stall: this server cannot help a leader, and should count as down
+	}
+	// The main loop still has to reset its election timer. During a stall, heartbeats must not fill its queue.
+	if len(b.out) < inboxSize/2 {
+		b.out <- raft.RPC{Command: b.corrected(q), RespChan: make(chan raft.RPCResponse, 1)}
+	}
+	rpc.Respond(&raft.AppendEntriesResponse{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(b.n.cfg.ID)},
+		Term:      q.Term, LastLog: b.n.raft.LastIndex(), Success: true,
+	}, nil)
+	return true
 }
 
 // respondUnread responds in the background, because the sender of a snapshot reads no response until it has sent everything.

@@ -24,6 +24,9 @@ type logStore struct {
 	onDamage   func(*damagedEntryError) // may end the calling goroutine
 	mayOverlap func([]*raft.Log) bool   // see overlap.go
 	background atomic.Pointer[backgroundWrite]
+
+	last     atomic.Uint64 // the last index that this process has been given to store
+	appended event         // fires after last has changed
 }
 
 // GetLog reads one entry.
@@ -48,6 +51,8 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		return nil
 	}
 	first, last := logs[0].Index, logs[len(logs)-1].Index
+	s.last.Store(last)
+	s.appended.fire()
 	if s.appends != nil {
 		s.appends.NoteAppends(first, last, s.clock.Now())
 	}

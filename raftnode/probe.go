@@ -59,13 +59,18 @@ func (p *spaceProbes) start(n *Node, id fsm.ServerID) {
 		defer p.inFlight.Delete(id)
 		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.CommitTimeout)
 		defer cancel()
-		switch status, err := n.cfg.Prober.Status(ctx, id); {
-		case err != nil:
-			p.results.Store(id, spaceUnreachable)
-		case status.LowOnSpace:
-			p.results.Store(id, spaceLow)
-		default:
-			p.results.Store(id, spaceEnough)
-		}
+		status, err := n.cfg.Prober.Status(ctx, id)
+		p.record(id, status, err == nil)
 	}()
+}
+
+func (p *spaceProbes) record(id fsm.ServerID, status PeerStatus, responded bool) {
+	switch {
+	case !responded:
+		p.results.Store(id, spaceUnreachable)
+	case status.LowOnSpace:
+		p.results.Store(id, spaceLow)
+	default:
+		p.results.Store(id, spaceEnough)
+	}
 }

@@ -1,7 +1,9 @@
 package raftnode
 
 import (
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -12,11 +14,14 @@ import (
 // followerProgress is what the leader of a term knows about one follower.
 type followerProgress struct {
 	term uint64
-	// matched is the highest index known to be in the follower's log.
-	matched uint64
+	// matched is the highest index known to be in the follower's log, and committed the latest commit index that it has accepted.
+	matched, committed uint64
 	// responded is when the follower last responded, and stored when it last accepted entries or a commit index. They are
 	// nil until it has.
 	responded, stored *clock.Reading
+	// confirmed is when the latest request was sent to which the follower has responded in the leader's term.
+	confirmed   *clock.Reading
+	reconfirmed *event // fires when confirmed advances
 }
 
 // progressWire records follower progress from AppendEntries responses, since the library does not export it.
@@ -36,6 +41,7 @@ func newProgressWire(w wire, c clock.Clock) *progressWire {
 func (w *progressWire) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse,
 ) error {
+	sent := w.clock.Now()
 	if err := w.wire.AppendEntries(id, to, q, a); err != nil {
 		return err
 	}
@@ -47,11 +53,16 @@ func (w *progressWire) AppendEntries(
 		return nil
 	}
 	if q.Term > p.term {
-		p = followerProgress{term: q.Term}
+		p = followerProgress{term: q.Term, reconfirmed: new(event)}
 	}
 	p.responded = &now
+	if a.Term == q.Term && (p.confirmed == nil || p.confirmed.Regressed(sent)) {
+		p.confirmed = &sent
+		p.reconfirmed.fire()
+	}
 	if a.Success && !isHeartbeat(q) {
 		p.matched, p.stored = max(p.matched, q.PrevLogEntry+uint64(len(q.Entries))), &now
+		p.committed = q.LeaderCommitIndex
 	}
 	w.followers[fsm.ServerID(id)] = p
 	return nil
@@ -65,6 +76,16 @@ func (n *Node) progressOf(id fsm.ServerID) followerProgress {
 		return p
 	}
 	return followerProgress{}
+}
+
+// quorumAge returns how long ago a majority of the voters was last known to follow this leader.
+func (n *Node) quorumAge() time.Duration {
+	ages := []time.Duration{0}
+	for _, s := range n.otherVoters() {
+		ages = append(ages, n.since(n.progressOf(fsm.ServerID(s.ID)).confirmed))
+	}
+	slices.Sort(ages)
+	return ages[len(ages)/2]
 }
 
 // caughtUp reports whether a follower is accepting entries and is at most one AppendEntries call behind this leader.

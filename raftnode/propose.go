@@ -227,7 +227,11 @@ func (p *proposer) dispatch(ctx context.Context, batch []*pending) {
 	if len(batch) == 0 {
 		return
 	}
-	data, err := p.encode(batch, term)
+	var prefix []fsm.Proposal
+	if p.cfg.Prefix != nil {
+		prefix = p.cfg.Prefix(term)
+	}
+	data, err := p.encode(prefix, batch, term)
 	if err != nil {
 		p.failAll(batch, classError(ClassTooLarge, err.Error()))
 		return
@@ -239,7 +243,10 @@ func (p *proposer) dispatch(ctx context.Context, batch []*pending) {
 	p.mu.Unlock()
 	future := p.apply(data, p.cfg.CommitTimeout/2)
 	p.routines.Go(func() {
-		verdicts, err := unwrap(future, len(batch))
+		verdicts, err := unwrap(future, len(prefix)+len(batch))
+		if err == nil {
+			verdicts = verdicts[len(prefix):]
+		}
 		p.complete(ctx, f, verdicts, err)
 	})
 }
@@ -258,16 +265,18 @@ func (p *proposer) dropStaleTerm(batch []*pending, term uint64, leading bool) []
 	return kept
 }
 
-func (p *proposer) encode(batch []*pending, term uint64) ([]byte, error) {
-	proposals := make([]fsm.Proposal, len(batch))
+func (p *proposer) encode(prefix []fsm.Proposal, batch []*pending, term uint64) ([]byte, error) {
+	proposals := slices.Grow(prefix, len(batch))
 	size := 0
-	for i, item := range batch {
-		proposals[i] = item.proposal
+	for _, item := range batch {
+		proposals = append(proposals, item.proposal)
+		size += item.size
+	}
+	for i := range proposals {
 		proposals[i].Term = term
 		if proposals[i].WallMS == 0 {
 			proposals[i].WallMS = p.cfg.Wall()
 		}
-		size += item.size
 	}
 	return logcodec.AppendEntry(make([]byte, 0, size+64), proposals)
 }

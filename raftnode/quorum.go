@@ -65,7 +65,7 @@ func (c *quorumCheck) query(ctx context.Context, voter raft.Server, term uint64,
 	}
 	q := c.n.transport.heartbeat(c.n.cfg.ID, term)
 	var a raft.AppendEntriesResponse
-	for c.n.transport.AppendEntries(voter.ID, voter.Address, q, &a) != nil {
+	for c.n.transport.sendAppend(voter.ID, voter.Address, q, &a) != nil {
 		if clock.Sleep(ctx, c.n.cfg.Timers, retryDelay) != nil {
 			return
 		}

@@ -118,6 +118,7 @@ func (g *readGate) confirm(ctx context.Context) (*fsm.View, *Error) {
 	if !g.quorum.run(ctx, t) || !allApplied(ctx, inFlight) || g.n.lead.current.Load() != t {
 		return nil, classError(ClassNotLeader, "leadership could not be confirmed")
 	}
+	g.n.noteCommit() // the round proves as much as a commit
 	view, fault := g.n.machine.View()
 	if fault != nil {
 		return nil, classError(ClassFenced, fault.Error())

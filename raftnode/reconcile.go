@@ -37,7 +37,7 @@ type reconciler struct {
 
 func (n *Node) reconcile(ctx context.Context) {
 	r := &reconciler{}
-	for clock.Sleep(ctx, n.cfg.Timers, reconcilePeriod) == nil {
+	for range n.every(ctx, reconcilePeriod) {
 		term, leads := n.lead.leading()
 		if !leads {
 			continue

@@ -120,6 +120,24 @@ func (n *Node) drainInFlight() {
 	}
 }
 
+// every yields once per period until the context ends. Unlike sleeps between rounds, tickers do not drift apart, so that one
+// wake-up of the process can serve several loops.
+func (n *Node) every(ctx context.Context, period time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		ticker := n.cfg.Timers.NewTicker(period)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ticker.C():
+			case <-ctx.Done():
+			}
+			if ctx.Err() != nil || !yield() {
+				return
+			}
+		}
+	}
+}
+
 // waitIdle reports whether the group became idle within limit.
 func (n *Node) waitIdle(g *group, limit time.Duration) bool {
 	timer := n.cfg.Timers.NewTimer(limit)
@@ -181,8 +199,8 @@ func (n *Node) noteCommit() {
 }
 
 // Contact reports whether this server is in contact with a leader, and the age of the latest evidence. For a leader that is
-// its last commit; for a follower, the last RPC from its known leader that Raft's main loop processed. Neither raft.State
-// nor raft.LastContact is sufficient, because both look fresh just after a leader is deposed.
+// its last commit or the responses of a quorum; for a follower, the last RPC from its known leader that Raft's main loop
+// processed. Neither raft.State nor raft.LastContact is sufficient, because both look fresh just after a leader is deposed.
 func (n *Node) Contact() (ok bool, age time.Duration) {
 	if n.latch.get() != nil {
 		return false, never
@@ -196,7 +214,7 @@ const never = time.Duration(1<<63 - 1)
 
 func (n *Node) contactAge() time.Duration {
 	if _, leads := n.lead.leading(); leads {
-		return n.since(n.contact.Load())
+		return n.leaderContactAge()
 	}
 	// The library clears its leader on every state change, term change and vote, and sets it in an RPC that also updates
 	// LastContact. If the leader is known, LastContact therefore refers to that leader.
@@ -206,6 +224,16 @@ func (n *Node) contactAge() time.Duration {
 		return never
 	}
 	return max(n.since(n.inbox.heard.Load()), clock.Wall().Sub(last)) // Wall and last carry the monotonic clock
+}
+
+// leaderContactAge is the age of the leader's last commit. An idle leader commits rarely, so responses to its heartbeats count
+// too, unless an entry has been waiting since before them.
+func (n *Node) leaderContactAge() time.Duration {
+	committed := n.since(n.contact.Load())
+	if committed < n.cfg.Timing.Commit() {
+		return committed // a busy leader gets here for every request, and avoids the locks below
+	}
+	return min(committed, max(n.quorumAge(), n.proposer.oldestInFlight(n.cfg.Clock.Now())))
 }
 
 // stateAge is the time since the local state was last known to be current. A follower in contact with the leader may

@@ -125,7 +125,8 @@ func (c *stateCheck) run(ctx context.Context) {
 		statuses := c.compare(ctx, members)
 		silent := map[fsm.ServerID]bool{}
 		for _, m := range members {
-			_, responded := statuses[fsm.ServerID(m.ID)]
+			status, responded := statuses[fsm.ServerID(m.ID)]
+			c.n.watchdog.probes.Load().record(fsm.ServerID(m.ID), status, responded)
 			silent[fsm.ServerID(m.ID)] = !responded
 		}
 		c.mu.Lock()

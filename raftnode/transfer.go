@@ -70,6 +70,7 @@ func (n *Node) awaitTarget(ctx context.Context, id fsm.ServerID, limit time.Dura
 		if n.raft.State() != raft.Leader {
 			return raft.Server{}, ErrNotLeader
 		}
+		n.releaseHeld()
 		acceptLow := id != "" || n.since(&began) > limit/3 // servers with disk space get a head start
 		for i, s := range voters {
 			peer := fsm.ServerID(s.ID)

@@ -51,10 +51,19 @@ func (*transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// AppendEntries sends entries or a heartbeat.
+// AppendEntries sends a request of the library, unless it is redundant; see pacing.go.
 func (t *transport) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse,
 ) error {
+	if n := t.node.Load(); n != nil && n.holdRedundant(fsm.ServerID(id), q) {
+		*a = raft.AppendEntriesResponse{Term: q.Term, Success: true}
+		return nil
+	}
+	return t.sendAppend(id, to, q, a)
+}
+
+// sendAppend sends entries or a heartbeat.
+func (t *transport) sendAppend(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	if q.Term <= t.silent.Load() {
 		return errSteppedDown
 	}

@@ -71,6 +71,7 @@ type watchdog struct {
 
 	// The remaining fields belong to run.
 	term           uint64        // 0 on a follower
+	lastIndex      uint64        // at the previous check of the voters' space
 	snapshot       uint64        // index of the newest snapshot
 	logShort       clock.Reading // when the log was last short or compacted
 	failedTransfer *clock.Reading
@@ -114,7 +115,8 @@ func (w *watchdog) run(ctx context.Context) {
 }
 
 func (w *watchdog) every(ctx context.Context, check func()) {
-	for check(); clock.Sleep(ctx, w.n.cfg.Timers, watchPeriod) == nil; {
+	check()
+	for range w.n.every(ctx, watchPeriod) {
 		check()
 	}
 }
@@ -138,6 +140,9 @@ func (w *watchdog) checkVoterSpace() {
 		return
 	}
 	probes, peers := w.probes.Load(), w.n.otherVoters()
+	last := w.n.raft.LastIndex()
+	growing := last > w.lastIndex+1
+	w.lastIndex = last
 	var low []string
 	if !w.hasRoom() {
 		low = append(low, string(w.n.cfg.ID))
@@ -151,7 +156,10 @@ func (w *watchdog) checkVoterSpace() {
 			withRoom++
 		case spaceUnreachable:
 		}
-		probes.start(w.n, fsm.ServerID(peer.ID))
+		// While the log does not grow, the statuses that the state check fetches every second are recent enough.
+		if growing || !w.hasRoom() || probes.of(fsm.ServerID(peer.ID)) != spaceEnough {
+			probes.start(w.n, fsm.ServerID(peer.ID))
+		}
 	}
 	if len(low) > 0 && 2*withRoom <= len(peers)+1 {
 		slices.Sort(low)
