@@ -227,6 +227,12 @@ kills: ## kill -9 leaders, followers and owners under load and check that acknow
 failover: ## measure replication stalls after kills, moves and drains against the protocol's bounds
 	go run ./jepsen/cmd/jepsen failover $(ARGS)
 
+STALL_TIME ?= 10m
+
+.PHONY: disk-stalls
+disk-stalls: build ## check that leases of 500 ms survive disk stalls of 400 ms under load, for STALL_TIME=10m (as root)
+	cd bench && go run ./speed -weir ../bin/weir -stalls $(STALL_TIME) $(ARGS)
+
 .PHONY: fence-faults
 fence-faults: ## check for overlapping owners and stale writes under 200 partitions and 200 pauses (needs `make databases`)
 	go run ./jepsen/cmd/jepsen fence-faults $(ARGS)

@@ -12,7 +12,7 @@ const idleDispatchers = 1000
 // weirIdle measures servers without nodes, and then an agent whose dispatchers have nothing to replicate.
 func weirIdle(ctx context.Context, b *bench) error {
 	err := b.withWeir(ctx, nil, func(w *weirCluster) error {
-		time.Sleep(time.Second)
+		time.Sleep(untilIdle)
 		percents := w.cpuPercents(w.processes...)
 		w.record(cpuPercent("CPU of an idle leader", 2), percents[w.leader])
 		w.record(cpuPercent("CPU of an idle follower", 2), slices.Max(slices.Delete(percents, w.leader, w.leader+1)))

@@ -31,6 +31,7 @@ var workloads = []workload{
 	{"moves", weirMoves, etcdMoves},
 	{"reads", weirReads, etcdReads},
 	{"nodes", weirNodes, etcdNodes},
+	{"failover", weirFailover, etcdFailover},
 	{"shards", weirShards, etcdShards},
 	{"many-shards", weirManyShards, nil},
 	{"restart", weirRestart, etcdRestart},
@@ -80,11 +81,15 @@ func run(ctx context.Context) error {
 	only := flag.String("only", strings.Join(names, ","), "the workloads to run")
 	flag.IntVar(&b.rounds, "rounds", 5, "the number of rounds")
 	docs := flag.String("docs", "", "write the results to this docs directory")
+	stalls := flag.Duration("stalls", 0, "instead of measuring, check for this long that short leases survive a stalling disk (as root)")
 	flag.Parse()
 	if b.weir == "" {
 		return errors.New("-weir is required; `make compare-speed` builds and passes both binaries")
 	}
 	b.weirFlags = strings.Fields(*weirFlags)
+	if *stalls > 0 {
+		return b.checkStalls(ctx, *stalls)
+	}
 	for name := range strings.SplitSeq(*only, ",") {
 		i := slices.Index(names, name)
 		if i < 0 {

@@ -25,24 +25,33 @@ func weirMoves(ctx context.Context, b *bench) error {
 	return b.withWeir(ctx, nil, func(w *weirCluster) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		nodes, err := w.startNodes(ctx, 4, 30_000)
+		move, err := w.prepareMoves(ctx)
 		if err != nil {
 			return err
 		}
-		dispatchers, err := w.runningDispatchers(ctx, nodes, 10_000)
-		if err != nil {
-			return err
-		}
-		var moved atomic.Int64
-		return w.moves(func(client int) error {
-			turn := int(moved.Add(1) - 1)
-			d, steps := dispatchers[turn%len(dispatchers)], 1+turn/len(dispatchers)
-			first := slices.IndexFunc(nodes, func(n *node) bool { return n.name == d.GetNode() })
-			return w.admit(ctx, client, &weirv1.OperatorSpec{
-				Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: d.GetId(), FromAny: true, To: nodes[(first+steps)%len(nodes)].name,
-			})
-		})
+		return w.moves(move)
 	})
+}
+
+// prepareMoves starts nodes and dispatchers, and returns a call that moves the next dispatcher to its next node.
+func (w *weirCluster) prepareMoves(ctx context.Context) (func(client int) error, error) {
+	nodes, err := w.startNodes(ctx, 4, 30_000)
+	if err != nil {
+		return nil, err
+	}
+	dispatchers, err := w.runningDispatchers(ctx, nodes, 10_000)
+	if err != nil {
+		return nil, err
+	}
+	var moved atomic.Int64
+	return func(client int) error {
+		turn := int(moved.Add(1) - 1)
+		d, steps := dispatchers[turn%len(dispatchers)], 1+turn/len(dispatchers)
+		first := slices.IndexFunc(nodes, func(n *node) bool { return n.name == d.GetNode() })
+		return w.admit(ctx, client, &weirv1.OperatorSpec{
+			Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: d.GetId(), FromAny: true, To: nodes[(first+steps)%len(nodes)].name,
+		})
+	}, nil
 }
 
 // runningDispatchers creates n dispatchers and waits until the nodes run them.

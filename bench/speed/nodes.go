@@ -13,7 +13,11 @@ import (
 	"github.com/weir-project/weir/bench/internal/results"
 )
 
-const heartbeatPeriod = 250 * time.Millisecond
+const (
+	heartbeatPeriod = 250 * time.Millisecond
+	// untilIdle is the time after a registration or a placement until Weir's leader has slowed its ticks.
+	untilIdle = 6 * time.Second
+)
 
 // cpuPercents returns the percentage of a core that each process uses during one measurement.
 func (b *bench) cpuPercents(processes ...*exec.Cmd) []float64 {
@@ -32,13 +36,20 @@ func cpuPercent(name string, target float64) results.Spec { return cost(name, "%
 
 // leaderCPU measures the leader while n nodes send heartbeats. acks counts the responses so far.
 func (c *cluster) leaderCPU(n int, acks func() int64) (float64, error) {
-	time.Sleep(2 * heartbeatPeriod)
+	time.Sleep(untilIdle)
 	before := acks()
 	percent := c.cpuPercents(c.processes[c.leader])[0]
 	if got, want := acks()-before, int64(n)*int64(2*c.duration/heartbeatPeriod); got < want*9/10 {
 		return 0, fmt.Errorf("only %d of %d heartbeats were acknowledged", got, want)
 	}
 	return percent, nil
+}
+
+// gigabytesPerDay returns the mean rate at which a server writes, as the kernel counts it.
+func (c *cluster) gigabytesPerDay() float64 {
+	before, began := c.sum("io", "write_bytes"), time.Now()
+	time.Sleep(4 * c.duration)
+	return (c.sum("io", "write_bytes") - before) / servers / 1e9 / time.Since(began).Hours() * 24
 }
 
 // heartbeats measures the leader with a growing number of nodes. add starts one more.
@@ -48,7 +59,7 @@ func (c *cluster) heartbeats(add func() (acks *atomic.Int64, _ error)) error {
 	for _, level := range []struct {
 		nodes  int
 		target float64
-	}{{10, 0}, {100, 1}, {1000, 0}} {
+	}{{10, 1}, {100, 1}, {1000, 0}} {
 		for len(counters) < level.nodes {
 			acks, err := add()
 			if err != nil {
@@ -66,6 +77,9 @@ func (c *cluster) heartbeats(add func() (acks *atomic.Int64, _ error)) error {
 			return err
 		}
 		percents[level.nodes] = percent
+		if level.nodes == 10 && c.side == results.Weir { // etcd writes nothing
+			c.record(cost("disk writes of a server with 10 nodes", "GB a day", 0), c.gigabytesPerDay())
+		}
 		c.record(cpuPercent(fmt.Sprintf("leader CPU with %s nodes", humanize.Comma(int64(level.nodes))), level.target), percent)
 	}
 	if c.side == results.Weir {

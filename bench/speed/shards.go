@@ -147,6 +147,7 @@ func (c *cluster) measureShards(ctx context.Context, work func(context.Context, 
 		time.Sleep(6 * time.Second) // etcd's remaining campaigns queue up, and Weir balances
 		_, counts, _ := owners.read()
 		c.record(cost("shards: busiest worker against the mean", "times", 0), float64(slices.Max(counts[:]))*shardWorkers/shardCount)
+		time.Sleep(untilIdle)
 		idle := 0.0
 		for _, percent := range c.cpuPercents(c.processes...) {
 			idle += percent

@@ -99,7 +99,11 @@ func (w *weirCluster) requireFirstIncarnations(ctx context.Context) error {
 }
 
 func etcdShards(ctx context.Context, b *bench) error {
-	return b.withEtcd(ctx, func(e *etcdCluster) error { return e.measureShards(ctx, e.campaign) })
+	return b.withEtcd(ctx, func(e *etcdCluster) error { return e.measureShards(ctx, e.shardWorker(shardCount, shardLease)) })
+}
+
+func (e *etcdCluster) shardWorker(count int, lease time.Duration) func(context.Context, *shardWorker) error {
+	return func(ctx context.Context, worker *shardWorker) error { return e.campaign(ctx, worker, count, lease) }
 }
 
 // limitTransactions lets a worker enter 32 elections at a time. Without a limit, etcd rejects some of the 10,000 campaigns as too
@@ -117,7 +121,7 @@ func limitTransactions() grpc.UnaryClientInterceptor {
 
 // campaign enters the election of every shard under one session. Each worker does so in its own random order, which spreads the
 // shards. At a shutdown it revokes its lease, which resigns all elections in one request.
-func (e *etcdCluster) campaign(ctx context.Context, worker *shardWorker) error {
+func (e *etcdCluster) campaign(ctx context.Context, worker *shardWorker, count int, lease time.Duration) error {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: e.addresses, Logger: zap.NewNop(),
 		DialOptions: append(windows(), grpc.WithContextDialer(worker.dial), grpc.WithChainUnaryInterceptor(limitTransactions())),
@@ -128,12 +132,12 @@ func (e *etcdCluster) campaign(ctx context.Context, worker *shardWorker) error {
 	var campaigns sync.WaitGroup
 	defer campaigns.Wait()
 	defer client.Close() //nolint:errcheck // it only ends the campaigns
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(int(shardLease.Seconds())))
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(int(lease.Seconds())))
 	if err != nil {
 		return err
 	}
-	names := shardNames(0, shardCount)
-	for _, i := range rand.Perm(shardCount) {
+	names := shardNames(0, count)
+	for _, i := range rand.Perm(count) {
 		campaigns.Go(func() { //nolint:contextcheck // a canceled campaign would resign with a request of its own
 			err := concurrency.NewElection(session, "/"+names[i]).Campaign(client.Ctx(), strconv.Itoa(worker.id))
 			switch {
