@@ -32,11 +32,11 @@ type Timing struct {
 	Lease time.Duration
 	// Heartbeat is H: the period of a node's heartbeats.
 	Heartbeat time.Duration
-	// Tick is the period of the leader's ticks.
+	// Tick is the period at which the leader renews leases.
 	Tick time.Duration
 	// RoundTrip is the longest round trip between a node and the leader that must not close the gate.
 	RoundTrip time.Duration
-	// Commit is the longest time to commit and apply a tick (the 99.9th percentile) that must not close the gate.
+	// Commit is the longest time for a tick or a quorum check (the 99.9th percentile) that must not close the gate.
 	Commit time.Duration
 	// Pause is the longest pause of a node's process (garbage collection, CPU contention) that must not close the gate.
 	Pause time.Duration

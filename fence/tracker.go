@@ -25,14 +25,16 @@ type TrackerConfig struct {
 // for concurrent use.
 //
 // A leader cannot acknowledge a heartbeat at once. It may have been deposed without knowing it, and its successor would know
-// nothing of the lease that it has extended. Every ack is therefore backed by a log entry, and to keep the log small, one entry
-// covers all nodes. The leader repeats these steps:
+// nothing of the lease that it has extended. It therefore repeats these steps, which cover all nodes together:
 //
 //  1. RecordHeartbeat notes each heartbeat as it arrives.
 //  2. Capture collects the heartbeats since the last tick, and the leader proposes a tick that names their incarnations.
 //  3. Once that tick is applied, Release returns the acks for the incarnations that it accepted.
 //
-// Due finds the incarnations whose last tick is so old that their leases must have lapsed.
+// After step 3, the leader may Enroll those incarnations. Their heartbeats then go to CaptureEnrolled instead of Capture, and a
+// quorum check takes the place of the tick.
+//
+// Due finds the incarnations whose last renewal is so old that their leases must have lapsed.
 type Tracker struct {
 	cfg TrackerConfig
 
@@ -49,6 +51,7 @@ type contact struct {
 	acked      uint64 // highest sequence number acknowledged
 	ackedAt    clock.Reading
 	health
+	enrollment
 }
 
 // health detects a node that sends heartbeats but does no work: its gate stays closed because acks do not reach it, or it makes
@@ -76,7 +79,7 @@ type Heartbeat struct {
 type HeartbeatResult uint8
 
 const (
-	// HeartbeatCounted: the next tick will name the incarnation.
+	// HeartbeatCounted: the next tick or quorum check will cover the heartbeat.
 	HeartbeatCounted HeartbeatResult = iota + 1
 	// HeartbeatOld: the heartbeat is a duplicate or out of order; ignored.
 	HeartbeatOld
@@ -156,7 +159,7 @@ func (s *health) silenced(now clock.Reading) bool {
 		s.stalled && clock.MinElapsed(s.stalledSince, now) > s.limit
 }
 
-// Batch is the set of heartbeats that one tick covers, and whose acks it may release.
+// Batch is the set of heartbeats that one tick or quorum check covers, and whose acks it may release.
 type Batch struct {
 	heartbeats []captured
 }
@@ -164,6 +167,7 @@ type Batch struct {
 type captured struct {
 	incarnation, seq uint64
 	receivedAt       clock.Reading
+	contact          *contact
 }
 
 // Incarnations returns the incarnations to name in the tick, in ascending order.
@@ -175,17 +179,22 @@ func (b *Batch) Incarnations() []uint64 {
 	return out
 }
 
-// Capture returns the heartbeats received since the last call. Call it before proposing the tick, so that every heartbeat in
-// the batch arrived before the entry is appended anywhere. If the tick is not applied on this server, drop the batch; later
-// heartbeats replace it.
+// Capture returns the heartbeats received since the last call, except those of enrolled incarnations. Call it before proposing
+// the tick, so that every heartbeat in the batch arrived before the entry is appended anywhere. If the tick is not applied on
+// this server, drop the batch; later heartbeats replace it.
 func (t *Tracker) Capture() *Batch {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.capture(false)
+}
+
+// capture takes the pending heartbeats of either the enrolled incarnations or the others. Requires t.mu.
+func (t *Tracker) capture(enrolled bool) *Batch {
 	b := &Batch{}
 	for inc, c := range t.contacts {
-		if c.pending {
+		if c.pending && c.enrolled() == enrolled {
 			c.pending = false
-			b.heartbeats = append(b.heartbeats, captured{inc, c.newest, c.receivedAt})
+			b.heartbeats = append(b.heartbeats, captured{inc, c.newest, c.receivedAt, c})
 		}
 	}
 	slices.SortFunc(b.heartbeats, func(x, y captured) int { return cmp.Compare(x.incarnation, y.incarnation) })
@@ -230,7 +239,8 @@ func (t *Tracker) Release(b *Batch, term uint64, rejected []uint64, now clock.Re
 // Node describes a live incarnation in the applied state.
 type Node struct {
 	Incarnation uint64
-	// LastTick is the index of the last applied tick that accepted the incarnation, or of its registration.
+	// LastTick is the index of the last applied entry that has renewed the lease: a tick, the registration, or the start of
+	// a term.
 	LastTick uint64
 	// Lease and Class are those recorded at registration.
 	Lease time.Duration
@@ -245,16 +255,15 @@ type Expirable struct {
 	Incarnation uint64
 	// ExpectTick is the compare-and-set condition of the expiry, which fails if a later tick has named the incarnation.
 	ExpectTick uint64
-	// Silent is how long ago this server received that tick.
+	// Silent is the time since the last renewal; see [Tracker.Silence].
 	Silent time.Duration
 	Fenced bool
 }
 
 // Due returns the incarnations that may be expired now, longest silent first; nodes must list all live ones. An incarnation
-// is due once [Wait] has elapsed since this server received its LastTick, unless it is unfenced and has a heartbeat pending
-// for the next tick.
+// is due once its [Tracker.Silence] has reached [Wait], unless it is unfenced and has a heartbeat pending.
 //
-// Due also discards the state of incarnations that are not in nodes.
+// Due ends the enrollment of the incarnations that it returns, and discards the state of those that are not in nodes.
 func (t *Tracker) Due(now clock.Reading, nodes []Node) []Expirable {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -262,31 +271,50 @@ func (t *Tracker) Due(now clock.Reading, nodes []Node) []Expirable {
 	var due []Expirable
 	for _, n := range nodes {
 		live[n.Incarnation] = struct{}{}
-		silent := clock.MinElapsed(t.cfg.Appends.LearnTick(n.Incarnation, n.LastTick, now), now)
+		silent := t.silence(n, now)
 		if silent < Wait(n.Lease, n.Class, t.cfg.Class) {
 			continue
 		}
-		if c := t.contacts[n.Incarnation]; c != nil && c.pending && !n.Fenced {
-			continue
+		if c := t.contacts[n.Incarnation]; c != nil {
+			if c.pending && !n.Fenced {
+				continue
+			}
+			c.dueTick = max(c.dueTick, n.LastTick)
 		}
 		due = append(due, Expirable{n.Incarnation, n.LastTick, silent, n.Fenced})
 	}
-	t.forget(live)
+	t.forget(live, now)
 	slices.SortFunc(due, func(x, y Expirable) int {
 		return cmp.Or(cmp.Compare(y.Silent, x.Silent), cmp.Compare(x.Incarnation, y.Incarnation))
 	})
 	return due
 }
 
-// forget discards incarnations that are not live. It keeps those with a pending heartbeat, whose registration may be newer
-// than the caller's view.
-func (t *Tracker) forget(live map[uint64]struct{}) {
+// Silence returns the time since a node's lease can last have been renewed: since this server received its LastTick, or since
+// the arrival of the last heartbeat that CaptureEnrolled has returned, whichever is later.
+func (t *Tracker) Silence(n Node, now clock.Reading) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.silence(n, now)
+}
+
+func (t *Tracker) silence(n Node, now clock.Reading) time.Duration {
+	silent := clock.MinElapsed(t.cfg.Appends.LearnTick(n.Incarnation, n.LastTick, now), now)
+	if c := t.contacts[n.Incarnation]; c != nil {
+		return min(silent, c.sinceRenewal(now))
+	}
+	return silent
+}
+
+// forget discards incarnations that are not live. An incarnation may only seem so because its registration is newer than the
+// caller's view. It is therefore kept if it has a pending heartbeat, or a lease of which only this tracker knows.
+func (t *Tracker) forget(live map[uint64]struct{}, now clock.Reading) {
 	alive := func(inc uint64) bool {
 		_, ok := live[inc]
 		return ok
 	}
 	for inc, c := range t.contacts {
-		if !c.pending && !alive(inc) {
+		if !c.pending && !alive(inc) && c.sinceRenewal(now) >= MaxWait() {
 			delete(t.contacts, inc)
 		}
 	}

@@ -10,7 +10,7 @@ const (
 	// Level3 adds membership changes, source cleanup and the span policy.
 	Level3 = 3
 	// Level4 adds the replacement of a changefeed's sink, the start positions of tables, stored table patterns, revocations,
-	// and the controls of placement: labels, weights, pins and the scheduling policy.
+	// the controls of placement (labels, weights, pins and the scheduling policy), and lease renewals outside the log.
 	Level4 = 4
 	// HighestLevel is the feature level up to which this version understands the log.
 	HighestLevel = Level4
@@ -33,6 +33,7 @@ func (d *data) RequireLevel(level uint32) Verdict {
 func (s *State) SimulateLevel(level uint32) { s.simulatedLevel = level }
 
 func (m *BeginTerm) apply(s *State, x entryContext) Verdict {
+	s.carryLeases(x.index)
 	s.meta.Term, s.meta.Leader, s.meta.BeganAt = x.term, m.Server, x.index
 	return accepted(Facts{Term: x.term, Server: m.Server})
 }

@@ -94,7 +94,7 @@ type PolicySetting struct {
 	Value uint64
 }
 
-// Tick advances state-machine time and renews the leases of the incarnations that sent a heartbeat since the last tick.
+// Tick advances state-machine time and renews the leases of the incarnations that it lists.
 type Tick struct {
 	// ElapsedMS is the time since the leader's previous tick. Apply limits it to [MaxTickMS], and ignores it in the first tick of
 	// a term.

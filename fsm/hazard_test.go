@@ -340,6 +340,33 @@ func TestHazard_RegistrationIsTheFirstTick(t *testing.T) {
 	require.Equal(t, fsm.StaleExpire, c.do(&fsm.ExpireNode{Node: "n9", Incarnation: inc, ExpectTick: v.Index}).Reason)
 }
 
+// A leader may renew the nodes that have a tick in its term without telling the log, also just before one of them is fenced.
+func TestHazard_ANewTermCarriesTheLeasesOfTheLastOnce(t *testing.T) {
+	c := newCluster(t, 1)
+	lastTicks := func() (all []uint64) {
+		for n := range c.s.Nodes() {
+			all = append(all, n.LastTick)
+		}
+		return all
+	}
+	beginTerm := func() uint64 {
+		c.term++
+		return c.ok(&fsm.BeginTerm{Server: "s1"}).Index
+	}
+	registered := lastTicks()
+	beginTerm()
+	require.Equal(t, registered, lastTicks(), "below level 4")
+
+	c.ok(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level4})
+	c.ok(&fsm.SetFeatureLevel{Level: fsm.Level4})
+	c.ok(&fsm.Tick{Base: c.inc("n1"), Bits: []byte{0b11}})
+	c.ok(&fsm.FenceNode{Node: "n2"})
+	began := beginTerm()
+	require.Equal(t, []uint64{began, began, registered[2]}, lastTicks())
+	beginTerm()
+	require.Equal(t, []uint64{began, began, registered[2]}, lastTicks())
+}
+
 // The last issued epoch survives a restart, so a higher one proves the server stale. Such a report changes nothing.
 func TestHazard_APairAboveTheLastNumberChangesNothing(t *testing.T) {
 	c := newCluster(t, 2)

@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 // A node may write only while it holds a lease, and its work may be reassigned only after that lease has lapsed. Package fence
 // measures the time on both sides. The state machine has no clock, and contributes the order of events:
 //
@@ -12,6 +14,9 @@ package fsm
 // If a tick and an expiry race, the log decides. A tick that comes first changes LastTick, so the expiry is rejected. An expiry
 // that comes first ends the incarnation, so the tick rejects it and the node gets no acknowledgement. An incarnation never comes
 // back: a node that returns registers a new one, which owns nothing.
+//
+// From level 4 on, one tick per term is enough. The leader of that term may then renew the lease without further entries, and
+// takes those renewals into account itself. Its successor does not know them; see carryLeases.
 
 // Limits on a registration. The wait before a node's work is reassigned depends only on its lease and clock class, so these
 // limits bound it by [LongestWaitMS].
@@ -70,6 +75,23 @@ func (s *State) renewLease(inc Incarnation, index uint64) bool {
 	n.LastTick = index
 	s.nodes.put(&s.hash, n) // no index depends on LastTick
 	return true
+}
+
+// carryLeases makes the first entry of a term the LastTick of every incarnation that the previous leader may have renewed outside
+// the log. That leader needed a quorum for each renewal, so all of them began before this entry was appended.
+//
+// An incarnation without a tick in the previous term was not renewed in it, and keeps its LastTick. A dead node's lease is thus
+// extended only once, however often the leader changes. Leaders go by the recorded level, so a simulated one does not count.
+func (s *State) carryLeases(index uint64) {
+	if s.meta.Level < Level4 {
+		return
+	}
+	for _, n := range slices.Collect(s.Nodes()) {
+		if !n.ended() && n.LastTick > s.meta.BeganAt {
+			n.LastTick = index
+			s.nodes.put(&s.hash, n)
+		}
+	}
 }
 
 func (m *RegisterNode) apply(s *State, x entryContext) Verdict {

@@ -17,7 +17,8 @@ type Node struct {
 	Name        NodeName
 	Incarnation Incarnation
 	Status      NodeStatus
-	// LastTick is the log index of the last lease renewal, or of the registration.
+	// LastTick is the index of the last entry that has renewed the lease: a tick, the registration, or the start of a term.
+	// From level 4 on, the leader may have renewed it again since.
 	LastTick     uint64
 	RegisteredAt uint64 // log index
 	RegisteredMS uint64 // state-machine time

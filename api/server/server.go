@@ -278,7 +278,17 @@ func (s *Server) monitor() {
 
 // sweep starts the work that the leader derives from its state: cleanups, inspections and scheduled verifications.
 func (s *Server) sweep(ctx context.Context) {
-	for s.host.Sleep(ctx, host.SweepPeriod) == nil {
+	ticker := s.config.Timers.NewTicker(host.SweepPeriod)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C():
+		}
+		if s.host.Stopping() {
+			return
+		}
 		s.verifier.Age(host.SweepPeriod)
 		view, err := s.host.LeaderView()
 		if err != nil {

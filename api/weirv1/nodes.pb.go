@@ -98,7 +98,7 @@ type Node struct {
 	ClockClass uint32 `protobuf:"varint,6,opt,name=clock_class,json=clockClass,proto3" json:"clock_class,omitempty"`
 	Protocol   uint32 `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	BootId     string `protobuf:"bytes,8,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	// Index of the last log entry that granted or renewed the lease.
+	// Index of the last log entry that granted or renewed the lease. From feature level 4 on, most renewals need no entry.
 	LastTick uint64 `protobuf:"varint,9,opt,name=last_tick,json=lastTick,proto3" json:"last_tick,omitempty"`
 	// Log index and state-machine time of its registration.
 	RegisteredAt uint64 `protobuf:"varint,10,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
@@ -415,7 +415,7 @@ type Lease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time since the last heartbeat.
 	HeardAgeMs uint64 `protobuf:"varint,1,opt,name=heard_age_ms,json=heardAgeMs,proto3" json:"heard_age_ms,omitempty"`
-	// A tick in this term renewed the lease less than one lease duration ago.
+	// This leader renewed the lease less than one lease duration ago.
 	Named bool `protobuf:"varint,2,opt,name=named,proto3" json:"named,omitempty"`
 	// The node reports that its write gate is open.
 	GateOpen bool `protobuf:"varint,3,opt,name=gate_open,json=gateOpen,proto3" json:"gate_open,omitempty"`

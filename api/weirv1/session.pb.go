@@ -1769,13 +1769,13 @@ func (*SessionRequest_List) isSessionRequest_Message() {}
 
 func (*SessionRequest_BarrierReports) isSessionRequest_Message() {}
 
-// Ack acknowledges one heartbeat, after the tick that renews the lease has been applied and accepted.
+// Ack acknowledges one heartbeat, and renews the lease. A majority of the servers has confirmed the leader since the heartbeat arrived.
 type Ack struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	// The leader's term.
 	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	// Log index of the tick.
+	// A log index at which the incarnation was live.
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// Time on the leader's clock since it captured the previously acknowledged heartbeat; 0 in a session's first ack.
 	ElapsedNs     uint64 `protobuf:"varint,4,opt,name=elapsed_ns,json=elapsedNs,proto3" json:"elapsed_ns,omitempty"`

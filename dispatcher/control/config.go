@@ -34,6 +34,10 @@ type Viewer interface {
 type Config struct {
 	Proposer Proposer
 	Viewer   Viewer
+	// Confirm returns nil once a majority of the voters has confirmed the term, in response to messages that were sent after the
+	// call. If it is set, leases are renewed without the log from feature level 4 on, and ticks become rare. The log must then put
+	// [Leader.PendingTicks] at the start of each entry.
+	Confirm func(ctx context.Context, term uint64) error
 	// Changed returns a channel that is closed when the next entry is applied. If it is nil, the leader polls the Viewer.
 	Changed func() <-chan struct{}
 	// Appends holds when this process received log entries; it outlives terms.

@@ -6,8 +6,8 @@
 //
 // A [Leader] lasts as long as its process, and each call to [Leader.Run] serves one leader term. During a term the leader:
 //
-//   - proposes periodic ticks, which list the incarnations that have sent heartbeats, and then acknowledges those heartbeats
-//     (tick.go);
+//   - acknowledges heartbeats, which renews the nodes' leases, after a log entry (tick.go) or a quorum check (renewal.go);
+//   - advances the state machine's clock (logtime.go);
 //   - expires the incarnations whose lease must have ended (expiry.go);
 //   - derives orders from the state, and retransmits them until the state changes (orders.go);
 //   - proposes the nodes' placement and barrier reports, unless they would change nothing (reports.go, barriers.go);
@@ -22,8 +22,8 @@
 //
 //   - Trackers, timers, queues and progress are discarded with the term. After Run returns, the term proposes nothing and sends
 //     only Close messages.
-//   - A heartbeat is acknowledged only after the tick that lists its incarnation has been applied on this server, and has
-//     accepted that incarnation.
+//   - A heartbeat is acknowledged only after a tick of this term has accepted its incarnation. Either that tick or a quorum
+//     check began after the heartbeat arrived.
 //   - Orders carry the term and index of the state from which they were derived, and a session sends them in that order.
 //   - Only a node reports a placement as stopped, because only the node knows that. If the node lacks a placement that the
 //     state has, the leader sends a stop order, which prompts the report.

@@ -12,9 +12,9 @@ import (
 )
 
 // The placements of a silent node may be reassigned only when its lease has certainly ended. For each incarnation, the leader
-// measures the time since this server appended the last tick that lists it. When that exceeds the lease, allowing for the drift
-// of both clocks, the leader proposes ExpireNode. The command names that tick, so it is rejected if another one has renewed the
-// lease meanwhile.
+// measures the time since its last renewal. When that exceeds the lease, allowing for the drift of both clocks, the leader
+// proposes ExpireNode. From then on only a tick can renew the lease. The command names the incarnation's last tick, so it is
+// rejected if another one has come first.
 //
 // Expiring a node later is always safe, and the leader does so in two cases. After an election, it gives the nodes time to
 // reconnect (graceLeft). If many nodes fall silent together, the fence.Guard limits the rate, because a network partition is
@@ -70,7 +70,7 @@ func (r *leaderTerm) limitExpiries(
 
 // graceLeft returns how much longer this leader waits for a node to reconnect, whatever the state of its lease.
 //
-// Each server grants a silent node this grace only once: a node whose last tick precedes this server's previous term gets none.
+// A server does not grant it again and again: a node whose last tick precedes this server's previous term gets none.
 // Otherwise a dead node would never be expired while every term is shorter than the grace. A fenced node gets none either,
 // because its lease cannot be renewed.
 func (r *leaderTerm) graceLeft(now clock.Reading, lastTick uint64, fenced bool) time.Duration {
@@ -90,12 +90,16 @@ func leased(view *fsm.View) (nodes []fence.Node, live map[string]int) {
 		if n.Status == fsm.NodeStatusLive {
 			live[n.Group]++
 		}
-		nodes = append(nodes, fence.Node{
-			Incarnation: uint64(n.Incarnation), LastTick: n.LastTick, Lease: leaseOf(n),
-			Class: clock.Class(n.ClockClass), Fenced: n.Status == fsm.NodeStatusFenced,
-		})
+		nodes = append(nodes, leaseHolder(n))
 	}
 	return nodes, live
+}
+
+func leaseHolder(n fsm.Node) fence.Node {
+	return fence.Node{
+		Incarnation: uint64(n.Incarnation), LastTick: n.LastTick, Lease: leaseOf(n),
+		Class: clock.Class(n.ClockClass), Fenced: n.Status == fsm.NodeStatusFenced,
+	}
 }
 
 func leaseOf(n fsm.Node) time.Duration { return time.Duration(n.LeaseMS) * time.Millisecond }
@@ -131,4 +135,5 @@ func (r *leaderTerm) proposeExpiries(ctx context.Context, view *fsm.View, batch 
 		r.log.Info("node expired", "node", v.Facts.Node, "incarnation", v.Facts.Incarnation, "silent", silent[i], "index", v.Index)
 	}
 	r.kick()
+	signal(r.planDue) // with a short lease, the scheduler's period would be a large part of a failover
 }

@@ -29,7 +29,7 @@ type peer struct {
 	heardAt      clock.Reading
 	firstHeardAt clock.Reading
 	acked        bool
-	ackedAt      clock.Reading // when a tick captured the latest acknowledged heartbeat
+	ackedAt      clock.Reading // when the latest acknowledged heartbeat was captured
 	gateOpen     bool
 	gateReason   string
 	setEqual     bool

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -23,6 +24,15 @@ type simChecker struct {
 	heards  map[simHeartbeat]time.Duration // when it reached the server
 	worst   time.Duration                  // minimum time from the last possible write to the expiry
 	counts  [countAll]int
+
+	confirmed map[uint64]time.Duration // by term, when the latest quorum check began that has succeeded
+	listed    map[simListing]uint64    // the index of the first tick of a term that accepted an incarnation
+	fencedAt  map[fsm.Incarnation]uint64
+}
+
+type simListing struct {
+	term uint64
+	inc  fsm.Incarnation
 }
 
 // simHolder is a process with the gate that it had under an incarnation.
@@ -59,6 +69,8 @@ const (
 	countRequests
 	countLapsedShards
 	countFatalShards
+	countQuorumAcks
+	countDefeatedExpiries
 	countAll
 )
 
@@ -66,6 +78,7 @@ func countNames() [countAll]string {
 	return [countAll]string{
 		"expiries", "terms", "accepted acks", "starts of dispatchers", "incarnations rejected by ticks",
 		"stalled clocks found", "faults", "requests admitted", "shards ended by a lapse", "fatal errors of shards",
+		"acks without a tick", "expiries defeated by a tick",
 	}
 }
 
@@ -73,6 +86,7 @@ func newSimJudge(w *simWorld) *simChecker {
 	return &simChecker{
 		w: w, holders: map[fsm.Incarnation]*simHolder{}, gone: map[fsm.Incarnation]bool{}, issued: map[fsm.Incarnation]bool{},
 		heards: map[simHeartbeat]time.Duration{}, worst: math.MaxInt64,
+		confirmed: map[uint64]time.Duration{}, listed: map[simListing]uint64{}, fencedAt: map[fsm.Incarnation]uint64{},
 	}
 }
 
@@ -95,6 +109,9 @@ func (sc *simChecker) applied(s *simServer, index int, e *simEntry, verdicts []f
 	sc.w.mark(done.hash.A)
 	for i := range verdicts {
 		v := &verdicts[i]
+		if v.Reason == fsm.StaleExpire {
+			sc.counts[countDefeatedExpiries]++
+		}
 		if !v.OK() {
 			continue
 		}
@@ -108,6 +125,7 @@ func (sc *simChecker) applied(s *simServer, index int, e *simEntry, verdicts []f
 			sc.expired(c)
 		case *fsm.FenceNode:
 			sc.gone[v.Facts.Incarnation] = false
+			sc.fencedAt[v.Facts.Incarnation] = uint64(index)
 			sc.w.tracef("%s is fenced: %s", c.Node, c.Why)
 		case *fsm.RegisterNode:
 			if sc.issued[v.Facts.Incarnation] {
@@ -117,6 +135,9 @@ func (sc *simChecker) applied(s *simServer, index int, e *simEntry, verdicts []f
 		case *fsm.BeginTerm:
 			sc.counts[countTerms]++
 		}
+	}
+	for inc := range done.named {
+		sc.listed[simListing{e.term, inc}] = cmp.Or(sc.listed[simListing{e.term, inc}], uint64(index))
 	}
 	sc.entries = append(sc.entries, done)
 }
@@ -188,8 +209,8 @@ func (sc *simChecker) heard(s *simServer, inc fsm.Incarnation, seq uint64) {
 	sc.heards[simHeartbeat{s.host, inc, seq}] = sc.w.now
 }
 
-// acknowledged checks that an ack follows an applied tick of this term that accepted the incarnation, and that was appended
-// after the heartbeat arrived.
+// acknowledged checks that an ack follows an applied tick of this term that accepted the incarnation. Either that tick or, from
+// feature level 4 on, a quorum check must have begun after the heartbeat arrived.
 func (sc *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation, a *session.Ack) {
 	if a.Index == 0 || a.Index > uint64(s.applied) {
 		sc.violation("an ack follows an applied tick: %s acknowledges heartbeat %d of %s with index %d, and has applied %d",
@@ -201,6 +222,9 @@ func (sc *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation
 	switch {
 	case !arrived:
 		sc.violation("an ack follows a heartbeat: %s acknowledges heartbeat %d of %v, which has not come", s.name(), a.Seq, inc)
+	case e.term == a.Term && e.named[inc] && e.at >= at:
+	case s.View().Meta().Level >= fsm.Level4:
+		sc.acknowledgedByQuorum(n, inc, a, at)
 	case e.term != a.Term || !e.named[inc]:
 		sc.violation("an ack follows a tick that accepted the name: %s acknowledges heartbeat %d of %s with entry %d, which did not",
 			s.name(), a.Seq, n, a.Index)
@@ -208,6 +232,21 @@ func (sc *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation
 		sc.violation("an ack follows an entry that is younger than the heartbeat: %s acknowledges heartbeat %d of %s, which came "+
 			"%v after entry %d was appended",
 			s.name(), a.Seq, n, at-e.at, a.Index)
+	}
+}
+
+func (sc *simChecker) acknowledgedByQuorum(n *simNode, inc fsm.Incarnation, a *session.Ack, arrived time.Duration) {
+	sc.counts[countQuorumAcks]++
+	listedAt, listed := sc.listed[simListing{a.Term, inc}]
+	fencedAt, fenced := sc.fencedAt[inc]
+	switch {
+	case !listed || listedAt > a.Index:
+		sc.violation("an ack follows a tick that accepted the name: term %d acknowledges heartbeat %d of %s without one", a.Term, a.Seq, n)
+	case fenced && fencedAt <= a.Index:
+		sc.violation("a fenced node is not renewed: heartbeat %d of %s is acknowledged at index %d", a.Seq, n, a.Index)
+	case sc.confirmed[a.Term] < arrived:
+		sc.violation("an ack follows a quorum check that is younger than the heartbeat: heartbeat %d of %s came %v after the last one",
+			a.Seq, n, arrived-sc.confirmed[a.Term])
 	}
 }
 

@@ -26,14 +26,6 @@ func (w *simWorld) nodeName(i int) string {
 	return name
 }
 
-func simGroupSetup(group string) []fsm.Command {
-	return []fsm.Command{
-		&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level4},
-		&fsm.SetFeatureLevel{Level: fsm.Level4},
-		&fsm.CreateGroup{Name: group, Shards: []string{"a", "b", "c", "d"}},
-	}
-}
-
 // requestForGroup sends a request of the group's user. After the faults, that user only resumes the group.
 func (w *simWorld) requestForGroup() {
 	w.after(w.upTo(simFaultPhase/3), w.requestForGroup)

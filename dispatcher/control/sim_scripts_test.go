@@ -62,7 +62,7 @@ func (f *simFaults) race(w *simWorld) time.Duration {
 	w.second()
 	w.partition(n.host, true, false, func(o int) bool { return o < simServers })
 	var l *simServer
-	proposed := w.oneIn(5)
+	proposed := w.oneIn(3)
 	early := w.upTo(2 * w.timing.Tick)
 	due := func() bool {
 		l = w.leader()
@@ -71,7 +71,7 @@ func (f *simFaults) race(w *simWorld) time.Duration {
 		}
 		row, _ := l.View().NodeOf(inc)
 		now := l.clock.Now()
-		left := fence.Wait(n.lease, n.clock.class, clock.BootRaw) - clock.MinElapsed(l.appends.LearnTick(uint64(inc), row.LastTick, now), now)
+		left := fence.Wait(n.lease, n.clock.class, clock.BootRaw) - l.activeTerm.tracker.Silence(leaseHolder(row), now)
 		if left < 200*time.Millisecond && (n.session == nil || n.session.server != l) {
 			n.connect(l.host)
 		}

@@ -57,6 +57,7 @@ type simEntry struct {
 // simProposal waits for its entry to be applied. It gets one response.
 type simProposal struct {
 	answer func([]fsm.Verdict, error)
+	prefix int // the number of ticks before it in its entry
 }
 
 func (p *simProposal) end(v []fsm.Verdict, err error) {
@@ -89,7 +90,7 @@ func (s *simServer) boot() {
 	s.leads, s.pending, s.heard, s.activeTerm = false, nil, s.w.now, nil
 	s.patience = s.w.between(300*time.Millisecond, 600*time.Millisecond)
 	s.cfg = Config{
-		Proposer: s, Viewer: s, Appends: s.appends, Clock: s.clock, Timers: simTimers{s}, Timing: s.w.timing,
+		Proposer: s, Confirm: s.confirm, Viewer: s, Appends: s.appends, Clock: s.clock, Timers: simTimers{s}, Timing: s.w.timing,
 		Limits: scheduler.DefaultLimits(), SharePercent: 50, StepDown: s.stepDown, Logger: hclog.NewNullLogger(),
 		LeaderAddress: func() string { return "" }, WallMS: func() int64 { return 0 },
 	}
@@ -177,13 +178,47 @@ func (s *simServer) Propose(_ context.Context, proposals ...fsm.Proposal) (verdi
 		k.wake()
 	}}
 	s.on(s.w.timing.StepDownAfter(), func() { p.end(nil, errSimUnknown) })
-	if s.w.oneIn(6) { // it waits in a queue
+	switch {
+	case s.w.oneIn(6): // it waits in a queue
 		s.on(s.w.upTo(20*time.Millisecond), func() { s.append(p, proposals) })
-	} else if !s.append(p, proposals) {
+	case proposals[0].Command.Kind() == fsm.KindExpireNode && !s.w.faults.over && s.w.oneIn(3): // ticks and quorum checks overtake a long queue
+		s.on(s.w.upTo(400*time.Millisecond), func() { s.append(p, proposals) })
+	case !s.append(p, proposals):
 		return nil, errSimNotLeader
 	}
 	k.wait()
 	return verdicts, err
+}
+
+// confirm implements Config.Confirm. With three servers, one response in the term completes a majority.
+func (s *simServer) confirm(_ context.Context, term uint64) (err error) {
+	if !s.leads || s.term != term {
+		return errSimNotLeader
+	}
+	k, began := s.running, s.w.now
+	err = errSimUnknown
+	p := &simProposal{answer: func(_ []fsm.Verdict, e error) {
+		err = e
+		k.wake()
+	}}
+	s.on(s.w.timing.StepDownAfter(), func() { p.end(nil, errSimUnknown) })
+	for _, f := range s.w.servers {
+		if f == s {
+			continue
+		}
+		s.post(f, func() {
+			f.newTerm(term)
+			if f.term != term {
+				return
+			}
+			f.post(s, func() {
+				s.w.checker.confirmed[term] = max(s.w.checker.confirmed[term], began)
+				p.end(nil, nil)
+			})
+		})
+	}
+	k.wait()
+	return err
 }
 
 // append appends an entry only under the term in which it was proposed.
@@ -191,6 +226,10 @@ func (s *simServer) append(p *simProposal, proposals []fsm.Proposal) bool {
 	if !s.leads || proposals[0].Term != s.term {
 		p.end(nil, errSimNotLeader)
 		return false
+	}
+	if r := s.activeTerm; r != nil && r.term == s.term {
+		prefix := r.pendingTicks()
+		p.prefix, proposals = len(prefix), append(prefix, proposals...)
 	}
 	s.pending[len(s.log)+1] = p
 	s.store([]simEntry{{term: s.term, at: s.w.now, proposals: proposals}})
@@ -289,7 +328,7 @@ func (s *simServer) apply() {
 		s.w.checker.applied(s, s.applied, e, verdicts)
 		if p := s.pending[s.applied]; p != nil {
 			delete(s.pending, s.applied)
-			p.end(verdicts, nil)
+			p.end(verdicts[p.prefix:], nil)
 		}
 		if _, begins := e.proposals[0].Command.(*fsm.BeginTerm); begins && s.leads && e.term == s.term {
 			s.startTerm()

@@ -294,9 +294,18 @@ func simSetup(w *simWorld) []fsm.Command {
 		&fsm.BeginTerm{Server: "s1"},
 		&fsm.BeginGeneration{Generation: 7, Cluster: "sim", Why: fsm.GenerationBootstrap},
 		&fsm.SetPolicy{Policy: policy},
+		&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level4},
+	}
+	// From level 4 on, leases are renewed outside the log. Some schedules stay below it, and some reach it among the faults.
+	upgrade := &fsm.SetFeatureLevel{Level: fsm.Level4}
+	switch {
+	case w.group() != "" || w.oneIn(2):
+		cluster = append(cluster, upgrade)
+	case w.oneIn(3):
+		w.after(w.upTo(simFaultPhase), func() { w.request(upgrade) })
 	}
 	if w.group() != "" {
-		return append(cluster, simGroupSetup(w.group())...)
+		return append(cluster, &fsm.CreateGroup{Name: w.group(), Shards: []string{"a", "b", "c", "d"}})
 	}
 	return append(cluster, &fsm.CreateChangefeed{Name: "feed", Source: "sim:", Sink: "sim:", SinkFenced: true, Tables: []fsm.TableSpec{spec}})
 }
@@ -402,8 +411,8 @@ func (w *simWorld) hungStop() {
 // hasLeaderChurn reports whether this schedule has a phase of leader changes without other faults.
 func (w *simWorld) hasLeaderChurn() bool { return w.seed%5 == 4 }
 
-// churnLeaders keeps every term shorter than a lease while a node is dead. The node must still expire, because a new leader
-// counts from its own record of the last tick, not from its election.
+// churnLeaders keeps every term shorter than a lease while a node is dead. The node must still expire, because at most the
+// first election restarts the wait.
 func (w *simWorld) churnLeaders() {
 	w.healAll()
 	dead := w.nodes[w.rand.IntN(simNodes)]

@@ -15,18 +15,17 @@ type LeaseInfo struct {
 	Node        fsm.NodeName
 	Incarnation fsm.Incarnation
 	Status      fsm.NodeStatus
-	// LastTick is the log index of the last entry that renewed the lease.
+	// LastTick is the log index of the last entry that renewed the lease. Later renewals may have bypassed the log.
 	LastTick uint64
 	Lease    time.Duration
-	// ExpiresIn is the time until the node may be expired, unless a tick renews its lease. It is never negative.
+	// ExpiresIn is the time until the node may be expired, unless its lease is renewed. It is never negative.
 	ExpiresIn time.Duration
 	// Connected is true if the node has a session. Heard is true if a heartbeat arrived in this term, HeardAge ago.
 	Connected, Heard bool
 	HeardAge         time.Duration
-	// Named is true if a tick of this term has listed the incarnation, and so renewed its lease, less than one lease duration
-	// ago.
+	// Named is true if this leader has renewed the lease less than one lease duration ago.
 	Named bool
-	// Silenced is true if ticks exclude the node despite its heartbeats, because its gate has been closed or its orders
+	// Silenced is true if the node is not renewed despite its heartbeats, because its gate has been closed or its orders
 	// stalled for too long.
 	Silenced bool
 	// GateOpen, GateReason and SetHashEqual are as of the latest heartbeat.
@@ -102,9 +101,8 @@ func (c *peer) describe(info *LeaseInfo, now clock.Reading) {
 
 // expiresIn returns the time until an incarnation may be expired.
 func (r *leaderTerm) expiresIn(n fsm.Node, now clock.Reading) time.Duration {
-	since := r.cfg.Appends.LearnTick(uint64(n.Incarnation), n.LastTick, now)
 	wait := fence.Wait(leaseOf(n), clock.Class(n.ClockClass), clock.ClassOf(r.cfg.Clock))
-	return max(wait-clock.MinElapsed(since, now), r.graceLeft(now, n.LastTick, n.Status == fsm.NodeStatusFenced))
+	return max(wait-r.tracker.Silence(leaseHolder(n), now), r.graceLeft(now, n.LastTick, n.Status == fsm.NodeStatusFenced))
 }
 
 // Counters holds a Leader's totals across all terms.
@@ -113,7 +111,7 @@ type Counters struct {
 	Terms uint64
 	// Ticks counts applied ticks. TicksLost counts those that failed or have an unknown outcome.
 	Ticks, TicksLost uint64
-	// Acks counts heartbeat acks. RefusedNames counts those withheld because the tick's verdict rejected the incarnation.
+	// Acks counts heartbeat acks. RefusedNames counts those withheld because the incarnation was fenced or had ended.
 	Acks, RefusedNames uint64
 	// Silenced counts heartbeats from silenced nodes; see LeaseInfo.
 	Silenced uint64

@@ -34,6 +34,10 @@ type leaderTerm struct {
 	demands    demands
 	watchdog   watchdog
 	checks     *checkResults
+	logTime    logTime
+	// quorumInDoubt is set when a tick or a quorum check has failed. It calls for a tick, which either commits or makes the leader
+	// step down.
+	quorumInDoubt atomic.Bool
 	// declarations belongs to the Leader, and outlives the term.
 	declarations *declarations
 	// previousBegin is the log index at which this process began its previous term, or zero.
@@ -44,7 +48,7 @@ type leaderTerm struct {
 	peers     map[fsm.Incarnation]*peer
 	holders   map[fsm.ChangefeedID]holderRecord // what holds back each watermark
 	exits     map[fsm.Incarnation]clock.Reading // when each process exit became known
-	committed clock.Reading                     // capture time of the latest applied tick; initially the start of the term
+	committed clock.Reading                     // the latest time up to which every tick that was due has been applied
 }
 
 func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64) (*leaderTerm, error) {
@@ -59,7 +63,7 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 		peers: make(map[fsm.Incarnation]*peer), holders: make(map[fsm.ChangefeedID]holderRecord),
 		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,
 		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)}, watchdog: watchdog{cfg: cfg},
-		checks: newCheckResults(), declarations: declared,
+		checks: newCheckResults(), declarations: declared, logTime: logTime{began: now},
 		previousBegin: n.lastBegin.Swap(cfg.Viewer.View().Meta().BeganAt),
 	}, nil
 }
@@ -98,6 +102,9 @@ func (r *leaderTerm) loops() []func(context.Context) error {
 		r.watchdog.watch("drain", r.drainLoop),
 		r.watchdog.watch("worker removal", r.workerRemovalLoop),
 		r.watchdog.watch("health", r.monitorHealth),
+	}
+	if r.cfg.Confirm != nil {
+		loops = append(loops, r.watchdog.watch("renewal", r.renewalLoop))
 	}
 	if r.cfg.Checker != nil {
 		loops = append(loops, r.watchdog.watch("check", r.checkLoop))

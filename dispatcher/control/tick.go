@@ -10,16 +10,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A leader may renew a node's lease only if every future leader will know of the renewal. Otherwise a successor could expire
-// the node while it still writes. Renewals therefore go through the Raft log, in one entry for all nodes:
+// A leader may renew a node's lease only if every future leader will allow for the renewal. Otherwise a successor could expire
+// the node while it still writes. A node's first renewal in each term therefore goes through the Raft log, in one entry for all
+// nodes:
 //
 //  1. Heartbeats are collected in the fence.Tracker as they arrive.
 //  2. Once per period, the leader captures them and proposes a tick that lists their incarnations.
 //  3. When the tick has been applied, the leader acknowledges the captured heartbeats, except those of incarnations that the
-//     tick has rejected because they have ended. Heartbeats that arrived after the capture wait for the next tick.
+//     tick has rejected because they have ended. Heartbeats that arrived after the capture wait for the next period.
 //
-// A deposed leader cannot commit a tick, so it renews no lease. A tick also carries the time since the previous one, which
-// advances the state machine's clock. Package fence explains why this is safe.
+// A deposed leader cannot commit a tick, so it renews no lease. Later renewals need no entry (renewal.go), except below feature
+// level 4. Package fence explains why this is safe. Ticks also advance the state machine's clock (logtime.go).
 
 // byLeader is the Proposal.By of the leader's own commands.
 const byLeader = "leader"
@@ -30,32 +31,34 @@ const tickBits = 1 << 16
 // tickLoop proposes ticks, with one in flight at a time. If a tick takes longer than a period, the next one covers all
 // heartbeats received meanwhile.
 func (r *leaderTerm) tickLoop(ctx context.Context) error {
-	begin := r.cfg.Clock.Now()
-	var carried time.Duration // time since begin that earlier ticks have carried
 	return r.every(ctx, r.cfg.Timing.Tick, func(ctx context.Context) error {
-		now := r.cfg.Clock.Now()
-		since := clock.MinElapsed(begin, now).Truncate(time.Millisecond)
-		r.tick(ctx, now, since-carried)
-		carried = since
+		now := r.cfg.Clock.Now() // before the capture, because acks carry the time between captures
+		view, batch := r.recent(), r.tracker.Capture()
+		timeIsDue := r.logTime.advance(view, now)
+		inDoubt := r.quorumInDoubt.Swap(false)
+		if timeIsDue || inDoubt || len(batch.Incarnations()) > 0 || !r.renewsByQuorum(view) {
+			r.tick(ctx, batch, now)
+		} else {
+			r.noteCommitted(now)
+		}
 		return nil
 	})
 }
 
-// tick proposes the heartbeats received so far, and acknowledges those that the verdict accepts. now must be read before the
-// capture, because acks carry the time between captures.
-func (r *leaderTerm) tick(ctx context.Context, now clock.Reading, elapsed time.Duration) {
-	batch := r.tracker.Capture()
+// tick proposes a batch of heartbeats that was captured at now, and acknowledges those that the verdict accepts.
+func (r *leaderTerm) tick(ctx context.Context, batch *fence.Batch, now clock.Reading) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.StepDownAfter())
 	defer cancel()
 	if r.isClosed() {
 		return
 	}
-	verdicts, err := r.cfg.Proposer.ProposeTick(ctx, r.proposals(byLeader, tickCommands(batch.Incarnations(), elapsed))...)
+	verdicts, err := r.cfg.Proposer.ProposeTick(ctx, r.proposals(byLeader, tickCommands(batch.Incarnations(), r.logTime.take()))...)
 	if err == nil {
 		err = allAccepted(verdicts)
 	}
 	if err != nil {
 		r.counters.ticksLost.Add(1)
+		r.quorumInDoubt.Store(true)
 		r.log.Debug("tick not applied, its heartbeats are not acknowledged", "error", err)
 		return
 	}
@@ -67,8 +70,11 @@ func (r *leaderTerm) tick(ctx context.Context, now clock.Reading, elapsed time.D
 		r.kick()
 	}
 	// A tick is accepted only in the state's term. If the state is still in this term, the entry was too.
-	term := r.fresh().Meta().Term
-	r.release(r.tracker.Release(batch, term, rejected, now), index, now)
+	view := r.fresh()
+	r.release(r.tracker.Release(batch, view.Meta().Term, rejected, now), index, now)
+	if r.owns(view) && r.renewsByQuorum(view) {
+		r.tracker.Enroll(batch, index)
+	}
 }
 
 func (r *leaderTerm) release(acks []fence.Ack, index uint64, captured clock.Reading) {
@@ -80,10 +86,13 @@ func (r *leaderTerm) release(acks []fence.Ack, index uint64, captured clock.Read
 	}
 }
 
-// tickCommands packs sorted incarnations into as few bitmaps as possible. The first command carries the elapsed time.
+// tickCommands packs the elapsed time and sorted incarnations into as few ticks as possible.
 func tickCommands(incs []uint64, elapsed time.Duration) []fsm.Command {
 	first := &fsm.Tick{ElapsedMS: uint32(min(elapsed.Milliseconds(), fsm.MaxTickMS))}
 	commands := []fsm.Command{first}
+	for left := elapsed.Milliseconds() - fsm.MaxTickMS; left > 0; left -= fsm.MaxTickMS {
+		commands = append(commands, &fsm.Tick{ElapsedMS: uint32(min(left, fsm.MaxTickMS))})
+	}
 	t := first
 	for _, inc := range incs {
 		switch {
@@ -130,7 +139,7 @@ func (r *leaderTerm) noteCommitted(at clock.Reading) {
 	r.committed = at
 }
 
-// stepDownLoop steps down when no tick has been applied for half a lease, which leaves a new leader the other half.
+// stepDownLoop steps down when a tick has been due for half a lease, which leaves a new leader the other half.
 func (r *leaderTerm) stepDownLoop(ctx context.Context) error {
 	return r.every(ctx, r.cfg.Timing.Tick, func(context.Context) error {
 		r.mu.Lock()

@@ -126,14 +126,14 @@ type FromNode struct {
 }
 
 // Ack acknowledges a heartbeat, and so renews the lease from the time at which the node sent that heartbeat. The leader sends
-// it only after a tick, the log entry that records heartbeats, has been applied and has accepted the incarnation.
+// it only if a majority of the servers has confirmed its term since the heartbeat arrived.
 type Ack struct {
 	Seq uint64
 	// Term is the leader term. A node ignores acks from a term below the highest it has seen.
 	Term uint64
-	// Index is the log index of the tick.
+	// Index is a log index at which the incarnation was live.
 	Index uint64
-	// ElapsedNS is the time on the leader's clock between the tick of the previously acknowledged heartbeat and the tick of
+	// ElapsedNS is the time on the leader's clock between its renewal for the previously acknowledged heartbeat and that for
 	// this one, or 0 if there is no previous one. A node that has measured much less knows that its own clock was paused.
 	ElapsedNS uint64
 }

@@ -30,15 +30,17 @@ const simulation = "TestSimulation"
 
 // The rules of the simulation checker in dispatcher/control.
 const (
-	oneWriter   = "one writer per key"
-	overBefore  = "a lease is over before the work is given away"
-	notReopened = "no ack opens an expired lease"
-	neverNamed  = "an ended incarnation is never named"
-	ackAccepted = "an ack follows a tick that accepted the name"
-	ackYounger  = "an ack follows an entry that is younger than the heartbeat"
-	usedOnce    = "incarnations are not used again"
-	deadExpires = "a dead node expires although leaders keep changing"
-	runsAgain   = "everything runs again when the faults have stopped"
+	oneWriter    = "one writer per key"
+	overBefore   = "a lease is over before the work is given away"
+	notReopened  = "no ack opens an expired lease"
+	neverNamed   = "an ended incarnation is never named"
+	ackAccepted  = "an ack follows a tick that accepted the name"
+	ackYounger   = "an ack follows an entry that is younger than the heartbeat"
+	ackConfirmed = "an ack follows a quorum check that is younger than the heartbeat"
+	fencedStays  = "a fenced node is not renewed"
+	usedOnce     = "incarnations are not used again"
+	deadExpires  = "a dead node expires although leaders keep changing"
+	runsAgain    = "everything runs again when the faults have stopped"
 )
 
 func bySimulation(rules ...string) shown {
@@ -48,7 +50,7 @@ func bySimulation(rules ...string) shown {
 func byNamedTest(pkg, name string) shown { return shown{pkg: pkg, test: name} }
 
 func leaseMutants() []leaseMutant {
-	all := slices.Concat(deadlineMutants(), expiryMutants(), orderMutants(), tokenMutants())
+	all := slices.Concat(deadlineMutants(), expiryMutants(), orderMutants(), tokenMutants(), renewalMutants())
 	for i := range all {
 		all[i].number = i + 1
 	}
@@ -77,7 +79,7 @@ func deadlineMutants() []leaseMutant {
 				new: "r.release(r.tracker.Release(batch, r.term, nil, now), r.recent().Meta().Index, now)\n\tverdicts, err := " +
 					"r.cfg.Proposer.ProposeTick(",
 			},
-			shown: bySimulation(ackAccepted, ackYounger, overBefore),
+			shown: bySimulation(ackAccepted, ackYounger, ackConfirmed, overBefore),
 		},
 		{
 			mutant: mutant{
@@ -97,7 +99,7 @@ func deadlineMutants() []leaseMutant {
 				old:    "ack := Ack{Incarnation: h.incarnation, Seq: h.seq,",
 				new:    "ack := Ack{Incarnation: h.incarnation, Seq: c.newest,",
 			},
-			shown: bySimulation(ackYounger),
+			shown: bySimulation(ackYounger, ackConfirmed),
 		},
 		{
 			mutant: mutant{
@@ -132,7 +134,7 @@ func expiryMutants() []leaseMutant {
 				id: "wait-from-election", rules: []string{"expiry-wait", "B45"},
 				breaks: "a leader waits from when it heard the node itself, or from its election",
 				file:   "fence/tracker.go",
-				old:    "silent := clock.MinElapsed(t.cfg.Appends.LearnTick(n.Incarnation, n.LastTick, now), now)",
+				old:    "silent := t.silence(n, now)",
 				new: "soft := t.contacts[n.Incarnation]\n\t\tif soft == nil {\n\t\t\tsoft = &contact{receivedAt: now}\n" +
 					"\t\t\tt.contacts[n.Incarnation] = soft\n\t\t}\n" +
 					"\t\tsilent := clock.MinElapsed(soft.receivedAt, now)",
@@ -332,7 +334,7 @@ func plain(all []leaseMutant) []mutant {
 func leaseRules() []string {
 	return append(strings.Fields("lease-deadline write-check ack-after-apply expiry-wait unique-incarnation duplicate-start "+
 		"rejected-tick tick-incarnation paused-writer stale-ancestor exit-proof recorded-lease unconfirmed-stop stalled-node "+
-		"stalled-transaction first-tick delayed-write"), "resume-position")
+		"stalled-transaction first-tick delayed-write ack-after-quorum enrollment renewal-wait carried-lease"), "resume-position")
 }
 
 func TestEveryLeaseRuleHasAMutant(t *testing.T) {

@@ -132,6 +132,7 @@ func reject(r fsm.Reason) modelVerdict { return modelVerdict{reason: r} }
 
 // model is a naive implementation of the whole state.
 type model struct {
+	termBegan uint64 // the index of the last BeginTerm
 	// altered lists the irreversible schema changes that a dispatcher was allowed to write. It is never evicted.
 	altered []fsm.BarrierKey
 
@@ -303,7 +304,13 @@ func (m *model) evictRequests() {
 func (m *model) command(c fsm.Command, e fsm.Entry) modelVerdict {
 	switch c := c.(type) {
 	case *fsm.BeginTerm:
-		m.term = e.Term
+		for _, n := range m.nodes {
+			holdsLease := n.status == fsm.NodeStatusLive || n.status == fsm.NodeStatusFenced
+			if m.level >= fsm.Level4 && holdsLease && n.lastTick > m.termBegan {
+				n.lastTick = e.Index
+			}
+		}
+		m.term, m.termBegan = e.Term, e.Index
 		return accept()
 	case *fsm.BeginGeneration:
 		return m.beginGeneration(c)

@@ -134,7 +134,7 @@ func delayedHeartbeats() *Kind {
 				return Injection{}, errIneligible
 			}
 			free := env.Net.Apply(hosts.Rule{From: []string{target}, To: env.servers(), Hold: true})
-			until := lastHeartbeat.Add(env.Lease + millis(r, env.Lease/25, env.Lease/5))
+			until := lastHeartbeat.Add(env.Lease + millis(r, env.Lease/25, env.Lease/7))
 			in := during(target+" has its heartbeats delayed until it expires", func(ctx context.Context) error {
 				sleep(ctx, time.Until(until)-env.Lease/10)
 				slow := env.Net.Apply(hosts.Rule{From: env.servers(), To: env.servers(), Delay: env.Lease / 30})

@@ -89,7 +89,7 @@ func (m *Model) expire(f value) Verdict {
 	switch {
 	case l == nil:
 		return v
-	case l.lastTick != f.num("expect_tick"):
+	case l.lastTick > f.num("expect_tick"): // an expiry can also name the start of a later term, which the model does not record
 		return reject("STALE_EXPIRE")
 	}
 	m.end(l)

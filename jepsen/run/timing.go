@@ -58,18 +58,16 @@ func (f *failover) readTiming(ctx context.Context) (timing, error) {
 // opposite directions.
 func (t timing) wait() time.Duration { return t.lasts * 1001 / 999 }
 
-// lease bounds a failover by lease expiry. The leader's wait starts at the last tick that recorded a heartbeat of the owner.
-// That tick is at most a heartbeat interval and a tick before the fault, and at most a tick after it. Scheduling and the start
-// of the successor follow the wait.
+// lease bounds a failover by lease expiry. The leader's wait starts at the owner's last renewal, which is at most a heartbeat
+// interval and a tick before the fault, and at most a tick after it. Scheduling and the start of the successor follow the wait.
 func (t timing) lease() checker.OutageBounds {
 	return checker.OutageBounds{Least: t.wait() - t.heartbeat - t.tick, Most: t.wait() + 2*t.tick + schedulerPeriod + 2*stepTime, Noise: noise}
 }
 
-// both bounds failover when the leader dies too. The new leader counts from its own record of the last tick, so the election
-// overlaps the wait.
+// both bounds failover when the leader dies too. The new leader does not know the last renewal, so it waits from its election.
 func (t timing) both() checker.OutageBounds {
 	b := t.lease()
-	b.Most = max(t.wait(), electionTime) + 2*t.tick + schedulerPeriod + 2*stepTime
+	b.Most += electionTime
 	return b
 }
 

@@ -91,7 +91,7 @@ func leaderLeaseMetrics() []family[serverStatus] {
 		pair("weir_leader_ticks_total", "Ticks proposed: applied, or lost (failed or outcome unknown).", "outcome",
 			[2]string{"applied", "lost"}, func(c *counts) [2]uint64 { return [2]uint64{c.Ticks, c.TicksLost} }),
 		leaderCounter("weir_leader_acks_total", "Heartbeats acknowledged.", func(c *counts) uint64 { return c.Acks }),
-		leaderCounter("weir_leader_names_refused_total", "Lease renewals in ticks rejected because the incarnation had ended.",
+		leaderCounter("weir_leader_names_refused_total", "Lease renewals rejected because the incarnation had ended.",
 			func(c *counts) uint64 { return c.RefusedNames }),
 		leaderCounter("weir_leader_heartbeats_silenced_total",
 			"Heartbeats that renewed no lease because the node was closed or idle for too long.",

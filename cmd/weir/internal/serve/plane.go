@@ -67,6 +67,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 		Proposer: replica, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
 		SharePercent:  expirePercent,
 		Checker:       taskChecker{p},
+		Confirm:       func(ctx context.Context, term uint64) error { return p.Node.Confirm(ctx, term) },
 		Changed:       func() <-chan struct{} { return p.Node.Changed() },
 		StepDown:      func(reason string) { p.Node.StepDown(reason) },
 		LeaderAddress: func() string { return p.Node.LeaderHint().GRPCAddress },
@@ -79,7 +80,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	var api atomic.Pointer[server.Server]
 	raft := cfg.Raft
 	raft.Clock, raft.Timers, raft.Logger, raft.Appends, raft.Wall = cfg.Clock, cfg.Timers, cfg.Logger, appends, cfg.Wall
-	raft.Lead, raft.TLS = p.lead, cfg.TLS
+	raft.Lead, raft.Prefix, raft.TLS = p.lead, leader.PendingTicks, cfg.TLS
 	raft.Join = len(cfg.Join) > 0
 	p.joinVia = client.Config{
 		Addresses: cfg.Join, By: string(raft.ID), Call: joinAttempt, Timers: cfg.Timers, Dial: cfg.PeerDial,

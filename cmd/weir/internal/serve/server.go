@@ -62,7 +62,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 		return err
 	}
 	plane, err := NewPlane(PlaneConfig{
-		Raft: cfg.raft(), Join: cfg.Join, Open: openReplica, Listener: listener, Clock: clock.System(), Timers: clock.SystemTimers{},
+		Raft: cfg.raft(), Join: cfg.Join, Open: openReplica, Listener: listener, Clock: clock.System(), Timers: alignedTimers{origin: time.Now()},
 		Timing: timing, Wall: wallMS, Logger: logger, TLS: sec.store, HTTP: web,
 	})
 	if err != nil {
