@@ -3,6 +3,7 @@ package control
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -47,7 +48,20 @@ func (n *simNode) endLapsedShards() {
 			x.open, x.lapsed = false, true
 			n.w.checker.counts[countLapsedShards]++
 			n.stop(x)
+			n.on(simStopGrace, func() { n.exitIfHung(x) })
 		}
+	}
+}
+
+// simStopGrace is how long a worker waits for a canceled handler.
+const simStopGrace = 10 * time.Second
+
+// exitIfHung restarts a worker whose handler has outlasted the stop grace, as a real one exits with HANDLER_HUNG. The leader has
+// ordered no stop after a lapse, so it has no reason to fence the worker.
+func (n *simNode) exitIfHung(x *simWorker) {
+	if slices.Contains(n.workers, x) {
+		n.kill()
+		n.boot()
 	}
 }
 
