@@ -29,6 +29,7 @@ type barrier struct {
 	event *Event // nil for a sync point
 	// midTransaction marks a sync point between two parts of one source transaction.
 	midTransaction bool
+	commitTimeMS   int64
 }
 
 func (s *barrier) spec() fsm.BarrierSpec {
@@ -58,7 +59,7 @@ func (w *worker) detectBarrier(tx *Transaction) bool {
 	if tx.Event == nil || !w.lastBarrier.Less(tx.Position) {
 		return false
 	}
-	w.blockAt(&barrier{key: w.barrierKey(tx.Position), event: tx.Event})
+	w.blockAt(&barrier{key: w.barrierKey(tx.Position), event: tx.Event, commitTimeMS: tx.CommitTimeMS})
 	return true
 }
 
@@ -235,6 +236,7 @@ func (w *worker) ddl(p permission) DDL {
 	}
 	ddl.Change = w.barrier.event.Change.Without(p.spared)
 	ddl.Statement, ddl.Spec = w.barrier.event.Statement, w.barrier.event.Spec
+	ddl.CommitTimeMS = w.barrier.commitTimeMS
 	if len(p.tables) == 0 && len(w.barrier.event.Spec.Add) == 0 && !ddl.Change.Creates {
 		ddl.Change = schema.Change{Kind: schema.KindNothing}
 	}

@@ -43,11 +43,14 @@ func (a *activity) reportGaps(now time.Duration, s *WorkerStatus, p *session.Pro
 		// does not fall.
 		a.meter.elapsed = stopwatch{}
 		p.CopiedRows = max(a.meter.rows, a.meter.total)
+		if s.Staged {
+			p.CopyTotal = p.CopiedRows
+		}
 	}
 	switch {
 	case p.StallReason == ReasonUnknownTable:
-	case awaitsCopy:
-		p.Copying = true
+	case awaitsCopy, s.Staged:
+		p.Copying, p.StaleSinceMS = true, s.StaleSinceMS
 	default:
 		p.SkipReason, p.SkipDetail = s.SkipReason, noderuntime.TruncateDetail(s.SkipDetail)
 	}

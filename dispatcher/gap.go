@@ -24,8 +24,8 @@ const (
 // a crash of the dispatcher.
 //
 // A gap without a reason is being copied, and its span's position does not advance until the copy is done. A gap with a reason
-// is skipped: the dispatcher advances but discards the span's rows. That lasts until a barrier resets the table, which empties
-// it at the sink and opens a gap without a reason.
+// is skipped: the dispatcher advances but discards the span's rows. That lasts until a barrier resets the table, which opens
+// a gap without a reason.
 type Gap struct {
 	Span fsm.Span
 	// After is the source's cursor: the rows up to it have been copied. It is opaque text, and empty at the beginning. It
@@ -34,6 +34,10 @@ type Gap struct {
 	// Rows counts the rows that have been copied, for progress reports only.
 	Rows           uint64
 	Reason, Detail string
+	// StaleSinceMS is the Unix time in milliseconds since which the replica's rows in the range have not been updated. It is 0
+	// if the range has no old rows. Only a [CopyStager] stores it and Staging.
+	StaleSinceMS int64
+	Staging      Staging
 }
 
 // CopyProgress updates a table's gaps. It replaces whatever is recorded for Gap.Span, which lies within the writer's span.
@@ -63,7 +67,8 @@ type ChangeStream func(yield func([]Change) error) error
 //     [ReasonSinkHasRows] if the table has foreign rows, and [ReasonCopyNeeded] if the table is an earlier replica.
 //   - WriteDDL applies a [schema.KindMigration]. It resets a table if the step needs a copy, the table has gaps, or the
 //     actions cannot be applied: the table gets the step's definition, no rows, and a gap without a reason. If that fails
-//     permanently too, the gap gets the failure's reason. No table's failure fails the barrier.
+//     permanently too, the gap gets the failure's reason. No table's failure fails the barrier. A [CopyStager] postpones the
+//     change of the table until the copy is complete.
 //   - WriteDDL succeeds without a record for a sync point at which one of [DDL.Tables] awaits a copy.
 //   - Write stores [Batch.Copy]. A batch without changes succeeds whatever the state of the table.
 type CopyTracker interface {

@@ -27,6 +27,7 @@ func (w *worker) gapCheckDue() <-chan time.Time {
 // checkForGaps reopens the source if the span has a gap although the worker is neither copying nor skipping it.
 func (w *worker) checkForGaps(soft context.Context) *exitStatus {
 	w.gapTimer.Reset(gapCheckPeriod)
+	w.staging.due = true
 	if _, copying := w.activity.copyTime(w.node.elapsed()); copying || SkipOf(w.gaps) != nil {
 		return nil
 	}
@@ -36,8 +37,9 @@ func (w *worker) checkForGaps(soft context.Context) *exitStatus {
 	gaps, err := w.tracker.Gaps(ctx)
 	if err != nil {
 		w.log.Debug("cannot read the sink's gaps", "error", err)
+		return nil
 	}
-	if len(gaps) == 0 {
+	if len(w.noteStaging(gaps)) == 0 {
 		return nil
 	}
 	w.log.Warn("the sink has a gap that this dispatcher did not know of", "table", w.table().table.String())

@@ -99,6 +99,8 @@ type DDL struct {
 	Tables []TableName
 	// Spec is the barrier of a schema change, for a [HistoryReader] to store with the record.
 	Spec fsm.BarrierSpec
+	// CommitTimeMS is that of a schema change's [Transaction].
+	CommitTimeMS int64
 }
 
 // ReasonDDLUnsupported is the reason code of a schema change that cannot be replicated.

@@ -39,7 +39,7 @@ func (w *worker) readGaps(ctx context.Context) ([]Gap, *exitStatus) {
 	for {
 		gaps, err := w.tracker.Gaps(ctx)
 		if err == nil {
-			return gaps, nil
+			return w.noteStaging(gaps), nil
 		}
 		if ctx.Err() != nil {
 			return nil, stopped()
@@ -53,6 +53,7 @@ func (w *worker) readGaps(ctx context.Context) ([]Gap, *exitStatus) {
 // refreshGaps is called after a schema change, which may have reset the table. If the span now has gaps, or had been skipped,
 // it reopens the source, which copies according to the gaps that it is opened with.
 func (w *worker) refreshGaps(soft context.Context) *exitStatus {
+	w.staging.requested, w.staging.due = false, false
 	gaps, end := w.readGaps(soft)
 	if end != nil || (len(gaps) == 0 && SkipOf(w.gaps) == nil) {
 		return end
@@ -87,6 +88,9 @@ func (w *worker) reportGaps() {
 // skip records at the sink that the span is incomplete, and continues without its rows.
 func (w *worker) skip(hard, soft context.Context, cause *StopError) *exitStatus {
 	gap := Gap{Span: w.work.Span, Reason: cause.Reason, Detail: cause.Text}
+	if w.staging.sink != nil {
+		gap.StaleSinceMS = w.node.cfg.Wall()
+	}
 	if _, copying := w.activity.copyTime(w.node.elapsed()); !copying || cause.Reason == ReasonCopyNeeded {
 		// Request the copy before recording the gap. A crash in between then causes a second request, which is harmless. In the
 		// other order, the span would wait forever for a copy that was never requested.

@@ -161,6 +161,7 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	if tracker, ok := sw.(CopyTracker); track && ok {
 		w.tracker = tracker
 	}
+	w.negotiateStaging(source)
 	w.loss.detector, _ = sw.(LossDetector)
 	return nil
 }
@@ -219,6 +220,7 @@ func (w *worker) openSource(timed, soft context.Context) *exitStatus {
 		w.startCopy()
 	}
 	w.reportGaps()
+	w.staging.due = len(w.gaps) == 0
 	queue := newReadQueue(w.node.cfg.Limits.BatchRows, &w.node.readAhead)
 	w.prefetch = startPrefetcher(soft, replay, reader, queue, w.released, w.log)
 	w.prefetch.unclaimed = history.Unclaimed

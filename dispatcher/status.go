@@ -64,6 +64,9 @@ type WorkerStatus struct {
 	CopiedRows, CopyTotal uint64
 	// SkipReason and SkipDetail say why the span is not replicated, although its position advances; see [Gap].
 	SkipReason, SkipDetail string
+	// Staged is set while the span's rows go to a staging table, which readers do not see. StaleSinceMS is that of its [Gap].
+	Staged       bool
+	StaleSinceMS int64
 }
 
 // SessionStatus describes the session with the leader.

@@ -67,6 +67,7 @@ type worker struct {
 
 	resumesBarriers bool // see SinkProperties.ResumesBarriers
 
+	staging  stagedCopy
 	loss     lossWatch
 	activity activity
 	splits   splitFinder

@@ -58,6 +58,9 @@ func (w *worker) replicate(hard, soft context.Context) *exitStatus {
 
 // step replicates one batch, and waits at the barrier that ends it, if any.
 func (w *worker) step(hard, soft context.Context) *exitStatus {
+	if end := w.requestSwap(hard, soft); end != nil {
+		return end
+	}
 	from := w.prefetch
 	end, readErr := w.fillBatch(hard, soft)
 	if end == nil && len(w.pending) > 0 {
@@ -273,6 +276,7 @@ func (w *worker) markWritten(b Batch, streamed int) {
 	at := w.pending[len(w.pending)-1].Position
 	w.pending, w.rows, w.bytes, w.failures, w.sinkPos = nil, 0, 0, 0, b.Resume
 	w.loss.wrote = true
+	w.staging.due = w.staging.due || (b.Copy != nil && b.Copy.Done)
 	w.node.count(func(s *Counters) { s.Rows += uint64(streamed) })
 	w.splits.observeWrite(w.writer, w.node.elapsed(), b.Changes)
 	w.updateStatus(func(s *WorkerStatus) {

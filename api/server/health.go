@@ -52,6 +52,7 @@ func (s *Server) healthToProto(ctx context.Context, view *fsm.View, feed fsm.Cha
 	for _, c := range h.Copies {
 		out.Copies = append(out.Copies, &weirv1.TableCopy{
 			Table: &weirv1.TableRef{Schema: c.Table.Schema, Name: c.Table.Name}, Rows: c.Rows, Total: c.Total, EtaMs: c.ETAMS,
+			StaleSinceUnixMs: c.StaleSinceMS,
 		})
 	}
 	return out

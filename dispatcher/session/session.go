@@ -94,6 +94,8 @@ type Progress struct {
 	CopyETAMS             int64
 	// SkipReason and SkipDetail say why the span's changes are discarded; empty if they are not.
 	SkipReason, SkipDetail string
+	// StaleSinceMS is the Unix time in milliseconds of the old rows that readers see during a new copy, or 0.
+	StaleSinceMS int64
 }
 
 // Report carries state changes of placements. Each is retransmitted until it is acknowledged.

@@ -236,7 +236,7 @@ var catalog = []section{
 		},
 		{"SCHEMA_MISMATCH", "The sink table's definition differs from the source's.", "Run the statement in the message."},
 		{
-			"KEY_NOT_SPLITTABLE", "The sink treats different spellings of a key as equal, as with `citext`, so the table must have one span.",
+			"KEY_NOT_SPLITTABLE", "The sink has a unique constraint, or equates spellings of a key as `citext` does, so the table must have one span.",
 			"Omit the split. If the table is skipped, merge its dispatchers and run `weir table copy`.",
 		},
 		{"VALUE_UNSUPPORTED", "The sink cannot store a value.", "Omit the table, or use another sink."},

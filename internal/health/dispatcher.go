@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
@@ -72,6 +73,10 @@ func (e *evaluation) checkDispatcher(table fsm.Table, row fsm.Dispatcher, tally 
 		f.severity = notRunning
 		f.reason = ReasonNotRunning
 		f.detail = e.restoreHold()
+	case progress.Copying && progress.StaleSinceMS != 0:
+		f.severity, f.reason, f.sinceMS = copying, ReasonInitialCopy, reportedSinceMS
+		f.detail = "the table has been stale since " + time.UnixMilli(progress.StaleSinceMS).UTC().Format(time.RFC3339) +
+			"; readers see its old rows until a new copy is complete"
 	case progress.Copying:
 		f.severity, f.reason, f.detail, f.sinceMS = copying, ReasonInitialCopy, copyDetail, reportedSinceMS
 	case startsCopy:

@@ -28,6 +28,8 @@ type Copy struct {
 	Table       fsm.TableRef
 	Rows, Total uint64
 	ETAMS       int64
+	// StaleSinceMS is the Unix time of the old rows that readers see until the copy is complete, or 0.
+	StaleSinceMS int64
 }
 
 // tableTally sums the reports of one table's dispatchers.
@@ -44,6 +46,9 @@ func (t *tableTally) add(p *session.Progress, copying bool) {
 	}
 	t.copy.Rows += p.CopiedRows
 	t.copy.Total += max(p.CopiedRows, p.CopyTotal)
+	if p.StaleSinceMS != 0 && (t.copy.StaleSinceMS == 0 || p.StaleSinceMS < t.copy.StaleSinceMS) {
+		t.copy.StaleSinceMS = p.StaleSinceMS
+	}
 	if copying {
 		t.copying, t.copy.ETAMS = true, max(t.copy.ETAMS, p.CopyETAMS) // spans are copied in parallel
 		t.noTotal = t.noTotal || p.CopyTotal == 0

@@ -55,6 +55,8 @@ type postgres struct {
 	writing        sync.RWMutex
 	holdMigrations atomic.Bool
 	sinkFaultsDone atomic.Bool
+	sinkFaultEdges atomic.Int64 // counts their starts and ends, and so is odd during one
+	reader         replicaReader
 	repaired       int // sink faults after which the changefeed became healthy by itself
 	comparisons    []checker.Comparison
 }
@@ -205,7 +207,7 @@ func (p *postgres) pgbench(ctx context.Context, args ...string) error {
 
 // Load runs pgbench, the shop, changes of the set of tables, moves, splits and merges.
 func (p *postgres) Load(ctx context.Context) error {
-	return concurrently(ctx, p.runShop, p.runPgbench, p.churnTables,
+	return concurrently(ctx, p.runShop, p.runPgbench, p.churnTables, every(100*time.Millisecond, p.readReplica),
 		every(250*time.Millisecond, p.sampleLag), every(600*time.Millisecond, p.shuffler.once))
 }
 

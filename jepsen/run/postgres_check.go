@@ -20,6 +20,7 @@ import (
 func (p *postgres) Settle(ctx context.Context) error {
 	healed := time.Now()
 	p.summary.note("watermark lag: %s", p.lag.text())
+	p.reportReads()
 	counts, err := p.counts(ctx)
 	if err != nil {
 		return err

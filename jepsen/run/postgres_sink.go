@@ -25,6 +25,7 @@ func (p *postgres) injectSinkFaults(ctx context.Context, faults *fault.Scheduler
 	}
 	p.onClose(admin.Close)
 	p.downstream.db.SetMaxIdleConns(0) // the faults terminate every session
+	defer p.downstream.db.SetMaxIdleConns(2)
 	sink := &fault.Sink{Admin: admin, Name: p.downstream.at.Name, Link: p.downstream.link}
 	kinds := slices.Concat(
 		slices.Repeat([]*fault.Kind{sink.Rollback()}, p.plan.rollbacks), slices.Repeat([]*fault.Kind{sink.Replaced()}, p.plan.replacements))
@@ -58,7 +59,9 @@ func (p *postgres) injectSinkFault(
 		}
 	}
 	goal := fault.Goal{Kind: kind, Count: fault.Completed(records, kind.Name) + 1, CountMisses: true}
+	p.sinkFaultEdges.Add(1)
 	records, ok := faults.Fill(ctx, &fault.Quota{Goals: []fault.Goal{goal}})
+	p.sinkFaultEdges.Add(1)
 	if !ok {
 		return nil, fmt.Errorf("fault %s has failed", kind.Name)
 	}

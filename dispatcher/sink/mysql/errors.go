@@ -76,7 +76,7 @@ func translateServerError(dbName string, e *mysql.MySQLError, err error) error {
 			"; correct its definition at the sink"}
 	case is(1048, 1062, 1364, 1451, 1452, 1586, 3819, 4025): // constraints
 		return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: "a table at the " + dbName + " rejects rows: " + e.Message +
-			"; a replica may have no constraint but its primary key, so drop it"}
+			"; " + replica.ConstraintRemedy}
 	default:
 		return fmt.Errorf("%s: %w", dbName, err)
 	}
@@ -84,6 +84,7 @@ func translateServerError(dbName string, e *mysql.MySQLError, err error) error {
 
 // Server error numbers.
 const (
+	duplicateEntry    = 1062
 	unknownThread     = 1094
 	tableAccessDenied = 1142
 	noSuchTable       = 1146

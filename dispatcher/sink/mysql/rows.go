@@ -29,11 +29,7 @@ func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, ch
 		return err
 	}
 	if len(net.Deletes) > 0 {
-		one := equal(tbl, net.Deletes[0])
-		err := execChunked(ctx, tx, tbl, net.Deletes, func(n int) string {
-			return "DELETE FROM " + quote(tbl.Name) + " WHERE " + strings.TrimSuffix(strings.Repeat("("+one+") OR ", n), " OR ")
-		})
-		if err != nil {
+		if err := deleteRows(ctx, tx, tbl, net.Deletes); err != nil {
 			return err
 		}
 	}
@@ -41,12 +37,21 @@ func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, ch
 		write := r.upsert
 		if tbl.NeedsUpdate(&group[0]) {
 			write = update
+		} else if tbl.Unique != "" {
+			write = r.upsertByKey
 		}
 		if err := write(ctx, tx, tbl, group); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func deleteRows(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, keys [][]dispatcher.Column) error {
+	one := equal(tbl, keys[0])
+	return execChunked(ctx, tx, tbl, keys, func(n int) string {
+		return "DELETE FROM " + quote(tbl.Name) + " WHERE " + strings.TrimSuffix(strings.Repeat("("+one+") OR ", n), " OR ")
+	})
 }
 
 func (r rows) upsert(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, group []dispatcher.Change) error {

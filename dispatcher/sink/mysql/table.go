@@ -53,8 +53,7 @@ func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*repl
 		case row["Key_name"] == "PRIMARY":
 			l.Key = append(l.Key, row["Column_name"]) // SHOW INDEX lists them in key order
 		case row["Non_unique"] == "0":
-			// ON DUPLICATE KEY UPDATE would silently overwrite another row that conflicts on this index.
-			l.Problem = fmt.Sprintf("it has the unique index %s; a replica may have no constraint but its primary key, so drop it", row["Key_name"])
+			l.Unique = row["Key_name"]
 		}
 	})
 }

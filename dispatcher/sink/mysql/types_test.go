@@ -131,7 +131,7 @@ func TestExistingTables(t *testing.T) {
 		"id BIGINT PRIMARY KEY, v JSON":                                       json,
 		"id INT PRIMARY KEY, v TEXT":                                          "column id is declared int",
 		"id BIGINT PRIMARY KEY, v INT":                                        "column v is declared int",
-		"id BIGINT PRIMARY KEY, v VARCHAR(5) UNIQUE":                          "it has the unique index v",
+		"id BIGINT PRIMARY KEY, v VARCHAR(5) UNIQUE":                          "",
 		"ID BIGINT AUTO_INCREMENT PRIMARY KEY, V VARCHAR(5), x INT DEFAULT 7": "",
 	} {
 		p := newFixture(t)

@@ -95,8 +95,8 @@ func translateServerError(dbName string, e *pgconn.PgError, err error) error {
 			"; correct its definition at the sink, and resume the changefeed"}
 	case class == "23" && !own:
 		return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: fmt.Sprintf(
-			"table %s at the %s: its constraint %s rejects rows (%s); a replica may have no constraint but its primary key, so drop it",
-			e.TableName, dbName, e.ConstraintName, message)}
+			"table %s at the %s: its constraint %s rejects rows (%s); %s",
+			e.TableName, dbName, e.ConstraintName, message, replica.ConstraintRemedy)}
 	default:
 		return fmt.Errorf("%s: %w", dbName, err)
 	}
@@ -124,6 +124,12 @@ const queryCanceled = "57014"
 func isTimeout(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && e.Code == queryCanceled
+}
+
+// isConflict implements [replica.Database.IsConflict].
+func isConflict(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (e.Code == "23505" || e.Code == "23P01") && e.SchemaName != "pg_catalog" // unique_violation, exclusion_violation
 }
 
 // isDeadlock reports whether the server rolled back a transaction to break a deadlock.

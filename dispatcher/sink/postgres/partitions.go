@@ -57,14 +57,26 @@ FROM pg_class r LEFT JOIN LATERAL (
 }
 
 // Descendants implements [replica.Partitions]. Each table comes after its parent.
-func (partitions) Descendants(ctx context.Context, tx sqltoken.Tx, parent string) (tables []string, err error) {
+func (partitions) Descendants(ctx context.Context, tx sqltoken.Tx, parent string) ([]string, error) {
+	return listTree(ctx, tx, parent, "SELECT inhrelid FROM pg_inherits WHERE inhparent = "+oid)
+}
+
+// Family implements [replica.Partitions].
+func (partitions) Family(ctx context.Context, tx sqltoken.Tx, table string) ([]string, error) {
+	return listTree(ctx, tx, table, `WITH RECURSIVE up (id) AS (SELECT `+oid+` UNION SELECT inhparent FROM up JOIN pg_inherits ON inhrelid = id)
+		SELECT id FROM up`)
+}
+
+// listTree lists the tables whose oids the query start finds for a table, and all tables below them.
+func listTree(ctx context.Context, tx sqltoken.Tx, parent, start string) (tables []string, err error) {
 	var text string
 	schema, name := splitTable(parent)
 	err = tx.QueryRowContext(ctx, `WITH RECURSIVE tree (id, depth) AS (
-	SELECT inhrelid, 1 FROM pg_inherits WHERE inhparent = `+oid+`
+	SELECT id, 1 FROM (`+start+`) AS top (id)
 	UNION ALL SELECT inhrelid, depth + 1 FROM tree JOIN pg_inherits ON inhparent = id
 ) SELECT coalesce(json_agg(json_build_array(nspname, relname) ORDER BY depth, id), '[]')::text
-FROM tree JOIN pg_class r ON r.oid = id JOIN pg_namespace n ON n.oid = relnamespace`, schema, name).Scan(&text)
+FROM (SELECT id, max(depth) AS depth FROM tree GROUP BY id) AS tree
+	JOIN pg_class r ON r.oid = id JOIN pg_namespace n ON n.oid = relnamespace`, schema, name).Scan(&text)
 	var names [][2]string
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &names)

@@ -122,7 +122,9 @@ func readLayout(ctx context.Context, tx sqltoken.Tx, table, structureQuery strin
 	coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum) - 1, -1),
 	(a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = '',
 	a.attgenerated <> '', a.attidentity = 'a', a.attnotnull, r.relkind = 'r',
-	NOT (has_schema_privilege(r.relnamespace, 'USAGE') AND has_any_column_privilege(r.oid, 'SELECT')) OR row_security_active(r.oid)
+	NOT (has_schema_privilege(r.relnamespace, 'USAGE') AND has_any_column_privilege(r.oid, 'SELECT')) OR row_security_active(r.oid),
+	(SELECT min(u.indexrelid::regclass::text) FROM pg_index u WHERE u.indrelid = r.oid AND (u.indisexclusion
+		OR u.indisunique AND NOT (u.indkey::int2[])[0:u.indnkeyatts - 1] @> (i.indkey::int2[])[0:i.indnkeyatts - 1]))
 FROM pg_attribute a JOIN pg_class r ON r.oid = a.attrelid JOIN pg_type t ON t.oid = a.atttypid JOIN pg_namespace n ON n.oid = t.typnamespace
 	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary LEFT JOIN LATERAL (`+keyOperatorsQuery+`) AS k ON true
 WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, schema, name)
@@ -136,9 +138,9 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 		var col replica.Column
 		var place int
 		var plain bool
-		var structure sql.NullString
+		var structure, unique sql.NullString
 		err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &structure, &col.Nondeterministic, &col.Operators, &col.Operand, &place,
-			&col.Required, &col.Generated, &col.Identity, &col.NotNull, &plain, &found.Unreadable)
+			&col.Required, &col.Generated, &col.Identity, &col.NotNull, &plain, &found.Unreadable, &unique)
 		if err != nil {
 			return nil, err
 		}
@@ -151,6 +153,7 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 		if structure.String != "" {
 			col.Declared = pgtype.Describe(col.Declared, structure.String)
 		}
+		found.Unique = unique.String
 		col.Source = col.Declared
 		found.Columns = append(found.Columns, col)
 		if place >= 0 {

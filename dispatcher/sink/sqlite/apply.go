@@ -13,7 +13,8 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// rows implements [replica.Rows].
+// rows implements [replica.Rows]. Its statements say OR ABORT, because a constraint that the user has declared with ON CONFLICT
+// REPLACE or IGNORE would otherwise discard rows without an error.
 type rows struct{ db *replica.Database }
 
 // Write implements [replica.Rows].
@@ -46,7 +47,7 @@ func (s *statements) run(ctx context.Context, tbl *replica.Layout, c *dispatcher
 	case c.Op == dispatcher.OpDelete:
 		query, cols = "DELETE FROM "+quote(s.table)+" WHERE "+equalParameters(c.PK, " AND "), c.PK
 	case tbl.NeedsUpdate(c):
-		query = "UPDATE " + quote(s.table) + " SET " + equalParameters(c.Columns, ", ") + " WHERE " + equalParameters(c.PK, " AND ")
+		query = "UPDATE OR ABORT " + quote(s.table) + " SET " + equalParameters(c.Columns, ", ") + " WHERE " + equalParameters(c.PK, " AND ")
 		cols = slices.Concat(c.Columns, c.PK)
 	default:
 		query, cols = s.upsert(c), c.Columns
@@ -86,7 +87,7 @@ func (s *statements) upsert(c *dispatcher.Change) string {
 	if len(sets) > 0 {
 		action = "UPDATE SET " + strings.Join(sets, ", ")
 	}
-	return "INSERT INTO " + quote(s.table) + " (" + s.db.List(replica.Names(c.Columns)) + ") VALUES (" + placeholders(len(c.Columns)) +
+	return "INSERT OR ABORT INTO " + quote(s.table) + " (" + s.db.List(replica.Names(c.Columns)) + ") VALUES (" + placeholders(len(c.Columns)) +
 		") ON CONFLICT (" + s.db.List(replica.Names(c.PK)) + ") DO " + action
 }
 
@@ -123,4 +124,10 @@ func (r rows) Keys(
 		return nil, err
 	}
 	return replica.ReadKeys(found, key, unbind)
+}
+
+// InsertFrom implements [replica.Rows].
+func (r rows) InsertFrom(tbl *replica.Layout, staging string, columns []replica.Column) string {
+	list := r.db.ListColumns(columns)
+	return "INSERT OR ABORT INTO " + quote(tbl.Name) + " (" + list + ") SELECT " + list + " FROM " + quote(staging)
 }

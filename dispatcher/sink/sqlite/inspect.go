@@ -33,6 +33,16 @@ func (s *Sink) Leftovers(ctx context.Context, uri, cluster, changefeed string, c
 	return replicas, metadata, err
 }
 
+// CheckSplit returns a [dispatcher.StopError] if the table's replica cannot have several spans. The key is given by its columns
+// and their types at the source. A file that cannot be read is no error, because writers repeat the check.
+func (s *Sink) CheckSplit(ctx context.Context, uri string, table dispatcher.TableName, columns, types []string) (problem error) {
+	_ = s.withExisting(uri, func(fence sqltoken.Config) error {
+		problem = dialect().CheckSplit(ctx, fence.DB, table, columns, types)
+		return nil
+	})
+	return problem
+}
+
 // withExisting is WithFence, but does nothing if the file is missing.
 func (s *Sink) withExisting(uri string, use func(sqltoken.Config) error) error {
 	loc, err := parseURI(uri)

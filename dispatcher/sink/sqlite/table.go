@@ -18,7 +18,8 @@ func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *repl
 	// Hidden columns of kinds 2 and 3 are generated.
 	const query = `SELECT p.name, p.type, p.pk, coalesce(c.source_type, ''), p."notnull" AND p.dflt_value IS NULL AND p.hidden = 0,
 		p."notnull", p.hidden > 1, p.pk > 0 AND EXISTS (SELECT 1 FROM pragma_index_list(?1) i, pragma_index_xinfo(i.name) x
-			WHERE i.origin = 'pk' AND x.key AND x.cid = p.cid AND upper(x.coll) <> 'BINARY')
+			WHERE i.origin = 'pk' AND x.key AND x.cid = p.cid AND upper(x.coll) <> 'BINARY'),
+		(SELECT coalesce(min(name), '') FROM pragma_index_list(?1) WHERE "unique" AND origin <> 'pk')
 		FROM pragma_table_xinfo(?1) p
 		LEFT JOIN ` + columnsTable + ` c ON c.table_name = ?1 AND c.name = p.name WHERE p.hidden <> 1 ORDER BY p.cid`
 	rows, err := tx.QueryContext(ctx, query, table)
@@ -34,7 +35,8 @@ func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *repl
 	for rows.Next() {
 		var col replica.Column
 		var pk int
-		err := rows.Scan(&col.Name, &col.Declared, &pk, &col.Source, &col.Required, &col.NotNull, &col.Generated, &col.Nondeterministic)
+		err := rows.Scan(&col.Name, &col.Declared, &pk, &col.Source, &col.Required, &col.NotNull, &col.Generated, &col.Nondeterministic,
+			&found.Unique)
 		if err != nil {
 			return nil, err
 		}

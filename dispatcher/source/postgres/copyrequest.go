@@ -32,6 +32,10 @@ func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables [
 	if _, err := querySimple(ctx, conn, "BEGIN; "+shortLockWait); err != nil {
 		return err
 	}
+	description := "-- copy "
+	if mode == 0 {
+		description = "-- swap in the copy of "
+	}
 	var positions []uint64
 	for _, name := range tables {
 		t, err := lockAndRead(ctx, conn, name.Ref())
@@ -40,7 +44,7 @@ func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables [
 		}
 		t = cmp.Or(t, &table{Schema: name.Ref().Schema, Name: name.Name})
 		lsn, err := logRequest(ctx, conn, &installed, slot, t.OID, &tableChange{
-			Format: messageFormat, Slot: slot, Mode: mode, After: t, SQL: "-- copy " + name.String(),
+			Format: messageFormat, Slot: slot, Mode: mode, After: t, SQL: description + name.String(),
 		})
 		if err != nil {
 			return err
@@ -110,4 +114,15 @@ func lockAndRead(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*
 		return nil, err
 	}
 	return readTable(ctx, conn, name)
+}
+
+// RequestSwap implements [dispatcher.SwapRequester]. A request without a copy mode becomes a step that changes nothing.
+func (s *Source) RequestSwap(ctx context.Context, spec dispatcher.SourceSpec, tables []dispatcher.TableName) error {
+	loc, err := parseURI(spec.URI)
+	if err != nil {
+		return err
+	}
+	return loc.withLockRetry(ctx, "request the swap of a copy", func(conn *pgconn.PgConn) error {
+		return requestCopy(ctx, conn, SlotName(spec.Cluster, spec.Changefeed), tables, 0)
+	})
 }

@@ -29,7 +29,7 @@ import (
 // through. A candidate that is still open after maxRounds is reported as undecided.
 const (
 	// proofRounds is the number of consecutive rounds with the same xmin that prove a difference. One would be enough,
-	// except that the MySQL sink empties a table for a new copy before it records the gap, and a round could fall in
+	// except that the MySQL sink can empty a table for a new copy before it records the gap, and a round could fall in
 	// between. A second round cannot, because the sink's position advances only after the gap is recorded.
 	proofRounds = 2
 	// absenceRounds replaces proofRounds for a row that the source lacks. Such a row has no xmin, so it may have been

@@ -50,7 +50,7 @@ func (d *db) layouts() (map[string]*layout, error) {
 	rows, err := d.query(catalogQueries[d.product.dialect()])
 	tables := map[string]*layout{}
 	for _, row := range rows {
-		if strings.HasPrefix(row[0], "weir_") {
+		if strings.HasPrefix(row[0], "weir_") || strings.Contains(row[0], ".weir_copy_") {
 			continue
 		}
 		if tables[row[0]] == nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -68,6 +69,7 @@ type status struct {
 	Copies                                    []struct {
 		Table       string
 		Rows, Total int64
+		StaleSince  time.Time `json:"stale_since"`
 	}
 }
 

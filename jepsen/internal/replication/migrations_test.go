@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -102,7 +103,9 @@ func TestMigrations(t *testing.T) {
 	require.LessOrEqual(t, len(manualSteps), 5)
 	sample := map[string]product{"alembic/batched": postgres, "knex/paused": sqlite, "sequelize/singly": mariadb}
 	for tool, migrations := range tools {
-		for mode, version := range map[string]product{"singly": postgres15, "batched": sized(postgres15, postgres18), "paused": postgres15} {
+		for mode, version := range map[string]product{
+			"singly": postgres15, "batched": sized(postgres15, postgres18), "paused": postgres15, "killed": postgres15,
+		} {
 			sinks := sized([]product{sample[tool+"/"+mode]}, allSinks)
 			if sinks[0] == "" {
 				continue
@@ -115,11 +118,20 @@ func TestMigrations(t *testing.T) {
 	}
 }
 
-// replay compares source and sinks after each migration, or only at the end.
+// replay compares source and sinks after each migration, or only at the end. A reader watches each sink throughout.
 func replay(t *testing.T, version product, sinks []product, mode string, migrations []migration) {
-	source := sharedCluster(t).install(t, newDB(t, version))
-	source.exec(t, migrations[0].queries...)
-	feeds := fanOut(t, source, sinks, "--table", "*.*")
+	c := sharedCluster(t)
+	if mode == "killed" {
+		c = ownCluster(t, build(t))
+	}
+	source, counted := c.install(t, newDB(t, version)), newShrinkage()
+	counted.exec(t, source, migrations[0].queries...)
+	var feeds []*feed
+	for _, p := range sinks {
+		sink := newDB(t, p)
+		feeds = append(feeds, c.create(t, source, sink, "--table", "*.*"))
+		readThroughout(t, sink, counted)
+	}
 	each := func(do func(*feed)) {
 		for _, f := range feeds {
 			do(f)
@@ -129,9 +141,9 @@ func replay(t *testing.T, version product, sinks []product, mode string, migrati
 	if mode == "paused" {
 		each(func(f *feed) { f.pause(t) })
 	}
-	for _, m := range migrations[1:] {
+	for i, m := range migrations[1:] {
 		churn(t, source)
-		source.exec(t, m.queries...)
+		counted.exec(t, source, m.queries...)
 		if manual, needed := manualSteps[m.name]; needed {
 			if mode == "singly" {
 				each(func(f *feed) { require.Equal(t, manual.reason, f.awaitSkipped(t, manual.table).Reason) })
@@ -139,7 +151,11 @@ func replay(t *testing.T, version product, sinks []product, mode string, migrati
 			source.exec(t, manual.step)
 		}
 		churn(t, source)
-		if mode == "singly" {
+		if mode == "killed" {
+			time.Sleep(time.Duration(i%5) * 100 * time.Millisecond) // so that the kills hit different steps
+			c.crash(t, c.Agents[i%len(c.Agents)].Name)
+		}
+		if mode == "singly" || (mode == "killed" && i%3 == 2) {
 			t.Log(m.name)
 			each(func(f *feed) { f.awaitEqual(t) })
 		}

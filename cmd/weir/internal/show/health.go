@@ -30,6 +30,8 @@ type Copy struct {
 	Rows  uint64 `json:"rows"`
 	Total uint64 `json:"total"`
 	ETAMS int64  `json:"eta_ms"`
+	// StaleSince is set if readers see the old rows until the copy is complete.
+	StaleSince string `json:"stale_since,omitempty"`
 }
 
 // Summary describes the copy's progress. It never says 100%, because the total is only an estimate.
@@ -40,6 +42,9 @@ func (c Copy) Summary() string {
 	}
 	if c.ETAMS > 0 {
 		text += ", ETA " + max(time.Second, (time.Duration(c.ETAMS)*time.Millisecond).Round(time.Second)).String()
+	}
+	if c.StaleSince != "" {
+		text += "; stale since " + c.StaleSince
 	}
 	return text
 }
@@ -72,6 +77,7 @@ func (c *Changefeed) setHealth(h *weirv1.ChangefeedHealth) {
 	for _, t := range h.GetCopies() {
 		c.Copies = append(c.Copies, Copy{
 			Table: Table(t.GetTable().GetSchema(), t.GetTable().GetName()), Rows: t.GetRows(), Total: t.GetTotal(), ETAMS: t.GetEtaMs(),
+			StaleSince: textIf(t.GetStaleSinceUnixMs() != 0, time.UnixMilli(t.GetStaleSinceUnixMs()).UTC().Format(time.RFC3339)),
 		})
 	}
 }

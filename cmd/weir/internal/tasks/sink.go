@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -24,6 +25,7 @@ const checkPatience = 200 * time.Millisecond
 
 type builtInSink interface {
 	CheckAccess(ctx context.Context, uri string) error
+	CheckSplit(ctx context.Context, uri string, table dispatcher.TableName, columns, types []string) error
 	Preflight(
 		ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
 	) ([]preflight.Problem, error)
@@ -83,14 +85,12 @@ func checkExistingRows(ctx context.Context, task *weirv1.Task, tables []dispatch
 		"keep them with --existing-rows merge, or skip the copy with --start now; the tables are: %s", remedy, listOf(filled))
 }
 
-// checkSplit rejects a split that a PostgreSQL sink cannot write safely, because its table may consider two keys equal that
-// lie in different spans. Other sinks are not checked here: the tables that Weir creates there compare keys as Weir encodes
-// them, and a dispatcher checks any other table before it writes.
+// checkSplit rejects a split that a built-in sink cannot write safely, because rows of different spans could conflict there.
 func checkSplit(ctx context.Context, task *weirv1.Task, table *weirv1.SourceTable) error {
-	if table == nil || session.SchemeOf(task.GetSink()) != pgsink.Scheme {
+	if table == nil || !slices.Contains([]string{pgsink.Scheme, mysql.Scheme, sqlite.Scheme}, session.SchemeOf(task.GetSink())) {
 		return nil
 	}
-	sink, err := pgsink.New(pgsink.Config{Patience: checkPatience})
+	sink, err := openSink(task.GetSink(), checkPatience)
 	if err != nil {
 		return err
 	}

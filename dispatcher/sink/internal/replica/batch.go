@@ -52,7 +52,7 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 
 // write makes one attempt to write a batch. If a fast path fails, it repeats the transaction with ordinary statements.
 func (w *Writer) write(ctx context.Context, batch *dispatcher.Batch, event *WriteEvent, allow func() error) error {
-	if w.cfg.Exclusive != nil {
+	if w.cfg.Exclusive != nil && !w.staged {
 		if err := w.ensureTable(ctx, batch, allow); err != nil {
 			return err
 		}
@@ -73,6 +73,13 @@ func (w *Writer) write(ctx context.Context, batch *dispatcher.Batch, event *Writ
 	err := w.guarded(ctx, event, allow, apply)
 	if errors.Is(err, ErrFallBack) && !w.timedOut(ctx, err) { // the failed load has suspended loads, so this attempt uses none
 		err = w.guarded(ctx, event, allow, apply)
+	}
+	// A batch's net effect reorders its rows, so one can take a unique value before another has given it up. In the source's
+	// order, every constraint holds that the source has too.
+	if isConflict := w.cfg.Database.IsConflict; isConflict != nil && isConflict(err) {
+		w.inOrder = true
+		err = w.guarded(ctx, event, allow, apply)
+		w.inOrder = false
 	}
 	return err
 }
@@ -109,11 +116,23 @@ func (w *Writer) definition(batch *dispatcher.Batch) *schema.Table {
 	return batch.Copy.Table
 }
 
+func (w *Writer) prepareBatch(ctx context.Context, tx sqltoken.Tx, batch *dispatcher.Batch) error {
+	d, table := w.cfg.Database, w.definition(batch)
+	switch {
+	case table != nil && w.staged:
+		return w.checkStaleReplica(ctx, tx, table)
+	case table != nil:
+		return d.prepareCopy(ctx, tx, w.table, table, w.cfg.Exclusive == nil)
+	case w.inOrder && d.DeferConstraints != "": // a constraint that the source defers need not hold after each row
+		return Exec(ctx, tx, d.DeferConstraints)
+	default:
+		return nil
+	}
+}
+
 func (w *Writer) writeBatch(ctx context.Context, tx sqltoken.Tx, batch *dispatcher.Batch, allow func() error) (rows int, err error) {
-	if table := w.definition(batch); table != nil {
-		if err := w.cfg.Database.prepareCopy(ctx, tx, w.table, table, w.cfg.Exclusive == nil); err != nil {
-			return 0, err
-		}
+	if err := w.prepareBatch(ctx, tx, batch); err != nil {
+		return 0, err
 	}
 	err = eachChunk(batch, func(changes []dispatcher.Change) error {
 		if len(changes) == 0 && batch.More != nil {
@@ -165,13 +184,17 @@ func (w *Writer) writeChanges(ctx context.Context, tx sqltoken.Tx, changes []dis
 // checkRows checks the table against changes, and reports whether all have the same shape. The layout is nil if there is
 // nothing to write.
 func (w *Writer) checkRows(ctx context.Context, tx sqltoken.Tx, changes []dispatcher.Change) (tbl *Layout, uniform bool, err error) {
-	tbl, err = w.checkTable(ctx, tx, changes)
+	if w.staged {
+		tbl, err = w.checkStaging(ctx, tx, changes[0].PK)
+	} else {
+		tbl, err = w.checkTable(ctx, tx, changes)
+	}
 	if err != nil || tbl == nil {
 		return nil, false, err
 	}
 	uniform, err = tbl.checkChanges(changes)
-	if err != nil {
-		return nil, false, err
+	if err != nil || w.staged {
+		return tbl, uniform, err
 	}
 	return tbl, uniform, w.checkSplit(tbl, changes[0].PK)
 }

@@ -19,7 +19,11 @@ const (
 func (w *Writer) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout, changes []dispatcher.Change, allow func() error) error {
 	d := w.cfg.Database
 	for {
-		rows, size := nextChunk(changes, w.pace.limit)
+		limit := w.pace.limit
+		if w.inOrder {
+			limit = 1
+		}
+		rows, size := nextChunk(changes, limit)
 		if size > 2*chunkBytes && d.LargeRows != "" { // one very large row, which no chunking can divide
 			if err := Exec(ctx, tx, d.LargeRows); err != nil {
 				return err

@@ -28,6 +28,12 @@ type Database struct {
 	BadName func(string) string
 	// Empty and Delete are prefixes of statements that remove all rows of a table. Delete must report the row count.
 	Empty, Delete string
+	// Lock, unless empty, is the prefix of a statement that locks a list of tables exclusively until the transaction ends.
+	Lock string
+	// IsConflict reports whether an error is the violation of a unique or exclusion constraint. It is nil if rows are always
+	// written in order. DeferConstraints, unless empty, is a statement that postpones such checks as far as they allow.
+	IsConflict       func(error) bool
+	DeferConstraints string
 	// Declare returns the column type for a source type.
 	Declare func(source string) string
 	// IsLossless reports whether a declared type stores values of a source type unchanged.
@@ -68,6 +74,8 @@ type Database struct {
 
 	// Partitions is nil if the database keeps each partition as an unrelated table.
 	Partitions Partitions
+	// Rebuilder is set for a database without transactional DDL.
+	Rebuilder Rebuilder
 
 	Tables  Tables
 	Columns Columns
@@ -109,6 +117,8 @@ type Columns interface {
 type Rows interface {
 	// Write applies changes in order. The table must exist and be compatible with them.
 	Write(ctx context.Context, tx sqltoken.Tx, tbl *Layout, changes []dispatcher.Change) error
+	// InsertFrom returns the statement that inserts all rows of a staging table, whose columns are given.
+	InsertFrom(tbl *Layout, staging string, columns []Column) string
 	// Keys returns up to limit primary keys that follow after, in the table's sort order. A nil after starts at the first
 	// row.
 	Keys(

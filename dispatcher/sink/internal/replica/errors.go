@@ -80,3 +80,7 @@ func (e rejectedError) Error() string { return e.why }
 
 // Reject returns the error for a schema change that cannot be applied.
 func Reject(format string, args ...any) error { return rejectedError{fmt.Sprintf(format, args...)} }
+
+// ConstraintRemedy ends the text of an error for a row that violates a constraint at the sink.
+const ConstraintRemedy = "drop the constraint, because the source does not guarantee it; if the source has the same unique constraint, " +
+	"merge the table's dispatchers instead"

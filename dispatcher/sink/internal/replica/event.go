@@ -39,6 +39,7 @@ type Event struct {
 	db            *Database
 	dialect       sqltoken.Dialect
 	transactional bool        // DDL can be rolled back
+	stages        bool        // see staging.go
 	updates       []gapUpdate // stored with the record
 	// resumed is set if the journal shows that an earlier attempt was interrupted. step is the last DDL statement that it
 	// was about to send.

@@ -23,7 +23,7 @@ import (
 //  1. The first claim of a copy (tracking.go) or a barrier that resets the table (migration.go) opens one over the whole
 //     table.
 //  2. Each page of the copy replaces the gap's cursor, in the page's transaction.
-//  3. The last page deletes the gap.
+//  3. The last page deletes the gap. In a staged copy, the swap does (staging.go).
 //
 // A gap with a reason is not copied. Its span discards rows until a barrier resets the table.
 //
@@ -84,6 +84,9 @@ func (s gapStore) overlapping(ctx context.Context, span fsm.Span) (list []dispat
 				return fmt.Errorf("the gap at %x of table %s is damaged: %w", start, s.table, err)
 			}
 		}
+		if err := decodeCursor(&g); err != nil {
+			return fmt.Errorf("the gap at %x of table %s is damaged: %w", start, s.table, err)
+		}
 		g.Span = fsm.Span{Start: string(start), End: string(end)}
 		list = append(list, g)
 		return nil
@@ -100,7 +103,7 @@ func (s gapStore) within(ctx context.Context, span fsm.Span) (list []dispatcher.
 			continue
 		}
 		if n := len(list) - 1; n >= 0 && list[n].Span.End == g.Span.Start &&
-			list[n].After == g.After && list[n].Reason == g.Reason && list[n].Detail == g.Detail {
+			list[n].After == g.After && list[n].Reason == g.Reason && list[n].Detail == g.Detail && list[n].Staging == g.Staging {
 			list[n].Span.End = g.Span.End
 			list[n].Rows += g.Rows
 		} else {
@@ -132,6 +135,11 @@ func (s gapStore) replace(ctx context.Context, span fsm.Span, with ...dispatcher
 	if err != nil {
 		return err
 	}
+	return s.replaceKnown(ctx, old, span, with)
+}
+
+// replaceKnown is replace for a caller that has read the overlapping gaps.
+func (s gapStore) replaceKnown(ctx context.Context, old []dispatcher.Gap, span fsm.Span, with []dispatcher.Gap) error {
 	outside := slices.DeleteFunc(splitGaps(old, span.Start, span.End), func(g dispatcher.Gap) bool { return g.Span.Overlaps(span) })
 	return s.swap(ctx, old, append(outside, with...))
 }
@@ -162,7 +170,7 @@ func (s gapStore) swap(ctx context.Context, remove, insert []dispatcher.Gap) err
 		err := s.db.exec(ctx, s.tx, "INSERT INTO "+GapTable+
 			" (id, start_key, end_key, cluster, changefeed, table_name, after_key, row_count, reason, detail) "+
 			"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-			id, []byte(g.Span.Start), end, s.cluster, s.changefeed, ascii(s.table.String()), ascii(g.After), int64(g.Rows),
+			id, []byte(g.Span.Start), end, s.cluster, s.changefeed, ascii(s.table.String()), ascii(encodeCursor(&g)), int64(g.Rows),
 			ascii(g.Reason), ascii(g.Detail))
 		if err != nil {
 			return err

@@ -132,6 +132,7 @@ type leftovers struct {
 	db                             *Database
 	spec                           *dispatcher.SinkSpec
 	registered, replicas, metadata []string
+	staging                        []string // which may not exist
 }
 
 func (l *leftovers) find(ctx context.Context, tx sqltoken.Tx, has map[string]bool) error {
@@ -191,6 +192,11 @@ func (l *leftovers) findReplicas(ctx context.Context, tx sqltoken.Tx, tracked bo
 			return err
 		}
 		l.registered = append(l.registered, name)
+		staging := l.db.gaps(tx, l.spec, reg.source).stagingTable(name)
+		l.staging = append(l.staging, staging)
+		if isStaged(found.gaps) {
+			l.metadata = append(l.metadata, "the staging table "+staging)
+		}
 		if found.own {
 			l.replicas = append(l.replicas, name)
 		}
@@ -199,6 +205,11 @@ func (l *leftovers) findReplicas(ctx context.Context, tx sqltoken.Tx, tracked bo
 }
 
 func (l *leftovers) remove(ctx context.Context, tx sqltoken.Tx, has map[string]bool) error {
+	for _, name := range l.staging {
+		if err := l.db.dropStaging(ctx, tx, name); err != nil {
+			return err
+		}
+	}
 	for _, name := range l.registered {
 		if err := l.db.exec(ctx, tx, "DELETE FROM "+TablesTable+" WHERE name = ?", name); err != nil {
 			return err

@@ -18,8 +18,8 @@ type Layout struct {
 	Name    string
 	Columns []Column
 	Key     []string // names of the primary-key columns, in key order
-	// Problem, if not empty, is why rows cannot be written to the table.
-	Problem string
+	// Unique names an index by which rows with different keys can conflict. It is empty if there is none.
+	Unique string
 	// Only is "ONLY " if statements must put that before the table's name to leave out the tables that inherit from it, and
 	// otherwise empty.
 	Only string
@@ -117,6 +117,15 @@ func (d *Database) List(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
+// ListColumns is List for the columns of a layout.
+func (d *Database) ListColumns(columns []Column) string {
+	names := make([]string, len(columns))
+	for i := range columns {
+		names[i] = columns[i].Name
+	}
+	return d.List(names)
+}
+
 // Names returns the names of the columns.
 func Names(cols []dispatcher.Column) []string {
 	names := make([]string, len(cols))
@@ -191,9 +200,6 @@ func (l *Layout) add(name, source string) {
 
 // checkChange rejects a change that is incompatible with the table.
 func (l *Layout) checkChange(c *dispatcher.Change) error {
-	if l.Problem != "" {
-		return l.mismatch("%s", l.Problem)
-	}
 	// Checking the names is unnecessary if they are exactly the table's own, which the database has accepted.
 	if !slices.EqualFunc(l.Columns, c.Columns, func(a Column, b dispatcher.Column) bool { return a.Name == b.Name }) {
 		if err := l.db.checkColumns(l.Name, Names(c.Columns)); err != nil {

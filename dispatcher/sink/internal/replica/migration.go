@@ -24,8 +24,7 @@ import (
 // For each step, the sink tries these in order, and rolls a failed attempt back to a savepoint:
 //
 //  1. Apply the step's actions in place. The table is complete, and has no gap.
-//  2. Reset the table: empty it, and alter it to the new definition (reset.go). It gets a gap without a reason, and is
-//     copied again.
+//  2. Reset the table. It gets a gap without a reason, and is copied again, normally through a staging table (staging.go).
 //  3. Skip the table. It gets a gap whose reason and detail say what the user must do.
 //
 // The first is left out if the step asks for a copy, or if the table's state is not known to be the one before the barrier:
@@ -50,6 +49,8 @@ type target struct {
 	unusable *dispatcher.Gap
 	// protected is set if the table has rows that this changefeed did not write, or belongs to another changefeed.
 	protected bool
+	// staleSinceMS is from the gaps, also from those under the old name of a renamed table.
+	staleSinceMS int64
 }
 
 // Migrating reports whether the event is a [schema.KindMigration]. A migration changes a column's type in place only if its
@@ -81,12 +82,28 @@ func (e *Event) migrate(ctx context.Context) error {
 			others = append(others, s)
 		}
 	}
-	steps := slices.Concat(drops, renames, others)
+	return e.applySteps(ctx, slices.Concat(drops, renames, others))
+}
+
+func (e *Event) applySteps(ctx context.Context, steps []schema.Step) error {
+	var unchanged []*schema.Step // collected first, because prepareTrees removes actions
+	for i := range steps {
+		if changesNothing(&steps[i]) {
+			unchanged = append(unchanged, &steps[i])
+		}
+	}
 	trees, err := e.prepareTrees(ctx, steps)
 	if err != nil {
 		return err
 	}
+	filled, err := e.swapCopies(ctx, unchanged)
+	if err != nil {
+		return err
+	}
 	for i := range steps {
+		if filled[steps[i].To] != nil {
+			continue
+		}
 		if err := e.applyStep(ctx, &steps[i]); err != nil {
 			return err
 		}
@@ -121,6 +138,7 @@ func (e *Event) resolve(ctx context.Context, source fsm.TableRef, replicated boo
 	if err != nil {
 		return nil, err
 	}
+	t.staleSinceMS = dispatcher.StaleSince(t.gaps)
 	replicated = replicated && t.registration.source == source && len(t.gaps) == 0
 	t.protected = t.claimedByOther || (t.foreign() && !replicated) || (t.exists && hasReason(t.gaps, dispatcher.ReasonSinkHasRows))
 	return t, nil
@@ -130,6 +148,7 @@ func (e *Event) applyStep(ctx context.Context, s *schema.Step) error {
 	// After an earlier attempt or run, the table can be in any state between the barrier and the end of the log.
 	reset := s.Copy != 0 || s.From == fsm.TableRef{} || e.resumed || e.Replayed
 	var moved bool
+	var staleSinceMS int64
 	if s.From != s.To && s.From != (fsm.TableRef{}) {
 		from, err := e.resolve(ctx, s.From, true)
 		if err != nil {
@@ -140,13 +159,14 @@ func (e *Event) applyStep(ctx context.Context, s *schema.Step) error {
 			return err
 		}
 		reset = reset || !moved || len(from.gaps) > 0
+		staleSinceMS = from.staleSinceMS
 	}
 	to, err := e.resolve(ctx, s.To, s.From == s.To)
 	if err != nil {
 		return err
 	}
 	if moved {
-		to.protected, to.gaps = false, nil
+		to.protected, to.gaps, to.staleSinceMS = false, nil, staleSinceMS
 	}
 	gap, err := e.update(ctx, to, s, reset || len(to.gaps) > 0)
 	e.updates = append(e.updates, gapUpdate{source: s.To, name: to.name, gap: gap})
@@ -161,6 +181,9 @@ func (e *Event) vacate(ctx context.Context, from *target, s *schema.Step) (moved
 	defer func() { e.updates = append(e.updates, update) }()
 	if from.unusable != nil || from.claimedByOther {
 		return false, nil
+	}
+	if err := e.abandonStaging(ctx, from); err != nil {
+		return false, err
 	}
 	if from.protected || from.registration.source != from.source {
 		return false, e.unregister(ctx, from.name)
@@ -247,7 +270,7 @@ func (e *Event) update(ctx context.Context, t *target, s *schema.Step, reset boo
 			return nil, err
 		}
 	}
-	gap, err := e.updateTable(ctx, t.name, s, reset)
+	gap, err := e.updateTable(ctx, t, s, reset)
 	switch {
 	case err != nil:
 		return nil, err
@@ -271,38 +294,50 @@ func (e *Event) adopt(ctx context.Context, name string) error {
 }
 
 // updateTable applies a step in place, or else resets the replica, or else skips it. It returns the resulting gap.
-func (e *Event) updateTable(ctx context.Context, name string, s *schema.Step, reset bool) (*dispatcher.Gap, error) {
-	if s.Reason != "" {
-		return &dispatcher.Gap{Reason: s.Reason, Detail: s.Detail}, e.applyDropsAndRenames(ctx, name, s.Actions)
+func (e *Event) updateTable(ctx context.Context, t *target, s *schema.Step, reset bool) (*dispatcher.Gap, error) {
+	if err := e.abandonStaging(ctx, t); err != nil {
+		return nil, err
 	}
-	run := func(apply func(context.Context, *Layout, *schema.Step) error) (failure, err error) {
+	if s.Reason != "" {
+		return &dispatcher.Gap{Reason: s.Reason, Detail: s.Detail, StaleSinceMS: e.staleSince(t)}, e.applyDropsAndRenames(ctx, t.name, s.Actions)
+	}
+	run := func(apply func(want *Layout) error) (failure, err error) {
 		return e.attempt(ctx, func() error {
 			if s.Truncate && len(s.Table.Columns) == 0 {
-				return e.truncateOnly(ctx, name)
+				return e.truncateOnly(ctx, t.name)
 			}
-			want, err := e.db.layoutOf(name, &s.Table)
+			want, err := e.db.layoutOf(t.name, &s.Table)
 			if err != nil {
 				return err
 			}
-			return apply(ctx, want, s)
+			return apply(want)
 		})
 	}
 	if !reset {
-		if failure, err := run(e.applyActions); failure == nil {
+		if failure, err := run(func(want *Layout) error { return e.applyActions(ctx, want, s) }); failure == nil {
 			return nil, err
 		}
 	}
-	failure, err := run(e.reset)
-	if failure == nil {
-		return &dispatcher.Gap{}, err
+	// A mere TRUNCATE has no definition. If the replica was still waiting for one, another barrier has to bring it.
+	gap := &dispatcher.Gap{}
+	if isStaged(t.gaps) || t.staleSinceMS != 0 {
+		*gap = outdatedGap(e.Spec.Changefeed, t.name, t.source)
 	}
-	return e.failureGap(name, s.To, failure), nil
+	failure, err := run(func(want *Layout) (err error) {
+		*gap, err = e.restart(ctx, t, want, s)
+		return err
+	})
+	if failure != nil {
+		gap = e.failureGap(t.name, s.To, "definition", failure)
+		gap.StaleSinceMS = e.staleSince(t)
+	}
+	return gap, err
 }
 
-// failureGap returns the gap that skips a table whose replica could not be changed.
-func (e *Event) failureGap(name string, source fsm.TableRef, failure error) *dispatcher.Gap {
-	reason, text := ReasonMismatch, fmt.Sprintf("table %s at the sink cannot get the source's definition: %s; "+
-		"remove the cause at the sink, or drop the table there", name, Excerpt(failure.Error()))
+// failureGap returns the gap that skips a table whose replica could not get the source's definition or rows.
+func (e *Event) failureGap(name string, source fsm.TableRef, what string, failure error) *dispatcher.Gap {
+	reason, text := ReasonMismatch, fmt.Sprintf("table %s at the sink cannot get the source's %s: %s; "+
+		"remove the cause at the sink, or drop the table there", name, what, Excerpt(failure.Error()))
 	if stop, ok := errors.AsType[*dispatcher.StopError](failure); ok {
 		reason, text = stop.Reason, stop.Text
 	} else if e.db.IsDenied(failure) {

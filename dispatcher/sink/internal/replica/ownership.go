@@ -16,11 +16,12 @@ import (
 //
 //   - It is registered for the source table with a key, which only a write or a barrier records, and all of its fence rows
 //     are the changefeed's.
-//   - It has a gap with COPY_NEEDED, with which an earlier claim or barrier has marked it as an outdated replica.
+//   - It has a staged gap or one with COPY_NEEDED, with which a claim or barrier has marked it as an outdated replica.
 
 // occupant describes what the sink has under a table's name, from the view of one changefeed.
 type occupant struct {
 	exists, rows bool
+	unique       bool // see Layout.Unique
 	// own is set if the table exists and the changefeed wrote it.
 	own bool
 	// claimedByOther is set if another changefeed holds a fence row.
@@ -36,7 +37,11 @@ func (o *occupant) foreign() bool { return o.rows && !o.own }
 func (d *Database) occupant(
 	ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec, name string, source fsm.TableRef, tracked bool,
 ) (o occupant, err error) {
-	o.exists, o.rows, err = d.exists(ctx, tx, name)
+	tbl, err := d.layout(ctx, tx, name)
+	if tbl != nil {
+		o.exists, o.unique = true, tbl.Unique != ""
+		o.rows, err = d.hasRows(ctx, tx, tbl)
+	}
 	if err != nil {
 		return o, err
 	}
@@ -58,7 +63,8 @@ func (d *Database) occupant(
 		return o, fmt.Errorf("read fence rows of table %s: %w", name, err)
 	}
 	written := o.registration.source == source && len(o.registration.key) > 0 && ours > 0 && ours == all
-	o.own = o.exists && (written || hasReason(o.gaps, dispatcher.ReasonCopyNeeded)) && !hasReason(o.gaps, dispatcher.ReasonSinkHasRows)
+	marked := hasReason(o.gaps, dispatcher.ReasonCopyNeeded) || isStaged(o.gaps)
+	o.own = o.exists && (written || marked) && !hasReason(o.gaps, dispatcher.ReasonSinkHasRows)
 	o.claimedByOther = liveOthers > 0
 	return o, nil
 }

@@ -20,6 +20,8 @@ type Partitions interface {
 	Node(ctx context.Context, tx sqltoken.Tx, name string) (Node, error)
 	// Descendants lists all tables below a parent.
 	Descendants(ctx context.Context, tx sqltoken.Tx, parent string) ([]string, error)
+	// Family lists the tables that have a common ancestor with a table, including itself, each after those that it inherits from.
+	Family(ctx context.Context, tx sqltoken.Tx, table string) ([]string, error)
 	// Lock excludes other writers that attach to the same tree, until the transaction ends.
 	Lock(ctx context.Context, tx sqltoken.Tx, root string) error
 	// CreateParent creates a parent with the columns of another table. If source is nil, partitions inherit from it.

@@ -103,7 +103,7 @@ func (w *Writer) record(ctx context.Context, p Pipeliner, batch *dispatcher.Batc
 	if len(batch.Changes) == 0 {
 		return nil, true
 	}
-	if !w.checked.covers(batch.Changes) {
+	if w.staged || !w.checked.covers(batch.Changes) {
 		return nil, false
 	}
 	tbl, r := w.checked.layout, &recorder{statements: []sqltoken.Statement{p.RequireVersion(w.table, w.checked.version)}}

@@ -16,7 +16,8 @@ import (
 //
 // reset makes no assumption about the table. It empties it, compares it with the new definition, and alters whatever
 // differs (reconcile). Dropping and creating the table would be simpler, but would lose the indexes, grants, views and
-// extra columns that the user has added.
+// extra columns that the user has added. A table with rows normally gets a staged copy instead (staging.go), whose swap
+// reconciles it in the same way.
 
 // applyActions applies a step that needs no copy. It rejects a table that is not as the step expects.
 func (e *Event) applyActions(ctx context.Context, want *Layout, s *schema.Step) error {
@@ -163,7 +164,6 @@ func (e *Event) applyDropsAndRenames(ctx context.Context, name string, actions [
 }
 
 // reset prepares a table for a copy. It empties the table, unless the step merges, and alters it to the step's definition.
-// If that fails, it drops the foreign keys between this table and other replicas, and tries once more.
 func (e *Event) reset(ctx context.Context, want *Layout, s *schema.Step) error {
 	tbl, err := e.db.layout(ctx, e.Tx, want.Name)
 	if err != nil {
@@ -181,6 +181,12 @@ func (e *Event) reset(ctx context.Context, want *Layout, s *schema.Step) error {
 	if err := e.empty(ctx, tbl); err != nil {
 		return err
 	}
+	return e.reconcileEmpty(ctx, want, s)
+}
+
+// reconcileEmpty alters a table whose rows need not be kept. If that fails, it drops the foreign keys between this table and
+// other replicas, and tries once more.
+func (e *Event) reconcileEmpty(ctx context.Context, want *Layout, s *schema.Step) error {
 	failure, err := e.attempt(ctx, func() error { return e.reconcileTree(ctx, want, s) })
 	if failure == nil || e.db.DropForeignKeys == nil {
 		return cmp.Or(failure, err)
@@ -226,12 +232,24 @@ func (e *Event) reconcileColumn(ctx context.Context, tbl *Layout, col *Column, r
 		return nil
 	case !e.db.IsLossless(have.Declared, col.Source):
 		return e.retype(ctx, tbl, have, col.Source, false)
-	case e.db.Declare(have.From()) != col.Declared, e.db.RecordsTypes && have.Source != "" && have.Source != col.Source:
+	case e.db.hasOtherType(have, col):
 		_, err := e.attempt(ctx, func() error { return e.retype(ctx, tbl, have, col.Source, false) })
 		return err
 	default:
 		return nil
 	}
+}
+
+func (d *Database) hasOtherType(have, want *Column) bool {
+	return d.Declare(have.From()) != want.Declared || (d.RecordsTypes && have.Source != "" && have.Source != want.Source)
+}
+
+// differsFrom reports whether reconcile would add a column, or change a type or the key.
+func (l *Layout) differsFrom(want *Layout) bool {
+	return !l.hasKeyColumns(want.Key) || slices.ContainsFunc(want.Columns, func(col Column) bool {
+		have := l.Find(col.Name)
+		return have == nil || !l.db.IsLossless(have.Declared, col.Source) || l.db.hasOtherType(have, &col)
+	})
 }
 
 // reconcileRest handles the remaining differences between a table's columns and the source's. It drops a column that the

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -15,6 +16,9 @@ import (
 // Two dispatchers would then write the same row, in any order. If the source changes the key from one spelling to the
 // other, the delete of the old one could arrive last, and remove the row. A table with such a key must therefore have a
 // single span.
+//
+// A table with a second unique index is not split either, because a value could reach one span before it has left another. That
+// makes a write fail, and loses nothing, so a table that is split already may stay so.
 
 // ReasonSplitKey means that a table is split, or is to be split, although the sink finds keys of different spans equal.
 const ReasonSplitKey = "KEY_NOT_SPLITTABLE"
@@ -33,7 +37,7 @@ func (l *Layout) splitProblem(key []KeyColumn) string {
 // checkSplit rejects a write to a part of a table that cannot be split. The table's key may have changed since the split.
 func (w *Writer) checkSplit(tbl *Layout, key []dispatcher.Column) error {
 	problem := tbl.splitProblem(keyColumns(key))
-	w.unsplittable.Store(problem != "")
+	w.unsplittable.Store(problem != "" || tbl.Unique != "")
 	if problem == "" || w.cfg.Spec.Span == fsm.WholeTable() {
 		return nil
 	}
@@ -51,7 +55,13 @@ func (s *Sink) CheckSplit(ctx context.Context, uri string, table dispatcher.Tabl
 	if err != nil {
 		return err
 	}
-	d := server.Database
+	pool := newPool(server, &s.cfg)
+	defer func() { _ = pool.Close() }() // nothing was written
+	return server.Database.CheckSplit(ctx, pool.unpooled, table, columns, types)
+}
+
+// CheckSplit implements [Sink.CheckSplit] for any database.
+func (d *Database) CheckSplit(ctx context.Context, db sqltoken.Connector, table dispatcher.TableName, columns, types []string) error {
 	name, err := d.Table(table)
 	if err != nil {
 		return err
@@ -62,15 +72,17 @@ func (s *Sink) CheckSplit(ctx context.Context, uri string, table dispatcher.Tabl
 		key[i] = KeyColumn{Name: columns[i], Type: types[i]}
 		tbl.add(columns[i], types[i])
 	}
-	pool := newPool(server, &s.cfg)
-	defer func() { _ = pool.Close() }() // nothing was written
-	if conn, err := pool.unpooled.Conn(ctx); err == nil {
+	if conn, err := db.Conn(ctx); err == nil {
 		defer func() { _ = conn.Close() }() // nothing was written
 		if existing, _ := d.layout(ctx, conn, name); existing != nil {
 			tbl = existing
 		}
 	}
-	if problem := tbl.splitProblem(key); problem != "" {
+	problem := tbl.splitProblem(key)
+	if tbl.Unique != "" {
+		problem = fmt.Sprintf("table %s cannot be split: at the sink it has the unique index %s, which needs all changes in order", name, tbl.Unique)
+	}
+	if problem != "" {
 		return &dispatcher.StopError{Reason: ReasonSplitKey, Text: problem + "; replicate it without a split"}
 	}
 	return nil

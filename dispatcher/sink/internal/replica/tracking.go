@@ -62,6 +62,9 @@ func (w *Writer) Gaps(ctx context.Context) (gaps []dispatcher.Gap, err error) {
 		gaps, err = w.gaps(tx).within(ctx, w.cfg.Spec.Span)
 		return err
 	})
+	if err == nil {
+		w.staged = isStaged(gaps)
+	}
 	return gaps, err
 }
 
@@ -92,6 +95,8 @@ func (w *Writer) openCopy(ctx context.Context, tx sqltoken.Tx) error {
 		w.opening = new(outdatedGap(spec.Changefeed, w.table, source))
 	case found.rows:
 		w.opening = new(hasRowsGap(spec.Changefeed, w.table, source))
+	case found.unique && w.stages:
+		w.opening = firstStagedGap(w.table)
 	default:
 		w.opening = &dispatcher.Gap{}
 	}
@@ -160,10 +165,16 @@ func (w *Writer) storeProgress(ctx context.Context, tx sqltoken.Tx, p *dispatche
 		if err := w.storeCopyEnd(ctx, tx, p.ReadUpTo); err != nil {
 			return err
 		}
-		return w.gaps(tx).replace(ctx, span)
-	default:
-		return w.gaps(tx).replace(ctx, span, p.Gap)
 	}
+	old, err := w.gaps(tx).overlapping(ctx, span)
+	if err != nil {
+		return err
+	}
+	next, err := w.progressGaps(old, p)
+	if err != nil {
+		return err
+	}
+	return w.gaps(tx).replaceKnown(ctx, old, span, next)
 }
 
 // deleteSpan removes the span's rows and gaps. If the table has rows that the changefeed did not write, it removes nothing.

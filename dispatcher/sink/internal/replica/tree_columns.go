@@ -42,7 +42,8 @@ func (c *treeChange) changeColumns(ctx context.Context) error {
 }
 
 // prepareMember returns the root of a step's replica, if it has one and may be changed. It empties a replica that is to be copied
-// again, because a column of a partitioned or inherited table can get any type only while all tables below it are empty.
+// again, because a column of a partitioned or inherited table can get any type only while all tables below it are empty. A
+// staged copy leaves that to its swap.
 func (c *treeChange) prepareMember(ctx context.Context, s *schema.Step) (root string, err error) {
 	from, err := c.resolve(ctx, s.From, true)
 	if err != nil || from.unusable != nil || from.claimedByOther || (from.protected && s.Copy != schema.CopyReplace) {
@@ -52,7 +53,7 @@ func (c *treeChange) prepareMember(ctx context.Context, s *schema.Step) (root st
 	if err != nil {
 		return "", err
 	}
-	if node.Inherits && s.Reason == "" && s.Copy != 0 && s.Copy != schema.CopyMerge {
+	if node.Inherits && !c.mayStage(from) && s.Reason == "" && s.Copy != 0 && s.Copy != schema.CopyMerge {
 		if _, err := c.attempt(ctx, func() error { return c.truncateOnly(ctx, from.name) }); err != nil {
 			return "", err
 		}

@@ -178,16 +178,82 @@ func (c *treeChange) attachStep(ctx context.Context, s *schema.Step) error {
 		return nil
 	}
 	update := &c.updates[at]
-	failure, err := c.attempt(ctx, func() error {
+	attach := func() error {
 		if err := c.prepareRoot(ctx, update.name, s); err != nil {
 			return err
 		}
+		if update.isStaged() { // the replica gets its definition at the swap
+			_, err := c.db.attach(ctx, c.Tx, update.name, &s.Table)
+			return err
+		}
 		return c.db.adoptDefinition(ctx, c.Tx, update.name, &s.Table)
-	})
+	}
+	failure, err := c.attempt(ctx, attach)
+	for _, all := range []bool{false, true} {
+		if failure == nil || !c.stages || len(parentsOf(s.Table.Partitioning)) == 0 {
+			break
+		}
+		failure, err = c.attempt(ctx, func() error {
+			if err := c.clearStaleRows(ctx, update, s, all); err != nil {
+				return err
+			}
+			return attach()
+		})
+	}
 	if failure != nil {
-		update.gap = c.failureGap(update.name, s.To, failure)
+		update.gap = c.failureGap(update.name, s.To, "definition", failure)
 	}
 	return err
+}
+
+func (u *gapUpdate) isStaged() bool { return u.gap != nil && u.gap.Staging.Active }
+
+// clearStaleRows is the last resort if the old rows of staged partitions keep a table from being attached: they may lie outside
+// its new bound or inside it in a default partition, or keep the root from getting its types. It empties the table itself and
+// the default partitions, or all partitions, but only those that are staged. Their swaps fill them again.
+func (c *treeChange) clearStaleRows(ctx context.Context, update *gapUpdate, s *schema.Step, all bool) error {
+	stale, err := c.stagedInTree(ctx, s)
+	if err != nil {
+		return err
+	}
+	for _, name := range stale {
+		node, err := c.db.Partitions.Node(ctx, c.Tx, name)
+		if err == nil && (all || node.Bound == "DEFAULT") {
+			err = c.truncateOnly(ctx, name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if !update.isStaged() {
+		return nil
+	}
+	want, err := c.db.layoutOf(update.name, &s.Table)
+	if err != nil {
+		return err
+	}
+	return c.reset(ctx, want, &schema.Step{Table: s.Table})
+}
+
+// stagedInTree lists the replicas below a step's root that are staged after this barrier.
+func (c *treeChange) stagedInTree(ctx context.Context, s *schema.Step) ([]string, error) {
+	parents, err := c.db.parentNames(s.Table.Partitioning)
+	if err != nil {
+		return nil, err
+	}
+	tree, err := c.db.Partitions.Descendants(ctx, c.Tx, parents[len(parents)-1])
+	if err != nil {
+		return nil, err
+	}
+	earlier, err := c.db.stagedAmong(ctx, c.Tx, c.Spec, tree)
+	staged := map[string]bool{}
+	for _, table := range earlier {
+		staged[table.name] = true
+	}
+	for i := range c.updates { // these gaps are not stored yet
+		staged[c.updates[i].name] = c.updates[i].isStaged()
+	}
+	return slices.DeleteFunc(tree, func(name string) bool { return !staged[name] }), err
 }
 
 func isSkipped(gap *dispatcher.Gap) bool { return gap != nil && gap.Reason != "" }

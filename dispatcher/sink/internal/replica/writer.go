@@ -79,6 +79,11 @@ type Writer struct {
 	checked *checkedTable
 	loads   loadBackoff
 	pace    pace
+	// stages is set by StageCopies. staged says that rows go to the staging table. It is as of the last call of Gaps, which
+	// follows each schema change.
+	stages, staged bool
+	// inOrder is set while a batch is written one change at a time; see write.
+	inOrder bool
 	// unsplittable is set if the last rows had a key by which the table must not be split; see checkSplit.
 	unsplittable atomic.Bool
 
@@ -268,7 +273,7 @@ func (w *Writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() 
 	err = w.call(ctx, &event, func(ctx context.Context) (err error) {
 		e := Event{
 			Spec: &w.cfg.Spec, Token: w.guard.Token(), DDL: &ddl, db: w.cfg.Database, dialect: w.cfg.Dialect,
-			transactional: w.cfg.Exclusive == nil,
+			transactional: w.cfg.Exclusive == nil, stages: w.stages,
 		}
 		if w.cfg.Exclusive != nil && ddl.Key.Position.Stage == fsm.StageDDL {
 			done, err = w.applyJournaled(ctx, &e, &event, allow)

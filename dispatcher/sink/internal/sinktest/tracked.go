@@ -18,6 +18,7 @@ type Tracked struct {
 	p         *Fixture
 	trigger   dispatcher.SpanWriter
 	run       uint64
+	stages    bool
 	epoch, ts uint64
 	tables    []dispatcher.TableName
 }
@@ -34,6 +35,9 @@ func (f *Tracked) claim(x Target, start fsm.Position) dispatcher.SpanWriter {
 	f.t.Helper()
 	x.Tracked, x.Run = true, f.run
 	w := f.p.Open(f.t, f.p.Sink(f.t, Hooks{}), x)
+	if f.stages {
+		stagerOf(f.t, w).StageCopies()
+	}
 	f.epoch++
 	Claim(f.t, w, f.epoch, 1, start)
 	if !x.Trigger {
@@ -87,7 +91,7 @@ func (f *Tracked) barrier(steps ...schema.Step) dispatcher.DDL {
 	change := schema.Migration(steps)
 	return dispatcher.DDL{
 		Key:    dispatcher.DDLKey{Changefeed: "shop", Run: f.run, Position: fsm.Position{TS: f.ts, Stage: fsm.StageDDL}},
-		Change: change, Statement: "migration", Spec: change.Spec("migration"), Tables: f.tables,
+		Change: change, Statement: "migration", Spec: change.Spec("migration"), Tables: f.tables, CommitTimeMS: int64(f.ts),
 	}
 }
 

@@ -44,7 +44,7 @@ export function recopy(changefeed, { schema, name }) {
         const existingRows = replace ? "EXISTING_ROWS_REPLACE" : "EXISTING_ROWS_MERGE";
         return {
           effect: replace
-            ? `The sink's ${label} is emptied, and is incomplete until the copy ends.`
+            ? `The sink's ${label} keeps its old rows until the new copy replaces them.`
             : `The source's rows overwrite those in the sink's ${label}.`,
           mutation: mutation("copyTables", { changefeed, tables: [{ schema, name }], existingRows }),
         };

@@ -5,7 +5,7 @@
 /** @import { Tone } from "./widgets.js" */
 
 import { hasEnded, isUnresponsive } from "../data/cluster.js";
-import { capitalize, count, duration, nonzero, qualified, word } from "../lib/format.js";
+import { capitalize, clockTime, count, duration, nonzero, qualified, word } from "../lib/format.js";
 import { barrierLink, changefeedLink, commas, dispatcherLink, nodeLink, operatorLink } from "./links.js";
 import { bar, toned } from "./widgets.js";
 
@@ -49,7 +49,7 @@ export const lag = ({ health }) => (health && Number(health.lagMs) >= 0 ? durati
 export const throughput = ({ health }) => (health?.rowsPerSecond ? count(health.rowsPerSecond) : "–");
 
 /**
- * @param {Omit<api.TableCopy, "table">} copy
+ * @param {Pick<api.TableCopy, "rows" | "total" | "etaMs">} copy
  * @returns {Child}
  */
 export function copyProgress({ rows, total, etaMs }) {
@@ -59,7 +59,10 @@ export function copyProgress({ rows, total, etaMs }) {
 }
 
 /** @param {api.TableCopy} copy */
-export const copyTitle = (copy) => `Copy of ${qualified(copy.table)}`;
+export function copyTitle(copy) {
+  const stale = nonzero(copy.staleSinceUnixMs) ? `, stale since ${clockTime(copy.staleSinceUnixMs)}` : "";
+  return `Copy of ${qualified(copy.table)}${stale}`;
+}
 
 /**
  * @param {api.Operator} operator

@@ -1,0 +1,275 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/schema"
+	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/fsm"
+)
+
+// Emptying a replica for a new copy would give its readers wrong answers for as long as the copy takes. The copy is therefore
+// built in a staging table beside the replica:
+//
+//  1. The barrier that resets the table creates the staging table from the source's definition, and opens a staged gap. The
+//     replica keeps its rows, and is stale from then on.
+//  2. A span with a staged gap writes its pages, and then its streamed changes, to the staging table. It uses the replica's
+//     fence row for that, so moves, splits and crashes work as in any copy. Its last page marks the gap as filled.
+//  3. Once all gaps are filled, a dispatcher requests a second barrier, which swaps the rows in and removes the gaps (swap.go).
+//
+// The invariants are:
+//
+//   - Only the gaps say where rows go. A staging table without a staged gap is garbage, and is never read.
+//   - Only a barrier creates a staging table, and it opens new gaps when it does. A writer that created a missing one would
+//     leave the earlier pages out of the swap.
+//
+// The first copy of a table with a unique constraint is staged too. Its pages come from different snapshots, so two of them can
+// have the same value although the source never did. The staging table has only the primary key.
+
+var _ dispatcher.CopyStager = (*Writer)(nil)
+
+// stagingTable returns the name of the staging table for the replica of these gaps.
+func (s gapStore) stagingTable(replica string) string {
+	name := ReservedPrefix + "copy_" + s.id()[:16]
+	if s.db.Partitions != nil {
+		return s.db.Partitions.Beside(replica, name)
+	}
+	return name
+}
+
+func isStaged(gaps []dispatcher.Gap) bool {
+	return slices.ContainsFunc(gaps, func(g dispatcher.Gap) bool { return g.Staging.Active })
+}
+
+// mayStage reports whether a table's next copy can be staged. An agent of release 6a412ac cannot read the cursor of a staged
+// gap. It requests another copy, and leaves a gap without the state that this release adds. Staging that copy too would
+// repeat this forever.
+func (e *Event) mayStage(t *target) bool {
+	return e.stages && !slices.ContainsFunc(t.gaps, func(g dispatcher.Gap) bool {
+		return g.Reason == dispatcher.ReasonCopyDeferred && !g.Staging.Active && g.StaleSinceMS == 0
+	})
+}
+
+// staleSince returns the time for the gap that the barrier opens over a table.
+func (e *Event) staleSince(t *target) int64 {
+	if !e.stages {
+		return 0
+	}
+	return cmp.Or(t.staleSinceMS, e.DDL.CommitTimeMS, 1)
+}
+
+// restart prepares a table for a new copy, and returns its gap.
+func (e *Event) restart(ctx context.Context, t *target, want *Layout, s *schema.Step) (gap dispatcher.Gap, err error) {
+	if !t.exists || s.Copy == schema.CopyMerge || !e.mayStage(t) {
+		return gap, e.reset(ctx, want, s)
+	}
+	// An empty partition cannot be altered either while the others keep their rows.
+	family, err := e.db.family(ctx, e.Tx, t.name)
+	if err != nil {
+		return gap, err
+	}
+	switch {
+	case !t.rows && awaitsFirstCopy(t.gaps) && len(s.Actions) == 0: // a first copy does not alter the user's table
+		err = e.verify(ctx, want, &s.Table)
+	case t.rows || len(family) > 1:
+		return e.keepRows(ctx, t, want, s, len(family) == 1)
+	default:
+		err = e.reset(ctx, want, s)
+	}
+	if err != nil {
+		return gap, err
+	}
+	// The table is empty. If it cannot have a staging table, a direct copy is still likely to succeed.
+	err = e.tryEdit(ctx, t.name, func(tbl *Layout, _ bool) (err error) {
+		if tbl.Unique != "" {
+			err = e.createStaging(ctx, t, want)
+			gap.Staging.Active = err == nil
+		}
+		return err
+	})
+	return gap, err
+}
+
+// awaitsFirstCopy reports whether the gaps are those of firstStagedGap.
+func awaitsFirstCopy(gaps []dispatcher.Gap) bool {
+	return len(gaps) > 0 && !slices.ContainsFunc(gaps, func(g dispatcher.Gap) bool {
+		return !g.Staging.Active || g.StaleSinceMS != 0 || (g.Reason != dispatcher.ReasonCopyNeeded && g.Reason != dispatcher.ReasonCopyDeferred)
+	})
+}
+
+// firstStagedGap makes the dispatcher of an empty table request the barrier that creates a staging table.
+func firstStagedGap(name string) *dispatcher.Gap {
+	return &dispatcher.Gap{
+		Reason: dispatcher.ReasonCopyNeeded, Staging: dispatcher.Staging{Active: true},
+		Detail: fmt.Sprintf("table %s at the sink has a unique constraint, so it is copied through a staging table", name),
+	}
+}
+
+// keepRows starts a staged copy of a replica that becomes stale. alone says that the table shares its columns with no other.
+func (e *Event) keepRows(ctx context.Context, t *target, want *Layout, s *schema.Step, alone bool) (gap dispatcher.Gap, err error) {
+	if err := e.db.checkSideEffects(ctx, e.Tx, t.name); err != nil {
+		return gap, err
+	}
+	// The second barrier has only the definition, which does not say what was dropped or renamed.
+	if err := e.applyDropsAndRenames(ctx, t.name, s.Actions); err != nil {
+		return gap, err
+	}
+	tbl, err := e.db.layout(ctx, e.Tx, t.name)
+	if err != nil {
+		return gap, err
+	}
+	gap.StaleSinceMS = e.staleSince(t)
+	gap.Staging = dispatcher.Staging{Active: true, Alters: tbl != nil && tbl.differsFrom(want)}
+	if gap.Staging.Alters && alone && e.transactional {
+		if err := e.rehearse(ctx, want, &s.Table); err != nil {
+			return gap, err
+		}
+	}
+	return gap, e.createStaging(ctx, t, want)
+}
+
+// rehearse resets a table and rolls that back. An obstacle such as a view is then reported now, and not after hours of copying.
+func (e *Event) rehearse(ctx context.Context, want *Layout, source *schema.Table) error {
+	var result error
+	_, err := e.attempt(ctx, func() error {
+		result = e.reset(ctx, want, &schema.Step{Table: *source})
+		return cmp.Or(result, Reject("only a rehearsal"))
+	})
+	return cmp.Or(err, result)
+}
+
+func (e *Event) createStaging(ctx context.Context, t *target, want *Layout) error {
+	staging := *want
+	staging.Name = e.db.gaps(e.Tx, e.Spec, t.source).stagingTable(t.name)
+	if err := e.db.dropStaging(ctx, e.Tx, staging.Name); err != nil {
+		return err
+	}
+	if err := e.db.Tables.Create(ctx, e.Tx, &staging); err != nil {
+		return fmt.Errorf("create a staging table, which an empty replica would not need: %w", err)
+	}
+	return nil
+}
+
+// abandonStaging drops the staging table of a copy that the barrier ends or restarts.
+func (e *Event) abandonStaging(ctx context.Context, t *target) error {
+	if len(t.gaps) == 0 {
+		return nil
+	}
+	if !e.transactional && isStaged(t.gaps) {
+		// DDL commits on its own. After a crash, the old gaps must not describe a new and empty staging table as filled.
+		gap := outdatedGap(e.Spec.Changefeed, t.name, t.source)
+		gap.StaleSinceMS, gap.Staging.Active = t.staleSinceMS, true
+		if err := e.storeGap(ctx, gapUpdate{t.source, t.name, &gap}); err != nil {
+			return err
+		}
+	}
+	_, err := e.attempt(ctx, func() error {
+		return e.db.dropStaging(ctx, e.Tx, e.db.gaps(e.Tx, e.Spec, t.source).stagingTable(t.name))
+	})
+	return err
+}
+
+// dropStaging drops a staging table, and what an interrupted rebuild has left. If there is nothing, it needs no privilege.
+func (d *Database) dropStaging(ctx context.Context, tx sqltoken.Tx, staging string) error {
+	if tbl, err := d.layout(ctx, tx, staging); tbl == nil {
+		if d.IsDenied(err) { // MySQL does not say whether such a table exists
+			return nil
+		}
+		return err
+	}
+	names := []string{staging}
+	if d.Rebuilder != nil {
+		names = []string{staging + rebuiltSuffix, staging + replacedSuffix, staging}
+	}
+	for _, name := range names {
+		if err := d.Tables.Drop(ctx, tx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// StageCopies implements [dispatcher.CopyStager].
+func (w *Writer) StageCopies() { w.stages = true }
+
+// ReadyToSwap implements [dispatcher.CopyStager].
+func (w *Writer) ReadyToSwap(ctx context.Context) (tables []dispatcher.TableName, err error) {
+	err = w.read(ctx, func(ctx context.Context, tx sqltoken.Tx) error {
+		group, err := w.cfg.Database.filledGroup(ctx, tx, &w.cfg.Spec, w.table, w.cfg.Spec.Table.Ref())
+		for _, c := range group {
+			tables = append(tables, dispatcher.TableName(c.source))
+		}
+		return err
+	})
+	return tables, err
+}
+
+// checkStaging returns the layout of the staging table for a write. The replica still decides whether the table may be split.
+func (w *Writer) checkStaging(ctx context.Context, tx sqltoken.Tx, key []dispatcher.Column) (*Layout, error) {
+	d, name := w.cfg.Database, w.gaps(tx).stagingTable(w.table)
+	replica, err := d.layout(ctx, tx, w.table)
+	if replica != nil {
+		err = w.checkSplit(replica, key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	staging, err := d.layout(ctx, tx, name)
+	if err != nil {
+		return nil, err
+	}
+	if staging == nil {
+		return nil, &dispatcher.StopError{Reason: dispatcher.ReasonCopyNeeded, Text: fmt.Sprintf(
+			"table %s: its staging table %s has been dropped at the sink", w.table, name)}
+	}
+	return staging, d.checkSideEffects(ctx, tx, name)
+}
+
+// checkStaleReplica compares the expressions of generated columns, whose text only the pages of a copy have.
+func (w *Writer) checkStaleReplica(ctx context.Context, tx sqltoken.Tx, source *schema.Table) error {
+	tbl, err := w.cfg.Database.layout(ctx, tx, w.table)
+	if tbl == nil {
+		return err
+	}
+	return w.cfg.Database.checkExpressions(ctx, tx, tbl, source)
+}
+
+// progressGaps returns what replaces the stored gaps old after a page or a skip.
+func (w *Writer) progressGaps(old []dispatcher.Gap, p *dispatcher.CopyProgress) ([]dispatcher.Gap, error) {
+	gap := p.Gap
+	gap.Staging = dispatcher.Staging{}
+	for i := range old {
+		gap.Staging.Active = gap.Staging.Active || old[i].Staging.Active
+		gap.Staging.Alters = gap.Staging.Alters || old[i].Staging.Alters
+		gap.Staging.ReadUpTo = max(gap.Staging.ReadUpTo, old[i].Staging.ReadUpTo)
+	}
+	if since := dispatcher.StaleSince(old); since != 0 || gap.Staging.Active {
+		gap.StaleSinceMS = since
+	}
+	switch {
+	case gap.Reason == "" && gap.Staging.Active != w.staged:
+		return nil, fmt.Errorf("the copy of table %s has been restarted since its gaps were read", w.table)
+	case p.Done && !w.staged:
+		return nil, nil
+	case p.Done:
+		gap.After = ""
+		gap.Staging.Filled = true
+		gap.Staging.ReadUpTo = max(gap.Staging.ReadUpTo, p.ReadUpTo)
+	}
+	return []dispatcher.Gap{gap}, nil
+}
+
+// isFilled reports whether filled gaps cover the whole table.
+func isFilled(gaps []dispatcher.Gap) bool {
+	ranges := make([]claimedRange, 0, len(gaps))
+	for i := range gaps {
+		if gaps[i].Staging.Filled {
+			ranges = append(ranges, claimedRange{span: gaps[i].Span})
+		}
+	}
+	return covers(ranges, fsm.WholeTable(), fsm.Position{})
+}

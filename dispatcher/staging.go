@@ -1,0 +1,106 @@
+package dispatcher
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+// A table that is copied again still has readers. If the source and the sink both support it, the copy therefore goes to a
+// staging table, and the replica keeps its old rows. The worker's part is small:
+//
+//  1. It copies its gaps and then streams as usual. The sink decides where the rows go, and keeps each gap as filled.
+//  2. After its last page, it asks the sink whether all spans of the table are filled. Each worker asks after its own commit,
+//     so the last one to finish learns that they are.
+//  3. That worker has the source append a barrier to its log. When the barrier is written, the sink swaps the new rows in.
+//
+// A worker can crash before step 3, so it also asks whenever it opens the source, and periodically. A second barrier does no harm.
+
+// Staging is the state of a [Gap] whose rows go to a staging table. The sink maintains it.
+type Staging struct {
+	Active bool
+	// Alters is set if the swap has to change the replica's columns or key.
+	Alters bool
+	// Filled is set once the range has been copied, and ReadUpTo is then that of its [CopyProgress]. The range is streamed from
+	// then on, so the gap is not passed to the source.
+	Filled   bool
+	ReadUpTo uint64
+}
+
+// CopyStager is a [CopyTracker] that can keep a table's old rows readable while the table is copied again.
+type CopyStager interface {
+	// StageCopies enables that. It is called before the first claim, and only if the source is a [SwapRequester].
+	StageCopies()
+	// ReadyToSwap returns nothing unless all gaps of the writer's table are filled. It then returns that table, and any others
+	// that have to be swapped at the same barrier.
+	ReadyToSwap(ctx context.Context) ([]TableName, error)
+}
+
+// SwapRequester is a [CopySource] that can end a staged copy.
+type SwapRequester interface {
+	// RequestSwap appends a migration to the log that has each table's current definition, and changes nothing.
+	RequestSwap(ctx context.Context, spec SourceSpec, tables []TableName) error
+}
+
+// stagedCopy is what a worker knows about a staged copy of its table.
+type stagedCopy struct {
+	sink   CopyStager // nil if copies are not staged
+	source SwapRequester
+
+	active    bool // the span's rows go to a staging table
+	due       bool // the sink is to be asked before the next batch
+	requested bool // since the last schema change
+}
+
+// negotiateStaging enables staged copies if both ends support them.
+func (w *worker) negotiateStaging(source Source) {
+	from, requests := source.(SwapRequester)
+	to, stages := w.tracker.(CopyStager)
+	if requests && stages {
+		to.StageCopies()
+		w.staging = stagedCopy{sink: to, source: from}
+	}
+}
+
+// noteStaging publishes what the span's gaps say about a staged copy, and returns those that are not filled.
+func (w *worker) noteStaging(gaps []Gap) []Gap {
+	active := SkipOf(gaps) == nil && slices.ContainsFunc(gaps, func(g Gap) bool { return g.Staging.Active })
+	w.staging.active = active
+	w.updateStatus(func(s *WorkerStatus) { s.Staged, s.StaleSinceMS = active, StaleSince(gaps) })
+	return slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.Staging.Filled })
+}
+
+// StaleSince returns the earliest [Gap.StaleSinceMS], or 0 if no gap has one.
+func StaleSince(gaps []Gap) (unixMS int64) {
+	for i := range gaps {
+		if since := gaps[i].StaleSinceMS; since != 0 && (unixMS == 0 || since < unixMS) {
+			unixMS = since
+		}
+	}
+	return unixMS
+}
+
+// requestSwap does steps 2 and 3 if they are due.
+func (w *worker) requestSwap(hard, soft context.Context) *exitStatus {
+	s := &w.staging
+	if s.sink == nil || !s.active || !s.due || s.requested {
+		return nil
+	}
+	tables, err := s.sink.ReadyToSwap(soft)
+	if soft.Err() != nil {
+		return stopped()
+	}
+	if err != nil {
+		return w.backOff(soft, CallClaim, fmt.Errorf("read the sink's gaps: %w", err))
+	}
+	s.due = false
+	if len(tables) == 0 {
+		return nil
+	}
+	if err := s.source.RequestSwap(soft, w.sourceSpec(), tables); err != nil {
+		return w.sourceEnded(hard, soft, err)
+	}
+	s.requested = true
+	w.logCopy("the new copy is complete, and replaces the replica's rows once it has caught up")
+	return nil
+}
