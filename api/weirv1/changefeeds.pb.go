@@ -371,10 +371,12 @@ type TableCopy struct {
 	Table *TableRef              `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
 	Rows  uint64                 `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`
 	// Estimates of the final number of rows and of the remaining time; 0 if unknown.
-	Total         uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
-	EtaMs         int64  `protobuf:"varint,4,opt,name=eta_ms,json=etaMs,proto3" json:"eta_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	EtaMs int64  `protobuf:"varint,4,opt,name=eta_ms,json=etaMs,proto3" json:"eta_ms,omitempty"`
+	// If readers of the replica see its old rows until the copy is complete: since when those have not been updated. Otherwise 0.
+	StaleSinceUnixMs int64 `protobuf:"varint,5,opt,name=stale_since_unix_ms,json=staleSinceUnixMs,proto3" json:"stale_since_unix_ms,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TableCopy) Reset() {
@@ -431,6 +433,13 @@ func (x *TableCopy) GetTotal() uint64 {
 func (x *TableCopy) GetEtaMs() int64 {
 	if x != nil {
 		return x.EtaMs
+	}
+	return 0
+}
+
+func (x *TableCopy) GetStaleSinceUnixMs() int64 {
+	if x != nil {
+		return x.StaleSinceUnixMs
 	}
 	return 0
 }
@@ -2447,12 +2456,13 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\fSkippedTable\x12'\n" +
 	"\x05table\x18\x01 \x01(\v2\x11.weir.v1.TableRefR\x05table\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x03 \x01(\tR\x06detail\"u\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\"\xa4\x01\n" +
 	"\tTableCopy\x12'\n" +
 	"\x05table\x18\x01 \x01(\v2\x11.weir.v1.TableRefR\x05table\x12\x12\n" +
 	"\x04rows\x18\x02 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x04R\x05total\x12\x15\n" +
-	"\x06eta_ms\x18\x04 \x01(\x03R\x05etaMs\"\xc9\x01\n" +
+	"\x06eta_ms\x18\x04 \x01(\x03R\x05etaMs\x12-\n" +
+	"\x13stale_since_unix_ms\x18\x05 \x01(\x03R\x10staleSinceUnixMs\"\xc9\x01\n" +
 	"\rSourceFinding\x12-\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x11.weir.v1.SeverityR\bseverity\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +

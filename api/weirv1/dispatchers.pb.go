@@ -370,10 +370,12 @@ type Progress struct {
 	CopyTotal uint64 `protobuf:"varint,13,opt,name=copy_total,json=copyTotal,proto3" json:"copy_total,omitempty"`
 	CopyEtaMs int64  `protobuf:"varint,14,opt,name=copy_eta_ms,json=copyEtaMs,proto3" json:"copy_eta_ms,omitempty"`
 	// Reason code and description if the span's changes are discarded until its table is copied again.
-	SkipReason    string `protobuf:"bytes,15,opt,name=skip_reason,json=skipReason,proto3" json:"skip_reason,omitempty"`
-	SkipDetail    string `protobuf:"bytes,16,opt,name=skip_detail,json=skipDetail,proto3" json:"skip_detail,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SkipReason string `protobuf:"bytes,15,opt,name=skip_reason,json=skipReason,proto3" json:"skip_reason,omitempty"`
+	SkipDetail string `protobuf:"bytes,16,opt,name=skip_detail,json=skipDetail,proto3" json:"skip_detail,omitempty"`
+	// As in TableCopy.
+	StaleSinceUnixMs int64 `protobuf:"varint,17,opt,name=stale_since_unix_ms,json=staleSinceUnixMs,proto3" json:"stale_since_unix_ms,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Progress) Reset() {
@@ -516,6 +518,13 @@ func (x *Progress) GetSkipDetail() string {
 		return x.SkipDetail
 	}
 	return ""
+}
+
+func (x *Progress) GetStaleSinceUnixMs() int64 {
+	if x != nil {
+		return x.StaleSinceUnixMs
+	}
+	return 0
 }
 
 // PlacementRecord is an ended placement in a dispatcher's ownership history.
@@ -1114,7 +1123,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\roperator_text\x18\x18 \x01(\tR\foperatorText\x12\x1f\n" +
 	"\vpinned_node\x18\x19 \x01(\tR\n" +
 	"pinnedNode\x12\x14\n" +
-	"\x05shard\x18\x1a \x01(\bR\x05shard\"\xef\x03\n" +
+	"\x05shard\x18\x1a \x01(\bR\x05shard\"\x9e\x04\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -1139,7 +1148,8 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\vskip_reason\x18\x0f \x01(\tR\n" +
 	"skipReason\x12\x1f\n" +
 	"\vskip_detail\x18\x10 \x01(\tR\n" +
-	"skipDetail\"\x9d\x03\n" +
+	"skipDetail\x12-\n" +
+	"\x13stale_since_unix_ms\x18\x11 \x01(\x03R\x10staleSinceUnixMs\"\x9d\x03\n" +
 	"\x0fPlacementRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
