@@ -190,6 +190,8 @@ func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 		return v
 	case !feed.stopped():
 		return rejected(ChangefeedNotPaused, f)
+	case m.Recopy:
+		return s.recopy(feed, m.From, x)
 	case m.HasFrom && (!m.From.Valid() || feed.Watermark.Less(m.From)):
 		return malformed("a changefeed cannot skip changes: it resumes at its watermark " + feed.Watermark.String() + " or below")
 	}
@@ -206,6 +208,10 @@ func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 		}
 		feed = s.rewind(feed, m.From, x)
 	}
+	return s.resumeFeed(feed, x)
+}
+
+func (s *State) resumeFeed(feed Changefeed, x entryContext) Verdict {
 	if row, ok := s.Dispatcher(feed.FailedBy); ok { // assume that the cause has been fixed
 		row.Failures = 0
 		s.setDispatcher(row)
@@ -216,7 +222,7 @@ func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 	for b := range s.Barriers(feed.ID) {
 		s.markDirty(b.Key)
 	}
-	f = feedFacts(feed)
+	f := feedFacts(feed)
 	f.Run, f.At = feed.Run, feed.Watermark
 	return accepted(f)
 }

@@ -111,6 +111,7 @@ func (m *ResumeChangefeed) Code(c *wire.Coder) {
 	c.Bool(&m.HasFrom)
 	m.From.code(c)
 	c.Bool(&m.Force)
+	wire.Trailing(c, &m.Recopy, func(recopy *bool, c *wire.Coder) { c.Bool(recopy) })
 }
 
 // Code implements [Command].

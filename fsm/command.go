@@ -194,6 +194,9 @@ type ResumeChangefeed struct {
 	HasFrom bool
 	From    Position
 	Force   bool
+	// Recopy starts a new run at From, which may be any position of the stage StageNone. HasFrom and Force are then ignored. It
+	// must not be proposed below level 4, because older servers cannot decode it.
+	Recopy bool
 }
 
 // UpdateChangefeed changes settings of a paused or failed changefeed whose dispatchers have all stopped.

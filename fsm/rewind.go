@@ -51,6 +51,22 @@ func (d *data) CheckRewind(m *ResumeChangefeed) Verdict {
 	return accepted(Facts{})
 }
 
+// recopy resumes a changefeed in a new run that copies every table. It is for a source that has lost a part of its log, so from
+// cannot be compared with the watermark or with earlier barriers. It need not be: the run replays nothing from the old log, and
+// each copy gives its replica the table's current definition.
+func (s *State) recopy(feed Changefeed, from Position, x entryContext) Verdict {
+	if v := s.RequireLevel(Level4); !v.OK() {
+		return v
+	}
+	if !from.Valid() || from.Stage != StageNone {
+		return malformed("a new copy starts at a position of the stage none")
+	}
+	if stopping := s.checkAllStopped(feed); !stopping.OK() {
+		return stopping
+	}
+	return s.resumeFeed(s.rewind(feed, from, x), x)
+}
+
 // rewind starts a new run at from, voiding the open barriers and resetting every position.
 func (s *State) rewind(feed Changefeed, from Position, x entryContext) Changefeed {
 	var open []Barrier

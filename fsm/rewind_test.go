@@ -71,3 +71,19 @@ resume shop from=20 force=true
 		requireOutput(t, out, "REWIND_ACROSS_DDL changefeed=shop changefeed-id=1 at="+floor+"\n")
 	}
 }
+
+func TestRecopyStartsAnywhereButOnlyWithACopy(t *testing.T) {
+	out := runText(t, afterDDL("drop=public.a")+`dry-run resume shop from=20/rows recopy=true
+resume shop from=20/none recopy=true
+resume shop from=20/none recopy=true
+pause shop
+resume shop from=900/none recopy=true
+add d1 n1
+report n1 running d1
+pause shop
+resume shop from=900/none recopy=true
+`)
+	requireOutput(t, out, "dry-run resume: MALFORMED", "run 1 -> 2", "CHANGEFEED_NOT_PAUSED", "run 2 -> 3", "CHANGEFEED_STOPPING")
+	out = runText(t, "rules 1\n"+afterDDL("drop=public.a")+"resume shop from=20/none recopy=true\n")
+	requireOutput(t, out, "resume: FEATURE_LEVEL")
+}

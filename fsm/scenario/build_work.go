@@ -31,7 +31,7 @@ func (a *args) scope() (scope fsm.Scope) {
 func buildPause(a *args) fsm.Command { return &fsm.PauseChangefeed{Name: a.word("a changefeed")} }
 
 func buildResume(a *args) fsm.Command {
-	m := &fsm.ResumeChangefeed{Name: a.word("a changefeed"), Force: a.boolean("force", false)}
+	m := &fsm.ResumeChangefeed{Name: a.word("a changefeed"), Force: a.boolean("force", false), Recopy: a.boolean("recopy", false)}
 	if from, ok := a.value("from"); ok {
 		m.HasFrom, m.From = true, a.asPosition(from)
 	}

@@ -58,7 +58,7 @@ func commandVerbs() []verb {
 			"(table=SCHEMA.NAME [split=KEY,...])...", build: buildCreateChangefeed},
 		{name: "set-placement", usage: "CHANGEFEED [require=KEY=VALUE,...] [spread-by=KEY]", build: buildSetPlacement},
 		{name: "pause", usage: "CHANGEFEED", build: buildPause},
-		{name: "resume", usage: "CHANGEFEED [from=POSITION] [force=true]", build: buildResume},
+		{name: "resume", usage: "CHANGEFEED [from=POSITION] [force=true] [recopy=true]", build: buildResume},
 		{name: "update-changefeed", usage: "CHANGEFEED [source=] [sync-points=DISTANCE]", build: buildUpdateChangefeed},
 		{name: "replace-sink", usage: "CHANGEFEED SINK status-at=INDEX [source=] [sync-points=DISTANCE]", build: buildReplaceSink},
 		{name: "remove-changefeed", usage: "CHANGEFEED", build: buildRemoveChangefeed},
