@@ -52,6 +52,7 @@ type activity struct {
 	mu     sync.Mutex
 	source SilenceReporter      // nil if the reader does not implement it
 	table  MissingTableReporter // likewise
+	hold   HoldReporter         // likewise
 
 	streaming stopwatch // since the end of the last copy or stall
 	copying   stopwatch
@@ -80,6 +81,7 @@ func (a *activity) opened(now time.Duration, r Reader) {
 	defer a.mu.Unlock()
 	a.source, _ = r.(SilenceReporter)
 	a.table, _ = r.(MissingTableReporter)
+	a.hold, _ = r.(HoldReporter)
 	a.failing, a.streaming, a.quiet = stopwatch{}, stopwatch{true, now}, stopwatch{true, now}
 }
 
@@ -214,6 +216,11 @@ func (a *activity) report(now time.Duration) session.Progress {
 	if a.source != nil {
 		silence = a.source.Silence()
 	}
+	var holdReason, holdDetail string
+	var held time.Duration
+	if a.hold != nil {
+		holdReason, holdDetail, held = a.hold.Hold()
+	}
 	p := session.Progress{Copying: a.copying.running, LagMS: a.lagMS(now)}
 	var age time.Duration
 	switch {
@@ -221,6 +228,8 @@ func (a *activity) report(now time.Duration) session.Progress {
 		p.StallReason, p.StallDetail, age = ReasonSink, a.failure, a.failing.elapsed(now)
 	case a.suspected.running:
 		p.StallReason, p.StallDetail, age = a.suspicion, a.suspicionWhy, a.suspected.elapsed(now)
+	case held >= stallAfter:
+		p.StallReason, p.StallDetail, age = holdReason, holdDetail, held
 	case a.altering.elapsed(now) >= schemaChangeStallAfter:
 		p.StallReason, age = session.ReasonBarrierStalled, a.altering.elapsed(now)
 		p.StallDetail = "a schema change is waiting for a lock at the sink, or is rewriting a table there; its tables, and those with " +

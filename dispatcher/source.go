@@ -33,6 +33,8 @@ type SourceSpec struct {
 	Lease Lease
 	// Tracked is set if [CopySource.TracksCopies] returned true.
 	Tracked *Tracked
+	// Timeline is the result of [TimelineSource.Timeline], if that was called. The reader must read no other timeline.
+	Timeline Timeline
 }
 
 // Tracked is what a sink has recorded about a span's copies. Without it, a reader copies the whole span if its start position

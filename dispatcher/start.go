@@ -163,7 +163,7 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	}
 	w.negotiateStaging(source)
 	w.loss.detector, _ = sw.(LossDetector)
-	return nil
+	return w.openTimeline(ctx, source, sw)
 }
 
 // checkSinkProperties verifies that the sink is at least as safe as the changefeed records. The servers rely on that record to
@@ -243,7 +243,7 @@ func (w *worker) sourceSpec() SourceSpec {
 	spec := SourceSpec{
 		URI: work.Source, Cluster: w.inc.Cluster, Changefeed: work.Changefeed, Lease: w.inc.Gate,
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: w.Position(), Written: w.sinkPos,
-		Replay: w.replaying(),
+		Replay: w.replaying(), Timeline: w.timeline,
 	}
 	if w.tracker != nil {
 		spec.Tracked = &Tracked{Gaps: w.gaps}

@@ -68,6 +68,7 @@ type worker struct {
 	resumesBarriers bool // see SinkProperties.ResumesBarriers
 
 	staging  stagedCopy
+	timeline Timeline
 	loss     lossWatch
 	activity activity
 	splits   splitFinder

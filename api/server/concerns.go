@@ -192,6 +192,7 @@ func (c *concernList) checkChangefeed(ctx context.Context, feed fsm.Changefeed) 
 	switch reason := h.GetReason(); {
 	case feed.Status == fsm.ChangefeedIsFailed && (lossListed || inspection.NeedsNewCopy(reason)):
 		x.Severity, x.Index, x.Dispatcher, x.NextStep = actionRequired, feed.StatusAt, uint64(feed.FailedBy), inspection.NewCopyStep
+		x.Command = "weir changefeed resume " + name + " --recopy"
 	case feed.Status == fsm.ChangefeedIsFailed && reason == reasonRolledBack:
 		x.Severity, x.Index, x.Dispatcher = actionRequired, feed.StatusAt, uint64(feed.FailedBy)
 		x.NextStep, x.Command = "Recover the cluster from one server's data directory, then resume the changefeed.", "weir server restore --help"

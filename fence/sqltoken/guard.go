@@ -70,6 +70,7 @@ func (c Config) validate() error {
 // Guard makes one owner's writes conditional on its fence row. It is not safe for concurrent use.
 type Guard struct {
 	cfg         Config
+	marker      Marker
 	token       Token
 	claimed     bool
 	schemaReady bool     // the guard's tables and the lock row exist
@@ -148,11 +149,11 @@ func (g *Guard) ClaimFrom(ctx context.Context, token Token, allow func() error, 
 		return Position{}, fmt.Errorf("claim %s: the range is bounded by a key of more than %d bytes, which %s cannot index",
 			g.cfg.Table, longest, g.cfg.Dialect.Name)
 	}
-	var resume Position
+	var stored progress
 	err := g.ensureSchema(ctx, allow)
 	if err == nil {
 		err = g.transact(ctx, allow, func(ctx context.Context, s store) (err error) {
-			resume, err = g.claimTx(ctx, s, token, choose)
+			stored, err = g.claimTx(ctx, s, token, choose)
 			return err
 		})
 	}
@@ -162,8 +163,8 @@ func (g *Guard) ClaimFrom(ctx context.Context, token Token, allow func() error, 
 		return Position{}, fmt.Errorf("claim %s: %w", g.cfg.Table, err)
 	}
 	g.token, g.claimed = token, true
-	g.stored, g.lost = progress{resume: resume}, false
-	return resume, nil
+	g.stored, g.lost = stored, false
+	return stored.resume, nil
 }
 
 // ensureSchema creates the guard's tables and the lock row, if the dialect cannot do so in the claim's transaction.
@@ -199,32 +200,32 @@ func (g *Guard) ensureSchema(ctx context.Context, allow func() error) error {
 }
 
 // claimTx is the body of the claim's transaction.
-func (g *Guard) claimTx(ctx context.Context, s store, token Token, choose ChooseResume) (Position, error) {
+func (g *Guard) claimTx(ctx context.Context, s store, token Token, choose ChooseResume) (progress, error) {
 	session, err := s.lock(ctx)
 	if err != nil {
-		return Position{}, err
+		return progress{}, err
 	}
 	if g.cfg.Prepare != nil {
 		if err := g.cfg.Prepare(ctx, s.tx); err != nil {
-			return Position{}, err
+			return progress{}, err
 		}
 	}
 	rows, err := s.overlapping(ctx, g.cfg.Range)
 	if err != nil {
-		return Position{}, err
+		return progress{}, err
 	}
 	own := row{span: g.cfg.Range, token: token, owner: g.cfg.Owner}
 	if err := checkClaim(g.cfg.Table, own, rows); err != nil {
-		return Position{}, err
+		return progress{}, err
 	}
 	if s.dialect.ForUpdate != "" && len(rows) > 0 {
 		// Wait for in-flight writes and check again. The lock row excludes other claims, so only resume positions and
 		// released flags can have changed.
 		if err := g.lockRows(ctx, s, session, rows); err != nil {
-			return Position{}, err
+			return progress{}, err
 		}
 		if err := checkClaim(g.cfg.Table, own, rows); err != nil {
-			return Position{}, err
+			return progress{}, err
 		}
 	}
 	// This claim replaces the rows that show a loss, and its commit may take effect even if it returns an error. A retry would
@@ -233,13 +234,18 @@ func (g *Guard) claimTx(ctx context.Context, s store, token Token, choose Choose
 	found := findResume(own, rows)
 	found.Lost = g.lost
 	own.resume, err = choose(ctx, s.tx, found)
+	if err == nil {
+		err = g.inheritMarks(rows)
+	}
 	if err != nil {
-		return Position{}, err
+		return progress{}, err
 	}
+	own.mark = g.mark()
+	stored := progress{resume: own.resume, mark: own.mark}
 	if err := apply(ctx, s, planClaim(own, rows)); err != nil || g.cfg.Claimed == nil {
-		return own.resume, err
+		return stored, err
 	}
-	return own.resume, g.cfg.Claimed(ctx, s.tx)
+	return stored, g.cfg.Claimed(ctx, s.tx)
 }
 
 // LockClaims excludes the claims of a table until tx ends, so that the bounds of its fence rows stay as they are.
@@ -379,7 +385,7 @@ func (g *Guard) applyEffect(ctx context.Context, s store, own row, effect Effect
 		err = fmt.Errorf("resume position of %s would go back from %d/%d to %d/%d",
 			g.cfg.Table, own.resume.TS, own.resume.Stage, effect.Resume.TS, effect.Resume.Stage)
 	default:
-		stored = new(own.progress().next(*effect.Resume))
+		stored = new(own.progress().next(*effect.Resume, g.mark()))
 		err = s.setProgress(ctx, own, *stored, false)
 	}
 	return stored, err

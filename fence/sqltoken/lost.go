@@ -31,6 +31,8 @@ type progress struct {
 	resume Position
 	// repeats counts the writes that have stored resume again.
 	repeats uint64
+	// mark is stored with the progress, but does not order it; see [Marker].
+	mark string
 }
 
 func (p progress) compare(q progress) int {
@@ -38,22 +40,28 @@ func (p progress) compare(q progress) int {
 }
 
 // next returns the progress after a write that stores resume.
-func (p progress) next(resume Position) progress {
+func (p progress) next(resume Position, mark string) progress {
 	if resume == p.resume {
-		return progress{resume: resume, repeats: p.repeats + 1}
+		return progress{resume: resume, repeats: p.repeats + 1, mark: mark}
 	}
-	return progress{resume: resume}
+	return progress{resume: resume, mark: mark}
 }
 
 // repeatsSeparator precedes progress.repeats in the session column. A column of its own would need a migration, which the sink's
 // account may not be allowed to run. Releases 40eab12 and 6a412ac only display the session column, so they can share the table.
 const repeatsSeparator = " +"
 
-func encodeSession(session string, repeats uint64) string {
-	if repeats == 0 {
+// markSeparator precedes the mark, which is in the same column, before the repeats.
+const markSeparator = " mark="
+
+func encodeSession(session string, p progress) string {
+	if p.mark != "" {
+		session += markSeparator + p.mark
+	}
+	if p.repeats == 0 {
 		return session
 	}
-	return session + repeatsSeparator + strconv.FormatUint(repeats, 10)
+	return session + repeatsSeparator + strconv.FormatUint(p.repeats, 10)
 }
 
 func decodeSession(column string) (session string, repeats uint64) {

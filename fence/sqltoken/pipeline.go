@@ -31,11 +31,11 @@ func (g *Guard) Pipelined(
 	if g.cfg.Dialect.advance == "" {
 		return errors.ErrUnsupported
 	}
-	next, session := g.stored.next(resume), g.cfg.Owner.Session
+	next, session := g.stored.next(resume, g.mark()), g.cfg.Owner.Session
 	first := []Statement{{SQL: g.cfg.Dialect.Begin}, {g.cfg.Dialect.advance, []any{
 		g.cfg.Table, []byte(g.cfg.Range.Start), []byte(g.cfg.Range.End), int64(g.token.Epoch), int64(g.token.Claim),
-		strconv.FormatUint(resume.TS, 10), int64(resume.Stage), encodeSession(session, next.repeats),
-		strconv.FormatUint(g.stored.resume.TS, 10), int64(g.stored.resume.Stage), encodeSession(session, g.stored.repeats),
+		strconv.FormatUint(resume.TS, 10), int64(resume.Stage), encodeSession(session, next),
+		strconv.FormatUint(g.stored.resume.TS, 10), int64(g.stored.resume.Stage), encodeSession(session, g.stored),
 	}}}
 	err := g.commitAfter(ctx, func(conn *sql.Conn) error {
 		return run(ctx, store{}, allow, func(ctx context.Context, _ store) error { return send(ctx, conn, first) })

@@ -7,6 +7,7 @@ type row struct {
 	owner    Owner
 	resume   Position
 	repeats  uint64 // see progress; a claim does not keep it
+	mark     string // see Marker
 	released bool
 }
 

@@ -152,6 +152,7 @@ func scanRow(scan func(...any) error) (row, error) {
 	r.token = Token{Epoch: uint64(epoch), Claim: uint64(claim)}
 	r.owner.Run = uint64(run)
 	r.owner.Session, r.repeats = decodeSession(r.owner.Session)
+	r.owner.Session, r.mark, _ = strings.Cut(r.owner.Session, markSeparator)
 	r.resume = Position{TS: resume, Stage: uint8(stage)}
 	r.released = released != 0
 	return r, nil
@@ -169,13 +170,14 @@ func (s store) insert(ctx context.Context, r row) error {
 	return s.exec(ctx, "insert fence row",
 		"INSERT INTO "+FenceTable+" (table_name, "+rowColumns+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
 		s.table, []byte(r.span.Start), end, int64(r.token.Epoch), int64(r.token.Claim), r.owner.Cluster, r.owner.Changefeed,
-		int64(r.owner.Run), strconv.FormatUint(r.resume.TS, 10), int64(r.resume.Stage), r.owner.Session, asInt(r.released))
+		int64(r.owner.Run), strconv.FormatUint(r.resume.TS, 10), int64(r.resume.Stage),
+		encodeSession(r.owner.Session, progress{mark: r.mark}), asInt(r.released))
 }
 
 func (s store) setProgress(ctx context.Context, own row, p progress, released bool) error {
 	return s.exec(ctx, "store resume position",
 		"UPDATE "+FenceTable+" SET resume_ts = ?, resume_stage = ?, session = ?, released = ? WHERE table_name = ? AND start_key = ?",
-		strconv.FormatUint(p.resume.TS, 10), int64(p.resume.Stage), encodeSession(own.owner.Session, p.repeats), asInt(released),
+		strconv.FormatUint(p.resume.TS, 10), int64(p.resume.Stage), encodeSession(own.owner.Session, p), asInt(released),
 		s.table, []byte(own.span.Start))
 }
 

@@ -338,6 +338,10 @@ var catalog = []section{
 			"CRASH_LOOP", "Nodes keep dying soon after they start a dispatcher, which backs off and counts toward `fail_after`.",
 			"Read the named node's log, and raise its memory limit if a large row or transaction exceeds it.",
 		},
+		{
+			"STANDBY_BEHIND", "Changes have waited 5 s for a [synchronized standby](failover.md#when-a-standby-is-down) of the source.",
+			"Start the standby, or remove it from `synchronized_standby_slots`.",
+		},
 		{"SOURCE_STALLED SINK_STALLED", "A keepalive or write has taken 5 s.", "Check the database's load, locks and network."},
 		{
 			"SINK_SLOW", "A write is still making progress after 5 s, or the sink cannot write one row within a lease.",

@@ -120,7 +120,7 @@ func (e *evaluation) checkStatus() {
 	case fsm.ChangefeedIsPaused:
 		f.reason, f.detail = ReasonPaused, "continue with: weir changefeed resume "+e.feed.Name
 		if loss := e.inspected.Loss(); loss != nil {
-			f.detail = "the changefeed cannot be resumed, because of " + loss.Reason
+			f.detail = "the changefeed cannot be resumed without --recopy, because of " + loss.Reason
 		}
 	case fsm.ChangefeedIsRemoving:
 		f.reason, f.detail = ReasonRemoving, "the changefeed is being removed"

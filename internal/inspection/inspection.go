@@ -33,7 +33,7 @@ func NeedsNewCopy(reason string) bool {
 }
 
 // NewCopyStep is the next step for the reason codes of [NeedsNewCopy].
-const NewCopyStep = "Remove the changefeed, and create it again with --existing-rows replace, which copies all tables again."
+const NewCopyStep = "Pause the changefeed if it is running, and resume it with --recopy, which copies all tables again."
 
 // Request describes one changefeed to the agent that inspects its source.
 type Request struct {

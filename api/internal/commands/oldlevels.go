@@ -31,6 +31,9 @@ func scopeToStore(view *fsm.View, patterns *weirv1.TablePatterns) fsm.Scope {
 // checkedResume converts a request to resume a changefeed. At level 1, Apply accepts a rewind across a schema change, so the
 // check is made here. A retry skips it, so that it gets its cached verdict.
 func checkedResume(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
+	if IsRecopy(req) {
+		return Recopy(view, req.GetName())
+	}
 	command, err := resumeChangefeed(req)
 	resume, ok := command.(*fsm.ResumeChangefeed)
 	_, repeated := view.Request(fsm.RequestID(req.GetHeader().GetRequestId()))

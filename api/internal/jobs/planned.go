@@ -40,9 +40,15 @@ func (m *Manager) runPlanned(ctx context.Context, view *fsm.View, req commands.R
 
 // awaitStop returns the view to plan with, which is the current one if view is nil. A new sink is compared with the dispatchers'
 // final positions. For a request that names one, awaitStop therefore waits briefly until a changefeed that was just paused has
-// stopped.
+// stopped. It does the same before a slot is replaced.
 func (m *Manager) awaitStop(ctx context.Context, view *fsm.View, req commands.Request) (_ *fsm.View, err error) {
-	update, _ := req.(*weirv1.UpdateChangefeedRequest)
+	var stopping string
+	if update, _ := req.(*weirv1.UpdateChangefeedRequest); update.GetSink() != "" {
+		stopping = update.GetName()
+	}
+	if resume, _ := req.(*weirv1.ResumeChangefeedRequest); commands.IsRecopy(resume) {
+		stopping = resume.GetName()
+	}
 	for waited := time.Duration(0); ; waited += host.PollPeriod {
 		if view == nil {
 			view, err = m.host.Replica.Read(ctx)
@@ -50,7 +56,7 @@ func (m *Manager) awaitStop(ctx context.Context, view *fsm.View, req commands.Re
 				return nil, err
 			}
 		}
-		if update.GetSink() == "" || waited >= stopWait || m.tryUpdate(view, update.GetName()).Reason != fsm.ChangefeedStopping {
+		if stopping == "" || waited >= stopWait || m.tryUpdate(view, stopping).Reason != fsm.ChangefeedStopping {
 			return view, nil
 		}
 		if err := m.host.Sleep(ctx, host.PollPeriod); err != nil {
@@ -62,6 +68,9 @@ func (m *Manager) awaitStop(ctx context.Context, view *fsm.View, req commands.Re
 
 // planAndCommit is one attempt of runPlanned.
 func (m *Manager) planAndCommit(ctx context.Context, view *fsm.View, req commands.Request) (fsm.Verdict, error) {
+	if resume, _ := req.(*weirv1.ResumeChangefeedRequest); commands.IsRecopy(resume) {
+		return m.recopy(ctx, resume)
+	}
 	runner := &agentRunner{manager: m, view: view}
 	defer runner.release(ctx)
 	plan, err := m.resolve(ctx, runner, req)

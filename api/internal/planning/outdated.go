@@ -1,8 +1,8 @@
 package planning
 
 import (
-	"net/url"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -44,10 +44,9 @@ func gainedTables(before, now *weirv1.OtherChangefeed) bool {
 	})
 }
 
+// hostsOf does not use net/url, which rejects some lists of hosts.
 func hostsOf(uri string) string {
-	parsed, err := url.Parse(uri)
-	if err != nil {
-		return uri
-	}
-	return parsed.Host
+	_, rest, _ := strings.Cut(uri, "://")
+	authority, _, _ := strings.Cut(rest, "/")
+	return authority[strings.LastIndexByte(authority, '@')+1:]
 }

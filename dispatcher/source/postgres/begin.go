@@ -193,7 +193,6 @@ func (l *location) checkStart(ctx context.Context, conn *pgconn.PgConn, start fs
 	}
 	return &dispatcher.StopError{Reason: ReasonBeyondWAL, Text: fmt.Sprintf(
 		"%s: position %v is beyond the end of the WAL (%d, LSN %v), so changes up to it would be skipped; "+
-			"for a new changefeed or table omit --start; "+
-			"after a failover or restore drop the tables at the sink and copy them again: weir changefeed resume NAME --from %v --force",
-		l.describe(), start, end, pglogrepl.LSN(end), copyFrom(end))}
+			"for a new changefeed or table omit --start; after a failover or restore %s",
+		l.describe(), start, end, pglogrepl.LSN(end), l.recopyRemedy())}
 }

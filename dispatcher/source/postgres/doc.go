@@ -10,7 +10,7 @@
 //	ddl=true|recopy|false     schema changes come from the event triggers, cause a new copy, or are left to the user
 //	new_tables=add|ignore     whether created tables join the changefeed
 //	exclude=PATTERN           tables that do not join; repeatable
-//	timeline=N                accept this timeline after a switchover
+//	timeline=N                accept this timeline after a switchover, if the sink stores no marks
 //
 // # Terms
 //
@@ -26,7 +26,7 @@
 //     whose WAL is gone stops with [ReasonSlotLost].
 //   - The anchor is advanced only to positions below the changefeed's watermark. It is the only slot that outlives a
 //     session.
-//   - Nothing reaches the sink that a crash of the source could undo.
+//   - Nothing reaches the sink that a crash of the source could undo, or that its synchronized standbys lack.
 //
 // # Reading order
 //
@@ -40,7 +40,8 @@
 //     rejects forged ones.
 //  5. pages.go: the resumable copy. live.go and durable.go make it safe to query a table that is ahead of the stream.
 //  6. inspect.go: the periodic check of the anchor, the publication and the event triggers.
-//  7. reader.go and copy.go: the reader and the copy for wal2json, the fallback if pgoutput cannot be used.
+//  7. failover.go: when a changefeed may follow a promoted standby. standbys.go waits for standbys, so that it may.
+//  8. reader.go and copy.go: the reader and the copy for wal2json, the fallback if pgoutput cannot be used.
 //
 // All queries outside the streams share the few connections of pool.go.
 package postgres

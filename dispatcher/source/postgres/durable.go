@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 
+	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
@@ -42,4 +43,16 @@ func awaitFlush(ctx context.Context, conn *pgconn.PgConn, lsn string) error {
 		return err
 	}
 	return pollWhile(ctx, conn, behind, lsn)
+}
+
+// flushAll returns the end of the WAL, once it is flushed.
+func (l *location) flushAll(ctx context.Context) (end uint64, err error) {
+	err = l.query(ctx, "flush the WAL", func(conn *pgconn.PgConn) (err error) {
+		end, err = walEnd(ctx, conn)
+		if err != nil {
+			return err
+		}
+		return awaitFlush(ctx, conn, pglogrepl.LSN(end).String())
+	})
+	return end, err
 }

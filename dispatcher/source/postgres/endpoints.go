@@ -11,9 +11,12 @@ func Endpoints(uri string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := []string{net.JoinHostPort(loc.config.Host, strconv.Itoa(int(loc.config.Port)))}
-	for _, f := range loc.config.Fallbacks {
-		all = append(all, net.JoinHostPort(f.Host, strconv.Itoa(int(f.Port))))
+	var all []string
+	for _, config := range loc.configs {
+		all = append(all, net.JoinHostPort(config.Host, strconv.Itoa(int(config.Port))))
+		for _, f := range config.Fallbacks {
+			all = append(all, net.JoinHostPort(f.Host, strconv.Itoa(int(f.Port))))
+		}
 	}
 	return all, nil
 }

@@ -38,11 +38,10 @@ const (
 //
 // With wal2json, a ts is the end of a commit record, whose length is unknown, so there is no such target.
 func (in *inspector) idleAnchorTarget() uint64 {
-	const alignment = 8 // of WAL records, which copyFrom relies on
 	if !in.Idle || in.note.Format == 0 || in.Watermark.TS < commitOffset || in.report.RetainedBytes > maxIdleAdvanceBytes {
 		return 0
 	}
-	to := (in.Watermark.TS - commitOffset) / alignment * alignment
+	to := (in.Watermark.TS - commitOffset) / recordAlignment * recordAlignment
 	lost := slices.ContainsFunc(in.report.Findings, func(f inspection.Finding) bool { return inspection.NeedsNewCopy(f.Reason) })
 	if lost || to <= in.report.Anchor || to < in.note.From {
 		return 0

@@ -20,7 +20,7 @@ import (
 // the event triggers, and pgoutput silently follows an altered publication. A paused changefeed has no readers at all.
 //
 // The leader therefore has an agent inspect each source database every few seconds, and derives the changefeeds' health
-// from the findings. An inspection also has two side effects, which withheld.go and idleanchor.go explain.
+// from the findings. An inspection also has side effects, which withheld.go, idleanchor.go and inspect_failover.go explain.
 
 // Inspect checks the anchor, the publication and the event triggers of each requested changefeed, all in one source
 // database and over one connection. It also advances idle anchors, and requests new copies of tables whose changes an
@@ -94,7 +94,13 @@ func (in *inspector) inspect(ctx context.Context) error {
 		}
 	}
 	in.checkRetention()
-	return nil
+	if in.note.Format == 0 {
+		return nil
+	}
+	if err := in.checkReaders(ctx); err != nil {
+		return err
+	}
+	return in.enableFailover(ctx)
 }
 
 func (in *inspector) add(f inspection.Finding) { in.report.Findings = append(in.report.Findings, f) }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -33,6 +34,8 @@ type liveTable struct {
 	changedAt uint64
 	// unflushed is the end of the WAL when the table was read, or "" if all of it had been flushed.
 	unflushed string
+	// readAt is the end of the WAL just before that, flushed or not.
+	readAt uint64
 }
 
 // readLiveTable returns nil if the table does not exist. catalog says whether the event triggers are installed.
@@ -46,11 +49,16 @@ func readLiveTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef, 
 		changedAt = "coalesce((SELECT changed_at - '0/0' FROM weir_source.definitions WHERE id = $1::oid), 0)"
 	}
 	row, err := singleRow(queryPrepared(ctx, conn, "SELECT "+changedAt+", EXISTS (SELECT FROM pg_publication_rel JOIN pg_publication p "+
-		"ON p.oid = prpubid WHERE prrelid = $1::oid AND pubname = $2), "+unflushedWAL, strconv.FormatUint(uint64(t.OID), 10), publication))
+		"ON p.oid = prpubid WHERE prrelid = $1::oid AND pubname = $2), pg_current_wal_insert_lsn() - '0/0', "+unflushedWAL,
+		strconv.FormatUint(uint64(t.OID), 10), publication))
 	if err != nil {
 		return nil, err
 	}
-	live := &liveTable{table: *t, published: row.at(1) == "t", unflushed: row.at(2)}
+	live := &liveTable{table: *t, published: row.at(1) == "t", unflushed: row.at(3)}
+	live.readAt, err = strconv.ParseUint(row.at(2), 10, 64)
+	if err != nil {
+		return nil, err
+	}
 	live.changedAt, err = strconv.ParseUint(row.at(0), 10, 64)
 	return live, err
 }
@@ -62,14 +70,18 @@ type tableAccess struct {
 	catalog  bool // the event triggers are installed
 
 	key atomic.Pointer[cachedKey] // see keyOrder
+
+	timeline *placementTimeline        // nil if the sink stores no marks
+	wait     atomic.Pointer[time.Time] // since when the reader has been waiting for the standbys
 }
 
 // query runs fn in a read-only transaction that blocks DDL on the table. If the table is missing or was altered after the
 // position ts, it returns an error that skips the span instead. When query succeeds, everything that fn has read is durable
-// at the source; see durable.go.
+// at the source and its synchronized standbys; see durable.go and failover.go.
 func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn func(*pgconn.PgConn, *liveTable) error) error {
 	var unconfirmed error
-	return a.upstream.loc.query(ctx, fmt.Sprintf("%s table %v", action, a.name), func(conn *pgconn.PgConn) error {
+	var readAt uint64
+	err := a.upstream.loc.query(ctx, fmt.Sprintf("%s table %v", action, a.name), func(conn *pgconn.PgConn) error {
 		// The first attempt lost its connection before its result was known to be durable. The source may have crashed, and
 		// fn may have passed that result on, so a second attempt must not hide the failure.
 		if unconfirmed != nil {
@@ -79,6 +91,7 @@ func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn fu
 		if err != nil {
 			return a.classify(err)
 		}
+		readAt = t.readAt
 		err = fn(conn, t)
 		if err == nil {
 			err = awaitFlush(ctx, conn, t.unflushed)
@@ -88,6 +101,10 @@ func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn fu
 		}
 		return a.classify(err)
 	})
+	if err != nil {
+		return err
+	}
+	return a.dependOn(ctx, readAt)
 }
 
 // lock begins the transaction of query.

@@ -152,7 +152,7 @@ func (l *location) borrow(ctx context.Context) (*pooledConn, error) {
 		return nil, err
 	}
 	idle, found := c.pool.takeIdle(c.identity)
-	if found && idle.identity == c.identity {
+	if found && idle.identity == c.identity && l.checkServer(ctx, idle.conn) == nil {
 		c.conn, c.reused = idle.conn, true
 		return c, nil
 	}
@@ -222,6 +222,10 @@ func (c *pooledConn) release() {
 // when the session's process exits.
 func endSession(conn *pgconn.PgConn) {
 	defer closeConn(conn)
+	if conn.IsClosed() {
+		<-conn.CleanupDone()
+		return
+	}
 	if conn.IsBusy() {
 		return // the server ends the session when it fails to send the rest of the result
 	}

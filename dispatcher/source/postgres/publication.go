@@ -24,8 +24,8 @@ import (
 // those are not installed, the source's user must own the tables.
 
 // publicationNote is the changefeed's metadata at the source, stored as JSON in the publication's comment. System and
-// Timeline identify the server on which the publication was created. A promoted standby inherits the comment but has
-// another timeline, which is how checkPublication detects a failover.
+// Timeline identify the server on which the publication was created. Timeline stays when the changefeed follows a
+// failover, so that agents of release 6a412ac, which cannot follow one, stop.
 type publicationNote struct {
 	Format   int    `json:"weir"`
 	System   string `json:"system"`
@@ -106,8 +106,7 @@ func pgoutputFrom(ctx context.Context, conn *pgconn.PgConn, slot *Slot) (uint64,
 }
 
 // checkPublication returns the publication's note. It fails if the publication is missing or altered, or if the server is
-// not the system and timeline on which the publication was created. That indicates a failover, and a promoted standby may
-// lack transactions that are already at the sink.
+// another system. For a reader whose sink stores no marks, it also fails after a failover.
 func (l *location) checkPublication(ctx context.Context, conn *pgconn.PgConn, name string) (publicationNote, error) {
 	note, err := readNote(ctx, conn, name)
 	if err != nil {
@@ -116,26 +115,19 @@ func (l *location) checkPublication(ctx context.Context, conn *pgconn.PgConn, na
 	if note.Format == 0 {
 		return note, l.publicationLost("publication " + name + " is missing or was altered")
 	}
-	now, err := singleRow(querySimple(ctx, conn, "SELECT "+historyColumns))
-	if err != nil || (now.at(0) == note.System && (now.at(1) == note.Timeline || now.at(1) == l.timeline)) {
-		return note, err
+	server, err := identify(ctx, conn)
+	if err == nil {
+		err = l.checkSystem(server, &note)
 	}
-	text := fmt.Sprintf("%s is system %s on timeline %s, but the changefeed began on system %s, timeline %s, so the sink may have "+
-		"transactions that the source lacks; %s", l.describe(), now.at(0), now.at(1), note.System, note.Timeline, recreate)
-	if now.at(0) == note.System {
-		text += fmt.Sprintf("; only if the standby had all of the old primary's WAL, add timeline=%s to the source URI with "+
-			"weir changefeed update and resume instead", now.at(1))
-	} else {
-		text += "; after pg_upgrade, the copy can be avoided: see the runbook, \"Upgrade a PostgreSQL source\""
+	if err == nil && l.unmarked {
+		err = l.checkUnmarked(server, &note)
 	}
-	return note, &dispatcher.StopError{Reason: ReasonDiverged, Text: text}
+	return note, err
 }
-
-const recreate = "remove the changefeed and create it again with --existing-rows replace"
 
 func (l *location) publicationLost(how string) error {
 	return &dispatcher.StopError{Reason: ReasonPublicationLost, Text: fmt.Sprintf(
-		"%s: %s, so changes are missing from the stream; %s", l.describe(), how, recreate)}
+		"%s: %s, so changes are missing from the stream; %s", l.describe(), how, l.recopyRemedy())}
 }
 
 func (l *location) needsMigration(subject string) error {

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/internal/connector/libpq"
+	"github.com/weir-project/weir/internal/shellword"
 )
 
 // Reason codes of this source, used in [dispatcher.StopError].
@@ -57,6 +59,8 @@ const (
 	ReasonPublicationLost = "PUBLICATION_LOST"
 	// ReasonDiverged: the server's history is not the one that the changefeed has been reading.
 	ReasonDiverged = "SOURCE_DIVERGED"
+	// ReasonStandbyBehind: changes wait for a standby in synchronized_standby_slots.
+	ReasonStandbyBehind = "STANDBY_BEHIND"
 	// ReasonEncoding: text is not UTF-8, and the server cannot convert it.
 	ReasonEncoding = "SOURCE_ENCODING"
 	// ReasonRowTooLarge: a row exceeds [Config.MaxRowBytes].
@@ -141,6 +145,10 @@ func hasCode(err error, code string) bool {
 // slotLost returns a [ReasonSlotLost] error.
 func (l *location) slotLost(slot, how string) error {
 	return &dispatcher.StopError{Reason: ReasonSlotLost, Text: fmt.Sprintf(
-		"%s: replication slot %s %s, so unreplicated changes are lost; all tables must be copied again: "+
-			"see the runbook, \"A replication slot is lost\"", l.describe(), slot, how)}
+		"%s: replication slot %s %s, so unreplicated changes are lost; %s", l.describe(), slot, how, l.recopyRemedy())}
+}
+
+// recopyRemedy is the remedy for every error after which the stream cannot bring the sink up to date.
+func (l *location) recopyRemedy() string {
+	return "copy all tables again with: weir changefeed resume " + shellword.Quote(cmp.Or(l.changefeed, "NAME")) + " --recopy"
 }

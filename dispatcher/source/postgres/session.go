@@ -37,9 +37,8 @@ func settings() map[string]string {
 // so a statement that runs under this path must qualify every name, including operators.
 const printPath = "search_path = pg_catalog, public, pg_temp"
 
-// connect opens a session. With replication set, the session can also stream the WAL. Ordinary sessions must be opened only
-// by the pool, which limits their number.
-func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
+// connectHost is connect for the host of l.config.
+func (l *location) connectHost(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
 	config := l.config.Copy()
 	maps.Copy(config.RuntimeParams, settings())
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
@@ -56,6 +55,9 @@ func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgCon
 	// undo it, whatever the server's synchronous_commit is.
 	if _, err := querySimple(ctx, conn, libpq.FlushCommits); err != nil {
 		closeConn(conn)
+		return nil, l.translateError("connect", err)
+	}
+	if err := l.checkServer(ctx, conn); err != nil {
 		return nil, l.translateError("connect", err)
 	}
 	return conn, nil

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -53,7 +54,7 @@ func (s *Source) enterGroup(u *upstream) {
 	if u.plugin != pgoutput {
 		return
 	}
-	identity := libpq.Identity(u.loc.uri, u.loc.Database)
+	identity := libpq.Identity(u.loc.uri, u.loc.Database) + fmt.Sprint(u.loc.server)
 	g := s.groups[identity]
 	if g == nil {
 		ctx, stop := context.WithCancel(context.Background())

@@ -26,6 +26,7 @@ import (
 //   - The anchor never passes the watermark, so a new copy of it can reach the position of every dispatcher.
 //   - The trigger's reader advances the anchor, with the delay of window.go. Inspections advance an idle one
 //     (idleanchor.go).
+//   - From version 17 on, a pgoutput anchor is a failover slot, which standbys can synchronize (failover.go).
 //
 // If the watermark stalls, the server retains WAL until its disk is full or max_slot_wal_keep_size invalidates the anchor.
 // Dispatchers then stop with [ReasonSlotLost] instead of skipping changes.
@@ -138,7 +139,11 @@ func ensureAnchor(ctx context.Context, conn *pgconn.PgConn, name, plugin string)
 	if s, ok, err := findSlot(ctx, conn, name); ok || err != nil {
 		return s, false, err
 	}
-	_, err = queryParams(ctx, conn, "SELECT pg_create_logical_replication_slot($1, $2)", name, plugin)
+	create := "SELECT pg_create_logical_replication_slot($1, $2)"
+	if plugin == pgoutput && serverVersion(conn) >= failoverVersion {
+		create = "SELECT pg_create_logical_replication_slot($1, $2, failover => true)"
+	}
+	_, err = queryParams(ctx, conn, create, name, plugin)
 	if err != nil && !hasCode(err, codeExists) {
 		return Slot{}, false, err
 	}
@@ -161,6 +166,10 @@ func findSlot(ctx context.Context, conn *pgconn.PgConn, name string) (s Slot, ok
 
 // advance advances a slot, which makes the server reread the WAL up to the new position.
 func advance(ctx context.Context, conn *pgconn.PgConn, name string, to uint64) error {
+	// For a failover slot, the server would wait for the synchronized standbys without a limit, and so occupy the pool.
+	if slowest, err := slowestStandby(ctx, conn); err != nil || slowest.flushed < to {
+		return err
+	}
 	_, err := queryParams(ctx, conn, "SELECT pg_replication_slot_advance($1, $2::pg_lsn)", name, pglogrepl.LSN(to).String())
 	if hasCode(err, codeState) || hasCode(err, codeBusy) {
 		return nil // already further ahead, or being advanced concurrently

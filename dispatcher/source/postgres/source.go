@@ -46,10 +46,14 @@ type Source struct {
 
 	mu        sync.Mutex
 	upstreams map[upstreamKey]*upstream
-	groups    map[string]*sharingGroup // by connection identity
+	groups    map[string]*sharingGroup // by connection identity and server
+	histories map[serverIdentity]*cachedHistory
 }
 
-type upstreamKey struct{ uri, anchor, plugin string }
+type upstreamKey struct {
+	uri, anchor, plugin string
+	server              serverIdentity
+}
 
 var (
 	_ dispatcher.Source     = (*Source)(nil)
@@ -68,7 +72,20 @@ func New(cfg Config) (*Source, error) {
 	cfg.MaxRowBytes = cmp.Or(cfg.MaxRowBytes, DefaultMaxRowBytes)
 	return &Source{
 		cfg: cfg, regroupInterval: statusInterval, upstreams: make(map[upstreamKey]*upstream), groups: make(map[string]*sharingGroup),
+		histories: make(map[serverIdentity]*cachedHistory),
 	}, nil
+}
+
+// locate returns the location that a dispatcher reads. It is bound to the server of the placement's timeline, if there is one.
+func (s *Source) locate(spec *dispatcher.SourceSpec) (location, error) {
+	loc, err := parseURI(spec.URI)
+	loc.maxRow, loc.changefeed = s.cfg.MaxRowBytes, spec.Changefeed
+	if t, ok := spec.Timeline.(*placementTimeline); ok {
+		loc.server = t.loc.server
+	} else {
+		loc.unmarked = true
+	}
+	return loc, err
 }
 
 // withAnchor runs fn with a connection that holds the shared lock on the changefeed's anchor. If fn will have to create the
@@ -76,14 +93,13 @@ func New(cfg Config) (*Source, error) {
 func (s *Source) withAnchor(
 	ctx context.Context, spec *dispatcher.SourceSpec, fn func(loc *location, conn *pgconn.PgConn, anchor string) error,
 ) error {
-	loc, err := parseURI(spec.URI)
+	loc, err := s.locate(spec)
 	if err != nil {
 		return err
 	}
 	if spec.Cluster == "" || spec.Changefeed == "" {
 		return errors.New("postgres: a reader needs the names of its cluster and its changefeed")
 	}
-	loc.maxRow = s.cfg.MaxRowBytes
 	anchor := SlotName(spec.Cluster, spec.Changefeed)
 	action := "prepare replication slot " + anchor
 	lock := func(conn *pgconn.PgConn) error { return lockSlot(ctx, conn, anchor, lockShared, leaseOf(spec.Lease)) }
@@ -263,7 +279,7 @@ func (l *location) checkTable(ctx context.Context, conn *pgconn.PgConn, name fsm
 func (s *Source) acquireUpstream(loc location, anchor, plugin string) *upstream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key := upstreamKey{loc.uri, anchor, plugin}
+	key := upstreamKey{loc.uri, anchor, plugin, loc.server}
 	u := s.upstreams[key]
 	if u == nil {
 		u = newUpstream(loc, anchor, plugin, s.cfg)
@@ -279,7 +295,7 @@ func (s *Source) releaseUpstream(u *upstream) {
 	u.users--
 	last := u.users == 0
 	if last {
-		delete(s.upstreams, upstreamKey{u.loc.uri, u.anchor, u.plugin})
+		delete(s.upstreams, upstreamKey{u.loc.uri, u.anchor, u.plugin, u.loc.server})
 	}
 	s.mu.Unlock()
 	if last {

@@ -83,6 +83,9 @@ type trackedReader struct {
 	lookups            lookupBatch // transactions that come after those in ready
 	err                error       // returned once ready is empty
 
+	// unreplicated is a delivery whose wait for the standbys was interrupted.
+	unreplicated *dispatcher.Transaction
+
 	// sawCommit is set if the reader has passed a commit since it last waited, and sawOwn if it has passed a row of its
 	// table or any schema change. They decide whether it may sleep; see idle.go.
 	sawCommit, sawOwn bool
@@ -116,6 +119,8 @@ func (s *Source) openTracked(
 		access: &tableAccess{upstream: u, name: spec.Table.Ref(), catalog: installed.catalog},
 		read:   spec.Start, delivered: spec.Start, before: spool{dir: s.cfg.SpoolDir}, after: spool{dir: s.cfg.SpoolDir},
 	}
+	r.access.timeline, _ = spec.Timeline.(*placementTimeline)
+	u.standbys.unsupported.Store(serverVersion(conn) < failoverVersion)
 	var base uint64
 	if needsInitialCopy(&spec) {
 		// The anchor may be newer than the start of the copy. The first position that the sink stores must not be before
@@ -159,8 +164,8 @@ func (r *trackedReader) begin(now *liveTable, base uint64) {
 	}
 }
 
-// Next returns the next transaction; see [dispatcher.Reader].
-func (r *trackedReader) Next(ctx context.Context) (dispatcher.Transaction, error) {
+// nextAtPrimary is Next without the wait for the standbys.
+func (r *trackedReader) nextAtPrimary(ctx context.Context) (dispatcher.Transaction, error) {
 	if r.copy != nil {
 		tx, err := r.copy.next(ctx)
 		tx.Position = r.spec.Start
@@ -464,14 +469,18 @@ func (r *trackedReader) AllowRawPages() {
 func (r *trackedReader) RequestCopy(ctx context.Context, cause *dispatcher.StopError) (bool, error) {
 	u := r.upstream
 	if cause.Reason != dispatcher.ReasonCopyNeeded && (cause.Reason != "SCHEMA_MISMATCH" || u.loc.ddl != ddlRecopy) {
-		return false, nil
+		return false, r.access.dependOnAll(ctx) // the cause may be a schema change that a lookup has seen
 	}
 	if err := r.access.awaitWriters(ctx); err != nil { // see respell.go
 		return false, err
 	}
-	return true, u.loc.withLockRetry(ctx, "request a copy", func(conn *pgconn.PgConn) error {
+	err := u.loc.withLockRetry(ctx, "request a copy", func(conn *pgconn.PgConn) error {
 		return requestCopy(ctx, conn, u.anchor, []dispatcher.TableName{r.spec.Table}, schema.CopyOwn)
 	})
+	if err != nil {
+		return true, err
+	}
+	return true, r.access.dependOnAll(ctx) // the span would wait forever for a request that a failover has lost
 }
 
 // Close implements [dispatcher.Reader].

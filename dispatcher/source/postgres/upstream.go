@@ -21,6 +21,7 @@ type upstream struct {
 	cfg       Config
 	opening   semaphore // serializes the opening of streams
 	sessions  semaphore // limits the streams to maxStreams
+	standbys  *standbyGate
 	snapshots snapshotCache
 	pool      *connPool // the reference keeps idle connections open between the readers' queries
 	typeNames sync.Map  // typeID to string
@@ -41,6 +42,7 @@ func newUpstream(loc location, anchor, plugin string, cfg Config) *upstream {
 		loc: loc, anchor: anchor, plugin: plugin, cfg: cfg, opening: make(semaphore, 1), sessions: make(semaphore, maxStreams),
 		pool: loc.openPool(),
 	}
+	u.standbys = newStandbyGate(&u.loc)
 	u.snapshots = snapshotCache{upstream: u, sem: make(chan struct{}, 1)}
 	return u
 }

@@ -23,11 +23,21 @@ const Scheme = "postgres"
 type location struct {
 	address.Database
 	uri    string
-	config *pgconn.Config
 	ddl    ddlMode
 	plugin string // required for a new changefeed; empty if either will do
 	scope  scope
-	// timeline is one that the user accepts after a switchover.
+
+	// configs has one entry for each host. config is the first, or the one to which a connection is being made.
+	configs []*pgconn.Config
+	config  *pgconn.Config
+
+	// These are set only for a dispatcher. If its sink stores marks, it is bound to a server, and otherwise it is unmarked; see
+	// failover.go.
+	changefeed string
+	server     serverIdentity
+	unmarked   bool
+
+	// timeline is one that the user accepts after a switchover; see checkUnmarked.
 	timeline string
 	maxRow   int // see Config.MaxRowBytes
 	// keepOfOversized is how many bytes remain of a plug-in's message above maxRow; truncatedBytes if zero.
@@ -114,14 +124,14 @@ func parseURI(uri string) (location, error) {
 		return location{}, invalid(uri, err.Error())
 	}
 	loc.Database = d
-	config, err := libpq.Parse(uri, d, net.Dialer{
+	loc.configs, err = libpq.ParseEach(uri, d, net.Dialer{
 		Timeout:         dialTimeout,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5},
 	})
 	if err != nil {
 		return location{}, invalid(uri, err.Error())
 	}
-	loc.config = &config.Config
+	loc.config = loc.configs[0]
 	return loc, nil
 }
 

@@ -32,6 +32,15 @@ func ConnectionOf(uri string) string {
 	return strings.TrimSuffix(database+"?"+options.Encode(), "?")
 }
 
+// RequiresWal2json reports whether a PostgreSQL source URI rules out pgoutput.
+func RequiresWal2json(uri string) bool { return optionsOf(uri).Get("plugin") == "wal2json" }
+
+// RequirePgoutput returns a PostgreSQL source URI that rules out wal2json, whichever plug-in the given one names.
+func RequirePgoutput(uri string) string {
+	database, query, _ := strings.Cut(uri, "?")
+	return strings.TrimSuffix(database+"?plugin=pgoutput&"+query, "&") // the first value counts
+}
+
 func optionsOf(uri string) url.Values {
 	_, query, _ := strings.Cut(uri, "?")
 	options, _ := url.ParseQuery(query) // the source reports a malformed query

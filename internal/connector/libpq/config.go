@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/internal/connector/tcptimeout"
@@ -23,11 +24,39 @@ import (
 // Parse returns the driver's configuration for a URI, which [address.Parse] has parsed as d. It reads the URI's files. The
 // URI's TCP options override those of dialer. settings names further options, which are sent to the server.
 func Parse(uri string, d address.Database, dialer net.Dialer, settings ...string) (*pgx.ConnConfig, error) {
+	return parse(optionsFor(uri, d), d, dialer, settings...)
+}
+
+// ParseEach is [Parse] with one configuration for each host. Each has that host's password from the password file.
+func ParseEach(uri string, d address.Database, dialer net.Dialer) (configs []*pgconn.Config, err error) {
+	options := optionsFor(uri, d)
+	for host := range strings.SplitSeq(d.Hosts, ",") {
+		d.Hosts = host
+		config, err := parse(options, d, dialer)
+		if err != nil {
+			return nil, err
+		}
+		configs = append(configs, &config.Config)
+	}
+	return configs, nil
+}
+
+// optionsFor returns a URI's options. With several hosts it adds two defaults, because Weir can use only the primary, and a
+// server that hangs must not keep it from trying the next.
+func optionsFor(uri string, d address.Database) map[string]string {
 	options := optionsOf(uri)
+	if strings.Contains(d.Hosts, ",") {
+		options["target_session_attrs"] = cmp.Or(options["target_session_attrs"], "primary")
+		options["connect_timeout"] = cmp.Or(options["connect_timeout"], "5")
+	}
+	return options
+}
+
+func parse(options map[string]string, d address.Database, dialer net.Dialer, settings ...string) (*pgx.ConnConfig, error) {
 	if err := checkOptions(options); err != nil {
 		return nil, err
 	}
-	config, err := pgx.ParseConfig(connString(uri, d, settings...))
+	config, err := pgx.ParseConfig(connString(options, d, settings...))
 	if err != nil {
 		return nil, err
 	}
@@ -42,11 +71,13 @@ func Parse(uri string, d address.Database, dialer net.Dialer, settings ...string
 }
 
 // Identity is equal for two URIs if a connection that was made for one may serve the other.
-func Identity(uri string, d address.Database) string { return connString(uri, d, ownOptions()...) }
+func Identity(uri string, d address.Database) string {
+	return connString(optionsFor(uri, d), d, ownOptions()...)
+}
 
 // connString returns the part of a URI that the driver parses.
-func connString(uri string, d address.Database, settings ...string) string {
-	options := optionsOf(uri)
+func connString(options map[string]string, d address.Database, settings ...string) string {
+	options = maps.Clone(options)
 	options["application_name"] = cmp.Or(options["application_name"], options["fallback_application_name"], "weir")
 	if options["ssl"] == "true" {
 		options["sslmode"] = cmp.Or(options["sslmode"], "require")

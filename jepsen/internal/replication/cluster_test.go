@@ -70,8 +70,8 @@ func sharedCluster(t *testing.T) *testCluster {
 	return shared.cluster
 }
 
-func ownCluster(t *testing.T, binary string) *testCluster {
-	c := startCluster(t, binary)
+func ownCluster(t *testing.T, binary string, env ...string) *testCluster {
+	c := startCluster(t, binary, env...)
 	t.Cleanup(func() { c.Stop(0) })
 	return c
 }
@@ -85,14 +85,14 @@ func build(t *testing.T) string {
 	return path
 }
 
-func startCluster(t *testing.T, binary string) *testCluster {
+func startCluster(t *testing.T, binary string, env ...string) *testCluster {
 	starting.Lock()
 	defer starting.Unlock()
 	//nolint:usetesting // the shared cluster outlives its first test, and the logs outlive a failure
 	dir, err := os.MkdirTemp(workDir, strings.ReplaceAll(t.Name(), "/", "-")+"-")
 	require.NoError(t, err)
 	c := &testCluster{cli: binary}
-	c.Cluster, err = cluster.New(cluster.Config{Dir: dir, Binary: binary, Servers: 1, Agents: 2})
+	c.Cluster, err = cluster.New(cluster.Config{Dir: dir, Binary: binary, Servers: 1, Agents: 2, Env: env})
 	require.NoError(t, err)
 	require.NoError(t, c.Start())
 	c.awaitAgents(t)

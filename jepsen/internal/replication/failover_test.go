@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -26,7 +25,8 @@ type standby struct {
 	owner *syscall.Credential
 }
 
-func takeStandby(t *testing.T, primary *database.Server, user string) *standby {
+// planStandby returns a standby whose directory does not exist yet.
+func planStandby(t *testing.T, primary *database.Server) *standby {
 	options, err := os.ReadFile(filepath.Join(primary.Folder, "data", "postmaster.opts"))
 	require.NoError(t, err)
 	s := &standby{dir: primary.Folder + "-standby", kind: primary.Kind}
@@ -38,6 +38,11 @@ func takeStandby(t *testing.T, primary *database.Server, user string) *standby {
 		s.owner = &syscall.Credential{Uid: stat.Uid, Gid: stat.Gid}
 	}
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(s.dir)) })
+	return s
+}
+
+func takeStandby(t *testing.T, primary *database.Server, user string) *standby {
+	s := planStandby(t, primary)
 	s.run(t, s.program(t, "pg_basebackup"), "-h", "127.0.0.1", "-p", strconv.Itoa(primary.Port), "-U", user, "-D", s.dir, "-c", "fast", "--no-sync")
 	s.run(t, "touch", filepath.Join(s.dir, "standby.signal"))
 	return s
@@ -85,6 +90,7 @@ func TestFailover(t *testing.T) {
 		"slot and overtaken position": {version: postgres15, withSlot: true, overtake: true},
 		"slot":                        {version: postgres18, withSlot: true},
 		"no slot":                     {version: postgres18, overtake: true},
+		"no slot on 15":               {version: postgres15},
 		"older than the changefeed":   {version: postgres15, older: true},
 	} {
 		if !full && (!test.withSlot || !test.overtake) {
@@ -111,7 +117,8 @@ func TestFailover(t *testing.T) {
 					lagging.addSlot(t, slot, state)
 				}
 			}
-			source.exec(t, fmt.Sprintf(noise, 40), "INSERT INTO orders VALUES (3, 'lost in the failover')")
+			source.exec(t, fmt.Sprintf(noise, 40), "INSERT INTO orders VALUES (3, 'lost in the failover')",
+				"ALTER TABLE orders DROP v") // no rewind may cross this
 			f.awaitWatermark(t)
 			f.awaitEqual(t)
 
@@ -123,6 +130,7 @@ func TestFailover(t *testing.T) {
 			require.NoError(t, primary.Stop())
 			lagging.promote(t, source)
 			source.exec(t, "INSERT INTO orders VALUES (4, 'after the failover'); UPDATE orders SET v = 'changed' WHERE id = 1")
+			source.exec(t, "CREATE TABLE missed (id int PRIMARY KEY)")
 			if test.overtake {
 				source.exec(t, fmt.Sprintf(noise, 80))
 			}
@@ -131,6 +139,7 @@ func TestFailover(t *testing.T) {
 			source.exec(t, fmt.Sprintf(noise, 60), "INSERT INTO orders VALUES (5, 'later')")
 			f.awaitWatermark(t)
 			f.awaitEqual(t)
+			require.Contains(t, f.run(t, "changefeed", "verify", f.name), "2 equal")
 			t.Logf("peak agent memory %d MiB", c.notePeak(t))
 		})
 	}
@@ -155,15 +164,13 @@ func recoverFromFailover(t *testing.T, f *feed) {
 	})
 	t.Logf("%s: %s", s.Reason, s.Detail)
 	require.Contains(t, []string{"SLOT_LOST", "START_BEYOND_WAL", "SOURCE_DIVERGED"}, s.Reason)
-	if s.Reason == "START_BEYOND_WAL" && strings.Contains(s.Detail, "drop the tables at the sink") {
-		f.awaitStopped(t)
-		f.sink.exec(t, "DROP TABLE orders")
-		f.follow(t, strings.ReplaceAll(s.Detail, " NAME ", " "+f.name+" "))
-	} else {
-		// The runbook gives the same remedy.
-		require.Regexp(t, "create it again with --existing-rows replace|A replication slot is lost", s.Detail)
-		f.run(t, "changefeed", "remove", f.name)
-		f.run(t, "changefeed", "create", f.name, "--source", f.source.uri, "--sink", f.sink.uri, "--table", "orders", "--existing-rows", "replace")
-	}
-	f.awaitEqual(t)
+	out, err := f.command("bash", "-c", advised.FindString(s.Detail)+" --timeout "+commandTimeout).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	// The replica has the rows 1, 2 and 3, and the source 1, 2 and 4.
+	f.await(t, func(status) error {
+		require.Equal(t, "2", f.sink.value(t, "SELECT count(*) FROM orders WHERE id < 3"), "the replica stays readable")
+		return compare(f.source, f.sink, "orders")
+	})
+	require.Contains(t, string(out), "not replicated: public.missed;")
+	f.run(t, "table", "add", f.name, "--table", "missed")
 }

@@ -422,10 +422,15 @@ type changefeedResume struct {
 	Name  string `arg:"" help:"Name of the changefeed."`
 	From  string `placeholder:"POSITION" help:"Resume from TS or TS/STAGE, at or below the watermark. Default: each dispatcher's position."`
 	Force bool   `help:"Allow --from below the watermark: rewind and write all later changes again, in a new run."`
+
+	Recopy bool `help:"Start at a new replication slot and copy all tables again, after the source has lost the slot or changes."`
 }
 
 // Run resumes or rewinds a changefeed.
 func (c *changefeedResume) Run(x *call) error {
+	if c.Recopy {
+		return c.recopy(x)
+	}
 	header, err := x.header(c.Mutation)
 	if err != nil {
 		return err

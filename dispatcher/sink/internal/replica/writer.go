@@ -74,6 +74,7 @@ type Writer struct {
 	table       string // name at the sink
 	guard       *sqltoken.Guard
 	fence       sqltoken.Config // the configuration of guard
+	marker      sqltoken.Marker // see KeepTimeline
 	tableExists bool            // cached; used only without transactional DDL
 	// checked is the table as of the last write, or nil.
 	checked *checkedTable
@@ -151,6 +152,9 @@ func (w *Writer) fenceAs(table string) (err error) {
 		OnRefused: cfg.OnRefused,
 	}
 	w.guard, err = sqltoken.New(w.fence)
+	if err == nil {
+		w.guard.SetMarker(w.marker)
+	}
 	return err
 }
 

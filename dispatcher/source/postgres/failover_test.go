@@ -1,0 +1,179 @@
+package postgres
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/jepsen/database"
+)
+
+func TestInheritAcceptsOnlyWhatPrecedesTheFork(t *testing.T) {
+	// Timeline 1 ends at 800 and timeline 2 at 1600. Timeline 3 was another server's.
+	history, err := parseHistory(4, "1\t0/320\tno recovery target specified\n\n# comment\n2\t0/640\tno recovery target specified\n")
+	require.NoError(t, err)
+	for name, test := range map[string]struct {
+		mark          string
+		resume        uint64
+		want, problem string
+	}{
+		"same timeline":          {mark: "4/1600/0", resume: 5000, want: "4/1600/5000"},
+		"at the fork":            {mark: "2/800/1600", resume: 808, want: "4/1600/1600"},
+		"start at the fork":      {mark: "2/800/0", resume: 1601, want: "4/1600/1600"},
+		"two failovers":          {mark: "1/0/0", resume: 800, want: "4/1600/800"},
+		"barrier after the fork": {mark: "2/800/0", resume: 1615, problem: "left timeline 2"},
+		"page after the fork":    {mark: "2/800/1608", resume: 808, problem: "left timeline 2"},
+		"after the first fork":   {mark: "1/0/0", resume: 808, problem: "left timeline 1"},
+		"sibling":                {mark: "3/880/0", resume: 888, problem: "does not descend"},
+		"same number":            {mark: "4/1608/0", resume: 1608, problem: "does not descend"},
+		"former primary":         {mark: "5/2000/0", resume: 2000, problem: "former primary"},
+		"earlier release":        {resume: 8, problem: "add timeline=4"},
+		"damaged":                {mark: "4/x", problem: "invalid mark"},
+	} {
+		placement := &placementTimeline{
+			loc: &location{changefeed: "app", server: serverIdentity{timeline: 4}}, history: history, note: publicationNote{Timeline: "1"},
+		}
+		err := placement.Inherit(test.mark, fsm.At(test.resume))
+		if test.problem == "" {
+			require.NoError(t, err, name)
+			require.Equal(t, test.want, placement.Mark(), name)
+			continue
+		}
+		require.ErrorContains(t, err, test.problem, name)
+		require.ErrorContains(t, err, "weir changefeed resume app --recopy", name)
+	}
+	_, err = parseHistory(2, "1\n")
+	require.Error(t, err)
+}
+
+func TestEachHostHasItsOwnPassword(t *testing.T) {
+	t.Setenv("PGPASSWORD", "")
+	file := filepath.Join(t.TempDir(), "pgpass")
+	require.NoError(t, os.WriteFile(file, []byte("a:1:*:*:first\nb:2:*:*:second\n"), 0o600))
+	uri := "postgres://u@a:1,b:2,[::1]:3/d?sslmode=disable&passfile=" + file
+	loc, err := parseURI(uri)
+	require.NoError(t, err)
+	for i, want := range []string{"first", "second", ""} {
+		require.Equal(t, want, loc.configs[i].Password)
+		require.NotNil(t, loc.configs[i].ValidateConnect, "a standby is passed over")
+	}
+	endpoints, err := Endpoints(uri)
+	require.NoError(t, err)
+	require.Equal(t, []string{"a:1", "b:2", "[::1]:3"}, endpoints)
+	require.ErrorContains(t, CheckURI("postgres://u@a:1,u:secret@b:2/d"), "contains a password")
+}
+
+func (s *server) integer(query string) (n uint64) {
+	s.t.Helper()
+	require.NoError(s.t, s.db.QueryRowContext(s.t.Context(), query).Scan(&n))
+	return n
+}
+
+// requireHeld reads until the reader waits for the standby, and fails if it gets rows or a position beyond flushed. It then
+// calls release, and takes the delivery that was held.
+func (r *testReader) requireHeld(flushed uint64, release func()) {
+	r.t.Helper()
+	ctx, cancel := context.WithTimeout(r.t.Context(), 20*time.Second)
+	defer cancel()
+	for held := false; !held; {
+		var tx dispatcher.Transaction
+		done := make(chan error, 1)
+		go func() {
+			var err error
+			tx, err = r.Next(ctx)
+			done <- err
+		}()
+		for ; len(done) == 0; time.Sleep(5 * time.Millisecond) {
+			if _, _, age := r.Reader.(dispatcher.HoldReporter).Hold(); age > 20*time.Millisecond {
+				held = true
+				release()
+			}
+		}
+		require.NoError(r.t, <-done)
+		require.True(r.t, held || (len(tx.Changes) == 0 && walNeeded(tx.Position) <= flushed), "delivered too early: %+v", tx)
+		r.seen = append(r.seen, tx)
+	}
+}
+
+// The test plays the standby, by advancing a physical slot.
+func TestReadersWaitForSynchronizedStandbys(t *testing.T) {
+	own, err := database.StartWith(t.Context(), database.Logical18, database.Options{Args: []string{"-c", "synchronized_standby_slots=near, far"}})
+	if err != nil {
+		database.SkipOrFail(t, err)
+	}
+	t.Cleanup(func() { require.NoError(t, own.Stop()) })
+	at, err := own.Create(t.Context(), "app")
+	require.NoError(t, err)
+	s := serverAt(t, at)
+	s.exec("SELECT pg_create_physical_replication_slot(name, true) FROM unnest('{near,far}'::name[]) AS name",
+		"CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE g (id int PRIMARY KEY, v int, twice int GENERATED ALWAYS AS (2 * v) VIRTUAL)")
+	s.beginTracked("t", "g")
+	catchUp := func(slot string) uint64 {
+		return s.integer("SELECT end_lsn - '0/0' FROM pg_replication_slot_advance('" + slot + "', pg_current_wal_flush_lsn())")
+	}
+	const noise = "SELECT pg_logical_emit_message(true, 'noise', '')"
+	for _, test := range []struct {
+		name, table, replicated, unreplicated, want string
+		gaps                                        []dispatcher.Gap
+		queries                                     bool
+	}{
+		{name: "position", table: "t", unreplicated: noise},
+		{name: "transaction", table: "t", unreplicated: "INSERT INTO t VALUES (1)", want: "upsert 1"},
+		{name: "page", table: "t", unreplicated: "INSERT INTO t VALUES (2)", want: "upsert 2", gaps: []dispatcher.Gap{{}}, queries: true},
+		{name: "lookup", table: "g", replicated: "INSERT INTO g VALUES (1, 1)", unreplicated: "UPDATE g SET v = 2", queries: true},
+	} {
+		t.Log(test.name)
+		spec := s.spec(test.table, fsm.At(s.integer("SELECT pg_current_wal_flush_lsn() - '0/0'")))
+		s.exec(test.replicated + ";" + noise)
+		flushed := catchUp("far")
+		s.exec(test.unreplicated)
+		committed := catchUp("near")
+		spec.Tracked = &dispatcher.Tracked{Gaps: test.gaps}
+		spec.Timeline, err = s.source.Timeline(t.Context(), spec)
+		require.NoError(t, err)
+		r := s.open(spec)
+		r.requireHeld(flushed, func() {
+			catchUp("near")
+			catchUp("far")
+		})
+		if test.want != "" {
+			r.until(test.want)
+		}
+		if test.queries {
+			require.GreaterOrEqual(t, spec.Timeline.(*placementTimeline).horizon.Load(), committed)
+		}
+	}
+}
+
+func TestAPlacementReadsNoOtherServer(t *testing.T) {
+	s := newServer(t)
+	spec := s.spec("", s.beginTracked())
+	spec.Tracked = &dispatcher.Tracked{}
+	s.open(spec) // keeps an idle connection in the pool
+	var err error
+	spec.Timeline, err = s.source.Timeline(t.Context(), spec)
+	require.NoError(t, err)
+	spec.Timeline.(*placementTimeline).loc.server.timeline++
+	_, err = s.source.Open(t.Context(), spec)
+	require.ErrorIs(t, err, errOtherServer)
+}
+
+func TestAnInspectionMakesAnEarlierAnchorAFailoverSlot(t *testing.T) {
+	s := newServerOf(t, database.Logical18)
+	start, name := s.beginTracked(), SlotName("cluster", "feed")
+	const failoverSlots = "SELECT count(*) FROM pg_replication_slots WHERE failover AND database = current_database()"
+	require.EqualValues(t, 1, s.integer(failoverSlots))
+	s.exec("SELECT pg_drop_replication_slot('"+name+"')", "SELECT pg_create_logical_replication_slot('"+name+"', 'pgoutput')")
+	requests := []inspection.Request{{Source: s.uri, Slot: name, Watermark: start}}
+	reports, err := Inspect(t.Context(), s.uri, requests, func(context.Context) error { return nil })
+	require.NoError(t, err)
+	require.Empty(t, reports[0].Findings)
+	require.EqualValues(t, 1, s.integer(failoverSlots))
+}
