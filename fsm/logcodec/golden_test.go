@@ -30,7 +30,7 @@ func fill(v reflect.Value, n *uint64) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for declared, field := range v.Fields() {
-			if v.Type() == reflect.TypeFor[fsm.RegisterNode]() && declared.Name == "Group" {
+			if v.Type() == reflect.TypeFor[fsm.RegisterNode]() && declared.Name == "Group" || declared.Name == "Recopy" {
 				continue
 			}
 			fill(field, n)
@@ -132,6 +132,7 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		&fsm.AddTables{Changefeed: "f", Scope: scope},
 		&fsm.CreateChangefeed{Name: "f", Placement: rules},
 		&fsm.SetPlacement{Changefeed: "f", Rules: rules},
+		&fsm.ResumeChangefeed{Name: "f", From: fsm.Position{TS: 9}, Recopy: true},
 		&fsm.RegisterNode{Node: "n", Declared: fsm.NodeSettings{Labels: "a=b", Weight: 7}},
 		&fsm.RegisterNode{Node: "n", Group: "g"},
 		&fsm.SetPolicy{Policy: fsm.Policy{Scheduling: fsm.SchedulingPolicy{BalanceOff: true, MovesPerMinute: 2, PackRate: 3}}},
@@ -161,6 +162,7 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		"add-tables 02010f1a0304000000000000016600000007612e2a00622e6304612e782a",
 		"create-changefeed 02010b1a030400000000000001660000000000000000000003613d620163",
 		"set-placement 02012d100304000000000000016603613d620163",
+		"resume-changefeed 02010d0f030400000000000001660009000001",
 		"register-node 020107180304000000000000016e00000000000000000003613d6207",
 		"register-node 020107170304000000000000016e00000000000000000000000167",
 		"set-policy 02010521030400000000000000000000000000000000000000000000000000000001000203",

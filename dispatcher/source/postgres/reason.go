@@ -98,6 +98,8 @@ func (l *location) knownErrors() []knownError {
 				"wal2json, without quotes, and SELECT pg_reload_conf()", false,
 		},
 		{"58P01", "wal2json", ReasonPluginMissing, "install wal2json at the server (in Debian the package postgresql-VERSION-wal2json)", false},
+		// A failover manager can copy a slot to a standby that lacks its WAL. Every segment's name has these zeros.
+		{"58P01", "000000", ReasonSlotLost, "if this persists, pause the changefeed and " + l.recopyRemedy(), false},
 		{"55000", "wal_level", ReasonWALLevel, "set wal_level = logical at the server and restart it", false},
 		{"53400", "", ReasonSlotsFull, "raise max_replication_slots and restart the server, or remove unused slots: weir source slots", false},
 		{

@@ -97,14 +97,15 @@ func (p *serverPair) outrunStandby(t *testing.T) {
 // TestFailoverIsFollowed alternates crashes and planned switchovers under pgbench. Before every other crash, the primary
 // commits transactions that its standby never gets.
 func TestFailoverIsFollowed(t *testing.T) {
+	onlyInFull(t)
 	t.Parallel()
 	// A new standby can synchronize the anchor only once that has passed the base backup.
 	c := ownCluster(t, build(t), "WEIR_REPLAY_WINDOW=1s")
 	p := newServerPair(t)
 	pgbench := p.tools.program(t, "pgbench")
-	p.tools.run(t, pgbench, "-i", "-I", sized("dtp", "dtgp"), p.primary.uri)
+	p.tools.run(t, pgbench, "-i", p.primary.uri)
 	c.install(t, p.primary.db).exec(t, "ALTER TABLE pgbench_history ADD id bigserial PRIMARY KEY",
-		"INSERT INTO pgbench_branches VALUES (1, 0) ON CONFLICT DO NOTHING", "CREATE ROLE reader LOGIN REPLICATION IN ROLE pg_read_all_data")
+		"CREATE ROLE reader LOGIN REPLICATION IN ROLE pg_read_all_data")
 	p.attachStandby(t)
 	both := *p.primary.db
 	both.uri = fmt.Sprintf("postgres://reader@%s,%s/app?sslmode=disable", p.standby.at.Address(), p.primary.at.Address())
@@ -112,10 +113,9 @@ func TestFailoverIsFollowed(t *testing.T) {
 	load := func() (stop func()) {
 		return runInBackground(t, p.tools.command(pgbench, "-n", "-c", "2", "-R", "100", "-T", "600", p.primary.uri))
 	}
-	p.awaitAnchor(t) // this is quick while no transaction has followed the anchor
 	stop := load()
 	f.awaitWatermark(t)
-	for round := range sized(1, 20) {
+	for round := range 20 {
 		p.awaitAnchor(t)
 		if round%4 == 0 {
 			p.outrunStandby(t)
@@ -138,4 +138,28 @@ func TestFailoverIsFollowed(t *testing.T) {
 	require.NotEqual(t, "0", f.sink.value(t, "SELECT count(*) FROM pgbench_history"))
 	f.awaitEqual(t)
 	f.awaitHealthReason(t, "ok", "")
+}
+
+// TestFailoverWithACopiedSlotIsFollowed promotes a standby of PostgreSQL 15 that has the slot and all that is at the sink.
+func TestFailoverWithACopiedSlotIsFollowed(t *testing.T) {
+	t.Parallel()
+	c := sharedCluster(t)
+	source, primary := ownServer(t, postgres15)
+	c.install(t, source).exec(t, orders)
+	f := c.create(t, source, newDB(t, sqlite), "--table", "orders")
+	f.awaitEqual(t, "orders")
+	f.pause(t)
+	source.exec(t, "INSERT INTO orders VALUES (3, 'before the fork')")
+	slot, state := readAnchor(t, source, primary)
+	next := takeStandby(t, primary, source.at.User)
+	next.addSlot(t, slot, state)
+	const slotWAL = "SELECT pg_walfile_name(restart_lsn) FROM pg_replication_slots WHERE NOT temporary" // it precedes the base backup
+	next.run(t, "cp", filepath.Join(primary.Folder, "data", "pg_wal", source.value(t, slotWAL)), filepath.Join(next.dir, "pg_wal"))
+	require.NoError(t, primary.Stop())
+	next.promote(t, source)
+	f.removeLater(t) // while the promoted server still runs
+	source.exec(t, "INSERT INTO orders VALUES (4, 'after the fork')")
+	f.run(t, "changefeed", "resume", f.name)
+	f.awaitEqual(t, "orders")
+	require.Equal(t, "0", f.sink.value(t, "SELECT count(*) FROM weir_ddl"), "every new copy begins with a barrier")
 }

@@ -108,10 +108,7 @@ func TestFailover(t *testing.T) {
 			f := c.create(t, source, newDB(t, postgres), "--table", "orders")
 			f.awaitEqual(t)
 			if !test.older {
-				anchor := source.value(t, "SELECT slot_name FROM pg_replication_slots WHERE NOT temporary")
-				slot := filepath.Join("pg_replslot", anchor)
-				state, err := os.ReadFile(filepath.Join(primary.Folder, "data", slot, "state"))
-				require.NoError(t, err)
+				slot, state := readAnchor(t, source, primary)
 				lagging = takeStandby(t, primary, source.at.User)
 				if test.withSlot {
 					lagging.addSlot(t, slot, state)
@@ -143,6 +140,14 @@ func TestFailover(t *testing.T) {
 			t.Logf("peak agent memory %d MiB", c.notePeak(t))
 		})
 	}
+}
+
+// readAnchor returns the directory and the state of the only persistent slot.
+func readAnchor(t *testing.T, source *db, primary *database.Server) (slot string, state []byte) {
+	slot = filepath.Join("pg_replslot", source.value(t, "SELECT slot_name FROM pg_replication_slots WHERE NOT temporary"))
+	state, err := os.ReadFile(filepath.Join(primary.Folder, "data", slot, "state"))
+	require.NoError(t, err)
+	return slot, state
 }
 
 // addSlot stores the state of a replication slot. The primary's file is too old to refer to WAL that the standby lacks.
