@@ -83,6 +83,8 @@ type Batch struct {
 	// SchemaChange, unless zero, is the position of a schema change that the span has passed since its last write. A
 	// [LossDetector] rejects the batch if the sink has no record of it.
 	SchemaChange fsm.Position
+	// EnumLabels, unless nil, queries the source; see [EnumReader]. A sink that calls it must return or wrap its error.
+	EnumLabels func() (map[string][]string, error)
 }
 
 // DDL is a barrier to write: a schema change or a sync point. The sink records each DDL and skips one that is already

@@ -242,6 +242,7 @@ func (w *worker) write(hard, soft context.Context) *exitStatus {
 		c := w.call(hard, SinkCall{Kind: CallWrite, Resume: batch.Resume, Rows: len(batch.Changes) + batch.Raw.rowCount()},
 			func(ctx context.Context, a *attempt) error {
 				batch.More = w.pending[len(w.pending)-1].stream(ctx, &streamed)
+				batch.EnumLabels = w.enumLabels(ctx)
 				return w.writer.Write(ctx, batch, a.allow)
 			})
 		if c.result == resultDone {

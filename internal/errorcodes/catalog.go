@@ -165,7 +165,10 @@ var catalog = []section{
 		{"SOURCE_ROW_SECURITY", "Row-level security could hide rows from the copy.", "Give the user `BYPASSRLS`."},
 		{"MALFORMED_LOG", "The named line is corrupt; nothing was skipped.", "Repair the file."},
 		{"LOG_CHANGED", "A followed file was truncated, replaced or removed.", "Create a new changefeed."},
-		{"NO_PRIMARY_KEY BAD_KEY_VALUE", "Rows have no usable key.", "Add a primary key, or run `weir table drop`."},
+		{
+			"NO_PRIMARY_KEY BAD_KEY_VALUE", "Rows have no usable key.",
+			"Add a primary key, make a unique index the replica identity, or run `weir table drop`.",
+		},
 		{"KEY_CHANGE_INCOMPLETE", "An update changed the key and omitted columns.", "Set `REPLICA IDENTITY FULL`."},
 		{
 			"WAL_LEVEL OUTPUT_PLUGIN_MISSING OUTPUT_PLUGIN_REFUSED NO_EVENT_TRIGGER",

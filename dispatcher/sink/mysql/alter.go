@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/schema/cast"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
 // columns implements [replica.Columns]. Each method uses either one atomic statement or steps that are safe to retry.
@@ -36,18 +37,20 @@ func definition(c *replica.Column, declared string, inKey bool) string {
 // Add implements [replica.Columns].
 func (c columns) Add(ctx context.Context, e *replica.Event, tbl *replica.Layout, col *schema.Column, rows bool) error {
 	added := &replica.Column{Name: col.Name, Source: col.Type}
-	plain := definition(added, declaredType(col.Type), false)
+	plain := definition(added, columnType(tbl, added), false)
 	if !rows {
 		return alterTable(ctx, e, tbl, "ADD COLUMN "+plain)
 	}
-	value, err := cast.Fill(*col)
+	base := *col
+	base.Type = pgtype.Stored(col.Type)
+	value, err := cast.Fill(base)
 	if err != nil {
 		return replica.Reject("%s", err)
 	}
 	if value.Kind == dispatcher.KindNull {
 		return alterTable(ctx, e, tbl, "ADD COLUMN "+plain)
 	}
-	stored, err := bind(&dispatcher.Column{Name: col.Name, Type: col.Type, Value: value}, tbl)
+	stored, err := bind(&dispatcher.Column{Name: col.Name, Type: base.Type, Value: value}, tbl)
 	if err != nil {
 		return err
 	}
@@ -91,7 +94,7 @@ func demoteKeyColumns(tbl *replica.Layout, except []string) []string {
 	for _, k := range tbl.Key {
 		if !slices.Contains(except, k) {
 			col := tbl.Find(k)
-			actions = append(actions, "MODIFY COLUMN "+definition(col, declaredType(col.From()), false))
+			actions = append(actions, "MODIFY COLUMN "+definition(col, declaredType(storedType(col)), false))
 		}
 	}
 	return actions
@@ -149,7 +152,7 @@ func (c columns) Retype(
 	ctx context.Context, e *replica.Event, tbl *replica.Layout, have *replica.Column, a *schema.Action, rows bool,
 ) error {
 	expression := ""
-	if rows && (!e.Migrating() || kindOf(have.From()) != kindOf(a.Column.Type)) {
+	if rows && (!e.Migrating() || !convertsItself(kindOf(have.From()), kindOf(a.Column.Type))) {
 		if a.Using {
 			return replica.Reject("it computes new values of column %s by an expression, and the log does not carry them", have.Name)
 		}
@@ -167,7 +170,7 @@ func (c columns) Retype(
 	next := tbl.Without("")
 	into := next.Find(have.Name)
 	into.Source = a.Column.Type
-	declared := declaredType(into.Source)
+	declared := changedType(tbl, into)
 	inKey := tbl.InKey(have.Name)
 	var others []string // the other key columns, which share the key length limit
 	if inKey {
@@ -183,6 +186,17 @@ func (c columns) Retype(
 		return alterTable(ctx, e, tbl, append(others, "MODIFY COLUMN "+definition(into, declared, inKey))...)
 	}
 	return c.convert(ctx, e, tbl, into, declared, expression, others)
+}
+
+// convertsItself reports whether MODIFY COLUMN keeps the text of the values, provided that the source's cast has.
+func convertsItself(from, to kind) bool { return from == to || (from == kindInteger && to == kindText) }
+
+// changedType returns the new type of a column outside the key. It does not narrow LONGTEXT, which would rebuild the table.
+func changedType(tbl *replica.Layout, col *replica.Column) string {
+	if col.Declared == longText {
+		return declaredType(storedType(col))
+	}
+	return columnType(tbl, col)
 }
 
 // convert computes a column's new values in a temporary column, which then replaces the original.

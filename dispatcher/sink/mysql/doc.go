@@ -37,6 +37,8 @@
 //	date, time, timestamp                DATE, TIME(6), DATETIME(6)   infinity and years BC are rejected
 //	timestamp with time zone             DATETIME(6) in UTC    the same
 //	bytea                                LONGBLOB, in a key VARBINARY
+//	varchar(n), char(n), uuid, enums     VARCHAR               LONGTEXT above 768 characters, or if the row is too wide
+//	a domain                             as its base type
 //	everything else                      LONGTEXT, in a key VARCHAR, compared by bytes
 //
 // Each column's comment records its source type. Table public.x becomes x, and other.x becomes `other.x`. Only key columns

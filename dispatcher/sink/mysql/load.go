@@ -30,6 +30,7 @@ func (rows) Load(ctx context.Context, s replica.Session, tbl *replica.Layout, ch
 	if !ok {
 		return fmt.Errorf("%v does not belong to this server", s)
 	}
+	changes = tbl.UnwrapDomains(changes)
 	file, ok := encodeFile(tbl, changes)
 	if !ok {
 		return replica.ErrFallBack

@@ -24,7 +24,7 @@ type rows struct{ db *replica.Database }
 
 // Write implements [replica.Rows].
 func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) error {
-	net, err := replica.NetOf(tbl, changes)
+	net, err := replica.NetOf(tbl, tbl.UnwrapDomains(changes))
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (r rows) Keys(
 			return nil, replica.AmbiguousKey(tbl, &key[i])
 		}
 	}
-	where, args, err := afterKey(tbl, after)
+	where, args, err := afterKey(tbl, tbl.UnwrapKey(after))
 	if err != nil {
 		return nil, err
 	}

@@ -113,13 +113,7 @@ func (tables) SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (obj
 
 // Create implements [replica.Tables].
 func (t tables) Create(ctx context.Context, tx sqltoken.Tx, want *replica.Layout) error {
-	declared := keyDeclarations(want, want.Key)
-	statement := want.CreateSQL(want.Name, func(c *replica.Column) string {
-		if d, ok := declared[c.Name]; ok {
-			return d + typeComment(c.Source)
-		}
-		return c.Declared + typeComment(c.Source)
-	})
+	statement := withFinalTypes(want).CreateSQL(want.Name, func(c *replica.Column) string { return c.Declared + typeComment(c.Source) })
 	if len(want.Columns) == 0 {
 		return replica.Reject("MySQL does not support tables without columns")
 	}
@@ -131,7 +125,7 @@ func (t tables) Create(ctx context.Context, tx sqltoken.Tx, want *replica.Layout
 func keyDeclarations(l *replica.Layout, key []string) map[string]string {
 	sources := make([]string, len(key))
 	for i, k := range key {
-		sources[i] = l.Find(k).From()
+		sources[i] = storedType(l.Find(k))
 	}
 	declared := make(map[string]string, len(key))
 	for i, d := range keyTypes(sources) {

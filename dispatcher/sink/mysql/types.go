@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher/keycode"
+	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
 // kind is the storage class of a source type.
@@ -74,8 +76,11 @@ const (
 	maxScale  = 30
 )
 
-// declaredType returns the type of a non-key column, spelled as the server reports it.
+const longText = "longtext"
+
+// declaredType returns a type for a non-key column, spelled as the server reports it. columnType may choose a narrower one.
 func declaredType(source string) string {
+	source = pgtype.Stored(source)
 	name, precision, scale := parseType(source)
 	switch kindOf(source) {
 	case kindInteger:
@@ -105,9 +110,9 @@ func declaredType(source string) string {
 	case kindBytes:
 		return "longblob"
 	case kindText:
-		return "longtext"
+		return longText
 	default:
-		return "longtext"
+		return longText
 	}
 }
 
@@ -117,7 +122,7 @@ const maxKey = 3072
 // keyTypes returns the types of the primary key columns. Text and binary key columns need a length, so they share the bytes
 // that the fixed-width columns leave.
 func keyTypes(sources []string) []string {
-	const wide, charBytes = 32, 4 // upper bounds for a fixed-width column and for a character
+	const wide = 32 // the most bytes of a fixed-width column
 	variable := 0
 	for _, s := range sources {
 		if k := kindOf(s); k == kindText || k == kindBytes {
@@ -129,7 +134,7 @@ func keyTypes(sources []string) []string {
 		each := (maxKey - wide*(len(sources)-variable)) / max(variable, 1)
 		switch kindOf(s) {
 		case kindText:
-			declared[i] = fmt.Sprintf("varchar(%d)", each/charBytes)
+			declared[i] = fmt.Sprintf("varchar(%d)", min(each/charBytes, cmp.Or(maxLength(s), maxKey)))
 		case kindBytes:
 			declared[i] = fmt.Sprintf("varbinary(%d)", each)
 		case kindInteger, kindDecimal, kindFloat, kindBool, kindDate, kindTime, kindTimestamp, kindInstant:
@@ -148,6 +153,9 @@ func normalizeType(declared string) string { return displayWidth.ReplaceAllStrin
 // isLossless reports whether a declared type never silently changes a value of a source type; it may reject one. declared
 // includes a collation only if that would treat distinct keys as equal.
 func isLossless(declared, source string) bool {
+	if _, structure := pgtype.Split(source); structure != "" { // an unknown one is checked again with the rows, which have it
+		return isText(declared) || structure == pgtype.Unknown || isLossless(declared, structure)
+	}
 	want := declaredType(source)
 	if declared == want {
 		return true
@@ -156,7 +164,7 @@ func isLossless(declared, source string) bool {
 	oneOf := func(names ...string) bool { return slices.Contains(names, name) }
 	switch kindOf(source) {
 	case kindText:
-		return oneOf("longtext", "mediumtext", "text", "varchar")
+		return isText(declared)
 	case kindBytes:
 		return oneOf("longblob", "mediumblob", "blob", "varbinary")
 	case kindInteger:

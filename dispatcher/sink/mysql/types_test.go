@@ -35,8 +35,15 @@ func TestTypes(t *testing.T) {
 		{"double precision", "double", "2.2250738585072014e-308", "2.2250738585072014e-308"},
 		{"boolean", "tinyint(1)", "true", "1"},
 		{"text", "longtext", "it's \"ü\" \\ 😀\n", "it's \"ü\" \\ 😀\n"},
-		{"character varying(20)", "longtext", "a ", "a "},
-		{"character(4)", "longtext", "x   ", "x   "},
+		{"character varying(20)", "varchar(20)", "a ", "a "},
+		{"character(4)", "varchar(4)", "x   ", "x   "},
+		{"character varying(769)", "longtext", "a", "a"},
+		{"character varying(2)[]", "longtext", "{ab,cd}", "{ab,cd}"},
+		{"mood as enum", "varchar(63)", "sad", "sad"},
+		{"code as character varying(2)", "varchar(2)", "😀😀", "😀😀"},
+		{"cents as numeric(10,2)", "decimal(10,2)", "1.50", "1.50"},
+		{"flag as boolean", "tinyint(1)", "t", "1"},
+		{"scan as bytea", "longblob", `\x6869`, "hi"},
 		{"text", "longtext", long, long},
 		{"date", "date", "2026-12-01", "2026-12-01"},
 		{"time without time zone", "time(6)", "24:00:00", "24:00:00.000000"},
@@ -47,7 +54,7 @@ func TestTypes(t *testing.T) {
 		{"time with time zone", "longtext", "13:10:18+02", "13:10:18+02"},
 		{"interval", "longtext", "1 day", "1 day"},
 		{"jsonb", "longtext", `{"a": 1.50}`, `{"a": 1.50}`},
-		{"uuid", "longtext", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"},
+		{"uuid", "varchar(36)", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"},
 		{"integer[]", "longtext", "{1,NULL}", "{1,NULL}"},
 		{"mood", "longtext", "sad", "sad"},
 		{"bytea", "longblob", "\x00\xff'\\", "\x00\xff'\\"},
@@ -60,6 +67,22 @@ func TestTypes(t *testing.T) {
 	require.Equal(t, "id|bigint|NO|source type: bigint, "+strings.Join(layout, ", "), p.Layout(t, "t"))
 	for i, name := range names {
 		require.Equal(t, []string{want[i]}, p.Query(t, "SELECT "+name+" FROM t"), row[i+1].Type)
+	}
+}
+
+// With VARCHAR for all strings, these tables would exceed InnoDB's limit and the server's limit on the size of a row.
+func TestWideTablesOfStrings(t *testing.T) {
+	for _, length := range []int{60, 700} {
+		p := newFixture(t)
+		w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
+		sinktest.Claim(t, w, 1, 1, fsm.Position{})
+		row, value := []dispatcher.Column{sinktest.ID(1)}, strings.Repeat("😀", length)
+		for i := range 60 {
+			row = append(row, sinktest.Typed(fmt.Sprintf("c%d", i), fmt.Sprintf("character varying(%d)", length), value))
+		}
+		sinktest.Write(t, w, 1, sinktest.Row(row...))
+		require.Regexp(t, `c0\|varchar.*c59\|longtext`, p.Layout(t, "t"))
+		require.Equal(t, []string{value + "|" + value}, p.Query(t, "SELECT c0, c59 FROM t"))
 	}
 }
 
@@ -176,3 +199,5 @@ func TestTableNames(t *testing.T) {
 		require.ErrorContains(t, err, why)
 	}
 }
+
+func TestDomainsInTextColumns(t *testing.T) { sinktest.DomainsInTextColumns(t, newFixture(t)) }

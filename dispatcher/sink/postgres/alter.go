@@ -101,21 +101,24 @@ func (columns) DropNotNull(ctx context.Context, e *replica.Event, tbl *replica.L
 
 // SetKey implements [replica.Columns].
 func (c columns) SetKey(ctx context.Context, e *replica.Event, tbl *replica.Layout, key []string) error {
-	if len(tbl.Key) > 0 {
-		var constraint string
-		schema, name := splitTable(tbl.Name)
-		err := e.Tx.QueryRowContext(ctx, "SELECT conname FROM pg_constraint WHERE conrelid = "+oid+" AND contype = 'p'",
-			schema, name).Scan(&constraint)
-		if err != nil {
-			return fmt.Errorf("read the primary key of table %s: %w", tbl.Name, err)
-		}
-		if err := alterTable(ctx, e, tbl, "DROP CONSTRAINT "+quote(constraint)); err != nil {
+	var constraint sql.NullString
+	var hasIdentityIndex bool
+	schema, name := splitTable(tbl.Name)
+	err := e.Tx.QueryRowContext(ctx, "SELECT (SELECT conname FROM pg_constraint WHERE conrelid = r.oid AND contype = 'p'), relreplident = 'i' "+
+		"FROM pg_class r WHERE r.oid = "+oid, schema, name).Scan(&constraint, &hasIdentityIndex)
+	if err != nil {
+		return fmt.Errorf("read the primary key of table %s: %w", tbl.Name, err)
+	}
+	var actions []string
+	if hasIdentityIndex { // it would keep the old key's columns NOT NULL
+		actions = append(actions, "REPLICA IDENTITY DEFAULT")
+	}
+	if constraint.Valid { // a unique index that has served as the key is the user's, and stays
+		actions = slices.Concat(actions, []string{"DROP CONSTRAINT " + quote(constraint.String)}, nullable(tbl.Key, key...))
+	}
+	for _, action := range actions {
+		if err := alterTable(ctx, e, tbl, action); err != nil {
 			return err
-		}
-		if actions := nullable(tbl.Key, key...); len(actions) > 0 {
-			if err := alterTable(ctx, e, tbl, actions...); err != nil {
-				return err
-			}
 		}
 	}
 	return alterTable(ctx, e, tbl, "ADD PRIMARY KEY ("+c.db.List(key)+")")

@@ -23,7 +23,7 @@ func dialect() *replica.Database {
 		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable(), RetryLocks: retryLocks,
 		IsTableFailure: isTableFailure, IsDenied: isDenied, DropForeignKeys: dropForeignKeys,
 		MetadataExists: metadataExists(), DropExpression: dropExpression, Expressions: expressions, HasExactKeys: hasExactKeys,
-		Partitions: partitions{}, IsTimeout: isTimeout, Lock: "LOCK TABLE",
+		Partitions: partitions{}, Enums: enums{}, IsTimeout: isTimeout, Lock: "LOCK TABLE",
 		IsConflict: isConflict, DeferConstraints: "SET CONSTRAINTS ALL DEFERRED",
 		// While a statement's large parameters arrive, the session counts as idle in its transaction, so that timeout must
 		// be raised too. A newer owner's claim can still terminate the session.

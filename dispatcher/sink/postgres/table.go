@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/connector/pgkey"
 	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
@@ -126,7 +127,8 @@ func readLayout(ctx context.Context, tx sqltoken.Tx, table, structureQuery strin
 	(SELECT min(u.indexrelid::regclass::text) FROM pg_index u WHERE u.indrelid = r.oid AND (u.indisexclusion
 		OR u.indisunique AND NOT (u.indkey::int2[])[0:u.indnkeyatts - 1] @> (i.indkey::int2[])[0:i.indnkeyatts - 1]))
 FROM pg_attribute a JOIN pg_class r ON r.oid = a.attrelid JOIN pg_type t ON t.oid = a.atttypid JOIN pg_namespace n ON n.oid = t.typnamespace
-	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary LEFT JOIN LATERAL (`+keyOperatorsQuery+`) AS k ON true
+	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND (i.indisprimary OR r.relkind = 'r' AND i.indexrelid = (`+pgkey.IndexQuery(oid)+`))
+	LEFT JOIN LATERAL (`+keyOperatorsQuery+`) AS k ON true
 WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, schema, name)
 	if err != nil {
 		return nil, err

@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -58,18 +57,12 @@ func (t sourceType) isText() bool {
 	return !t.array && (t.base == "text" || (t.base == "character varying" && t.plain))
 }
 
-// stored returns what a type stores: its structure if it has one, and otherwise the type itself.
-func stored(declared string) string {
-	name, structure := pgtype.Split(declared)
-	return cmp.Or(structure, name)
-}
-
 // declaredType returns the sink's column type: the source type if it is built in, the base type of a domain, and otherwise text.
 func declaredType(source string) string {
 	name, _ := pgtype.Split(source)
 	switch {
-	case typeOf(stored(source)).builtIn():
-		return stored(source)
+	case typeOf(pgtype.Stored(source)).builtIn():
+		return pgtype.Stored(source)
 	case typeOf(name).array:
 		return "text[]"
 	default:
@@ -80,10 +73,10 @@ func declaredType(source string) string {
 // isLossless reports whether a declared type stores values of a source type unchanged. It must store the same type, its
 // unbounded form, a wider numeric type, or text.
 func isLossless(declared, source string) bool {
-	if stored(declared) == stored(source) || stored(declared) == declaredType(source) {
+	if pgtype.Stored(declared) == pgtype.Stored(source) || pgtype.Stored(declared) == declaredType(source) {
 		return true
 	}
-	have, want := typeOf(stored(declared)), typeOf(stored(source))
+	have, want := typeOf(pgtype.Stored(declared)), typeOf(pgtype.Stored(source))
 	name, structure := pgtype.Split(source)
 	switch {
 	case source == "bytea": // its values arrive as bytes, and not as text
@@ -116,7 +109,7 @@ func hasExactKeys(have *replica.Column, source string) bool {
 	if keycode.ClassOf(source) != keycode.ClassText {
 		return true // numbers are encoded by their value
 	}
-	t := typeOf(stored(have.Declared))
+	t := typeOf(pgtype.Stored(have.Declared))
 	switch {
 	case have.Nondeterministic, strings.HasPrefix(t.base, "interval"):
 		return false

@@ -9,10 +9,11 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/schema/cast"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
 // columns implements [replica.Columns].
-type columns struct{ db *replica.Database }
+type columns struct{}
 
 // Add implements [replica.Columns]. The column is never NOT NULL.
 func (columns) Add(ctx context.Context, e *replica.Event, tbl *replica.Layout, col *schema.Column, rows bool) error {
@@ -22,14 +23,16 @@ func (columns) Add(ctx context.Context, e *replica.Event, tbl *replica.Layout, c
 	if err := recordType(ctx, e.Tx, tbl.Name, col.Name, col.Type); err != nil || !rows {
 		return err
 	}
-	value, err := cast.Fill(*col)
+	base := *col
+	base.Type = pgtype.Stored(col.Type)
+	value, err := cast.Fill(base)
 	if err != nil {
 		return replica.Reject("%s", err)
 	}
 	if value.Kind == dispatcher.KindNull {
 		return nil
 	}
-	stored, err := bind(dispatcher.Column{Name: col.Name, Type: col.Type, Value: value})
+	stored, err := bind(dispatcher.Column{Name: col.Name, Type: base.Type, Value: value})
 	if err != nil {
 		return err
 	}
@@ -81,7 +84,7 @@ func (columns) SetKey(ctx context.Context, e *replica.Event, tbl *replica.Layout
 }
 
 // Retype implements [replica.Columns]. It rebuilds the table if the values' text or the column's affinity must change.
-func (c columns) Retype(
+func (columns) Retype(
 	ctx context.Context, e *replica.Event, tbl *replica.Layout, have *replica.Column, a *schema.Action, rows bool,
 ) (err error) {
 	change := conversion{column: have.Name, from: have.From(), to: a.Column.Type}
@@ -101,7 +104,7 @@ func (c columns) Retype(
 	next.Columns = slices.Clone(tbl.Columns)
 	into := next.Find(have.Name)
 	into.Source = change.to
-	if !c.db.IsLossless(have.Declared, change.to) {
+	if !canStore(have.Declared, change.to) {
 		into.Declared = declaredType(change.to)
 	}
 	if change.convert == nil && into.Declared == have.Declared {

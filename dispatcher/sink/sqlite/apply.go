@@ -21,11 +21,12 @@ type rows struct{ db *replica.Database }
 func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) (err error) {
 	s := statements{db: r.db, tx: tx, table: tbl.Name, prepared: make(map[string]*sql.Stmt)}
 	defer func() { err = errors.Join(err, s.close()) }()
+	stored := tbl.UnwrapDomains(changes)
 	for i := range changes {
 		if err := recordMissingTypes(ctx, tx, tbl, changes[i].Columns); err != nil {
 			return err
 		}
-		if err := s.run(ctx, tbl, &changes[i]); err != nil {
+		if err := s.run(ctx, tbl, &stored[i]); err != nil {
 			return fmt.Errorf("%s %s: %w", changes[i].Op, tbl.Name, err)
 		}
 	}
@@ -114,7 +115,7 @@ func (r rows) Keys(
 	if after != nil {
 		where = " WHERE (" + columns + ") > (" + placeholders(len(key)) + ")"
 	}
-	args, err := bindAll(after)
+	args, err := bindAll(tbl.UnwrapKey(after))
 	if err != nil {
 		return nil, err
 	}

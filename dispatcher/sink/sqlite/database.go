@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
 const defaultSchema = "public"
@@ -21,11 +22,14 @@ func dialect() *replica.Database {
 		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: sameName, FoldTable: fold, BadName: badName,
 		Declare:      declaredType,
 		HasExactKeys: func(have *replica.Column, _ string) bool { return !have.Nondeterministic },
-		IsLossless:   func(declared, source string) bool { return isLossless(declared, keycode.ClassOf(source)) },
-		IsPermanent:  isPermanent, IsTableFailure: isPermanent, IsDenied: func(error) bool { return false }, RecordsTypes: true,
+		IsLossless: func(declared, source string) bool { // an unknown structure is checked again with the rows, which have it
+			return canStore(declared, source) || pgtype.Stored(source) == pgtype.Unknown
+		},
+		StoresBase:  storesBase,
+		IsPermanent: isPermanent, IsTableFailure: isPermanent, IsDenied: func(error) bool { return false }, RecordsTypes: true,
 		MetadataExists: "SELECT count(*) > 0 FROM sqlite_schema WHERE type = 'table' AND name = ?",
 	}
-	d.Tables, d.Columns, d.Rows = tables{}, columns{d}, rows{d}
+	d.Tables, d.Columns, d.Rows = tables{}, columns{}, rows{d}
 	return d
 }
 
@@ -72,7 +76,7 @@ func fold(name string) string {
 
 // declaredType returns the sink's column type. It avoids type names that make the driver parse values as times.
 func declaredType(source string) string {
-	switch keycode.ClassOf(source) {
+	switch keycode.ClassOf(pgtype.Stored(source)) {
 	case keycode.ClassInteger:
 		return "INTEGER"
 	case keycode.ClassDecimal:
@@ -106,6 +110,16 @@ func guessSourceType(declared string) string {
 	default:
 		return "text"
 	}
+}
+
+// canStore reports whether a declared type stores values of a source type unchanged. A domain's may be stored as text.
+func canStore(declared, source string) bool {
+	return isLossless(declared, keycode.ClassOf(source)) || isLossless(declared, keycode.ClassOf(pgtype.Stored(source)))
+}
+
+// storesBase implements [replica.Database.StoresBase].
+func storesBase(declared, base string) bool {
+	return !isLossless(declared, keycode.ClassText) || (declared == "BLOB" && base == "bytea")
 }
 
 // isLossless reports whether a declared type stores values of a class unchanged, under SQLite's five type affinity rules.

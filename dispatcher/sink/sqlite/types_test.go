@@ -197,3 +197,5 @@ func TestTableNames(t *testing.T) {
 }
 
 func background() context.Context { return context.Background() }
+
+func TestDomainsInTextColumns(t *testing.T) { sinktest.DomainsInTextColumns(t, at(dbPath(t))) }

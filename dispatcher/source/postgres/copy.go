@@ -164,7 +164,7 @@ func (c *tableCopy) query(ctx context.Context, name fsm.TableRef) error {
 	if c.table == nil {
 		return fmt.Errorf("%s: the catalog does not have table %v, which is locked", loc.describe(), name)
 	}
-	if p := cmp.Or(c.table.checkCopy(), c.table.checkTypeNames()); p != nil {
+	if p := cmp.Or(c.table.checkCopy(), c.table.checkWal2jsonKey(), c.table.checkTypeNames()); p != nil {
 		return loc.stopAt(p)
 	}
 	if _, err := querySimple(ctx, c.conn, "SET LOCAL "+printPath); err != nil {

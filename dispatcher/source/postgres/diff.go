@@ -14,11 +14,6 @@ import (
 func diff(before, after *table, fill map[int]string) (actions []schema.Action, exact bool) {
 	exact = slices.Equal(before.Key, after.Key) && before.checkPublished() == nil
 	var renames, changes, additions []schema.Action
-	for i := range before.Columns {
-		if old := &before.Columns[i]; after.column(old.Number) == nil {
-			actions = append(actions, schema.Action{Kind: schema.ActionDropColumn, Name: old.Name})
-		}
-	}
 	for i := range after.Columns {
 		now := &after.Columns[i]
 		old := before.column(now.Number)
@@ -31,10 +26,27 @@ func diff(before, after *table, fill map[int]string) (actions []schema.Action, e
 			renames = append(renames, schema.Action{Kind: schema.ActionRenameColumn, Name: old.Name, To: now.Name})
 		}
 		changes = append(changes, alterColumn(old, now)...)
-		exact = exact && sameValues(old, now)
+		exact = exact && sameValues(old, now, after.inKey(now))
 	}
 	renames, ordered := orderRenames(renames)
-	return slices.Concat(actions, renames, changes, additions), exact && ordered
+	return slices.Concat(drops(before, after), renames, changes, additions), exact && ordered
+}
+
+// drops returns the actions that drop columns. Generated columns come first, because a sink that generates them too would
+// refuse to drop the columns that they are computed from.
+func drops(before, after *table) []schema.Action {
+	var generated, ordinary []schema.Action
+	for i := range before.Columns {
+		old := &before.Columns[i]
+		switch drop := (schema.Action{Kind: schema.ActionDropColumn, Name: old.Name}); {
+		case after.column(old.Number) != nil:
+		case old.Generated != "":
+			generated = append(generated, drop)
+		default:
+			ordinary = append(ordinary, drop)
+		}
+	}
+	return append(generated, ordinary...)
 }
 
 // dropsByName returns actions that drop the columns which a table has and its successor of the same name lacks. Without
@@ -57,7 +69,7 @@ func addColumn(c *column, fill map[int]string) schema.Action {
 }
 
 func alterColumn(old, now *column) (actions []schema.Action) {
-	if old.TypeOID != now.TypeOID || old.Typmod != now.Typmod {
+	if !old.hasTypeOf(now) {
 		actions = append(actions, schema.Action{Kind: schema.ActionAlterType, Column: now.forSink()})
 	}
 	if old.NotNull && !now.NotNull {
@@ -66,18 +78,14 @@ func alterColumn(old, now *column) (actions []schema.Action) {
 	return actions
 }
 
-// The oids of text and varchar, whose values print alike.
-const oidText, oidVarchar = 25, 1043
-
-// sameValues reports whether a column that was not rewritten still prints the same. A change from timestamp to timestamptz,
-// for example, needs no rewrite but adds an offset.
-func sameValues(old, now *column) bool {
-	isText := func(c *column) bool { return c.TypeOID == oidText || c.TypeOID == oidVarchar }
+// sameValues reports whether a column still prints the same, provided that a rewrite has at most widened it. A change from
+// timestamp to timestamptz, for example, needs no rewrite but adds an offset.
+func sameValues(old, now *column, inKey bool) bool {
 	kept := make(map[string]bool, len(now.Spelling))
 	for _, item := range now.Spelling {
 		kept[item] = true
 	}
-	return (old.TypeOID == now.TypeOID || (isText(old) && isText(now))) && old.Expression == now.Expression &&
+	return (old.TypeOID == now.TypeOID || (old.isText() && now.isText()) || widens(old, now, inKey)) && old.Expression == now.Expression &&
 		!slices.ContainsFunc(old.Spelling, func(item string) bool { return !kept[item] })
 }
 

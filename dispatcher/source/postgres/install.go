@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/connector/pgkey"
 	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
@@ -49,7 +50,8 @@ func InstallScript() string {
 		parts = append(parts, string(text))
 	}
 	include := strings.NewReplacer("-- table.sql\n", tableQuery, "-- spelling.sql\n", spellingQuery, "-- parents.sql\n", parentsQuery,
-		"-- structure.sql\n", pgtype.StructureQuery("type_oid", "type_mod"), "-- checksum.sql\n", checksumQuery)
+		"-- structure.sql\n", pgtype.StructureQuery("type_oid", "type_mod"), "-- checksum.sql\n", checksumQuery,
+		"-- index.sql\n", pgkey.IndexQuery("table_oid"))
 	return include.Replace(strings.Join(parts, "\n"))
 }
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weir-project/weir/internal/connector/pgkey"
 )
 
 // Paging through a table and looking up rows both compare primary keys in SQL, and must do so in the order of the key's
@@ -33,6 +35,7 @@ type keyPart struct {
 // keyOrder is a primary key in index order.
 type keyOrder []keyPart
 
+// keyOrderQuery must be followed by the oid of the key's index.
 const keyOrderQuery = `SELECT coalesce(json_agg(json_build_object('column', '"' || replace(attname, '"', '""') || '"',
 		'type', (WITH RECURSIVE chain AS (SELECT typname, typnamespace, typbasetype FROM pg_type WHERE oid = atttypid
 				UNION ALL SELECT t.typname, t.typnamespace, t.typbasetype FROM chain JOIN pg_type t ON t.oid = chain.typbasetype)
@@ -41,7 +44,7 @@ const keyOrderQuery = `SELECT coalesce(json_agg(json_build_object('column', '"' 
 			AND amoplefttype = opcintype AND amoprighttype = opcintype AND amopstrategy = 3 JOIN pg_operator o ON o.oid = amopopr
 			WHERE c.oid = indclass[n])) ORDER BY n), '[]')
 	FROM pg_index, generate_series(0, indnkeyatts - 1) AS n, pg_attribute
-	WHERE indrelid = $1::oid AND indisprimary AND attrelid = indrelid AND attnum = indkey[n]`
+	WHERE attrelid = indrelid AND attnum = indkey[n] AND indexrelid = `
 
 // cachedKey is the order of a key with the given columns.
 type cachedKey struct {
@@ -55,7 +58,7 @@ func (a *tableAccess) keyOrder(ctx context.Context, conn *pgconn.PgConn, t *tabl
 	if cached := a.key.Load(); cached != nil && reflect.DeepEqual(cached.columns, key.columns) {
 		return cached.order, nil
 	}
-	row, err := singleRow(queryPrepared(ctx, conn, keyOrderQuery, strconv.FormatUint(uint64(t.OID), 10)))
+	row, err := singleRow(queryPrepared(ctx, conn, keyOrderQuery+"("+pgkey.IndexQuery("$1::oid")+")", strconv.FormatUint(uint64(t.OID), 10)))
 	if err != nil {
 		return nil, err
 	}

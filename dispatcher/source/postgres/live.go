@@ -23,7 +23,7 @@ import (
 //
 // tableAccess.query therefore locks the table, and compares the position of its last logged schema change with the
 // reader's. If the change is later, the span is skipped with [dispatcher.ReasonCopyDeferred]. Its barrier then resets the
-// table, and starts a new copy.
+// table, and starts a new copy. Only lookups can usually go on; see latelookup.go.
 
 // liveTable is a table's current state.
 type liveTable struct {
@@ -79,15 +79,20 @@ type tableAccess struct {
 // position ts, it returns an error that skips the span instead. When query succeeds, everything that fn has read is durable
 // at the source and its synchronized standbys; see durable.go and failover.go.
 func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn func(*pgconn.PgConn, *liveTable) error) error {
+	return a.queryAs(ctx, a.name, action, ts, fn)
+}
+
+// queryAs is query for a table that may have been renamed.
+func (a *tableAccess) queryAs(ctx context.Context, name fsm.TableRef, action string, ts uint64, fn func(*pgconn.PgConn, *liveTable) error) error {
 	var unconfirmed error
 	var readAt uint64
-	err := a.upstream.loc.query(ctx, fmt.Sprintf("%s table %v", action, a.name), func(conn *pgconn.PgConn) error {
+	err := a.upstream.loc.query(ctx, fmt.Sprintf("%s table %v", action, name), func(conn *pgconn.PgConn) error {
 		// The first attempt lost its connection before its result was known to be durable. The source may have crashed, and
 		// fn may have passed that result on, so a second attempt must not hide the failure.
 		if unconfirmed != nil {
 			return unconfirmed
 		}
-		t, err := a.lock(ctx, conn, ts)
+		t, err := a.lock(ctx, conn, name, ts)
 		if err != nil {
 			return a.classify(err)
 		}
@@ -108,21 +113,21 @@ func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn fu
 }
 
 // lock begins the transaction of query.
-func (a *tableAccess) lock(ctx context.Context, conn *pgconn.PgConn, ts uint64) (t *liveTable, err error) {
+func (a *tableAccess) lock(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef, ts uint64) (t *liveTable, err error) {
 	// LOCK TABLE takes no snapshot, so the transaction's snapshot is taken once the lock is held. A snapshot from before a
 	// rewrite or a TRUNCATE would see the table as empty.
 	_, err = querySimple(ctx, conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; "+shortLockWait+
-		"LOCK TABLE ONLY "+quoteTable(a.name)+" IN ACCESS SHARE MODE")
+		"LOCK TABLE ONLY "+quoteTable(name)+" IN ACCESS SHARE MODE")
 	if err == nil {
-		t, err = readLiveTable(ctx, conn, a.name, a.upstream.anchor, a.catalog)
+		t, err = readLiveTable(ctx, conn, name, a.upstream.anchor, a.catalog)
 	}
 	switch {
 	case err != nil && !isMissing(err):
 		return nil, err
 	case t == nil && !a.catalog:
-		return nil, skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf("the source has no table %v; create it", a.name)})
+		return nil, skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf("the source has no table %v; create it", name)})
 	case t == nil || t.changedAt > ts:
-		return nil, copyDeferred(a.name)
+		return nil, copyDeferred(name)
 	default:
 		return t, nil
 	}

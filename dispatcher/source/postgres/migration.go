@@ -58,6 +58,8 @@ type tableChange struct {
 	// which the table was removed, so that only that changefeed needs a copy.
 	Copy        bool   `json:"copy,omitempty"`
 	Unpublished string `json:"unpublished,omitempty"`
+	// OnlyCasts means that the cause of Copy is a rewrite that has only cast columns to other types; see widen.go.
+	OnlyCasts bool `json:"only_casts,omitempty"`
 	// Relabeled means that the cause of Copy is a renamed enum label.
 	Relabeled bool `json:"relabeled,omitempty"`
 	// Sibling means that another partition of the table's tree was attached or detached. That changes which rows a default
@@ -110,7 +112,7 @@ func (c *tableChange) complete(slot string, recorded *table) {
 	if !c.Summary && changelog.MayHoldPassword(c.SQL) {
 		c.SQL = "-- a change of table " + cmp.Or(c.After, c.Before).ref().String()
 	}
-	c.Copy = c.Copy || c.Unpublished == slot || (c.Before == nil && c.Slot == "")
+	c.Copy = c.hasUnloggedValues() || c.Unpublished == slot || (c.Before == nil && c.Slot == "")
 }
 
 // maxName is the longest name that a barrier can carry, in bytes.

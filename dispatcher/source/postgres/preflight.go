@@ -92,6 +92,8 @@ type checker struct {
 	// obstacles are the problems of tables that would make a new changefeed fall back from pgoutput to wal2json.
 	obstacles []preflight.Problem
 	found     Findings
+	// indexKeys are the problems that tables would have with wal2json, because their key is a unique index.
+	indexKeys []preflight.Problem
 }
 
 // serverFacts are the server's settings and the privileges of the source's user.

@@ -32,7 +32,7 @@ func (c *checker) checkPlugin(ctx context.Context) error {
 // decision, but without creating a publication.
 func (c *checker) predictPlugin(ctx context.Context) error {
 	found := &c.found.Server
-	var ofWal2json []preflight.Problem
+	ofWal2json := c.indexKeys
 	if err := collect(&ofWal2json, c.loc.checkTrigger(ctx, c.conn, wal2json)); err != nil {
 		return err
 	}

@@ -15,13 +15,14 @@ type tablePrivileges struct {
 	selectTable, selectColumn bool // the privilege on the table, or on each of its columns
 	owner, rowSecurity        bool
 	hasGenerated              bool
+	hasIdentityIndex          bool
 }
 
 const accessQuery = `SELECT nspname, relname, has_schema_privilege(n.oid, 'USAGE'), has_table_privilege(c.oid, 'SELECT'),
 	NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped
 		AND NOT has_column_privilege(c.oid, attnum, 'SELECT')),
 	pg_has_role(relowner, 'USAGE'), row_security_active(c.oid),
-	EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped)
+	EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped), relreplident = 'i'
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'r' AND relpersistence = 'p' AND c.oid >= 16384
 	ORDER BY 1, 2`
 
@@ -43,12 +44,16 @@ func (c *checker) checkTables(ctx context.Context) error {
 		t := tablePrivileges{
 			name: dispatcher.TableName{Schema: r.at(0), Name: r.at(1)}, schemaUsage: r.at(2) == "t", selectTable: r.at(3) == "t",
 			selectColumn: r.at(4) == "t", owner: r.at(5) == "t", rowSecurity: r.at(6) == "t", hasGenerated: r.at(7) == "t",
+			hasIdentityIndex: r.at(8) == "t",
 		}
 		if !wanted[t.name] {
 			continue
 		}
 		if c.needs.Copies {
 			c.checkCopyAccess(&t)
+		}
+		if err := c.checkIndexKey(ctx, &t); err != nil {
+			return err
 		}
 		unpublishable, err := c.checkPublishable(ctx, &t)
 		if err != nil {
@@ -60,6 +65,25 @@ func (c *checker) checkTables(ctx context.Context) error {
 		case "":
 			c.obstacles = append(c.obstacles, unpublishable...)
 		}
+	}
+	return nil
+}
+
+// checkIndexKey reports a key that wal2json cannot use. If the plug-in has yet to be chosen, the problem goes to c.indexKeys.
+func (c *checker) checkIndexKey(ctx context.Context, t *tablePrivileges) error {
+	if !t.hasIdentityIndex || c.plugin == pgoutput {
+		return nil
+	}
+	definition, err := readTable(ctx, c.conn, t.name.Ref())
+	if err != nil || definition == nil {
+		return err
+	}
+	problems := &c.found.Tables
+	if c.plugin == "" {
+		problems = &c.indexKeys
+	}
+	if p := definition.checkWal2jsonKey(); p != nil {
+		*problems = append(*problems, preflight.FromStop(&dispatcher.StopError{Reason: p.Reason, Text: p.Text}).Of(t.name))
 	}
 	return nil
 }
@@ -107,7 +131,7 @@ func (c *checker) checkPublishable(ctx context.Context, t *tablePrivileges) (pro
 		return problems, nil
 	}
 	definition, err := readTable(ctx, c.conn, t.name.Ref())
-	if err != nil || definition == nil || definition.check() != nil || definition.checkPrimaryKey() != nil {
+	if err != nil || definition == nil || definition.check() != nil || definition.checkKey() != nil {
 		return problems, err
 	}
 	if p := definition.checkPublished(); p != nil {

@@ -286,7 +286,7 @@ func (l *location) publishTogether(
 // needsPublishing returns false if the table is already published, is missing, or cannot be replicated at all.
 func (l *location) needsPublishing(ctx context.Context, conn *pgconn.PgConn, name string, table fsm.TableRef) (bool, error) {
 	t, err := readLiveTable(ctx, conn, table, name, false)
-	if err != nil || t == nil || t.published || cmp.Or(t.check(), t.checkPrimaryKey()) != nil {
+	if err != nil || t == nil || t.published || cmp.Or(t.check(), t.checkKey()) != nil {
 		return false, err
 	}
 	if p := t.checkPublished(); p != nil {

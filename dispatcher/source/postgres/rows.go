@@ -36,8 +36,8 @@ type rowDecoder struct {
 	access *tableAccess
 	span   fsm.Span
 	xids   []uint32 // of the rows' transactions
-	// lookupAt is the position of the rows. A lookup fails if the event triggers have logged a change of the table after
-	// it.
+	// lookupAt is the position of the rows. A lookup is late if the event triggers have logged a change of the table after
+	// it; see latelookup.go.
 	lookupAt uint64
 	yield    func([]dispatcher.Change) error
 
@@ -220,12 +220,8 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 		byKey[c.Key] = append(byKey[c.Key], i)
 		keys[n] = values
 	}
-	names := make([]string, len(wanted))
-	for n, at := range wanted {
-		names[n] = quote(d.shape.columns[at].name)
-	}
-	return d.access.query(ctx, "look up rows of", d.lookupAt, func(conn *pgconn.PgConn, now *liveTable) error {
-		query, err := d.prepareLookUp(ctx, conn, &now.table, names, keys)
+	return d.inTable(ctx, wanted, func(conn *pgconn.PgConn, now *table, names []string) error {
+		query, err := d.prepareLookUp(ctx, conn, now, names, keys)
 		if err != nil {
 			return err
 		}
@@ -256,7 +252,7 @@ func (d *rowDecoder) prepareLookUp(ctx context.Context, conn *pgconn.PgConn, t *
 		return "", copyNeeded(d.shape.table, "has another primary key at the source")
 	}
 	_, err = querySimple(ctx, conn, "SET LOCAL "+printPath)
-	return fmt.Sprintf("SELECT %s FROM ONLY %s AS t WHERE %s", strings.Join(names, ", "), quoteTable(d.shape.table), key.oneOf(keys)), err
+	return fmt.Sprintf("SELECT %s FROM ONLY %s AS t WHERE %s", strings.Join(names, ", "), quoteTable(t.ref()), key.oneOf(keys)), err
 }
 
 // complete fills in the changes of one row that was looked up.

@@ -27,6 +27,8 @@ type rowShape struct {
 	key     []int // indexes into columns
 	// sent is the number of columns that the stream has. The rest are generated, and are looked up.
 	sent int
+	// definition is the table's as of a relation's rows, or nil if that is unknown.
+	definition *table
 }
 
 type shapeColumn struct {

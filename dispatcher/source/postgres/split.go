@@ -49,7 +49,7 @@ func (l *location) sample(ctx context.Context, conn *pgconn.PgConn, name dispatc
 		return &dispatcher.StopError{Reason: ReasonUnknownTable, Text: fmt.Sprintf(
 			"%s has no table %s; give the name as SCHEMA.NAME", l.describe(), name)}
 	}
-	if p := cmp.Or(t.checkPrimaryKey(), t.checkRowSecurity()); p != nil {
+	if p := cmp.Or(t.checkKey(), t.checkRowSecurity()); p != nil {
 		return l.stopAt(p)
 	}
 	percent, err := singleRow(queryParams(ctx, conn, samplePercentQuery, quoteTable(t.ref()), strconv.Itoa(sampleRows)))

@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/pgkey"
 	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
@@ -35,6 +36,7 @@ func definitionQuery() string {
 	return strings.NewReplacer(
 		"weir_source.spelling(a.atttypid)", "("+strings.Replace(spellingQuery, "type_oid", "a.atttypid", 1)+")",
 		"weir_source.structure(a.atttypid, a.atttypmod)", "("+pgtype.StructureQuery("a.atttypid", "a.atttypmod")+")",
+		"weir_source.key_index(c.oid)", "("+pgkey.IndexQuery("c.oid")+")",
 		"weir_source.parents(c.oid)", "("+strings.ReplaceAll(parentsQuery, "child_oid", "c.oid")+")",
 	).Replace(tableQuery)
 }
@@ -49,9 +51,11 @@ type table struct {
 	Identity string   `json:"identity"` // d: the primary key, f: the whole row, i: an index, n: nothing
 	Columns  []column `json:"columns"`  // in definition order
 	Key      []int    `json:"key"`      // column numbers in index order
-	// IdentityIsKey is set if the replica identity index exists and has exactly the primary key's columns.
+	// IdentityIsKey is set if the replica identity index exists and has exactly the key's columns.
 	IdentityIsKey bool `json:"identity_is_key"`
 	DeferrableKey bool `json:"deferrable_key"`
+	// Unique is nil if the table has a primary key, or no index that could replace one; see key.go.
+	Unique *uniqueIndex `json:"unique,omitempty"`
 	// Parents are the partitioned tables above the table, nearest first. It is nil unless event triggers log changes to them.
 	Parents []parent `json:"parents"`
 	// Failure is the error that kept the event trigger from describing the table.
@@ -130,8 +134,8 @@ const tableOID = `(SELECT c.oid AS table_oid FROM pg_class c JOIN pg_namespace n
 
 // readTable loads a table from the catalog. It returns nil if the table does not exist.
 func readTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*table, error) {
-	rows, err := queryPrepared(ctx, conn, "SELECT ("+definitionQuery()+"), row_security_active(table_oid), "+logsPartitions+" FROM "+tableOID,
-		name.Schema, name.Name)
+	rows, err := queryPrepared(ctx, conn, "SELECT ("+definitionQuery()+"), row_security_active(table_oid), "+logsPartitions+", "+
+		ignoresIndexKeys+" FROM "+tableOID, name.Schema, name.Name)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -139,6 +143,9 @@ func readTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*ta
 	err = json.Unmarshal(rows[0][0], t)
 	if rows[0].at(2) != "t" {
 		t.Parents = nil
+	}
+	if t.Unique != nil && rows[0].at(3) == "t" {
+		t.Key = nil
 	}
 	return t, err
 }
@@ -162,8 +169,8 @@ func (t *table) check() *changelog.Problem {
 	case !t.Logged:
 		return t.reject("is unlogged or temporary, so its changes are not in the WAL: ALTER TABLE %s SET LOGGED", name)
 	case t.Identity == "n":
-		return t.reject("has REPLICA IDENTITY NOTHING, so the log omits updates and deletes: ALTER TABLE %s REPLICA IDENTITY DEFAULT, "+
-			"and copy the table again, because omitted changes cannot be recovered", name)
+		return t.reject("has REPLICA IDENTITY NOTHING, so the log omits updates and deletes: ALTER TABLE %s REPLICA IDENTITY %s, "+
+			"and copy the table again, because omitted changes cannot be recovered", name, t.usableIdentity())
 	case t.DeferrableKey:
 		return t.reject("has a DEFERRABLE primary key, which cannot identify rows in the log: recreate the key as NOT DEFERRABLE")
 	case t.Identity == "i" && !t.IdentityIsKey && len(t.Key) > 0:
@@ -176,12 +183,12 @@ func (t *table) check() *changelog.Problem {
 
 // checkCopy rejects a table that cannot be copied and then streamed.
 func (t *table) checkCopy() *changelog.Problem {
-	return cmp.Or(t.check(), t.checkPrimaryKey(), t.checkRowSecurity())
+	return cmp.Or(t.check(), t.checkKey(), t.checkRowSecurity())
 }
 
 // checkPublished rejects a table that cannot be streamed through pgoutput.
 func (t *table) checkPublished() *changelog.Problem {
-	if p := cmp.Or(t.check(), t.checkPrimaryKey()); p != nil {
+	if p := cmp.Or(t.check(), t.checkKey()); p != nil {
 		return p
 	}
 	for i := range t.Columns {
@@ -204,16 +211,6 @@ func (t *table) checkRowSecurity() *changelog.Problem {
 	}
 	return &changelog.Problem{Reason: ReasonRowSecurity, Text: fmt.Sprintf(
 		"table %v has row-level security that applies to the source's user, so a copy could miss rows: ALTER ROLE USER BYPASSRLS", t.ref())}
-}
-
-// checkPrimaryKey rejects a table without a primary key.
-func (t *table) checkPrimaryKey() *changelog.Problem {
-	if len(t.Key) > 0 {
-		return nil
-	}
-	return &changelog.Problem{Reason: ReasonNoPrimaryKey, Text: fmt.Sprintf(
-		"table %v has no primary key, which a replica needs to identify rows: ALTER TABLE %s ADD PRIMARY KEY (...), or exclude the table",
-		t.ref(), quoteTable(t.ref()))}
 }
 
 // selectList returns the quoted column names for a SELECT.

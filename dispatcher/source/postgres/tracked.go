@@ -368,7 +368,7 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 		return nil
 	}
 	// These rows precede the table's schema change, so the source's table may no longer have their definition. With 0 as
-	// lookupAt, any logged change makes a lookup fail. If the transaction truncates the table, the rows need not be written
+	// lookupAt, any logged change makes a lookup late. If the transaction truncates the table, the rows need not be written
 	// at all.
 	if !steps[own].Truncate {
 		if err := r.queueRows(ctx, early, &r.before, m.xid, 0); err != nil {
@@ -411,7 +411,7 @@ func (r *trackedReader) queueRows(ctx context.Context, tx dispatcher.Transaction
 	shapes := make([]*rowShape, len(from.relations))
 	for i, relation := range from.relations {
 		var err error
-		shapes[i], err = r.shapeOf(ctx, relation)
+		shapes[i], err = r.shapeOf(ctx, relation, lookupAt)
 		if err != nil {
 			return err
 		}
@@ -438,15 +438,20 @@ func (r *trackedReader) queueRows(ctx context.Context, tx dispatcher.Transaction
 	return nil
 }
 
-func (r *trackedReader) shapeOf(ctx context.Context, relation *pglogrepl.RelationMessage) (*rowShape, error) {
+func (r *trackedReader) shapeOf(ctx context.Context, relation *pglogrepl.RelationMessage, lookupAt uint64) (*rowShape, error) {
 	if shape := r.shapes[relation]; shape != nil {
 		return shape, nil
 	}
 	if r.tableIsExact && !describes(relation, r.table) && r.upstream.loc.ddl != ddlManual {
 		return nil, copyNeeded(r.access.name, "has other columns in the log than its last schema change left")
 	}
-	shape, err := r.upstream.shapeOfRelation(ctx, relation, r.table)
+	definition, err := r.definitionOf(ctx, relation, lookupAt)
+	if err != nil {
+		return nil, err
+	}
+	shape, err := r.upstream.shapeOfRelation(ctx, relation, cmp.Or(definition, r.table))
 	if err == nil {
+		shape.definition = definition
 		shape.table = r.access.name // see hasOldSchemaName
 		r.shapes = map[*pglogrepl.RelationMessage]*rowShape{relation: shape}
 	}

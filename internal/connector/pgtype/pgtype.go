@@ -5,11 +5,11 @@
 // sink than at the source.
 //
 // Such a type is therefore written as its name and its structure, for example "cents as numeric(10,2)" or "mood as enum".
-// No built-in type is spelled like that, so keys of these types are encoded as text, and MySQL and SQLite store their
-// values as text.
+// No built-in type is spelled like that, so keys of these types are encoded as text.
 package pgtype
 
 import (
+	"cmp"
 	_ "embed" // the query
 	"regexp"
 	"strings"
@@ -48,4 +48,10 @@ func Split(declared string) (name, structure string) {
 		return declared, ""
 	}
 	return declared[:at], declared[at+len(separator):]
+}
+
+// Stored returns what a type stores: its structure if it has one, and otherwise the type itself.
+func Stored(declared string) string {
+	name, structure := Split(declared)
+	return cmp.Or(structure, name)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/pgkey"
 )
 
 // Layout is a table's definition at either end.
@@ -14,7 +15,7 @@ type Layout struct {
 	// From names the table in a FROM clause.
 	From    string
 	Columns []Column
-	// Key lists the primary key's columns in index order.
+	// Key lists the columns of the primary key, or of the unique index that replaces it, in index order.
 	Key []string
 
 	version       string // see versionQuery
@@ -51,9 +52,12 @@ func (l *Layout) column(name string, product Product) *Column {
 	return &l.Columns[i]
 }
 
+// keyIndex stands for the oid of the key's index in the following queries.
+const keyIndex = "key_index"
+
 // versionQuery returns text that changes whenever the table is truncated, rewritten or replaced, or its columns or key change,
 // even if a later change restores the definition.
-const versionQuery = `SELECT concat_ws(' ', c.oid, relfilenode, (SELECT indexrelid FROM pg_index WHERE indrelid = c.oid AND indisprimary),
+const versionQuery = `SELECT concat_ws(' ', c.oid, relfilenode, (key_index),
 		(SELECT string_agg(xmin::text, ' ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0)),
 	c.oid, relkind, greatest(reltuples, 0)::int8
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = $1 AND relname = $2`
@@ -65,14 +69,15 @@ const columnsQuery = `WITH RECURSIVE chain AS (
 	SELECT indkey[n] AS attnum, n AS place, (SELECT oprnamespace::regnamespace::text FROM pg_opclass class
 		JOIN pg_amop ON amopfamily = opcfamily AND amoplefttype = opcintype AND amoprighttype = opcintype AND amopstrategy = 5
 		JOIN pg_operator o ON o.oid = amopopr WHERE class.oid = indclass[n]) AS operators
-	FROM pg_index, generate_series(0, indnkeyatts - 1) AS n WHERE indrelid = $1::oid AND indisprimary
+	FROM pg_index, generate_series(0, indnkeyatts - 1) AS n WHERE indexrelid = (key_index)
 )
 SELECT attname, t.oid, format('%s.%I', typnamespace::regnamespace, typname), operators
 FROM chain JOIN pg_type t ON t.oid = type_oid AND typtype <> 'd' LEFT JOIN key USING (attnum) ORDER BY place, attnum`
 
 // identify returns a PostgreSQL table's layout without its columns, and its oid.
 func identify(ctx context.Context, conn Conn, table fsm.TableRef) (l *Layout, oid string, err error) {
-	err = conn.Query(ctx, versionQuery, []any{table.Schema, table.Name}, func(values [][]byte) (err error) {
+	query := strings.Replace(versionQuery, keyIndex, pgkey.IndexQuery("c.oid"), 1)
+	err = conn.Query(ctx, query, []any{table.Schema, table.Name}, func(values [][]byte) (err error) {
 		l = &Layout{From: "ONLY " + quoteTable(table), version: string(values[0])}
 		oid = string(values[1])
 		if string(values[2]) == "p" { // the user has partitioned the replica of an ordinary table
@@ -90,7 +95,8 @@ func describe(ctx context.Context, conn Conn, table fsm.TableRef) (*Layout, erro
 	if l == nil || err != nil {
 		return nil, err
 	}
-	return l, conn.Query(ctx, columnsQuery, []any{oid}, func(values [][]byte) error {
+	query := strings.Replace(columnsQuery, keyIndex, pgkey.IndexQuery("$1::oid"), 1)
+	return l, conn.Query(ctx, query, []any{oid}, func(values [][]byte) error {
 		typeOID, err := strconv.ParseUint(string(values[1]), 10, 32)
 		c := Column{Name: string(values[0]), oid: uint32(typeOID), Type: string(values[2]), operators: string(values[3])}
 		l.Columns = append(l.Columns, c)

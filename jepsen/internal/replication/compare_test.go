@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/connector/pgkey"
 )
 
 // layout describes a table, which is named "table" in schema public and "schema.table" elsewhere.
@@ -25,7 +27,7 @@ type layout struct {
 var catalogQueries = map[product]string{
 	postgres: `SELECT CASE nspname WHEN 'public' THEN '' ELSE nspname || '.' END || relname, attname,
 			coalesce(nullif(typbasetype, 0), atttypid)::regtype::text,
-			(SELECT count(*) FROM pg_index WHERE indrelid = c.oid AND indisprimary AND attnum = ANY (indkey))
+			(SELECT count(*) FROM pg_index WHERE indexrelid = (` + pgkey.IndexQuery("c.oid") + `) AND attnum = ANY (indkey))
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
 		WHERE relkind = 'r' AND attnum > 0 AND nspname !~ '^(pg_|information_schema$|weir_source$|repack$)'
 			AND NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND conname = 'weir_parent')`,

@@ -33,6 +33,7 @@ MySQL and MariaDB cannot store these values, so their table is skipped and liste
 ## Tables
 
 A rejected table cannot be added; one created later is skipped. Temporary tables and new partitioned parents are ignored.
+A table with no primary key is replicated if its replica identity is a [unique index](databases.md#keys).
 
 | | replicated | rejected |
 |---|---|---|
@@ -45,7 +46,7 @@ A rejected table cannot be added; one created later is skipped. Temporary tables
 
 %s
 The same migrations, and a set that uses ~citext~, ~ltree~, ~hstore~ and domains, also run beside concurrent writers, with extensions outside
-~public~, and into a sink from ~pg_dump~. Every table ends equal, except that such a sink skips a table whose enum lacks a new label.
+~public~, and into a sink from ~pg_dump~. Every table ends equal.
 
 ## Partitioned tables
 

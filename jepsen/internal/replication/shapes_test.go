@@ -23,6 +23,8 @@ type shape struct {
 	rejectedWith string
 	// keyless tables cannot use an index on the key as their identity.
 	keyless bool
+	// indexIsKey overrides rejected if the replica identity is an index.
+	indexIsKey bool
 	// latin1 tables are in a LATIN1 database that a superuser reads; the others are read by their owner.
 	latin1 bool
 	only18 bool
@@ -79,7 +81,7 @@ var shapes = []shape{
 		create: ordinary + " PARTITION BY RANGE (id); CREATE TABLE @_down PARTITION OF @ DEFAULT",
 	},
 	{name: "deferrable key", create: "CREATE TABLE @ (" + columns + ", PRIMARY KEY (id) DEFERRABLE)", rejected: true, keyless: true},
-	{name: "no primary key", create: "CREATE TABLE @ (" + columns + ")", rejected: true, keyless: true},
+	{name: "no primary key", create: "CREATE TABLE @ (" + columns + ")", rejected: true, indexIsKey: true},
 	{name: "unlogged", create: strings.Replace(ordinary, "TABLE", "UNLOGGED TABLE", 1), rejected: true},
 }
 
@@ -104,6 +106,9 @@ type shapeTable struct {
 }
 
 func (s *shapeTable) isRejected() bool {
+	if s.indexIsKey && strings.HasPrefix(s.identity.clause, "USING INDEX") {
+		return false
+	}
 	return s.rejected || s.identity.rejected || s.rejectedWith == s.identity.name
 }
 

@@ -34,7 +34,7 @@ var allSurroundings = map[string]surroundings{
 	"all":          {writers: true, dumped: true, extensionSchema: "extensions"},
 }
 
-// A sink from pg_dump has constraints and types that Weir does not maintain, so it may have to skip a table. It must say so.
+// A sink from pg_dump has constraints that Weir does not maintain, so it may have to skip a table for a while. It must say so.
 func TestMigrationsInOtherSurroundings(t *testing.T) {
 	t.Parallel()
 	tools, _ := recorded(t)
@@ -90,7 +90,7 @@ func (s surroundings) replay(t *testing.T, migrations []migration) {
 			f.awaitEqual(t)
 			continue
 		}
-		t.Logf("reported: %v", f.awaitEqualOrReported(t))
+		require.Empty(t, f.awaitEqualOrReported(t))
 	}
 }
 

@@ -71,7 +71,8 @@ func verifyUnderLoad(t *testing.T, f *feed, runs int) {
 	load.Go(func() { repeat(ctx, t, source, 10*time.Millisecond, "INSERT INTO jobs VALUES (1)", "DELETE FROM jobs") })
 	load.Go(func() {
 		repeat(ctx, t, source, 2*time.Second,
-			"ALTER TABLE pgbench_accounts ADD note text DEFAULT 'new'", "ALTER TABLE side ALTER v TYPE bigint", "TRUNCATE pgbench_history",
+			"ALTER TABLE pgbench_accounts ADD note text DEFAULT 'new'", "ALTER TABLE side ALTER v TYPE bigint USING v + 0",
+			"TRUNCATE pgbench_history",
 			"ALTER TABLE pgbench_accounts RENAME note TO remark", "ALTER TABLE side RENAME TO aside",
 			"ALTER TABLE pgbench_branches ADD n int DEFAULT 1",
 			"ALTER TABLE pgbench_accounts DROP remark", "ALTER TABLE aside RENAME TO side", "ALTER TABLE side ALTER v TYPE int USING v + 1",

@@ -37,7 +37,7 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 			return &dispatcher.StopError{Reason: w.unusable.Reason, Text: w.unusable.Detail}
 		}
 	}
-	err := w.call(ctx, &event, func(ctx context.Context) error { return w.writePaced(ctx, &batch, &event, allow) })
+	err := w.call(ctx, &event, func(ctx context.Context) error { return w.writeWithLabels(ctx, &batch, &event, allow) })
 	if err != nil {
 		w.checked = nil // check the table again, because a type can change without changing the table's version
 	} else {

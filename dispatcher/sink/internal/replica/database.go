@@ -72,6 +72,12 @@ type Database struct {
 	// keys are equal. Otherwise the table must not be split; see split.go.
 	HasExactKeys func(have *Column, source string) bool
 
+	// StoresBase, if set, reports whether a column of a declared type stores a domain's values as those of its base type, and not
+	// as the source's text; see domains.go.
+	StoresBase func(declared, base string) bool
+	// Enums is nil if the database has no enum types.
+	Enums Enums
+
 	// Partitions is nil if the database keeps each partition as an unrelated table.
 	Partitions Partitions
 	// Rebuilder is set for a database without transactional DDL.

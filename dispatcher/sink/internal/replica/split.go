@@ -26,7 +26,12 @@ const ReasonSplitKey = "KEY_NOT_SPLITTABLE"
 // splitProblem returns why a table cannot have several spans, or "" if it can. key has the source's types.
 func (l *Layout) splitProblem(key []KeyColumn) string {
 	for _, k := range key {
-		if have := l.Find(k.Name); have != nil && l.db.HasExactKeys != nil && !l.db.HasExactKeys(have, k.Type) {
+		have := l.Find(k.Name)
+		if l.db.losesKeyText(have, k.Type) {
+			return fmt.Sprintf("table %s cannot be split: at the sink, its key column %s (%s) does not keep the text of a domain's values, "+
+				"by which rows are assigned to spans", l.Name, have.Name, have.Declared)
+		}
+		if have != nil && l.db.HasExactKeys != nil && !l.db.HasExactKeys(have, k.Type) {
 			return fmt.Sprintf("table %s cannot be split: at the sink, its key column %s (%s) treats different spellings as one value, "+
 				"which two dispatchers could then overwrite or delete", l.Name, have.Name, have.Declared)
 		}

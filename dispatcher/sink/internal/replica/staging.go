@@ -143,7 +143,12 @@ func (e *Event) rehearse(ctx context.Context, want *Layout, source *schema.Table
 }
 
 func (e *Event) createStaging(ctx context.Context, t *target, want *Layout) error {
+	replica, err := e.db.layout(ctx, e.Tx, t.name)
+	if err != nil {
+		return err
+	}
 	staging := *want
+	staging.Columns = e.db.stagingColumns(replica, want)
 	staging.Name = e.db.gaps(e.Tx, e.Spec, t.source).stagingTable(t.name)
 	if err := e.db.dropStaging(ctx, e.Tx, staging.Name); err != nil {
 		return err

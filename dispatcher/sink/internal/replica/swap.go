@@ -174,6 +174,9 @@ func (e *Event) filledCopy(ctx context.Context, s *schema.Step) (*stagedCopy, er
 	if c.want == nil || staging.incompatibility(c.want) != "" {
 		return nil, nil
 	}
+	if replica, err := e.db.layout(ctx, e.Tx, t.name); err != nil || !staging.stagesDomainsFor(replica, c.want) {
+		return nil, err
+	}
 	return c, nil
 }
 

@@ -72,6 +72,7 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"a staged copy beside an old agent", stagingBesideAnOldAgent},
 		{"a staged copy is interrupted at its swap", swapInterrupted},
 		{"unique constraints", uniqueConstraints},
+		{"domains get their base types", domainsAsBaseTypes},
 		{"a long stream", longStream},
 		{"large values", largeValues},
 		{"permanent errors", permanentErrors},

@@ -28,6 +28,14 @@ RETURN (
 END
 $function$;
 
+CREATE OR REPLACE FUNCTION weir_source.key_index(table_oid oid) RETURNS oid LANGUAGE plpgsql STABLE AS $function$
+BEGIN
+RETURN (
+-- index.sql
+);
+END
+$function$;
+
 CREATE OR REPLACE FUNCTION weir_source.definition(table_oid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $function$
 BEGIN
 RETURN (
@@ -371,6 +379,11 @@ BEGIN
 				THEN weir_source.users_of_row_type(item.objid) END, CASE
 				WHEN item.command_tag IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO') AND NOT item.in_extension
 				THEN '{"created": true}'::jsonb ELSE '{}' END);
+		ELSIF TG_TAG = 'CREATE INDEX' THEN -- the remedy for a table without a key can now name this index
+			PERFORM weir_source.log_changes(ARRAY[indrelid], '{}') FROM pg_index created
+				WHERE indexrelid = item.objid AND indisunique AND item.object_type = 'index'
+					AND EXISTS (SELECT FROM pg_class WHERE oid = created.indrelid AND relkind = 'r')
+					AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = created.indrelid AND (indisprimary OR indisreplident));
 		ELSIF item.command_tag IN ('ALTER SCHEMA', 'ALTER EXTENSION') THEN
 			PERFORM weir_source.log_changes(weir_source.leaves(ARRAY(SELECT objid FROM pg_depend
 				WHERE refclassid = item.classid AND refobjid = item.objid AND classid = 'pg_class'::regclass)), '{}');
@@ -394,11 +407,35 @@ BEGIN
 END
 $function$;
 
+-- Reports whether it is certain that the type changes in a query only cast the old values, with PostgreSQL's own casts. A keyword
+-- cannot be escaped, so the query need not be parsed: wherever the word USING appears, even in a comment, it must be part of
+-- ALTER c TYPE t USING c::t, which migration tools generate. That clause must be on one line, or its start could be a comment.
+CREATE OR REPLACE FUNCTION weir_source.only_casts(query text) RETURNS boolean LANGUAGE plpgsql STABLE AS $function$
+DECLARE
+	plain text COLLATE "C" := query; -- in a Turkish locale, I is not the upper case of i
+BEGIN
+	-- The statements of an extension's script are not in the query, and have no line of context before version 18.
+	RETURN plain ~* $$\malter\s+table\M$$ AND plain !~* $$\mextension\M$$
+		AND (SELECT count(*) FROM regexp_matches(plain, $$\musing\M$$, 'gi')) = (
+			SELECT count(*) FROM regexp_matches(plain,
+				$$[\s,]alter +(?:column +)?("\w+"|\w+) +(?:set +data +)?type +(\w+) +using +([\w":()]+)\s*(?=[,;]|$)$$, 'gi') AS part
+			WHERE part[3] IN (format('%s::%s', part[1], part[2]), format('(%s::%s)', part[1], part[2])))
+		AND NOT EXISTS (SELECT FROM pg_cast WHERE oid >= 16384 AND castsource < 16384 AND casttarget < 16384);
+END
+$function$;
+
 CREATE OR REPLACE FUNCTION weir_source.log_rewrite() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp AS $function$
+DECLARE
+	context text;
 BEGIN
-	-- The rows get values that are not in the log.
-	PERFORM weir_source.log_changes(ARRAY[oid], '{"copy": true}') FROM pg_class
+	-- The rows get values that are not in the log, so the table needs a copy, unless the agent finds that all casts are lossless.
+	-- Reason 4 is a change of types and nothing else. If the context has a second line, a function ran the command, and the
+	-- query is not its text.
+	GET DIAGNOSTICS context = PG_CONTEXT;
+	PERFORM weir_source.log_changes(ARRAY[oid], jsonb_build_object('copy', true, 'only_casts', TG_TAG = 'ALTER TABLE'
+			AND pg_event_trigger_table_rewrite_reason() = 4 AND strpos(context, chr(10)) = 0 AND weir_source.only_casts(current_query())))
+		FROM pg_class
 		WHERE oid = pg_event_trigger_table_rewrite_oid() AND relpersistence <> 't' LIMIT 1;
 END
 $function$;
