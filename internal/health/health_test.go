@@ -165,9 +165,9 @@ func TestCopiesAreSummedPerTableAndBounded(t *testing.T) {
 		f.start(id)
 	}
 	big := fsm.TableRef{Schema: "public", Name: "big"}
-	require.Equal(t, []Copy{{big, 240, 300, 700}}, f.expect(Copying, ReasonInitialCopy).Copies)
+	require.Equal(t, []Copy{{big, 240, 300, 700, 0}}, f.expect(Copying, ReasonInitialCopy).Copies)
 	f.progress[5] = session.Progress{StateAgeMS: 1, Copying: true}
-	require.Equal(t, []Copy{{big, 150, 0, 0}}, f.expect(Copying, ReasonInitialCopy).Copies)
+	require.Equal(t, []Copy{{big, 150, 0, 0, 0}}, f.expect(Copying, ReasonInitialCopy).Copies)
 
 	var all Tables
 	for range maxListed + 1 {

@@ -213,16 +213,9 @@ func (w *Writer) ReadyToSwap(ctx context.Context) (tables []dispatcher.TableName
 	return tables, err
 }
 
-// checkStaging returns the layout of the staging table for a write. The replica still decides whether the table may be split.
+// checkStaging returns the layout of the staging table for a write. Both it and the replica have to allow a split.
 func (w *Writer) checkStaging(ctx context.Context, tx sqltoken.Tx, key []dispatcher.Column) (*Layout, error) {
 	d, name := w.cfg.Database, w.gaps(tx).stagingTable(w.table)
-	replica, err := d.layout(ctx, tx, w.table)
-	if replica != nil {
-		err = w.checkSplit(replica, key)
-	}
-	if err != nil {
-		return nil, err
-	}
 	staging, err := d.layout(ctx, tx, name)
 	if err != nil {
 		return nil, err
@@ -230,6 +223,16 @@ func (w *Writer) checkStaging(ctx context.Context, tx sqltoken.Tx, key []dispatc
 	if staging == nil {
 		return nil, &dispatcher.StopError{Reason: dispatcher.ReasonCopyNeeded, Text: fmt.Sprintf(
 			"table %s: its staging table %s has been dropped at the sink", w.table, name)}
+	}
+	if err := w.checkSplit(staging, key); err != nil {
+		return nil, err
+	}
+	replica, err := d.layout(ctx, tx, w.table)
+	if replica != nil && w.CanSplit() {
+		err = w.checkSplit(replica, key)
+	}
+	if err != nil {
+		return nil, err
 	}
 	return staging, d.checkSideEffects(ctx, tx, name)
 }

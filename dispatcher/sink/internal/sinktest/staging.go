@@ -93,7 +93,7 @@ func stagedCopyAlters(t *testing.T, p *Fixture) {
 	f.Migrate(Step("t", "t", definition))
 	require.Empty(t, Gaps(t, w))
 	require.Equal(t, "a|5; b|<nil>", p.rows(t, "t", "code", "n"))
-	require.Equal(t, "code key, mine, n", p.columns(t, "t"))
+	require.ElementsMatch(t, []string{"code key", "mine", "n"}, p.Columns(t, public("t")))
 	require.Len(t, p.Query(t, "SELECT mine FROM report"), 2)
 	duplicates := Rows([]string{"code text a", "mine bigint 1"}, []string{"code text b", "mine bigint 1"})
 	require.Equal(t, replica.ReasonMismatch, Stop(t, f.stream(w, duplicates...)).Reason, "the index is still there")
