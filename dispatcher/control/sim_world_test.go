@@ -412,7 +412,8 @@ func (w *simWorld) hungStop() {
 func (w *simWorld) hasLeaderChurn() bool { return w.seed%5 == 4 }
 
 // churnLeaders keeps every term shorter than a lease while a node is dead. The node must still expire, because at most the
-// first election restarts the wait.
+// first election restarts the wait. Ten terms suffice: the one in which it died, two in which each of the three servers waits for it
+// to reconnect, and one for the expiry of each node, because the guard against mass expiry may admit only one per term.
 func (w *simWorld) churnLeaders() {
 	w.healAll()
 	dead := w.nodes[w.rand.IntN(simNodes)]
@@ -424,10 +425,12 @@ func (w *simWorld) churnLeaders() {
 	dead.kill()
 	_, gone := w.checker.gone[inc]
 	const terms = 10
-	for range terms {
+	// An election can outlast a round, which then ends no term.
+	for round, ended := 0, 0; round < terms || (ended < terms && !w.checker.gone[inc] && round < 10*terms); round++ {
 		for _, s := range w.servers {
 			if s.leads {
 				s.stepDown("")
+				ended++
 			}
 		}
 		w.until(w.now+w.between(500*time.Millisecond, 900*time.Millisecond), nil)
