@@ -328,7 +328,13 @@ func (g *Guard) Hold(ctx context.Context, tx Tx) error {
 // Check returns *LostError if the guard's fence row has gone back. It only reads, outside a transaction, so that an owner with
 // nothing to write can notice a loss.
 func (g *Guard) Check(ctx context.Context, tx Tx) error {
-	rows, err := store{tx: tx, dialect: g.cfg.Dialect, table: g.cfg.Table}.overlapping(ctx, g.cfg.Range)
+	s := store{tx: tx, dialect: g.cfg.Dialect, table: g.cfg.Table}
+	// The search for overlapping rows scans all of the table's earlier ranges, so try the guard's own row first.
+	own, exists, err := s.at(ctx, g.cfg.Range.Start, "")
+	if err != nil || (exists && !g.hasLost([]row{own})) {
+		return err
+	}
+	rows, err := s.overlapping(ctx, g.cfg.Range)
 	if err == nil && g.hasLost(rows) {
 		return &LostError{Table: g.cfg.Table, Stored: g.stored.resume}
 	}
