@@ -1,5 +1,7 @@
 package sqltoken
 
+import "context"
+
 // Marker keeps a short text, the mark, in a guard's fence row. The mark commits together with the resume position, and passes
 // to the next owner of any part of the range. It suits facts about the written data that the position does not express.
 type Marker interface {
@@ -12,6 +14,16 @@ type Marker interface {
 
 // SetMarker must be called before the first claim.
 func (g *Guard) SetMarker(m Marker) { g.marker = m }
+
+// InheritFrom passes the marks of another table to the guard's Marker. Call it from [Config.Prepare] if the guard takes over that
+// table's data, as after a rename. The other table's owners must have finished writing that data.
+func (g *Guard) InheritFrom(ctx context.Context, tx Tx, table string) error {
+	rows, err := store{tx: tx, dialect: g.cfg.Dialect, table: table}.overlapping(ctx, Range{})
+	if err != nil {
+		return err
+	}
+	return g.inheritMarks(rows)
+}
 
 func (g *Guard) mark() string {
 	if g.marker == nil {

@@ -96,6 +96,44 @@ func TestHazard_CloseDuringAPartition(t *testing.T) {
 	}
 }
 
+// A lapse of the lease cancels a call without closing the writer. The agent would exit if the call did not return.
+func TestHazard_CancelledCommitGetsNoResponse(t *testing.T) {
+	p := newFixture(t)
+	at, err := url.Parse(p.URI)
+	require.NoError(t, err)
+	proxy := sinktest.NewProxy(t, at.Host)
+	p.URI = strings.Replace(p.URI, at.Host, proxy.Address(), 1)
+	s, err := New(Config{})
+	require.NoError(t, err)
+	w, err := s.Open(t.Context(), p.Spec(sinktest.Target{}))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, w.Close()) }()
+	sinktest.Claim(t, w, 1, 1, fsm.Position{})
+	sinktest.Write(t, w, 1, sinktest.Put(1, "a"))
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	checks, result := 0, make(chan error, 1)
+	go func() {
+		result <- w.Write(ctx, dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(2, "b")}, Resume: sinktest.At(2)}, func() error {
+			checks++
+			if checks == 2 { // before the commit is sent
+				proxy.Freeze(false)
+				time.AfterFunc(100*time.Millisecond, cancel)
+			}
+			return nil
+		})
+	}()
+	select {
+	case err := <-result:
+		require.ErrorIs(t, err, context.Canceled)
+	case <-time.After(20 * time.Second):
+		require.Fail(t, "the write has not returned")
+	}
+	proxy.Redirect(at.Host) // the pool's idle connections are frozen too
+	require.Equal(t, sinktest.At(1), sinktest.Claim(t, w, 1, 2, fsm.Position{}), "the writer continues on another connection")
+}
+
 func TestConnectionErrorsNameARemedy(t *testing.T) {
 	d := database.New(t, database.PostgreSQL)
 	query(t, d.URL(), "CREATE ROLE guest LOGIN; REVOKE ALL ON SCHEMA public FROM PUBLIC; CREATE ROLE reader LOGIN; ALTER "+

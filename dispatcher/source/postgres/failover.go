@@ -34,7 +34,7 @@ import (
 //     Otherwise the claim changes nothing and fails.
 //
 // Schema changes and sync points are covered because their participants store the barrier's ts before it is written. A renamed
-// table starts with a new fence row at its barrier. That covers its earlier queries too, whose lock made the rename wait.
+// table starts with a new fence row, so its first claim applies rule 3 to the rows of its former name as well.
 //
 // Spans need no agreement about the failover. If one goes on reading the old primary, its marks keep the old timeline, and its
 // next claim finds out. That no change is missing is checked as always: the new server must have the anchor, at or before the

@@ -1,8 +1,11 @@
 package replica
 
 import (
+	"context"
+
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/fsm"
 )
 
 var _ dispatcher.TimelineKeeper = (*Writer)(nil)
@@ -26,4 +29,44 @@ func (m timelineMarker) Inherit(mark string, resume sqltoken.Position) error {
 		return nil
 	}
 	return m.Timeline.Inherit(mark, fromGuard(resume))
+}
+
+// inheritAcrossRename gives the first claim of a renamed table the marks of its former name. The table has kept its rows, and
+// values that were looked up for them can be newer than the rename.
+func (w *Writer) inheritAcrossRename(ctx context.Context, tx sqltoken.Tx) error {
+	if w.marker == nil || w.written || w.start.Stage != fsm.StageDDL {
+		return nil
+	}
+	names, err := w.formerNames(ctx, tx)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := w.guard.InheritFrom(ctx, tx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// formerNames returns the names that the replica may have had before the barrier at which it starts.
+func (w *Writer) formerNames(ctx context.Context, tx sqltoken.Tx) (names []string, err error) {
+	barriers, err := w.barriers(ctx, tx, fsm.Position{TS: w.start.TS, Stage: fsm.StageRows})
+	if err != nil || len(barriers) == 0 || barriers[0].Position != w.start {
+		return nil, err
+	}
+	if barriers[0].Spec == nil { // the sink has no BarrierTable, so consider every table, through its first span
+		rows, err := w.fenceRows(ctx, tx, "run = ? AND length(start_key) = 0", int64(w.cfg.Spec.Run))
+		return convert(rows, func(r fenceRow) string { return r.table }), err
+	}
+	for _, rename := range barriers[0].Spec.Rename {
+		if rename.To != w.cfg.Spec.Table.Ref() {
+			continue
+		}
+		// A name that the sink cannot use has had no replica.
+		if name, unusable := w.cfg.Database.Table(dispatcher.TableName(rename.From)); unusable == nil {
+			names = append(names, name)
+		}
+	}
+	return names, nil
 }

@@ -51,8 +51,8 @@ type Config struct {
 	OnRefused func(sqltoken.Refusal)
 	// TranslateError adds a reason code and a remedy to a driver error.
 	TranslateError func(error) error
-	// Interrupt, if set, is called by Close after it cancels the call in flight. It returns once done is closed or it has
-	// forced the call to fail.
+	// Interrupt, if set, is called when the call in flight is cancelled, by its caller or by Close. It returns once done is
+	// closed or it has forced the call to fail.
 	Interrupt func(done <-chan struct{})
 	// Release frees the writer's resources. It is called once, after the last call has returned.
 	Release func() error
@@ -168,10 +168,31 @@ func (w *Writer) begin(ctx context.Context) (call context.Context, end func(), e
 	call, cancel := context.WithCancel(ctx)
 	w.cancel = cancel
 	w.running.Add(1)
+	returned := w.interruptIfCancelled(call)
 	return call, func() {
+		returned()
 		cancel()
 		w.running.Done()
 	}, nil
+}
+
+// interruptIfCancelled bounds the time that a call takes after its cancellation. COMMIT and ROLLBACK ignore their context, so
+// they would wait for an unresponsive server indefinitely, and an agent exits if a call outlasts its lease for too long.
+func (w *Writer) interruptIfCancelled(call context.Context) (returned func()) {
+	if w.cfg.Interrupt == nil {
+		return func() {}
+	}
+	done, interrupted := make(chan struct{}), make(chan struct{})
+	stop := context.AfterFunc(call, func() {
+		defer close(interrupted)
+		w.cfg.Interrupt(done)
+	})
+	return func() {
+		close(done)
+		if !stop() {
+			<-interrupted // it must not hit the next call
+		}
+	}
 }
 
 // acquire blocks until the call may start.
@@ -194,15 +215,6 @@ func (w *Writer) Close() error {
 		w.cancel()
 	}
 	w.mu.Unlock()
-	if w.cfg.Interrupt != nil {
-		done := make(chan struct{})
-		go func() {
-			w.running.Wait()
-			close(done)
-		}()
-		w.cfg.Interrupt(done)
-		<-done
-	}
 	w.running.Wait()
 	return w.cfg.Release()
 }
@@ -218,6 +230,9 @@ func (w *Writer) prepare(ctx context.Context, tx sqltoken.Tx) error {
 		return err
 	}
 	if err := w.checkIdentity(ctx, tx); err != nil || w.cfg.Spec.Trigger || w.unusable != nil {
+		return err
+	}
+	if err := w.inheritAcrossRename(ctx, tx); err != nil {
 		return err
 	}
 	w.opening = nil

@@ -66,6 +66,7 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"texts that look like SQL", awkwardTexts},
 		{"a migration is replayed", migrationReplayed},
 		{"a migration is interrupted", migrationInterrupted},
+		{"a mark survives a rename", markSurvivesRename},
 		{"a staged copy", stagedCopy},
 		{"a staged copy alters the table", stagedCopyAlters},
 		{"a staged copy loses its table", stagingTableDropped},

@@ -19,6 +19,7 @@ type Tracked struct {
 	trigger   dispatcher.SpanWriter
 	run       uint64
 	stages    bool
+	timeline  dispatcher.Timeline // for the next claims, if set
 	epoch, ts uint64
 	tables    []dispatcher.TableName
 }
@@ -37,6 +38,9 @@ func (f *Tracked) claim(x Target, start fsm.Position) dispatcher.SpanWriter {
 	w := f.p.Open(f.t, f.p.Sink(f.t, Hooks{}), x)
 	if f.stages {
 		stagerOf(f.t, w).StageCopies()
+	}
+	if keeper, ok := w.(dispatcher.TimelineKeeper); ok && f.timeline != nil {
+		keeper.KeepTimeline(f.timeline)
 	}
 	f.epoch++
 	Claim(f.t, w, f.epoch, 1, start)
