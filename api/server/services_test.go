@@ -426,7 +426,10 @@ func TestChangefeedIsUpdatedAndRewound(t *testing.T) {
 	require.Equal(t, "tester", feed.GetStatusBy())
 	_, err = cl.ResumeFrom(ctx, &weirv1.ResumeChangefeedRequest{Name: "feed", From: &weirv1.Position{Ts: 99}})
 	require.Equal(t, "MALFORMED", asError(t, err).Reason, "a changefeed cannot skip changes")
-	r, err := cl.ResumeFrom(ctx, &weirv1.ResumeChangefeedRequest{Name: "feed"})
+	setLevel(t, c, fsm.Level4)
+	_, err = cl.ResumeFrom(ctx, &weirv1.ResumeChangefeedRequest{Name: "feed", From: &weirv1.Position{}, Recopy: true})
+	require.ErrorContains(t, err, "from must be omitted with recopy")
+	r, err := cl.ResumeFrom(ctx, &weirv1.ResumeChangefeedRequest{Name: "feed", Force: true, Validate: true})
 	require.NoError(t, err)
-	require.Equal(t, feed.GetRun(), r.GetRun())
+	require.Equal(t, feed.GetRun(), r.GetRun(), "without a position, force starts no run")
 }

@@ -2100,7 +2100,9 @@ type ResumeChangefeedRequest struct {
 	// Allow a rewind below the watermark. It starts a new run, which rewrites all changes after the resume position.
 	Force bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	// An agent checks that from is not beyond the end of a PostgreSQL source's WAL.
-	Validate      bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
+	Validate bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
+	// Replace the replication slot, and copy all tables again in a new run. It needs feature level 4 and an agent, and excludes from.
+	Recopy        bool `protobuf:"varint,6,opt,name=recopy,proto3" json:"recopy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2166,6 +2168,13 @@ func (x *ResumeChangefeedRequest) GetForce() bool {
 func (x *ResumeChangefeedRequest) GetValidate() bool {
 	if x != nil {
 		return x.Validate
+	}
+	return false
+}
+
+func (x *ResumeChangefeedRequest) GetRecopy() bool {
+	if x != nil {
+		return x.Recopy
 	}
 	return false
 }
@@ -2613,13 +2622,14 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x11_sync_point_every\"y\n" +
 	"\x18UpdateChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12,\n" +
-	"\bwarnings\x18\x02 \x03(\v2\x10.weir.v1.ProblemR\bwarnings\"\xb6\x01\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x10.weir.v1.ProblemR\bwarnings\"\xce\x01\n" +
 	"\x17ResumeChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12%\n" +
 	"\x04from\x18\x03 \x01(\v2\x11.weir.v1.PositionR\x04from\x12\x14\n" +
 	"\x05force\x18\x04 \x01(\bR\x05force\x12\x1a\n" +
-	"\bvalidate\x18\x05 \x01(\bR\bvalidate\"]\n" +
+	"\bvalidate\x18\x05 \x01(\bR\bvalidate\x12\x16\n" +
+	"\x06recopy\x18\x06 \x01(\bR\x06recopy\"]\n" +
 	"\x18ResumeChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\x04R\x03run\"\x97\x01\n" +

@@ -40,7 +40,7 @@ func Unresolved(req proto.Message) bool {
 	case *weirv1.UpdateChangefeedRequest:
 		return r.GetValidate() || r.GetSink() != ""
 	case *weirv1.ResumeChangefeedRequest:
-		return r.GetValidate()
+		return r.GetValidate() || r.GetRecopy()
 	case *weirv1.AdmitOperatorRequest:
 		return len(r.GetOperator().GetSplitAt()) > 0
 	default:

@@ -31,8 +31,8 @@ func scopeToStore(view *fsm.View, patterns *weirv1.TablePatterns) fsm.Scope {
 // checkedResume converts a request to resume a changefeed. At level 1, Apply accepts a rewind across a schema change, so the
 // check is made here. A retry skips it, so that it gets its cached verdict.
 func checkedResume(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
-	if IsRecopy(req) {
-		return Recopy(view, req.GetName())
+	if req.GetRecopy() {
+		return Recopy(view, req)
 	}
 	command, err := resumeChangefeed(req)
 	resume, ok := command.(*fsm.ResumeChangefeed)

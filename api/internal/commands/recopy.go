@@ -8,13 +8,12 @@ import (
 	"github.com/weir-project/weir/internal/connector/taskreason"
 )
 
-// IsRecopy reports whether a resume forces a new run and leaves its position to an agent, which takes it from a new slot.
-func IsRecopy(req *weirv1.ResumeChangefeedRequest) bool {
-	return req.GetForce() && req.GetValidate() && req.GetFrom() == nil
-}
-
-// Recopy returns the command of such a request, still without its position.
-func Recopy(view *fsm.View, name string) (*fsm.ResumeChangefeed, error) {
+// Recopy returns the command of a resume that copies all tables again. It still lacks its position, which comes from a new slot.
+func Recopy(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (*fsm.ResumeChangefeed, error) {
+	if req.GetFrom() != nil {
+		return nil, apierror.Malformed("from", "must be omitted with recopy, which starts at a new replication slot")
+	}
+	name := req.GetName()
 	if err := requireLevel4(view); err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func (m *Manager) awaitStop(ctx context.Context, view *fsm.View, req commands.Re
 	if update, _ := req.(*weirv1.UpdateChangefeedRequest); update.GetSink() != "" {
 		stopping = update.GetName()
 	}
-	if resume, _ := req.(*weirv1.ResumeChangefeedRequest); commands.IsRecopy(resume) {
+	if resume, _ := req.(*weirv1.ResumeChangefeedRequest); resume.GetRecopy() {
 		stopping = resume.GetName()
 	}
 	for waited := time.Duration(0); ; waited += host.PollPeriod {
@@ -68,7 +68,7 @@ func (m *Manager) awaitStop(ctx context.Context, view *fsm.View, req commands.Re
 
 // planAndCommit is one attempt of runPlanned.
 func (m *Manager) planAndCommit(ctx context.Context, view *fsm.View, req commands.Request) (fsm.Verdict, error) {
-	if resume, _ := req.(*weirv1.ResumeChangefeedRequest); commands.IsRecopy(resume) {
+	if resume, _ := req.(*weirv1.ResumeChangefeedRequest); resume.GetRecopy() {
 		return m.recopy(ctx, resume)
 	}
 	runner := &agentRunner{manager: m, view: view}

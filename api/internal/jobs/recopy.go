@@ -26,7 +26,7 @@ func (m *Manager) recopy(ctx context.Context, req *weirv1.ResumeChangefeedReques
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
-	command, err := commands.Recopy(view, req.GetName())
+	command, err := commands.Recopy(view, req)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}

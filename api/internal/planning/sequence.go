@@ -83,7 +83,7 @@ func (p *Plan) rewrite(result *weirv1.TaskResult) {
 	case *weirv1.UpdateChangefeedRequest:
 		r.Validate = false
 	case *weirv1.ResumeChangefeedRequest:
-		r.Validate = commands.IsRecopy(r) // only the leader can replace a slot, so this request keeps its meaning
+		r.Validate = false // Recopy stays, because only the leader can replace a slot
 	case *weirv1.AdmitOperatorRequest:
 		for _, planned := range result.GetTables() {
 			r.Operator.SplitKeys, r.Operator.SplitAt = planned.GetSplitKeys(), nil
