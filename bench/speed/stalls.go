@@ -15,6 +15,8 @@ import (
 const (
 	stallTime    = 400 * time.Millisecond
 	stallClients = 16
+	// stallDiskSize has room for the logs of three busy servers. A leader that is low on space would transfer its leadership.
+	stallDiskSize = 4 << 30
 )
 
 // checkStalls puts all servers on one file system that is frozen again and again, while clients move dispatchers as fast as they
@@ -24,9 +26,13 @@ func (b *bench) checkStalls(ctx context.Context, duration time.Duration) (err er
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // best-effort cleanup
+	defer func() {
+		if err == nil { // an error names the servers' log in this directory
+			err = os.RemoveAll(dir)
+		}
+	}()
 	b.dir = filepath.Join(dir, "disk")
-	shared, err := disk.Make(ctx, b.dir)
+	shared, err := disk.MakeSized(ctx, b.dir, stallDiskSize)
 	if err != nil {
 		return fmt.Errorf("%w; -stalls needs root and mkfs.xfs", err)
 	}

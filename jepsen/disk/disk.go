@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// size is the size of the sparse image. XFS requires at least 300 MB.
-const size = 320 << 20
+// defaultSize is the size of the sparse image. XFS requires at least 300 MB.
+const defaultSize = 320 << 20
 
 // Disk is a file system mounted on one directory. It is not safe for concurrent use.
 type Disk struct {
@@ -34,7 +34,10 @@ func Missing(own bool) string {
 }
 
 // Make mounts a new disk on dir.
-func Make(ctx context.Context, dir string) (*Disk, error) {
+func Make(ctx context.Context, dir string) (*Disk, error) { return MakeSized(ctx, dir, defaultSize) }
+
+// MakeSized is [Make] with a size in bytes.
+func MakeSized(ctx context.Context, dir string, size int64) (*Disk, error) {
 	d := &Disk{dir: dir, image: dir + ".xfs"}
 	file, err := os.Create(d.image)
 	if err != nil {
