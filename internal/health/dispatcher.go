@@ -73,14 +73,10 @@ func (e *evaluation) checkDispatcher(table fsm.Table, row fsm.Dispatcher, tally 
 		f.severity = notRunning
 		f.reason = ReasonNotRunning
 		f.detail = e.restoreHold()
-	case progress.Copying && progress.StaleSinceMS != 0:
-		f.severity, f.reason, f.sinceMS = copying, ReasonInitialCopy, reportedSinceMS
-		f.detail = "the table has been stale since " + time.UnixMilli(progress.StaleSinceMS).UTC().Format(time.RFC3339) +
-			"; readers see its old rows until a new copy is complete"
 	case progress.Copying:
-		f.severity, f.reason, f.detail, f.sinceMS = copying, ReasonInitialCopy, copyDetail, reportedSinceMS
+		f.severity, f.reason, f.detail, f.sinceMS = copying, ReasonInitialCopy, copyDetail(progress.StaleSinceMS), reportedSinceMS
 	case startsCopy:
-		f.severity, f.reason, f.detail = copying, ReasonInitialCopy, copyDetail
+		f.severity, f.reason, f.detail = copying, ReasonInitialCopy, copyDetail(0)
 	case progress.SkipReason != "":
 		f.severity, f.reason, f.sinceMS = skipped, ReasonTableSkipped, reportedSinceMS
 		f.detail = "the table is skipped: " + truncate(progress.SkipReason, maxReason) + "; see: weir changefeed get " + e.feed.Name
@@ -96,7 +92,13 @@ func (e *evaluation) checkDispatcher(table fsm.Table, row fsm.Dispatcher, tally 
 	e.add(f)
 }
 
-const copyDetail = "the initial copy is in progress"
+func copyDetail(staleSinceMS int64) string {
+	if staleSinceMS == 0 {
+		return "the initial copy is in progress"
+	}
+	return "the table has been stale since " + time.UnixMilli(staleSinceMS).UTC().Format(time.RFC3339) +
+		"; readers see its old rows until a new copy is complete"
+}
 
 // awaitsCopy reports whether a position is the start of a table's initial copy. Health relies on it until the node's first
 // report arrives, and for nodes of release 40eab12, which do not report copies.

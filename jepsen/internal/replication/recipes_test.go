@@ -33,7 +33,9 @@ func placeOrders(t *testing.T, source *db) {
 	writer.Go(func() {
 		for !stop.Load() {
 			_, err := source.pool.Exec("INSERT INTO orders DEFAULT VALUES; INSERT INTO order_lines DEFAULT VALUES")
-			assert.NoError(t, err)
+			if !assert.NoError(t, err) {
+				return
+			}
 			time.Sleep(10 * time.Millisecond)
 		}
 	})
