@@ -22,7 +22,10 @@ func fromNodeMessages() map[string]session.FromNode {
 			{Dispatcher: 1, Copying: true, StallReason: "R", StallDetail: "d", StateAgeMS: 2},
 		}}},
 		"heartbeat with gaps": {Heartbeat: &session.Heartbeat{Progress: []session.Progress{
-			{Dispatcher: 2, CopiedRows: 3, CopyTotal: 4, CopyETAMS: 5, StaleSinceMS: 6, SkipReason: "S", SkipDetail: "e"},
+			{Dispatcher: 2, CopiedRows: 3, CopyTotal: 4, CopyETAMS: 5, SkipReason: "S", SkipDetail: "e"},
+		}}},
+		"heartbeat with a stale table": {Heartbeat: &session.Heartbeat{Progress: []session.Progress{
+			{Dispatcher: 2, StaleSinceMS: 6},
 		}}},
 		"heartbeat": {Heartbeat: &session.Heartbeat{
 			Seq: 1, GateOpen: true, GateReason: "r", NewestAck: 2, OrdersTerm: 3, OrdersIndex: 4, SetHash: math.MaxUint64,
