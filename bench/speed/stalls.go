@@ -15,6 +15,8 @@ import (
 const (
 	stallTime    = 400 * time.Millisecond
 	stallClients = 16
+	// longestStall is the time without a commit after which a leader closes its sessions. The simulated nodes do not reconnect.
+	longestStall = 600 * time.Millisecond
 	// stallDiskSize has room for the logs of three busy servers. A leader that is low on space would transfer its leadership.
 	stallDiskSize = 4 << 30
 )
@@ -82,10 +84,16 @@ func (w *weirCluster) moveDuringStalls(ctx context.Context, shared *disk.Disk, d
 
 // stall blocks all writes for stallTime, which includes the flush with which a freeze begins.
 func stall(d *disk.Disk) error {
-	end := time.Now().Add(stallTime)
+	began := time.Now()
 	if err := d.Freeze(); err != nil {
 		return err
 	}
-	time.Sleep(time.Until(end))
-	return d.Heal()
+	time.Sleep(stallTime - time.Since(began))
+	if err := d.Heal(); err != nil {
+		return err
+	}
+	if took := time.Since(began); took >= longestStall {
+		return fmt.Errorf("the stall took %v instead of %v; stop other load, or pass -dir /dev/shm", took.Round(time.Millisecond), stallTime)
+	}
+	return nil
 }
