@@ -57,10 +57,17 @@ func (p *serverPair) attachStandby(t *testing.T) {
 
 // runInBackground runs a program until stop is called or the test ends.
 func runInBackground(t *testing.T, cmd *exec.Cmd) (stop func()) {
-	require.NoError(t, cmd.Start())
+	started, ended := make(chan error, 1), make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer reserveThread()()
+		started <- cmd.Start()
+		_ = cmd.Wait() // the status tells nothing after SIGQUIT
+	}()
+	require.NoError(t, <-started)
 	stop = sync.OnceFunc(func() {
 		_ = cmd.Process.Signal(syscall.SIGQUIT) // it may have ended
-		_ = cmd.Wait()
+		<-ended
 	})
 	t.Cleanup(stop)
 	return stop

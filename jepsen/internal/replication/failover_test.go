@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"syscall"
 	"testing"
@@ -60,19 +61,22 @@ func (s *standby) command(program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
+// reserveThread must cover the whole life of a command. The kernel sends Pdeathsig when the thread that started the command ends,
+// and the cluster of a parallel test could otherwise take that thread over, and end it when it stops.
+func reserveThread() (release func()) {
+	runtime.LockOSThread()
+	return runtime.UnlockOSThread
+}
+
 func (s *standby) run(t *testing.T, program string, args ...string) {
+	defer reserveThread()()
 	out, err := s.command(program, args...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }
 
 // promote starts the standby at the address of the stopped primary, on a new timeline.
 func (s *standby) promote(t *testing.T, source *db) {
-	server := s.command(s.program(t, "postgres"), append(s.args, "-D", s.dir)...)
-	require.NoError(t, server.Start())
-	t.Cleanup(func() {
-		require.NoError(t, server.Process.Signal(syscall.SIGQUIT))
-		_ = server.Wait() // the status tells nothing after SIGQUIT
-	})
+	runInBackground(t, s.command(s.program(t, "postgres"), append(s.args, "-D", s.dir)...))
 	source.await(t, "SELECT pg_is_in_recovery()", "true")
 	source.exec(t, "SELECT pg_promote()")
 }

@@ -106,8 +106,9 @@ func TestACopyHasOnlyFlushedCommits(t *testing.T) {
 
 	// An open writer holds the copy back until its asynchronous commit, which the suspended WAL writer cannot flush.
 	finish := source.begin(t, "SET LOCAL synchronous_commit = off; LOCK orders IN ROW EXCLUSIVE MODE")
+	sink.exec(t, "DELETE FROM orders") // the copy is then not staged; the request for a swap would flush the WAL by itself
 	c.run(t, "table", "copy", f.name, "--table", "orders")
-	sink.await(t, "SELECT count(*) FROM orders", "0")
+	sink.await(t, "SELECT count(*) FROM weir_gaps", "1")
 	source.await(t, "SELECT count(*) > 0 FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND query LIKE '%pid IS NULL%'", "true")
 	walWriter, err := strconv.Atoi(source.value(t, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'"))
 	require.NoError(t, err)
