@@ -241,18 +241,20 @@ func restoreAcrossBarriers(r *restoreRig) {
 	r.syncEvery = 1 << 20
 	duringCopy := r.create("a", "b")
 	r.catchUp()
-	var atBarrier *fsm.View
-	var writing sync.WaitGroup
-	writing.Go(func() {
-		r.change("ALTER TABLE a ADD w int", "TRUNCATE a")
-		r.push()
-	})
-	until(r.t, "a schema change is in progress", func() bool {
-		atBarrier = r.View()
-		return slices.ContainsFunc(slices.Collect(atBarrier.Barriers(r.feed().ID)),
-			func(b fsm.Barrier) bool { return b.Key.At.Stage == fsm.StageDDL })
-	})
-	writing.Wait()
+	// A barrier can open and end between two polls, so the backup is taken from within its write.
+	var duringWrite atomic.Pointer[fsm.View]
+	view := r.View
+	r.onWrite.Store(new(func(e sqlite.WriteEvent) {
+		if e.Op == sqlite.OpDDL && e.Resume.Stage == fsm.StageDDL {
+			duringWrite.CompareAndSwap(nil, view())
+		}
+	}))
+	r.change("ALTER TABLE a ADD w int", "TRUNCATE a")
+	r.push()
+	until(r.t, "a schema change has been written", func() bool { return duringWrite.Load() != nil })
+	r.onWrite.Store(nil)
+	atBarrier := duringWrite.Load()
+	require.NotEmpty(r.t, slices.Collect(atBarrier.Barriers(r.feed().ID)))
 	key, err := keycode.Parse("5", []string{"integer"})
 	require.NoError(r.t, err)
 	until(r.t, "table a is split", func() bool {
