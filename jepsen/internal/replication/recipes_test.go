@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -33,7 +32,8 @@ func placeOrders(t *testing.T, source *db) {
 	writer.Go(func() {
 		for !stop.Load() {
 			_, err := source.pool.Exec("INSERT INTO orders DEFAULT VALUES; INSERT INTO order_lines DEFAULT VALUES")
-			if !assert.NoError(t, err) {
+			if err != nil {
+				t.Errorf("place an order: %v", err)
 				return
 			}
 			time.Sleep(10 * time.Millisecond)
