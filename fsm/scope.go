@@ -26,6 +26,12 @@ type Scope struct {
 // Joins reports whether a new table of this name would join the changefeed.
 func (f *Changefeed) Joins(ref TableRef) bool { return f.selector().joins(ref) }
 
+// Follows reports whether a table that the changefeed replicates would stay replicated after a rename.
+func (f *Changefeed) Follows(from, to TableRef) bool {
+	scope := f.selector()
+	return f.Scope == (Scope{}) || !scope.selectsByPattern(from) || scope.selects(to)
+}
+
 // selector is a changefeed's scope, parsed once for any number of tables.
 type selector struct {
 	include, exclude patternSet
@@ -57,6 +63,9 @@ func (s *selector) selects(ref TableRef) bool {
 
 // names reports whether the table is in the scope by its name, and not just by a pattern.
 func (s *selector) names(ref TableRef) bool { return s.named[ref.String()] }
+
+// selectsByPattern reports whether only a pattern keeps the table in the scope, so that a rename can take it out.
+func (s *selector) selectsByPattern(ref TableRef) bool { return s.selects(ref) && !s.names(ref) }
 
 // sourceOption returns the values of an option in a URI's query. It does not use net/url, whose rules can differ between the Go
 // versions of two servers.
@@ -156,7 +165,7 @@ func (d *data) outOfScope(b Barrier) (refs []TableRef) {
 		refs = append(refs, TableRef{b.Spec.Add[i].Schema, b.Spec.Add[i].Name})
 	}
 	for _, r := range b.Spec.Rename {
-		if scope.selects(r.From) && !scope.names(r.From) {
+		if scope.selectsByPattern(r.From) {
 			refs = append(refs, r.To)
 		}
 	}

@@ -240,8 +240,10 @@ type Task struct {
 	// The new slot may use pgoutput.
 	Pgoutput bool `protobuf:"varint,15,opt,name=pgoutput,proto3" json:"pgoutput,omitempty"`
 	// Extends the checks of a source, or of its tables, to the prerequisites of the whole changefeed.
-	Preflight   *Preflight    `protobuf:"bytes,16,opt,name=preflight,proto3" json:"preflight,omitempty"`
-	Inspections []*Inspection `protobuf:"bytes,30,rep,name=inspections,proto3" json:"inspections,omitempty"`
+	Preflight *Preflight `protobuf:"bytes,16,opt,name=preflight,proto3" json:"preflight,omitempty"`
+	// For TASK_KIND_FIND_MISSED_TABLES, which needs more than the names in existing.
+	Joined      []*JoinedTable `protobuf:"bytes,17,rep,name=joined,proto3" json:"joined,omitempty"`
+	Inspections []*Inspection  `protobuf:"bytes,30,rep,name=inspections,proto3" json:"inspections,omitempty"`
 	// The changefeed's run, for a task that reads the sink's positions.
 	Run           uint64 `protobuf:"varint,40,opt,name=run,proto3" json:"run,omitempty"`
 	Slice         *Slice `protobuf:"bytes,41,opt,name=slice,proto3" json:"slice,omitempty"`
@@ -391,6 +393,13 @@ func (x *Task) GetPreflight() *Preflight {
 	return nil
 }
 
+func (x *Task) GetJoined() []*JoinedTable {
+	if x != nil {
+		return x.Joined
+	}
+	return nil
+}
+
 func (x *Task) GetInspections() []*Inspection {
 	if x != nil {
 		return x.Inspections
@@ -412,6 +421,60 @@ func (x *Task) GetSlice() *Slice {
 	return nil
 }
 
+// JoinedTable is a table that a changefeed replicates.
+type JoinedTable struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Table *TableRef              `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
+	// The position at which it joined. Before that, the name may have belonged to another table.
+	Start         *Position `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinedTable) Reset() {
+	*x = JoinedTable{}
+	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinedTable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinedTable) ProtoMessage() {}
+
+func (x *JoinedTable) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinedTable.ProtoReflect.Descriptor instead.
+func (*JoinedTable) Descriptor() ([]byte, []int) {
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *JoinedTable) GetTable() *TableRef {
+	if x != nil {
+		return x.Table
+	}
+	return nil
+}
+
+func (x *JoinedTable) GetStart() *Position {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
 // Slice is a bounded part of the comparison of a task's only table.
 type Slice struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -429,7 +492,7 @@ type Slice struct {
 
 func (x *Slice) Reset() {
 	*x = Slice{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	mi := &file_weir_v1_tasks_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -441,7 +504,7 @@ func (x *Slice) String() string {
 func (*Slice) ProtoMessage() {}
 
 func (x *Slice) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	mi := &file_weir_v1_tasks_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -454,7 +517,7 @@ func (x *Slice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slice.ProtoReflect.Descriptor instead.
 func (*Slice) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Slice) GetCursor() []byte {
@@ -504,7 +567,7 @@ type SliceResult struct {
 
 func (x *SliceResult) Reset() {
 	*x = SliceResult{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	mi := &file_weir_v1_tasks_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -516,7 +579,7 @@ func (x *SliceResult) String() string {
 func (*SliceResult) ProtoMessage() {}
 
 func (x *SliceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	mi := &file_weir_v1_tasks_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -529,7 +592,7 @@ func (x *SliceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceResult.ProtoReflect.Descriptor instead.
 func (*SliceResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SliceResult) GetFound() *TableVerification {
@@ -587,7 +650,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	mi := &file_weir_v1_tasks_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +662,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	mi := &file_weir_v1_tasks_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +675,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Inspection) GetSource() string {
@@ -691,7 +754,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	mi := &file_weir_v1_tasks_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +766,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	mi := &file_weir_v1_tasks_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +779,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Preflight) GetPurpose() PreflightPurpose {
@@ -811,7 +874,7 @@ type OtherChangefeed struct {
 
 func (x *OtherChangefeed) Reset() {
 	*x = OtherChangefeed{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[5]
+	mi := &file_weir_v1_tasks_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +886,7 @@ func (x *OtherChangefeed) String() string {
 func (*OtherChangefeed) ProtoMessage() {}
 
 func (x *OtherChangefeed) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[5]
+	mi := &file_weir_v1_tasks_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +899,7 @@ func (x *OtherChangefeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OtherChangefeed.ProtoReflect.Descriptor instead.
 func (*OtherChangefeed) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *OtherChangefeed) GetName() string {
@@ -915,7 +978,7 @@ type WrittenSpan struct {
 
 func (x *WrittenSpan) Reset() {
 	*x = WrittenSpan{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[6]
+	mi := &file_weir_v1_tasks_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -927,7 +990,7 @@ func (x *WrittenSpan) String() string {
 func (*WrittenSpan) ProtoMessage() {}
 
 func (x *WrittenSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[6]
+	mi := &file_weir_v1_tasks_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -940,7 +1003,7 @@ func (x *WrittenSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WrittenSpan.ProtoReflect.Descriptor instead.
 func (*WrittenSpan) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *WrittenSpan) GetTable() *TableRef {
@@ -981,7 +1044,7 @@ type TaskFailure struct {
 
 func (x *TaskFailure) Reset() {
 	*x = TaskFailure{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[7]
+	mi := &file_weir_v1_tasks_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -993,7 +1056,7 @@ func (x *TaskFailure) String() string {
 func (*TaskFailure) ProtoMessage() {}
 
 func (x *TaskFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[7]
+	mi := &file_weir_v1_tasks_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1006,7 +1069,7 @@ func (x *TaskFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFailure.ProtoReflect.Descriptor instead.
 func (*TaskFailure) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TaskFailure) GetReason() string {
@@ -1070,7 +1133,7 @@ type TaskResult struct {
 
 func (x *TaskResult) Reset() {
 	*x = TaskResult{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[8]
+	mi := &file_weir_v1_tasks_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1082,7 +1145,7 @@ func (x *TaskResult) String() string {
 func (*TaskResult) ProtoMessage() {}
 
 func (x *TaskResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[8]
+	mi := &file_weir_v1_tasks_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1095,7 +1158,7 @@ func (x *TaskResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskResult.ProtoReflect.Descriptor instead.
 func (*TaskResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TaskResult) GetFailure() *TaskFailure {
@@ -1198,7 +1261,7 @@ type PollTasksRequest struct {
 
 func (x *PollTasksRequest) Reset() {
 	*x = PollTasksRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[9]
+	mi := &file_weir_v1_tasks_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1273,7 @@ func (x *PollTasksRequest) String() string {
 func (*PollTasksRequest) ProtoMessage() {}
 
 func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[9]
+	mi := &file_weir_v1_tasks_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1286,7 @@ func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksRequest.ProtoReflect.Descriptor instead.
 func (*PollTasksRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PollTasksRequest) GetNode() string {
@@ -1272,7 +1335,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[10]
+	mi := &file_weir_v1_tasks_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1347,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[10]
+	mi := &file_weir_v1_tasks_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1360,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PollTasksResponse) GetStart() []*Task {
@@ -1325,7 +1388,7 @@ type ConfirmTaskRequest struct {
 
 func (x *ConfirmTaskRequest) Reset() {
 	*x = ConfirmTaskRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[11]
+	mi := &file_weir_v1_tasks_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1400,7 @@ func (x *ConfirmTaskRequest) String() string {
 func (*ConfirmTaskRequest) ProtoMessage() {}
 
 func (x *ConfirmTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[11]
+	mi := &file_weir_v1_tasks_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1413,7 @@ func (x *ConfirmTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmTaskRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmTaskRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConfirmTaskRequest) GetNode() string {
@@ -1377,7 +1440,7 @@ type ConfirmTaskResponse struct {
 
 func (x *ConfirmTaskResponse) Reset() {
 	*x = ConfirmTaskResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[12]
+	mi := &file_weir_v1_tasks_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +1452,7 @@ func (x *ConfirmTaskResponse) String() string {
 func (*ConfirmTaskResponse) ProtoMessage() {}
 
 func (x *ConfirmTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[12]
+	mi := &file_weir_v1_tasks_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +1465,7 @@ func (x *ConfirmTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmTaskResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmTaskResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConfirmTaskResponse) GetCurrent() bool {
@@ -1424,7 +1487,7 @@ type FinishTaskRequest struct {
 
 func (x *FinishTaskRequest) Reset() {
 	*x = FinishTaskRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[13]
+	mi := &file_weir_v1_tasks_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1499,7 @@ func (x *FinishTaskRequest) String() string {
 func (*FinishTaskRequest) ProtoMessage() {}
 
 func (x *FinishTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[13]
+	mi := &file_weir_v1_tasks_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1512,7 @@ func (x *FinishTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTaskRequest.ProtoReflect.Descriptor instead.
 func (*FinishTaskRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FinishTaskRequest) GetNode() string {
@@ -1482,7 +1545,7 @@ type FinishTaskResponse struct {
 
 func (x *FinishTaskResponse) Reset() {
 	*x = FinishTaskResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[14]
+	mi := &file_weir_v1_tasks_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1494,7 +1557,7 @@ func (x *FinishTaskResponse) String() string {
 func (*FinishTaskResponse) ProtoMessage() {}
 
 func (x *FinishTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[14]
+	mi := &file_weir_v1_tasks_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1507,14 +1570,14 @@ func (x *FinishTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTaskResponse.ProtoReflect.Descriptor instead.
 func (*FinishTaskResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{15}
 }
 
 var File_weir_v1_tasks_proto protoreflect.FileDescriptor
 
 const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"\xb6\x05\n" +
+	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"\xe4\x05\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x11.weir.v1.TaskKindR\x04kind\x12\x16\n" +
@@ -1537,10 +1600,14 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\rexisting_rows\x18\r \x01(\x0e2\x15.weir.v1.ExistingRowsR\fexistingRows\x12\x18\n" +
 	"\aexclude\x18\x0e \x03(\tR\aexclude\x12\x1a\n" +
 	"\bpgoutput\x18\x0f \x01(\bR\bpgoutput\x120\n" +
-	"\tpreflight\x18\x10 \x01(\v2\x12.weir.v1.PreflightR\tpreflight\x125\n" +
+	"\tpreflight\x18\x10 \x01(\v2\x12.weir.v1.PreflightR\tpreflight\x12,\n" +
+	"\x06joined\x18\x11 \x03(\v2\x14.weir.v1.JoinedTableR\x06joined\x125\n" +
 	"\vinspections\x18\x1e \x03(\v2\x13.weir.v1.InspectionR\vinspections\x12\x10\n" +
 	"\x03run\x18( \x01(\x04R\x03run\x12$\n" +
-	"\x05slice\x18) \x01(\v2\x0e.weir.v1.SliceR\x05slice\"q\n" +
+	"\x05slice\x18) \x01(\v2\x0e.weir.v1.SliceR\x05slice\"_\n" +
+	"\vJoinedTable\x12'\n" +
+	"\x05table\x18\x01 \x01(\v2\x11.weir.v1.TableRefR\x05table\x12'\n" +
+	"\x05start\x18\x02 \x01(\v2\x11.weir.v1.PositionR\x05start\"q\n" +
 	"\x05Slice\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\fR\x06cursor\x12\x17\n" +
 	"\ascan_ms\x18\x02 \x01(\rR\x06scanMs\x12\x1f\n" +
@@ -1676,86 +1743,90 @@ func file_weir_v1_tasks_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_tasks_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_weir_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_weir_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_weir_v1_tasks_proto_goTypes = []any{
 	(TaskKind)(0),               // 0: weir.v1.TaskKind
 	(PreflightPurpose)(0),       // 1: weir.v1.PreflightPurpose
 	(*Task)(nil),                // 2: weir.v1.Task
-	(*Slice)(nil),               // 3: weir.v1.Slice
-	(*SliceResult)(nil),         // 4: weir.v1.SliceResult
-	(*Inspection)(nil),          // 5: weir.v1.Inspection
-	(*Preflight)(nil),           // 6: weir.v1.Preflight
-	(*OtherChangefeed)(nil),     // 7: weir.v1.OtherChangefeed
-	(*WrittenSpan)(nil),         // 8: weir.v1.WrittenSpan
-	(*TaskFailure)(nil),         // 9: weir.v1.TaskFailure
-	(*TaskResult)(nil),          // 10: weir.v1.TaskResult
-	(*PollTasksRequest)(nil),    // 11: weir.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),   // 12: weir.v1.PollTasksResponse
-	(*ConfirmTaskRequest)(nil),  // 13: weir.v1.ConfirmTaskRequest
-	(*ConfirmTaskResponse)(nil), // 14: weir.v1.ConfirmTaskResponse
-	(*FinishTaskRequest)(nil),   // 15: weir.v1.FinishTaskRequest
-	(*FinishTaskResponse)(nil),  // 16: weir.v1.FinishTaskResponse
-	(*TableSpec)(nil),           // 17: weir.v1.TableSpec
-	(*TableRef)(nil),            // 18: weir.v1.TableRef
-	(Validation)(0),             // 19: weir.v1.Validation
-	(*Position)(nil),            // 20: weir.v1.Position
-	(StartMode)(0),              // 21: weir.v1.StartMode
-	(ExistingRows)(0),           // 22: weir.v1.ExistingRows
-	(*TableVerification)(nil),   // 23: weir.v1.TableVerification
-	(*TablePatterns)(nil),       // 24: weir.v1.TablePatterns
-	(*Span)(nil),                // 25: weir.v1.Span
-	(*Problem)(nil),             // 26: weir.v1.Problem
-	(*SourceTable)(nil),         // 27: weir.v1.SourceTable
-	(*Slot)(nil),                // 28: weir.v1.Slot
-	(*Leftovers)(nil),           // 29: weir.v1.Leftovers
-	(*SourceStatus)(nil),        // 30: weir.v1.SourceStatus
+	(*JoinedTable)(nil),         // 3: weir.v1.JoinedTable
+	(*Slice)(nil),               // 4: weir.v1.Slice
+	(*SliceResult)(nil),         // 5: weir.v1.SliceResult
+	(*Inspection)(nil),          // 6: weir.v1.Inspection
+	(*Preflight)(nil),           // 7: weir.v1.Preflight
+	(*OtherChangefeed)(nil),     // 8: weir.v1.OtherChangefeed
+	(*WrittenSpan)(nil),         // 9: weir.v1.WrittenSpan
+	(*TaskFailure)(nil),         // 10: weir.v1.TaskFailure
+	(*TaskResult)(nil),          // 11: weir.v1.TaskResult
+	(*PollTasksRequest)(nil),    // 12: weir.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),   // 13: weir.v1.PollTasksResponse
+	(*ConfirmTaskRequest)(nil),  // 14: weir.v1.ConfirmTaskRequest
+	(*ConfirmTaskResponse)(nil), // 15: weir.v1.ConfirmTaskResponse
+	(*FinishTaskRequest)(nil),   // 16: weir.v1.FinishTaskRequest
+	(*FinishTaskResponse)(nil),  // 17: weir.v1.FinishTaskResponse
+	(*TableSpec)(nil),           // 18: weir.v1.TableSpec
+	(*TableRef)(nil),            // 19: weir.v1.TableRef
+	(Validation)(0),             // 20: weir.v1.Validation
+	(*Position)(nil),            // 21: weir.v1.Position
+	(StartMode)(0),              // 22: weir.v1.StartMode
+	(ExistingRows)(0),           // 23: weir.v1.ExistingRows
+	(*TableVerification)(nil),   // 24: weir.v1.TableVerification
+	(*TablePatterns)(nil),       // 25: weir.v1.TablePatterns
+	(*Span)(nil),                // 26: weir.v1.Span
+	(*Problem)(nil),             // 27: weir.v1.Problem
+	(*SourceTable)(nil),         // 28: weir.v1.SourceTable
+	(*Slot)(nil),                // 29: weir.v1.Slot
+	(*Leftovers)(nil),           // 30: weir.v1.Leftovers
+	(*SourceStatus)(nil),        // 31: weir.v1.SourceStatus
 }
 var file_weir_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Task.kind:type_name -> weir.v1.TaskKind
-	17, // 1: weir.v1.Task.tables:type_name -> weir.v1.TableSpec
-	18, // 2: weir.v1.Task.existing:type_name -> weir.v1.TableRef
-	19, // 3: weir.v1.Task.validation:type_name -> weir.v1.Validation
-	20, // 4: weir.v1.Task.start:type_name -> weir.v1.Position
-	21, // 5: weir.v1.Task.start_mode:type_name -> weir.v1.StartMode
-	22, // 6: weir.v1.Task.existing_rows:type_name -> weir.v1.ExistingRows
-	6,  // 7: weir.v1.Task.preflight:type_name -> weir.v1.Preflight
-	5,  // 8: weir.v1.Task.inspections:type_name -> weir.v1.Inspection
-	3,  // 9: weir.v1.Task.slice:type_name -> weir.v1.Slice
-	23, // 10: weir.v1.SliceResult.found:type_name -> weir.v1.TableVerification
-	20, // 11: weir.v1.Inspection.watermark:type_name -> weir.v1.Position
-	18, // 12: weir.v1.Inspection.streaming:type_name -> weir.v1.TableRef
-	1,  // 13: weir.v1.Preflight.purpose:type_name -> weir.v1.PreflightPurpose
-	7,  // 14: weir.v1.Preflight.others:type_name -> weir.v1.OtherChangefeed
-	8,  // 15: weir.v1.Preflight.written:type_name -> weir.v1.WrittenSpan
-	24, // 16: weir.v1.Preflight.patterns:type_name -> weir.v1.TablePatterns
-	18, // 17: weir.v1.OtherChangefeed.tables:type_name -> weir.v1.TableRef
-	24, // 18: weir.v1.OtherChangefeed.patterns:type_name -> weir.v1.TablePatterns
-	18, // 19: weir.v1.WrittenSpan.table:type_name -> weir.v1.TableRef
-	25, // 20: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
-	20, // 21: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
-	26, // 22: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
-	9,  // 23: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
-	17, // 24: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
-	20, // 25: weir.v1.TaskResult.start:type_name -> weir.v1.Position
-	27, // 26: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
-	28, // 27: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
-	29, // 28: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
-	26, // 29: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
-	30, // 30: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
-	4,  // 31: weir.v1.TaskResult.slice:type_name -> weir.v1.SliceResult
-	2,  // 32: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
-	10, // 33: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
-	11, // 34: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
-	13, // 35: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
-	15, // 36: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
-	12, // 37: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
-	14, // 38: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
-	16, // 39: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
-	37, // [37:40] is the sub-list for method output_type
-	34, // [34:37] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	18, // 1: weir.v1.Task.tables:type_name -> weir.v1.TableSpec
+	19, // 2: weir.v1.Task.existing:type_name -> weir.v1.TableRef
+	20, // 3: weir.v1.Task.validation:type_name -> weir.v1.Validation
+	21, // 4: weir.v1.Task.start:type_name -> weir.v1.Position
+	22, // 5: weir.v1.Task.start_mode:type_name -> weir.v1.StartMode
+	23, // 6: weir.v1.Task.existing_rows:type_name -> weir.v1.ExistingRows
+	7,  // 7: weir.v1.Task.preflight:type_name -> weir.v1.Preflight
+	3,  // 8: weir.v1.Task.joined:type_name -> weir.v1.JoinedTable
+	6,  // 9: weir.v1.Task.inspections:type_name -> weir.v1.Inspection
+	4,  // 10: weir.v1.Task.slice:type_name -> weir.v1.Slice
+	19, // 11: weir.v1.JoinedTable.table:type_name -> weir.v1.TableRef
+	21, // 12: weir.v1.JoinedTable.start:type_name -> weir.v1.Position
+	24, // 13: weir.v1.SliceResult.found:type_name -> weir.v1.TableVerification
+	21, // 14: weir.v1.Inspection.watermark:type_name -> weir.v1.Position
+	19, // 15: weir.v1.Inspection.streaming:type_name -> weir.v1.TableRef
+	1,  // 16: weir.v1.Preflight.purpose:type_name -> weir.v1.PreflightPurpose
+	8,  // 17: weir.v1.Preflight.others:type_name -> weir.v1.OtherChangefeed
+	9,  // 18: weir.v1.Preflight.written:type_name -> weir.v1.WrittenSpan
+	25, // 19: weir.v1.Preflight.patterns:type_name -> weir.v1.TablePatterns
+	19, // 20: weir.v1.OtherChangefeed.tables:type_name -> weir.v1.TableRef
+	25, // 21: weir.v1.OtherChangefeed.patterns:type_name -> weir.v1.TablePatterns
+	19, // 22: weir.v1.WrittenSpan.table:type_name -> weir.v1.TableRef
+	26, // 23: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
+	21, // 24: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
+	27, // 25: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
+	10, // 26: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
+	18, // 27: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
+	21, // 28: weir.v1.TaskResult.start:type_name -> weir.v1.Position
+	28, // 29: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
+	29, // 30: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
+	30, // 31: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
+	27, // 32: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
+	31, // 33: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
+	5,  // 34: weir.v1.TaskResult.slice:type_name -> weir.v1.SliceResult
+	2,  // 35: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
+	11, // 36: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
+	12, // 37: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
+	14, // 38: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
+	16, // 39: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
+	13, // 40: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
+	15, // 41: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
+	17, // 42: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
+	40, // [40:43] is the sub-list for method output_type
+	37, // [37:40] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tasks_proto_init() }
@@ -1775,7 +1846,7 @@ func file_weir_v1_tasks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_tasks_proto_rawDesc), len(file_weir_v1_tasks_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -206,7 +206,10 @@ var catalog = []section{
 		},
 		{"DURABILITY_RELAXED", "A warning: the source or sink can lose commits in a crash.", "Change the named server setting."},
 		{"WAL_RETENTION_UNLIMITED", "A warning: a stalled changefeed can fill the source's disk.", "Set `max_slot_wal_keep_size`."},
-		{"TABLE_ADDED", "A warning: a recopy has added a table that was created in the lost WAL.", "Run `weir table drop` if it is not needed."},
+		{
+			"TABLE_ADDED", "A warning: a recopy has added a table that was created or renamed in the lost WAL.",
+			"Run `weir table drop` if it is not needed.",
+		},
 		{"TABLE_NOT_ADDED", "A warning: a recopy has left out tables of the source.", "Run `weir table add` for those that you need."},
 		{"PLUGIN_SWITCH", "A dispatcher of a migrated changefeed restarts once.", "Wait."},
 		{

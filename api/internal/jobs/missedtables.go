@@ -17,15 +17,23 @@ const tablesPerCommand = 500
 
 // findMissedTables has an agent list the tables that should have joined a changefeed in the WAL that it has lost.
 func (m *Manager) findMissedTables(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (*weirv1.TaskResult, error) {
-	patterns := nodewire.FromScope(feed.Scope)
-	if joining, _ := feeduri.DescribeNewTables(feed.Source, patterns); len(joining) == 0 {
+	if !feeduri.AnnouncesTables(feed.Source) {
 		return &weirv1.TaskResult{}, nil
 	}
-	return m.tasks.Run(ctx, &weirv1.Task{
+	task := &weirv1.Task{
 		Kind: weirv1.TaskKind_TASK_KIND_FIND_MISSED_TABLES, Source: feed.Source, Sink: feed.Sink, Start: nodewire.FromPosition(feed.Start),
-		Cluster: view.Meta().Cluster, Changefeed: feed.Name, Existing: targetOfFeed(view, feed).Tables,
-		Preflight: &weirv1.Preflight{Patterns: patterns},
-	})
+		Cluster: view.Meta().Cluster, Changefeed: feed.Name, Preflight: &weirv1.Preflight{Patterns: nodewire.FromScope(feed.Scope)},
+	}
+	for t := range view.Tables(feed.ID) {
+		if t.Trigger || t.Dropping {
+			continue
+		}
+		start := t.Start.Max(feed.Start) // a table that joined below feature level 4 has no start of its own
+		task.Joined = append(task.Joined, &weirv1.JoinedTable{
+			Table: &weirv1.TableRef{Schema: t.Schema, Name: t.Name}, Start: nodewire.FromPosition(start),
+		})
+	}
+	return m.tasks.Run(ctx, task)
 }
 
 // resumeWithTables adds the missed tables, and commits the recopy, which moves them to its start like all others. In this order, a
@@ -77,7 +85,7 @@ func additionWarning(changefeed string, t fsm.TableSpec, v fsm.Verdict) *weirv1.
 	arguments := shellword.Quote(changefeed) + " --table " + shellword.Quote(table)
 	p := &weirv1.Problem{
 		Reason: taskreason.TableAdded, Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING, Table: table,
-		Detail: "table " + table + " is new at the source, and has joined the changefeed",
+		Detail: "table " + table + " was created or renamed at the source, and has joined the changefeed",
 		Remedy: "if you do not need it, run: weir table drop " + arguments,
 	}
 	if !v.OK() {

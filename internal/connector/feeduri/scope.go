@@ -21,30 +21,44 @@ type Patterns interface {
 // AcceptsNewTables reports whether tables that are created at a PostgreSQL source may join its changefeed.
 func AcceptsNewTables(source string) bool { return optionsOf(source).Get(optionNewTables) != "ignore" }
 
+// AnnouncesTables reports whether a changefeed learns that tables are created or renamed. At a PostgreSQL source, it does so only
+// if it uses the event triggers.
+func AnnouncesTables(source string) bool {
+	usesTriggers, _ := strconv.ParseBool(cmp.Or(optionsOf(source).Get("ddl"), "true"))
+	return usesTriggers || !fsm.HasSlot(source)
+}
+
 // ExcludesTables reports whether a source URI has patterns of tables to leave out.
 func ExcludesTables(source string) bool { return optionsOf(source).Has(optionExclude) }
 
 // WouldJoin reports whether a table that is created at a PostgreSQL source may join its changefeed.
 func WouldJoin(source string, patterns Patterns, table fsm.TableRef) bool {
-	feed := fsm.Changefeed{Source: source}
+	return changefeedWith(source, patterns).Joins(table)
+}
+
+// WouldFollow reports whether a replicated table stays in its changefeed when it is renamed.
+func WouldFollow(source string, patterns Patterns, from, to fsm.TableRef) bool {
+	return changefeedWith(source, patterns).Follows(from, to)
+}
+
+func changefeedWith(source string, patterns Patterns) *fsm.Changefeed {
+	feed := &fsm.Changefeed{Source: source}
 	feed.Scope.Include = feed.Scope.Include.With(patterns.GetInclude()...)
 	feed.Scope.Exclude = feed.Scope.Exclude.With(patterns.GetExclude()...)
-	return feed.Joins(table)
+	return feed
 }
 
 // DescribeNewTables returns the patterns that a table must match, and must not match, to join a changefeed when it is
 // created at the source. Both are empty if no table joins.
 func DescribeNewTables(source string, patterns Patterns) (include, exclude []string) {
-	options := optionsOf(source)
-	announced, _ := strconv.ParseBool(cmp.Or(options.Get("ddl"), "true")) // only the event triggers announce new tables
-	if !AcceptsNewTables(source) || (fsm.HasSlot(source) && !announced) {
+	if !AcceptsNewTables(source) || !AnnouncesTables(source) {
 		return nil, nil
 	}
 	include = patterns.GetInclude()
 	if len(include) == 0 {
 		include = []string{"*.*"}
 	}
-	return include, slices.Concat(options[optionExclude], patterns.GetExclude())
+	return include, slices.Concat(optionsOf(source)[optionExclude], patterns.GetExclude())
 }
 
 // KeepScope returns the URI to store when a changefeed's source changes from current to next. Unless next has scope options

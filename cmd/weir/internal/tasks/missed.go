@@ -20,9 +20,23 @@ import (
 //
 // The cluster does not record which tables a user has left out, so the databases must show it. A table that the user has dropped
 // from the changefeed still has its replica, and one that the user did not name at the start is older than the changefeed.
+// A replicated table under a new name can be that old too, so those are looked up separately.
 func findMissedTables(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult, error) {
 	result := &weirv1.TaskResult{}
-	candidates, err := unreplicatedInScope(ctx, task)
+	joined := map[dispatcher.TableName]fsm.Position{}
+	for _, t := range task.GetJoined() {
+		joined[dispatcher.TableName(nameOf(t.GetTable()).Ref())] = fsm.At(t.GetStart().GetTs())
+	}
+	renamed, err := followedRenames(ctx, task, joined)
+	if err != nil {
+		return nil, err
+	}
+	candidates, err := ordinaryTables(ctx, task.GetSource())
+	candidates = slices.DeleteFunc(candidates, func(name dispatcher.TableName) bool {
+		_, replicated := joined[name]
+		inScope := renamed[name] || feeduri.WouldJoin(task.GetSource(), task.GetPreflight().GetPatterns(), name.Ref())
+		return replicated || !inScope
+	})
 	if err != nil || len(candidates) == 0 {
 		return result, err
 	}
@@ -39,6 +53,7 @@ func findMissedTables(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResul
 	if err != nil {
 		return nil, err
 	}
+	unselected = slices.DeleteFunc(unselected, func(name dispatcher.TableName) bool { return renamed[name] })
 	for _, name := range without(candidates, unselected) {
 		result.Tables = append(result.Tables, &weirv1.TableSpec{Schema: name.Schema, Name: name.Name})
 	}
@@ -48,17 +63,30 @@ func findMissedTables(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResul
 	return result, nil
 }
 
-func unreplicatedInScope(ctx context.Context, task *weirv1.Task) (names []dispatcher.TableName, err error) {
-	replicated := map[dispatcher.TableName]bool{}
-	for _, name := range namesOf(task.GetExisting()) {
-		replicated[name] = true
+// followedRenames returns the current names of the replicated tables that were renamed and would have stayed in the changefeed.
+// joined holds the position at which each name began to be replicated.
+//
+// A changefeed that reads a rename drops the old name, which can join again only at a later position. If a table has given up a
+// name after that name joined, the changefeed has therefore missed the rename.
+func followedRenames(ctx context.Context, task *weirv1.Task, joined map[dispatcher.TableName]fsm.Position) (map[dispatcher.TableName]bool, error) {
+	formerNames, err := postgres.FormerNames(ctx, task.GetSource())
+	followed := map[dispatcher.TableName]bool{}
+	for _, former := range formerNames {
+		start, replicated := joined[former.Name]
+		missed := replicated && start.Less(former.Until)
+		if missed && feeduri.WouldFollow(task.GetSource(), task.GetPreflight().GetPatterns(), former.Name.Ref(), former.Current.Ref()) {
+			followed[former.Current] = true
+		}
 	}
-	tables, err := listTables(ctx, task.GetSource())
+	return followed, err
+}
+
+// ordinaryTables lists the source's tables, without partitioned tables and Weir's own.
+func ordinaryTables(ctx context.Context, source string) (names []dispatcher.TableName, err error) {
+	tables, err := listTables(ctx, source)
 	for _, t := range tables {
-		name := nameOf(t)
-		ordinary := !t.GetPartitioned() && !strings.HasPrefix(name.Name, "weir_")
-		if ordinary && !replicated[name] && feeduri.WouldJoin(task.GetSource(), task.GetPreflight().GetPatterns(), name.Ref()) {
-			names = append(names, name)
+		if !t.GetPartitioned() && !strings.HasPrefix(t.GetName(), "weir_") {
+			names = append(names, nameOf(t))
 		}
 	}
 	return names, err
