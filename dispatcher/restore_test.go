@@ -61,7 +61,20 @@ func (r *restoreRig) upgrade() {
 	r.must(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
 }
 
+// logState shows what a scenario that has timed out was waiting for.
+func (r *restoreRig) logState() {
+	view := r.View()
+	r.t.Logf("changefeed: %+v", r.feed())
+	for d := range view.Dispatchers() {
+		r.t.Logf("dispatcher: %+v\nits placements: %+v", d, slices.Collect(view.History(d.ID)))
+	}
+	r.t.Log("end of the WAL:", r.now(), "slots:", r.query(r.source, "SELECT s::text FROM pg_replication_slots s"))
+}
+
 func (r *restoreRig) close() {
+	if r.t.Failed() {
+		r.logState()
+	}
 	r.Stop()
 	require.NoError(r.t, postgres.DropSlot(context.Background(), r.uri, r.slot))
 	require.NoError(r.t, r.source.Close())
@@ -292,7 +305,11 @@ func TestChangefeedsAfterARestore(t *testing.T) {
 			r.failsWith(postgres.ReasonSlotLost)
 			r.discardReplicas()
 			r.must(&fsm.ResumeChangefeed{Name: r.name, HasFrom: true, From: fsm.Position{TS: r.feed().Watermark.TS - 1}, Force: true})
-			until(r.t, "the tables are copied", func() bool { return r.feed().Watermark.Stage != fsm.StageNone })
+			until(r.t, "the tables are copied", func() bool {
+				feed := r.feed()
+				require.Empty(r.t, feed.Reason, feed.Detail)
+				return feed.Watermark.Stage != fsm.StageNone
+			})
 			r.endsEqual()
 		},
 		"sink restored too": func(r *restoreRig) {

@@ -6,10 +6,12 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/connector/slotname"
 )
@@ -87,6 +89,9 @@ func slotOf(row textRow) (Slot, error) {
 		Name: row.at(0), Temporary: row.at(1) == "t", Active: row.at(2) == "t", Confirmed: fsm.At(confirmed),
 		RetainedBytes: retained, Status: row.at(5), plugin: row.at(6),
 	}
+	if slot.isBeingCreated() { // it has no wal_status until it has reserved WAL, which must not pass for a loss
+		slot.Status = "reserved"
+	}
 	if row[7] != nil {
 		safe, err := strconv.ParseInt(row.at(7), 10, 64)
 		if err != nil {
@@ -136,7 +141,7 @@ const (
 
 // ensureAnchor returns the anchor, creating it if necessary. Creation waits for the server's open transactions.
 func ensureAnchor(ctx context.Context, conn *pgconn.PgConn, name, plugin string) (s Slot, created bool, err error) {
-	if s, ok, err := findSlot(ctx, conn, name); ok || err != nil {
+	if s, ok, err := awaitSlot(ctx, conn, name); ok || err != nil {
 		return s, false, err
 	}
 	create := "SELECT pg_create_logical_replication_slot($1, $2)"
@@ -148,11 +153,30 @@ func ensureAnchor(ctx context.Context, conn *pgconn.PgConn, name, plugin string)
 		return Slot{}, false, err
 	}
 	created = err == nil
-	s, ok, err := findSlot(ctx, conn, name)
+	s, ok, err := awaitSlot(ctx, conn, name)
 	if err == nil && !ok {
 		err = fmt.Errorf("replication slot %s was dropped during its creation", name)
 	}
 	return s, created, err
+}
+
+// isBeingCreated reports whether a session is still creating the slot. The server lists a slot from the start of its creation, but
+// gives it a position only when the open transactions have ended.
+func (s *Slot) isBeingCreated() bool { return s.Active && s.Confirmed.TS == 0 }
+
+// awaitSlot is findSlot for a caller that needs the slot's position. If the slot is being created, it waits until that has succeeded
+// or failed.
+func awaitSlot(ctx context.Context, conn *pgconn.PgConn, name string) (Slot, bool, error) {
+	const pollInterval = 100 * time.Millisecond
+	for {
+		s, ok, err := findSlot(ctx, conn, name)
+		if err != nil || !s.isBeingCreated() {
+			return s, ok, err
+		}
+		if err := clock.Sleep(ctx, clock.SystemTimers{}, pollInterval); err != nil {
+			return Slot{}, false, err
+		}
+	}
 }
 
 func findSlot(ctx context.Context, conn *pgconn.PgConn, name string) (s Slot, ok bool, err error) {

@@ -68,6 +68,36 @@ func TestRemoveSlotEndsCopiesAndUnfinishedCreations(t *testing.T) {
 	require.Empty(t, s.slots())
 }
 
+func TestAnAnchorIsNotUsedWhileItIsBeingCreated(t *testing.T) {
+	s, name := newServer(t), SlotName("cluster", "feed")
+	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
+	tx, err := s.db.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = tx.Exec("INSERT INTO t VALUES (1)")
+	require.NoError(t, err)
+	results := make(chan error, 3)
+	create := func() {
+		_, err := CreateSlot(t.Context(), s.uri, name, nil)
+		results <- err
+	}
+	go create() // waits for the transaction
+	require.Eventually(t, func() bool { return len(s.slots()) > 0 }, 20*time.Second, 10*time.Millisecond)
+
+	go create()
+	go func() {
+		r, err := s.source.Open(t.Context(), s.spec("t", fsm.Position{}))
+		if err == nil {
+			err = r.Close()
+		}
+		results <- err
+	}()
+	require.Never(t, func() bool { return len(results) > 0 }, time.Second, 10*time.Millisecond, "the anchor has no position yet")
+	require.NoError(t, tx.Commit())
+	for range cap(results) {
+		require.NoError(t, <-results)
+	}
+}
+
 func TestTableIsMissingUntilItIsCreated(t *testing.T) {
 	s := newServer(t)
 	start := Anchor{Start: s.begin()}.WithoutRows()

@@ -88,10 +88,11 @@ func (s *Source) locate(spec *dispatcher.SourceSpec) (location, error) {
 	return loc, err
 }
 
-// withAnchor runs fn with a connection that holds the shared lock on the changefeed's anchor. If fn will have to create the
-// anchor, it runs as slow work.
+// withAnchor runs fn with a connection that holds the shared lock on the changefeed's anchor. fn gets the anchor's name and its
+// slot, which is zero if it does not exist. If fn will have to create the anchor, it runs as slow work. So it does if another
+// dispatcher is creating the anchor, which withAnchor waits for.
 func (s *Source) withAnchor(
-	ctx context.Context, spec *dispatcher.SourceSpec, fn func(loc *location, conn *pgconn.PgConn, anchor string) error,
+	ctx context.Context, spec *dispatcher.SourceSpec, fn func(loc *location, conn *pgconn.PgConn, anchor string, slot Slot) error,
 ) error {
 	loc, err := s.locate(spec)
 	if err != nil {
@@ -103,38 +104,39 @@ func (s *Source) withAnchor(
 	anchor := SlotName(spec.Cluster, spec.Changefeed)
 	action := "prepare replication slot " + anchor
 	lock := func(conn *pgconn.PgConn) error { return lockSlot(ctx, conn, anchor, lockShared, leaseOf(spec.Lease)) }
-	mustCreate := false
+	mustWait := false
 	err = loc.withConn(ctx, action, func(conn *pgconn.PgConn) error {
 		if err := lock(conn); err != nil {
 			return err
 		}
-		if needsInitialCopy(spec) {
-			_, exists, err := findSlot(ctx, conn, anchor)
-			mustCreate = !exists
-			if err != nil || mustCreate {
-				return err
-			}
+		slot, exists, err := findSlot(ctx, conn, anchor)
+		mustWait = slot.isBeingCreated() || (!exists && needsInitialCopy(spec))
+		if err != nil || mustWait {
+			return err
 		}
-		return fn(&loc, conn, anchor)
+		return fn(&loc, conn, anchor, slot)
 	})
-	if err != nil || !mustCreate {
+	if err != nil || !mustWait {
 		return err
 	}
-	// fn creates the anchor, which waits for the transactions that are open at the source.
+	// The creation of the anchor waits for the transactions that are open at the source.
 	return loc.withSlowConn(ctx, action, func(conn *pgconn.PgConn) error {
 		if err := lock(conn); err != nil {
 			return err
 		}
-		return fn(&loc, conn, anchor)
+		slot, _, err := awaitSlot(ctx, conn, anchor)
+		if err != nil {
+			return err
+		}
+		return fn(&loc, conn, anchor, slot)
 	})
 }
 
 // TracksCopies reports whether the changefeed reads pgoutput at spec.Start; see [dispatcher.CopySource]. It creates a missing
 // anchor for an initial copy.
 func (s *Source) TracksCopies(ctx context.Context, spec dispatcher.SourceSpec) (tracks bool, err error) {
-	err = s.withAnchor(ctx, &spec, func(loc *location, conn *pgconn.PgConn, anchor string) error {
-		slot, exists, err := findSlot(ctx, conn, anchor)
-		if err == nil && !exists && needsInitialCopy(&spec) {
+	err = s.withAnchor(ctx, &spec, func(loc *location, conn *pgconn.PgConn, anchor string, slot Slot) (err error) {
+		if slot.Name == "" && needsInitialCopy(&spec) {
 			err = loc.checkStart(ctx, conn, spec.Start)
 			if err == nil {
 				slot, _, err = loc.establish(ctx, conn, anchor, &Setup{})
@@ -153,13 +155,13 @@ func (s *Source) TracksCopies(ctx context.Context, spec dispatcher.SourceSpec) (
 // Open starts reading at spec.Start; see [dispatcher.Source]. With wal2json, a start of stage none begins with an initial
 // copy, unless the sink is already past it.
 func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (r dispatcher.Reader, err error) {
-	err = s.withAnchor(ctx, &spec, func(loc *location, conn *pgconn.PgConn, anchor string) error {
+	err = s.withAnchor(ctx, &spec, func(loc *location, conn *pgconn.PgConn, anchor string, found Slot) error {
 		if spec.Tracked != nil { // check this first, because a failover also causes the other errors
 			if _, err := loc.checkPublication(ctx, conn, anchor); err != nil {
 				return err
 			}
 		}
-		slot, err := prepare(ctx, conn, loc, &spec, anchor)
+		slot, err := prepare(ctx, conn, loc, &spec, anchor, found)
 		if err != nil {
 			return err
 		}
@@ -226,14 +228,15 @@ func leaseOf(lease dispatcher.Lease) Confirm {
 
 // prepare returns the anchor after checking that it retains the WAL from the start position on. An initial copy needs no
 // earlier WAL, so for one of those a missing anchor is created.
-func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *dispatcher.SourceSpec, anchor string) (Slot, error) {
-	slot, exists, err := findSlot(ctx, conn, anchor)
-	if err == nil && (exists || needsInitialCopy(spec)) { // otherwise the lost slot is the cause to report
+func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *dispatcher.SourceSpec, anchor string, slot Slot) (Slot, error) {
+	exists := slot.Name != ""
+	if exists || needsInitialCopy(spec) { // otherwise the lost slot is the cause to report
 		if err := loc.checkStart(ctx, conn, spec.Start.Max(spec.Written)); err != nil {
 			return Slot{}, err
 		}
 	}
-	if !exists && err == nil && needsInitialCopy(spec) {
+	var err error
+	if !exists && needsInitialCopy(spec) {
 		slot, _, err = ensureAnchor(ctx, conn, anchor, wal2json)
 		exists = true
 	}
