@@ -53,7 +53,7 @@ func (p *pairs) first() (x pair, ok bool) {
 
 // has reports whether any pair starts with a.
 func (p *pairs) has(a uint64) bool {
-	x, _, ok := p.tree.Ceiling(pair{a, 0})
+	x, _, ok := tree.Ceiling(&p.tree, pair{a, 0})
 	return ok && x.a == a
 }
 
@@ -116,10 +116,10 @@ func (r *rangeIndex) del(h heldRange) {
 // overlapping returns a range of target that shares a key with span.
 func (r *rangeIndex) overlapping(target target, span Span) (id DispatcherID, ok bool) {
 	start := rangeKey{target, span.Start}
-	if _, h, found := r.tree.Floor(start); found && h.target == target && h.span.Overlaps(span) {
+	if _, h, found := tree.Floor(&r.tree, start); found && h.target == target && h.span.Overlaps(span) {
 		return h.id, true
 	}
-	_, h, found := r.tree.Ceiling(start)
+	_, h, found := tree.Ceiling(&r.tree, start)
 	return h.id, found && h.target == target && h.span.Overlaps(span)
 }
 
@@ -153,7 +153,7 @@ func (s *spanIndex) of(t TableID) iter.Seq[DispatcherID] {
 
 // has reports whether the table has a dispatcher.
 func (s *spanIndex) has(t TableID) bool {
-	k, _, ok := s.tree.Ceiling(spanKey{table: t})
+	k, _, ok := tree.Ceiling(&s.tree, spanKey{table: t})
 	return ok && k.table == t
 }
 
@@ -243,7 +243,7 @@ func (q *positionIndex) move(from, to positionKey) {
 
 // first returns the dispatcher of the changefeed with the lowest stored position.
 func (q *positionIndex) first(feed ChangefeedID) (k positionKey, ok bool) {
-	k, _, ok = q.tree.Ceiling(positionKey{feed: uint64(feed)})
+	k, _, ok = tree.Ceiling(&q.tree, positionKey{feed: uint64(feed)})
 	return k, ok && k.feed == uint64(feed)
 }
 

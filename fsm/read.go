@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"iter"
 	"strconv"
+
+	"github.com/weir-project/weir/fsm/internal/tree"
 )
 
 // The methods in this file are shared by State and View. An iterator over a State is invalidated by the next Apply; one over
@@ -206,7 +208,7 @@ func (d *data) OperatorCount() int { return d.operators.len() }
 // FinishedOperators yields the retained finished operators, most recently finished first.
 func (d *data) FinishedOperators() iter.Seq[Operator] {
 	return func(yield func(Operator) bool) {
-		for p := range d.operatorsByEnd.tree.Backward() {
+		for p := range tree.Backward(&d.operatorsByEnd.tree) {
 			op, _ := d.finishedOps.get(OpID(p.b))
 			if !yield(op) {
 				return
@@ -265,7 +267,7 @@ func (d *data) BarrierRecord(key BarrierKey) (Barrier, bool) {
 // BarrierRecords yields the retained ended barriers, most recently ended first.
 func (d *data) BarrierRecords() iter.Seq[Barrier] {
 	return func(yield func(Barrier) bool) {
-		for _, key := range d.barriersByEnd.tree.Backward() {
+		for _, key := range tree.Backward(&d.barriersByEnd.tree) {
 			r, _ := d.endedBarriers.get(key)
 			if !yield(r) {
 				return

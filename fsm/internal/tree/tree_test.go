@@ -65,7 +65,7 @@ func equal(t require.TestingT, m *Map[int, string], want map[int]string, probe i
 	}
 	require.True(t, slices.Equal(keys, got), "%v, want %v", got, keys)
 	got = nil
-	for k := range m.Backward() {
+	for k := range Backward(m) {
 		got = append(got, k)
 	}
 	slices.Reverse(got)
@@ -74,13 +74,12 @@ func equal(t require.TestingT, m *Map[int, string], want map[int]string, probe i
 	v, ok := m.Get(probe)
 	require.Equal(t, found, ok)
 	require.Equal(t, want[probe], v)
-	require.Equal(t, found, m.Has(probe))
 	got = nil
 	for k := range m.From(probe) {
 		got = append(got, k)
 	}
 	require.True(t, slices.Equal(keys[at:], got), "from %d: %v, want %v", probe, got, keys[at:])
-	k, v, ok := m.Ceiling(probe)
+	k, v, ok := Ceiling(m, probe)
 	require.Equal(t, at < len(keys), ok)
 	if ok {
 		require.Equal(t, keys[at], k)
@@ -89,7 +88,7 @@ func equal(t require.TestingT, m *Map[int, string], want map[int]string, probe i
 	if found {
 		at++
 	}
-	k, v, ok = m.Floor(probe)
+	k, v, ok = Floor(m, probe)
 	require.Equal(t, at > 0, ok)
 	if ok {
 		require.Equal(t, keys[at-1], k)
@@ -249,9 +248,9 @@ func TestReadingNeedsNoAllocation(t *testing.T) {
 		for k := range m.From(4_000) {
 			sum += k
 		}
-		k, _, _ := m.Floor(77)
+		k, _, _ := Floor(&m, 77)
 		sum += k
-		k, _, _ = m.Ceiling(78)
+		k, _, _ = Ceiling(&m, 78)
 		sum += k
 	}))
 }
