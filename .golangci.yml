@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 30m # in CI, the linter gets only the processor time that the fault runs leave idle
 
 linters:
   default: none

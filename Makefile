@@ -68,9 +68,9 @@ test: ## run the quick tier: every package and the demo, cached, without the rac
 	$(call report-tests,go test -json -short -vet=off -p 4 $$packages $(if $(filter 1,$(RAPID_SEED)),,-count=1) $(ARGS))
 
 # $(1) is a group of .ci/test-packages, and $(2) turns on the race detector. The compiler and the linker have no deadlines, so they
-# get a lower priority than any test; see also .ci/run-test.
+# get a lower priority than any test; see also .ci/run-test. They are faster with a larger heap.
 full-test = set -- $$(.ci/test-packages $(1) $(PKGS)); [ $$\# = 0 ] || CGO_ENABLED=$(if $(2),1,0) RAPID_SEED=$(RAPID_SEED) \
-	go test -json $(if $(2),$(RACE_FLAGS)) -p 2 "$$@" -toolexec="nice -n 15" -exec="'$(CURDIR)/.ci/run-test'" \
+	go test -json $(if $(2),$(RACE_FLAGS)) -p 2 "$$@" -toolexec="nice -n 15 env GOGC=400" -exec="'$(CURDIR)/.ci/run-test'" \
 	-shuffle=on -count=1 -timeout 12m $(ARGS)
 
 # Both groups have tests with deadlines, so neither gets a lower priority.
@@ -507,7 +507,7 @@ clean: ## remove build and test output
 # .ci/run starts this in the background, to use the processor time that the fault runs leave idle.
 .PHONY: compile-race-tests
 compile-race-tests:
-	CGO_ENABLED=1 go list -p 1 $(RACE_FLAGS) -export -test $$(.ci/test-packages race $(PKGS)) >/dev/null
+	CGO_ENABLED=1 GOGC=400 go list -p 1 $(RACE_FLAGS) -export -test $$(.ci/test-packages race $(PKGS)) >/dev/null
 
 # Real processes spend minutes waiting for leases to expire. Checks that do not depend on timing use that time.
 .PHONY: ci-overlapped
@@ -534,5 +534,5 @@ ci-faults:
 ci-tests:
 	$(MAKE) --no-print-directory test QUICK_GROUP=quick-only
 	$(MAKE) --no-print-directory test-full
-	@awk '/^DONE / { tests += $$2; if ($$4 == "skipped" || $$4 == "skipped,") skipped += $$3 } \
+	@awk '/^DONE / { tests += $$2; if ($$5 ~ /^skipped/) skipped += $$4 } \
 		END { printf "DONE %d tests, %d skipped, in make test and make test-full\n", tests, skipped }' $(TOTALS)/test $(TOTALS)/test-full
