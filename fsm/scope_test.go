@@ -39,3 +39,15 @@ func TestWhichNewTablesJoin(t *testing.T) {
 		require.Equal(t, c.joins, c.feed.Joins(c.table), "%+v", c)
 	}
 }
+
+func TestARenameTakesOutOnlyATableThatLeavesItsPattern(t *testing.T) {
+	scoped := Changefeed{Scope: Scope{Include: PatternList("").With("public.a*", "public.named")}}
+	follows := func(feed Changefeed, from, to string) bool {
+		return feed.Follows(TableRef{"public", from}, TableRef{"public", to})
+	}
+	require.True(t, follows(scoped, "a1", "a2"))
+	require.False(t, follows(scoped, "a1", "b"))
+	require.True(t, follows(scoped, "named", "b"))
+	require.True(t, follows(scoped, "b", "c"), "a named table also follows its second rename")
+	require.True(t, follows(Changefeed{Source: "postgres://h/db?exclude=public.b"}, "a", "b"), "without a scope, no table leaves")
+}
