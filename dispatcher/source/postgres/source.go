@@ -89,8 +89,8 @@ func (s *Source) locate(spec *dispatcher.SourceSpec) (location, error) {
 }
 
 // withAnchor runs fn with a connection that holds the shared lock on the changefeed's anchor. fn gets the anchor's name and its
-// slot, which is zero if it does not exist. If fn will have to create the anchor, it runs as slow work. So it does if another
-// dispatcher is creating the anchor, which withAnchor waits for.
+// slot, which is zero if it does not exist. If another dispatcher is creating the anchor, withAnchor waits for it first. That wait
+// runs as slow work, and so does an fn that will have to create the anchor itself.
 func (s *Source) withAnchor(
 	ctx context.Context, spec *dispatcher.SourceSpec, fn func(loc *location, conn *pgconn.PgConn, anchor string, slot Slot) error,
 ) error {
