@@ -5,7 +5,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/weir-project/weir/cmd/weir/internal/version"
+	"github.com/weir-project/weir/internal/version"
 )
 
 type versionFlag bool

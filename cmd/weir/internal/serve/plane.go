@@ -13,13 +13,13 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
-	"github.com/weir-project/weir/cmd/weir/internal/version"
 	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/version"
 	"github.com/weir-project/weir/raftnode"
 )
 
