@@ -1,6 +1,6 @@
 package dispatcher
 
-// This file keeps the names that releases 40eab12 and 6a412ac exported and that have been replaced.
+// This file keeps the names that releases 0.1.0 and 0.2.0 exported and that have been replaced.
 
 // EventNote records one step of one dispatcher at a barrier.
 //

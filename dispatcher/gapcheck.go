@@ -8,7 +8,7 @@ import (
 // A worker reads its gaps when it opens the source, and after each schema change that it waits at. Normally nothing else opens
 // a gap. The exception is a table that was added to a running changefeed: the trigger may still have to write a schema change
 // from before that time, at which the table's dispatcher does not wait. Below feature level 4, or if the trigger runs on an
-// agent of release 6a412ac or earlier, that change resets the replica. The worker therefore also looks for gaps periodically,
+// agent of release 0.2.0 or earlier, that change resets the replica. The worker therefore also looks for gaps periodically,
 // so that such a gap is copied and shows in the changefeed's health.
 
 const gapCheckPeriod = 15 * time.Second

@@ -125,7 +125,7 @@ func (h *History) replay(work *fsm.Work, written, until fsm.Position) (barriers 
 		}
 		if b.Spec == nil {
 			return nil, false, SinkDiverged(work.Changefeed, fmt.Sprintf("the source has discarded the schema change at %v, "+
-				"and the sink has no barrier spec for it (an agent of release 40eab12 applied it, or the sink account cannot use "+
+				"and the sink has no barrier spec for it (an agent of release 0.1.0 applied it, or the sink account cannot use "+
 				"weir_barriers)", b.Position))
 		}
 		if !b.blocks(work) {

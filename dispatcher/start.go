@@ -89,7 +89,7 @@ func (w *worker) startTimedOut(end *exitStatus) *exitStatus {
 }
 
 // checkSchemes rejects a placement that the node cannot run, before it claims anything. The scheduler avoids such placements,
-// but an administrator can request one, and a server of release 40eab12 does not know the schemes. The failure is not fatal,
+// but an administrator can request one, and a server of release 0.1.0 does not know the schemes. The failure is not fatal,
 // because another node may support the changefeed.
 func (w *worker) checkSchemes() *exitStatus {
 	const format = "node %s does not support %s scheme %q, only %q; use a node that does"

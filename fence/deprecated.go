@@ -6,7 +6,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// This file keeps the names that releases 40eab12 and 6a412ac exported and that have been replaced.
+// This file keeps the names that releases 0.1.0 and 0.2.0 exported and that have been replaced.
 
 // HeardResult is the effect of a heartbeat.
 //

@@ -9,10 +9,10 @@ const (
 	Level2 = 2
 	// Level3 adds membership changes, source cleanup and the span policy.
 	Level3 = 3
-	// Level4 adds the replacement of a changefeed's sink, the start positions of tables, stored table patterns, revocations,
-	// the controls of placement (labels, weights, pins and the scheduling policy), and lease renewals outside the log.
+	// Level4 adds shard groups, the replacement of a changefeed's sink, the start positions of tables, stored table patterns,
+	// revocations, the controls of placement (labels, weights, pins and the scheduling policy), and lease renewals outside the log.
 	Level4 = 4
-	// HighestLevel is the feature level up to which this version understands the log.
+	// HighestLevel is the highest level that this version understands. Release 0.3.0 froze level 4: changes to Apply go into level 5.
 	HighestLevel = Level4
 )
 

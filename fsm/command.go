@@ -77,13 +77,13 @@ type SetFeatureLevel struct {
 }
 
 // SetPolicy replaces the replicated limits. If Policy.Scheduling is zero, the current scheduling settings are kept: clients of
-// releases 40eab12 and 6a412ac do not know these settings, and would otherwise reset them. Use [UpdatePolicy] to reset them.
+// releases 0.1.0 and 0.2.0 do not know these settings, and would otherwise reset them. Use [UpdatePolicy] to reset them.
 type SetPolicy struct {
 	Policy Policy
 }
 
 // UpdatePolicy changes the named limits and keeps the others. It must not be proposed below [Level2], because servers of release
-// 40eab12 cannot decode it.
+// 0.1.0 cannot decode it.
 type UpdatePolicy struct {
 	Settings []PolicySetting
 }

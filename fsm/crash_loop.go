@@ -50,7 +50,7 @@ type loss struct {
 // fenced node was ended on purpose. The caller must therefore not have changed the node's status yet.
 func (s *State) lossOf(n Node, why endCause) loss {
 	// Scenario files run under a simulated level. This check uses the recorded level, so that files recorded with releases
-	// 40eab12 and 6a412ac keep their output.
+	// 0.1.0 and 0.2.0 keep their output.
 	if s.meta.Level < Level4 || n.Status != NodeStatusLive || (why.reason != EndedByExpiry && why.reason != EndedByExit) {
 		return loss{}
 	}

@@ -2,7 +2,7 @@ package fsm
 
 import "iter"
 
-// This file keeps the names that releases 40eab12 and 6a412ac exported and that have been replaced.
+// This file keeps the names that releases 0.1.0 and 0.2.0 exported and that have been replaced.
 
 // BarrierSaid is the kind of a barrier report.
 //

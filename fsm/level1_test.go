@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-// The digests in this file were produced by commit 40eab12. A mismatch means that existing logs replay differently: put
+// The digests in this file were produced by release 0.1.0. A mismatch means that existing logs replay differently: put
 // the change behind a feature level instead of updating them.
 
 func TestLevel1ReplaysRandomLogsAsReleased(t *testing.T) {

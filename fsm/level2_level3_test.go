@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-// The digests in this file were produced by commit 6a412ac. A mismatch means that existing logs replay differently: put
+// The digests in this file were produced by release 0.2.0. A mismatch means that existing logs replay differently: put
 // the change behind a feature level instead of updating them.
 
 func TestLevels2And3ReplayRandomLogsAsReleased(t *testing.T) {

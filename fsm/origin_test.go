@@ -71,7 +71,7 @@ func TestOriginsBeginWithLevel4(t *testing.T) {
 	c := newCluster(t, 1)
 	c.nextWork(1, 20)
 	require.False(t, c.nextWork(1, 30).Written)
-	require.Zero(t, c.originOfA(), "servers of release 6a412ac must compute the same state")
+	require.Zero(t, c.originOfA(), "servers of release 0.2.0 must compute the same state")
 	c.raiseToLevel4()
 	require.False(t, c.nextWork(1, 40).Written)
 	c.requireWrittenFrom(30, c.nextWork(1, 50))

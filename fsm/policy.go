@@ -29,7 +29,7 @@ type Policy struct {
 	FailAfter uint32
 	// DrainAtOnce bounds the concurrent moves of one drain.
 	DrainAtOnce uint32
-	// Spans must be zero below [Level3], because servers of release 40eab12 cannot decode it.
+	// Spans must be zero below [Level3], because servers of release 0.1.0 cannot decode it.
 	Spans SpanPolicy
 	// Scheduling must be zero below [Level4].
 	Scheduling SchedulingPolicy
@@ -147,7 +147,7 @@ func (m *UpdatePolicy) apply(s *State, _ entryContext) Verdict {
 func (m *UpdatePolicy) Merge(p Policy) (*SetPolicy, error) { return m.merge(p, true) }
 
 // merge applies the update to p. It accepts the names of the scheduling settings only if scheduling is set. Below level 4 they
-// must be rejected as unknown, because servers of release 6a412ac reject them, and all servers must reach the same verdict.
+// must be rejected as unknown, because servers of release 0.2.0 reject them, and all servers must reach the same verdict.
 func (m *UpdatePolicy) merge(p Policy, scheduling bool) (*SetPolicy, error) {
 	fields := p.fields()
 	if scheduling {

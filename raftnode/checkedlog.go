@@ -25,7 +25,7 @@ func checksum(parts ...[]byte) []byte {
 	return binary.BigEndian.AppendUint32(nil, sum)
 }
 
-// entryChecksum is stored in raft.Log.Extensions, which releases 40eab12 and 6a412ac ignore.
+// entryChecksum is stored in raft.Log.Extensions, which releases 0.1.0 and 0.2.0 ignore.
 func entryChecksum(l *raft.Log) []byte {
 	header := make([]byte, 0, 17)
 	header = binary.BigEndian.AppendUint64(header, l.Index)

@@ -21,7 +21,7 @@ const (
 
 // A stored value is followed by a zero byte and the checksum of its key and itself.
 //
-// Releases 40eab12 and 6a412ac do not know this trailer, but a rollback to them is safe. They read only the first 8 bytes of a
+// Releases 0.1.0 and 0.2.0 do not know this trailer, but a rollback to them is safe. They read only the first 8 bytes of a
 // number. They read the trailer as part of a vote's candidate, which then matches no server, so they grant no further vote in
 // that term.
 const valueTrailerSize = 5
@@ -30,7 +30,7 @@ func sealValue(key, value []byte) []byte {
 	return slices.Concat(value, []byte{0}, checksum(key, value))
 }
 
-// unsealValue verifies a stored value and removes its trailer. It also accepts the values of releases 40eab12 and 6a412ac, which
+// unsealValue verifies a stored value and removes its trailer. It also accepts the values of releases 0.1.0 and 0.2.0, which
 // have no checksum: a number of exactly 8 bytes, or a candidate without a term.
 func unsealValue(key, stored []byte) ([]byte, error) {
 	end := len(stored) - valueTrailerSize

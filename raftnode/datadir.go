@@ -29,7 +29,7 @@ import (
 const (
 	formatFile   = "FORMAT"
 	formatText   = "weir-server 1\n"
-	formatText2  = "weir-server 2\n" // release 40eab12 must reject it: it would ignore the lineage and reuse a generation
+	formatText2  = "weir-server 2\n" // release 0.1.0 must reject it: it would ignore the lineage and reuse a generation
 	identityFile = "identity.json"
 	pidFile      = "server.pid"
 	databaseFile = "raft.db"
@@ -63,7 +63,7 @@ type identity struct {
 	// Diverged is the index at which the state was found to differ from the majority's. It is 0 again after a repair.
 	Diverged uint64 `json:"diverged,omitempty"`
 
-	// checked means that the file had a checksum. Releases 40eab12 and 6a412ac rewrite the file without one whenever they start,
+	// checked means that the file had a checksum. Releases 0.1.0 and 0.2.0 rewrite the file without one whenever they start,
 	// so neither of them has used the directory since this version did.
 	checked bool
 }

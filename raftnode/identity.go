@@ -35,7 +35,7 @@ func lostDirectory(id fsm.ServerID) error {
 	return fmt.Errorf("%s; %s", lostDirectoryText(id), repairRejoin)
 }
 
-// lostDirectoryText is part of the handshake and must not change. The rejected server recognizes it, and release 6a412ac sends it
+// lostDirectoryText is part of the handshake and must not change. The rejected server recognizes it, and release 0.2.0 sends it
 // too.
 func lostDirectoryText(id fsm.ServerID) string {
 	return fmt.Sprintf("server %s has lost the data directory that holds its votes", id)

@@ -10,7 +10,7 @@ import (
 
 // bootstrapBy is the requester's name in a cluster's first BeginGeneration. A new cluster starts at level 1, and should rise to
 // the level of the version that created it. Every server must learn that level, because any of them may be the leader when the
-// last voter has announced itself. Release 40eab12 could not decode a new field, so the level is written into this display text.
+// last voter has announced itself. Release 0.1.0 could not decode a new field, so the level is written into this display text.
 const bootstrapBy = "leader (feature level %d)"
 
 // initialLevel returns the level recorded by an entry that created the cluster, or 0.
@@ -18,7 +18,7 @@ func initialLevel(e fsm.Entry, verdicts []fsm.Verdict) (level uint32) {
 	for i := range e.Proposals {
 		p := &e.Proposals[i]
 		if c, ok := p.Command.(*fsm.BeginGeneration); ok && c.Why == fsm.GenerationBootstrap && verdicts[i].OK() {
-			_, _ = fmt.Sscanf(p.By, bootstrapBy, &level) // release 40eab12 records no level
+			_, _ = fmt.Sscanf(p.By, bootstrapBy, &level) // release 0.1.0 records no level
 		}
 	}
 	return level

@@ -47,7 +47,7 @@ func (a *archive) logRange() (first, last uint64, err error) {
 }
 
 // discardBelowGap deletes the entries that [logRange] excludes, and those that the newest snapshot supersedes. It runs at
-// startup, because the server may have crashed between storing a snapshot and [discardSuperseded], or have run release 40eab12,
+// startup, because the server may have crashed between storing a snapshot and [discardSuperseded], or have run release 0.1.0,
 // which left such entries in the log.
 func discardBelowGap(logs raft.LogStore, snaps snapshotReader) error {
 	metas, err := snaps.List()

@@ -106,7 +106,7 @@ func (s *stableStore) Set(key, value []byte) error {
 }
 
 // Get returns a value. The stored candidate may not belong to the stored term (see Set), or have been stored without a term by
-// release 40eab12 or 6a412ac. It is then unknown who got this server's vote, so Get returns a name that matches no candidate, and
+// release 0.1.0 or 0.2.0. It is then unknown who got this server's vote, so Get returns a name that matches no candidate, and
 // the library grants no further vote in that term.
 func (s *stableStore) Get(key []byte) ([]byte, error) {
 	value, err := s.StableStore.Get(key)

@@ -117,7 +117,7 @@ const (
 	RecordCommands RecordKind = iota + 1
 	// RecordNoop opens a leader's term.
 	RecordNoop
-	// RecordBarrier is a Raft barrier entry. Release 40eab12 appended one for each round of linearizable reads.
+	// RecordBarrier is a Raft barrier entry. Release 0.1.0 appended one for each round of linearizable reads.
 	RecordBarrier
 	// RecordConfiguration holds the servers of the cluster.
 	RecordConfiguration

@@ -100,7 +100,7 @@ func (r *reconciler) stable(m Member) bool {
 }
 
 func (r *reconciler) mayPromote(members []Member) bool {
-	// Releases 40eab12 and 6a412ac refuse to vote for a candidate that their own configuration lacks (see anyVoter). Wait until
+	// Releases 0.1.0 and 0.2.0 refuse to vote for a candidate that their own configuration lacks (see anyVoter). Wait until
 	// the voters that are reachable have received the previous change.
 	if slices.ContainsFunc(members, func(m Member) bool { return m.Voter && m.CaughtUp && m.Matched < r.changed }) {
 		return false

@@ -198,14 +198,14 @@ func TestRepair_an_entry_that_is_damaged_before_it_is_applied_stops_the_server(t
 	tr.settle(t)
 }
 
-// After a rollback, release 6a412ac stores entries and votes without checksums, may shorten the log, and rewrites the identity.
+// After a rollback, release 0.2.0 stores entries and votes without checksums, may shorten the log, and rewrites the identity.
 func TestChecksums_data_of_an_earlier_release_opens(t *testing.T) {
 	cfg := single(t)
 	_, index := filled(t, cfg)
 	withLog(t, cfg, func(store *raftboltdb.BoltStore) {
 		term, err := store.GetUint64([]byte("CurrentTerm"))
 		require.NoError(t, err)
-		require.EqualValues(t, 2, term, "release 6a412ac cannot read the term")
+		require.EqualValues(t, 2, term, "release 0.2.0 cannot read the term")
 		require.NoError(t, store.SetUint64([]byte("CurrentTerm"), term))
 		require.NoError(t, store.Set([]byte("LastVoteCand"), []byte(cfg.RaftBind)))
 		require.NoError(t, store.DeleteRange(index, index))

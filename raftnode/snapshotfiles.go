@@ -23,8 +23,8 @@ import (
 const (
 	snapshotMetaFile  = "meta.json"
 	snapshotStateFile = "state.bin"
-	// snapshotSumFile protects the metadata, which the library's checksum does not cover. Releases 40eab12 and
-	// 6a412ac do not write it.
+	// snapshotSumFile protects the metadata, which the library's checksum does not cover. Releases 0.1.0 and
+	// 0.2.0 do not write it.
 	snapshotSumFile   = "meta.sum"
 	snapshotTemporary = ".tmp"
 )

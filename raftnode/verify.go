@@ -50,7 +50,7 @@ func verifyStores(dir string, id identity) (v verifiedStores, err error) {
 		return v, err
 	}
 	var end uint64
-	// Releases 40eab12 and 6a412ac truncate the log without updating the record of its end, so it is void if they have run.
+	// Releases 0.1.0 and 0.2.0 truncate the log without updating the record of its end, so it is void if they have run.
 	if id.checked {
 		end = readLogEnd(dir)
 	}
@@ -169,7 +169,7 @@ func checkLog(dir string, logs logReader, covered, end uint64) (obsolete *damage
 	return obsolete, nil
 }
 
-// checkWithoutChecksum checks an entry that release 40eab12 or 6a412ac stored. It has no checksum, but it must decode.
+// checkWithoutChecksum checks an entry that release 0.1.0 or 0.2.0 stored. It has no checksum, but it must decode.
 func checkWithoutChecksum(l *raft.Log) error {
 	if l.Term == 0 || l.Type > raft.LogConfiguration {
 		return fmt.Errorf("the stored entry has term %d and type %d", l.Term, l.Type)

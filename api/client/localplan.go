@@ -113,7 +113,7 @@ func (l *localRunner) Check(ctx context.Context, task *weirv1.Task) (*weirv1.Tas
 	return l.Run(ctx, task)
 }
 
-// CreateSlot implements planning.Runner. Below feature level 3, the agents may be of release 40eab12, which reads only wal2json.
+// CreateSlot implements planning.Runner. Below feature level 3, the agents may be of release 0.1.0, which reads only wal2json.
 // The slot then uses pgoutput only if the request cannot do without it.
 func (l *localRunner) CreateSlot(ctx context.Context, plan *planning.Plan, task *weirv1.Task) (*weirv1.TaskResult, error) {
 	given, _ := plan.Given.(*weirv1.CreateChangefeedRequest)

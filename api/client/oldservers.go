@@ -6,7 +6,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// membersFromStatus lists the members through a server of release 40eab12, which lacks ListMembers.
+// membersFromStatus lists the members through a server of release 0.1.0, which lacks ListMembers.
 func (c *Client) membersFromStatus(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.MemberState, error) {
 	const maxBehind = 64 // as documented for MemberState.caught_up
 	s, err := c.Status(ctx, true, read)

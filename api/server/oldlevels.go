@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// This file changes the policy of a cluster at feature level 1 (release 40eab12) or 2.
+// This file changes the policy of a cluster at feature level 1 (release 0.1.0) or 2.
 
 // changePolicyBelowLevel3 proposes a policy change. The caller must hold s.merging.
 //

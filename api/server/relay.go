@@ -146,7 +146,7 @@ func (s *Server) relayResult(err error, lead host.Leadership) error {
 	case errors.Is(err, io.EOF):
 		return nil
 	case status.Code(err) == codes.PermissionDenied:
-		// This server has authorized the caller. A leader of release 6a412ac does not know relays: it takes this server for
+		// This server has authorized the caller. A leader of release 0.2.0 does not know relays: it takes this server for
 		// the caller, and denies the call. That must not end the client's search for a server, so the client is redirected
 		// instead.
 		return s.toStatus(s.host.NotLeader(lead), false).Err()

@@ -522,7 +522,7 @@ type RegisterResponse struct {
 	// The cluster's tick and heartbeat intervals.
 	TickMs      uint32 `protobuf:"varint,5,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"`
 	HeartbeatMs uint32 `protobuf:"varint,6,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	// The group that the node has joined. Servers of releases 40eab12 and 6a412ac ignore RegisterRequest.group, and would send the
+	// The group that the node has joined. Servers of releases 0.1.0 and 0.2.0 ignore RegisterRequest.group, and would send the
 	// node changefeeds. A worker must therefore not open a session unless this is its group.
 	Group         string `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -55,7 +55,7 @@ const (
 	TaskKind_TASK_KIND_LIST_LEFTOVERS TaskKind = 13
 	// Delete a changefeed's metadata at a sink.
 	TaskKind_TASK_KIND_CLEAN_SINK TaskKind = 14
-	// The same as TASK_KIND_PLAN_TABLES, for a caller that depends on Task.preflight, which agents of release 6a412ac ignore.
+	// The same as TASK_KIND_PLAN_TABLES, for a caller that depends on Task.preflight, which agents of release 0.2.0 ignore.
 	TaskKind_TASK_KIND_PREFLIGHT TaskKind = 15
 	// Return the tables that should have joined a changefeed in WAL that it could not read. start is the changefeed's start.
 	TaskKind_TASK_KIND_FIND_MISSED_TABLES TaskKind = 16

@@ -111,7 +111,7 @@ func (e *eligibility) obstacleOf(n *fsm.Node, feed *fsm.Changefeed) obstacle {
 // support every URI, but most workers are written for one application and do not look at the URIs at all. A node that has not
 // connected yet gets no work anyway, so it is given the benefit of the doubt.
 //
-// The rule starts at level 4. The agents of release 40eab12 declare nothing, and during a rolling upgrade all their work would
+// The rule starts at level 4. The agents of release 0.1.0 declare nothing, and during a rolling upgrade all their work would
 // otherwise move to the first agent that is upgraded.
 func (e *eligibility) schemeObstacle(n *fsm.Node, feed *fsm.Changefeed) obstacle {
 	schemes, known := e.declared.of(n.Name)

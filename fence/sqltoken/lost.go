@@ -48,7 +48,7 @@ func (p progress) next(resume Position, mark string) progress {
 }
 
 // repeatsSeparator precedes progress.repeats in the session column. A column of its own would need a migration, which the sink's
-// account may not be allowed to run. Releases 40eab12 and 6a412ac only display the session column, so they can share the table.
+// account may not be allowed to run. Releases 0.1.0 and 0.2.0 only display the session column, so they can share the table.
 const repeatsSeparator = " +"
 
 // markSeparator precedes the mark, which is in the same column, before the repeats.

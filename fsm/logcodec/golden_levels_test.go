@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// The golden files of feature levels 2 and 3 were written by commit 6a412ac, and -update leaves them alone. A mismatch means
+// The golden files of feature levels 2 and 3 were written by release 0.2.0, and -update leaves them alone. A mismatch means
 // that stored logs or snapshots would be read differently: put the change behind a new feature level.
 
 // levelLog continues the golden state at a higher feature level, and keeps the entries that it applies.

@@ -8,7 +8,7 @@ import (
 )
 
 // sameOutput compares a block's expected and actual output. It also accepts the wording that the verb explain had in releases
-// 40eab12 and 6a412ac, so that scripts recorded with them still pass.
+// 0.1.0 and 0.2.0, so that scripts recorded with them still pass.
 func sameOutput(want, got []string) bool {
 	return slices.EqualFunc(want, got, func(w, g string) bool {
 		if w == g {
@@ -19,7 +19,7 @@ func sameOutput(want, got []string) bool {
 	})
 }
 
-// storedPhrases returns pairs of stored and displayed text. Both releases displayed the stored text.
+// storedPhrases returns pairs of stored and displayed text. Releases 0.1.0 and 0.2.0 displayed the stored text.
 func storedPhrases() []string {
 	var pairs []string
 	for _, r := range wording.Replacements() {

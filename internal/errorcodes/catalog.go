@@ -177,7 +177,7 @@ var catalog = []section{
 		},
 		{
 			"SOURCE_INSTALL_OUTDATED",
-			"The event triggers are those of release 40eab12 or 6a412ac. The changefeed keeps working.",
+			"The event triggers are those of release 0.1.0 or 0.2.0. The changefeed keeps working.",
 			"[Install them again](databases.md#upgrade-the-event-triggers).",
 		},
 		{

@@ -68,7 +68,7 @@ func (e *evaluation) checkTable(table fsm.Table) {
 func (e *evaluation) listSkipped(table fsm.Table, skip SkippedTable, sinceMS int64) {
 	c := e.tableConcern(table, "is skipped, so its changes are discarded", "table copy")
 	c.Reason, c.SinceMS = skip.Reason, sinceMS
-	// Agents of release 6a412ac end the text with the command, which the concern has as a field.
+	// Agents of release 0.2.0 end the text with the command, which the concern has as a field.
 	detail, _, _ := strings.Cut(skip.Detail, "; then run: weir table copy ")
 	c.explain(detail, "Correct that.")
 	automatic := skip.Reason == "COPY_NEEDED" || skip.Reason == "COPY_DEFERRED"

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// This file keeps the names that release 6a412ac exported and that have been replaced.
+// This file keeps the names that release 0.2.0 exported and that have been replaced.
 
 // Tenure is the former name of OwnershipInterval.
 //

@@ -1,6 +1,6 @@
 package disk
 
-// This file keeps the names that release 6a412ac exported and that have been replaced.
+// This file keeps the names that release 0.2.0 exported and that have been replaced.
 
 // Mend is the former name of Heal.
 //

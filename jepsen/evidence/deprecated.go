@@ -1,6 +1,6 @@
 package evidence
 
-// This file keeps the names that release 6a412ac exported and that have been replaced.
+// This file keeps the names that release 0.2.0 exported and that have been replaced.
 
 // Edge is the former name of GateTransition.
 //

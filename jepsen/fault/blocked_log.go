@@ -15,7 +15,7 @@ func blockedLog() *Kind {
 		How:  "the harness stops reading the pipe of its standard error, and fills it",
 		Missing: func(env *Environment) string {
 			if env.Release != "" {
-				return "release 40eab12 stalls when its log blocks"
+				return "release 0.1.0 stalls when its log blocks"
 			}
 			return ""
 		},

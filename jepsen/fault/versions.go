@@ -15,13 +15,13 @@ func versionKinds() []*Kind {
 	return []*Kind{
 		procedure(&Kind{
 			Name: "upgrade", Family: Versions, Needs: ControlsServers, OptIn: true, Takes: ItsTargets, Aim: running(true), Missing: missing,
-			Does: "upgrades a server from release 40eab12 to the build under test", How: how,
+			Does: "upgrades a server from release 0.1.0 to the build under test", How: how,
 		}, func(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) error {
 			return env.switchTo(ctx, targets[0], env.Cluster.Binary())
 		}),
 		procedure(&Kind{
 			Name: "rollback", Family: Versions, Needs: ControlsServers, OptIn: true, Takes: ItsTargets, Aim: running(false), Missing: missing,
-			Does: "rolls a server that `upgrade` has upgraded back to release 40eab12", How: how,
+			Does: "rolls a server that `upgrade` has upgraded back to release 0.1.0", How: how,
 		}, func(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) error {
 			return env.switchTo(ctx, targets[0], env.Release)
 		}),

@@ -1,6 +1,6 @@
 package history
 
-// This file keeps the names that release 6a412ac exported and that have been replaced.
+// This file keeps the names that release 0.2.0 exported and that have been replaced.
 
 // Answer is the former name of Response.
 //

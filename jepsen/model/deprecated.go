@@ -2,7 +2,7 @@ package model
 
 import "iter"
 
-// This file keeps the names that release 6a412ac exported and that have been replaced.
+// This file keeps the names that release 0.2.0 exported and that have been replaced.
 
 // Play is the former name of Replay.
 //

@@ -2,7 +2,7 @@ package nemesis
 
 import "github.com/weir-project/weir/jepsen/fault"
 
-// This file keeps the names that release 6a412ac exported and that have been replaced.
+// This file keeps the names that release 0.2.0 exported and that have been replaced.
 
 // Trouble is the former name of AgentFault.
 //

@@ -2,7 +2,7 @@ package network
 
 import "time"
 
-// This file keeps the names that release 6a412ac exported and that have been replaced.
+// This file keeps the names that release 0.2.0 exported and that have been replaced.
 
 // Way is the former name of Direction.
 //

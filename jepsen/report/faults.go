@@ -32,7 +32,7 @@ func describeFault(f *fault.Record) string {
 	return text
 }
 
-// readFaults reads faults.jsonl. The scripted workloads of release 40eab12 wrote only nemesis.jsonl, which is converted.
+// readFaults reads faults.jsonl. The scripted workloads of release 0.1.0 wrote only nemesis.jsonl, which is converted.
 func (r *Run) readFaults() error {
 	if err := readLines(r.path("faults.jsonl"), &r.Faults); err != nil {
 		return err

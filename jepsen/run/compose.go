@@ -127,7 +127,7 @@ func compose(ctx context.Context, o *Options, w *Workload) (err error) {
 	return c.summary.finish(o)
 }
 
-// initialLevel returns the feature level, which a new cluster raises shortly after it starts to serve. Release 40eab12 stays at
+// initialLevel returns the feature level, which a new cluster raises shortly after it starts to serve. Release 0.1.0 stays at
 // level 1, so the wait is bounded.
 func (c *composed) initialLevel(ctx context.Context) (uint32, error) {
 	for deadline := time.Now().Add(10 * time.Second); ; pause(ctx, 50*time.Millisecond) {

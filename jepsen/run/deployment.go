@@ -98,7 +98,7 @@ func (d *deployment) choose(ctx context.Context, o *Options, w *Workload, binary
 	case o.Plaintext:
 		d.plaintext = "--plaintext is set"
 	case d.release != "":
-		d.plaintext = "the servers start with release " + release.First.Commit
+		d.plaintext = "the servers start with release " + release.First.Version
 	case !hosts.Isolated():
 		d.plaintext = "there are no network namespaces"
 	}

@@ -48,7 +48,7 @@ type streamWatcher struct {
 func (env *Environment) startStreams(ctx context.Context, state func(*weirv1.Change) string) (*streams, error) {
 	first, err := weirv1.NewOverviewClient(env.admin).ListOwnership(ctx, &weirv1.ListOwnershipRequest{PageSize: 1})
 	if status.Code(errors.Unwrap(err)) == codes.Unimplemented {
-		env.summary.note("skipped: watch streams: the servers start with release 40eab12, which lacks them")
+		env.summary.note("skipped: watch streams: the servers start with release 0.1.0, which lacks them")
 		return &streams{Environment: env}, nil
 	}
 	if err != nil {

@@ -108,7 +108,7 @@ func (c *Config) next(p *progress) plan {
 	provoking := p.provoking(next.workload)
 	next.required = c.nextProcedures(p, next.workload, len(provoking) > 0)
 	if anyKind(next.required, func(k *fault.Kind) bool { return k.Family == fault.Versions }) {
-		next.aged = false // release 40eab12 has known bugs in aged clusters
+		next.aged = false // release 0.1.0 has known bugs in aged clusters
 	}
 	var kinds []string
 	for kind := range p.hits[next.workload] {

@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// This file keeps the names that release 6a412ac exported and that have been replaced.
+// This file keeps the names that release 0.2.0 exported and that have been replaced.
 
 // Prize is the former name of Target.
 //

@@ -16,7 +16,7 @@ import (
 //   - One that changes only a source or a sink, such as CopyTables.
 //   - One that is [Unresolved].
 //   - One that is complete, but that an agent should check, or whose tables it should publish. Such a request is still
-//     accepted if no agent is running, because clients of release 40eab12 send it to clusters that have none.
+//     accepted if no agent is running, because clients of release 0.1.0 send it to clusters that have none.
 func NeedsAgent(view *fsm.View, req Request) bool {
 	switch req.(type) {
 	case *weirv1.InstallEventTriggerRequest, *weirv1.UninstallEventTriggerRequest, *weirv1.DropSlotRequest,

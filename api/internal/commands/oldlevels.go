@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A cluster below the highest feature level may contain servers of an earlier release: 40eab12 supports level 1, and 6a412ac
+// A cluster below the highest feature level may contain servers of an earlier release: 0.1.0 supports level 1, and 0.2.0
 // levels up to 3. This file keeps commands that they cannot decode out of the log, and performs the checks that their Apply lacks.
 
 // requireLevel4 must pass before a command of level 4 is proposed. A server of an earlier release would stop at that entry.

@@ -34,7 +34,7 @@ func setPolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, error
 }
 
 // replacedSettings lists the limits that a request without update_fields changes. Those are all limits, except the
-// scheduling settings that the request leaves unset: a client of release 6a412ac does not know them, and must not switch
+// scheduling settings that the request leaves unset: a client of release 0.2.0 does not know them, and must not switch
 // balancing back on by accident. scheduling reports whether the request sets any of them.
 func replacedSettings(p *weirv1.Policy) (names []string, scheduling bool) {
 	m := p.ProtoReflect()

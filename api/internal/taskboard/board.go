@@ -26,7 +26,7 @@ import (
 const (
 	// PollHold is how long PollTasks waits for work.
 	PollHold = time.Second
-	// firstPollWait is how long a node gets to show that it runs tasks. Embedded workers and agents of release 40eab12 never do.
+	// firstPollWait is how long a node gets to show that it runs tasks. Embedded workers and agents of release 0.1.0 never do.
 	firstPollWait = 3 * time.Second
 	// taskTimeout bounds one attempt. Planning reads a whole change log, and slot creation waits for open transactions.
 	taskTimeout = 5 * time.Minute
@@ -54,7 +54,7 @@ type Board struct {
 	// polls is true for incarnations that run tasks, and false for those that did not poll within firstPollWait.
 	polls map[fsm.Incarnation]bool
 	// inspects and checks are true for incarnations that know the tasks INSPECT_SOURCE and CHECK_ACCESS. Agents of release
-	// 6a412ac know neither, and would log a failure for each attempt.
+	// 0.2.0 know neither, and would log a failure for each attempt.
 	inspects, checks map[fsm.Incarnation]bool
 	changed          chan struct{} // closed and replaced when attempts changes
 }

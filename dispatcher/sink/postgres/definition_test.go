@@ -22,7 +22,7 @@ func TestTypesAreComparedByWhatTheyStore(t *testing.T) {
 		{"feeling as enum", "mood as enum", true},
 		{"mood as enum", "citext as custom 03bc56b3bfa4", false},
 		{"pair as custom 111111111111", "pair as custom 222222222222", false},
-		// Releases up to 6a412ac created these columns.
+		// Releases up to 0.2.0 created these columns.
 		{"text", "positive as integer", true},
 		{"text", "picture as bytea", true},
 		{"text", "numbers as integer[]", true},

@@ -27,7 +27,7 @@ func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
 	if err := createMissing(ctx, conn, last, statements...); err != nil {
 		return err
 	}
-	// A sink that release 40eab12 set up lacks the barrier table. Add it, unless the database is also a source: the
+	// A sink that release 0.1.0 set up lacks the barrier table. Add it, unless the database is also a source: the
 	// creation of a table with a reserved name would stop the changefeeds that read it.
 	var isSource bool
 	err := conn.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'weir_ddl')").Scan(&isSource)

@@ -84,7 +84,7 @@ func isLossless(declared, source string) bool {
 	// in the second case, the check is repeated for the rows, which have the structure
 	case have.isText(), structure == pgtype.Unknown:
 		return true
-	case have.base == "text" && have.array && structure != "": // releases up to 6a412ac stored arrays of domains like this
+	case have.base == "text" && have.array && structure != "": // releases up to 0.2.0 stored arrays of domains like this
 		return want.array
 	case structure == "" && !want.builtIn(): // wal2json gives only the name
 		declaredName, _ := pgtype.Split(declared)

@@ -139,7 +139,7 @@ func (l *location) await(ctx context.Context, action, condition string, params .
 func (l *location) withLockRetry(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
 	for {
 		err := l.withSlowConn(ctx, action, func(conn *pgconn.PgConn) error {
-			// The function weir_source.publish that release 6a412ac installs waits for its lock without a limit, so set one
+			// The function weir_source.publish that release 0.2.0 installs waits for its lock without a limit, so set one
 			// here. It exceeds the default deadlock_timeout, after which PostgreSQL cancels an autovacuum that holds the
 			// lock.
 			if _, err := querySimple(ctx, conn, "SET statement_timeout = '2s'"); err != nil {

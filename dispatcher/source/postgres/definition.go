@@ -41,7 +41,7 @@ func (t *table) hasGeneratedColumns() bool {
 
 // queueDefinition makes the table's definition the reader's first delivery, in the form of the last page of a copy without
 // rows. A real copy sends the definition with its pages, so this serves tables that start without a copy, and replicas that
-// release 6a412ac wrote without checking.
+// release 0.2.0 wrote without checking.
 //
 // It does nothing if the table has changed after the reader's position, because the barrier of that change carries a
 // definition.

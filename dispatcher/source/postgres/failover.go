@@ -53,7 +53,7 @@ type placementTimeline struct {
 	history *timelineHistory
 	horizon atomic.Uint64
 
-	// note and end, the end of the WAL when the placement started, stand in for the mark that releases 40eab12 and 6a412ac omit.
+	// note and end, the end of the WAL when the placement started, stand in for the mark that releases 0.1.0 and 0.2.0 omit.
 	note publicationNote
 	end  uint64
 }

@@ -189,7 +189,7 @@ func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 	return nil
 }
 
-// checkRelease warns if the event triggers are those of release 6a412ac or 40eab12. The changefeed keeps working with them.
+// checkRelease warns if the event triggers are those of release 0.2.0 or 0.1.0. The changefeed keeps working with them.
 func (in *inspector) checkRelease(ctx context.Context) error {
 	installed, err := readInstallation(ctx, in.conn)
 	if err != nil {

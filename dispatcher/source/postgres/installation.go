@@ -22,7 +22,7 @@ type triggers struct {
 }
 
 // installation describes the objects that weir source install has created in a database. They may be those of release
-// 40eab12 or 6a412ac.
+// 0.1.0 or 0.2.0.
 type installation struct {
 	triggers
 
@@ -31,8 +31,8 @@ type installation struct {
 	logsStatements, logsCatalog bool
 	// hasFunctions means that the functions which manage publications exist, and may be called.
 	hasFunctions bool
-	// recordsMessages means that the functions record their messages in weir_source.changes. Those of releases 40eab12 and
-	// 6a412ac do not.
+	// recordsMessages means that the functions record their messages in weir_source.changes. Those of releases 0.1.0 and
+	// 0.2.0 do not.
 	recordsMessages bool
 	// broken means that weir_source.changes or its view is missing, although the functions need it.
 	broken bool

@@ -13,7 +13,7 @@ import (
 // REPLICA IDENTITY FULL logs those columns too, but does not tie the table to an index. The application could drop the index
 // and go on writing, and rows with equal values would then overwrite each other at the sink.
 
-// ignoresIndexKeys is an SQL condition that is true if the event triggers know only primary keys, as those of release 6a412ac
+// ignoresIndexKeys is an SQL condition that is true if the event triggers know only primary keys, as those of release 0.2.0
 // do. They would describe a table with another key as having none.
 const ignoresIndexKeys = `EXISTS (SELECT FROM pg_event_trigger JOIN pg_proc caller ON caller.oid = evtfoid
 	WHERE evtname = 'weir_tables' AND evtenabled IN ('A', 'O')

@@ -24,7 +24,7 @@ import (
 // There are two exceptions:
 //
 //   - Transactions from before the recording began cannot be checked, and ignoring their messages could lose a schema
-//     change. Their messages are accepted. That covers the event triggers of releases 40eab12 and 6a412ac, and the time
+//     change. Their messages are accepted. That covers the event triggers of releases 0.1.0 and 0.2.0, and the time
 //     before the table lost its rows in a restore or a crash.
 //   - A database without event triggers has no such table. Only copy and repair requests are accepted there, and the
 //     publication's comment records their positions.

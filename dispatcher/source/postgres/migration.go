@@ -50,7 +50,7 @@ type tableChange struct {
 	// Fill has the values of added columns in existing rows, by column number.
 	Fill map[int]string `json:"fill,omitempty"`
 	// SQL describes the change for people. If Summary is set, it was generated from the definitions. Otherwise it is the
-	// application's query, as the triggers of release 6a412ac log it.
+	// application's query, as the triggers of release 0.2.0 log it.
 	Summary bool   `json:"summary,omitempty"`
 	SQL     string `json:"sql"`
 	Created bool   `json:"created,omitempty"`

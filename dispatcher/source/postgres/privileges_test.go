@@ -286,7 +286,7 @@ func TestAReplicationRoleCanRequestCopiesButNotChangeTables(t *testing.T) {
 }
 
 func TestAnEarlierReleasesInstallationWorksUntilItIsReplaced(t *testing.T) {
-	script, err := os.ReadFile("testdata/install-6a412ac.sql")
+	script, err := os.ReadFile("testdata/install-0.2.0.sql")
 	require.NoError(t, err)
 	for _, plugin := range []string{pgoutput, wal2json} {
 		t.Run(plugin, func(t *testing.T) {

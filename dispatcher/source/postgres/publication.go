@@ -25,7 +25,7 @@ import (
 
 // publicationNote is the changefeed's metadata at the source, stored as JSON in the publication's comment. System and
 // Timeline identify the server on which the publication was created. Timeline stays when the changefeed follows a
-// failover, so that agents of release 6a412ac, which cannot follow one, stop.
+// failover, so that agents of release 0.2.0, which cannot follow one, stop.
 type publicationNote struct {
 	Format   int    `json:"weir"`
 	System   string `json:"system"`

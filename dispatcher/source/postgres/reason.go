@@ -47,7 +47,7 @@ const (
 	ReasonCopyOutdated = "COPY_OUTDATED"
 	// ReasonNoEventTrigger: the event trigger that logs schema changes is missing or disabled.
 	ReasonNoEventTrigger = "NO_EVENT_TRIGGER"
-	// ReasonInstallOutdated: the event triggers work, but are those of release 40eab12 or 6a412ac.
+	// ReasonInstallOutdated: the event triggers work, but are those of release 0.1.0 or 0.2.0.
 	ReasonInstallOutdated = "SOURCE_INSTALL_OUTDATED"
 	// ReasonForeignSchema: a role that is not an administrator owns the schema weir_source, or something in it.
 	ReasonForeignSchema = "SOURCE_SCHEMA_UNSAFE"

@@ -27,7 +27,7 @@ import (
 // A dispatcher that cannot apply a repair drops it, and continues streaming. The comparison that follows each repair then
 // reports that the rows still differ.
 
-// repairMessage is the JSON form of a repair. It has no key "before" or "after", so agents of release 6a412ac ignore it.
+// repairMessage is the JSON form of a repair. It has no key "before" or "after", so agents of release 0.2.0 ignore it.
 type repairMessage struct {
 	Format int        `json:"format"`
 	Slot   string     `json:"slot"`

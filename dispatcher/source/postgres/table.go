@@ -82,7 +82,7 @@ type column struct {
 	Toastable bool `json:"toastable"`
 	// Spelling lists the enum labels and composite fields in the type. If one disappears, stored values print differently.
 	Spelling []string `json:"spelling"`
-	// Structure says what a user-defined type stores; see package pgtype. The triggers of release 6a412ac do not log it.
+	// Structure says what a user-defined type stores; see package pgtype. The triggers of release 0.2.0 do not log it.
 	Structure string `json:"structure,omitempty"`
 	// Nondeterministic is set if the column's collation treats different strings as equal.
 	Nondeterministic bool `json:"nondeterministic,omitempty"`

@@ -101,7 +101,7 @@ func TestWhichUniqueIndexesCanBeKeys(t *testing.T) {
 func TestAnIndexKeyNeedsTheCurrentTriggers(t *testing.T) {
 	s := newServer(t)
 	require.NoError(t, Uninstall(t.Context(), s.uri))
-	released, err := os.ReadFile("testdata/install-6a412ac.sql")
+	released, err := os.ReadFile("testdata/install-0.2.0.sql")
 	require.NoError(t, err)
 	s.exec(string(released), "CREATE TABLE t (id int NOT NULL UNIQUE); ALTER TABLE t REPLICA IDENTITY USING INDEX t_id_key")
 	tables, err := Survey(t.Context(), s.uri)

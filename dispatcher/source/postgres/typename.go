@@ -29,7 +29,7 @@ func (c *column) declared() string {
 }
 
 // isAlias recognizes a domain whose name suggests the same kind of value as its base type, such as tinyint over smallint.
-// Release 6a412ac encoded its keys and created its columns by that name. Stored spans depend on the encoding, so such a
+// Release 0.2.0 encoded its keys and created its columns by that name. Stored spans depend on the encoding, so such a
 // domain is treated as its base type.
 func (c *column) isAlias() bool {
 	class := keycode.ClassOf(c.logged())

@@ -28,7 +28,7 @@ func StructureQuery(oid, typmod string) string {
 const (
 	// Enum is the structure of every enum. Labels are left out, because a sink rejects a label that it lacks.
 	Enum = "enum"
-	// Unknown is the structure in a definition from the event triggers of release 6a412ac, which do not log one.
+	// Unknown is the structure in a definition from the event triggers of release 0.2.0, which do not log one.
 	Unknown = "unknown"
 )
 

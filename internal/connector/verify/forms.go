@@ -43,7 +43,7 @@ const (
 )
 
 // formOf returns the form of a column. It depends on the sink's column too, because a replica may store any type as the
-// source's text, as releases up to 6a412ac did for all domains.
+// source's text, as releases up to 0.2.0 did for all domains.
 func formOf(source, sink *Column, product Product) form {
 	declared := strings.ToLower(sink.Type)
 	switch {

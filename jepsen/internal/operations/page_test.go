@@ -115,7 +115,7 @@ func (w *walkthrough) maintain() {
 	w.diagnose()
 	w.rotateCertificates()
 
-	// Release 40eab12 has no TLS, so a marked copy of this build stands in for the new version. TestRollingUpgrade runs two real
+	// Release 0.1.0 has no TLS, so a marked copy of this build stands in for the new version. TestRollingUpgrade runs two real
 	// versions.
 	w.sh("cp bin/weir previous; echo next >>bin/weir; make packages")
 	for _, step := range [][2]string{{"Upgrade", "bin/weir"}, {"Roll back", "previous"}, {"Upgrade", "bin/weir"}} {
@@ -186,7 +186,7 @@ func (w *walkthrough) recoverDirectory() {
 	require.Greater(w.t, w.healthy(founders...).Generation, before.Generation)
 }
 
-// move takes a loopback cluster of release 40eab12 to three machines, and then to another subnet.
+// move takes a loopback cluster of release 0.1.0 to three machines, and then to another subnet.
 func (w *walkthrough) move() {
 	w.sh(`mount --bind ../hosts /etc/hosts
 		install -D '` + os.Getenv(releaseVar) + `' previous/weir

@@ -12,7 +12,7 @@ import (
 
 func TestRollingUpgrade(t *testing.T) {
 	for _, from := range release.All {
-		t.Run(from.Commit, func(t *testing.T) { isolated(t, rollingUpgrade, withRelease(t, from)) })
+		t.Run(from.Version, func(t *testing.T) { isolated(t, rollingUpgrade, withRelease(t, from)) })
 	}
 }
 

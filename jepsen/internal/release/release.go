@@ -16,7 +16,9 @@ import (
 
 // Release is a released commit.
 type Release struct {
-	Commit string
+	// Version is the number by which docs, messages and fixtures name the release.
+	Version string
+	Commit  string
 	// EnvBinary is the environment variable that names a prebuilt binary of Commit.
 	EnvBinary string
 }
@@ -24,8 +26,8 @@ type Release struct {
 // All lists the releases that the current build must stay compatible with, oldest first. .ci/compatibility reads the commits
 // from these lines.
 var All = []Release{
-	{Commit: "40eab12", EnvBinary: "WEIR_RELEASE_BINARY"},
-	{Commit: "6a412ac", EnvBinary: "WEIR_RELEASE_BINARY_6A412AC"},
+	{Commit: "40eab12", Version: "0.1.0", EnvBinary: "WEIR_RELEASE_BINARY"},
+	{Commit: "6a412ac", Version: "0.2.0", EnvBinary: "WEIR_RELEASE_BINARY_0_2_0"},
 }
 
 // First is the oldest release. It supports only feature level 1 and wal2json, and has no TLS.

@@ -151,12 +151,12 @@ func changePartitions(t *testing.T, f *feed, paused bool) {
 	require.Equal(t, replica, f.sink.value(t, identity), "the replica was dropped and created again")
 }
 
-// The event triggers of release 6a412ac do not log the parents of partitions, so the replicas are unrelated tables until the
+// The event triggers of release 0.2.0 do not log the parents of partitions, so the replicas are unrelated tables until the
 // triggers are replaced. A partition for a new month must not make Weir create a parent that lacks the earlier partitions.
 func TestUnattachedReplicasAreAttached(t *testing.T) {
 	t.Parallel()
 	c, source := sharedCluster(t), newDB(t, postgres15)
-	earlier, err := os.ReadFile("../../../dispatcher/source/postgres/testdata/install-6a412ac.sql")
+	earlier, err := os.ReadFile("../../../dispatcher/source/postgres/testdata/install-0.2.0.sql")
 	require.NoError(t, err)
 	source.exec(t, partitionedSchema, string(earlier))
 	f := c.create(t, source, newDB(t, postgres), "--table", "public.*")

@@ -69,7 +69,7 @@ func TestARemovedSpanIsReportedAndNotEmptied(t *testing.T) {
 	f.awaitHealth(t, "ok")
 }
 
-// The test opens the gap itself. The trigger dispatcher of a release 6a412ac agent would do that at a barrier from before the
+// The test opens the gap itself. The trigger dispatcher of a release 0.2.0 agent would do that at a barrier from before the
 // table's start.
 func TestADispatcherFindsAGapThatItWasNotToldOf(t *testing.T) {
 	onlyInFull(t) // it waits for a periodic check

@@ -23,7 +23,7 @@ import (
 
 var oldClients = flag.Bool("upgrade.old-clients", false, "run the test that builds the last release without shard groups")
 
-// The server is of this build. The agent and the CLI are of release 6a412ac, which knows nothing of groups.
+// The server is of this build. The agent and the CLI are of release 0.2.0, which knows nothing of groups.
 func TestOldClientsBesideAGroup(t *testing.T) {
 	if !*oldClients {
 		t.Skip("builds a release; run: make old-clients")

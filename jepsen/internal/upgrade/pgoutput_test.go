@@ -37,8 +37,8 @@ func TestContinuePgoutputFromRelease(t *testing.T) {
 	}
 	binary := currentBinary(t)
 	for _, from := range release.All[1:] { // the first release has no pgoutput
-		fixture := filepath.Join("testdata", "pgoutput", from.Commit+".zip")
-		t.Run(from.Commit, func(t *testing.T) { continuePgoutput(t, binary, fixture) })
+		fixture := filepath.Join("testdata", "pgoutput", from.Version+".zip")
+		t.Run(from.Version, func(t *testing.T) { continuePgoutput(t, binary, fixture) })
 	}
 }
 

@@ -30,7 +30,7 @@ func TestContinueFromRelease(t *testing.T) {
 		releases = releases[len(releases)-1:]
 	}
 	for _, from := range releases {
-		t.Run(from.Commit, func(t *testing.T) { continueFrom(t, binary, filepath.Join("testdata", from.Commit+".zip")) })
+		t.Run(from.Version, func(t *testing.T) { continueFrom(t, binary, filepath.Join("testdata", from.Version+".zip")) })
 	}
 }
 

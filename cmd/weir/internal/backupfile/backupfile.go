@@ -2,7 +2,7 @@
 // the time of its creation.
 //
 // The trailer has 20 bytes: the Unix time in milliseconds (8 bytes, big-endian), the CRC-32 of those bytes (4 bytes), and
-// "WEIRTIME". It is not a header, so that release 6a412ac still finds the snapshot's own header at the start of the file,
+// "WEIRTIME". It is not a header, so that release 0.2.0 still finds the snapshot's own header at the start of the file,
 // and can report that the backup needs a newer version.
 package backupfile
 
@@ -49,7 +49,7 @@ func Read(r io.Reader) (Backup, error) {
 }
 
 // Stamp appends the creation time to w, which holds the snapshot of b.State. Below feature level 4 it does nothing. Such a
-// cluster can still be rolled back to release 6a412ac, which must be able to read its backups, and rejects any bytes after
+// cluster can still be rolled back to release 0.2.0, which must be able to read its backups, and rejects any bytes after
 // a snapshot.
 func (b *Backup) Stamp(w io.Writer, created time.Time) error {
 	if b.State.Meta().Level < fsm.Level4 {

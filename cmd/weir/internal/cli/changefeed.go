@@ -88,7 +88,7 @@ func (c *CreateFlags) request(x *call, name, source, sink string) (*weirv1.Creat
 		Tables: tables.GetTables(), Validation: tables.GetValidation(), Start: tables.GetStart(), StartMode: tables.GetStartMode(),
 		NewTables: map[string]weirv1.NewTables{"add": weirv1.NewTables_NEW_TABLES_ADD, "ignore": weirv1.NewTables_NEW_TABLES_IGNORE}[c.NewTables],
 		Exclude:   exclude, ExistingRows: c.ExistingRows.encode(),
-		SinkFenced: true, // servers of release 40eab12 do not infer it
+		SinkFenced: true, // servers of release 0.1.0 do not infer it
 	}
 	creation := feeduri.Creation{
 		Source: source, Sink: sink, NewTables: c.NewTables, Exclude: exclude, HasStart: !position.IsZero(req.GetStart()),

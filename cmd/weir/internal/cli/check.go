@@ -149,7 +149,7 @@ func (x *call) noteOtherErrors(req *weirv1.CreateChangefeedRequest, rejection er
 // check runs the preflight check on an agent or, if the cluster cannot, on this machine.
 func (x *call) check(ctx context.Context, api *client.Client, req *weirv1.CheckChangefeedRequest) ([]*weirv1.Problem, error) {
 	problems, err := api.CheckChangefeed(ctx, req)
-	// An agent of release 6a412ac reports the unknown task as SOURCE_ERROR.
+	// An agent of release 0.2.0 reports the unknown task as SOURCE_ERROR.
 	if !cannotInspect(err) && client.Reason(err) != taskreason.SourceError {
 		return problems, err
 	}

@@ -35,7 +35,7 @@ func shop() *fakeServer {
 				"in a transaction that is still open.",
 			NextStep: "End that session with the statement below.", Statement: "SELECT pg_terminate_backend(4711)",
 			Command: "weir changefeed wait shop",
-		}, { // as release 6a412ac reports it
+		}, { // as release 0.2.0 reports it
 			Severity: weirv1.Severity_SEVERITY_WARNING, Reason: "SERVER_UNREACHABLE", Subject: "server s3", Server: "s3",
 			Detail: "It does not respond.", NextStep: "Restart it.",
 		}},

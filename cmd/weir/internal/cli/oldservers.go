@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// This file lets the CLI work with servers of releases 40eab12 (feature level 1) and 6a412ac (up to level 3). Those servers ignore
+// This file lets the CLI work with servers of releases 0.1.0 (feature level 1) and 0.2.0 (up to level 3). Those servers ignore
 // the fields that they do not know, so a command has to ask before it relies on one.
 
 // agentsRunTasks reports whether the cluster is at feature level 3, from which the leader gives tasks to agents.

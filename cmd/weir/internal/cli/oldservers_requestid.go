@@ -21,8 +21,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// This file binds request ids to command lines in a cluster below feature level 4, whose servers may be of release 40eab12
-// or 6a412ac and ignore RequestHeader.fingerprint. It also recognizes the ids that the CLI of those releases has used.
+// This file binds request ids to command lines in a cluster below feature level 4, whose servers may be of release 0.1.0
+// or 0.2.0 and ignore RequestHeader.fingerprint. It also recognizes the ids that the CLI of those releases has used.
 //
 // Such a cluster compares only the content of requests, so the CLI has to keep the fingerprint elsewhere. A generated id
 // ends in it, and an id that the user chose gets a record before the request is sent. The CLI then answers a repeated

@@ -56,7 +56,7 @@ type policySet struct {
 }
 
 // Run updates the policy. The request also carries the current values of the other limits, because a server of release
-// 40eab12 ignores update_fields and replaces them all.
+// 0.1.0 ignores update_fields and replaces them all.
 func (c *policySet) Run(x *call) error {
 	var names []string
 	for _, setting := range c.Setting {

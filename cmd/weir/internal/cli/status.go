@@ -64,7 +64,7 @@ func readStatus(ctx context.Context, api *client.Client, read *weirv1.ReadOption
 	})
 	calls.Go(func() { in.Groups, errs[4] = api.Groups(ctx, read) })
 	calls.Wait()
-	// Release 40eab12 has no concerns, and no release up to 6a412ac has groups.
+	// Release 0.1.0 has no concerns, and no release up to 0.2.0 has groups.
 	if status.Code(errs[3]) == codes.Unimplemented {
 		in.Concerns, errs[3] = nil, nil
 	}

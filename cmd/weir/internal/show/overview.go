@@ -73,7 +73,7 @@ type Concern struct {
 // ConcernRow converts an API concern.
 func ConcernRow(c *weirv1.Concern) Concern {
 	summary, cause := c.GetSummary(), c.GetCause()
-	if summary == "" { // a server of release 6a412ac
+	if summary == "" { // a server of release 0.2.0
 		summary, cause = advice.Sentence(c.GetSubject()+" needs attention"), c.GetDetail()
 	}
 	return Concern{

@@ -39,7 +39,7 @@ type Changefeed struct {
 	HealthDetail string `json:"health_detail"`
 	HealthSince  string `json:"health_since"`
 	LagMS        int64  `json:"lag_ms"`
-	// LagThresholdMS is omitted by servers of releases up to 6a412ac, and Concerns also in lists.
+	// LagThresholdMS is omitted by servers of releases up to 0.2.0, and Concerns also in lists.
 	LagThresholdMS uint64    `json:"lag_threshold_ms,omitempty"`
 	Lagging        bool      `json:"lagging,omitempty"`
 	Concerns       []Concern `json:"concerns,omitempty"`
@@ -336,7 +336,7 @@ type Node struct {
 	// SourceSchemes and SinkSchemes are empty if the node advertised none.
 	SourceSchemes []string `json:"source_schemes,omitempty"`
 	SinkSchemes   []string `json:"sink_schemes,omitempty"`
-	// Labels is omitted if the node has none. Weight is omitted by servers of releases up to 6a412ac.
+	// Labels is omitted if the node has none. Weight is omitted by servers of releases up to 0.2.0.
 	Labels map[string]string `json:"labels,omitempty"`
 	Weight uint32            `json:"weight,omitempty"`
 	// Group is omitted unless the node is a worker of a shard group.

@@ -69,7 +69,7 @@ func StatusOf(in *StatusInput) *Status {
 	return s
 }
 
-// addOldServerConcerns adds what servers up to release 6a412ac do not report.
+// addOldServerConcerns adds what servers up to release 0.2.0 do not report.
 func (s *Status) addOldServerConcerns() {
 	if s.leaderless && !slices.ContainsFunc(s.Concerns, func(c Concern) bool { return c.Reason == reasonNoQuorum }) {
 		s.Concerns = slices.Insert(s.Concerns, 0, Concern{

@@ -53,7 +53,7 @@ func problemOf(err error) preflight.Problem {
 func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
 
 // rank orders problems. The first one gives a rejection its reason code, on which scripts depend. A request that release
-// 6a412ac rejected should keep its code, so the errors that 6a412ac did not look for rank lower. The exception is a
+// 0.2.0 rejected should keep its code, so the errors that 0.2.0 did not look for rank lower. The exception is a
 // sink that leads back to the source, which comes first because it would destroy data.
 func rank(p preflight.Problem) int {
 	switch {

@@ -29,7 +29,7 @@ const (
 	maxInspections = 1024
 	// registrationPoll is how often the worker checks whether its node has registered.
 	registrationPoll = 50 * time.Millisecond
-	// pollBackoff follows a failed poll. Servers of release 40eab12 fail every poll.
+	// pollBackoff follows a failed poll. Servers of release 0.1.0 fail every poll.
 	pollBackoff = 500 * time.Millisecond
 	// stopGrace is how long canceled tasks are waited for. Opening a file cannot be interrupted.
 	stopGrace = time.Second

@@ -17,7 +17,7 @@ import (
 // BarrierTable holds the barrier spec of each schema change in [DDLTable]. After a restore of the control plane,
 // dispatchers replay these in place of WAL that the source has discarded.
 //
-// The table is optional. Release 40eab12 does not write it, and a database user that was set up for that release may be
+// The table is optional. Release 0.1.0 does not write it, and a database user that was set up for that release may be
 // unable to create or use it.
 const BarrierTable = "weir_barriers"
 

@@ -14,7 +14,7 @@ import (
 // The source sends a domain's values as text, and encodes them as text in keys, because stored spans depend on that encoding.
 // MySQL and SQLite give a new column the domain's base type, and convert each value just before they write it.
 //
-// Releases up to 6a412ac created text columns instead, in which true is "t". One column must not mix the two forms, so a text
+// Releases up to 0.2.0 created text columns instead, in which true is "t". One column must not mix the two forms, so a text
 // column stays text, and gets the values unconverted.
 
 // baseOf returns the base type to which values of a source type are converted for a column, or "" if they are not.
@@ -121,7 +121,7 @@ func (d *Database) stagingColumns(replica, want *Layout) []Column {
 }
 
 // stagesDomainsFor reports whether a staging table has its domains in the form that the replica needs. It may not if the user has
-// altered the replica since, or if it was created from a definition without base types, as release 6a412ac's triggers log them.
+// altered the replica since, or if it was created from a definition without base types, as release 0.2.0's triggers log them.
 func (l *Layout) stagesDomainsFor(replica, want *Layout) bool {
 	return !slices.ContainsFunc(l.db.stagingColumns(replica, want), func(col Column) bool {
 		return l.db.baseOf(&col, col.Source) != l.db.baseOf(l.Find(col.Name), col.Source)

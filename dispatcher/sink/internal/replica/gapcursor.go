@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// The state of a staged copy is stored in front of the gap's cursor. New columns would not do: an agent of release 6a412ac would
+// The state of a staged copy is stored in front of the gap's cursor. New columns would not do: an agent of release 0.2.0 would
 // ignore them, and copy into a replica that still has its old rows. A cursor that it cannot parse makes it request a new copy.
 const (
 	gapStatePrefix = "stale_since="

@@ -64,7 +64,7 @@ func (w *Writer) Probe(ctx context.Context) (identified bool, err error) {
 }
 
 // hasIdentity reports whether the run's trigger has claimed its range in this database. Every release writes that fence
-// row, so the check also works for sinks that releases 40eab12 and 6a412ac have written.
+// row, so the check also works for sinks that releases 0.1.0 and 0.2.0 have written.
 func (w *Writer) hasIdentity(ctx context.Context, tx sqltoken.Tx) (bool, error) {
 	rows, err := w.fenceRows(ctx, tx, "run = ? AND table_name = ?", int64(w.cfg.Spec.Run), triggerName(&w.cfg.Spec))
 	return len(rows) > 0, err

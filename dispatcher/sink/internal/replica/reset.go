@@ -92,7 +92,7 @@ func (e *Event) verify(ctx context.Context, want *Layout, source *schema.Table) 
 }
 
 // applyExact applies one action of a step, or rejects it if the table is not as the source's was. It never puts SQL text
-// from the step into a statement, only quoted names and values, because with the event triggers of release 6a412ac any role
+// from the step into a statement, only quoted names and values, because with the event triggers of release 0.2.0 any role
 // at the source can forge a step.
 func (e *Event) applyExact(ctx context.Context, tbl, want *Layout, a *schema.Action, rows bool) error {
 	have, col := tbl.Find(a.Name), a.Column

@@ -45,7 +45,7 @@ func isStaged(gaps []dispatcher.Gap) bool {
 	return slices.ContainsFunc(gaps, func(g dispatcher.Gap) bool { return g.Staging.Active })
 }
 
-// mayStage reports whether a table's next copy can be staged. An agent of release 6a412ac cannot read the cursor of a staged
+// mayStage reports whether a table's next copy can be staged. An agent of release 0.2.0 cannot read the cursor of a staged
 // gap. It requests another copy, and leaves a gap without the state that this release adds. Staging that copy too would
 // repeat this forever.
 func (e *Event) mayStage(t *target) bool {

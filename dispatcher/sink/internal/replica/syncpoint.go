@@ -77,7 +77,7 @@ const copyEndPrefix = ReservedPrefix + "copied/"
 // points. It does nothing if the changefeed has none.
 //
 // The record is a released fence row of a pseudo-table. That needs no further table or privilege, and all other code
-// ignores released rows, also in releases 40eab12 and 6a412ac. Its key is the span's start, which no other live writer of
+// ignores released rows, also in releases 0.1.0 and 0.2.0. Its key is the span's start, which no other live writer of
 // the table has.
 func (w *Writer) storeCopyEnd(ctx context.Context, tx sqltoken.Tx, ts uint64) error {
 	if ts == 0 || !w.cfg.Spec.SyncPoints {

@@ -23,7 +23,7 @@ type timelineMarker struct {
 
 // Inherit implements [sqltoken.Marker].
 func (m timelineMarker) Inherit(mark string, resume sqltoken.Position) error {
-	// Fence rows outlive their tables. One that release 6a412ac or 40eab12 has left behind never gets a mark, and must not stop
+	// Fence rows outlive their tables. One that release 0.2.0 or 0.1.0 has left behind never gets a mark, and must not stop
 	// a new table of the same name after a failover.
 	if mark == "" && !m.writer.written && resume.TS < m.writer.start.TS {
 		return nil

@@ -30,7 +30,7 @@ func domainsAsBaseTypes(t *testing.T, p *Fixture) {
 	require.Equal(t, "9", p.rows(t, "t", "id"))
 }
 
-// DomainsInTextColumns checks that a MySQL or SQLite replica of release 6a412ac keeps the source's text, also through a new copy.
+// DomainsInTextColumns checks that a MySQL or SQLite replica of release 0.2.0 keeps the source's text, also through a new copy.
 func DomainsInTextColumns(t *testing.T, p *Fixture) {
 	f := NewStaging(t, p)
 	w := f.Replica("t", "id serial_no; v flag", Rows([]string{"id serial_no 9", "v flag f"})...)

@@ -118,7 +118,7 @@ func stagingTableDropped(t *testing.T, p *Fixture) {
 	require.Empty(t, p.Layout(t, staging))
 }
 
-// stagingBesideAnOldAgent: the gap that an agent of release 6a412ac leaves gets it a copy that it can make.
+// stagingBesideAnOldAgent: the gap that an agent of release 0.2.0 leaves gets it a copy that it can make.
 func stagingBesideAnOldAgent(t *testing.T, p *Fixture) {
 	f := NewStaging(t, p)
 	w := f.Replica("t", Plain, Put(1, "old"))

@@ -50,7 +50,7 @@ func announcedChange(l *Line) *Change {
 	if change.Kind == schema.KindNothing {
 		return nil
 	}
-	// All agents must report the same statement for a barrier, also during an upgrade. Releases up to 6a412ac report the
+	// All agents must report the same statement for a barrier, also during an upgrade. Releases up to 0.2.0 report the
 	// whole query, and their event triggers send no subject. Such a message therefore keeps its whole query, unless that
 	// may contain a password. Any other is reduced to its own statement.
 	statement := message.Text()
@@ -70,7 +70,7 @@ func MayHoldPassword(query string) bool { return passwordSyntax.MatchString(quer
 type details struct {
 	// Sent is the statement timestamp. It distinguishes a statement that ran twice from one that is reported twice.
 	Sent string `json:"sent"`
-	// Subject is the table that the server reported for the command. The triggers of releases up to 6a412ac omit it.
+	// Subject is the table that the server reported for the command. The triggers of releases up to 0.2.0 omit it.
 	Subject *subject `json:"subject"`
 	// Nested means that a function ran the command, so the message has no statement.
 	Nested bool `json:"nested"`

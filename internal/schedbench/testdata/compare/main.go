@@ -8,11 +8,11 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/schedbench"
-	released "github.com/weir-project/weir/tmp/scheduler-6a412ac"
+	released "github.com/weir-project/weir/tmp/scheduler-0.2.0"
 )
 
 func main() {
-	if err := schedbench.Main(os.Args[1:], os.Stdout, os.Stderr, schedbench.Policy{Name: "6a412ac", New: newReleased}); err != nil {
+	if err := schedbench.Main(os.Args[1:], os.Stdout, os.Stderr, schedbench.Policy{Name: "0.2.0", New: newReleased}); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
