@@ -15,10 +15,10 @@ import (
 // Chromium. `make bench-console` runs it.
 func BenchmarkConsole(b *testing.B) {
 	const dispatchers, nodeCount, leaseMS = 100_000, 20, 5000
-	if os.Getenv("WEIR") == "" {
-		b.Skip("needs the weir binary in $WEIR; run make bench-console")
+	if os.Getenv("WEIR_BINARY") == "" {
+		b.Skip("needs the weir binary in $WEIR_BINARY; run make bench-console")
 	}
-	settings := &bench{weir: os.Getenv("WEIR"), dir: b.TempDir(), report: results.New("console", "")}
+	settings := &bench{weir: os.Getenv("WEIR_BINARY"), dir: b.TempDir(), report: results.New("console", "")}
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
 	err := settings.withWeir(ctx, nil, func(w *weirCluster) error {

@@ -1,10 +1,11 @@
+//go:build nightly
+
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,9 +27,6 @@ const inMountNamespace = "WEIR_TEST_MOUNT_NAMESPACE"
 
 // TestDiskFull fills and frees the disks of three server processes under load. Nothing restarts a server that exits.
 func TestDiskFull(t *testing.T) {
-	if os.Getenv("WEIR_OPERATIONS") == "" {
-		t.Skip("run make operations")
-	}
 	if os.Getenv(inMountNamespace) == "" {
 		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestDiskFull$", "-test.v")
 		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), inMountNamespace+"=1"), os.Stdout, os.Stderr
@@ -64,17 +62,6 @@ func TestDiskFull(t *testing.T) {
 	t.Logf("%d requests accepted and all stored; %d rejected with DISK_SPACE_LOW and none stored; no server exited",
 		c.accepted.Load(), c.rejected.Load())
 	require.Greater(t, c.accepted.Load(), int64(100))
-}
-
-// loopbackAddresses returns distinct unused addresses.
-func loopbackAddresses(t *testing.T, n int) (addresses []string) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		defer func() { require.NoError(t, l.Close()) }()
-		addresses = append(addresses, l.Addr().String())
-	}
-	return addresses
 }
 
 type diskServer struct {

@@ -1,3 +1,5 @@
+//go:build nightly
+
 package main
 
 import (
@@ -23,12 +25,6 @@ import (
 	"github.com/weir-project/weir/internal/doctest"
 	"github.com/weir-project/weir/internal/identity"
 )
-
-func needHTTPChecks(t *testing.T) {
-	if os.Getenv("WEIR_OPERATIONS") == "" {
-		t.Skip("run with make http-checks") // the race detector's memory would exceed any useful cap
-	}
-}
 
 // reasonFor sends a request while it reads the response, as curl does, and returns the reason code.
 func reasonFor(t *testing.T, address, method string, body io.Reader) string {
@@ -58,7 +54,6 @@ func (endless) Read(p []byte) (int, error) {
 
 // Without the limits, each kind of request here would take the server past the cap.
 func TestHTTPLimitsUnderAMemoryCap(t *testing.T) {
-	needHTTPChecks(t)
 	const memoryCap, clients = 512 << 20, 64
 	address, cmd, log := startHTTPServer(t, identity.Files{}, "--http-rate-limit", "1000")
 	require.NoError(t, unix.Prlimit(cmd.Process.Pid, unix.RLIMIT_DATA, &unix.Rlimit{Cur: memoryCap, Max: memoryCap}, nil))
@@ -101,7 +96,6 @@ const selectCertificate = `{"profile": {"content_settings": {"exceptions": {"aut
 
 // The commands are those of docs/security.md, in a new home directory.
 func TestChromiumAuthenticatesWithTLS(t *testing.T) {
-	needHTTPChecks(t)
 	needPrograms(t, "bash", "chromium", "certutil", "pk12util")
 	home := t.TempDir()
 	self, err := os.Executable()

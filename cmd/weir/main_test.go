@@ -1,9 +1,12 @@
+//go:build full
+
 package main
 
 import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -190,4 +193,15 @@ func TestBadStart(t *testing.T) {
 		require.Error(t, cmd.Run())
 		require.Contains(t, out.String(), c.says)
 	}
+}
+
+// loopbackAddresses returns distinct unused addresses.
+func loopbackAddresses(t *testing.T, n int) (addresses []string) {
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		defer func() { require.NoError(t, l.Close()) }()
+		addresses = append(addresses, l.Addr().String())
+	}
+	return addresses
 }

@@ -1,3 +1,5 @@
+//go:build nightly
+
 package main
 
 import (
@@ -30,9 +32,6 @@ type remoteCluster struct {
 }
 
 func startRemoteCluster(t *testing.T) *remoteCluster {
-	if os.Getenv("WEIR_OPERATIONS") != "1" {
-		t.Skip("run make operations")
-	}
 	c := &remoteCluster{t: t, dir: t.TempDir(), processes: map[string]*exec.Cmd{}, logs: map[string]*output{}}
 	c.startDatabases()
 	for _, line := range []string{"tls ca", "tls issue server s1 s2 s3", "tls issue agent n1 n2 n3", "tls issue operator ann", "tls issue reader bob"} {

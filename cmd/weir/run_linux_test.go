@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -60,9 +62,6 @@ type runFault struct {
 }
 
 func TestRunEndsTheProcessTreeBeforeASuccessorStarts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for leases")
-	}
 	t.Parallel()
 	needPrograms(t, "flock", "setsid", "unshare")
 	var starting sync.Mutex
@@ -149,9 +148,6 @@ func (f runFault) run(t *testing.T, server singleServer, user *syscall.Credentia
 }
 
 func TestRunStartsOneCommandPerShard(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
 	server := startSingleServer(t)
 	// The outer shell dies of SIGTERM at once, and the inner one must still get its grace period.
 	const script = `[ $WEIR_SHARD = 1 ] && exit 7

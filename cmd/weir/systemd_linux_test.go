@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -5,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -14,22 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/internal/testenv"
-	"github.com/weir-project/weir/raftnode"
 )
-
-func unitText(t *testing.T, role string) string {
-	text, err := os.ReadFile("../../deploy/systemd/weir-" + role + ".service")
-	require.NoError(t, err)
-	return string(text)
-}
-
-func unitSetting(t *testing.T, role, key string) string {
-	match := regexp.MustCompile("(?m)^" + key + "=(.*)$").FindStringSubmatch(unitText(t, role))
-	require.NotNil(t, match, key)
-	return match[1]
-}
 
 // Each unit's command becomes ready without a leader, and only its main process sends notifications.
 func TestSystemdNotifications(t *testing.T) {
@@ -73,16 +60,6 @@ func TestSystemdNotifications(t *testing.T) {
 			require.NoError(t, cmd.Wait(), "%s", out)
 		})
 	}
-}
-
-func TestSystemdRestartsOnlyTransientFaults(t *testing.T) {
-	permanent := []string{strconv.Itoa((&client.Error{Class: client.Invalid}).ExitCode())}
-	for cause := raftnode.FaultEntry; !strings.HasPrefix(cause.String(), "FAULT_"); cause++ {
-		if cause != raftnode.FaultStore && cause != raftnode.FaultLeadership {
-			permanent = append(permanent, strconv.Itoa((&raftnode.FaultError{Cause: cause}).ExitCode()))
-		}
-	}
-	require.ElementsMatch(t, permanent, strings.Fields(unitSetting(t, "server", "RestartPreventExitStatus")))
 }
 
 func TestSystemdAcceptsTheUnits(t *testing.T) {

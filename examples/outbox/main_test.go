@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -9,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -22,19 +23,6 @@ import (
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
 )
-
-const module = "github.com/weir-project/weir"
-
-func read(t *testing.T, path string) string {
-	text, err := os.ReadFile(path)
-	require.NoError(t, err)
-	return string(text)
-}
-
-func TestWeirTakesUnderFortyLines(t *testing.T) {
-	require.Less(t, strings.Count(read(t, "main.go"), "\n"), 40)
-	require.NotContains(t, read(t, "relay.go"), module)
-}
 
 // buildOutside builds the example in a module of its own. That has the checkout's requirements, so nothing is downloaded.
 func buildOutside(t *testing.T) string {

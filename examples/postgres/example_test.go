@@ -1,4 +1,5 @@
-// Package postgres tests the commands in the example's README, and those of the tutorial, which uses the example's scripts.
+//go:build full
+
 package postgres
 
 import (
@@ -16,9 +17,6 @@ import (
 
 func needPostgreSQL(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts two PostgreSQL servers and a whole Weir")
-	}
 	if found, err := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); err != nil || len(found) == 0 {
 		testenv.Missing(t, "PostgreSQL is not installed; `make databases` installs it")
 	}

@@ -1,3 +1,5 @@
+//go:build full
+
 package database
 
 import (
@@ -170,7 +172,7 @@ func (v *verdict) Fatal(...any) {
 
 func TestMissingDatabaseSkipsLocallyAndFailsInCI(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	_, err := MariaDB.program("mariadbd")
+	_, err := MariaDB.Program("mariadbd")
 	require.ErrorIs(t, err, ErrMissing)
 	require.ErrorContains(t, err, "make databases")
 	for _, ci := range []bool{false, true} {

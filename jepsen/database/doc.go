@@ -6,8 +6,7 @@
 //
 // fsync is disabled, so commits survive a server crash but not a power failure. Transactions, locks and isolation levels
 // behave normally.
-//
-// Under `go test -short` no server starts, and the tests that need one are skipped.
+// Test files that start a server carry the build tag `full`.
 //
 // Tests call [New] for an empty database on a shared server. Programs call [Start]. The package does not depend on the
 // product, so any of Weir's tests may import it.

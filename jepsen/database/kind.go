@@ -47,16 +47,8 @@ func (k Kind) mysqlFamily() bool { return k == MariaDB || k == MySQL }
 // ErrMissing reports that the database is not installed.
 var ErrMissing = errors.New("is not installed; `make databases` installs it")
 
-// Program finds a program that comes with a kind, for example pgbench.
+// Program finds a program that comes with a kind, for example pgbench. It prefers Debian's newest versioned directory to PATH.
 func (k Kind) Program(name string) (string, error) {
-	if short() {
-		return "", errShort
-	}
-	return k.program(name)
-}
-
-// program finds an executable, preferring Debian's newest versioned directory to PATH.
-func (k Kind) program(name string) (string, error) {
 	if dir := map[Kind]string{Logical18: "postgresql-18", MySQL: "mysql"}[k]; dir != "" {
 		path, err := exec.LookPath(filepath.Join(cmp.Or(os.Getenv(PrefixVariable), "/opt/weir-databases"), dir, "bin", name))
 		if err != nil {

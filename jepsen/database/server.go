@@ -70,9 +70,6 @@ func StartDurable(ctx context.Context, kind Kind, dir string) (*Server, error) {
 
 // startWithRetries starts a copy of template in a new directory under dir.
 func startWithRetries(ctx context.Context, template Server, dir string) (*Server, error) {
-	if short() {
-		return nil, errShort
-	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for attempt := 1; ; attempt++ {
@@ -116,11 +113,11 @@ func programs(kind Kind) (install, run string, err error) {
 		names = [2]string{"mysqld", "mysqld"}
 	case PostgreSQL, Logical, Logical18:
 	}
-	install, err = kind.program(names[0])
+	install, err = kind.Program(names[0])
 	if err != nil {
 		return "", "", err
 	}
-	run, err = kind.program(names[1])
+	run, err = kind.Program(names[1])
 	return install, run, err
 }
 

@@ -23,7 +23,7 @@ var shared = map[Kind]func() (*Server, error){
 var created atomic.Int64
 
 // New returns an empty database on a lazily started server that all tests of the process share. If the database is not
-// installed, the test is skipped, or fails if CI=true. With -short it is always skipped.
+// installed, the test is skipped, or fails if CI=true.
 func New(t testing.TB, kind Kind) Database {
 	t.Helper()
 	server, err := shared[kind]()
@@ -37,16 +37,12 @@ func New(t testing.TB, kind Kind) Database {
 	return d
 }
 
-// SkipOrFail ends a test whose database could not start. With -short the test is skipped. If the database is not installed, the
-// test is skipped too, except in CI. Any other error fails it.
+// SkipOrFail ends a test whose database could not start. If the database is not installed, the test is skipped, except in CI.
+// Any other error fails it.
 func SkipOrFail(t testing.TB, err error) {
 	t.Helper()
-	switch {
-	case errors.Is(err, errShort):
-		t.Skip(err)
-	case errors.Is(err, ErrMissing):
-		testenv.Missing(t, err.Error())
-	default:
+	if !errors.Is(err, ErrMissing) {
 		t.Fatal(err)
 	}
+	testenv.Missing(t, err.Error())
 }

@@ -1,3 +1,5 @@
+//go:build nightly
+
 package report_test
 
 import (

@@ -1,8 +1,9 @@
+//go:build nightly
+
 package main
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -16,15 +17,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testing/testflag"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
-var (
-	tries  = flag.Int("killed.tries", 0, "number of times to kill the harness")
-	within = flag.Duration("killed.within", 6*time.Second, "maximum delay before each kill")
-	tested = flag.String("killed.binary", "", "the program under test; empty: it is built")
-	seed   = flag.Uint64("killed.seed", 0, "seed of the kill times; 0: random")
-)
+// killedWithin is the longest delay before a kill. It covers the setup of a run and its first faults.
+const killedWithin = 20 * time.Second
 
 // mark is the environment variable that tags every process started by this test's harness.
 const mark = "JEPSEN_TEST_MARK"
@@ -38,24 +36,15 @@ func TestMain(m *testing.M) {
 }
 
 func TestAKilledHarnessLeavesNothing(t *testing.T) {
-	if *tries == 0 {
-		t.Skip("builds weir and starts clusters: run `make jepsen-killed`")
-	}
 	if os.Getuid() != 0 {
 		t.Skip("checking for leaked mounts and namespaces needs root")
 	}
-	if *seed == 0 {
-		*seed = rand.Uint64()
-	}
-	t.Logf("rerun: go test ./jepsen/cmd/jepsen -run %s -killed.tries %d -killed.seed %d", t.Name(), *tries, *seed)
-	binary, err := filepath.Abs(*tested)
+	seed, kills := testflag.Seed(), testflag.Runs(20)
+	t.Logf("rerun: go test -tags full,nightly ./jepsen/cmd/jepsen -run %s -seed %d -runs %d", t.Name(), seed, kills)
+	binary, err := cluster.Build(t.Context(), t.TempDir())
 	require.NoError(t, err)
-	if *tested == "" {
-		binary, err = cluster.Build(t.Context(), t.TempDir())
-		require.NoError(t, err)
-	}
-	r := rand.New(rand.NewPCG(*seed, 0))
-	for n := range *tries {
+	r := rand.New(rand.NewPCG(seed, 0))
+	for n := range kills {
 		killOnce(t, r, n, binary)
 	}
 }
@@ -70,7 +59,7 @@ func killOnce(t *testing.T, r *rand.Rand, n int, binary string) {
 	var out bytes.Buffer
 	harness.Stdout, harness.Stderr = &out, io.Discard
 	require.NoError(t, harness.Start())
-	after := time.Duration(r.Int64N(int64(*within)))
+	after := time.Duration(r.Int64N(int64(killedWithin)))
 	time.Sleep(after)
 	victims, all := []int{harness.Process.Pid}, marked(name)
 	for pid, command := range all {

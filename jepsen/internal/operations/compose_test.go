@@ -1,9 +1,10 @@
+//go:build nightly
+
 package operations
 
 import (
 	"database/sql"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,8 +19,6 @@ import (
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/link"
 )
-
-var runCompose = flag.Bool("operations.compose", false, "run the services of deploy/docker/compose.yaml")
 
 // service is the part of a compose service that the test honours.
 type service struct {
@@ -37,9 +36,6 @@ var composeMachines = map[string]int{"s1": 1, "s2": 2, "s3": 3, "n1": 4, "n2": 5
 // TestCompose runs the commands of the compose file without a container engine. Each service has a machine with its host
 // name, volumes and environment, and local PostgreSQL servers stand in for that image.
 func TestCompose(t *testing.T) {
-	if !*runCompose && os.Getenv(workDirVar) == "" {
-		t.Skip("run make compose-test")
-	}
 	isolated(t, func(t *testing.T) {
 		services, s := composeServices(t), newSite(t)
 		require.Len(t, services, len(composeMachines)+2)

@@ -1,7 +1,7 @@
 // Package operations tests operating procedures on real processes: installation, rolling upgrades, membership changes,
 // restores, and the commands of examples/three-machines and docs/operations.md.
 //
-// The tests need root and take minutes, so they run only with WEIR_OPERATIONS=1, which `make operations` sets. Each runs in
+// The tests need root and take minutes, so they belong to the nightly tier (`-tags full,nightly`). Each runs in
 // its own PID, mount and network namespaces. A failed test keeps its logs and data directories and prints their location.
 // WEIR_BINARY names the binary under test; by default it is built.
 package operations

@@ -1,8 +1,9 @@
+//go:build nightly
+
 package operations
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,8 +22,6 @@ const (
 	// databaseHost is "db". The test, the workstation and PostgreSQL share it.
 	databaseHost = "192.0.2.200"
 )
-
-var transcript = flag.Bool("operations.transcript", false, "print each documented command block and its output")
 
 // site is a workstation and the empty machines s1 to s8. Unlike those of package hosts, the machines have non-loopback
 // addresses and their own files and users, and the kernel forwards their packets, so a busy test process cannot delay
@@ -93,9 +92,7 @@ func (s *site) run(blocks ...block) {
 	require.NotEmpty(s.t, blocks, "the page has no such section")
 	for _, b := range blocks {
 		output := s.sh(b.script)
-		if *transcript {
-			s.t.Logf("%s\n%s%s", b.section, b.script, output)
-		}
+		s.t.Logf("%s\n%s%s", b.section, b.script, output)
 		s.ran[b] = true
 	}
 }

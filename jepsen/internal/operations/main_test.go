@@ -1,3 +1,5 @@
+//go:build nightly
+
 package operations
 
 import (
@@ -22,13 +24,10 @@ import (
 )
 
 const (
-	enableVar  = "WEIR_OPERATIONS"
 	binaryVar  = "WEIR_BINARY"
 	releaseVar = "WEIR_RELEASE_BINARY"
 	// workDirVar is set in the child process that runs one test.
 	workDirVar = "WEIR_OPERATIONS_DIR"
-
-	repository = "../../.."
 )
 
 func TestMain(m *testing.M) {
@@ -52,7 +51,7 @@ func run(m *testing.M) (int, error) {
 		if why != "" {
 			return 0, fmt.Errorf("create namespaces: %s", why)
 		}
-	case os.Getenv(enableVar) != "" && os.Getenv(binaryVar) == "":
+	case os.Getenv(binaryVar) == "":
 		dir, err := os.MkdirTemp("", "weir-build-")
 		if err != nil {
 			return 0, err
@@ -77,13 +76,11 @@ func isolated(t *testing.T, test func(*testing.T), env ...string) {
 		test(t)
 		return
 	}
-	skipUnlessEnabled(t)
 	dir, err := os.MkdirTemp("", "weir-operations-") //nolint:usetesting // kept after a failure
 	require.NoError(t, err)
 	output, err := os.Create(filepath.Join(dir, "test.out"))
 	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.timeout=12m", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
-	cmd.Args = append(cmd.Args, fmt.Sprint("-operations.transcript=", *transcript))
 	cmd.Env = append(append(os.Environ(), env...), workDirVar+"="+dir)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = output, output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	err = cmd.Run()
@@ -95,15 +92,8 @@ func isolated(t *testing.T, test func(*testing.T), env ...string) {
 	require.Contains(t, printed, "--- PASS: "+t.Name(), "the test was skipped")
 }
 
-func skipUnlessEnabled(t *testing.T) {
-	if os.Getenv(enableVar) == "" {
-		t.Skip("run make operations")
-	}
-}
-
 // withRelease builds a release, which may need the network, and returns the variable that names it.
 func withRelease(t *testing.T, from release.Release) string {
-	skipUnlessEnabled(t)
 	binary, err := from.Build(t.Context())
 	if errors.Is(err, release.ErrNoHistory) {
 		testenv.Missing(t, err.Error())
@@ -114,12 +104,6 @@ func withRelease(t *testing.T, from release.Release) string {
 
 func workPath(elements ...string) string {
 	return filepath.Join(os.Getenv(workDirVar), filepath.Join(elements...))
-}
-
-func readFile(t require.TestingT, path string) string {
-	raw, err := os.ReadFile(path)
-	require.NoError(t, err)
-	return string(raw)
 }
 
 // logTails prints the end of each process log if the test fails.

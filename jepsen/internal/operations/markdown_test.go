@@ -1,6 +1,8 @@
 package operations
 
 import (
+	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,9 +12,22 @@ import (
 )
 
 const (
+	repository     = "../../.."
 	examplePage    = "examples/three-machines/README.md"
 	operationsPage = "docs/operations.md"
 )
+
+// scenarioSections divides the sections of the operations page among the scenarios of TestOperationsPage.
+var scenarioSections = map[string][]string{
+	"restore": {"Back up", "Recover", "From a backup", "Start the recovered cluster"},
+	"recover": {"Recover", "From a data directory", "Start the recovered cluster"},
+	"maintain": {
+		"Create a cluster", "Prepare the hosts", "Start the hosts", "systemd", "Health checks", "Logs", "Profiles", "Debug bundle",
+		"Disk space", "Renew certificates", "Rotate the CA", "Upgrade", "Roll back", "Raise the feature level",
+		"Join a server", "Remove a server", "Replace a server",
+	},
+	"move": {"Move a loopback cluster to TLS", "Change addresses"},
+}
 
 // block is a fenced code block and the heading above it.
 type block struct{ section, script string }
@@ -53,10 +68,7 @@ func TestExampleTakesTenCommands(t *testing.T) {
 }
 
 func TestEveryCommandBlockHasAScenario(t *testing.T) {
-	var sections []string
-	for _, s := range scenarios {
-		sections = append(sections, s.sections...)
-	}
+	sections := slices.Concat(slices.Collect(maps.Values(scenarioSections))...)
 	p := readPage(t, operationsPage)
 	for _, b := range p {
 		require.Contains(t, sections, b.section)
@@ -64,4 +76,10 @@ func TestEveryCommandBlockHasAScenario(t *testing.T) {
 	for _, section := range sections {
 		require.NotEmpty(t, p.in(section), section)
 	}
+}
+
+func readFile(t require.TestingT, path string) string {
+	raw, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return string(raw)
 }

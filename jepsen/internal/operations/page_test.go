@@ -1,3 +1,5 @@
+//go:build nightly
+
 package operations
 
 import (
@@ -11,27 +13,22 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
-// scenarios divide the sections of the operations page among clusters. Each must run every block of its sections.
-var scenarios = []struct {
-	name         string
+// scenarios each have a cluster, on which they must run every block of their scenarioSections.
+var scenarios = map[string]struct {
 	run          func(*walkthrough)
-	sections     []string
 	needsRelease bool
 }{
-	{name: "restore", run: (*walkthrough).restore, sections: []string{"Back up", "Recover", "From a backup", "Start the recovered cluster"}},
-	{name: "recover", run: (*walkthrough).recoverDirectory, sections: []string{"Recover", "From a data directory", "Start the recovered cluster"}},
-	{name: "maintain", run: (*walkthrough).maintain, sections: []string{
-		"Create a cluster", "Prepare the hosts", "Start the hosts", "systemd", "Health checks", "Logs", "Profiles", "Debug bundle",
-		"Disk space", "Renew certificates", "Rotate the CA", "Upgrade", "Roll back", "Raise the feature level",
-		"Join a server", "Remove a server", "Replace a server",
-	}},
-	{name: "move", run: (*walkthrough).move, sections: []string{"Move a loopback cluster to TLS", "Change addresses"}, needsRelease: true},
+	"restore":  {run: (*walkthrough).restore},
+	"recover":  {run: (*walkthrough).recoverDirectory},
+	"maintain": {run: (*walkthrough).maintain},
+	"move":     {run: (*walkthrough).move, needsRelease: true},
 }
 
 func TestOperationsPage(t *testing.T) {
 	t.Parallel()
-	for _, scenario := range scenarios {
-		t.Run(scenario.name, func(t *testing.T) {
+	for name, sections := range scenarioSections {
+		scenario := scenarios[name]
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var env []string
 			if scenario.needsRelease {
@@ -42,7 +39,7 @@ func TestOperationsPage(t *testing.T) {
 				w.sh("make build; export PATH=$PWD/bin:$PATH") // the page assumes weir on the workstation
 				w.shop = startPostgres(t).newPair("shop", "orders")
 				scenario.run(w)
-				w.requireRan(w.page.in(scenario.sections...))
+				w.requireRan(w.page.in(sections...))
 				count(t, "rows equal in source and sink", w.shop.verify(), 100)
 			}, env...)
 		})

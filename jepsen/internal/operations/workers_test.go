@@ -1,3 +1,5 @@
+//go:build nightly
+
 package operations
 
 //nolint:depguard // these nodes embed the worker library, as a user's program does

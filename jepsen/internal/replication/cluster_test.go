@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -77,9 +79,6 @@ func ownCluster(t *testing.T, binary string, env ...string) *testCluster {
 }
 
 func build(t *testing.T) string {
-	if testing.Short() {
-		t.Skip("starts databases and a cluster")
-	}
 	path, err := binary()
 	require.NoError(t, err)
 	return path

@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -55,9 +57,9 @@ func newDB(t *testing.T, p product) *db {
 		t.Cleanup(func() { require.NoError(t, pool.Close()) })
 		return &db{product: p, uri: "sqlite:" + path, pool: pool}
 	}
-	if full {
+	if nightly {
 		_, err := kinds[p].Program(cmp.Or(map[product]string{mariadb: "mariadbd", mysql: "mysqld"}[p], "postgres"))
-		require.NoError(t, err, "the full run needs every database")
+		require.NoError(t, err, "the nightly run needs every database")
 	}
 	return open(t, p, database.New(t, kinds[p]))
 }

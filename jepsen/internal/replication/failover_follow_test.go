@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -104,7 +106,7 @@ func (p *serverPair) outrunStandby(t *testing.T) {
 // TestFailoverIsFollowed alternates crashes and planned switchovers under pgbench. Before every other crash, the primary
 // commits transactions that its standby never gets.
 func TestFailoverIsFollowed(t *testing.T) {
-	onlyInFull(t)
+	onlyNightly(t)
 	t.Parallel()
 	// A new standby can synchronize the anchor only once that has passed the base backup.
 	c := ownCluster(t, build(t), "WEIR_REPLAY_WINDOW=1s")

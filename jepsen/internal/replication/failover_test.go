@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -97,7 +99,7 @@ func TestFailover(t *testing.T) {
 		"no slot on 15":               {version: postgres15},
 		"older than the changefeed":   {version: postgres15, older: true},
 	} {
-		if !full && (!test.withSlot || !test.overtake) {
+		if !nightly && (!test.withSlot || !test.overtake) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -13,7 +15,6 @@ import (
 )
 
 var (
-	full = os.Getenv("WEIR_REPLICATION") == "full"
 	// workDir holds the binary and the clusters.
 	workDir string
 
@@ -50,17 +51,17 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// sized chooses between the sample and the full run.
+// sized chooses between the sample and the nightly run.
 func sized[T any](sample, whole T) T {
-	if full {
+	if nightly {
 		return whole
 	}
 	return sample
 }
 
-func onlyInFull(t *testing.T) {
+func onlyNightly(t *testing.T) {
 	t.Helper()
-	if !full {
-		t.Skip("set WEIR_REPLICATION=full")
+	if !nightly {
+		t.Skip("runs with -tags full,nightly")
 	}
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -89,7 +91,7 @@ var wide = make(chan struct{}, 2)
 
 func parallelWide(t *testing.T) {
 	t.Parallel()
-	if full {
+	if nightly {
 		wide <- struct{}{}
 		t.Cleanup(func() { <-wide })
 	}
@@ -174,7 +176,7 @@ func replay(t *testing.T, version product, sinks []product, mode string, migrati
 
 // pg_repack cannot be recorded: it swaps files through its extension.
 func TestRepack(t *testing.T) {
-	onlyInFull(t)
+	onlyNightly(t)
 	parallelWide(t)
 	program, err := kinds[postgres15].Program("pg_repack")
 	if err != nil {

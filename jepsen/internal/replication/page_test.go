@@ -1,7 +1,8 @@
+//go:build full
+
 package replication
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -10,15 +11,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-)
 
-var update = flag.Bool("update", false, "rewrite docs/compatibility.md")
+	"github.com/weir-project/weir/internal/testing/testflag"
+)
 
 const page = `# Compatibility
 
-<!-- generated: go test ./jepsen/internal/replication -run TestCompatibilityPage -update -->
+<!-- generated: go test -tags full ./jepsen/internal/replication -run TestCompatibilityPage -update -->
 
-~WEIR_REPLICATION=full go test -timeout 60m ./jepsen/internal/replication~ checks this page with PostgreSQL 15 and 18 as sources, and
+~go test -tags full,nightly -timeout 60m ./jepsen/internal/replication~ checks this page with PostgreSQL 15 and 18 as sources, and
 PostgreSQL, MariaDB, MySQL and SQLite as sinks.
 
 ## Types
@@ -89,7 +90,7 @@ func TestCompatibilityPage(t *testing.T) {
 		list(ids[false]), list(ids[true]), total, strings.Join(slices.Sorted(maps.Keys(tools)), ", "), &manual, list(partitioned)), "~", "`")
 
 	const path = "../../../docs/compatibility.md"
-	if *update {
+	if testflag.Update() {
 		require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 	}
 	got, err := os.ReadFile(path)

@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -46,7 +48,7 @@ func placeOrders(t *testing.T, source *db) {
 }
 
 func TestTheDocumentedConsistentReads(t *testing.T) {
-	onlyInFull(t)
+	onlyNightly(t)
 	parallelWide(t)
 	source, _ := ownServer(t, postgres15) // the WAL of other tests would add sync points
 	sharedCluster(t).install(t, source).exec(t, "CREATE TABLE orders (id serial PRIMARY KEY); CREATE TABLE order_lines (id serial PRIMARY KEY)")

@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -150,7 +152,7 @@ func shapeTables(version product, latin1 bool, prefix string) (tables []shapeTab
 	for i, s := range shapes {
 		for j, id := range identities {
 			inSample := j == i%len(identities) && prefix == "named" || i == 1 && j == 0
-			if s.latin1 == latin1 && (!s.only18 || version == postgres18) && (!s.keyless || j != 2) && (full || inSample) {
+			if s.latin1 == latin1 && (!s.only18 || version == postgres18) && (!s.keyless || j != 2) && (nightly || inSample) {
 				name := regexp.MustCompile(`\W+`).ReplaceAllString(strings.ToLower(fmt.Sprint(prefix, " ", s.name, " ", id.name)), "_")
 				tables = append(tables, shapeTable{s, id, name})
 			}

@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -14,7 +16,7 @@ import (
 // Each changefeed has a table of its own, and all have the table "common". The load mostly inserts, so that no later change
 // repairs a row that was lost.
 func TestChangefeedsThatShareAStreamSurviveEachOther(t *testing.T) {
-	onlyInFull(t)
+	onlyNightly(t)
 	const count = 6
 	c := ownCluster(t, build(t))
 	source, _ := ownServer(t, postgres15)

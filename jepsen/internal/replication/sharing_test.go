@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -15,7 +17,7 @@ import (
 
 // threeAgents returns a cluster of which only the server and the first agent are running.
 func threeAgents(t *testing.T) *testCluster {
-	onlyInFull(t)
+	onlyNightly(t)
 	c := &testCluster{cli: build(t)}
 	starting.Lock()
 	defer starting.Unlock()

@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -13,10 +15,10 @@ import (
 // memoryLimit is the most that an agent may use, in MiB, unless single rows are large.
 const memoryLimit = 512
 
-// isolated returns a cluster whose agents may be killed, and a source whose WAL no other test has to read. In the full run
+// isolated returns a cluster whose agents may be killed, and a source whose WAL no other test has to read. In the nightly run
 // the test has the machine to itself.
 func isolated(t *testing.T, version product, queries ...string) (c *testCluster, source *db) {
-	if !full {
+	if !nightly {
 		t.Parallel()
 	}
 	c = ownCluster(t, build(t))
@@ -146,7 +148,7 @@ func TestLargeTransaction(t *testing.T) {
 }
 
 func TestOversizedRowSkipsItsTable(t *testing.T) {
-	onlyInFull(t)
+	onlyNightly(t)
 	const huge = " VALUES (1, repeat(repeat('x', 1 << 20), 520))"
 	c, source := isolated(t, postgres15, orders, "CREATE TABLE copied (id int PRIMARY KEY, v text)",
 		"CREATE TABLE streamed (LIKE copied INCLUDING ALL)", "INSERT INTO copied"+huge)

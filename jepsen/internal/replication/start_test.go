@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -72,7 +74,7 @@ func TestARemovedSpanIsReportedAndNotEmptied(t *testing.T) {
 // The test opens the gap itself. The trigger dispatcher of a release 0.2.0 agent would do that at a barrier from before the
 // table's start.
 func TestADispatcherFindsAGapThatItWasNotToldOf(t *testing.T) {
-	onlyInFull(t) // it waits for a periodic check
+	onlyNightly(t) // it waits for a periodic check
 	c, source, sink := pair(t, orders)
 	writer, err := source.pool.Begin()
 	require.NoError(t, err)

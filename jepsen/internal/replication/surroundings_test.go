@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -42,7 +44,7 @@ func TestMigrationsInOtherSurroundings(t *testing.T) {
 	tools[name] = migrations
 	for tool, migrations := range tools {
 		for mode, s := range allSurroundings {
-			if !full && tool+"/"+mode != "extensions/all" {
+			if !nightly && tool+"/"+mode != "extensions/all" {
 				continue
 			}
 			t.Run(tool+"/"+mode, func(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -43,7 +45,7 @@ func TestUniqueIndexesServeAsKeys(t *testing.T) {
 	require.Error(t, err)
 	source.followStatements(t, advice, 3)
 	feeds := fanOut(t, source, sized(nil, allSinks), "--table", "public.*")
-	if full {
+	if nightly {
 		sinks = append(sinks, dumpedSink(t, source))
 	}
 	for _, sink := range sinks {
@@ -58,7 +60,7 @@ func TestUniqueIndexesServeAsKeys(t *testing.T) {
 	}
 
 	t.Run("migrations", func(t *testing.T) {
-		onlyInFull(t)
+		onlyNightly(t)
 		_, withWal2json := c.plan(source.with("plugin=wal2json"), newDB(t, sqlite), "--table", "tokens")
 		require.Equal(t, "NO_PRIMARY_KEY", c.rejected(t, withWal2json...).Reason)
 
@@ -79,7 +81,7 @@ func TestUniqueIndexesServeAsKeys(t *testing.T) {
 }
 
 func TestCompatibleChangesNeedNoCopy(t *testing.T) {
-	onlyInFull(t)
+	onlyNightly(t)
 	parallelWide(t)
 	source := sharedCluster(t).install(t, newDB(t, postgres15))
 	source.exec(t, `CREATE DOMAIN flag AS boolean; CREATE DOMAIN scan AS bytea; CREATE DOMAIN moment AS timestamptz;
@@ -131,7 +133,7 @@ func TestNewLabelsReachEnumsAtTheSink(t *testing.T) {
 	require.Equal(t, source.value(t, labels), sink.value(t, labels))
 
 	t.Run("staged copy", func(t *testing.T) {
-		onlyInFull(t)
+		onlyNightly(t)
 		source.exec(t, "ALTER TYPE mood RENAME VALUE 'copied' TO 'staged'")
 		f.awaitEqual(t, "t")
 		require.Equal(t, "mood", sink.value(t, "SELECT pg_typeof(m) FROM t WHERE id = 1"))

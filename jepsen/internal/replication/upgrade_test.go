@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -15,7 +17,7 @@ import (
 func releasedBinary(t *testing.T) string {
 	build(t)
 	path, err := release.First.Build(t.Context())
-	if errors.Is(err, release.ErrNoHistory) && !full {
+	if errors.Is(err, release.ErrNoHistory) && !nightly {
 		testenv.Missing(t, err.Error())
 	}
 	require.NoError(t, err)

@@ -1,3 +1,5 @@
+//go:build full
+
 package replication
 
 import (
@@ -94,7 +96,7 @@ func verifyUnderLoad(t *testing.T, f *feed, runs int) {
 
 // TestVerifySpeed prints how long a verification takes in relation to a new copy of the same tables.
 func TestVerifySpeed(t *testing.T) {
-	onlyInFull(t)
+	onlyNightly(t)
 	const rows = 400_000
 	c, source := isolated(t, postgres15, "CREATE EXTENSION citext",
 		"CREATE TABLE by_number (id int PRIMARY KEY, at timestamptz, amount numeric(10,2), note text)",

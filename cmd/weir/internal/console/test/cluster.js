@@ -1,4 +1,4 @@
-// Runs real clusters of the binary that $WEIR names.
+// Runs real clusters of the binary that $WEIR_BINARY names.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { call, eventually } from "./browser.js";
 
-const binary = process.env.WEIR ?? "weir";
+const binary = process.env.WEIR_BINARY ?? "weir";
 /** The developer's own settings must not lead a test to another cluster. */
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WEIR_")));
 

@@ -14,7 +14,7 @@ import { call, eventually, launch, TIMEOUT_MS } from "./browser.js";
 import { createChangefeed, unsupportedChange } from "./changefeeds.js";
 import { DevCluster, freeAddresses } from "./cluster.js";
 
-const binary = process.env.WEIR ?? "weir";
+const binary = process.env.WEIR_BINARY ?? "weir";
 const DAY_MS = 86_400_000;
 const stale = /** @type {const} */ ({ consistency: "CONSISTENCY_STALE" });
 

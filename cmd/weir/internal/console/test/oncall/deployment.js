@@ -14,7 +14,7 @@ import { call, eventually } from "../browser.js";
 import { freeAddresses } from "../cluster.js";
 import { env, PASSWORD, Postgres } from "./postgres.js";
 
-const binary = process.env.WEIR ?? "weir";
+const binary = process.env.WEIR_BINARY ?? "weir";
 export const SERVERS = ["s1", "s2", "s3"];
 export const AGENTS = ["n1", "n2", "n3"];
 
