@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"hash"
 	"os"
 	"testing"
 
@@ -22,19 +23,24 @@ func TestLevel1ReplaysRandomLogsAsReleased(t *testing.T) {
 	for seed := range uint64(10) {
 		log, s := scenario.NewRandomLog(scenario.Seeded(seed)), fsm.New()
 		for range 1000 {
-			e := log.Next()
-			data, err := logcodec.AppendEntry(nil, e.Proposals)
-			require.NoError(t, err)
-			verdicts := s.Apply(e)
-			sum.Write(fmt.Appendf(data, "%v %s", verdicts, s.Hash()))
+			replayEntry(t, sum, s, log.Next())
 		}
 		require.NoError(t, logcodec.WriteSnapshot(sum, s.View()))
 	}
 	require.Equal(t, "965a9c5733653da15e4b532207987eb0b5e8113ad3685f0e52d510047541cac2", hex.EncodeToString(sum.Sum(nil)))
 }
 
+// replayEntry applies an entry, and adds its encoding, its verdicts and the new state hash to a digest.
+func replayEntry(t *testing.T, sum hash.Hash, s *fsm.State, e fsm.Entry) []fsm.Verdict {
+	data, err := logcodec.AppendEntry(nil, e.Proposals)
+	require.NoError(t, err)
+	verdicts := s.Apply(e)
+	sum.Write(fmt.Appendf(data, "%v %s", verdicts, s.Hash()))
+	return verdicts
+}
+
 func TestLevel1KeepsTheRulesThatLevel2Corrects(t *testing.T) {
-	for name, hash := range map[string]string{
+	for name, want := range map[string]string{
 		"dispatcher_limit":     "092570dc843a2e7d76acc20b88ff528a",
 		"rename_removed_spans": "55c17edd944a58fd134bad20f95c65c1",
 		"rewind_across_rename": "c779a8158afaadee7579850a9eafdac2",
@@ -43,6 +49,6 @@ func TestLevel1KeepsTheRulesThatLevel2Corrects(t *testing.T) {
 	} {
 		script, err := os.ReadFile("testdata/" + name + ".txt")
 		require.NoError(t, err)
-		requireOutput(t, runText(t, "rules 1\n\n"+string(script)+"\nhash\n"), "hash "+hash)
+		requireOutput(t, runText(t, "rules 1\n\n"+string(script)+"\nhash\n"), "hash "+want)
 	}
 }

@@ -31,11 +31,7 @@ func TestLevels2And3ReplayRandomLogsAsReleased(t *testing.T) {
 			s := fsm.New()
 			for range 1000 {
 				e := log.next()
-				data, err := logcodec.AppendEntry(nil, e.Proposals)
-				require.NoError(t, err)
-				verdicts := s.Apply(e)
-				sum.Write(fmt.Appendf(data, "%v %s", verdicts, s.Hash()))
-				for i, v := range verdicts {
+				for i, v := range replayEntry(t, sum, s, e) {
 					kind := e.Proposals[i].Command.Kind()
 					accepted[kind] = accepted[kind] || v.OK() || v.External()
 				}

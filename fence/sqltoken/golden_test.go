@@ -1,7 +1,6 @@
 package sqltoken
 
 import (
-	"flag"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,17 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden file")
-
-// TestGoldenSchema pins the schema of fence rows, which persist across upgrades.
+// TestGoldenSchema pins the schema of fence rows, which persist across upgrades. The golden files hold the tables that the
+// releases have created, so no flag rewrites them.
 func TestGoldenSchema(t *testing.T) {
 	for _, dialect := range []Dialect{SQLite(), PostgreSQL(), MySQL()} {
 		file := filepath.Join("testdata", dialect.Name+".sql")
 		got := strings.Join(dialect.Schema, ";\n") + ";\n"
-		if *update {
-			require.NoError(t, os.MkdirAll("testdata", 0o750))
-			require.NoError(t, os.WriteFile(file, []byte(got), 0o600))
-		}
 		want, err := os.ReadFile(file)
 		require.NoError(t, err)
 		require.Equal(t, string(want), got, "the layout of fence rows has changed")

@@ -15,8 +15,8 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// The golden files of feature levels 2 and 3 were written by release 0.2.0, and -update leaves them alone. A mismatch means
-// that stored logs or snapshots would be read differently: put the change behind a new feature level.
+// The golden files of feature levels 2 and 3 were written by release 0.2.0, and those of level 4 by release 0.3.0. A mismatch
+// means that stored logs or snapshots would be read differently: put the change behind a new feature level.
 
 // levelLog continues the golden state at a higher feature level, and keeps the entries that it applies.
 type levelLog struct {
@@ -42,6 +42,11 @@ func newLevelLog(t *testing.T, level uint32) *levelLog {
 			{Name: "merge_rows_per_second", Value: 70},
 			{Name: "load_window_ms", Value: 30_000},
 		}})
+	}
+	if level >= fsm.Level4 {
+		l.configureChangefeed()
+		l.configureCluster()
+		l.runGroups()
 	}
 	return l
 }
@@ -139,14 +144,14 @@ func (l *levelLog) requireGolden(name, got string) {
 	require.Equal(l.t, digestOf(string(want)), digestOf(got), "the encoding differs from %s", file)
 }
 
-func atLevels2And3(t *testing.T, run func(*testing.T, *levelLog)) {
-	for _, level := range []uint32{fsm.Level2, fsm.Level3} {
+func atLevels2To4(t *testing.T, run func(*testing.T, *levelLog)) {
+	for _, level := range []uint32{fsm.Level2, fsm.Level3, fsm.Level4} {
 		t.Run(fmt.Sprintf("level %d", level), func(t *testing.T) { run(t, newLevelLog(t, level)) })
 	}
 }
 
-func TestGoldenEntriesOfLevels2And3(t *testing.T) {
-	atLevels2And3(t, func(t *testing.T, l *levelLog) {
+func TestGoldenEntriesOfLevels2To4(t *testing.T) {
+	atLevels2To4(t, func(t *testing.T, l *levelLog) {
 		var out strings.Builder
 		for _, e := range l.entries {
 			raw, err := logcodec.AppendEntry(nil, e.Proposals)
@@ -160,8 +165,8 @@ func TestGoldenEntriesOfLevels2And3(t *testing.T) {
 	})
 }
 
-func TestGoldenSnapshotsOfLevels2And3(t *testing.T) {
-	atLevels2And3(t, func(t *testing.T, l *levelLog) {
+func TestGoldenSnapshotsOfLevels2To4(t *testing.T) {
+	atLevels2To4(t, func(t *testing.T, l *levelLog) {
 		var raw bytes.Buffer
 		require.NoError(t, logcodec.WriteSnapshot(&raw, l.state.View()))
 		l.requireGolden("snapshot.hex", hex.Dump(raw.Bytes()))

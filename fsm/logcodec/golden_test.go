@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,7 +17,7 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files of this version")
+// Every golden file in this package holds what a release has written, so no flag rewrites one.
 
 // fill sets every field of v to a value derived from n. It leaves out the fields that level 4 appends to released commands.
 func fill(v reflect.Value, n *uint64) {
@@ -58,7 +57,7 @@ func fill(v reflect.Value, n *uint64) {
 // digestOf keeps a failing comparison of long texts short.
 func digestOf(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 
-// everyCommand returns the commands of the released feature levels.
+// everyCommand returns the commands of feature levels 1 to 3.
 func everyCommand() []fsm.Command {
 	var all, extended []fsm.Command
 	for kind := fsm.KindBeginTerm; kind <= fsm.KindRecordVerdict; kind++ {
@@ -92,10 +91,6 @@ func TestGoldenEntries(t *testing.T) {
 		require.NoError(t, err)
 		fmt.Fprintf(&out, "%s %s\n", cmd.Kind(), hex.EncodeToString(raw))
 	}
-	if *update {
-		require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o755))
-		require.NoError(t, os.WriteFile(file, []byte(out.String()), 0o600))
-	}
 	want, err := os.ReadFile(file)
 	require.NoError(t, err)
 	require.Equal(t, digestOf(string(want)), digestOf(out.String()),
@@ -111,14 +106,11 @@ func TestGoldenEntries(t *testing.T) {
 	}
 }
 
-// Pins the encoding of the commands that level 4 adds.
+// Pins the encoding of the commands that level 4 adds, as release 0.3.0 writes them.
 func TestGoldenEntriesOfLevel4(t *testing.T) {
 	var got []string
-	for kind := fsm.KindRecordVerdict + 1; ; kind++ {
-		cmd, ok := fsm.NewCommand(kind)
-		if !ok {
-			break
-		}
+	for kind := fsm.KindReplaceSink; kind <= fsm.KindSetLagThreshold; kind++ {
+		cmd, _ := fsm.NewCommand(kind)
 		n := uint64(kind) * 100
 		fill(reflect.ValueOf(cmd).Elem(), &n)
 		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 3, Level: fsm.Level4, Command: cmd}})
@@ -238,9 +230,6 @@ func TestGoldenSnapshot(t *testing.T) {
 	require.Len(t, there, int(fsm.SectionBarrierRecords), "every kind of row")
 	var raw bytes.Buffer
 	require.NoError(t, logcodec.WriteSnapshot(&raw, s.View()))
-	if *update {
-		require.NoError(t, os.WriteFile(file, []byte(hex.Dump(raw.Bytes())), 0o600))
-	}
 	want, err := os.ReadFile(file)
 	require.NoError(t, err)
 	require.Equal(t, digestOf(string(want)), digestOf(hex.Dump(raw.Bytes())),
