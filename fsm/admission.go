@@ -1,5 +1,9 @@
 package fsm
 
+import (
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
+
 // Users, the scheduler and schema changes all request changes to dispatchers, concurrently and through any server. If two of
 // those changes ran at once, a dispatcher could be started on two nodes, or be revived after its table was dropped.
 //
@@ -369,7 +373,7 @@ func (s *State) checkFeedOf(row Dispatcher, request RequestKind) Verdict {
 // allow another placement and operator.
 func (s *State) canTakeWork(n Node) Verdict {
 	p := s.meta.Policy
-	incoming, _ := s.incoming.get(n.Incarnation)
+	incoming, _ := tree.Get(&s.incoming, n.Incarnation)
 	load := s.Load(n.Incarnation).Placements + incoming
 	switch {
 	case s.HoldLeftMS() > 0:

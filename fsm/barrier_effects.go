@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 	"strings"
+
+	"github.com/weir-project/weir/fsm/internal/tree"
 )
 
 // Concerns reports whether the table is within the barrier's influence. Its dispatchers then participate, unless the table
@@ -104,7 +106,7 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 
 // addIfFree adds a table unless a changefeed already replicates into it. It returns a note if that is another changefeed.
 func (s *State) addIfFree(feed Changefeed, spec tableLayout, start Position, x entryContext) (notes []string) {
-	id, taken := s.tableByTarget.get(target{feed.Sink, spec.Schema, spec.Name})
+	id, taken := tree.Get(&s.tableByTarget, target{feed.Sink, spec.Schema, spec.Name})
 	if !taken {
 		s.addTable(feed, spec, start, x)
 		return nil

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/weir-project/weir/fsm/internal/tree"
 )
 
 // A schema migration can open one barrier that names thousands of tables, or thousands of barriers that name one table each.
@@ -90,14 +92,14 @@ func (b *Barrier) tableGroups() (all []tableGroup) {
 // indexBarrier adds a barrier that has just opened to the indexes.
 func (d *data) indexBarrier(b Barrier) {
 	for _, a := range b.tableGroups() {
-		d.barriersOf.set(groupBarrier{a, b.Key}, struct{}{})
+		tree.Set(&d.barriersOf, groupBarrier{a, b.Key}, struct{}{})
 	}
 	d.tallies.set(d.recount(b))
 }
 
 func (d *data) unindexBarrier(b Barrier) {
 	for _, a := range b.tableGroups() {
-		d.barriersOf.del(groupBarrier{a, b.Key})
+		tree.Delete(&d.barriersOf, groupBarrier{a, b.Key})
 	}
 	d.tallies.del(b.Key)
 }
@@ -108,7 +110,7 @@ func (d *data) barriersConcerning(t Table) (keys []BarrierKey) {
 		return nil
 	}
 	for _, a := range t.tableGroups() {
-		d.barriersOf.tree.From(groupBarrier{group: a})(func(k groupBarrier, _ struct{}) bool {
+		tree.From(&d.barriersOf, groupBarrier{group: a})(func(k groupBarrier, _ struct{}) bool {
 			if k.group == a && !t.startsAfter(k.barrier) {
 				keys = append(keys, k.barrier)
 			}
@@ -144,7 +146,7 @@ func (d *data) namedTables(b Barrier) []Table {
 			ids = append(ids, t.ID)
 		}
 		name := tableGroup{feed.ID, InfluenceTables, ref}
-		d.dropping.tree.From(droppingTable{name: name})(func(k droppingTable, _ struct{}) bool {
+		tree.From(&d.dropping, droppingTable{name: name})(func(k droppingTable, _ struct{}) bool {
 			if k.name == name {
 				ids = append(ids, k.id)
 			}

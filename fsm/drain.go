@@ -1,5 +1,9 @@
 package fsm
 
+import (
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
+
 // The scheduler drains a node with ordinary Moves. The state machine only blocks new placements and tracks progress. A drain
 // never stops a dispatcher that has no other node to go to.
 
@@ -52,6 +56,6 @@ func (m *ConfirmDrain) apply(s *State, x entryContext) Verdict {
 
 // DrainLeft returns the number of a node's placements and incoming moves.
 func (d *data) DrainLeft(n Node) uint64 {
-	coming, _ := d.incoming.get(n.Incarnation)
+	coming, _ := tree.Get(&d.incoming, n.Incarnation)
 	return uint64(d.Load(n.Incarnation).Placements) + uint64(coming)
 }

@@ -1,6 +1,10 @@
 package fsm
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
 
 // A shard group gives each of its shards to one of a team's own workers. That needs the same admission, epochs, leases and drains
 // as replication, so a group is stored as a row of type Changefeed, and each shard as a Table with one Dispatcher. It differs
@@ -73,7 +77,7 @@ func (d *data) ChangefeedsAndGroups() iter.Seq[Changefeed] { return d.changefeed
 
 // ChangefeedOrGroup looks up a name in the namespace that changefeeds and groups share.
 func (d *data) ChangefeedOrGroup(name string) (Changefeed, bool) {
-	id, ok := d.feedByName.get(name)
+	id, ok := tree.Get(&d.feedByName, name)
 	if !ok {
 		return Changefeed{}, false
 	}

@@ -10,7 +10,7 @@ import (
 // Detail of a placement that an operator ended is empty.
 func (d *data) RecentPlacements() iter.Seq[PlacementRecord] {
 	return func(yield func(PlacementRecord) bool) {
-		for _, key := range tree.Backward(&d.historyByEnd.tree) {
+		for _, key := range tree.Backward(&d.historyByEnd) {
 			r, _ := d.history.get(key)
 			if !yield(r) {
 				return

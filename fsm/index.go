@@ -1,5 +1,9 @@
 package fsm
 
+import (
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
+
 // The rows of the state are hashed and stored in snapshots. The secondary indexes (see derived) are neither: they must always
 // equal what a restore would rebuild from the rows, or a restored server would decide differently from the others. Rules
 // therefore write indexed rows only through the setters in this file, which update the row, the state hash and the indexes
@@ -14,15 +18,15 @@ func (s *State) setNode(n Node) {
 }
 
 func (d *derived) indexNode(n Node) {
-	d.nodeOf.set(n.Incarnation, n.Name)
+	tree.Set(&d.nodeOf, n.Incarnation, n.Name)
 	if n.ended() && !n.Draining {
-		d.endedNodes.set(n.Incarnation, n.Name)
+		tree.Set(&d.endedNodes, n.Incarnation, n.Name)
 	}
 }
 
 func (d *derived) unindexNode(n Node) {
-	d.nodeOf.del(n.Incarnation)
-	d.endedNodes.del(n.Incarnation)
+	tree.Delete(&d.nodeOf, n.Incarnation)
+	tree.Delete(&d.endedNodes, n.Incarnation)
 }
 
 func (s *State) evictNode(n Node) {
@@ -40,13 +44,13 @@ func (s *State) setChangefeed(f Changefeed) {
 		s.neededBelow = 0 // barrier records that had to be kept may now be evictable
 	}
 	s.changefeeds.put(&s.hash, f)
-	s.feedByName.set(f.Name, f.ID)
+	tree.Set(&s.feedByName, f.Name, f.ID)
 }
 
 func (s *State) dropChangefeed(f Changefeed) {
 	s.neededBelow = 0
 	s.changefeeds.drop(&s.hash, f.ID)
-	s.feedByName.del(f.Name)
+	tree.Delete(&s.feedByName, f.Name)
 }
 
 func (s *State) setTable(t Table) {
@@ -56,29 +60,29 @@ func (s *State) setTable(t Table) {
 
 func (s *State) indexTable(t Table) {
 	s.tablesOf.add(uint64(t.Changefeed), uint64(t.ID))
-	s.tableNames.set(t.ID, TableRef{t.Schema, t.Name}.String())
+	tree.Set(&s.tableNames, t.ID, TableRef{t.Schema, t.Name}.String())
 	switch {
 	case t.Trigger:
 	case t.Dropping:
-		s.dropping.set(droppingTable{t.nameGroup(), t.ID}, struct{}{})
+		tree.Set(&s.dropping, droppingTable{t.nameGroup(), t.ID}, struct{}{})
 		s.unindexTarget(t)
 	default:
-		s.tableByTarget.set(s.targetOf(t), t.ID)
+		tree.Set(&s.tableByTarget, s.targetOf(t), t.ID)
 	}
 }
 
 // unindexTarget releases the downstream table name, unless another table has taken it.
 func (s *State) unindexTarget(t Table) {
-	if id, ok := s.tableByTarget.get(s.targetOf(t)); ok && id == t.ID {
-		s.tableByTarget.del(s.targetOf(t))
+	if id, ok := tree.Get(&s.tableByTarget, s.targetOf(t)); ok && id == t.ID {
+		tree.Delete(&s.tableByTarget, s.targetOf(t))
 	}
 }
 
 func (s *State) dropTable(t Table) {
 	s.unindexTarget(t)
-	s.dropping.del(droppingTable{t.nameGroup(), t.ID})
+	tree.Delete(&s.dropping, droppingTable{t.nameGroup(), t.ID})
 	s.tables.drop(&s.hash, t.ID)
-	s.tableNames.del(t.ID)
+	tree.Delete(&s.tableNames, t.ID)
 	s.tablesOf.del(uint64(t.Changefeed), uint64(t.ID))
 }
 
@@ -191,10 +195,10 @@ func (d *data) updateLoad(x loadShare, feed uint64, sign int32) {
 		d.runningSets.set(c)
 	}
 	if l == (Load{}) {
-		d.loads.del(x.inc)
+		tree.Delete(&d.loads, x.inc)
 		return
 	}
-	d.loads.set(x.inc, l)
+	tree.Set(&d.loads, x.inc, l)
 }
 
 // updateTallies adds (sign 1) or subtracts (sign -1) a dispatcher in the tallies of its open barriers, and marks them dirty.
@@ -258,8 +262,8 @@ func (d *derived) indexOperator(op Operator) {
 		d.operatorsByDeadline.add(op.DeadlineMS, uint64(op.ID))
 	}
 	if op.isIncoming() {
-		n, _ := d.incoming.get(op.ToIncarnation)
-		d.incoming.set(op.ToIncarnation, n+1)
+		n, _ := tree.Get(&d.incoming, op.ToIncarnation)
+		tree.Set(&d.incoming, op.ToIncarnation, n+1)
 	}
 }
 
@@ -274,10 +278,10 @@ func (d *derived) unindexOperator(op Operator) {
 	if !op.isIncoming() {
 		return
 	}
-	if n, _ := d.incoming.get(op.ToIncarnation); n > 1 {
-		d.incoming.set(op.ToIncarnation, n-1)
+	if n, _ := tree.Get(&d.incoming, op.ToIncarnation); n > 1 {
+		tree.Set(&d.incoming, op.ToIncarnation, n-1)
 	} else {
-		d.incoming.del(op.ToIncarnation)
+		tree.Delete(&d.incoming, op.ToIncarnation)
 	}
 }
 

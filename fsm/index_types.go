@@ -22,14 +22,17 @@ func comparePairs(x, y pair) int {
 	return cmp.Compare(x.b, y.b)
 }
 
-func newPairs() pairs            { return pairs{tree: tree.New[pair, struct{}](comparePairs)} }
-func (p *pairs) clone() pairs    { return pairs{tree: p.tree.Clone()} }
-func (p *pairs) add(a, b uint64) { p.tree.Set(pair{a, b}, struct{}{}) }
-func (p *pairs) del(a, b uint64) { p.tree.Delete(pair{a, b}) }
+func newPairs() pairs { return pairs{tree: tree.New[pair, struct{}](comparePairs)} }
+
+func (p *pairs) clone() pairs { return pairs{tree: tree.Clone(&p.tree)} }
+
+func (p *pairs) add(a, b uint64) { tree.Set(&p.tree, pair{a, b}, struct{}{}) }
+
+func (p *pairs) del(a, b uint64) { tree.Delete(&p.tree, pair{a, b}) }
 
 // all yields the pairs in order; the set must not change during iteration.
 func (p *pairs) all() iter.Seq[pair] {
-	return func(yield func(pair) bool) { p.tree.All()(func(x pair, _ struct{}) bool { return yield(x) }) }
+	return func(yield func(pair) bool) { tree.All(&p.tree)(func(x pair, _ struct{}) bool { return yield(x) }) }
 }
 
 // move replaces from with to. The zero pair means none.
@@ -38,16 +41,16 @@ func (p *pairs) move(from, to pair) {
 		return
 	}
 	if from != (pair{}) {
-		p.tree.Delete(from)
+		tree.Delete(&p.tree, from)
 	}
 	if to != (pair{}) {
-		p.tree.Set(to, struct{}{})
+		tree.Set(&p.tree, to, struct{}{})
 	}
 }
 
 // first returns the lowest pair.
 func (p *pairs) first() (x pair, ok bool) {
-	x, _, ok = p.tree.Min()
+	x, _, ok = tree.Min(&p.tree)
 	return x, ok
 }
 
@@ -60,25 +63,9 @@ func (p *pairs) has(a uint64) bool {
 // of yields b for each pair (a, b), ascending. The set must not change during iteration.
 func (p *pairs) of(a uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
-		p.tree.From(pair{a, 0})(func(x pair, _ struct{}) bool { return x.a == a && yield(x.b) })
+		tree.From(&p.tree, pair{a, 0})(func(x pair, _ struct{}) bool { return x.a == a && yield(x.b) })
 	}
 }
-
-// lookup is a derived index from a key to one value.
-type lookup[K, V any] struct{ tree tree.Map[K, V] }
-
-func newLookup[K, V any](compare func(a, b K) int) lookup[K, V] {
-	return lookup[K, V]{tree: tree.New[K, V](compare)}
-}
-
-func (l *lookup[K, V]) clone() lookup[K, V] { return lookup[K, V]{tree: l.tree.Clone()} }
-func (l *lookup[K, V]) set(k K, v V)        { l.tree.Set(k, v) }
-func (l *lookup[K, V]) del(k K)             { l.tree.Delete(k) }
-
-func (l *lookup[K, V]) get(k K) (v V, ok bool) { return l.tree.Get(k) }
-
-// oldest returns the entry with the lowest key.
-func (l *lookup[K, V]) oldest() (k K, v V, ok bool) { return l.tree.Min() }
 
 // rangeIndex orders key ranges of downstream tables by table and start. Ranges of one table do not overlap.
 type rangeIndex struct{ tree tree.Map[rangeKey, heldRange] }
@@ -103,13 +90,15 @@ func compareRanges(x, y rangeKey) int {
 func newRangeIndex() rangeIndex {
 	return rangeIndex{tree: tree.New[rangeKey, heldRange](compareRanges)}
 }
-func (r *rangeIndex) clone() rangeIndex { return rangeIndex{tree: r.tree.Clone()} }
-func (r *rangeIndex) add(h heldRange)   { r.tree.Set(h.key(), h) }
+
+func (r *rangeIndex) clone() rangeIndex { return rangeIndex{tree: tree.Clone(&r.tree)} }
+
+func (r *rangeIndex) add(h heldRange) { tree.Set(&r.tree, h.key(), h) }
 
 // del removes the range if h's dispatcher holds it.
 func (r *rangeIndex) del(h heldRange) {
-	if found, ok := r.tree.Get(h.key()); ok && found.id == h.id {
-		r.tree.Delete(h.key())
+	if found, ok := tree.Get(&r.tree, h.key()); ok && found.id == h.id {
+		tree.Delete(&r.tree, h.key())
 	}
 }
 
@@ -139,15 +128,20 @@ func compareSpans(x, y spanKey) int {
 	return cmp.Or(strings.Compare(x.start, y.start), cmp.Compare(x.id, y.id))
 }
 
-func newSpanIndex() spanIndex         { return spanIndex{tree: tree.New[spanKey, struct{}](compareSpans)} }
-func (s *spanIndex) clone() spanIndex { return spanIndex{tree: s.tree.Clone()} }
-func (s *spanIndex) add(d Dispatcher) { s.tree.Set(spanKey{d.Table, d.Span.Start, d.ID}, struct{}{}) }
-func (s *spanIndex) del(d Dispatcher) { s.tree.Delete(spanKey{d.Table, d.Span.Start, d.ID}) }
+func newSpanIndex() spanIndex { return spanIndex{tree: tree.New[spanKey, struct{}](compareSpans)} }
+
+func (s *spanIndex) clone() spanIndex { return spanIndex{tree: tree.Clone(&s.tree)} }
+
+func (s *spanIndex) add(d Dispatcher) {
+	tree.Set(&s.tree, spanKey{d.Table, d.Span.Start, d.ID}, struct{}{})
+}
+
+func (s *spanIndex) del(d Dispatcher) { tree.Delete(&s.tree, spanKey{d.Table, d.Span.Start, d.ID}) }
 
 // of yields the table's dispatchers in key order; the index must not change during iteration.
 func (s *spanIndex) of(t TableID) iter.Seq[DispatcherID] {
 	return func(yield func(DispatcherID) bool) {
-		s.tree.From(spanKey{table: t})(func(k spanKey, _ struct{}) bool { return k.table == t && yield(k.id) })
+		tree.From(&s.tree, spanKey{table: t})(func(k spanKey, _ struct{}) bool { return k.table == t && yield(k.id) })
 	}
 }
 
@@ -182,26 +176,27 @@ func compareRunningSetKeys(x, y runningSetKey) int {
 func newRunningSetIndex() runningSetIndex {
 	return runningSetIndex{tree: tree.New[runningSetKey, runningSet](compareRunningSetKeys)}
 }
-func (c *runningSetIndex) clone() runningSetIndex { return runningSetIndex{tree: c.tree.Clone()} }
+
+func (c *runningSetIndex) clone() runningSetIndex { return runningSetIndex{tree: tree.Clone(&c.tree)} }
 
 func (c *runningSetIndex) get(feed ChangefeedID, inc Incarnation) runningSet {
-	found, _ := c.tree.Get(runningSetKey{feed, inc})
+	found, _ := tree.Get(&c.tree, runningSetKey{feed, inc})
 	found.feed, found.inc = feed, inc
 	return found
 }
 
 func (c *runningSetIndex) set(x runningSet) {
 	if x.size == 0 {
-		c.tree.Delete(runningSetKey{x.feed, x.inc})
+		tree.Delete(&c.tree, runningSetKey{x.feed, x.inc})
 		return
 	}
-	c.tree.Set(runningSetKey{x.feed, x.inc}, x)
+	tree.Set(&c.tree, runningSetKey{x.feed, x.inc}, x)
 }
 
 // of yields a changefeed's running sets by incarnation. The index must not change during iteration.
 func (c *runningSetIndex) of(feed ChangefeedID) iter.Seq[runningSet] {
 	return func(yield func(runningSet) bool) {
-		c.tree.From(runningSetKey{feed: feed})(func(k runningSetKey, x runningSet) bool { return k.feed == feed && yield(x) })
+		tree.From(&c.tree, runningSetKey{feed: feed})(func(k runningSetKey, x runningSet) bool { return k.feed == feed && yield(x) })
 	}
 }
 
@@ -226,7 +221,8 @@ func comparePositionKeys(x, y positionKey) int {
 func newPositionIndex() positionIndex {
 	return positionIndex{tree: tree.New[positionKey, struct{}](comparePositionKeys)}
 }
-func (q *positionIndex) clone() positionIndex { return positionIndex{tree: q.tree.Clone()} }
+
+func (q *positionIndex) clone() positionIndex { return positionIndex{tree: tree.Clone(&q.tree)} }
 
 // move replaces from with to. The zero key means none.
 func (q *positionIndex) move(from, to positionKey) {
@@ -234,10 +230,10 @@ func (q *positionIndex) move(from, to positionKey) {
 		return
 	}
 	if from != (positionKey{}) {
-		q.tree.Delete(from)
+		tree.Delete(&q.tree, from)
 	}
 	if to != (positionKey{}) {
-		q.tree.Set(to, struct{}{})
+		tree.Set(&q.tree, to, struct{}{})
 	}
 }
 
@@ -265,12 +261,14 @@ func compareBarrierKeys(x, y BarrierKey) int {
 
 func newTallies() tallies { return tallies{tree: tree.New[BarrierKey, tally](compareBarrierKeys)} }
 
-func (t *tallies) clone() tallies   { return tallies{tree: t.tree.Clone()} }
-func (t *tallies) set(x tally)      { t.tree.Set(x.key, x) }
-func (t *tallies) del(k BarrierKey) { t.tree.Delete(k) }
+func (t *tallies) clone() tallies { return tallies{tree: tree.Clone(&t.tree)} }
+
+func (t *tallies) set(x tally) { tree.Set(&t.tree, x.key, x) }
+
+func (t *tallies) del(k BarrierKey) { tree.Delete(&t.tree, k) }
 
 func (t *tallies) get(k BarrierKey) tally {
-	found, _ := t.tree.Get(k)
+	found, _ := tree.Get(&t.tree, k)
 	found.key = k
 	return found
 }

@@ -135,7 +135,7 @@ func (d *data) checkSpans() error {
 	var last Dispatcher
 	var err error
 	seen, known := 0, false
-	for k := range d.spans.tree.All() {
+	for k := range tree.All(&d.spans.tree) {
 		row, ok := d.Dispatcher(k.id)
 		if seen == 0 || k.table != last.Table {
 			_, known = d.Table(k.table)
@@ -218,7 +218,7 @@ func (d *data) checkIndexes() error {
 		fresh.indexNode(n)
 	}
 	for f := range d.ChangefeedsAndGroups() {
-		fresh.feedByName.set(f.Name, f.ID)
+		tree.Set(&fresh.feedByName, f.Name, f.ID)
 	}
 	for t := range d.tables.all() {
 		fresh.indexTable(t)
@@ -234,16 +234,16 @@ func (d *data) checkIndexes() error {
 		fresh.operatorsByEnd.add(op.Ended, uint64(op.ID))
 	}
 	for r := range d.requests.all() {
-		fresh.requestsBySeq.set(r.Seq, r.ID)
+		tree.Set(&fresh.requestsBySeq, r.Seq, r.ID)
 	}
 	for r := range d.history.all() {
-		fresh.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
+		tree.Set(&fresh.historyByEnd, r.Seq, recordKey{r.Dispatcher, r.Epoch})
 	}
 	for b := range d.barriers.all() {
 		fresh.indexBarrier(b)
 	}
 	for b := range d.endedBarriers.all() {
-		fresh.barriersByEnd.set(b.Seq, b.Key)
+		tree.Set(&fresh.barriersByEnd, b.Seq, b.Key)
 	}
 	return compareIndexes(&d.derived, &fresh.derived)
 }
@@ -253,49 +253,49 @@ func compareIndexes(have, want *derived) error {
 		return violated("indexes equal a recomputation", "%d dispatchers are reserved, should be %d", have.reserved, want.reserved)
 	}
 	return errors.Join(
-		compareIndex("node of incarnation", have.nodeOf.tree, want.nodeOf.tree),
-		compareIndex("ended nodes", have.endedNodes.tree, want.endedNodes.tree),
-		compareIndex("changefeed names", have.feedByName.tree, want.feedByName.tree),
-		compareIndex("downstream tables", have.tableByTarget.tree, want.tableByTarget.tree),
-		compareIndex("table names", have.tableNames.tree, want.tableNames.tree),
+		compareIndex("node of incarnation", have.nodeOf, want.nodeOf),
+		compareIndex("ended nodes", have.endedNodes, want.endedNodes),
+		compareIndex("changefeed names", have.feedByName, want.feedByName),
+		compareIndex("downstream tables", have.tableByTarget, want.tableByTarget),
+		compareIndex("table names", have.tableNames, want.tableNames),
 		compareIndex("tables of changefeed", have.tablesOf.tree, want.tablesOf.tree),
 		compareIndex("spans", have.spans.tree, want.spans.tree),
-		compareIndex("loads", have.loads.tree, want.loads.tree),
+		compareIndex("loads", have.loads, want.loads),
 		compareIndex("placed", have.placed.tree, want.placed.tree),
 		compareIndex("pending orders", have.pending.tree, want.pending.tree),
 		compareIndex("absent", have.absent.tree, want.absent.tree),
 		compareIndex("destinations", have.operatorsByDest.tree, want.operatorsByDest.tree),
-		compareIndex("incoming moves", have.incoming.tree, want.incoming.tree),
+		compareIndex("incoming moves", have.incoming, want.incoming),
 		compareIndex("removals", have.removals.tree, want.removals.tree),
 		compareIndex("ended operators", have.operatorsByEnd.tree, want.operatorsByEnd.tree),
-		compareIndex("request order", have.requestsBySeq.tree, want.requestsBySeq.tree),
-		compareIndex("history order", have.historyByEnd.tree, want.historyByEnd.tree),
+		compareIndex("request order", have.requestsBySeq, want.requestsBySeq),
+		compareIndex("history order", have.historyByEnd, want.historyByEnd),
 		compareIndex("running sets", have.runningSets.tree, want.runningSets.tree),
 		compareIndex("dispatchers without a minimum", have.withoutMinimum.tree, want.withoutMinimum.tree),
 		compareIndex("waiting", have.waiting.tree, want.waiting.tree),
 		compareIndex("tallies", have.tallies.tree, want.tallies.tree),
-		compareIndex("barriers of tables", have.barriersOf.tree, want.barriersOf.tree),
-		compareIndex("dropping tables", have.dropping.tree, want.dropping.tree),
+		compareIndex("barriers of tables", have.barriersOf, want.barriersOf),
+		compareIndex("dropping tables", have.dropping, want.dropping),
 		compareIndex("deadlines", have.operatorsByDeadline.tree, want.operatorsByDeadline.tree),
-		compareIndex("barrier records", have.barriersByEnd.tree, want.barriersByEnd.tree),
+		compareIndex("barrier records", have.barriersByEnd, want.barriersByEnd),
 	)
 }
 
 func compareIndex[K, V comparable](index string, have, want tree.Map[K, V]) error {
 	const rule = "indexes equal a recomputation"
-	if have.Len() != want.Len() {
-		return violated(rule, "%s: %d entries, should be %d", index, have.Len(), want.Len())
+	if tree.Len(&have) != tree.Len(&want) {
+		return violated(rule, "%s: %d entries, should be %d", index, tree.Len(&have), tree.Len(&want))
 	}
 	type pairing struct {
 		key   K
 		value V
 	}
 	var expect []pairing
-	for k, v := range want.All() {
+	for k, v := range tree.All(&want) {
 		expect = append(expect, pairing{k, v})
 	}
 	i := 0
-	for k, v := range have.All() {
+	for k, v := range tree.All(&have) {
 		if found := (pairing{k, v}); found != expect[i] {
 			return violated(rule, "%s: %+v, should be %+v", index, found, expect[i])
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/fsm/internal/tree"
 )
 
 // validState is a small valid state for seeding violations. Dispatcher 1 runs on n1 and waits at an ungranted barrier at
@@ -151,7 +153,7 @@ func violations() map[string]map[string]func(s *State) {
 			},
 			"another one": func(s *State) {
 				n, _ := s.Node("n1")
-				s.nodeOf.set(n.Incarnation, "n2")
+				tree.Set(&s.nodeOf, n.Incarnation, "n2")
 			},
 		},
 		"the state hash covers every row": {

@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
 
 // A node may write only while it holds a lease, and its work may be reassigned only after that lease has lapsed. Package fence
 // measures the time on both sides. The state machine has no clock, and contributes the order of events:
@@ -146,7 +150,7 @@ func (s *State) roomForNode() bool {
 	if s.nodes.len() < int(s.meta.Policy.MaxNodes) {
 		return true
 	}
-	_, name, ok := s.endedNodes.oldest()
+	_, name, ok := tree.Min(&s.endedNodes)
 	if ok {
 		n, _ := s.Node(name)
 		s.evictNode(n)

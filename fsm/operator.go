@@ -1,5 +1,9 @@
 package fsm
 
+import (
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
+
 // newOperator assigns an operator its id, admission time and deadline. The caller stores it and fills the dispatcher's slot.
 func (s *State) newOperator(op Operator, x entryContext) Operator {
 	op.ID = OpID(s.nextEpoch())
@@ -13,7 +17,7 @@ func (s *State) describe(op Operator, row Dispatcher) Operator {
 	t, _ := s.Table(row.Table)
 	feed, _ := s.ChangefeedByID(t.Changefeed)
 	op.Dispatcher, op.Changefeed = row.ID, feed.Name
-	op.Table, _ = s.tableNames.get(row.Table)
+	op.Table, _ = tree.Get(&s.tableNames, row.Table)
 	if n, ok := s.NodeOf(row.Incarnation); ok && row.Phase != Absent {
 		op.From, op.FromIncarnation = n.Name, n.Incarnation
 	}

@@ -35,7 +35,7 @@ func (d *data) Node(name NodeName) (Node, bool) { return d.nodes.get(name) }
 
 // NodeOf returns the node whose newest incarnation is inc.
 func (d *data) NodeOf(inc Incarnation) (Node, bool) {
-	name, ok := d.nodeOf.get(inc)
+	name, ok := tree.Get(&d.nodeOf, inc)
 	if !ok {
 		return Node{}, false
 	}
@@ -79,7 +79,7 @@ func (d *data) Table(id TableID) (Table, bool) { return d.tables.get(id) }
 
 // TableNamed looks up a changefeed's table by name, ignoring tables that are being dropped.
 func (d *data) TableNamed(feed Changefeed, schema, name string) (Table, bool) {
-	id, ok := d.tableByTarget.get(feed.target(schema, name))
+	id, ok := tree.Get(&d.tableByTarget, feed.target(schema, name))
 	if !ok {
 		return Table{}, false
 	}
@@ -180,7 +180,7 @@ func (d *data) HasPending(inc Incarnation) bool {
 // finishes.
 func (d *data) HeldBy(row Dispatcher) (Operator, bool) {
 	table, ok := d.Table(row.Table)
-	if !ok || d.removals.tree.Len() == 0 {
+	if !ok || tree.Len(&d.removals.tree) == 0 {
 		return Operator{}, false
 	}
 	holder, ok := d.removals.overlapping(d.targetOf(table), row.Span)
@@ -231,7 +231,7 @@ func (d *data) History(id DispatcherID) iter.Seq[PlacementRecord] {
 
 // Load returns an incarnation's placement counts.
 func (d *data) Load(inc Incarnation) Load {
-	l, _ := d.loads.get(inc)
+	l, _ := tree.Get(&d.loads, inc)
 	return l
 }
 
@@ -267,7 +267,7 @@ func (d *data) BarrierRecord(key BarrierKey) (Barrier, bool) {
 // BarrierRecords yields the retained ended barriers, most recently ended first.
 func (d *data) BarrierRecords() iter.Seq[Barrier] {
 	return func(yield func(Barrier) bool) {
-		for _, key := range tree.Backward(&d.barriersByEnd.tree) {
+		for _, key := range tree.Backward(&d.barriersByEnd) {
 			r, _ := d.endedBarriers.get(key)
 			if !yield(r) {
 				return

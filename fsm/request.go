@@ -1,5 +1,9 @@
 package fsm
 
+import (
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
+
 // A client that gets no response cannot know whether its request was applied, and retries it, possibly through another leader.
 // The request must take effect at most once, and the retry must get the original verdict.
 //
@@ -83,13 +87,13 @@ func (s *State) storeVerdict(p *Proposal, body Digest, v Verdict) {
 		ID: p.Request, Seq: s.meta.LastRequest, Body: body, TimeMS: p.RequestTimeMS, KeptMS: s.meta.TimeMS, Verdict: v,
 	}
 	s.requests.put(&s.hash, s.encodeRequest(&row))
-	s.requestsBySeq.set(row.Seq, row.ID)
+	tree.Set(&s.requestsBySeq, row.Seq, row.ID)
 	s.evictRequests()
 }
 
 func (s *State) evictRequests() {
 	for range maxEvictions {
-		seq, id, ok := s.requestsBySeq.oldest()
+		seq, id, ok := tree.Min(&s.requestsBySeq)
 		if !ok {
 			return
 		}
@@ -99,7 +103,7 @@ func (s *State) evictRequests() {
 			return
 		}
 		s.requests.drop(&s.hash, id)
-		s.requestsBySeq.del(seq)
+		tree.Delete(&s.requestsBySeq, seq)
 		s.meta.RequestFloorMS = max(s.meta.RequestFloorMS, oldest.TimeMS+1)
 	}
 }

@@ -1,5 +1,9 @@
 package fsm
 
+import (
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
+
 // Finished operators, past placements and ended barriers are retained up to the limits of the policy. For the retention
 // of verdicts, see request.go.
 
@@ -34,7 +38,7 @@ func (s *State) addRecord(r PlacementRecord) {
 	s.meta.LastRecord++
 	r.Seq = s.meta.LastRecord
 	s.history.put(&s.hash, r)
-	s.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
+	tree.Set(&s.historyByEnd, r.Seq, recordKey{r.Dispatcher, r.Epoch})
 	n, own := 0, recordKey{dispatcher: r.Dispatcher}
 	for old := range s.history.from(own) {
 		if old.Dispatcher != r.Dispatcher {
@@ -50,7 +54,7 @@ func (s *State) addRecord(r PlacementRecord) {
 		s.dropRecord(first)
 	}
 	for range s.evictions(s.history.len(), s.meta.Policy.KeepHistory) {
-		_, k, _ := s.historyByEnd.oldest()
+		_, k, _ := tree.Min(&s.historyByEnd)
 		oldest, _ := s.history.get(k)
 		s.dropRecord(oldest)
 	}
@@ -58,7 +62,7 @@ func (s *State) addRecord(r PlacementRecord) {
 
 func (s *State) dropRecord(r PlacementRecord) {
 	s.history.drop(&s.hash, recordKey{r.Dispatcher, r.Epoch})
-	s.historyByEnd.del(r.Seq)
+	tree.Delete(&s.historyByEnd, r.Seq)
 }
 
 // setBarrierRecord moves a barrier from the open set to the ended set.
@@ -68,7 +72,7 @@ func (s *State) setBarrierRecord(b Barrier) {
 	s.meta.LastRecord++
 	b.Seq = s.meta.LastRecord
 	s.endedBarriers.put(&s.hash, b)
-	s.barriersByEnd.set(b.Seq, b.Key)
+	tree.Set(&s.barriersByEnd, b.Seq, b.Key)
 	s.evictBarriers()
 }
 
@@ -91,7 +95,7 @@ func (s *State) evictBarriers() {
 // oldestEvictable finds the next barrier record to evict, skipping those that a dispatcher may still report. Level 1 considers
 // only the oldest record, so there one paused changefeed can stop the eviction for all changefeeds.
 func (s *State) oldestEvictable() (uint64, BarrierKey, bool) {
-	for seq, key := range s.barriersByEnd.tree.From(s.neededBelow) {
+	for seq, key := range tree.From(&s.barriersByEnd, s.neededBelow) {
 		feed, found := s.ChangefeedByID(key.Changefeed)
 		needed := found && feed.Run == key.Run && feed.Watermark.Less(key.At)
 		if !needed || !s.atLevel(Level2) {
@@ -104,5 +108,5 @@ func (s *State) oldestEvictable() (uint64, BarrierKey, bool) {
 
 func (s *State) dropBarrierRecord(key BarrierKey, seq uint64) {
 	s.endedBarriers.drop(&s.hash, key)
-	s.barriersByEnd.del(seq)
+	tree.Delete(&s.barriersByEnd, seq)
 }

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/weir-project/weir/fsm/internal/tree"
 )
 
 // A rewind moves a stopped changefeed back to an earlier position, for example after its sink was restored from a backup. The
@@ -132,7 +134,7 @@ func (s *State) initRewindFloors() {
 // which the barriers ended, and only at or below the watermark. An irreversible barrier was also granted a write permission, so
 // it is not above feed.Granted.
 func (d *data) estimateRewindFloor(feed Changefeed) Position {
-	_, key, _ := d.barriersByEnd.oldest()
+	_, key, _ := tree.Min(&d.barriersByEnd)
 	oldest, _ := d.BarrierRecord(key)
 	full := d.endedBarriers.len() >= int(min(d.meta.Policy.KeepBarriers, DefaultPolicy().KeepBarriers))
 	if !full || oldest.EndedAt < feed.CreatedAt {

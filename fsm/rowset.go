@@ -23,21 +23,21 @@ func newRowset[K, R any](section Section, compare func(a, b K) int, key func(R) 
 
 func (t *rowset[K, R]) clone() rowset[K, R] {
 	c := *t
-	c.tree = t.tree.Clone()
+	c.tree = tree.Clone(&t.tree)
 	return c
 }
 
-func (t *rowset[K, R]) get(key K) (R, bool) { return t.tree.Get(key) }
-func (t *rowset[K, R]) len() int            { return t.tree.Len() }
+func (t *rowset[K, R]) get(key K) (R, bool) { return tree.Get(&t.tree, key) }
+func (t *rowset[K, R]) len() int            { return tree.Len(&t.tree) }
 
 // all yields the rows in key order; the set must not change during iteration.
 func (t *rowset[K, R]) all() iter.Seq[R] {
-	return func(yield func(R) bool) { t.tree.All()(func(_ K, r R) bool { return yield(r) }) }
+	return func(yield func(R) bool) { tree.All(&t.tree)(func(_ K, r R) bool { return yield(r) }) }
 }
 
 // from yields the rows at or after key, in order; the set must not change during iteration.
 func (t *rowset[K, R]) from(key K) iter.Seq[R] {
-	return func(yield func(R) bool) { t.tree.From(key)(func(_ K, r R) bool { return yield(r) }) }
+	return func(yield func(R) bool) { tree.From(&t.tree, key)(func(_ K, r R) bool { return yield(r) }) }
 }
 
 func (t *rowset[K, R]) digest(h *hasher, r R) Digest {
@@ -49,7 +49,7 @@ func (t *rowset[K, R]) digest(h *hasher, r R) Digest {
 
 // put stores r and returns the row that it replaced.
 func (t *rowset[K, R]) put(h *hasher, r R) (old R, had bool) {
-	old, had = t.tree.Set(t.key(r), r)
+	old, had = tree.Set(&t.tree, t.key(r), r)
 	if had {
 		h.sum.sub(t.digest(h, old))
 	}
@@ -59,7 +59,7 @@ func (t *rowset[K, R]) put(h *hasher, r R) (old R, had bool) {
 
 // drop removes the row with the key and returns it.
 func (t *rowset[K, R]) drop(h *hasher, key K) (old R, had bool) {
-	old, had = t.tree.Delete(key)
+	old, had = tree.Delete(&t.tree, key)
 	if had {
 		h.sum.sub(t.digest(h, old))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/weir-project/weir/fsm/internal/tree"
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
@@ -121,7 +122,7 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 	case SectionNodes:
 		return decodeRow(s, &s.nodes, c, s.indexNode)
 	case SectionChangefeeds:
-		return decodeRow(s, &s.changefeeds, c, func(f Changefeed) { s.feedByName.set(f.Name, f.ID) })
+		return decodeRow(s, &s.changefeeds, c, func(f Changefeed) { tree.Set(&s.feedByName, f.Name, f.ID) })
 	case SectionTables:
 		return decodeRow(s, &s.tables, c, s.indexTable)
 	case SectionDispatchers:
@@ -131,13 +132,13 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 	case SectionFinished:
 		return decodeRow(s, &s.finishedOps, c, func(op Operator) { s.operatorsByEnd.add(op.Ended, uint64(op.ID)) })
 	case SectionRequests:
-		return decodeRow(s, &s.requests, c, func(r requestRow) { s.requestsBySeq.set(r.Seq, r.ID) })
+		return decodeRow(s, &s.requests, c, func(r requestRow) { tree.Set(&s.requestsBySeq, r.Seq, r.ID) })
 	case SectionHistory:
-		return decodeRow(s, &s.history, c, func(r PlacementRecord) { s.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch}) })
+		return decodeRow(s, &s.history, c, func(r PlacementRecord) { tree.Set(&s.historyByEnd, r.Seq, recordKey{r.Dispatcher, r.Epoch}) })
 	case SectionBarriers:
 		return decodeRow(s, &s.barriers, c, s.indexBarrier)
 	case SectionBarrierRecords:
-		return decodeRow(s, &s.endedBarriers, c, func(b Barrier) { s.barriersByEnd.set(b.Seq, b.Key) })
+		return decodeRow(s, &s.endedBarriers, c, func(b Barrier) { tree.Set(&s.barriersByEnd, b.Seq, b.Key) })
 	case SectionRevocations:
 		return decodeRow(s, &s.revocations, c, nil)
 	case SectionPins:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/weir-project/weir/fsm/internal/tree"
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
@@ -53,32 +54,32 @@ type data struct {
 // derived holds the secondary indexes. They are rebuilt from the rows on restore and are not hashed. CheckInvariants
 // verifies them.
 type derived struct {
-	nodeOf              lookup[Incarnation, NodeName]
-	endedNodes          lookup[Incarnation, NodeName] // candidates for eviction: ended and not draining
-	feedByName          lookup[string, ChangefeedID]
-	tableByTarget       lookup[target, TableID] // downstream table -> the live table that replicates into it
-	tableNames          lookup[TableID, string] // cached "schema.name"
-	tablesOf            pairs                   // changefeed -> tables
-	spans               spanIndex               // table -> dispatchers in key order
-	loads               lookup[Incarnation, Load]
-	placed              pairs                           // incarnation -> dispatchers in any phase but absent
-	pending             pairs                           // incarnation -> dispatchers in Starting or Stopping
-	absent              pairs                           // changefeed -> absent dispatchers
-	runningSets         runningSetIndex                 // changefeed, incarnation -> running set
-	withoutMinimum      positionIndex                   // changefeed -> dispatchers in no running set, by position
-	waiting             pairs                           // incarnation -> dispatchers blocked at a barrier
-	tallies             tallies                         // open barrier -> progress of its participants
-	barriersOf          lookup[groupBarrier, struct{}]  // group of tables -> open barriers
-	dropping            lookup[droppingTable, struct{}] // name -> tables that are being dropped
-	operatorsByDest     pairs                           // destination incarnation -> running operators
-	incoming            lookup[Incarnation, uint32]     // moves whose origin has not stopped
-	removals            rangeIndex                      // ranges that a removal holds
-	operatorsByDeadline pairs                           // deadline -> running operators that are not stuck
-	operatorsByEnd      pairs                           // log index of the end -> finished operators
-	requestsBySeq       lookup[uint64, RequestID]
-	historyByEnd        lookup[uint64, recordKey]  // PlacementRecord.Seq -> history
-	barriersByEnd       lookup[uint64, BarrierKey] // Barrier.Seq -> ended barriers
-	reserved            int                        // dispatchers that running splits will add
+	nodeOf              tree.Map[Incarnation, NodeName]
+	endedNodes          tree.Map[Incarnation, NodeName] // candidates for eviction: ended and not draining
+	feedByName          tree.Map[string, ChangefeedID]
+	tableByTarget       tree.Map[target, TableID] // downstream table -> the live table that replicates into it
+	tableNames          tree.Map[TableID, string] // cached "schema.name"
+	tablesOf            pairs                     // changefeed -> tables
+	spans               spanIndex                 // table -> dispatchers in key order
+	loads               tree.Map[Incarnation, Load]
+	placed              pairs                             // incarnation -> dispatchers in any phase but absent
+	pending             pairs                             // incarnation -> dispatchers in Starting or Stopping
+	absent              pairs                             // changefeed -> absent dispatchers
+	runningSets         runningSetIndex                   // changefeed, incarnation -> running set
+	withoutMinimum      positionIndex                     // changefeed -> dispatchers in no running set, by position
+	waiting             pairs                             // incarnation -> dispatchers blocked at a barrier
+	tallies             tallies                           // open barrier -> progress of its participants
+	barriersOf          tree.Map[groupBarrier, struct{}]  // group of tables -> open barriers
+	dropping            tree.Map[droppingTable, struct{}] // name -> tables that are being dropped
+	operatorsByDest     pairs                             // destination incarnation -> running operators
+	incoming            tree.Map[Incarnation, uint32]     // moves whose origin has not stopped
+	removals            rangeIndex                        // ranges that a removal holds
+	operatorsByDeadline pairs                             // deadline -> running operators that are not stuck
+	operatorsByEnd      pairs                             // log index of the end -> finished operators
+	requestsBySeq       tree.Map[uint64, RequestID]
+	historyByEnd        tree.Map[uint64, recordKey]  // PlacementRecord.Seq -> history
+	barriersByEnd       tree.Map[uint64, BarrierKey] // Barrier.Seq -> ended barriers
+	reserved            int                          // dispatchers that running splits will add
 }
 
 // Load summarizes an incarnation's placements.
@@ -131,14 +132,14 @@ func newData() data {
 
 func newDerived() derived {
 	return derived{
-		nodeOf:              newLookup[Incarnation, NodeName](cmp.Compare[Incarnation]),
-		endedNodes:          newLookup[Incarnation, NodeName](cmp.Compare[Incarnation]),
-		feedByName:          newLookup[string, ChangefeedID](cmp.Compare[string]),
-		tableByTarget:       newLookup[target, TableID](compareTargets),
-		tableNames:          newLookup[TableID, string](cmp.Compare[TableID]),
+		nodeOf:              tree.New[Incarnation, NodeName](cmp.Compare[Incarnation]),
+		endedNodes:          tree.New[Incarnation, NodeName](cmp.Compare[Incarnation]),
+		feedByName:          tree.New[string, ChangefeedID](cmp.Compare[string]),
+		tableByTarget:       tree.New[target, TableID](compareTargets),
+		tableNames:          tree.New[TableID, string](cmp.Compare[TableID]),
 		tablesOf:            newPairs(),
 		spans:               newSpanIndex(),
-		loads:               newLookup[Incarnation, Load](cmp.Compare[Incarnation]),
+		loads:               tree.New[Incarnation, Load](cmp.Compare[Incarnation]),
 		placed:              newPairs(),
 		pending:             newPairs(),
 		absent:              newPairs(),
@@ -146,16 +147,16 @@ func newDerived() derived {
 		withoutMinimum:      newPositionIndex(),
 		waiting:             newPairs(),
 		tallies:             newTallies(),
-		barriersOf:          newLookup[groupBarrier, struct{}](compareGroupBarriers),
-		dropping:            newLookup[droppingTable, struct{}](compareDroppingTables),
+		barriersOf:          tree.New[groupBarrier, struct{}](compareGroupBarriers),
+		dropping:            tree.New[droppingTable, struct{}](compareDroppingTables),
 		operatorsByDest:     newPairs(),
-		incoming:            newLookup[Incarnation, uint32](cmp.Compare[Incarnation]),
+		incoming:            tree.New[Incarnation, uint32](cmp.Compare[Incarnation]),
 		removals:            newRangeIndex(),
 		operatorsByDeadline: newPairs(),
 		operatorsByEnd:      newPairs(),
-		requestsBySeq:       newLookup[uint64, RequestID](cmp.Compare[uint64]),
-		historyByEnd:        newLookup[uint64, recordKey](cmp.Compare[uint64]),
-		barriersByEnd:       newLookup[uint64, BarrierKey](cmp.Compare[uint64]),
+		requestsBySeq:       tree.New[uint64, RequestID](cmp.Compare[uint64]),
+		historyByEnd:        tree.New[uint64, recordKey](cmp.Compare[uint64]),
+		barriersByEnd:       tree.New[uint64, BarrierKey](cmp.Compare[uint64]),
 	}
 }
 
@@ -174,30 +175,30 @@ func (d *data) cloneData() data {
 
 func (d *derived) cloneDerived() derived {
 	return derived{
-		nodeOf:              d.nodeOf.clone(),
-		endedNodes:          d.endedNodes.clone(),
-		feedByName:          d.feedByName.clone(),
-		tableByTarget:       d.tableByTarget.clone(),
-		tableNames:          d.tableNames.clone(),
+		nodeOf:              tree.Clone(&d.nodeOf),
+		endedNodes:          tree.Clone(&d.endedNodes),
+		feedByName:          tree.Clone(&d.feedByName),
+		tableByTarget:       tree.Clone(&d.tableByTarget),
+		tableNames:          tree.Clone(&d.tableNames),
 		tablesOf:            d.tablesOf.clone(),
 		spans:               d.spans.clone(),
-		loads:               d.loads.clone(),
+		loads:               tree.Clone(&d.loads),
 		placed:              d.placed.clone(),
 		pending:             d.pending.clone(),
 		absent:              d.absent.clone(),
 		operatorsByDest:     d.operatorsByDest.clone(),
-		incoming:            d.incoming.clone(),
+		incoming:            tree.Clone(&d.incoming),
 		removals:            d.removals.clone(),
 		operatorsByEnd:      d.operatorsByEnd.clone(),
-		requestsBySeq:       d.requestsBySeq.clone(),
-		historyByEnd:        d.historyByEnd.clone(),
-		barriersByEnd:       d.barriersByEnd.clone(),
+		requestsBySeq:       tree.Clone(&d.requestsBySeq),
+		historyByEnd:        tree.Clone(&d.historyByEnd),
+		barriersByEnd:       tree.Clone(&d.barriersByEnd),
 		runningSets:         d.runningSets.clone(),
 		withoutMinimum:      d.withoutMinimum.clone(),
 		waiting:             d.waiting.clone(),
 		tallies:             d.tallies.clone(),
-		barriersOf:          d.barriersOf.clone(),
-		dropping:            d.dropping.clone(),
+		barriersOf:          tree.Clone(&d.barriersOf),
+		dropping:            tree.Clone(&d.dropping),
 		operatorsByDeadline: d.operatorsByDeadline.clone(),
 		reserved:            d.reserved,
 	}

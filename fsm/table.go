@@ -1,5 +1,9 @@
 package fsm
 
+import (
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
+
 func (m *AddTables) apply(s *State, x entryContext) Verdict {
 	if len(m.Tables) == 0 || !m.Start.Valid() {
 		return malformed("no table is named, or the start position has no such stage")
@@ -56,7 +60,7 @@ func (s *State) checkTables(sink string, specs []TableSpec, triggers int) Verdic
 
 // checkTargetFree rejects a table of a sink that a changefeed already writes.
 func (s *State) checkTargetFree(sink string, ref TableRef) Verdict {
-	if id, taken := s.tableByTarget.get(target{sink, ref.Schema, ref.Name}); taken {
+	if id, taken := tree.Get(&s.tableByTarget, target{sink, ref.Schema, ref.Name}); taken {
 		t, _ := s.Table(id)
 		feed, _ := s.ChangefeedByID(t.Changefeed)
 		return rejected(TableExists, Facts{Table: ref.String(), TableID: id, Changefeed: feed.Name})

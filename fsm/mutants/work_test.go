@@ -63,8 +63,8 @@ func workMutants() []mutant {
 			id: "table-twice", rules: []string{"invariant 5", "tables"},
 			breaks:   "two tables write the same downstream table",
 			file:     table,
-			old:      "if id, taken := s.tableByTarget.get(target{sink, ref.Schema, ref.Name}); taken {",
-			new:      "if id, taken := s.tableByTarget.get(target{sink, ref.Schema, ref.Name}); taken && id == 0 {",
+			old:      "if id, taken := tree.Get(&s.tableByTarget, target{sink, ref.Schema, ref.Name}); taken {",
+			new:      "if id, taken := tree.Get(&s.tableByTarget, target{sink, ref.Schema, ref.Name}); taken && id == 0 {",
 			catchers: []catcher{script("refusals"), script("drop_changefeed")},
 		},
 		{

@@ -52,7 +52,7 @@ func rootLevel[K, V any](root *node[K, V]) (level []*node[K, V], height int) {
 	if root == nil {
 		return nil, 0
 	}
-	for n := root; !n.isLeaf(); n = n.children[0] {
+	for n := root; !isLeaf(n); n = n.children[0] {
 		height++
 	}
 	return []*node[K, V]{root}, height

@@ -13,7 +13,9 @@
 //
 // A map must not be modified during iteration.
 //
-// Operations that only a few maps need are functions instead of methods, for the reason given in write.go.
+// Map has functions instead of methods, to save compile time. Go compiles every method of a generic type, and all that it calls,
+// again in each package that can reach an instance of the type. The state machine has dozens of instances of Map, and most of
+// Weir's packages reach them through fsm.View, which would cost each of them seconds. A function is compiled only where it is used.
 package tree
 
 import (
@@ -41,7 +43,7 @@ type node[K, V any] struct {
 	children []*node[K, V] // inner nodes
 }
 
-func (n *node[K, V]) isLeaf() bool { return n.children == nil }
+func isLeaf[K, V any](n *node[K, V]) bool { return n.children == nil }
 
 // Map maps keys to values, in the order of a comparison. It is not safe for concurrent use, but a clone and its original
 // may be used by different goroutines, and any number of goroutines may read and clone a map that is not written to.
@@ -67,10 +69,10 @@ func NewWide[K, V any](compare func(a, b K) int) Map[K, V] {
 }
 
 // Len returns the number of keys.
-func (m *Map[K, V]) Len() int { return m.n }
+func Len[K, V any](m *Map[K, V]) int { return m.n }
 
 // Clone returns a copy that shares every node until one of the two writes to it.
-func (m *Map[K, V]) Clone() Map[K, V] {
+func Clone[K, V any](m *Map[K, V]) Map[K, V] {
 	if m.owner != nil { // avoid the write, so that concurrent clones of a read-only map do not race
 		m.owner = nil
 	}
@@ -78,7 +80,7 @@ func (m *Map[K, V]) Clone() Map[K, V] {
 }
 
 // search returns the index of k in keys, or its insertion point.
-func (m *Map[K, V]) search(keys []K, k K) (at int, found bool) {
+func search[K, V any](m *Map[K, V], keys []K, k K) (at int, found bool) {
 	low, high := 0, len(keys)
 	for low < high {
 		middle := int(uint(low+high) >> 1)
@@ -95,8 +97,8 @@ func (m *Map[K, V]) search(keys []K, k K) (at int, found bool) {
 }
 
 // childFor returns the index of the child whose range covers k.
-func (m *Map[K, V]) childFor(n *node[K, V], k K) int {
-	at, found := m.search(n.keys, k)
+func childFor[K, V any](m *Map[K, V], n *node[K, V], k K) int {
+	at, found := search(m, n.keys, k)
 	if !found && at > 0 {
 		at--
 	}
@@ -104,15 +106,15 @@ func (m *Map[K, V]) childFor(n *node[K, V], k K) int {
 }
 
 // Get returns the value at k.
-func (m *Map[K, V]) Get(k K) (v V, ok bool) {
+func Get[K, V any](m *Map[K, V], k K) (v V, ok bool) {
 	n := m.root
 	if n == nil {
 		return v, false
 	}
-	for !n.isLeaf() {
-		n = n.children[m.childFor(n, k)]
+	for !isLeaf(n) {
+		n = n.children[childFor(m, n, k)]
 	}
-	if at, found := m.search(n.keys, k); found {
+	if at, found := search(m, n.keys, k); found {
 		return n.vals[at], true
 	}
 	return v, false
@@ -120,19 +122,19 @@ func (m *Map[K, V]) Get(k K) (v V, ok bool) {
 
 // first returns the lowest key below n; the bounds of inner nodes may be lower.
 func first[K, V any](n *node[K, V]) K {
-	for !n.isLeaf() {
+	for !isLeaf(n) {
 		n = n.children[0]
 	}
 	return n.keys[0]
 }
 
 // Min returns the lowest key and its value.
-func (m *Map[K, V]) Min() (k K, v V, ok bool) {
+func Min[K, V any](m *Map[K, V]) (k K, v V, ok bool) {
 	n := m.root
 	if n == nil {
 		return k, v, false
 	}
-	for !n.isLeaf() {
+	for !isLeaf(n) {
 		n = n.children[0]
 	}
 	return n.keys[0], n.vals[0], true
@@ -140,7 +142,7 @@ func (m *Map[K, V]) Min() (k K, v V, ok bool) {
 
 // Ceiling returns the lowest key that is not below bound, and its value.
 func Ceiling[K, V any](m *Map[K, V], bound K) (k K, v V, ok bool) {
-	for k, v := range m.From(bound) {
+	for k, v := range From(m, bound) {
 		return k, v, true
 	}
 	return k, v, false
@@ -152,14 +154,14 @@ func Floor[K, V any](m *Map[K, V], bound K) (k K, v V, ok bool) {
 	if n == nil || m.compare(first(n), bound) > 0 {
 		return k, v, false
 	}
-	for !n.isLeaf() {
-		at := m.childFor(n, bound)
+	for !isLeaf(n) {
+		at := childFor(m, n, bound)
 		if at > 0 && m.compare(first(n.children[at]), bound) > 0 {
 			at--
 		}
 		n = n.children[at]
 	}
-	at, found := m.search(n.keys, bound)
+	at, found := search(m, n.keys, bound)
 	if !found {
 		at--
 	}
@@ -167,19 +169,19 @@ func Floor[K, V any](m *Map[K, V], bound K) (k K, v V, ok bool) {
 }
 
 // All yields every key and value, in order.
-func (m *Map[K, V]) All() iter.Seq2[K, V] {
+func All[K, V any](m *Map[K, V]) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		if m.root != nil {
-			m.root.ascend(yield)
+			ascend(m.root, yield)
 		}
 	}
 }
 
 // From yields the keys that are not below bound, and their values, in order.
-func (m *Map[K, V]) From(bound K) iter.Seq2[K, V] {
+func From[K, V any](m *Map[K, V], bound K) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		if m.root != nil {
-			m.ascendFrom(m.root, bound, yield)
+			ascendFrom(m, m.root, bound, yield)
 		}
 	}
 }
@@ -193,9 +195,9 @@ func Backward[K, V any](m *Map[K, V]) iter.Seq2[K, V] {
 	}
 }
 
-func (n *node[K, V]) ascend(yield func(K, V) bool) bool {
+func ascend[K, V any](n *node[K, V], yield func(K, V) bool) bool {
 	for i, k := range n.keys {
-		if n.isLeaf() && !yield(k, n.vals[i]) || !n.isLeaf() && !n.children[i].ascend(yield) {
+		if isLeaf(n) && !yield(k, n.vals[i]) || !isLeaf(n) && !ascend(n.children[i], yield) {
 			return false
 		}
 	}
@@ -204,16 +206,16 @@ func (n *node[K, V]) ascend(yield func(K, V) bool) bool {
 
 func descend[K, V any](n *node[K, V], yield func(K, V) bool) bool {
 	for i, k := range slices.Backward(n.keys) {
-		if n.isLeaf() && !yield(k, n.vals[i]) || !n.isLeaf() && !descend(n.children[i], yield) {
+		if isLeaf(n) && !yield(k, n.vals[i]) || !isLeaf(n) && !descend(n.children[i], yield) {
 			return false
 		}
 	}
 	return true
 }
 
-func (m *Map[K, V]) ascendFrom(n *node[K, V], bound K, yield func(K, V) bool) bool {
-	if n.isLeaf() {
-		at, _ := m.search(n.keys, bound)
+func ascendFrom[K, V any](m *Map[K, V], n *node[K, V], bound K, yield func(K, V) bool) bool {
+	if isLeaf(n) {
+		at, _ := search(m, n.keys, bound)
 		for ; at < len(n.keys); at++ {
 			if !yield(n.keys[at], n.vals[at]) {
 				return false
@@ -221,12 +223,12 @@ func (m *Map[K, V]) ascendFrom(n *node[K, V], bound K, yield func(K, V) bool) bo
 		}
 		return true
 	}
-	at := m.childFor(n, bound)
-	if !m.ascendFrom(n.children[at], bound, yield) {
+	at := childFor(m, n, bound)
+	if !ascendFrom(m, n.children[at], bound, yield) {
 		return false
 	}
 	for _, child := range n.children[at+1:] {
-		if !child.ascend(yield) {
+		if !ascend(child, yield) {
 			return false
 		}
 	}

@@ -28,7 +28,7 @@ func check(t require.TestingT, m *Map[int, string]) {
 				require.Failf(t, "a key is out of order", "%d among %v", k, nd.keys)
 			}
 		}
-		if nd.isLeaf() {
+		if isLeaf(nd) {
 			require.Len(t, nd.vals, len(nd.keys))
 			n += len(nd.keys)
 			return 0
@@ -48,16 +48,16 @@ func check(t require.TestingT, m *Map[int, string]) {
 	}
 	walk(m.root, nil, nil)
 	require.Equal(t, m.n, n)
-	require.False(t, !m.root.isLeaf() && len(m.root.children) < 2, "a root above leaves has two children")
+	require.False(t, !isLeaf(m.root) && len(m.root.children) < 2, "a root above leaves has two children")
 }
 
 // equal compares every read operation of m with a Go map.
 func equal(t require.TestingT, m *Map[int, string], want map[int]string, probe int) {
 	check(t, m)
-	require.Equal(t, len(want), m.Len())
+	require.Equal(t, len(want), Len(m))
 	keys := slices.Sorted(maps.Keys(want))
 	var got []int
-	for k, v := range m.All() {
+	for k, v := range All(m) {
 		if want[k] != v {
 			require.Equal(t, want[k], v, "at %d", k)
 		}
@@ -71,11 +71,11 @@ func equal(t require.TestingT, m *Map[int, string], want map[int]string, probe i
 	slices.Reverse(got)
 	require.True(t, slices.Equal(keys, got), "backward: %v, want %v", got, keys)
 	at, found := slices.BinarySearch(keys, probe)
-	v, ok := m.Get(probe)
+	v, ok := Get(m, probe)
 	require.Equal(t, found, ok)
 	require.Equal(t, want[probe], v)
 	got = nil
-	for k := range m.From(probe) {
+	for k := range From(m, probe) {
 		got = append(got, k)
 	}
 	require.True(t, slices.Equal(keys[at:], got), "from %d: %v, want %v", probe, got, keys[at:])
@@ -94,7 +94,7 @@ func equal(t require.TestingT, m *Map[int, string], want map[int]string, probe i
 		require.Equal(t, keys[at-1], k)
 		require.Equal(t, want[k], v)
 	}
-	k, _, ok = m.Min()
+	k, _, ok = Min(m)
 	require.Equal(t, len(keys) > 0, ok)
 	if ok {
 		require.Equal(t, keys[0], k)
@@ -118,14 +118,14 @@ func TestAgainstAMap(t *testing.T) {
 			want, had := v.want[k]
 			if remove {
 				delete(v.want, k)
-				got, ok := v.tree.Delete(k)
+				got, ok := Delete(&v.tree, k)
 				require.Equal(rt, had, ok)
 				require.Equal(rt, want, got)
 				return
 			}
-			value := fmt.Sprint(k, len(v.want), v.tree.Len())
+			value := fmt.Sprint(k, len(v.want), Len(&v.tree))
 			v.want[k] = value
-			got, ok := v.tree.Set(k, value)
+			got, ok := Set(&v.tree, k, value)
 			require.Equal(rt, had, ok)
 			require.Equal(rt, want, got)
 		}
@@ -143,7 +143,7 @@ func TestAgainstAMap(t *testing.T) {
 			"clone": func(rt *rapid.T) {
 				if len(versions) < 4 {
 					v := pick()
-					versions = append(versions, version{v.tree.Clone(), maps.Clone(v.want)})
+					versions = append(versions, version{Clone(&v.tree), maps.Clone(v.want)})
 				}
 			},
 			"": func(rt *rapid.T) {
@@ -160,12 +160,12 @@ func TestAgainstAMap(t *testing.T) {
 func TestOrderedKeysFillTheirNodes(t *testing.T) {
 	m := New[int, string](cmp.Compare[int])
 	for k := range 10_000 {
-		m.Set(k, "")
+		Set(&m, k, "")
 	}
 	leaves := 0
 	var count func(n *node[int, string])
 	count = func(n *node[int, string]) {
-		if n.isLeaf() {
+		if isLeaf(n) {
 			leaves++
 		}
 		for _, child := range n.children {
@@ -179,14 +179,14 @@ func TestOrderedKeysFillTheirNodes(t *testing.T) {
 func TestQueueAllocatesOncePerLeaf(t *testing.T) {
 	m := New[int, string](cmp.Compare[int])
 	for k := range 10_000 {
-		m.Set(k, "")
+		Set(&m, k, "")
 	}
 	next := 10_000
 	allocations := testing.AllocsPerRun(100, func() {
 		for range 10 * capacity {
-			m.Set(next, "")
-			k, _, _ := m.Min()
-			m.Delete(k)
+			Set(&m, next, "")
+			k, _, _ := Min(&m)
+			Delete(&m, k)
 			next++
 		}
 	})
@@ -199,16 +199,16 @@ func TestManyDeletionsLeaveFewNodes(t *testing.T) {
 	m := New[int, string](cmp.Compare[int])
 	keys := rand.New(rand.NewPCG(1, 1)).Perm(n)
 	for _, k := range keys {
-		m.Set(k, "")
+		Set(&m, k, "")
 	}
 	for _, k := range keys[n/20:] {
-		m.Delete(k)
+		Delete(&m, k)
 	}
 	check(t, &m)
 	leaves := 0
 	var count func(nd *node[int, string])
 	count = func(nd *node[int, string]) {
-		if nd.isLeaf() {
+		if isLeaf(nd) {
 			leaves++
 		}
 		for _, child := range nd.children {
@@ -221,31 +221,31 @@ func TestManyDeletionsLeaveFewNodes(t *testing.T) {
 
 func TestConcurrentClonesOfAReadOnlyMapDoNotRace(t *testing.T) {
 	m := New[int, string](cmp.Compare[int])
-	m.Set(1, "one")
-	view := m.Clone()
+	Set(&m, 1, "one")
+	view := Clone(&m)
 	done := make(chan struct{})
 	for i := range 2 { // checked by the race detector
 		go func() {
-			c := view.Clone()
-			c.Set(1, fmt.Sprint(i))
+			c := Clone(&view)
+			Set(&c, 1, fmt.Sprint(i))
 			done <- struct{}{}
 		}()
 	}
 	<-done
 	<-done
-	v, _ := view.Get(1)
+	v, _ := Get(&view, 1)
 	require.Equal(t, "one", v)
-	require.Zero(t, testing.AllocsPerRun(10, func() { _ = view.Clone() }))
+	require.Zero(t, testing.AllocsPerRun(10, func() { _ = Clone(&view) }))
 }
 
 func TestReadingNeedsNoAllocation(t *testing.T) {
 	m := New[int, string](cmp.Compare[int])
 	for k := range 5_000 {
-		m.Set(k, "")
+		Set(&m, k, "")
 	}
 	sum := 0
 	require.Zero(t, testing.AllocsPerRun(10, func() {
-		for k := range m.From(4_000) {
+		for k := range From(&m, 4_000) {
 			sum += k
 		}
 		k, _, _ := Floor(&m, 77)

@@ -1,23 +1,17 @@
 package tree
 
-// The code that modifies a map consists of functions instead of methods, to save compile time.
-//
-// Go compiles every method of a generic type, and all that it calls, again in each package that can reach an instance of the type.
-// The state machine has dozens of instances of Map, and most of Weir's packages reach them through fsm.View, which would cost each
-// of them seconds. A generic function is compiled only where it is used. Set and Delete therefore call this code through function
-// values, and only a package that creates a map compiles it.
-
-// writers holds the implementations of Set and Delete.
+// writers holds the implementations of Set and Delete. The methods of fsm's generic row sets call those two, and are compiled in
+// every package that imports fsm. Behind function values, the large write path is compiled only where a map is created.
 type writers[K, V any] struct {
 	set    func(m *Map[K, V], k K, v V) (old V, had bool)
 	delete func(m *Map[K, V], k K) (old V, had bool)
 }
 
 // Set stores v at k and returns the previous value.
-func (m *Map[K, V]) Set(k K, v V) (old V, had bool) { return m.writers.set(m, k, v) }
+func Set[K, V any](m *Map[K, V], k K, v V) (old V, had bool) { return m.writers.set(m, k, v) }
 
 // Delete removes the value at k and returns it.
-func (m *Map[K, V]) Delete(k K) (old V, had bool) { return m.writers.delete(m, k) }
+func Delete[K, V any](m *Map[K, V], k K) (old V, had bool) { return m.writers.delete(m, k) }
 
 // leaf, wideLeaf and inner embed the backing arrays of a node's slices, so that a node is one allocation.
 type leaf[K, V any] struct {
@@ -55,10 +49,10 @@ func setKey[K, V any](m *Map[K, V], k K, v V) (old V, had bool) {
 	depth, n := 0, m.root
 	// Keys mostly ascend when a snapshot is restored or ids are issued, and then one comparison replaces all searches.
 	appending := m.n == 0 || m.compare(last(n), k) < 0
-	for ; !n.isLeaf(); depth++ {
+	for ; !isLeaf(n); depth++ {
 		at := len(n.keys) - 1
 		if !appending {
-			at = m.childFor(n, k)
+			at = childFor(m, n, k)
 			if at == 0 && m.compare(k, n.keys[0]) < 0 {
 				n.keys[0] = k
 			}
@@ -69,7 +63,7 @@ func setKey[K, V any](m *Map[K, V], k K, v V) (old V, had bool) {
 	}
 	at, found := len(n.keys), false
 	if !appending {
-		at, found = m.search(n.keys, k)
+		at, found = search(m, n.keys, k)
 	}
 	if found {
 		old, n.vals[at] = n.vals[at], v
@@ -129,7 +123,7 @@ func own[K, V any](m *Map[K, V], n *node[K, V]) *node[K, V] {
 }
 
 func newSibling[K, V any](m *Map[K, V], n *node[K, V]) *node[K, V] {
-	if n.isLeaf() {
+	if isLeaf(n) {
 		return newLeaf(m)
 	}
 	return newInner(m)
@@ -138,7 +132,7 @@ func newSibling[K, V any](m *Map[K, V], n *node[K, V]) *node[K, V] {
 // appendFrom appends the entries of from, starting at index at.
 func appendFrom[K, V any](n *node[K, V], from *node[K, V], at int) {
 	n.keys = append(n.keys, from.keys[at:]...)
-	if n.isLeaf() {
+	if isLeaf(n) {
 		n.vals = append(n.vals, from.vals[at:]...)
 	} else {
 		n.children = append(n.children, from.children[at:]...)
@@ -149,7 +143,7 @@ func appendFrom[K, V any](n *node[K, V], from *node[K, V], at int) {
 func truncate[K, V any](n *node[K, V], at int) {
 	clear(n.keys[at:])
 	n.keys = n.keys[:at]
-	if n.isLeaf() {
+	if isLeaf(n) {
 		clear(n.vals[at:])
 		n.vals = n.vals[:at]
 	} else {
@@ -207,11 +201,11 @@ func deleteKey[K, V any](m *Map[K, V], k K) (old V, had bool) {
 	}
 	var path [maxHeight]step[K, V]
 	depth, n := 0, m.root
-	for ; !n.isLeaf(); depth++ {
-		path[depth].at = m.childFor(n, k)
+	for ; !isLeaf(n); depth++ {
+		path[depth].at = childFor(m, n, k)
 		n = n.children[path[depth].at]
 	}
-	at, found := m.search(n.keys, k)
+	at, found := search(m, n.keys, k)
 	if !found { // before any shared node is copied
 		return old, false
 	}
@@ -235,7 +229,7 @@ func deleteKey[K, V any](m *Map[K, V], k K) (old V, had bool) {
 // remove takes one key out of a node.
 func remove[K, V any](n *node[K, V], at int) {
 	copy(n.keys[at:], n.keys[at+1:])
-	if n.isLeaf() {
+	if isLeaf(n) {
 		copy(n.vals[at:], n.vals[at+1:])
 	} else {
 		copy(n.children[at:], n.children[at+1:])
@@ -265,7 +259,7 @@ func mergeChild[K, V any](m *Map[K, V], n *node[K, V], at int) {
 
 // shrinkRoot removes root levels that have at most one child.
 func shrinkRoot[K, V any](m *Map[K, V]) {
-	for !m.root.isLeaf() && len(m.root.children) == 1 {
+	for !isLeaf(m.root) && len(m.root.children) == 1 {
 		m.root = m.root.children[0]
 	}
 	if len(m.root.keys) == 0 {
@@ -275,7 +269,7 @@ func shrinkRoot[K, V any](m *Map[K, V]) {
 
 // last returns the highest key below n.
 func last[K, V any](n *node[K, V]) K {
-	for !n.isLeaf() {
+	for !isLeaf(n) {
 		n = n.children[len(n.children)-1]
 	}
 	return n.keys[len(n.keys)-1]
