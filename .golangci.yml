@@ -2,7 +2,8 @@
 version: "2"
 
 run:
-  timeout: 30m # in CI, the linter gets only the processor time that the fault runs leave idle
+  timeout: 30m # with an empty cache, the linter first compiles every dependency
+  build-tags: [full, nightly] # lint the tests of every tier
 
 linters:
   default: none
@@ -257,6 +258,7 @@ linters:
             - "!${base-path}/raftnode/*.go"
             - "!${base-path}/raftnode/**/*.go"
             - "!${base-path}/cmd/**/*.go"
+            - "!${base-path}/internal/testing/**"
             - "!$test"
           deny:
             - {pkg: github.com/hashicorp/raft, desc: only raftnode knows raft}
@@ -336,6 +338,8 @@ linters:
           files:
             - "${base-path}/internal/*.go"
             - "${base-path}/internal/**/*.go"
+            - "!${base-path}/internal/plane/*.go"
+            - "!${base-path}/internal/testing/**"
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: api imports internal and never the reverse}
         shared-values-know-only-the-core:
@@ -350,6 +354,8 @@ linters:
             - "!${base-path}/internal/connector/**/*.go"
             - "!${base-path}/internal/noderuntime/*.go"
             - "!${base-path}/internal/noderuntime/**/*.go"
+            - "!${base-path}/internal/plane/*.go"
+            - "!${base-path}/internal/testing/**"
             - "!${base-path}/internal/schedbench/*.go"
             - "!${base-path}/internal/schedbench/**/*.go"
             - "!$test"
@@ -501,9 +507,43 @@ linters:
             - "${base-path}/dispatcher/**"
             - "${base-path}/internal/**"
             - "${base-path}/raftnode/**"
+            - "!${base-path}/internal/testing/**"
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/shards, desc: shards imports the client and the node runtime and never the reverse}
+        plane-and-test-cluster-link-no-driver:
+          list-mode: lax
+          files:
+            - "${base-path}/internal/plane/*.go"
+            - "${base-path}/internal/testing/cluster/*.go"
+            - "!$test"
+          deny:
+            - {pkg: database/sql, desc: every test that uses the test cluster would compile the drivers}
+            - {pkg: github.com/go-sql-driver/mysql, desc: every test that uses the test cluster would compile the drivers}
+            - {pkg: github.com/jackc, desc: every test that uses the test cluster would compile the drivers}
+            - {pkg: modernc.org/sqlite, desc: every test that uses the test cluster would compile the drivers}
+            - {pkg: github.com/weir-project/weir/dispatcher/sink, desc: sinks link drivers}
+            - {pkg: github.com/weir-project/weir/dispatcher/source, desc: sources link drivers}
+        plane-is-above-the-adapters:
+          list-mode: lax
+          files:
+            - "!${base-path}/cmd/**/*.go"
+            - "!${base-path}/internal/testing/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/internal/plane, desc: only the binary and the test cluster run a whole server}
+        only-tests-import-testing:
+          list-mode: lax
+          files:
+            - "!${base-path}/internal/testing/**"
+            - "!${base-path}/api/internal/apitest/*.go"
+            - "!${base-path}/dispatcher/sink/internal/sinktest/*.go"
+            - "!${base-path}/raftnode/raftnodetest/*.go"
+            - "!${base-path}/shards/shardstest/*.go"
+            - "!${base-path}/jepsen/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/internal/testing, desc: only tests and their helper packages import it}
         black-box-jepsen: # includes tests
           list-mode: lax
           files:
@@ -529,7 +569,7 @@ linters:
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/jepsen, desc: the product does not know its tests}
-        tests-take-only-databases-from-jepsen:
+        tests-take-only-launchers-from-jepsen:
           list-mode: lax
           files:
             - "!${base-path}/jepsen/*.go"
@@ -537,9 +577,10 @@ linters:
             - "!${base-path}/bench/**/*.go"
             - "$test"
           allow:
+            - github.com/weir-project/weir/jepsen/cluster$
             - github.com/weir-project/weir/jepsen/database$
           deny:
-            - {pkg: github.com/weir-project/weir/jepsen, desc: tests of the product take only their databases from the harness}
+            - {pkg: github.com/weir-project/weir/jepsen, desc: tests of the product take only the launchers of processes and databases from the harness}
 
     exhaustive:
       default-signifies-exhaustive: false
@@ -597,7 +638,7 @@ linters:
   exclusions:
     generated: strict
     rules:
-      - path: (_test\.go$|^dispatcher/sink/internal/sinktest/)
+      - path: (_test\.go$|^dispatcher/sink/internal/sinktest/|^internal/testing/cluster/)
         linters: [exhaustive, funlen, gocognit, gochecknoglobals, gosec, forbidigo, noctx]
       - path: _test\.go$ # tests build short strings
         linters: [modernize]

@@ -17,10 +17,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -62,7 +62,7 @@ type host struct {
 	snaps  *raft.InmemSnapshotStore
 	clock  *clock.Skewed
 	wire   *raft.InmemTransport
-	plane  *serve.Plane // nil: down
+	plane  *plane.Plane // nil: down
 	cancel context.CancelFunc
 	result chan error
 	opened atomic.Pointer[raftnode.Node] // for hooks, which are called before plane is set
@@ -159,7 +159,7 @@ func (c *cluster) start(h *host) {
 	if c.historyDir != "" {
 		historyDir = filepath.Join(c.historyDir, h.id)
 	}
-	plane, err := serve.NewPlane(serve.PlaneConfig{
+	p, err := plane.New(plane.Config{
 		Raft: cfg, Listener: c.net.listen(h.id), PeerDial: c.net.dialer(h.id), Clock: h.clock, Timers: clock.SystemTimers{},
 		Timing: c.timing, Wall: func() int64 { return time.Now().UnixMilli() }, Logger: logger(h.id), HistoryDir: historyDir,
 		Open: func(cfg raftnode.Config) (*raftnode.Node, error) {
@@ -170,8 +170,8 @@ func (c *cluster) start(h *host) {
 	})
 	require.NoError(c.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
-	h.plane, h.cancel, h.result = plane, cancel, make(chan error, 1)
-	go func() { h.result <- plane.Run(ctx) }()
+	h.plane, h.cancel, h.result = p, cancel, make(chan error, 1)
+	go func() { h.result <- p.Run(ctx) }()
 }
 
 func (c *cluster) hooks(h *host) *raftnode.FaultHooks {

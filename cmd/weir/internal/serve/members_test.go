@@ -19,6 +19,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
+	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -32,7 +33,7 @@ type fleet struct {
 }
 
 type member struct {
-	*Plane
+	*plane.Plane
 	cfg    ServerConfig
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -70,7 +71,7 @@ func (f *fleet) start(cfg ServerConfig) *member {
 	raft := cfg.raft()
 	raft.Faults = f.faults[cfg.ID]
 	raft.Generation = func() fsm.Generation { return fsm.Generation(f.minute.Load()) }
-	p, err := NewPlane(PlaneConfig{
+	p, err := plane.New(plane.Config{
 		Raft: raft, Join: cfg.Join, Open: raftnode.Open, Listener: listener, Clock: clock.System(), Timers: clock.SystemTimers{},
 		Timing: fence.DefaultTiming(), Wall: wallMS, Logger: hclog.NewNullLogger(),
 	})

@@ -9,13 +9,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/plane"
 )
 
 // concernsTimeout bounds the part of a scrape that waits for other servers and, after an election, for the nodes.
 const concernsTimeout = 3 * time.Second
 
-// concerns returns the list that the console and weir status show, so that alerts cannot disagree with them.
-func (p *Plane) concerns() []*weirv1.Concern {
+// concernsOf returns the list that the console and weir status show, so that alerts cannot disagree with them.
+func concernsOf(p *plane.Plane) []*weirv1.Concern {
 	ctx, cancel := context.WithTimeout(context.Background(), concernsTimeout)
 	defer cancel()
 	resp, err := p.API.ListConcerns(ctx, &weirv1.ListConcernsRequest{

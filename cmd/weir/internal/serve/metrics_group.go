@@ -10,11 +10,12 @@ import (
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health/grouphealth"
+	"github.com/weir-project/weir/internal/plane"
 )
 
 // addGroups adds the health of each group to the leader's status. It removes the workers from the leases: the alerts on those are
 // meant for agents, and autoscaled workers would add a time series with every new name.
-func (p *Plane) addGroups(s *serverStatus) {
+func (s *serverStatus) addGroups(p *plane.Plane) {
 	view, _, ok := p.Node.Local()
 	if !ok || !s.leading {
 		return
@@ -24,8 +25,11 @@ func (p *Plane) addGroups(s *serverStatus) {
 		return n.Group != ""
 	})
 	evaluator := grouphealth.New(view, func(inc fsm.Incarnation) (time.Duration, bool) {
-		lease, known := softState{p.Leader}.Lease(inc)
-		return lease.HeardAge, known
+		lease, known := p.Leader.Lease(inc)
+		if !known || !lease.Heard {
+			return 0, false
+		}
+		return lease.HeardAge, true
 	})
 	for _, n := range scheduler.Suspects(view) {
 		evaluator.AddSuspect(grouphealth.Suspect{

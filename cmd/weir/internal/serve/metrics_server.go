@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/health"
 	"github.com/weir-project/weir/internal/health/grouphealth"
+	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -32,17 +33,17 @@ type serverStatus struct {
 	states           raftnode.StateComparison
 }
 
-func (p *Plane) status() serverStatus {
+func statusOf(p *plane.Plane, timing fence.Timing) serverStatus {
 	l := p.Node.Leadership()
 	s := serverStatus{
-		leading: l.Leading, term: l.Term, applied: p.Node.AppliedIndex(), timing: p.timing, counters: p.Leader.Counters(),
+		leading: l.Leading, term: l.Term, applied: p.Node.AppliedIndex(), timing: timing, counters: p.Leader.Counters(),
 		leases: p.Leader.Leases(), watermarks: p.Leader.Watermarks(), health: p.Leader.AllHealth(),
 		disk: p.Node.Disk(), followers: p.Node.FollowerLags(), states: p.Node.StateComparison(),
 	}
 	s.contact, s.contactAge = p.Node.Contact()
-	p.addGroups(&s)
+	s.addGroups(p)
 	if s.leading {
-		s.concerns = p.concerns()
+		s.concerns = concernsOf(p)
 	}
 	return s
 }

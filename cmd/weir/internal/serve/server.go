@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -62,30 +63,24 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	if err != nil {
 		return err
 	}
-	plane, err := NewPlane(PlaneConfig{
+	p, err := plane.New(plane.Config{
 		Raft: cfg.raft(), Join: cfg.Join, Open: openReplica, Listener: listener, Clock: clock.System(), Timers: alignedTimers{origin: time.Now()},
 		Timing: timing, Wall: wallMS, Logger: logger, TLS: sec.store, HTTP: web, HistoryDir: filepath.Join(cfg.DataDir, "history"),
 	})
 	if err != nil {
 		return err
 	}
-	metrics.add(serverCollector(plane.status))
+	metrics.add(serverCollector(func() serverStatus { return statusOf(p, timing) }))
 	logger.Info("serving", "id", cfg.ID, "grpc", cfg.GRPCAddress, "raft", cfg.RaftAddress, "data", cfg.DataDir)
-	defer probes.follow(ctx, plane.inContact)()
+	defer probes.follow(ctx, p.InContact)()
 	defer notifyReady(ctx, logger)()
 	if cfg.Agent == nil {
-		return plane.Run(ctx)
+		return p.Run(ctx)
 	}
 	agent := *cfg.Agent
 	agent.metrics, agent.store = metrics, sec.store
-	agent.contact = plane.inContact
-	return runCombined(ctx, plane.Run, func(ctx context.Context) error { return Agent(ctx, agent) })
-}
-
-// inContact reports whether this server leads, or is in contact with the leader.
-func (p *Plane) inContact() bool {
-	ok, _ := p.Node.Contact()
-	return ok
+	agent.contact = p.InContact
+	return runCombined(ctx, p.Run, func(ctx context.Context) error { return Agent(ctx, agent) })
 }
 
 // openReplica opens the Raft replica with less frequent garbage collection. Nearly everything that loading a snapshot

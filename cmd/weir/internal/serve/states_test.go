@@ -99,13 +99,13 @@ func TestADivergedServerStopsAndIsRepairedAtItsNextStart(t *testing.T) {
 			planted.Store(false)
 			members[0] = f.start(victim.cfg)
 			f.settled(members...)
-			require.EqualValues(t, 1, members[0].status().disk.Repairs)
+			require.EqualValues(t, 1, members[0].Node.Disk().Repairs)
 			for _, m := range members {
 				view, _, _ := m.Node.Local()
 				_, right := view.Node("right")
 				_, wrong := view.Node("wrong")
 				require.True(t, right && !wrong, "the state of %s", m.cfg.ID)
-				require.Eventually(t, func() bool { return len(m.status().states.Differing) == 0 }, memberPatience, 50*time.Millisecond)
+				require.Eventually(t, func() bool { return len(m.Node.StateComparison().Differing) == 0 }, memberPatience, 50*time.Millisecond)
 			}
 		})
 	}

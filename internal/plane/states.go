@@ -1,11 +1,9 @@
-package serve
+package plane
 
 import (
 	"context"
 	"errors"
 	"sync/atomic"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
@@ -51,19 +49,4 @@ func (r *replica) ConfirmState(ctx context.Context, index uint64) error {
 		return &server.Error{Kind: server.StateDiffers, Text: err.Error() + "; see: weir cluster concerns", Err: err}
 	}
 	return err
-}
-
-func integrityMetrics() []family[serverStatus] {
-	return []family[serverStatus]{
-		counter("weir_server_repairs_total", "Times that this process found its data damaged or diverged, and replaced it.",
-			func(s serverStatus) uint64 { return s.disk.Repairs }),
-		gauge("weir_server_state_confirmed_index", "Highest log index at which a majority of the voters had this server's state hash.",
-			func(s serverStatus) float64 { return float64(s.states.Confirmed) }),
-		labeled(prometheus.GaugeValue, "weir_server_state_differs", "1 for each member whose state hash differs from this server's.",
-			[]string{"server"}, func(s serverStatus, emit func(float64, ...string)) {
-				for id := range s.states.Differing {
-					emit(1, string(id))
-				}
-			}),
-	}
 }

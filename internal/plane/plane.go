@@ -1,4 +1,6 @@
-package serve
+// Package plane wires one control-plane server from the Raft replica, the leader's control loop and the API, which do not import
+// each other. The caller supplies storage, network and clocks, so the weir binary and the in-memory test cluster run the same code.
+package plane
 
 import (
 	"context"
@@ -23,8 +25,8 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// PlaneConfig holds the dependencies of one control-plane server.
-type PlaneConfig struct {
+// Config holds the dependencies of one control-plane server.
+type Config struct {
 	// Raft describes the replica; Clock, Timers, Logger, Lead, Forward and Appends are filled in here.
 	Raft raftnode.Config
 	// HistoryDir holds the history files; empty: no history is recorded.
@@ -38,7 +40,7 @@ type PlaneConfig struct {
 	// Listener accepts API calls. PeerDial connects to other servers' APIs; nil means TCP.
 	Listener net.Listener
 	PeerDial func(ctx context.Context, address string) (net.Conn, error)
-	// HTTP is optional. The caller closes its listener if NewPlane fails.
+	// HTTP is optional. The caller closes its listener if New fails.
 	HTTP   server.HTTPConfig
 	Clock  clock.Clock
 	Timers clock.Timers
@@ -60,8 +62,8 @@ type Plane struct {
 	joinVia client.Config
 }
 
-// NewPlane opens and wires the components without starting them. On error it closes them, and the listener.
-func NewPlane(cfg PlaneConfig) (*Plane, error) {
+// New opens and wires the components without starting them. On error it closes them, and the listener.
+func New(cfg Config) (*Plane, error) {
 	p := &Plane{log: cfg.Logger, timing: cfg.Timing, timers: cfg.Timers, failed: make(chan error, 1), stopped: make(chan struct{})}
 	appends := fence.NewAppends()
 	replica := &replica{admissions: admissionLogger{cfg.Logger.Named("admission")}}
@@ -115,6 +117,12 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	}
 	api.Store(p.API)
 	return p, nil
+}
+
+// InContact reports whether this server leads, or is in contact with the leader.
+func (p *Plane) InContact() bool {
+	ok, _ := p.Node.Contact()
+	return ok
 }
 
 // expirePercent is the percentage of live nodes that may expire at once without throttling.
