@@ -31,12 +31,12 @@ const (
 	replicas = "./raftnode"
 	nodes    = "./dispatcher"
 
-	oneSchedule = "TestOneSchedule"
+	randomSchedules = "TestRandomSchedules"
 )
 
 // bySchedules runs random schedules until one fails.
 func bySchedules(catchers ...string) finder {
-	return finder{pkg: clusters, test: oneSchedule, catchers: catchers}
+	return finder{pkg: clusters, test: randomSchedules, catchers: catchers}
 }
 
 // byCluster runs one cluster or node test.
@@ -50,7 +50,7 @@ func (f *finder) level() string {
 	switch {
 	case f.run != "":
 		return "processes"
-	case f.test == oneSchedule:
+	case f.test == randomSchedules:
 		return "random clusters"
 	case f.pkg == clusters:
 		return "clusters"
@@ -83,7 +83,7 @@ func (l *runner) find(b *seededBug) detection {
 	switch {
 	case b.show.run != "":
 		s = l.process(b)
-	case b.show.test == oneSchedule:
+	case b.show.test == randomSchedules:
 		s = l.schedules(b)
 	default:
 		s = l.single(b)
@@ -119,7 +119,7 @@ func (l *runner) schedules(b *seededBug) detection {
 // runSchedule runs one seed and returns its failure message, if any.
 func (l *runner) runSchedule(seed, number int) (string, error) {
 	run, err := l.run(stage{pkg: clusters, args: []string{
-		"-test.run=^" + oneSchedule + "$", "-bubble.one", "-bubble.seed=" + strconv.Itoa(seed),
+		"-test.run=^" + randomSchedules + "$", "-runs=1", "-seed=" + strconv.Itoa(seed),
 	}}, number)
 	switch {
 	case err != nil:

@@ -15,6 +15,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
+	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 const (
@@ -34,45 +36,45 @@ func ageOf(seed uint64) time.Duration {
 
 // age advances log time and log index as if the cluster had been idle for d. A year is 315 million ticks, so the servers
 // restart from a snapshot of the result instead of applying them. Nodes and clients keep running, with all they have cached.
-func (c *cluster) age(d time.Duration) {
+func (c *testbed) age(d time.Duration) {
 	c.t.Helper()
 	time.Sleep(500 * time.Millisecond)
 	// Evicting this response moves the deduplication window past every timestamp that a node or client has seen.
-	_, err := c.client("ageing").PauseChangefeed(c.t.Context(), "none")
+	_, err := c.Client("ageing").PauseChangefeed(c.t.Context(), "none")
 	require.Equal(c.t, fsm.UnknownChangefeed.String(), client.Reason(err))
 	leader := c.attached()
 	synctest.Wait()
-	before := leader.view()
-	for _, h := range c.servers {
-		c.crash(h)
+	before := leader.View()
+	for _, h := range c.Servers {
+		h.Crash()
 	}
 	aged := afterIdling(c.t, before, d)
-	for _, h := range c.servers {
-		c.ended(h)
+	for _, h := range c.Servers {
+		_ = h.Wait() // Restart checks the error
 		c.replaceLog(h, aged)
 	}
-	for _, h := range c.servers {
-		c.start(h)
+	for _, h := range c.Servers {
+		h.Restart()
 	}
 	c.eventually("every cached response is evicted", func() bool {
-		h := c.leading()
-		return h != nil && h.view().Meta().RequestFloorMS+2*uint64(idleTick.Milliseconds()) > before.RequestTimeMS()
+		h := c.Leader()
+		return h != nil && h.View().Meta().RequestFloorMS+2*uint64(idleTick.Milliseconds()) > before.RequestTimeMS()
 	})
-	require.GreaterOrEqual(c.t, c.attached().view().Meta().TimeMS, uint64(d.Milliseconds()))
+	require.GreaterOrEqual(c.t, c.attached().View().Meta().TimeMS, uint64(d.Milliseconds()))
 }
 
 // replaceLog leaves a stopped server with a snapshot of the view and an empty log.
-func (c *cluster) replaceLog(h *host, view *fsm.View) {
+func (c *testbed) replaceLog(h *cluster.Server, view *fsm.View) {
 	c.t.Helper()
-	last, err := h.logs.LastIndex()
+	last, err := h.Logs.LastIndex()
 	require.NoError(c.t, err)
-	require.NoError(c.t, h.logs.DeleteRange(1, last))
+	require.NoError(c.t, h.Logs.DeleteRange(1, last))
 	var voters raft.Configuration
-	for _, p := range c.servers {
-		voters.Servers = append(voters.Servers, raft.Server{ID: raft.ServerID(p.id), Address: raft.ServerAddress(p.id)})
+	for _, p := range c.Servers {
+		voters.Servers = append(voters.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.ID)})
 	}
-	_, transport := raft.NewInmemTransport(raft.ServerAddress(h.id))
-	file, err := h.snaps.Create(raft.SnapshotVersionMax, view.Meta().Index, view.Meta().RaftTerm, voters, 1, transport)
+	_, transport := raft.NewInmemTransport(raft.ServerAddress(h.ID))
+	file, err := h.Snapshots.Create(raft.SnapshotVersionMax, view.Meta().Index, view.Meta().RaftTerm, voters, 1, transport)
 	require.NoError(c.t, err)
 	require.NoError(c.t, logcodec.WriteSnapshot(file, view))
 	require.NoError(c.t, file.Close())
@@ -109,7 +111,7 @@ func afterIdling(t *testing.T, view *fsm.View, d time.Duration) *fsm.View {
 
 // Once a few real ticks have evicted what is due, the shortcut gives the state that applying every tick gives.
 func TestAgeingEqualsIdling(t *testing.T) {
-	inBubble(t, seed(t), 2, nil, func(c *cluster) {
+	inBubble(t, testflag.Seed(), 2, nil, func(c *testbed) {
 		c.createFeed("feed")
 		time.Sleep(time.Second)
 		idle := func(view *fsm.View, d time.Duration) fsm.Digest {
@@ -121,27 +123,27 @@ func TestAgeingEqualsIdling(t *testing.T) {
 			require.NotZero(c.t, s.Meta().RequestFloorMS)
 			return s.Hash()
 		}
-		view := c.attached().view()
+		view := c.attached().View()
 		require.Equal(c.t, idle(view, time.Hour+time.Minute), idle(afterIdling(c.t, view, time.Hour), time.Minute))
 	})
 }
 
 func TestOldNodesRecoverAndDeregister(t *testing.T) {
 	for _, age := range []time.Duration{time.Hour, year} {
-		inBubble(t, seed(t), 2, nil, func(c *cluster) {
+		inBubble(t, testflag.Seed(), 2, nil, func(c *testbed) {
 			c.createFeed("feed")
 			c.age(age)
 			partitioned, leaving := c.named("n1"), c.named("n2")
-			c.net.partition(partitioned.host, c.serverIDs()...)
+			c.Net.Partition(partitioned.host, c.serverIDs()...)
 			time.Sleep(5 * time.Second)
-			c.net.heal()
+			c.Net.Heal()
 			c.attached()
 			require.Greater(c.t, partitioned.node.Status().Incarnation, partitioned.began)
 
 			require.Equal(c.t, leaving.began, leaving.node.Status().Incarnation, "n2 has sent no request since it registered")
 			leaving.leave()
 			leaving.wait()
-			row, _ := c.leading().view().Node("n2")
+			row, _ := c.Leader().View().Node("n2")
 			require.Equal(c.t, fsm.NodeStatusGone, row.Status)
 		})
 	}

@@ -17,15 +17,15 @@ import (
 )
 
 func TestSpansFollowTheLoad(t *testing.T) {
-	inBubble(t, 1, 0, nil, func(c *cluster) {
-		r := &loadRig{cluster: c, written: map[string]bool{}, replicated: map[string]bool{}}
+	inBubble(t, 1, 0, nil, func(c *testbed) {
+		r := &loadRig{testbed: c, written: map[string]bool{}, replicated: map[string]bool{}}
 		ctx, cancel := context.WithCancel(c.t.Context())
 		var agents sync.WaitGroup
 		defer agents.Wait()
 		defer cancel()
 		for _, name := range []string{"n1", "n2"} {
 			node, err := dispatcher.New(dispatcher.Config{
-				Node: fsm.NodeName(name), Dialer: c.client(name).NodeDialer(), Clock: clock.NewBubble(), Logger: logger(name),
+				Node: fsm.NodeName(name), Dialer: c.Client(name).NodeDialer(), Clock: clock.NewBubble(), Logger: logger(name),
 				Sources: func(string) (dispatcher.Source, error) { return r, nil },
 				Sinks:   func(string) (dispatcher.Sink, error) { return loadSink{rig: r}, nil },
 			})
@@ -53,9 +53,9 @@ func TestSpansFollowTheLoad(t *testing.T) {
 			r.load(1, 400)
 			r.load(7, 0)
 		}
-		leader := c.leading()
-		c.crash(leader)
-		c.restart(leader)
+		leader := c.Leader()
+		leader.Crash()
+		leader.Restart()
 		r.load(15, 40)
 		r.requireOperators(1, 0, "bursts, a new leader and a rate between the thresholds change nothing")
 
@@ -63,10 +63,10 @@ func TestSpansFollowTheLoad(t *testing.T) {
 		r.requireOperators(1, 1, "the cooled spans are merged")
 		r.load(35, 90)
 		r.requireOperators(1, 1, "the merged span stays whole below the split threshold")
-		require.Equal(c.t, 2, c.leading().view().DispatcherCount(), "one span and the trigger")
+		require.Equal(c.t, 2, c.Leader().View().DispatcherCount(), "one span and the trigger")
 
 		r.load(2, 0)
-		c.settled()
+		c.AwaitEqualStates()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		require.True(c.t, maps.Equal(r.written, r.replicated), "%d rows at the source, %d at the sink", len(r.written), len(r.replicated))
@@ -75,7 +75,7 @@ func TestSpansFollowTheLoad(t *testing.T) {
 
 // loadRig is a source that inserts rows with uniformly distributed keys, and the rows that its sink has received.
 type loadRig struct {
-	*cluster
+	*testbed
 	mu                  sync.Mutex
 	commits             [][]string // the keys of the transaction at ts i+1
 	written, replicated map[string]bool
@@ -99,10 +99,10 @@ func (r *loadRig) load(seconds, rows int) {
 func (r *loadRig) requireOperators(splits, merges int, why string) {
 	r.t.Helper()
 	finished := map[fsm.OperatorKind]int{}
-	for op := range r.leading().view().FinishedOperators() {
+	for op := range r.Leader().View().FinishedOperators() {
 		finished[op.Kind]++
 	}
-	require.Equal(r.t, []int{splits, merges}, []int{finished[fsm.OpSplit], finished[fsm.OpMerge]}, "%s\n%s", why, r.describe())
+	require.Equal(r.t, []int{splits, merges}, []int{finished[fsm.OpSplit], finished[fsm.OpMerge]}, "%s\n%s", why, r.String())
 }
 
 func (r *loadRig) Open(_ context.Context, spec dispatcher.SourceSpec) (dispatcher.Reader, error) {

@@ -10,13 +10,14 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 // withBarriers runs a test on a changefeed that has schema changes and sync points.
 func withBarriers(t *testing.T, seed uint64, tables int, f func(m *nemesis)) {
 	t.Helper()
-	inBubble(t, seed, 3, func(c *cluster) { c.world.every, c.world.events = 25*time.Millisecond, true }, func(c *cluster) {
-		m := &nemesis{cluster: c, actions: map[string]int{}}
+	inBubble(t, seed, 3, func(c *testbed) { c.world.every, c.world.events = 25*time.Millisecond, true }, func(c *testbed) {
+		m := &nemesis{testbed: c, actions: map[string]int{}}
 		m.splitFeed(feedName(0), tables)
 		for i := 1; i < feeds; i++ {
 			m.splitFeed(feedName(i), 1)
@@ -28,12 +29,12 @@ func withBarriers(t *testing.T, seed uint64, tables int, f func(m *nemesis)) {
 
 // openBarrier finds an open barrier with the given status.
 func (m *nemesis) openBarrier(status fsm.BarrierStatus) (fsm.Barrier, bool) {
-	h := m.leading()
+	h := m.Leader()
 	if h == nil {
 		return fsm.Barrier{}, false
 	}
-	feed, _ := h.view().Changefeed(feedName(0))
-	for b := range h.view().Barriers(feed.ID) {
+	feed, _ := h.View().Changefeed(feedName(0))
+	for b := range h.View().Barriers(feed.ID) {
 		if b.Status == status {
 			return b, true
 		}
@@ -52,14 +53,14 @@ func (m *nemesis) requireBarriersInOrder(last uint64) {
 // B30: a participant moves while a barrier is being written. Its next owner starts after the barrier and replays no earlier
 // rows.
 func TestField_B30_MoveDuringABarrierWriteReplaysNothing(t *testing.T) {
-	withBarriers(t, seed(t), 2, func(m *nemesis) {
+	withBarriers(t, testflag.Seed(), 2, func(m *nemesis) {
 		moves := 0
 		for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(pollPeriod) {
 			b, found := m.openBarrier(fsm.BarrierInWriting)
 			if !found {
 				continue
 			}
-			for d := range m.leading().view().Dispatchers() {
+			for d := range m.Leader().View().Dispatchers() {
 				if d.ID == b.Writer || m.rand.IntN(3) > 0 {
 					continue
 				}
@@ -89,7 +90,7 @@ func (m *nemesis) waitsFor(b *fsm.Barrier, node string) bool {
 	if b.Key.At.Stage == fsm.StageDDL {
 		at.Stage = weirv1.Stage_STAGE_DDL
 	}
-	feed, _ := m.leading().view().ChangefeedByID(b.Key.Changefeed)
+	feed, _ := m.Leader().View().ChangefeedByID(b.Key.Changefeed)
 	got, err := m.admin.Barrier(m.t.Context(), &weirv1.GetBarrierRequest{Changefeed: feed.Name, Run: b.Key.Run, At: at})
 	require.NoError(m.t, err)
 	return got.GetWaitsFor() != "" && slices.ContainsFunc(got.GetMissing(), func(x *weirv1.BarrierMissing) bool { return x.GetNode() == node })
@@ -98,28 +99,28 @@ func (m *nemesis) waitsFor(b *fsm.Barrier, node string) bool {
 // B35: one participant's report is lost repeatedly, or reaches a leader that dies before logging it. The barrier names the
 // missing dispatcher and completes without intervention.
 func TestField_B35_LostReportIsRetransmitted(t *testing.T) {
-	withBarriers(t, seed(t), 23, func(m *nemesis) { // 69 spans and the trigger
+	withBarriers(t, testflag.Seed(), 23, func(m *nemesis) { // 69 spans and the trigger
 		lost, named := 0, 0
 		for i := 0; i < 6 || named == 0 && i < 24; i++ { // each node, with and without a leader crash
 			leader, quiet := m.attached(), m.named(fmt.Sprintf("n%d", 1+i%3))
-			m.net.partitionOneWay(quiet.host, leader.id)
+			m.Net.PartitionOneWay(quiet.host, leader.ID)
 			m.eventually("a barrier is open", func() bool {
 				_, found := m.openBarrier(fsm.BarrierCollecting)
 				return found
 			})
 			for range 4 { // reports are lost with the connection
 				time.Sleep(50 * time.Millisecond)
-				m.net.reset(quiet.host)
+				m.Net.Reset(quiet.host)
 			}
 			if b, found := m.openBarrier(fsm.BarrierCollecting); found && m.waitsFor(&b, quiet.name) {
 				named++
 			}
 			if i%2 == 0 {
-				m.crash(leader)
+				leader.Crash()
 				lost++
 			}
-			m.net.heal()
-			m.restart(leader)
+			m.Net.Heal()
+			leader.Restart()
 		}
 		last, took := m.drain()
 		m.requireBarriersInOrder(last)
@@ -133,7 +134,7 @@ func TestField_B35_LostReportIsRetransmitted(t *testing.T) {
 // B36: many dispatchers are blocked at a barrier by one straggler, and most are merged away meanwhile. Obsolete reports are
 // not retransmitted: only ticks grow the log, and the missing report is processed immediately.
 func TestField_B36_ObsoleteReportsAreNotRetransmitted(t *testing.T) {
-	withBarriers(t, seed(t), 20, func(m *nemesis) {
+	withBarriers(t, testflag.Seed(), 20, func(m *nemesis) {
 		release := make(chan struct{})
 		late := feedName(0) + ".late"
 		m.world.hang(late, false, release)
@@ -143,7 +144,7 @@ func TestField_B36_ObsoleteReportsAreNotRetransmitted(t *testing.T) {
 		require.NoError(t, err)
 		time.Sleep(3 * time.Second) // all are blocked at a barrier that the new table has not reached
 		held, found := m.openBarrier(fsm.BarrierCollecting)
-		require.True(t, found, m.describe())
+		require.True(t, found, m.String())
 		merged := 0
 		for range 3 * 20 {
 			if m.submit("merge", m.merge)() {
@@ -151,18 +152,18 @@ func TestField_B36_ObsoleteReportsAreNotRetransmitted(t *testing.T) {
 			}
 		}
 		require.GreaterOrEqual(t, merged, 15)
-		m.eventually("all merges have finished", func() bool { return m.leading().view().OperatorCount() <= 1 })
+		m.eventually("all merges have finished", func() bool { return m.Leader().View().OperatorCount() <= 1 })
 		time.Sleep(2 * time.Second)
 		_, err = m.admin.PauseChangefeed(m.t.Context(), feedName(1)) // its barriers would continue
 		require.NoError(t, err)
 		time.Sleep(time.Second)
-		before, began := m.leading().node().AppliedIndex(), time.Now()
+		before, began := m.Leader().Node().AppliedIndex(), time.Now()
 		time.Sleep(10 * time.Second)
-		grown := m.leading().node().AppliedIndex() - before
+		grown := m.Leader().Node().AppliedIndex() - before
 		ticks := uint64(time.Since(began) / m.timing.Tick)
 		require.LessOrEqual(t, grown, ticks+ticks/10, "entries in 10 s, of which %d are ticks; seed %d", ticks, m.seed)
 		now, found := m.openBarrier(fsm.BarrierCollecting)
-		require.True(t, found && now.Key == held.Key, m.describe())
+		require.True(t, found && now.Key == held.Key, m.String())
 		_, err = m.admin.ResumeChangefeed(m.t.Context(), feedName(1))
 		require.NoError(t, err)
 		close(release)

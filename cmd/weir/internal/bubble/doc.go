@@ -1,9 +1,8 @@
-// Package bubble tests whole clusters in one process under fake time. The Raft replicas, control loop, gRPC API and nodes
-// are real, wired by package serve as in production. The network, disks, sources and sinks are in memory.
+// Package bubble tests changefeeds on whole clusters under fake time. The servers are those of internal/testing/cluster, and the
+// nodes are real too. Sources and sinks are in memory, and record every call for the checkers.
 //
-// The package contains only tests and must not be imported. In a testing/synctest bubble, seconds of cluster time pass in
-// milliseconds.
+// The package contains only tests and must not be imported.
 //
-// Every randomized test prints its seed and a rerun command. The seed fixes the test's actions but not the interleaving of
-// goroutines, so a rerun is likely, but not certain, to reproduce a failure.
+// Every randomized test prints its seed. The seed fixes the test's actions but not the interleaving of goroutines, so a rerun
+// with -seed is likely, but not certain, to reproduce a failure.
 package bubble

@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 const (
@@ -27,7 +28,7 @@ const (
 
 // healthRig runs changefeed "f" between a source and a sink that have one switchable fault.
 type healthRig struct {
-	*cluster
+	*testbed
 	fault  atomic.Value // string
 	stops  []func()
 	logMu  sync.Mutex
@@ -36,8 +37,8 @@ type healthRig struct {
 
 func withHealthRig(t *testing.T, fault string, f func(r *healthRig)) {
 	t.Helper()
-	inBubble(t, seed(t), 0, nil, func(c *cluster) {
-		r := &healthRig{cluster: c}
+	inBubble(t, testflag.Seed(), 0, nil, func(c *testbed) {
+		r := &healthRig{testbed: c}
 		r.fault.Store(fault)
 		defer func() {
 			for _, stop := range r.stops {
@@ -56,7 +57,7 @@ func withHealthRig(t *testing.T, fault string, f func(r *healthRig)) {
 // agent starts a node that supports one sink scheme.
 func (r *healthRig) agent(name, scheme string) (stop func()) {
 	node, err := dispatcher.New(dispatcher.Config{
-		Node: fsm.NodeName(name), Dialer: r.client(name).NodeDialer(), Clock: clock.NewBubble(), SinkSchemes: []string{scheme},
+		Node: fsm.NodeName(name), Dialer: r.Client(name).NodeDialer(), Clock: clock.NewBubble(), SinkSchemes: []string{scheme},
 		Logger:  hclog.New(&hclog.LoggerOptions{Output: &r.logged, Mutex: &r.logMu}),
 		Sources: func(string) (dispatcher.Source, error) { return faultySource{r}, nil },
 		Sinks: func(uri string) (dispatcher.Sink, error) {
@@ -251,10 +252,10 @@ func TestHealthHoldsAcrossRetriesAndALeaderChange(t *testing.T) {
 
 // handOverLeadership restarts the leader gracefully, so that no lease lapses whatever the seed.
 func (r *healthRig) handOverLeadership() {
-	old := r.leading()
-	old.cancel()
-	r.eventually("the old leader has exited", old.exitedFatally)
-	r.restart(old)
+	old := r.Leader()
+	old.Shutdown()
+	r.eventually("the old leader has exited", old.Exited)
+	old.Restart()
 }
 
 func TestLagIsZeroWhileTheSourceIsIdle(t *testing.T) {
@@ -319,7 +320,7 @@ func TestAChangefeedWaitsForACapableNode(t *testing.T) {
 		waiting := r.await(healthRetrying, "NO_CAPABLE_NODE")
 		r.handOverLeadership()
 		r.stays(waiting)
-		require.Zero(r.t, r.leading().view().Meta().LastRecord, "no placement was attempted")
+		require.Zero(r.t, r.Leader().View().Meta().LastRecord, "no placement was attempted")
 
 		stop := r.agent("n2", "out")
 		r.await(healthOK, "")

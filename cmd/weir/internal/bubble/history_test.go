@@ -11,11 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 // historyOf returns a server's own copy of the events, one to a line, oldest first.
-func (c *cluster) historyOf(h *host) string {
-	resp, err := h.plane.API.ListEvents(c.t.Context(), &weirv1.ListEventsRequest{
+func (c *testbed) historyOf(h *cluster.Server) string {
+	resp, err := h.Plane().API.ListEvents(c.t.Context(), &weirv1.ListEventsRequest{
 		Read: &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}, PageSize: 5000,
 	})
 	require.NoError(c.t, err)
@@ -27,24 +29,24 @@ func (c *cluster) historyOf(h *host) string {
 }
 
 func TestHistoryOutlivesLeadersAndRestarts(t *testing.T) {
-	tune := func(c *cluster) {
+	tune := func(c *testbed) {
 		c.historyDir, c.world.every, c.world.events = t.TempDir(), 250*time.Millisecond, true
 	}
-	inBubble(t, seed(t), 2, tune, func(c *cluster) {
+	inBubble(t, testflag.Seed(), 2, tune, func(c *testbed) {
 		t, feed := c.t, feedName(0)
-		(&nemesis{cluster: c}).splitFeed(feed, 2)
+		(&nemesis{testbed: c}).splitFeed(feed, 2)
 		time.Sleep(6 * time.Second)
 		c.named("n1").kill()
 		time.Sleep(15 * time.Second)
 
 		// The leader dies before it has recorded this request, and stays dead.
-		first := c.leading()
+		first := c.Leader()
 		_, err := c.admin.PauseChangefeed(t.Context(), feed)
 		require.NoError(t, err)
-		c.crash(first)
+		first.Crash()
 		c.work("n1")
 		time.Sleep(45 * time.Second)
-		second := c.leading()
+		second := c.Leader()
 		recorded := c.historyOf(second)
 		for _, once := range []string{
 			"request admin Changefeed " + feed + " was created", "request admin Changefeed " + feed + " was paused.",
@@ -53,7 +55,7 @@ func TestHistoryOutlivesLeadersAndRestarts(t *testing.T) {
 			require.Equal(t, 1, strings.Count(recorded, once), "%s in:\n%s", once, recorded)
 		}
 		require.Regexp(t, `failed over \d+ dispatchers? from node n1 to node n2`, recorded)
-		require.Regexp(t, second.id+` became the leader in term \d+, after at most`, recorded)
+		require.Regexp(t, second.ID+` became the leader in term \d+, after at most`, recorded)
 		require.Contains(t, recorded, "schema Changefeed "+feed)
 		series, err := c.admin.Series(t.Context(), &weirv1.ListSeriesRequest{
 			Names: []string{feed}, SinceUnixMs: c.began.UnixMilli(), UntilUnixMs: c.began.UnixMilli() + 14_000,
@@ -62,16 +64,16 @@ func TestHistoryOutlivesLeadersAndRestarts(t *testing.T) {
 		require.Positive(t, slices.Max(series.GetSeries()[0].GetRowsPerSecond()), "as the first leader has measured it")
 
 		// A server that restarts alone has only its files.
-		c.crash(second)
-		last := c.running()[0]
-		c.crash(last)
-		c.restart(last)
+		second.Crash()
+		last := c.Running()[0]
+		last.Crash()
+		last.Restart()
 		time.Sleep(11 * time.Second)
-		require.Equal(t, recorded+"leader SERVER_FENCED Server "+last.id+" has no contact with a leader.\n", c.historyOf(last))
+		require.Equal(t, recorded+"leader SERVER_FENCED Server "+last.ID+" has no contact with a leader.\n", c.historyOf(last))
 
 		// The first leader returns with a damaged file.
-		require.NoError(t, os.WriteFile(filepath.Join(c.historyDir, first.id, "events"), []byte("damaged"), 0o600))
-		c.restart(first)
+		require.NoError(t, os.WriteFile(filepath.Join(c.historyDir, first.ID, "events"), []byte("damaged"), 0o600))
+		first.Restart()
 		time.Sleep(16 * time.Second)
 		require.Contains(t, c.historyOf(first), recorded)
 		require.Equal(t, 1, strings.Count(c.historyOf(first), "request admin Changefeed "+feed+" was paused."), "although the log was replayed")

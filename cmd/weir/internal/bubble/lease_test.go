@@ -11,13 +11,15 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 // hosts are all servers and all nodes that live.
-func (c *cluster) hosts() []string {
+func (c *testbed) hosts() []string {
 	var out []string
-	for _, h := range c.servers {
-		out = append(out, h.id)
+	for _, h := range c.Servers {
+		out = append(out, h.ID)
 	}
 	for _, w := range c.alive() {
 		out = append(out, w.host)
@@ -25,71 +27,71 @@ func (c *cluster) hosts() []string {
 	return out
 }
 
-func (c *cluster) serverIDs() []string { return []string{"s1", "s2", "s3"} }
+func (c *testbed) serverIDs() []string { return []string{"s1", "s2", "s3"} }
 
 // owner returns the node of a running dispatcher, or "".
-func (c *cluster) owner(d fsm.DispatcherID) string {
-	h := c.leading()
+func (c *testbed) owner(d fsm.DispatcherID) string {
+	h := c.Leader()
 	if h == nil {
 		return ""
 	}
-	row, ok := h.view().Dispatcher(d)
+	row, ok := h.View().Dispatcher(d)
 	if !ok || row.Phase != fsm.Running {
 		return ""
 	}
-	n, _ := h.view().NodeOf(row.Incarnation)
+	n, _ := h.View().NodeOf(row.Incarnation)
 	return string(n.Name)
 }
 
 // drift sets the worst-case drift of each clock's class: nodes slow, servers fast.
-func (c *cluster) drift() {
+func (c *testbed) drift() {
 	for _, w := range c.nodes {
 		w.clock.SetRate(-w.clock.Class().Drift())
 	}
-	for _, h := range c.servers {
-		h.clock.SetRate(clock.BootRaw.Drift())
+	for _, h := range c.Servers {
+		h.Clock.SetRate(clock.BootRaw.Drift())
 	}
 }
 
 // ownerFault is one way to lose the owner of a dispatcher.
 type ownerFault struct {
 	name string
-	lose func(c *cluster, leader *host, owner *worker)
+	lose func(c *testbed, leader *cluster.Server, owner *worker)
 	// Time allowed beyond FailoverWithin, for elections and the fault itself.
 	more time.Duration
 }
 
 func ownerFaults() []ownerFault {
 	return []ownerFault{
-		{"the owner is partitioned from every server", func(c *cluster, _ *host, w *worker) {
-			c.net.partition(w.host, c.serverIDs()...)
+		{"the owner is partitioned from every server", func(c *testbed, _ *cluster.Server, w *worker) {
+			c.Net.Partition(w.host, c.serverIDs()...)
 		}, 2 * time.Second},
-		{"the owner is partitioned from the leader alone", func(c *cluster, leader *host, w *worker) {
-			c.net.partition(w.host, leader.id)
+		{"the owner is partitioned from the leader alone", func(c *testbed, leader *cluster.Server, w *worker) {
+			c.Net.Partition(w.host, leader.ID)
 		}, 2 * time.Second},
-		{"the owner cannot send", func(c *cluster, _ *host, w *worker) {
+		{"the owner cannot send", func(c *testbed, _ *cluster.Server, w *worker) {
 			for _, id := range c.serverIDs() {
-				c.net.partitionOneWay(w.host, id)
+				c.Net.PartitionOneWay(w.host, id)
 			}
 		}, 2 * time.Second},
-		{"the owner cannot receive", func(c *cluster, _ *host, w *worker) {
+		{"the owner cannot receive", func(c *testbed, _ *cluster.Server, w *worker) {
 			for _, id := range c.serverIDs() {
-				c.net.partitionOneWay(id, w.host)
+				c.Net.PartitionOneWay(id, w.host)
 			}
 		}, 4 * time.Second},
-		{"the owner is killed", func(_ *cluster, _ *host, w *worker) { w.kill() }, 2 * time.Second},
-		{"the leader and the owner are killed at one instant", func(c *cluster, leader *host, w *worker) {
-			c.crash(leader)
+		{"the owner is killed", func(_ *testbed, _ *cluster.Server, w *worker) { w.kill() }, 2 * time.Second},
+		{"the leader and the owner are killed at one instant", func(c *testbed, leader *cluster.Server, w *worker) {
+			leader.Crash()
 			w.kill()
 		}, 5 * time.Second},
-		{"the leader is killed and the owner is partitioned", func(c *cluster, leader *host, w *worker) {
-			c.crash(leader)
-			c.net.partition(w.host, c.serverIDs()...)
+		{"the leader is killed and the owner is partitioned", func(c *testbed, leader *cluster.Server, w *worker) {
+			leader.Crash()
+			c.Net.Partition(w.host, c.serverIDs()...)
 		}, 5 * time.Second},
-		{"the owner reaches only the leader", func(c *cluster, leader *host, w *worker) {
-			rest := slices.DeleteFunc(c.hosts(), func(h string) bool { return h == leader.id || h == w.host })
-			c.net.partition(leader.id, append(rest, "admin")...)
-			c.net.partition(w.host, rest...)
+		{"the owner reaches only the leader", func(c *testbed, leader *cluster.Server, w *worker) {
+			rest := slices.DeleteFunc(c.hosts(), func(h string) bool { return h == leader.ID || h == w.host })
+			c.Net.Partition(leader.ID, append(rest, "admin")...)
+			c.Net.Partition(w.host, rest...)
 		}, 6 * time.Second},
 	}
 }
@@ -97,19 +99,19 @@ func ownerFaults() []ownerFault {
 // However its owner fails, a dispatcher runs elsewhere within a bound, and the old owner's last write precedes the new
 // owner's first. This holds for fenced and unfenced sinks under worst-case clock drift.
 func TestLease_OwnersFollowEachOtherInTime(t *testing.T) {
-	s := seed(t)
+	s := testflag.Seed()
 	total, worst, runs := ownership{smallest: time.Hour}, time.Duration(0), 0
 	for _, way := range ownerFaults() {
-		for i := range 2 * *leaseFlag {
+		for i := range 2 * testflag.Runs(1) {
 			checks := i%2 == 0
-			inBubble(t, s+uint64(i), 3, func(c *cluster) { c.world.every, c.world.checks = 10*time.Millisecond, checks }, func(c *cluster) {
+			inBubble(t, s+uint64(i), 3, func(c *testbed) { c.world.every, c.world.checks = 10*time.Millisecond, checks }, func(c *testbed) {
 				o, took := c.loseOwner(way)
 				total.accepted, total.rejected = total.accepted+o.accepted, total.rejected+o.rejected
 				total.handovers, total.smallest = total.handovers+o.handovers, min(total.smallest, o.smallest)
 				worst, runs = max(worst, took), runs+1
 			})
 			if t.Failed() {
-				t.Fatalf("%s, token checks %t, -bubble.seed=%d", way.name, checks, s)
+				t.Fatalf("%s, token checks %t, -seed=%d", way.name, checks, s)
 			}
 		}
 	}
@@ -119,7 +121,7 @@ func TestLease_OwnersFollowEachOtherInTime(t *testing.T) {
 	require.GreaterOrEqual(t, total.handovers, runs)
 }
 
-func (c *cluster) loseOwner(way ownerFault) (o ownership, took time.Duration) {
+func (c *testbed) loseOwner(way ownerFault) (o ownership, took time.Duration) {
 	c.t.Helper()
 	c.drift()
 	c.createFeed("feed")
@@ -132,23 +134,23 @@ func (c *cluster) loseOwner(way ownerFault) (o ownership, took time.Duration) {
 	began := time.Now()
 	way.lose(c, leader, c.named(old))
 	c.within(c.timing.FailoverWithin(clock.BootRaw, clock.BootRaw)+way.more, way.name+": the dispatcher runs on another node", func() bool {
-		h := c.leading()
+		h := c.Leader()
 		if h == nil {
 			return false
 		}
-		row, ok := h.view().Dispatcher(d)
-		n, _ := h.view().NodeOf(row.Incarnation)
+		row, ok := h.View().Dispatcher(d)
+		n, _ := h.View().NodeOf(row.Incarnation)
 		return ok && row.Phase == fsm.Running && string(n.Name) != old
 	})
 	took = time.Since(began)
 	time.Sleep(500 * time.Millisecond) // the new owner writes
-	c.net.heal()
-	for _, h := range c.servers {
-		c.restart(h)
+	c.Net.Heal()
+	for _, h := range c.Servers {
+		h.Restart()
 	}
 	time.Sleep(2 * c.timing.Lease) // let the old owner's late calls arrive
 	c.attached()
-	c.settled()
+	c.AwaitEqualStates()
 	o = checkLedger(c.world.effects())
 	require.Empty(c.t, o.violations, "%s, seed %d", way.name, c.seed)
 	require.NotZero(c.t, o.handovers, "%s, seed %d", way.name, c.seed)
@@ -158,21 +160,21 @@ func (c *cluster) loseOwner(way ownerFault) (o ownership, took time.Duration) {
 // B45, second half: a node is dead and the leader changes every half lease. Each new leader counts from its own record of
 // the node's last tick, so elections do not renew the lease. Only that node expires, within W plus half a lease.
 func TestField_B45_ADeadNodeExpiresAlthoughTheLeaderKeepsChanging(t *testing.T) {
-	s, longest := seed(t), time.Duration(0)
-	for i := range *leaseFlag {
-		inBubble(t, s+uint64(i), 3, nil, func(c *cluster) {
+	s, longest := testflag.Seed(), time.Duration(0)
+	for i := range testflag.Runs(1) {
+		inBubble(t, s+uint64(i), 3, nil, func(c *testbed) {
 			c.drift()
 			dead := c.nodes[0]
 			inc := dead.node.Status().Incarnation
 			dead.kill()
 			began, expired := time.Now(), time.Duration(0)
 			for range 20 {
-				if leader := c.leading(); leader != nil {
-					leader.node().StepDown("the test changes leaders")
+				if leader := c.Leader(); leader != nil {
+					leader.Node().StepDown("the test changes leaders")
 				}
 				for end := time.Now().Add(c.timing.Lease / 2); time.Now().Before(end); time.Sleep(pollPeriod) {
-					if h := c.leading(); h != nil && expired == 0 {
-						if n, ok := h.view().NodeOf(inc); ok && n.Status == fsm.NodeStatusExpired {
+					if h := c.Leader(); h != nil && expired == 0 {
+						if n, ok := h.View().NodeOf(inc); ok && n.Status == fsm.NodeStatusExpired {
 							expired = time.Since(began)
 						}
 					}
@@ -182,33 +184,33 @@ func TestField_B45_ADeadNodeExpiresAlthoughTheLeaderKeepsChanging(t *testing.T) 
 			require.NotZero(c.t, expired, "the dead node was never expired, seed %d", c.seed)
 			require.LessOrEqual(c.t, expired, bound, "seed %d", c.seed)
 			leader := c.attached()
-			require.GreaterOrEqual(c.t, leader.node().Leadership().Term, uint64(20), "leaders have changed")
+			require.GreaterOrEqual(c.t, leader.Node().Leadership().Term, uint64(20), "leaders have changed")
 			for _, w := range c.alive() {
 				require.Equal(c.t, w.began, w.node.Status().Incarnation, "%s was expired too, seed %d", w.name, c.seed)
 			}
 			longest = max(longest, expired)
-			c.settled()
+			c.AwaitEqualStates()
 		})
 	}
 	t.Logf("B45: leader changed 20 times, every half lease, in %d runs: the dead node expired within %v, and no other; seed %d",
-		*leaseFlag, longest, s)
+		testflag.Runs(1), longest, s)
 }
 
 // B45, first half: there is no leader for 0.9 of a lease. No node expires early.
 func TestField_B45_LeaderOutageExpiresNoNodeEarly(t *testing.T) {
-	s, longest := seed(t), time.Duration(0)
-	for i := range *leaseFlag {
-		inBubble(t, s+uint64(i), 12, func(c *cluster) { c.timing.Lease = fence.MaxLease }, func(c *cluster) {
+	s, longest := testflag.Seed(), time.Duration(0)
+	for i := range testflag.Runs(1) {
+		inBubble(t, s+uint64(i), 12, func(c *testbed) { c.timing.Lease = fence.MaxLease }, func(c *testbed) {
 			c.drift()
 			leader := c.attached()
 			began := time.Now()
 			for _, id := range c.serverIDs() {
-				c.net.partition(id, slices.DeleteFunc(c.serverIDs(), func(o string) bool { return o == id })...)
+				c.Net.Partition(id, slices.DeleteFunc(c.serverIDs(), func(o string) bool { return o == id })...)
 			}
 			time.Sleep(c.timing.Lease * 88 / 100) // and the election comes on top
-			require.False(c.t, leader.node().Leadership().Leading, "a leader without a quorum steps down")
-			c.net.heal()
-			c.eventually("a leader is elected again", func() bool { return c.leading() != nil })
+			require.False(c.t, leader.Node().Leadership().Leading, "a leader without a quorum steps down")
+			c.Net.Heal()
+			c.eventually("a leader is elected again", func() bool { return c.Leader() != nil })
 			away := time.Since(began)
 			c.attached()
 			time.Sleep(c.timing.Lease)
@@ -221,16 +223,16 @@ func TestField_B45_LeaderOutageExpiresNoNodeEarly(t *testing.T) {
 		})
 	}
 	t.Logf("B45: no leader for up to %v with a lease of %v, 12 nodes, %d runs: no node expired; seed %d",
-		longest, fence.MaxLease, *leaseFlag, s)
+		longest, fence.MaxLease, testflag.Runs(1), s)
 }
 
 // A node's heartbeats arrive, but acknowledgements become too slow to open its gate. The leader eventually stops
 // renewing its lease and reassigns its dispatchers.
 func TestNodeWithAClosedGateExpiresDespiteHeartbeats(t *testing.T) {
-	s, moved, heard, silenced := seed(t), 0, 0, 0
-	runs := 2 * *leaseFlag
+	s, moved, heard, silenced := testflag.Seed(), 0, 0, 0
+	runs := 2 * testflag.Runs(1)
 	for i := range runs {
-		inBubble(t, s+uint64(i), 2, func(c *cluster) { c.world.every, c.world.checks = 10*time.Millisecond, false }, func(c *cluster) {
+		inBubble(t, s+uint64(i), 2, func(c *testbed) { c.world.every, c.world.checks = 10*time.Millisecond, false }, func(c *testbed) {
 			c.createFeed("feed")
 			leader := c.attached()
 			d := c.dispatcherOf(leader, "feed", "first")
@@ -239,7 +241,7 @@ func TestNodeWithAClosedGateExpiresDespiteHeartbeats(t *testing.T) {
 			w := c.named(old)
 			for late := time.Duration(0); late <= 5*c.timing.Lease/4; late += 100 * time.Millisecond {
 				for _, id := range c.serverIDs() {
-					c.net.slowDown(id, w.host, late)
+					c.Net.Delay(id, w.host, late)
 				}
 				time.Sleep(400 * time.Millisecond)
 			}
@@ -247,7 +249,7 @@ func TestNodeWithAClosedGateExpiresDespiteHeartbeats(t *testing.T) {
 			closed, ignored := false, false
 			bound := c.timing.SilenceAfter() + c.timing.FailoverWithin(clock.BootRaw, clock.BootRaw) + time.Second
 			c.within(bound, "the dispatcher runs on another node", func() bool {
-				for _, l := range leader.plane.Leader.Leases() {
+				for _, l := range leader.Plane().Leader.Leases() {
 					closed = closed || string(l.Node) == old && l.Heard && !l.GateOpen && l.HeardAge < c.timing.Lease/2
 					ignored = ignored || string(l.Node) == old && l.Silenced
 				}
@@ -260,13 +262,13 @@ func TestNodeWithAClosedGateExpiresDespiteHeartbeats(t *testing.T) {
 			if ignored {
 				silenced++
 			}
-			c.net.heal()
+			c.Net.Heal()
 			c.attached()
 			o := checkLedger(c.world.effects())
 			require.Empty(c.t, o.violations, "seed %d", c.seed)
 			require.NotZero(c.t, o.handovers)
 			moved += o.handovers
-			c.settled()
+			c.AwaitEqualStates()
 		})
 	}
 	t.Logf("in %d of %d runs heartbeats arrived with a closed gate, in %d they stopped renewing the lease; "+
@@ -278,15 +280,15 @@ func TestNodeWithAClosedGateExpiresDespiteHeartbeats(t *testing.T) {
 // Leases fail if the clock stops, as in a paused virtual machine: the old owner keeps writing. A fenced sink rejects it.
 // With an unfenced sink the ledger shows the overlap, which proves that the checker works.
 func TestLease_OnlyTokensFenceAStalledClock(t *testing.T) {
-	s := seed(t)
+	s := testflag.Seed()
 	for _, checks := range []bool{true, false} {
-		inBubble(t, s, 2, func(c *cluster) { c.world.every, c.world.checks = 10*time.Millisecond, checks }, func(c *cluster) {
+		inBubble(t, s, 2, func(c *testbed) { c.world.every, c.world.checks = 10*time.Millisecond, checks }, func(c *testbed) {
 			c.createFeed("feed")
 			d := c.dispatcherOf(c.attached(), "feed", "first")
 			c.eventually("the dispatcher runs", func() bool { return c.owner(d) != "" })
 			old := c.owner(d)
 			w := c.named(old)
-			c.net.partition(w.host, c.serverIDs()...)
+			c.Net.Partition(w.host, c.serverIDs()...)
 			w.clock.Stall()
 			c.eventually("the dispatcher runs on another node", func() bool {
 				o := c.owner(d)
@@ -294,7 +296,7 @@ func TestLease_OnlyTokensFenceAStalledClock(t *testing.T) {
 			})
 			time.Sleep(500 * time.Millisecond)
 			w.clock.Resume()
-			c.net.heal()
+			c.Net.Heal()
 			o := checkLedger(c.world.effects())
 			t.Logf("stalled clock, token checks %t: %d calls accepted, %d rejected, %d overlaps; seed %d",
 				checks, o.accepted, o.rejected, len(o.violations), s)

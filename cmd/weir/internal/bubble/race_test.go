@@ -20,12 +20,16 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
+	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 const (
 	raceFeed = "races"
 	// perCluster limits the races per cluster, because a restarted server replays the whole log.
 	perCluster = 50
+	// lostPercent is the minimum share of the requested races in which the leader is lost between the two applies.
+	lostPercent = 30
 	// planPeriod is that of the scheduler. A race begins just after one of its rounds, or the scheduler would place the
 	// dispatcher itself.
 	planPeriod = 200 * time.Millisecond
@@ -53,26 +57,26 @@ func (n *raceStats) String() string {
 // applying the two. Exactly one is admitted, both clients get a final verdict, the rejection names the winner, and exactly
 // one node starts the dispatcher.
 func TestField_B01_TwoRacingAdmissions(t *testing.T) {
-	counts := &raceStats{seed: seed(t)}
+	counts, races := &raceStats{seed: testflag.Seed()}, testflag.Runs(40)
 	defer func() {
 		t.Log(counts)
-		t.Logf("again: go test ./cmd/weir/internal/bubble -run %s -v -bubble.seed=%d -bubble.races=%d -bubble.lost=%d",
-			t.Name(), counts.seed, *racesFlag, *lostFlag)
+		t.Logf("again: go test ./cmd/weir/internal/bubble -run %s -v -seed=%d -runs=%d", t.Name(), counts.seed, races)
 	}()
 	// No node may expire during a race, which would make a second admission valid.
-	long := func(c *cluster) { c.timing.Lease = 10 * time.Second }
-	for round := uint64(0); counts.races < *racesFlag && !t.Failed(); round++ {
-		inBubble(t, counts.seed+round, 2, long, func(c *cluster) { c.races(counts, min(perCluster, *racesFlag-counts.races)) })
+	long := func(c *testbed) { c.timing.Lease = 10 * time.Second }
+	// The order of goroutines decides who wins a race and when its leader fails, so the races go on until each case has occurred.
+	covered := func() bool { return counts.adds > 0 && counts.moves > 0 && counts.lost >= races*lostPercent/100 }
+	for round := uint64(0); (counts.races < races || !covered()) && !t.Failed(); round++ {
+		require.Less(t, counts.races, 5*races+perCluster, "races without a win of each kind, or with too few lost leaders: %v", counts)
+		n := min(perCluster, max(races-counts.races, 5))
+		inBubble(t, counts.seed+round, 2, long, func(c *testbed) { c.races(counts, n) })
 	}
 	require.Equal(t, counts.races, counts.adds+counts.moves)
 	require.Equal(t, counts.races, counts.starts)
-	require.NotZero(t, counts.adds)
-	require.NotZero(t, counts.moves)
-	require.GreaterOrEqual(t, counts.lost, *lostFlag, "races in which the leader was lost between the two applies")
 }
 
 // races runs some races in one cluster.
-func (c *cluster) races(counts *raceStats, n int) {
+func (c *testbed) races(counts *raceStats, n int) {
 	c.t.Helper()
 	c.createFeed(raceFeed)
 	fair := map[string]fsm.DispatcherID{}
@@ -90,44 +94,44 @@ func (c *cluster) races(counts *raceStats, n int) {
 	time.Sleep(2 * c.timing.Lease) // let delayed messages arrive
 	leader := c.attached()
 	for table, d := range fair {
-		_, moved := c.contested(operatorsOf(leader.view(), d))
+		_, moved := c.contested(operatorsOf(leader.View(), d))
 		require.Len(c.t, c.world.startsOf(table), 1+moved, "starts of %s that were executed, seed %d\n%+v",
-			table, c.seed, operatorsOf(leader.view(), d))
+			table, c.seed, operatorsOf(leader.View(), d))
 		counts.starts++
 	}
-	c.settled()
+	c.AwaitEqualStates()
 	counts.checks++
 }
 
-func (c *cluster) createFeed(name string) {
+func (c *testbed) createFeed(name string) {
 	c.t.Helper()
 	_, err := c.admin.CreateChangefeed(c.t.Context(), &weirv1.CreateChangefeedRequest{
 		Name: name, Source: "memory:source", Sink: "memory:sink", SinkFenced: true,
 		Tables: []*weirv1.TableSpec{{Name: "first"}},
 	})
-	require.NoError(c.t, err, c.describe())
+	require.NoError(c.t, err, c.String())
 }
 
 // afterPlan waits until just after a scheduler round.
-func (c *cluster) afterPlan(leader *host) {
-	since := leader.clock.Now().Boot - leader.node().Leadership().Since.Boot
+func (c *testbed) afterPlan(leader *cluster.Server) {
+	since := leader.Clock.Now().Boot - leader.Node().Leadership().Since.Boot
 	time.Sleep(planPeriod - since%planPeriod + 5*time.Millisecond)
 }
 
 // newDispatcher adds a table and returns its dispatcher.
-func (c *cluster) newDispatcher(leader *host, feed, table string) fsm.DispatcherID {
+func (c *testbed) newDispatcher(leader *cluster.Server, feed, table string) fsm.DispatcherID {
 	c.t.Helper()
 	_, err := c.admin.AddTables(c.t.Context(), &weirv1.AddTablesRequest{
 		Changefeed: feed, Tables: []*weirv1.TableSpec{{Name: table}},
 	})
-	require.NoError(c.t, err, c.describe())
+	require.NoError(c.t, err, c.String())
 	return c.dispatcherOf(leader, feed, table)
 }
 
 // dispatcherOf returns the first dispatcher of a table.
-func (c *cluster) dispatcherOf(leader *host, feed, table string) fsm.DispatcherID {
+func (c *testbed) dispatcherOf(leader *cluster.Server, feed, table string) fsm.DispatcherID {
 	c.t.Helper()
-	view := leader.view()
+	view := leader.View()
 	f, _ := view.Changefeed(feed)
 	row, ok := view.TableNamed(f, "", table)
 	require.True(c.t, ok)
@@ -139,12 +143,12 @@ func (c *cluster) dispatcherOf(leader *host, feed, table string) fsm.DispatcherI
 }
 
 // race runs one race. It returns false if the scheduler placed the dispatcher first.
-func (c *cluster) race(counts *raceStats, i int, table string) bool {
+func (c *testbed) race(counts *raceStats, i int, table string) bool {
 	c.t.Helper()
 	leader := c.attached()
 	c.afterPlan(leader)
 	d := c.newDispatcher(leader, raceFeed, table)
-	now := leader.view().Meta().TimeMS
+	now := leader.View().Meta().TimeMS
 	lose := i%5 == 1 || i%5 == 3
 	run := c.draw(lose)
 	requests := run.requests(c, i, d, now)
@@ -165,40 +169,40 @@ func (c *cluster) race(counts *raceStats, i int, table string) bool {
 		wait.Go(func() {
 			time.Sleep(run.gaps[k])
 			left.Add(1)
-			r.responses[k] = c.submit(requests[k], fmt.Sprintf("c%d", k+1), c.servers[run.through[k]].id)
+			r.responses[k] = c.submit(requests[k], fmt.Sprintf("c%d", k+1), c.Servers[run.through[k]])
 		})
 	}
 	wait.Wait()
 	watched()
 	watch.Wait()
-	c.net.heal()
-	for _, h := range c.servers {
-		c.restart(h)
+	c.Net.Heal()
+	for _, h := range c.Servers {
+		h.Restart()
 	}
 	leader = c.attached()
 	c.eventually("the dispatcher runs", func() bool {
-		if l := c.leading(); l != nil {
+		if l := c.Leader(); l != nil {
 			leader = l
 		}
-		row, ok := leader.view().Dispatcher(d)
+		row, ok := leader.View().Dispatcher(d)
 		return ok && row.Phase == fsm.Running && row.Slot == 0
 	})
 	for k := range requests {
-		r.again[k] = c.submit(requests[k], "c3", c.servers[c.rand.IntN(len(c.servers))].id)
+		r.again[k] = c.submit(requests[k], "c3", c.Servers[c.rand.IntN(len(c.Servers))])
 	}
-	operators, moved := c.contested(operatorsOf(leader.view(), d))
+	operators, moved := c.contested(operatorsOf(leader.View(), d))
 	r.operators, r.starts = operators, c.world.startsOf(table)
 	r.starts = r.starts[:max(min(1, len(r.starts)), len(r.starts)-moved)]
 	if c.outsider(r) {
 		return false
 	}
-	require.NoError(c.t, r.check(), "race %d over dispatcher %d, seed %d\n%s", i, d, c.seed, c.describe())
+	require.NoError(c.t, r.check(), "race %d over dispatcher %d, seed %d\n%s", i, d, c.seed, c.String())
 	counts.note(r, lost)
 	return true
 }
 
 // contested separates out the scheduler's later rebalancing of the dispatcher.
-func (c *cluster) contested(operators []fsm.Operator) (race []fsm.Operator, moved int) {
+func (c *testbed) contested(operators []fsm.Operator) (race []fsm.Operator, moved int) {
 	slices.SortFunc(operators, func(a, b fsm.Operator) int { return cmp.Compare(a.Since, b.Since) })
 	n := len(operators)
 	for n > 1 && operators[n-1].By == "scheduler" && operators[n-1].Kind == fsm.OpMove {
@@ -208,7 +212,7 @@ func (c *cluster) contested(operators []fsm.Operator) (race []fsm.Operator, move
 }
 
 // outsider detects that the scheduler legitimately won the race.
-func (c *cluster) outsider(r *race) bool {
+func (c *testbed) outsider(r *race) bool {
 	for _, op := range r.operators {
 		if op.By == "scheduler" {
 			for _, a := range r.responses {
@@ -267,10 +271,10 @@ type raceParams struct {
 	crash   bool
 }
 
-func (c *cluster) draw(lose bool) raceParams {
+func (c *testbed) draw(lose bool) raceParams {
 	d := raceParams{gaps: gaps(c.rand, lose), crash: c.rand.IntN(2) == 0}
-	d.through[0] = c.rand.IntN(len(c.servers))
-	d.through[1] = (d.through[0] + 1 + c.rand.IntN(len(c.servers)-1)) % len(c.servers)
+	d.through[0] = c.rand.IntN(len(c.Servers))
+	d.through[1] = (d.through[0] + 1 + c.rand.IntN(len(c.Servers)-1)) % len(c.Servers)
 	return d
 }
 
@@ -292,7 +296,7 @@ func gaps(r *rand.Rand, lose bool) [2]time.Duration {
 	return [2]time.Duration{d, 0}
 }
 
-func (raceParams) requests(c *cluster, i int, d fsm.DispatcherID, now uint64) [2]*weirv1.AdmitOperatorRequest {
+func (raceParams) requests(c *testbed, i int, d fsm.DispatcherID, now uint64) [2]*weirv1.AdmitOperatorRequest {
 	request := func(kind weirv1.OperatorKind, to string) *weirv1.AdmitOperatorRequest {
 		return &weirv1.AdmitOperatorRequest{
 			Header:   &weirv1.RequestHeader{RequestId: fmt.Sprintf("race-%d-%d-%v", c.seed, i, kind), RequestTimeMs: now, By: "race"},
@@ -305,7 +309,7 @@ func (raceParams) requests(c *cluster, i int, d fsm.DispatcherID, now uint64) [2
 }
 
 // submit retries a request with the same id until it has a verdict.
-func (c *cluster) submit(req *weirv1.AdmitOperatorRequest, at, first string) response {
+func (c *testbed) submit(req *weirv1.AdmitOperatorRequest, at string, first *cluster.Server) response {
 	api := c.loneClient(at, first)
 	defer api.Close()
 	out := response{kind: fsm.OperatorKind(req.GetOperator().GetKind()), to: req.GetOperator().GetTo()}
@@ -343,35 +347,35 @@ const (
 )
 
 // loseLeader fails the leader as soon as it has applied the first of the two requests.
-func (c *cluster) loseLeader(ctx context.Context, leader *host, d fsm.DispatcherID, crash bool) loss {
+func (c *testbed) loseLeader(ctx context.Context, leader *cluster.Server, d fsm.DispatcherID, crash bool) loss {
 	for ; ; time.Sleep(50 * time.Microsecond) {
 		if ctx.Err() != nil {
 			return loss{}
 		}
-		if row, ok := leader.view().Dispatcher(d); ok && row.Phase != fsm.Absent {
+		if row, ok := leader.View().Dispatcher(d); ok && row.Phase != fsm.Absent {
 			break
 		}
 	}
-	if l := leader.node().Leadership(); !l.Leading {
+	if l := leader.Node().Leadership(); !l.Leading {
 		return loss{}
 	}
-	l := loss{how: partitioned, applied: leader.node().AppliedIndex()}
-	l.inLog = leader.holds(l.applied, d)
+	l := loss{how: partitioned, applied: leader.Node().AppliedIndex()}
+	l.inLog = logHolds(leader, l.applied, d)
 	if crash {
-		c.crash(leader)
+		leader.Crash()
 		l.how = crashed
 		return l
 	}
-	c.net.partition(leader.id, append(c.hosts(), "c1", "c2", "admin")...)
+	c.Net.Partition(leader.ID, append(c.hosts(), "c1", "c2", "admin")...)
 	return l
 }
 
-// holds reports whether the server's log requests an operator for the dispatcher after the index.
-func (h *host) holds(index uint64, d fsm.DispatcherID) bool {
-	last, err := h.logs.LastIndex()
+// logHolds reports whether the server's log requests an operator for the dispatcher after the index.
+func logHolds(h *cluster.Server, index uint64, d fsm.DispatcherID) bool {
+	last, err := h.Logs.LastIndex()
 	for i := index + 1; err == nil && i <= last; i++ {
 		var l raft.Log
-		if h.logs.GetLog(i, &l) != nil || l.Type != raft.LogCommand {
+		if h.Logs.GetLog(i, &l) != nil || l.Type != raft.LogCommand {
 			continue
 		}
 		entry, err := logcodec.DecodeEntry(l.Index, l.Term, l.Data)
@@ -443,10 +447,10 @@ func (a response) replayed() response {
 func TestField_B01_AnAdmissionInTwoStepsIsCaught(t *testing.T) {
 	const races = 200
 	caught, clean := 0, 0
-	s := seed(t)
+	s := testflag.Seed()
 	first := 0
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t, seed: s, rand: rand.New(rand.NewPCG(s, 0x636c)), net: newNetwork(s), servers: make([]*host, 3)}
+		c := &testbed{t: t, seed: s, rand: rand.New(rand.NewPCG(s, 0x636c)), Cluster: &cluster.Cluster{Servers: make([]*cluster.Server, 3)}}
 		for i := range races {
 			h := &checkThenRegister{verdicts: map[string]response{}}
 			run := c.draw(false)
@@ -454,7 +458,7 @@ func TestField_B01_AnAdmissionInTwoStepsIsCaught(t *testing.T) {
 			r := &race{}
 			var wait sync.WaitGroup
 			for k := range requests {
-				delay := c.net.delay(link{})
+				delay := time.Duration(200+c.rand.IntN(1800)) * time.Microsecond
 				wait.Go(func() {
 					time.Sleep(run.gaps[k])
 					r.responses[k] = h.submit(requests[k], delay)

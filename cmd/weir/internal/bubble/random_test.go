@@ -20,6 +20,8 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 const (
@@ -34,7 +36,7 @@ const (
 
 // nemesis runs a random schedule of faults and requests on one cluster.
 type nemesis struct {
-	*cluster
+	*testbed
 	actions map[string]int // actions by kind
 	tables  int            // generated table names
 	// Operator requests: decided got a verdict, denied were reported as not proposed, and sent counts all of them.
@@ -60,40 +62,35 @@ type verdict struct {
 // at once, even in the half of the schedules with an unfenced sink. Once faults are healed, all dispatchers run within a
 // bound and retries return their first verdict. Half of the schedules have barriers: each takes effect once and in order
 // with the rows, and in the end the sink has caught up and no dispatcher is blocked.
+//
+// With -runs=1 the test prints its schedule's result as JSON, for cmd/weir/internal/simulate.
 func TestRandomSchedules(t *testing.T) {
-	s := seed(t)
-	total := runResult{Smallest: time.Hour, Actions: map[string]int{}}
-	defer func() {
-		t.Logf("random: %d schedules of %v; %v", *seedsFlag, *timeFlag, &total)
-		t.Logf("again: go test ./cmd/weir/internal/bubble -run %s -v -bubble.seed=%d -bubble.seeds=%d -bubble.time=%v",
-			t.Name(), s, *seedsFlag, *timeFlag)
-	}()
-	for i := range uint64(*seedsFlag) {
-		one := runSchedule(t, s+i)
+	first, runs := testflag.Seed(), testflag.Runs(4)
+	total, ran := runResult{Smallest: time.Hour, Actions: map[string]int{}}, 0
+	defer func() { t.Logf("random: %d schedules of %v from seed %d; %v", ran, *timeFlag, first, &total) }()
+	// A seed does not fix the order of goroutines, and so neither what its schedule exercises. Further schedules make up for that.
+	for ; ran < runs || runs > 1 && !total.exercised(runs); ran++ {
+		require.Less(t, ran, 4*runs+16, "the schedules exercise too little: %v", &total)
+		seed := first + uint64(ran)
+		one := runSchedule(t, seed)
 		if t.Failed() {
-			t.Fatalf("the schedule of -bubble.seed=%d -bubble.seeds=1 (%v)", s+i, scheduleOf(s+i))
+			t.Fatalf("%v; again: go test ./cmd/weir/internal/bubble -run %s -seed=%d -runs=1 -bubble.time=%v",
+				scheduleOf(seed), t.Name(), seed, *timeFlag)
 		}
 		total.add(one)
+		if runs == 1 {
+			data, err := json.Marshal(one)
+			require.NoError(t, err)
+			t.Logf("result: %s", data)
+		}
 	}
-	require.NotZero(t, total.Verdicts)
-	if *seedsFlag >= 4 {
-		require.NotZero(t, total.Written)
-		require.NotZero(t, total.Known)
-	}
-	require.GreaterOrEqual(t, total.Handovers, 3*(*seedsFlag), "handovers")
-	// The average is one per second; a few schedules draw fewer.
-	require.GreaterOrEqual(t, sum(total.Actions), int(*timeFlag/time.Second)*(*seedsFlag)*3/4, "faults and requests")
 }
 
-// TestOneSchedule runs one seed for cmd/weir/internal/simulate, which aggregates the results.
-func TestOneSchedule(t *testing.T) {
-	if !*oneFlag {
-		t.Skip("pass -bubble.one and a seed: make sim")
-	}
-	one := runSchedule(t, *seedFlag)
-	data, err := json.Marshal(one)
-	require.NoError(t, err)
-	t.Logf("result: %s", data)
+// exercised reports whether the checkers have had as much to check as that many schedules should give them. Schedules average
+// one fault or request per second.
+func (p *runResult) exercised(schedules int) bool {
+	return p.Verdicts > 0 && p.Written > 0 && p.Known > 0 && p.Handovers >= 3*schedules &&
+		sum(p.Actions) >= int(*timeFlag/time.Second)*schedules*3/4
 }
 
 // schedule holds the parameters derived from a seed.
@@ -127,11 +124,11 @@ func runSchedule(t *testing.T, seed uint64) runResult {
 	t.Helper()
 	one, kind := runResult{Actions: map[string]int{}}, scheduleOf(seed)
 	cryptotest.SetGlobalRandom(t, seed) // ids of requests and sessions
-	inBubble(t, seed, nodesOf, func(c *cluster) {
+	inBubble(t, seed, nodesOf, func(c *testbed) {
 		c.world.every, c.world.checks, c.world.events, c.audit = 25*time.Millisecond, kind.checks, kind.events, newAudit()
 		c.world.slow = kind.slow
-	}, func(c *cluster) {
-		m := &nemesis{cluster: c, actions: one.Actions, single: kind.single, renewed: map[string]bool{}}
+	}, func(c *testbed) {
+		m := &nemesis{testbed: c, actions: one.Actions, single: kind.single, renewed: map[string]bool{}}
 		defer m.printTrace()
 		one.Recovery, one.Age = m.injectFaults(kind.age), kind.age
 		last, drained := m.drain()
@@ -210,8 +207,8 @@ func (m *nemesis) pause() time.Duration {
 
 // healAll heals the network and restarts stopped processes.
 func (m *nemesis) healAll() {
-	m.net.heal()
-	for _, h := range m.servers {
+	m.Net.Heal()
+	for _, h := range m.Servers {
 		m.restarted(h)
 	}
 	for i := range nodesOf {
@@ -224,8 +221,8 @@ func (m *nemesis) skew() {
 	rate := func() clock.PPM {
 		return clock.PPM(m.rand.Int64N(2*int64(clock.BootRaw.Drift())+1)) - clock.BootRaw.Drift()
 	}
-	for _, h := range m.servers {
-		h.clock.SetRate(rate())
+	for _, h := range m.Servers {
+		h.Clock.SetRate(rate())
 	}
 	for _, w := range m.nodes {
 		w.clock.SetRate(rate())
@@ -235,36 +232,36 @@ func (m *nemesis) skew() {
 // awaitRecovery heals everything and waits until everything runs.
 func (m *nemesis) awaitRecovery() time.Duration {
 	m.t.Helper()
-	m.net.heal()
+	m.Net.Heal()
 	m.supervise = func() {
-		for _, h := range m.servers {
-			if h.exitedFatally() {
+		for _, h := range m.Servers {
+			if h.Exited() {
 				m.restarted(h)
 			}
 		}
 	}
 	began := time.Now()
-	for _, h := range m.servers {
+	for _, h := range m.Servers {
 		m.restarted(h)
 	}
 	for i := range nodesOf {
 		m.revive(fmt.Sprintf("n%d", i+1))
 	}
-	m.eventually("a leader is elected", func() bool { return m.leading() != nil })
+	m.eventually("a leader is elected", func() bool { return m.Leader() != nil })
 	for i := range feeds {
 		_, err := m.admin.ResumeChangefeed(m.t.Context(), feedName(i))
 		var failure *client.Error
 		if err != nil && (!errors.As(err, &failure) || failure.Class != client.Rejected) {
-			require.NoError(m.t, err, m.describe())
+			require.NoError(m.t, err, m.String())
 		}
 	}
 	m.within(healedBound, "every dispatcher runs and no operator is left", func() bool {
-		h := m.leading()
-		if h == nil || h.view().OperatorCount() > 0 || h.view().DispatcherCount() == 0 {
+		h := m.Leader()
+		if h == nil || h.View().OperatorCount() > 0 || h.View().DispatcherCount() == 0 {
 			return false
 		}
 		running := m.held()
-		for row := range h.view().Dispatchers() {
+		for row := range h.View().Dispatchers() {
 			if row.Phase != fsm.Running || !running[pair{row.Incarnation, row.ID, row.Epoch}] {
 				return false
 			}
@@ -273,7 +270,7 @@ func (m *nemesis) awaitRecovery() time.Duration {
 	})
 	took := time.Since(began)
 	m.attached()
-	m.settled()
+	m.AwaitEqualStates()
 	return took
 }
 
@@ -309,11 +306,11 @@ func (m *nemesis) drain() (last uint64, took time.Duration) {
 	m.t.Helper()
 	last, began := m.world.stop(), time.Now()
 	m.within(drainBound, "everything is downstream", func() bool {
-		h := m.leading()
+		h := m.Leader()
 		if h == nil {
 			return false
 		}
-		view, done := h.view(), 0
+		view, done := h.View(), 0
 		for feed := range view.Changefeeds() {
 			open := 0
 			for b := range view.Barriers(feed.ID) {
@@ -329,14 +326,14 @@ func (m *nemesis) drain() (last uint64, took time.Duration) {
 	took = time.Since(began)
 	m.drained = m.world.effects()
 	m.attached()
-	m.settled()
+	m.AwaitEqualStates()
 	return last, took
 }
 
 // lost lists rows that were missing at the sink when the watermarks reached the end.
 func (m *nemesis) lost(last uint64) []string {
 	d := checkDelivery(slices.DeleteFunc(m.drained, func(e effect) bool { return m.renewed[e.place.table.Name] }), m.world.events)
-	view := m.leading().view()
+	view := m.Leader().View()
 	for row := range view.Dispatchers() {
 		table, _ := view.Table(row.Table)
 		feed, _ := view.ChangefeedByID(table.Changefeed)
@@ -405,25 +402,25 @@ func (m *nemesis) kinds() []kind {
 		{"leadership transferred", m.handOver},
 		{"server isolated", always(func() { m.isolate(m.anyServer()) })},
 		{"leader isolated", func() bool {
-			h := m.leading()
+			h := m.Leader()
 			if h != nil {
-				m.isolate(h.id)
+				m.isolate(h.ID)
 			}
 			return h != nil
 		}},
-		{"node isolated", always(func() { m.net.partition(m.anyNode(), m.serverIDs()...) })},
-		{"node partitioned from a server", always(func() { m.net.partition(m.anyNode(), m.anyServer()) })},
-		{"one-way partition", always(func() { m.net.partitionOneWay(m.anyHost(), m.anyServer()) })},
-		{"one-way partition", always(func() { m.net.partitionOneWay(m.anyServer(), m.anyHost()) })},
+		{"node isolated", always(func() { m.Net.Partition(m.anyNode(), m.serverIDs()...) })},
+		{"node partitioned from a server", always(func() { m.Net.Partition(m.anyNode(), m.anyServer()) })},
+		{"one-way partition", always(func() { m.Net.PartitionOneWay(m.anyHost(), m.anyServer()) })},
+		{"one-way partition", always(func() { m.Net.PartitionOneWay(m.anyServer(), m.anyHost()) })},
 		{"link slowed down", always(func() {
-			m.net.slowDown(m.anyHost(), m.anyHost(), time.Duration(m.rand.IntN(1500))*time.Millisecond)
+			m.Net.Delay(m.anyHost(), m.anyHost(), time.Duration(m.rand.IntN(1500))*time.Millisecond)
 		})},
-		{"links healed", always(m.net.heal)},
-		{"links healed", always(m.net.heal)},
-		{"links healed", always(m.net.heal)},
-		{"links healed", always(m.net.heal)},
-		{"links healed", always(m.net.heal)},
-		{"connections reset", always(func() { m.net.reset(m.anyHost()) })},
+		{"links healed", always(m.Net.Heal)},
+		{"links healed", always(m.Net.Heal)},
+		{"links healed", always(m.Net.Heal)},
+		{"links healed", always(m.Net.Heal)},
+		{"links healed", always(m.Net.Heal)},
+		{"connections reset", always(func() { m.Net.Reset(m.anyHost()) })},
 		{"node killed", m.killNode},
 		{"node stopped", m.stopNode},
 		{"node started", m.startNode},
@@ -475,7 +472,7 @@ func (m *nemesis) submit(label string, f func(context.Context) error) func() boo
 
 var errNoTarget = errors.New("no target")
 
-func (m *nemesis) anyServer() string { return m.servers[m.rand.IntN(len(m.servers))].id }
+func (m *nemesis) anyServer() string { return m.Servers[m.rand.IntN(len(m.Servers))].ID }
 
 func (m *nemesis) anyFeed() string { return feedName(m.rand.IntN(feeds)) }
 
@@ -490,22 +487,22 @@ func (m *nemesis) anyHost() string {
 }
 
 func (m *nemesis) isolate(id string) {
-	m.net.partition(id, slices.DeleteFunc(m.hosts(), func(h string) bool { return h == id })...)
+	m.Net.Partition(id, slices.DeleteFunc(m.hosts(), func(h string) bool { return h == id })...)
 }
 
 // killServer leaves at least one server up.
 func (m *nemesis) killServer() bool {
-	up := m.running()
+	up := m.Running()
 	if len(up) < 2 {
 		return false
 	}
-	m.crash(up[m.rand.IntN(len(up))])
+	up[m.rand.IntN(len(up))].Crash()
 	return true
 }
 
 func (m *nemesis) startServer() bool {
-	for _, h := range m.servers {
-		if h.plane == nil || h.exitedFatally() {
+	for _, h := range m.Servers {
+		if !h.Running() {
 			m.restarted(h)
 			return true
 		}
@@ -515,17 +512,17 @@ func (m *nemesis) startServer() bool {
 
 // restarted starts a server that is down. A leader may have exited because it could receive but not send, and so could
 // neither commit nor transfer leadership.
-func (m *nemesis) restarted(h *host) {
-	if h.exitedFatally() {
+func (m *nemesis) restarted(h *cluster.Server) {
+	if h.Exited() {
 		m.actions["server exited"]++
 	}
-	m.restart(h)
+	h.Restart()
 }
 
 func (m *nemesis) handOver() bool {
-	h := m.leading()
+	h := m.Leader()
 	if h != nil {
-		h.node().StepDown("storm")
+		h.Node().StepDown("storm")
 	}
 	return h != nil
 }
@@ -563,11 +560,11 @@ func (m *nemesis) revive(name string) bool {
 
 // seen returns some server's state, which may be stale.
 func (m *nemesis) seen() *fsm.View {
-	up := m.running()
+	up := m.Running()
 	if len(up) == 0 {
 		return fsm.New().View()
 	}
-	return up[m.rand.IntN(len(up))].view()
+	return up[m.rand.IntN(len(up))].View()
 }
 
 func (m *nemesis) anyDispatcher() (fsm.Dispatcher, error) {
@@ -660,7 +657,7 @@ func (m *nemesis) request(x context.Context, spec *weirv1.OperatorSpec) error {
 func (m *nemesis) repeat() {
 	m.t.Helper()
 	for _, v := range m.decided {
-		require.NoError(m.t, same(v.first, m.cluster.submit(v.req, "auditor", m.anyServer())), "seed %d", m.seed)
+		require.NoError(m.t, same(v.first, m.testbed.submit(v.req, "auditor", m.Servers[m.rand.IntN(len(m.Servers))])), "seed %d", m.seed)
 	}
 }
 
@@ -668,7 +665,7 @@ func (m *nemesis) repeat() {
 func (m *nemesis) requireNotApplied() {
 	m.t.Helper()
 	for _, req := range m.denied {
-		a := m.cluster.submit(req, "auditor", m.anyServer())
+		a := m.testbed.submit(req, "auditor", m.Servers[m.rand.IntN(len(m.Servers))])
 		require.False(m.t, a.admitted.GetReplayed() || a.failure != nil && a.failure.Facts["replayed"] == "true",
 			"a request reported as not proposed was applied: %v, seed %d", a, m.seed)
 	}

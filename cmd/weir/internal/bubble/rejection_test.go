@@ -12,6 +12,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 // rejectionCase is a call that the state machine must reject.
@@ -110,11 +112,11 @@ func rejectionCases(s fixture) []rejectionCase {
 		}},
 		{"register a name that is live", "NODE_LIVE", func(x ctx, c *client.Client) error {
 			_, err := c.NodeDialer().Register(x,
-				session.Registration{Cluster: "bubble", Node: fsm.NodeName(s.owner), LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+				session.Registration{Cluster: cluster.ID, Node: fsm.NodeName(s.owner), LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 			return err
 		}},
 		{"register with a lease that is too long", "MALFORMED", func(x ctx, c *client.Client) error {
-			_, err := c.NodeDialer().Register(x, session.Registration{Cluster: "bubble", Node: "n9", LeaseMS: 60_000, ClockClass: 1, Protocol: 1})
+			_, err := c.NodeDialer().Register(x, session.Registration{Cluster: cluster.ID, Node: "n9", LeaseMS: 60_000, ClockClass: 1, Protocol: 1})
 			return err
 		}},
 		{"goodbye of an old incarnation", "STALE_INCARNATION", func(x ctx, c *client.Client) error {
@@ -146,7 +148,7 @@ type fixture struct {
 }
 
 // setUpFixture brings the cluster into a state in which every case must be rejected.
-func (c *cluster) setUpFixture() fixture {
+func (c *testbed) setUpFixture() fixture {
 	c.t.Helper()
 	x := c.t.Context()
 	c.world.opening["hung"], c.world.closing["late"] = true, make(chan struct{})
@@ -162,7 +164,7 @@ func (c *cluster) setUpFixture() fixture {
 	inPhase := func(d fsm.DispatcherID, p fsm.Phase) {
 		c.t.Helper()
 		c.eventually("the dispatcher is "+p.String(), func() bool {
-			row, ok := leader.view().Dispatcher(d)
+			row, ok := leader.View().Dispatcher(d)
 			return ok && row.Phase == p
 		})
 	}
@@ -177,13 +179,13 @@ func (c *cluster) setUpFixture() fixture {
 	inPhase(s.paused, fsm.Absent)
 	inPhase(late, fsm.Stopping)
 
-	row, _ := leader.view().Dispatcher(s.running)
-	node, _ := leader.view().NodeOf(row.Incarnation)
+	row, _ := leader.View().Dispatcher(s.running)
+	node, _ := leader.View().NodeOf(row.Incarnation)
 	s.owner = string(node.Name)
-	s.finished = operatorsOf(leader.view(), s.running)[0].ID
-	held, _ := leader.view().Dispatcher(late)
+	s.finished = operatorsOf(leader.View(), s.running)[0].ID
+	held, _ := leader.View().Dispatcher(late)
 	s.removal = held.Slot
-	s.time = leader.view().Meta().TimeMS
+	s.time = leader.View().Meta().TimeMS
 	_, err = c.admin.Admit(x, &weirv1.AdmitOperatorRequest{
 		Header:   &weirv1.RequestHeader{RequestId: usedID, RequestTimeMs: s.time},
 		Operator: &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_ADD, Dispatcher: uint64(s.running), To: "n1"},
@@ -207,7 +209,7 @@ type all struct {
 	starts      int
 }
 
-func (c *cluster) everything(v *fsm.View) all {
+func (c *testbed) everything(v *fsm.View) all {
 	m := v.Meta()
 	a := all{
 		issued: [5]uint64{
@@ -231,34 +233,34 @@ func (c *cluster) everything(v *fsm.View) all {
 // B77: a handler reported success for a rejected command. Through leader and follower alike, every rejection must reach the
 // caller with its reason and change neither the state nor the nodes.
 func TestField_B77_EveryRejectionReachesTheCallerThroughTheWholeStack(t *testing.T) {
-	s, calls, reasons := seed(t), 0, map[string]int{}
-	long := func(c *cluster) { c.timing.Lease = 20 * time.Second } // the fenced node has not expired before the last call
-	inBubble(t, s, 3, long, func(c *cluster) {
+	s, calls, reasons := testflag.Seed(), 0, map[string]int{}
+	long := func(c *testbed) { c.timing.Lease = 20 * time.Second } // the fenced node has not expired before the last call
+	inBubble(t, s, 3, long, func(c *testbed) {
 		time.Sleep(3 * time.Second) // the servers of a new cluster update their rows once it has reached its feature level
 		fixture := c.setUpFixture()
 		defer close(c.world.closing["late"])
 		leader := c.attached()
-		for _, via := range c.servers {
-			api := c.client("caller", via.id)
+		for _, via := range c.Servers {
+			api := c.Client("caller", via)
 			for _, r := range rejectionCases(fixture) {
-				before := c.everything(leader.view())
+				before := c.everything(leader.View())
 				start := time.Now()
 				err := r.call(c.t.Context(), api)
 				var failure *client.Error
-				require.ErrorAs(c.t, err, &failure, "%s through %s: %v", r.name, via.id, err)
-				require.Equal(c.t, r.reason, failure.Reason, "%s through %s: %s", r.name, via.id, failure.Message)
-				require.Contains(c.t, []client.Class{client.Rejected, client.Invalid}, failure.Class, "%s through %s", r.name, via.id)
+				require.ErrorAs(c.t, err, &failure, "%s through %s: %v", r.name, via.ID, err)
+				require.Equal(c.t, r.reason, failure.Reason, "%s through %s: %s", r.name, via.ID, failure.Message)
+				require.Contains(c.t, []client.Class{client.Rejected, client.Invalid}, failure.Class, "%s through %s", r.name, via.ID)
 				require.NotEmpty(c.t, failure.Message)
-				require.Less(c.t, time.Since(start), time.Second, "%s through %s was answered at once", r.name, via.id)
-				require.Equal(c.t, before, c.everything(leader.view()), "%s through %s changes nothing", r.name, via.id)
+				require.Less(c.t, time.Since(start), time.Second, "%s through %s was answered at once", r.name, via.ID)
+				require.Equal(c.t, before, c.everything(leader.View()), "%s through %s changes nothing", r.name, via.ID)
 				calls++
 				reasons[r.reason]++
 			}
 		}
-		before := c.everything(leader.view())
+		before := c.everything(leader.View())
 		time.Sleep(time.Second)
-		require.Equal(c.t, before, c.everything(leader.view()), "no rejected request is applied later")
-		c.settled()
+		require.Equal(c.t, before, c.everything(leader.View()), "no rejected request is applied later")
+		c.AwaitEqualStates()
 	})
 	t.Logf("B77: %d rejected calls through 3 servers, %d reasons, no side effect; seed %d", calls, len(reasons), s)
 }

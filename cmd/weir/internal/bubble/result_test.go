@@ -85,8 +85,8 @@ func (m *nemesis) fingerprint() uint64 {
 	for _, e := range m.world.effects() {
 		_, _ = fmt.Fprintln(h, e.at.Sub(m.began), e.kind, e.node, e.place, e.token, e.accepted, e.first, e.last)
 	}
-	for _, s := range m.servers {
-		view := s.view()
+	for _, s := range m.Servers {
+		view := s.View()
 		_, _ = fmt.Fprintln(h, view.Meta().Index, view.Hash())
 	}
 	return h.Sum64()

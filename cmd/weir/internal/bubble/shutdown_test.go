@@ -11,11 +11,13 @@ import (
 
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 func TestGracefulLeaderShutdownExpiresNoHealthyNode(t *testing.T) {
-	shutdowns := 10 * *leaseFlag
-	inBubble(t, seed(t), 3, nil, func(c *cluster) {
+	shutdowns := 10 * testflag.Runs(1)
+	inBubble(t, testflag.Seed(), 3, nil, func(c *testbed) {
 		c.createFeed("feed")
 		healthy, frozen := c.nodes[:2], c.nodes[2]
 		expired, frozenExpired := 0, 0
@@ -27,15 +29,15 @@ func TestGracefulLeaderShutdownExpiresNoHealthyNode(t *testing.T) {
 			}
 			watch := c.watchHealth(leader)
 			// To a server, a frozen agent is an open connection that never responds.
-			c.net.partition(frozen.host, "s1", "s2", "s3")
+			c.Net.Partition(frozen.host, "s1", "s2", "s3")
 			time.Sleep(time.Duration(c.rand.Int64N(int64(500 * time.Millisecond))))
 
-			leader.cancel()
-			c.eventually("the leader has stopped", leader.exitedFatally)
+			leader.Shutdown()
+			c.eventually("the leader has stopped", leader.Exited)
 			require.NoError(c.t, watch.Close())
-			c.restart(leader)
+			leader.Restart()
 			time.Sleep(c.timing.Lease)
-			c.net.heal()
+			c.Net.Heal()
 			c.attached()
 			for _, w := range healthy {
 				if w.node.Status().Incarnation != before[w] {
@@ -51,14 +53,14 @@ func TestGracefulLeaderShutdownExpiresNoHealthyNode(t *testing.T) {
 			c.seed, shutdowns, expired, shutdowns*len(healthy), frozenExpired)
 		require.Zero(c.t, expired)
 		require.Positive(c.t, frozenExpired, "the test must be able to observe an expiry")
-		c.settled()
+		c.AwaitEqualStates()
 	})
 }
 
 // watchHealth opens a health watch that lasts until the returned connection is closed.
-func (c *cluster) watchHealth(h *host) *grpc.ClientConn {
-	conn, err := grpc.NewClient("passthrough:///"+addressOf(h.id),
-		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.net.dialer("balancer")))
+func (c *testbed) watchHealth(h *cluster.Server) *grpc.ClientConn {
+	conn, err := grpc.NewClient("passthrough:///"+h.Address(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.Net.Dialer("balancer")))
 	require.NoError(c.t, err)
 	watch, err := healthv1.NewHealthClient(conn).Watch(c.t.Context(), &healthv1.HealthCheckRequest{Service: server.HealthLeader})
 	require.NoError(c.t, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/testflag"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -15,7 +16,7 @@ import (
 func TestServersWhoseDisksAreAllSlowKeepTheirLeader(t *testing.T) {
 	const write = 200 * time.Millisecond
 	var slow atomic.Bool
-	inBubble(t, seed(t), 3, func(c *cluster) {
+	inBubble(t, testflag.Seed(), 3, func(c *testbed) {
 		c.configure = func(cfg *raftnode.Config) {
 			cfg.Faults.StoreLogs = func(uint64, uint64) error {
 				if slow.Load() {
@@ -24,21 +25,21 @@ func TestServersWhoseDisksAreAllSlowKeepTheirLeader(t *testing.T) {
 				return nil
 			}
 		}
-	}, func(c *cluster) {
+	}, func(c *testbed) {
 		c.createFeed("feed")
 		leader := c.attached()
 		d := c.dispatcherOf(leader, "feed", "first")
 		c.eventually("the dispatcher runs", func() bool { return c.owner(d) != "" })
 		leader = c.attached()
-		before, _ := leader.view().Dispatcher(d)
-		term := leader.node().Leadership().Term
+		before, _ := leader.View().Dispatcher(d)
+		term := leader.Node().Leadership().Term
 		slow.Store(true)
 		for range 60 {
 			time.Sleep(500 * time.Millisecond)
-			require.Equal(t, term, leader.node().Leadership().Term, "the leader changed at %v", c.now())
-			require.True(t, leader.node().Leadership().Leading)
+			require.Equal(t, term, leader.Node().Leadership().Term, "the leader changed at %v", c.now())
+			require.True(t, leader.Node().Leadership().Leading)
 		}
-		now, _ := leader.view().Dispatcher(d)
+		now, _ := leader.View().Dispatcher(d)
 		require.Equal(t, fsm.Running, now.Phase)
 		require.Equal(t, before.Epoch, now.Epoch, "no node was fenced")
 		slow.Store(false)
@@ -49,16 +50,16 @@ func TestServersWhoseDisksAreAllSlowKeepTheirLeader(t *testing.T) {
 func TestNodeOnASlowLinkFindsANewLeader(t *testing.T) {
 	for _, roundTrip := range []time.Duration{250 * time.Millisecond, 500 * time.Millisecond} {
 		t.Run(roundTrip.String(), func(t *testing.T) {
-			inBubble(t, seed(t), 1, nil, func(c *cluster) {
+			inBubble(t, testflag.Seed(), 1, nil, func(c *testbed) {
 				c.createFeed("feed")
 				leader := c.attached()
 				d := c.dispatcherOf(leader, "feed", "first")
 				c.eventually("the dispatcher runs", func() bool { return c.owner(d) != "" })
 				for _, id := range c.serverIDs() {
-					c.net.slowDown(c.nodes[0].host, id, roundTrip/2)
-					c.net.slowDown(id, c.nodes[0].host, roundTrip/2)
+					c.Net.Delay(c.nodes[0].host, id, roundTrip/2)
+					c.Net.Delay(id, c.nodes[0].host, roundTrip/2)
 				}
-				c.crash(leader)
+				leader.Crash()
 				time.Sleep(10 * time.Second)
 
 				before := c.nodes[0].node.Status().Incarnation

@@ -19,14 +19,14 @@ func TestACopyDoesNotHoldUpTheOtherDispatchersAtSyncPoints(t *testing.T) {
 		r.handOverLeadership()
 		time.Sleep(15 * time.Second)
 
-		view := r.ready().view()
+		view := r.AwaitLeader().View()
 		feed, _ := view.Changefeed("f")
 		trigger, _ := view.Dispatcher(feed.Trigger)
 		require.GreaterOrEqual(r.t, trigger.Position.TS, uint64(50))
 		require.LessOrEqual(r.t, len(slices.Collect(view.Barriers(feed.ID))), 1, "skipped sync points do not stay open")
 		require.Less(r.t, feed.Watermark.TS, uint64(10), "the watermark waits for the copy")
 		resultAt := func(ts uint64) fsm.BarrierResult {
-			b, _ := r.ready().view().BarrierRecord(fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.At(ts)})
+			b, _ := r.AwaitLeader().View().BarrierRecord(fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.At(ts)})
 			return b.Result
 		}
 		require.Equal(r.t, fsm.BarrierSkipped, resultAt(50))

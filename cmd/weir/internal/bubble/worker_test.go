@@ -12,11 +12,12 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/cluster"
 )
 
 // worker simulates one process of a node.
 type worker struct {
-	c      *cluster
+	c      *testbed
 	name   string
 	host   string // unique per process, so that a dead one stays unreachable after a restart
 	node   *dispatcher.Node
@@ -32,14 +33,14 @@ type worker struct {
 }
 
 // work starts a node.
-func (c *cluster) work(name string) {
+func (c *testbed) work(name string) {
 	c.t.Helper()
 	w := &worker{
 		c: c, name: name, host: fmt.Sprintf("%s.%d", name, len(c.nodes)+1), clock: clock.NewSkewed(c.nodeClock()), result: make(chan error, 1),
 	}
 	w.api = c.loneClient(w.host)
 	node, err := dispatcher.New(dispatcher.Config{
-		Node: fsm.NodeName(name), Cluster: "bubble", Address: name, Dialer: w.api.NodeDialer(), Reason: client.Reason,
+		Node: fsm.NodeName(name), Cluster: cluster.ID, Address: name, Dialer: w.api.NodeDialer(), Reason: client.Reason,
 		Sources: func(string) (dispatcher.Source, error) { return source{c.world}, nil },
 		Sinks:   func(string) (dispatcher.Sink, error) { return sink{c.world, w}, nil },
 		Clock:   w.clock, Timers: clock.SystemTimers{}, Timing: c.nodeTiming(), Logger: logger(name),
@@ -55,7 +56,7 @@ func (c *cluster) work(name string) {
 }
 
 // lockOf returns the lock that successive processes of a node hold.
-func (c *cluster) lockOf(name string) dispatcher.LockIdentity {
+func (c *testbed) lockOf(name string) dispatcher.LockIdentity {
 	if !c.locked {
 		return dispatcher.LockIdentity{}
 	}
@@ -65,7 +66,7 @@ func (c *cluster) lockOf(name string) dispatcher.LockIdentity {
 // kill simulates SIGKILL: the node has no further effects.
 func (w *worker) kill() {
 	w.dead.Store(true)
-	w.c.net.crash(w.host)
+	w.c.Net.Crash(w.host)
 	w.cancel()
 }
 
@@ -76,7 +77,7 @@ func (w *worker) leave() {
 }
 
 // alive are the nodes that run.
-func (c *cluster) alive() []*worker {
+func (c *testbed) alive() []*worker {
 	var out []*worker
 	for _, w := range c.nodes {
 		if !w.left && !w.dead.Load() {
@@ -87,7 +88,7 @@ func (c *cluster) alive() []*worker {
 }
 
 // named returns a node's latest process.
-func (c *cluster) named(name string) *worker {
+func (c *testbed) named(name string) *worker {
 	c.t.Helper()
 	for _, w := range slices.Backward(c.nodes) {
 		if w.name == name {

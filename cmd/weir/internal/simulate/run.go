@@ -34,8 +34,8 @@ func runSeed(ctx context.Context, s settings, seed uint64) (runResult, string, e
 	script := fmt.Sprintf(`ulimit -v %d; exec env -i "$@"`, s.memory<<10)
 	cmd := exec.CommandContext(ctx, "sh", "-c", script, "sh", //nolint:gosec // numbers, and a binary that was made here
 		"GOMAXPROCS=1", "GOGC=off", "GODEBUG=asyncpreemptoff=1,memprofilerate=0", fmt.Sprintf("%s=%020d", seedVariable, seed),
-		"./"+filepath.Base(s.binary), "-test.run=^TestOneSchedule$", "-test.v", "-test.timeout=0",
-		"-bubble.one", fmt.Sprintf("-bubble.seed=%#016x", seed), fmt.Sprintf("-bubble.time=%v", s.length))
+		"./"+filepath.Base(s.binary), "-test.run=^TestRandomSchedules$", "-test.v", "-test.timeout=0",
+		"-runs=1", fmt.Sprintf("-seed=%#016x", seed), fmt.Sprintf("-bubble.time=%v", s.length))
 	cmd.Dir = filepath.Dir(s.binary)
 	out, err := cmd.CombinedOutput()
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {

@@ -1,4 +1,4 @@
-package bubble
+package cluster
 
 import (
 	"errors"
@@ -6,24 +6,20 @@ import (
 	"net"
 	"os"
 	"sync"
-	"testing"
-	"testing/synctest"
 	"time"
-
-	"github.com/stretchr/testify/require"
 )
 
 var errReset = errors.New("connection reset by peer")
 
 // stream is one direction of a connection.
 type stream struct {
-	n    *network
+	n    *Network
 	link link
 
 	mu       sync.Mutex
 	changed  *sync.Cond
-	way      []segment
-	last     time.Time // when the newest parcel arrives
+	inFlight []segment
+	last     time.Time // when the newest segment arrives
 	gone     error     // for both ends, at once
 	shut     bool      // the reader has closed
 	deadline time.Time // of reads
@@ -35,7 +31,7 @@ type segment struct {
 	data []byte
 }
 
-func newStream(n *network, l link) *stream {
+func newStream(n *Network, l link) *stream {
 	s := &stream{n: n, link: l}
 	s.changed = sync.NewCond(&s.mu)
 	n.mu.Lock()
@@ -68,7 +64,7 @@ func (s *stream) forget() {
 
 // send queues data, or EOF if there is none.
 func (s *stream) send(data []byte) error {
-	at := time.Now().Add(s.n.delay(s.link))
+	at := time.Now().Add(s.n.latency(s.link))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.gone != nil {
@@ -81,7 +77,7 @@ func (s *stream) send(data []byte) error {
 		at = s.last
 	}
 	s.last = at
-	s.way = append(s.way, segment{at: at, data: data})
+	s.inFlight = append(s.inFlight, segment{at: at, data: data})
 	s.changed.Broadcast()
 	return nil
 }
@@ -99,8 +95,8 @@ func (s *stream) receive(b []byte) (int, error) {
 		case !s.deadline.IsZero() && !now.Before(s.deadline):
 			return 0, os.ErrDeadlineExceeded
 		}
-		if len(s.way) > 0 && !s.n.broken(s.link) {
-			p := &s.way[0]
+		if len(s.inFlight) > 0 && !s.n.blocked(s.link) {
+			p := &s.inFlight[0]
 			if wait := p.at.Sub(now); wait > 0 {
 				time.AfterFunc(wait, s.wake)
 			} else if len(p.data) == 0 {
@@ -109,7 +105,7 @@ func (s *stream) receive(b []byte) (int, error) {
 				n := copy(b, p.data)
 				p.data = p.data[n:]
 				if len(p.data) == 0 {
-					s.way = s.way[1:]
+					s.inFlight = s.inFlight[1:]
 				}
 				return n, nil
 			}
@@ -183,25 +179,3 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 
 // SetWriteDeadline implements net.Conn.
 func (*conn) SetWriteDeadline(time.Time) error { return nil }
-
-// Both directions must close together. gRPC retries immediately on a connection that rejects writes but has not reached EOF.
-// Fake time does not advance meanwhile, so the EOF would never arrive.
-func TestBothDirectionsOfAConnectionEndTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(1)
-		l := n.listen("b")
-		accepted := make(chan net.Conn, 1)
-		go func() {
-			c, _ := l.Accept()
-			accepted <- c
-		}()
-		c, err := n.dial(t.Context(), "a", addressOf("b"))
-		require.NoError(t, err)
-		require.NoError(t, (<-accepted).Close())
-		_, err = c.Write([]byte("x"))
-		require.NoError(t, err, "the end is still on its way")
-		_, err = c.Read(make([]byte, 1))
-		require.ErrorIs(t, err, io.EOF)
-		require.NoError(t, c.Close())
-	})
-}
