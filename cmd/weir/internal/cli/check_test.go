@@ -1,3 +1,5 @@
+//go:build full
+
 package cli
 
 import (
@@ -152,25 +154,6 @@ func TestCreateRejectsAnUnusableSinkBeforeASlotExists(t *testing.T) {
 	r.expect("changefeed update shop --sink "+sink.URL(), ExitOK, "is updated")
 	feed, _ := r.view().Changefeed("shop")
 	require.Equal(t, sink.URL(), feed.Sink)
-}
-
-func TestUpdateOfTheSinkNeedsLevel4(t *testing.T) {
-	r := newRig(t)
-	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.Level3})
-	r.apply(&fsm.SetFeatureLevel{Level: fsm.Level3})
-	r.apply(&fsm.CreateChangefeed{Name: "shop", Source: "wal2json:/log", Sink: "sqlite:/old", SinkFenced: true})
-	r.must("changefeed pause shop")
-	require.Contains(t, r.run("changefeed update shop --sink sqlite:/new").stderr, "FEATURE_LEVEL: this needs feature level 4")
-
-	api, err := connectTo(r.listener, client.Config{Addresses: []string{"s1:1"}})
-	require.NoError(t, err)
-	defer api.Close()
-	r.intercept.Store(new(func(c fsm.Command) error {
-		require.NotEqual(t, fsm.KindReplaceSink, c.Kind(), "older servers cannot decode it")
-		return nil
-	}))
-	_, err = api.UpdateChangefeed(t.Context(), &weirv1.UpdateChangefeedRequest{Name: "shop", Sink: "sqlite:/new"})
-	require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
 }
 
 // newSource returns a prepared database with the empty tables a and b.

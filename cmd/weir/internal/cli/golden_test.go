@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,9 +14,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
-
-var update = flag.Bool("update", false, "rewrite the golden files")
 
 func notReached() error {
 	return &client.Error{Class: client.NotProposed, Reason: "NO_LEADER", Message: "no leader is known right now; try again in a moment"}
@@ -99,7 +97,7 @@ func TestGolden(t *testing.T) {
 				}
 				got += fmt.Sprintf("-- exit %d --\n", r.code)
 				path := filepath.Join("testdata", name+suffix+".txt")
-				if *update {
+				if testflag.Update() {
 					require.NoError(t, os.WriteFile(path, []byte(got), 0o600))
 				}
 				want, err := os.ReadFile(path)

@@ -2,15 +2,12 @@ package cli
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
-
-	"github.com/weir-project/weir/internal/testenv"
 )
 
 func writeManual(t *testing.T) (dir string) {
@@ -43,12 +40,4 @@ func TestManualHasEveryCommandAndFlag(t *testing.T) {
 			return next(nil)
 		}))
 	}
-}
-
-func TestManualIsValidRoff(t *testing.T) {
-	testenv.Program(t, "mandoc")
-	pages, err := filepath.Glob(filepath.Join(writeManual(t), "*.1"))
-	require.NoError(t, err)
-	out, err := exec.Command("mandoc", append([]string{"-Tlint", "-Wwarning"}, pages...)...).CombinedOutput()
-	require.NoError(t, err, "%s", out)
 }

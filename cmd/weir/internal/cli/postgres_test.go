@@ -1,3 +1,5 @@
+//go:build full
+
 package cli
 
 import (
@@ -230,4 +232,43 @@ func TestBlockedCreateNamesTheBackend(t *testing.T) {
 	require.NoError(t, tx.QueryRow("INSERT INTO b VALUES (1) RETURNING pg_backend_pid()").Scan(&pid))
 	r.timeout = "3s"
 	r.expect(r.create()+" --table a", ExitUnknown, fmt.Sprintf("waits for open.*backend %d .*OUTCOME_UNKNOWN.*backend %d ", pid, pid))
+}
+
+func TestRepeatsLeaveReplicationSlotsAlone(t *testing.T) {
+	source, r := database.New(t, database.Logical), newRig(t)
+	db, err := source.Open()
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close()) }()
+	exec := func(statement string) {
+		_, err := db.ExecContext(t.Context(), statement)
+		require.NoError(t, err)
+	}
+	requireSlots := func(n int) {
+		t.Helper()
+		slots, err := postgres.Slots(t.Context(), source.URL())
+		require.NoError(t, err)
+		require.Len(t, slots, n)
+	}
+	exec("CREATE TABLE a (id int PRIMARY KEY)")
+	require.JSONEq(t, `{"installed": true}`, r.must("source install -o json "+source.URL()).stdout)
+	create := createLine(t, source.URL())
+
+	created := r.must(create + " --request-id create")
+	added := r.must("table add shop --table a --request-id add")
+	exec("INSERT INTO a VALUES (1)")
+	require.Equal(t, added.stdout, r.must("table add shop --table a --request-id add").stdout)
+
+	r.must("changefeed remove shop --request-id remove")
+	require.Equal(t, created.stdout, r.must(create+" --request-id create").stdout)
+	requireReused(t, r.run(create+" --request-id add"))
+	require.Contains(t, r.run(create+" --request-id future@999999").stderr, "REQUEST_TOO_NEW")
+	requireSlots(0)
+
+	r.overtake(func() { r.must(create) })
+	require.Contains(t, r.run(create).stderr, "CHANGEFEED_EXISTS")
+	r.must("changefeed remove shop --request-id remove")
+	requireSlots(1)
+
+	r.must("changefeed remove shop")
+	requireSlots(0)
 }

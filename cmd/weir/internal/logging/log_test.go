@@ -94,41 +94,47 @@ func TestBurstIsWrittenInOneBatch(t *testing.T) {
 }
 
 func TestFailedWritesCountAsDropped(t *testing.T) {
-	reader, writer := io.Pipe()
-	require.NoError(t, reader.Close())
-	log := New(writer, Text, "info")
-	log.Print(hclog.Info, "one\ntwo")
-	log.Flush()
-	require.EqualValues(t, 2, log.Dropped())
+	synctest.Test(t, func(t *testing.T) {
+		reader, writer := io.Pipe()
+		require.NoError(t, reader.Close())
+		log := New(writer, Text, "info")
+		log.Print(hclog.Info, "one\ntwo")
+		log.Flush()
+		require.EqualValues(t, 2, log.Dropped())
+	})
 }
 
 func TestLevelChangesForLoggersInUse(t *testing.T) {
-	out := &output{}
-	log := New(out, Text, "info")
-	logger := log.Logger("server").Named("raft").With("term", 1)
-	logger.Debug("hidden")
-	log.SetLevel("debug")
-	logger.Debug("shown")
-	log.Flush()
-	require.Len(t, out.lines(), 1)
-	require.Contains(t, out.lines()[0], "shown")
+	synctest.Test(t, func(t *testing.T) {
+		out := &output{}
+		log := New(out, Text, "info")
+		logger := log.Logger("server").Named("raft").With("term", 1)
+		logger.Debug("hidden")
+		log.SetLevel("debug")
+		logger.Debug("shown")
+		log.Flush()
+		require.Len(t, out.lines(), 1)
+		require.Contains(t, out.lines()[0], "shown")
+	})
 }
 
 func TestJSONRecordsKeepUserTextAsText(t *testing.T) {
-	const name = "t\n\x1b[2J\u009b\u202e"
-	out := &output{}
-	log := New(out, JSON, "error")
-	log.Logger("agent").Error("copy failed", "table", hclog.Quote(name), "error", errors.New(name))
-	log.Print(hclog.Info, "weir: terminated")
-	log.Flush()
-	lines := out.lines()
-	require.Len(t, lines, 2)
-	require.Regexp(t, `^[ -~]+$`, lines[0])
-	var record map[string]string
-	require.NoError(t, json.Unmarshal([]byte(lines[0]), &record))
-	_, err := time.Parse(time.RFC3339Nano, record["@timestamp"])
-	require.NoError(t, err)
-	delete(record, "@timestamp")
-	require.Equal(t, map[string]string{"@level": "error", "@module": "agent", "@message": "copy failed", "table": name, "error": name}, record)
-	require.Contains(t, lines[1], `"@message":"weir: terminated"`)
+	synctest.Test(t, func(t *testing.T) {
+		const name = "t\n\x1b[2J\u009b\u202e"
+		out := &output{}
+		log := New(out, JSON, "error")
+		log.Logger("agent").Error("copy failed", "table", hclog.Quote(name), "error", errors.New(name))
+		log.Print(hclog.Info, "weir: terminated")
+		log.Flush()
+		lines := out.lines()
+		require.Len(t, lines, 2)
+		require.Regexp(t, `^[ -~]+$`, lines[0])
+		var record map[string]string
+		require.NoError(t, json.Unmarshal([]byte(lines[0]), &record))
+		_, err := time.Parse(time.RFC3339Nano, record["@timestamp"])
+		require.NoError(t, err)
+		delete(record, "@timestamp")
+		require.Equal(t, map[string]string{"@level": "error", "@module": "agent", "@message": "copy failed", "table": name, "error": name}, record)
+		require.Contains(t, lines[1], `"@message":"weir: terminated"`)
+	})
 }

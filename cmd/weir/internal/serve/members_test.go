@@ -1,3 +1,5 @@
+//go:build full
+
 package serve
 
 import (
@@ -22,8 +24,6 @@ import (
 	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/raftnode"
 )
-
-const memberPatience = 40 * time.Second
 
 // fleet runs servers in this process, over real sockets and files. The test moves the clock that generations come from.
 type fleet struct {
@@ -119,14 +119,14 @@ func (f *fleet) settled(want ...*member) {
 			require.Equal(t, want[i].cfg.RaftAddress, row.RaftAddress)
 			require.Equal(t, want[i].cfg.GRPCAddress, m.GetAddress())
 		}
-	}, memberPatience, 50*time.Millisecond)
+	}, patience, 50*time.Millisecond)
 }
 
 func (f *fleet) exits(m *member, code int, reason string) {
 	f.Helper()
 	select {
 	case <-m.done:
-	case <-time.After(memberPatience):
+	case <-time.After(patience):
 		require.FailNow(f, "the server did not exit", "%s, want %s", m.cfg.ID, reason)
 	}
 	var coded interface{ ExitCode() int }
@@ -146,7 +146,7 @@ func newFleet(t *testing.T) (*fleet, []*member) {
 	peers := []Peer{f.peer("s1"), f.peer("s2"), f.peer("s3")}
 	var s []*member
 	for _, p := range peers {
-		s = append(s, f.start(ServerConfig{ID: p.ID, Peers: peers, TimingMultiplier: sharedThreadMultiplier}))
+		s = append(s, f.start(ServerConfig{ID: p.ID, Peers: peers, TimingMultiplier: stableLeaderMultiplier}))
 	}
 	f.settled(s...)
 	return f, s
@@ -166,7 +166,7 @@ func TestAnIdleClientOutlivesItsServers(t *testing.T) {
 			_, err := admin.TransferLeadership(t.Context(), s[0].cfg.ID)
 			require.NoError(c, err)
 			require.True(c, s[0].Node.Leadership().Leading)
-		}, memberPatience, 50*time.Millisecond)
+		}, patience, 50*time.Millisecond)
 		require.NoError(t, f.remove(admin, s[0].cfg.ID))
 		f.exits(s[0], 77, "SERVER_REMOVED")
 		s = s[1:]
@@ -183,7 +183,7 @@ func TestReplaceADeadServer(t *testing.T) {
 	require.Eventually(t, func() bool {
 		members, err := c.Members(t.Context(), nil)
 		return err == nil && !members[2].GetCaughtUp()
-	}, memberPatience, 50*time.Millisecond)
+	}, patience, 50*time.Millisecond)
 	require.Equal(t, "QUORUM_AT_RISK", client.Reason(f.remove(c, "s2")))
 	require.Equal(t, "UNKNOWN_SERVER", client.Reason(f.remove(c, "s9")))
 	_, err := c.TransferLeadership(t.Context(), "s3")
@@ -209,7 +209,7 @@ func TestReplaceADeadServer(t *testing.T) {
 	require.Eventually(t, func() bool {
 		members, err = c.Members(t.Context(), nil)
 		return err == nil && len(members) == 4 && members[2].GetVoter()
-	}, memberPatience, 50*time.Millisecond)
+	}, patience, 50*time.Millisecond)
 	require.False(t, members[3].GetVoter())
 	require.NoError(t, f.remove(c, "s5"))
 	f.settled(s[0], s[1], s4)
@@ -234,7 +234,7 @@ func TestServersChangeAddresses(t *testing.T) {
 		peers = append(peers, Peer{ID: m.cfg.ID, RaftAddress: next.RaftAddress, GRPCAddress: next.GRPCAddress})
 	}
 	for i, m := range s {
-		s[i] = f.start(ServerConfig{ID: m.cfg.ID, DataDir: m.cfg.DataDir, Peers: peers, TimingMultiplier: sharedThreadMultiplier})
+		s[i] = f.start(ServerConfig{ID: m.cfg.ID, DataDir: m.cfg.DataDir, Peers: peers, TimingMultiplier: stableLeaderMultiplier})
 	}
 	f.settled(s...)
 }
@@ -271,7 +271,7 @@ func TestEachRestoreBeginsAGenerationAndRejectsOlderServers(t *testing.T) {
 		for _, old := range []*member{f.start(s[1].cfg), f.start(s[2].cfg)} {
 			f.exits(old, 75, "GENERATION_TOO_OLD")
 		}
-		require.Eventually(t, func() bool { return first.Node.Leadership().LeaderID == "s1" }, memberPatience, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return first.Node.Leadership().LeaderID == "s1" }, patience, 10*time.Millisecond)
 		require.Never(t, func() bool { return first.Node.Leadership().Leading }, time.Second, 10*time.Millisecond,
 			"the current minute may be the generation of an earlier restore")
 		f.minute.Store(generation)

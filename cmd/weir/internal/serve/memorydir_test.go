@@ -1,3 +1,5 @@
+//go:build full
+
 package serve
 
 import (
@@ -7,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// memoryDir returns a temporary directory, in memory if possible. Other packages' tests keep the disk busy with databases, and a
-// cluster whose syncs wait behind theirs cannot keep a leader.
+// memoryDir returns a temporary directory, in memory if possible. A cluster cannot keep a leader on a disk whose syncs
+// stall, as those of a shared machine do.
 func memoryDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "weir-serve-") //nolint:usetesting // t.TempDir cannot choose the file system

@@ -1,9 +1,7 @@
 package serve
 
 import (
-	"io"
 	"maps"
-	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -155,24 +153,4 @@ func TestMetricsAreReadFromTheStatus(t *testing.T) {
 	overlap := all["weir_lease_overlap_bound_seconds"]
 	require.Equal(t, "clocks=as_stated 0", overlap[0])
 	require.NotEqual(t, "clocks=off_by_a_tenth 0", overlap[1])
-}
-
-// scrape reads a process's metrics, summed over labels.
-func scrape(t *testing.T, address string) map[string]float64 {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/metrics", nil)
-	require.NoError(t, err)
-	resp, err := http.DefaultClient.Do(req)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, resp.Body.Close()) }()
-	require.Equal(t, http.StatusOK, resp.StatusCode)
-	text, err := io.ReadAll(resp.Body)
-	require.NoError(t, err)
-	out := make(map[string]float64)
-	for _, m := range regexp.MustCompile(`(?m)^([a-z_]+)(?:\{.*\})? ([0-9.e+-]+)$`).FindAllStringSubmatch(string(text), -1) {
-		v, err := strconv.ParseFloat(m[2], 64)
-		require.NoError(t, err)
-		out[m[1]] += v
-	}
-	return out
 }

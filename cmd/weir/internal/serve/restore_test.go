@@ -1,3 +1,5 @@
+//go:build full
+
 package serve
 
 import (
@@ -36,7 +38,7 @@ func TestRestoresRiseAboveAClockThatRanAhead(t *testing.T) {
 				f.minute.Add(1)
 			}
 			return m.Node.Leadership().Leading
-		}, memberPatience, 100*time.Millisecond)
+		}, patience, 100*time.Millisecond)
 		view, _, _ := m.Node.Local()
 		require.Greater(t, view.Meta().Generation, highest)
 		require.Greater(t, m.Node.Lineage(), lineage)

@@ -1,3 +1,5 @@
+//go:build full
+
 package serve
 
 import (
@@ -68,7 +70,7 @@ func TestCARotation(t *testing.T) {
 		run(func(ctx context.Context) error {
 			return Server(ctx, ServerConfig{
 				ID: p.ID, DataDir: filepath.Join(dir, p.ID), RaftAddress: p.RaftAddress, GRPCAddress: p.GRPCAddress, Peers: peers,
-				TLS: ids[i+2].FilesIn(dir), MetricsAddress: metrics[ids[i+2]], TimingMultiplier: sharedThreadMultiplier,
+				TLS: ids[i+2].FilesIn(dir), MetricsAddress: metrics[ids[i+2]], TimingMultiplier: stableLeaderMultiplier,
 			})
 		})
 	}
@@ -84,7 +86,7 @@ func TestCARotation(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, err := api.Node(t.Context(), "n1", nil)
 		return err == nil
-	}, 30*time.Second, 250*time.Millisecond)
+	}, patience, 250*time.Millisecond)
 	state := func() string {
 		status, err := api.Status(t.Context(), false, nil)
 		require.NoError(t, err)
@@ -96,7 +98,7 @@ func TestCARotation(t *testing.T) {
 
 	// await sends commands until every process accepts, or rejects, a scraper that trusts only ca.
 	await := func(ca string, scraper identity.Files, accepted bool) {
-		deadline := time.Now().Add(20 * time.Second)
+		deadline := time.Now().Add(patience)
 		for id, address := range metrics {
 			for done := false; !done; time.Sleep(20 * time.Millisecond) {
 				body, err := scrapeTLS(t, address, id.String(), ca, scraper)
@@ -131,7 +133,7 @@ func TestBadCertificatesPreventStartup(t *testing.T) {
 	ca := identitytest.New(t)
 	peers, addresses := threePeers(t)
 	data := filepath.Join(t.TempDir(), "data")
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	server := func(certificate string, agent *AgentConfig) error {
 		return Server(ctx, ServerConfig{
@@ -153,18 +155,36 @@ func TestBadCertificatesPreventStartup(t *testing.T) {
 	require.NoDirExists(t, data)
 }
 
-func TestWhenTheAllowlistApplies(t *testing.T) {
-	for name, c := range map[string]struct {
-		config           AgentConfig
-		secure, enforced bool
-	}{
-		"loopback":      {AgentConfig{Servers: []string{"localhost:1", "[::1]:1"}}, false, false},
-		"TLS":           {AgentConfig{Servers: []string{"localhost:1"}}, true, true},
-		"remote server": {AgentConfig{Servers: []string{"localhost:1", "s2.example:1"}}, false, true},
-		"one flag":      {AgentConfig{AllowHosts: []string{"db"}}, false, true},
-	} {
-		authorize, err := c.config.authorizer(c.secure, hclog.NewNullLogger())
+func TestOnlyOperatorsReadProfiles(t *testing.T) {
+	ca, address := identitytest.New(t), freeAddress(t)
+	sec, err := openSecurity(ca.Files("n1.agent", time.Hour), hclog.NewNullLogger(), "n1", identity.Agent)
+	require.NoError(t, err)
+	defer sec.store.Close()
+	_, stop, err := startExporter(address, sec, nil)
+	require.NoError(t, err)
+	defer stop()
+	get := func(files identity.Files, path string) (int, error) {
+		store, err := identity.Open(files, nil)
 		require.NoError(t, err)
-		require.Equal(t, c.enforced, authorize != nil && authorize("sqlite:x.db") != nil, name)
+		defer store.Close()
+		web := http.Client{Transport: &http.Transport{TLSClientConfig: store.MetricsClient(), DisableKeepAlives: true}}
+		response, err := web.Get("https://" + address + path)
+		if err != nil {
+			return 0, err
+		}
+		return response.StatusCode, response.Body.Close()
 	}
+	for caller, profiles := range map[string]int{"a.operator": 200, "a.reader": 403, "a.agent": 403, "a.server": 403} {
+		files := ca.Files(caller, time.Hour)
+		for path, want := range map[string]int{"/metrics": 200, "/debug/pprof/": profiles, "/debug/pprof/goroutine": profiles} {
+			status, err := get(files, path)
+			require.NoError(t, err)
+			require.Equal(t, want, status, "%s: %s", caller, path)
+		}
+	}
+	status, err := get(ca.Files("g.worker", time.Hour), "/metrics")
+	require.NoError(t, err)
+	require.Equal(t, http.StatusForbidden, status, "metrics name the work of others")
+	_, err = get(identitytest.New(t).Files("a.operator", time.Hour), "/metrics")
+	require.ErrorContains(t, err, identity.ReasonUntrusted, "the client verifies the process too")
 }

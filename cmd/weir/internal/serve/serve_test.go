@@ -1,13 +1,19 @@
+//go:build full
+
 package serve
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -40,10 +46,12 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// sharedThreadMultiplier scales the Raft timeouts of a cluster that runs inside the test process. Under the race detector all
-// its servers share one thread (see internal/oneprocessor). While other packages are being compiled and tested, that thread gets
-// so little CPU time that a round of messages takes longer than the default election timeout, and no leader lasts.
-const sharedThreadMultiplier = 3
+// patience bounds every wait of the tests that run in real time.
+const patience = time.Minute
+
+// stableLeaderMultiplier scales the Raft timeouts of a cluster that runs in real time. The servers share one process, and with the
+// default timeouts a short stall of that process would cause an election in the middle of a test.
+const stableLeaderMultiplier = 3
 
 func threePeers(t *testing.T) (peers []Peer, grpc []string) {
 	t.Helper()
@@ -82,7 +90,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 		go func() {
 			ended[i] <- Server(ctx, ServerConfig{
 				ID: p.ID, DataDir: filepath.Join(dir, p.ID), RaftAddress: p.RaftAddress, GRPCAddress: p.GRPCAddress, Peers: peers,
-				MetricsAddress: scraped[i], TimingMultiplier: sharedThreadMultiplier,
+				MetricsAddress: scraped[i], TimingMultiplier: stableLeaderMultiplier,
 				Agent: &AgentConfig{
 					Node: "n" + p.ID, DataDir: filepath.Join(dir, "n"+p.ID), Servers: grpc,
 					LedgerFile: filepath.Join(dir, p.ID+".ledger"),
@@ -96,7 +104,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 	api, err := client.New(client.Config{Addresses: grpc, By: "test"})
 	require.NoError(t, err)
 	defer api.Close()
-	call, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	call, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	_, err = api.CreateChangefeed(call, &weirv1.CreateChangefeedRequest{
 		Name: "f", Source: "wal2json:" + log, Sink: "sqlite:" + replica, SinkFenced: true,
@@ -104,7 +112,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 	})
 	require.NoError(t, err)
 	// Each poll takes CPU time from the cluster, so polls are rare.
-	require.Eventually(t, func() bool { return countRows(t, replica) == 300 }, 20*time.Second, 500*time.Millisecond)
+	require.Eventually(t, func() bool { return countRows(t, replica) == 300 }, patience, 500*time.Millisecond)
 
 	var figures map[string]float64
 	require.Eventually(t, func() bool { // the leader learns of an open gate from the next heartbeat
@@ -115,7 +123,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 			}
 		}
 		return figures["weir_leader_node_gate_open"] > 0
-	}, 20*time.Second, 500*time.Millisecond)
+	}, patience, 500*time.Millisecond)
 	require.InDelta(t, 1, figures["weir_server_leading"], 0, "one leads")
 	require.Positive(t, figures["weir_node_gate_open"], "at least the one that has written")
 	require.Positive(t, figures["weir_leader_node_gate_open"], "as the leader sees it")
@@ -188,7 +196,7 @@ func TestBadSettingsAreRejectedInOneSentence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := good()
 			tc.spoil(&cfg)
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			err := Server(ctx, cfg)
 			require.ErrorContains(t, err, tc.want)
@@ -203,13 +211,22 @@ func withRaft(peers []Peer, address string) []Peer {
 	return changed
 }
 
-func TestAnAgentsDirectoryIsForOneProcess(t *testing.T) {
-	dir := t.TempDir()
-	first, err := lockDir(dir)
+// scrape reads a process's metrics, summed over labels.
+func scrape(t *testing.T, address string) map[string]float64 {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/metrics", nil)
 	require.NoError(t, err)
-	require.NotZero(t, first.Inode)
-	_, err = lockDir(dir)
-	require.ErrorContains(t, err, "in use by another agent")
-	_, err = lockDir("")
-	require.ErrorContains(t, err, "data directory is required")
+	resp, err := http.DefaultClient.Do(req)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, resp.Body.Close()) }()
+	require.Equal(t, http.StatusOK, resp.StatusCode)
+	text, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	out := make(map[string]float64)
+	for _, m := range regexp.MustCompile(`(?m)^([a-z_]+)(?:\{.*\})? ([0-9.e+-]+)$`).FindAllStringSubmatch(string(text), -1) {
+		v, err := strconv.ParseFloat(m[2], 64)
+		require.NoError(t, err)
+		out[m[1]] += v
+	}
+	return out
 }

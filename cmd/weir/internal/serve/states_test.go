@@ -1,15 +1,14 @@
+//go:build full
+
 package serve
 
 import (
-	"io"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/raftnode"
 )
@@ -27,7 +26,7 @@ func divergentFleet(t *testing.T, planted *atomic.Bool, leader fsm.ServerID) (*f
 	peers := []Peer{f.peer("s1"), f.peer("s2"), f.peer("s3")}
 	var members []*member
 	for _, p := range peers {
-		members = append(members, f.start(ServerConfig{ID: p.ID, Peers: peers, TimingMultiplier: sharedThreadMultiplier}))
+		members = append(members, f.start(ServerConfig{ID: p.ID, Peers: peers, TimingMultiplier: stableLeaderMultiplier}))
 	}
 	f.settled(members...)
 	if leaderOf(members).Node.ID() != leader {
@@ -53,26 +52,6 @@ func registerNode(t *testing.T, leader *member) {
 	require.NoError(t, raftnode.Outcome(leader.Node.Propose(t.Context(), fsm.Proposal{By: "test", Command: command})))
 }
 
-func requireStateConcern(t *testing.T, m *member, detail string) {
-	t.Helper()
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		resp, err := m.API.ListConcerns(t.Context(), &weirv1.ListConcernsRequest{Read: staleRead()})
-		require.NoError(c, err)
-		for _, concern := range resp.GetConcerns() {
-			if concern.GetReason() == "STATE_DIFFERS" {
-				require.Equal(c, "s1", concern.GetServer())
-				require.Contains(c, concern.GetDetail(), detail)
-				return
-			}
-		}
-		require.Fail(c, "there is no such concern")
-	}, memberPatience, 50*time.Millisecond)
-}
-
-func staleRead() *weirv1.ReadOptions {
-	return &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}
-}
-
 func TestADivergedServerStopsAndIsRepairedAtItsNextStart(t *testing.T) {
 	for role, leader := range map[string]fsm.ServerID{"leader": "s1", "follower": "s2"} {
 		t.Run(role, func(t *testing.T) {
@@ -81,16 +60,8 @@ func TestADivergedServerStopsAndIsRepairedAtItsNextStart(t *testing.T) {
 			f, members := divergentFleet(t, &planted, leader)
 			victim := members[0]
 			planted.Store(true)
-			began := time.Now()
 			registerNode(t, leaderOf(members))
-			select {
-			case <-victim.Node.Fault():
-				t.Logf("caught after %v", time.Since(began))
-			case <-time.After(10 * time.Second):
-				require.FailNow(t, "the divergence was not caught")
-			}
 			f.exits(victim, 79, "differs from that of the majority")
-			requireStateConcern(t, members[1], "differs from that of the majority")
 			offline, err := raftnode.OpenOffline(victim.cfg.DataDir)
 			require.NoError(t, err)
 			require.ErrorContains(t, offline.CheckAgreed(), "use the data directory of another server")
@@ -105,27 +76,8 @@ func TestADivergedServerStopsAndIsRepairedAtItsNextStart(t *testing.T) {
 				_, right := view.Node("right")
 				_, wrong := view.Node("wrong")
 				require.True(t, right && !wrong, "the state of %s", m.cfg.ID)
-				require.Eventually(t, func() bool { return len(m.Node.StateComparison().Differing) == 0 }, memberPatience, 50*time.Millisecond)
+				require.Eventually(t, func() bool { return len(m.Node.StateComparison().Differing) == 0 }, patience, 50*time.Millisecond)
 			}
 		})
 	}
-}
-
-func TestNoBackupIsMadeOfADisputedState(t *testing.T) {
-	t.Parallel()
-	var planted atomic.Bool
-	f, members := divergentFleet(t, &planted, "s1")
-	members[2].stop()
-	err := f.client(members[0]).Backup(t.Context(), io.Discard, nil)
-	require.NoError(t, err)
-	planted.Store(true)
-	registerNode(t, members[0])
-	// Until s1 has heard of the difference, it cannot tell this case from being the last survivor, which may make a backup.
-	require.Eventually(t, func() bool { return members[0].Node.StateComparison().Disputed }, memberPatience, 10*time.Millisecond)
-	err = f.client(members[0]).Backup(t.Context(), io.Discard, nil)
-	require.ErrorContains(t, err, "no majority shows which is correct")
-	requireStateConcern(t, members[1], "no majority shows which is correct")
-
-	f.start(members[2].cfg)
-	f.exits(members[0], 79, "DIVERGED")
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package serve
 
 import (
@@ -120,7 +122,7 @@ func TestSupervisorKillsAStalledAgent(t *testing.T) {
 		defer s.mu.Unlock()
 		_, err := os.Stat(s.ready)
 		return err == nil && len(s.started) == 3 && len(s.told) == 2
-	}, 30*time.Second, 5*time.Millisecond)
+	}, patience, 5*time.Millisecond)
 	s.signals <- syscall.SIGTERM
 	require.Equal(t, 0, <-ended, "the shutdown stays graceful")
 	require.Equal(t, []fsm.Incarnation{7, 7}, s.told, "a graceful shutdown deregisters the node")

@@ -1,122 +1,100 @@
-package serve
+package plane_test
 
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/cluster"
 )
-
-// startProtocolServer runs a cluster of one server until the test ends, and returns its address.
-func startProtocolServer(t *testing.T) string {
-	t.Helper()
-	dir := filepath.Join(t.TempDir(), "s1")
-	peers, grpc := threePeers(t)
-	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() {
-		ended <- Server(ctx, ServerConfig{
-			ID: "s1", DataDir: dir, RaftAddress: peers[0].RaftAddress, GRPCAddress: grpc[0],
-			Peers: peers[:1],
-		})
-	}()
-	t.Cleanup(func() {
-		stop()
-		require.NoError(t, <-ended)
-	})
-	return grpc[0]
-}
 
 // A worker written from docs/protocol.md can register, hold its lease, run dispatchers and deregister.
 func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
-	address := startProtocolServer(t)
-	api, err := client.New(client.Config{Addresses: []string{address}, By: "test"})
-	require.NoError(t, err)
-	defer api.Close()
-	call, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	_, err = api.CreateChangefeed(call, &weirv1.CreateChangefeedRequest{
-		Name: "f", Source: "own:source", Sink: "own:sink", SinkFenced: true, Tables: []*weirv1.TableSpec{{Schema: "public", Name: "t"}},
-	})
-	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Config{Servers: 1})
+		call, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		_, err := c.Client("admin").CreateChangefeed(call, &weirv1.CreateChangefeedRequest{
+			Name: "f", Source: "own:source", Sink: "own:sink", SinkFenced: true, Tables: []*weirv1.TableSpec{{Schema: "public", Name: "t"}},
+		})
+		require.NoError(t, err)
 
-	w, err := newProtocolWorker("java", address)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, w.conn.Close()) }()
-	require.NoError(t, w.register(call))
-	session, leave := context.WithCancel(t.Context())
-	left := make(chan error, 1)
-	go func() { left <- w.session(session) }()
-	reader := weirv1.NewNodesClient(w.conn)
-	node := func() *weirv1.Node {
-		n, err := reader.GetNode(call, &weirv1.GetNodeRequest{Name: "java"})
+		w, err := newProtocolWorker("java", c.Servers[0].Address(), c.Net.Dialer("java"))
 		require.NoError(t, err)
-		return n.GetNode()
-	}
-	rows := func() []*weirv1.Dispatcher {
-		list, err := weirv1.NewDispatchersClient(w.conn).ListDispatchers(call, &weirv1.ListDispatchersRequest{})
-		require.NoError(t, err)
-		return list.GetDispatchers()
-	}
-	require.Eventually(t, func() bool {
-		running := 0
-		for _, d := range rows() {
-			if d.GetNode() == "java" && d.GetPhase() == weirv1.Phase_PHASE_RUNNING {
-				running++
-			}
+		defer func() { require.NoError(t, w.conn.Close()) }()
+		require.NoError(t, w.register(call))
+		session, leave := context.WithCancel(t.Context())
+		left := make(chan error, 1)
+		go func() { left <- w.session(session) }()
+		reader := weirv1.NewNodesClient(w.conn)
+		node := func() *weirv1.Node {
+			n, err := reader.GetNode(call, &weirv1.GetNodeRequest{Name: "java"})
+			require.NoError(t, err)
+			return n.GetNode()
 		}
-		lease := node().GetLease()
-		return running == 2 && w.writable() && lease.GetGateOpen() && lease.GetSetHashEqual() && lease.GetNamed()
-	}, 20*time.Second, 50*time.Millisecond, "the table and the trigger run, and both sides agree on that")
-	require.Eventually(t, func() bool { return w.beats() > 12 }, 20*time.Second, 50*time.Millisecond)
-	require.True(t, w.writable(), "the lease is held for longer than its duration")
+		rows := func() []*weirv1.Dispatcher {
+			list, err := weirv1.NewDispatchersClient(w.conn).ListDispatchers(call, &weirv1.ListDispatchersRequest{})
+			require.NoError(t, err)
+			return list.GetDispatchers()
+		}
+		c.Await("the table and the trigger run, and both sides agree on that", func() bool {
+			running := 0
+			for _, d := range rows() {
+				if d.GetNode() == "java" && d.GetPhase() == weirv1.Phase_PHASE_RUNNING {
+					running++
+				}
+			}
+			lease := node().GetLease()
+			return running == 2 && w.writable() && lease.GetGateOpen() && lease.GetSetHashEqual() && lease.GetNamed()
+		})
+		c.Await("more heartbeats are acknowledged than fit in a lease", func() bool { return w.beats() > 12 })
+		require.True(t, w.writable(), "the lease is held for longer than its duration")
 
-	leave()
-	require.Error(t, <-left)
-	require.Empty(t, w.closed)
-	require.NoError(t, w.goodbye(call, &weirv1.Position{Ts: 4711}))
-	require.Equal(t, weirv1.NodeStatus_NODE_STATUS_GONE, node().GetStatus())
-	for _, d := range rows() {
-		require.Equal(t, weirv1.Phase_PHASE_ABSENT, d.GetPhase(), "there is no other node")
-		require.EqualValues(t, 4711, d.GetPosition().GetTs(), "the next owner starts from there")
-	}
+		leave()
+		require.Error(t, <-left)
+		require.Empty(t, w.closed)
+		require.NoError(t, w.goodbye(call, &weirv1.Position{Ts: 4711}))
+		require.Equal(t, weirv1.NodeStatus_NODE_STATUS_GONE, node().GetStatus())
+		for _, d := range rows() {
+			require.Equal(t, weirv1.Phase_PHASE_ABSENT, d.GetPhase(), "there is no other node")
+			require.EqualValues(t, 4711, d.GetPosition().GetTs(), "the next owner starts from there")
+		}
+	})
 }
 
 func TestTheProtocolPagesRegistrationIsAccepted(t *testing.T) {
-	example := regexp.MustCompile("(?s)\n## Register\n.*?```json\n(.*?)```").FindStringSubmatch(protocolPage(t))
-	require.NotNil(t, example)
-	request := &weirv1.RegisterRequest{}
-	require.NoError(t, protojson.Unmarshal([]byte(example[1]), request))
+	synctest.Test(t, func(t *testing.T) {
+		example := regexp.MustCompile("(?s)\n## Register\n.*?```json\n(.*?)```").FindStringSubmatch(protocolPage(t))
+		require.NotNil(t, example)
+		request := &weirv1.RegisterRequest{}
+		require.NoError(t, protojson.Unmarshal([]byte(example[1]), request))
 
-	w, err := newProtocolWorker("", startProtocolServer(t)) // its plain connection adds nothing to the request
-	require.NoError(t, err)
-	defer func() { require.NoError(t, w.conn.Close()) }()
-	require.Eventually(t, func() bool {
-		status, err := weirv1.NewClusterClient(w.conn).GetStatus(t.Context(), &weirv1.GetStatusRequest{})
-		return err == nil && status.GetLevel() >= uint32(fsm.Level4)
-	}, 30*time.Second, 50*time.Millisecond)
-	response, err := weirv1.NewNodeSessionClient(w.conn).Register(t.Context(), request)
-	require.NoError(t, err)
-	require.Equal(t, "outbox", response.GetGroup())
-	require.Equal(t, request.GetLeaseMs(), response.GetLeaseMs())
+		c := cluster.Start(t, cluster.Config{Servers: 1})
+		w, err := newProtocolWorker("", c.Servers[0].Address(), c.Net.Dialer("worker")) // its plain connection adds nothing to the request
+		require.NoError(t, err)
+		defer func() { require.NoError(t, w.conn.Close()) }()
+		response, err := weirv1.NewNodeSessionClient(w.conn).Register(t.Context(), request)
+		require.NoError(t, err)
+		require.Equal(t, "outbox", response.GetGroup())
+		require.Equal(t, request.GetLeaseMs(), response.GetLeaseMs())
+	})
 }
 
 func protocolPage(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../../docs/protocol.md")
+	page, err := os.ReadFile("../../docs/protocol.md")
 	require.NoError(t, err)
 	return string(page)
 }

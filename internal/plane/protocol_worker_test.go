@@ -1,9 +1,10 @@
-package serve
+package plane_test
 
 import (
 	"context"
 	"crypto/rand"
 	"math/bits"
+	"net"
 	"sync"
 	"time"
 
@@ -57,8 +58,8 @@ func pairHash(dispatcher, epoch uint64) uint64 {
 	return fold(x^epoch, 0x3c6ef372fe94f82b) ^ fold(epoch+0xa54ff53a5f1d36f1, x|1)
 }
 
-func newProtocolWorker(name, address string) (*protocolWorker, error) {
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+func newProtocolWorker(name, address string, dial func(context.Context, string) (net.Conn, error)) (*protocolWorker, error) {
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
 	if err != nil {
 		return nil, err
 	}
