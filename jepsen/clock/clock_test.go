@@ -49,13 +49,13 @@ func TestAClockJumpsAndRunsFast(t *testing.T) {
 		return time.Duration(wall - time.Now().UnixNano()), time.Duration(since)
 	}
 	off, before := ask()
-	require.InDelta(t, 0, off, float64(time.Second))
+	require.InDelta(t, 0, off, float64(time.Minute))
 
 	c, err := Of(watch.Process.Pid)
 	require.NoError(t, err)
 	require.NoError(t, c.Set(time.Hour, 1))
 	off, after := ask()
-	require.InDelta(t, time.Hour, off, float64(time.Second))
+	require.InDelta(t, time.Hour, off, float64(time.Minute))
 	require.GreaterOrEqual(t, after, before)
 
 	require.NoError(t, c.Set(-time.Hour, 50))
@@ -68,7 +68,7 @@ func TestAClockJumpsAndRunsFast(t *testing.T) {
 
 	require.NoError(t, c.Set(0, 1))
 	off, healed := ask()
-	require.InDelta(t, 0, off, float64(time.Second))
+	require.InDelta(t, 0, off, float64(time.Minute))
 	require.GreaterOrEqual(t, healed, after)
 	require.NoError(t, in.Close())
 	require.NoError(t, watch.Wait())

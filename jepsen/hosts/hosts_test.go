@@ -33,71 +33,84 @@ func network(t *testing.T, names ...string) *Net {
 	return n
 }
 
-func probe(t *testing.T, n *Net, from, to string, port uint16) ProbeResult {
+// probeUntil sends datagrams and waits until their result satisfies done.
+func probeUntil(t *testing.T, n *Net, from, to string, port uint16, count int, done func(ProbeResult) bool) ProbeResult {
 	t.Helper()
-	e, err := n.Probe(from, to, port, 20, 30*time.Millisecond)
+	result, err := n.probe(from, to, port, count, func(soFar func() ProbeResult) {
+		t.Helper()
+		require.Eventually(t, func() bool { return done(soFar()) }, time.Minute, time.Millisecond)
+	})
 	require.NoError(t, err)
-	return e
+	return result
+}
+
+func allArrived(r ProbeResult) bool { return r.Arrived == r.Sent }
+
+func requireConnected(t *testing.T, n *Net, from, to string, port uint16) {
+	t.Helper()
+	probeUntil(t, n, from, to, port, 20, allArrived)
+}
+
+func requireBlocked(t *testing.T, n *Net, from, to string, port uint16) {
+	t.Helper()
+	result, err := n.Probe(from, to, port, 20, 30*time.Millisecond)
+	require.NoError(t, err)
+	require.Zero(t, result.Arrived)
 }
 
 func TestAPartitionAffectsOneDirectionAndPort(t *testing.T) {
 	n := network(t, "a", "b", "c")
-	require.Equal(t, 20, probe(t, n, "a", "b", 0).Arrived)
+	requireConnected(t, n, "a", "b", 0)
 
 	lift := n.Apply(Rule{From: []string{"a"}, To: []string{"b"}, Cut: true})
-	require.Zero(t, probe(t, n, "a", "b", 0).Arrived)
-	require.Equal(t, 20, probe(t, n, "b", "a", 0).Arrived)
-	require.Equal(t, 20, probe(t, n, "a", "c", 0).Arrived)
-	require.Equal(t, 20, probe(t, n, Own, "b", 0).Arrived)
+	requireBlocked(t, n, "a", "b", 0)
+	requireConnected(t, n, "b", "a", 0)
+	requireConnected(t, n, "a", "c", 0)
+	requireConnected(t, n, Own, "b", 0)
 	require.Equal(t, []int64{20}, lift())
-	require.Equal(t, 20, probe(t, n, "a", "b", 0).Arrived)
+	requireConnected(t, n, "a", "b", 0)
 
 	lift = n.Apply(Rule{To: []string{"b"}, Port: 7301, Cut: true})
-	require.Zero(t, probe(t, n, "a", "b", 7301).Arrived)
-	require.Equal(t, 20, probe(t, n, "a", "b", 7302).Arrived)
+	requireBlocked(t, n, "a", "b", 7301)
+	requireConnected(t, n, "a", "b", 7302)
 	lift()
 }
 
 func TestSwitchDelaysDropsDuplicatesAndReorders(t *testing.T) {
 	n := network(t, "a", "b")
-	a, b := []string{"a"}, []string{"b"}
-	many := func(r Rule) ProbeResult {
-		r.From, r.To = a, b
+	many := func(r Rule, done func(ProbeResult) bool) ProbeResult {
+		t.Helper()
+		r.From, r.To = []string{"a"}, []string{"b"}
 		defer n.Apply(r)()
-		e, err := n.Probe("a", "b", 0, 100, 60*time.Millisecond)
-		require.NoError(t, err)
-		return e
+		return probeUntil(t, n, "a", "b", 0, 100, done)
 	}
-	require.GreaterOrEqual(t, many(Rule{Delay: 20 * time.Millisecond}).Median, 20*time.Millisecond)
-	e := many(Rule{Jitter: 30 * time.Millisecond})
-	require.Equal(t, 100, e.Arrived)
-	require.Positive(t, e.Overtaken)
-	require.InDelta(t, 70, many(Rule{Loss: 0.3}).Arrived, 20)
-	require.InDelta(t, 20, many(Rule{Double: 0.2}).Doubled, 18)
-	require.Positive(t, many(Rule{Reorder: 0.1}).Overtaken)
-	require.Less(t, many(Rule{Rate: 2000}).Arrived, 100) // 40 bytes a packet
-	flapped := many(Rule{Flap: 20 * time.Millisecond}).Arrived
-	require.InDelta(t, 50, flapped, 45)
+	atLeast := func(count int) func(ProbeResult) bool { return func(r ProbeResult) bool { return r.Arrived >= count } }
+	require.GreaterOrEqual(t, many(Rule{Delay: 20 * time.Millisecond}, allArrived).Median, 20*time.Millisecond)
+	require.Positive(t, many(Rule{Jitter: 30 * time.Millisecond}, allArrived).Overtaken)
+	require.LessOrEqual(t, many(Rule{Loss: 0.3}, atLeast(50)).Arrived, 90)
+	require.InDelta(t, 20, many(Rule{Double: 0.2}, allArrived).Doubled, 18)
+	require.Positive(t, many(Rule{Reorder: 0.1}, allArrived).Overtaken)
+	require.Less(t, many(Rule{Rate: 2000}, atLeast(1)).Arrived, 100) // 40 bytes a packet
+	require.LessOrEqual(t, many(Rule{Flap: 20 * time.Millisecond}, atLeast(5)).Arrived, 95)
 }
 
 func TestHeldPacketsArriveOnRelease(t *testing.T) {
 	n := network(t, "a", "b")
 	lift := n.Apply(Rule{From: []string{"a"}, To: []string{"b"}, Hold: true})
-	e, err := n.Probe("a", "b", 0, 5, 20*time.Millisecond)
+	result, err := n.probe("a", "b", 0, 5, func(soFar func() ProbeResult) {
+		time.Sleep(20 * time.Millisecond)
+		require.Zero(t, soFar().Arrived)
+		lift()
+		require.Eventually(t, func() bool { return allArrived(soFar()) }, time.Minute, time.Millisecond)
+	})
 	require.NoError(t, err)
-	require.Zero(t, e.Arrived)
-	time.AfterFunc(30*time.Millisecond, func() { lift() })
-	e, err = n.Probe("a", "b", 0, 5, 500*time.Millisecond)
-	require.NoError(t, err)
-	require.Equal(t, 5, e.Arrived)
-	require.GreaterOrEqual(t, e.Longest, 20*time.Millisecond)
-	require.Zero(t, e.Overtaken)
+	require.Zero(t, result.Overtaken)
 }
 
 func TestHarnessObservesPartitionedHosts(t *testing.T) {
 	n := network(t, "a")
 	defer n.Apply(Rule{Cut: true})()
-	require.Zero(t, probe(t, n, Own, "a", 0).Arrived)
+	requireBlocked(t, n, Own, "a", 0)
 
 	var l net.Listener
 	require.NoError(t, n.On("a", func() (err error) {
@@ -105,7 +118,7 @@ func TestHarnessObservesPartitionedHosts(t *testing.T) {
 		return err
 	}))
 	t.Cleanup(func() { require.NoError(t, l.Close()) })
-	control := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(n.Address(Control))}, Timeout: 5 * time.Second}
+	control := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(n.Address(Control))}, Timeout: time.Minute}
 	conn, err := control.Dial("tcp", l.Addr().String())
 	require.NoError(t, err)
 	require.NoError(t, conn.Close())

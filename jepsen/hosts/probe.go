@@ -79,6 +79,11 @@ type series struct {
 
 // Probe sends datagrams 1 ms apart between two hosts and reports their delivery. Port 0 selects a dedicated probe port.
 func (n *Net) Probe(from, to string, port uint16, count int, wait time.Duration) (ProbeResult, error) {
+	return n.probe(from, to, port, count, func(func() ProbeResult) { time.Sleep(wait) })
+}
+
+// probe is Probe with a function that waits after the last datagram was sent. That function can look at the result so far.
+func (n *Net) probe(from, to string, port uint16, count int, wait func(soFar func() ProbeResult)) (ProbeResult, error) {
 	a, b := n.host(from), n.host(to)
 	if a == nil || b == nil {
 		return ProbeResult{}, fmt.Errorf("probe from %q to %q: there is no such host", from, to)
@@ -103,7 +108,11 @@ func (n *Net) Probe(from, to string, port uint16, count int, wait time.Duration)
 		}
 		time.Sleep(time.Millisecond)
 	}
-	time.Sleep(wait)
+	wait(func() ProbeResult {
+		n.probing.Lock()
+		defer n.probing.Unlock()
+		return s.echo()
+	})
 	n.probing.Lock()
 	defer n.probing.Unlock()
 	delete(n.series, id)

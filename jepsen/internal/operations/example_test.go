@@ -52,7 +52,7 @@ func (s *site) verifyPlaintextIsRejected() {
 		loopback + "--metrics 192.0.2.4:7441",
 		"agent --node s4 --servers 127.0.0.1:7401 --metrics 192.0.2.4:7441",
 	} {
-		output, err := s.try("ssh root@s4 timeout 10 weir " + command + " --data data")
+		output, err := s.try("ssh root@s4 timeout 60 weir " + command + " --data data")
 		require.Regexp(s.t, "^exit status [12]$", err, "%s: %s", command, output)
 		require.Contains(s.t, output, "TLS_REQUIRED", command)
 		require.Contains(s.t, output, "weir tls ca", command)

@@ -35,7 +35,7 @@ func recoverFromOneDirectory(t *testing.T) {
 	load.runFor(5)
 	old := c.status().GetGeneration()
 	c.kill(leader, survivor)
-	load.stop()
+	load.abandon()
 	sink := sqliteSink(t, "moved")
 	sink.collectTokens(t)
 

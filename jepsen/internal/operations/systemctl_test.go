@@ -107,7 +107,7 @@ func (u unit) active() bool { return u.signal(0) == nil }
 
 func (u unit) stop() error {
 	_ = u.signal(syscall.SIGTERM) // stopping an inactive unit succeeds
-	for deadline := time.Now().Add(20 * time.Second); u.active(); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); u.active(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			return errors.New("timed out")
 		}

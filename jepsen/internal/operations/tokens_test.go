@@ -31,7 +31,7 @@ func postgresSink(changefeed string, db *sql.DB) *fencedSink {
 }
 
 func sqliteSink(t *testing.T, changefeed string) *fencedSink {
-	db, err := sql.Open("sqlite", "file:"+workPath(changefeed+".db")+"?_pragma=busy_timeout(10000)")
+	db, err := sql.Open("sqlite", "file:"+workPath(changefeed+".db")+"?_pragma=busy_timeout(60000)")
 	require.NoError(t, err)
 	return &fencedSink{changefeed, db, sqltoken.SQLite(), map[claim]bool{}}
 }
