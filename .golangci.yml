@@ -541,6 +541,7 @@ linters:
             - "!${base-path}/raftnode/raftnodetest/*.go"
             - "!${base-path}/shards/shardstest/*.go"
             - "!${base-path}/jepsen/**"
+            - "!${base-path}/bench/**"
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/internal/testing, desc: only tests and their helper packages import it}

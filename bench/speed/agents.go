@@ -11,11 +11,12 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/database"
 )
 
 // withAgents runs use while n agents are running. Their data and ledgers are in the cluster's directory.
-func (w *weirCluster) withAgents(ctx context.Context, n int, ledgers bool, use func(agents []*exec.Cmd) error) error {
+func (w *weirCluster) withAgents(ctx context.Context, n int, ledgers bool, use func(agents []*process.Process) error) error {
 	agents := &cluster{dir: w.dir}
 	for i := range n {
 		name := fmt.Sprintf("a%d", i)

@@ -6,11 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"time"
 
 	"github.com/weir-project/weir/bench/internal/results"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 // weirBarriers lets sync points and schema changes alternate, and times them with the agents' ledgers.
 func weirBarriers(ctx context.Context, b *bench) error {
 	return b.withWeir(ctx, nil, func(w *weirCluster) error {
-		return w.withAgents(ctx, barrierAgents, true, func([]*exec.Cmd) error {
+		return w.withAgents(ctx, barrierAgents, true, func([]*process.Process) error {
 			log, err := w.newChangeLog()
 			if err != nil {
 				return err

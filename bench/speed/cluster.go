@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weir-project/weir/bench/internal/results"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 const servers = 3
@@ -24,7 +25,7 @@ type cluster struct {
 	dir       string
 	commands  [][]string
 	addresses []string // for clients
-	processes []*exec.Cmd
+	processes []*process.Process
 	leader    int
 }
 
@@ -44,15 +45,9 @@ func (b *bench) newCluster(side results.Side) (*cluster, error) {
 }
 
 func (c *cluster) start(ctx context.Context) error {
-	log, err := os.OpenFile(filepath.Join(c.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close() //nolint:errcheck // only the servers write to it
 	for _, command := range c.commands {
-		p := exec.CommandContext(ctx, command[0], command[1:]...)
-		p.Stdout, p.Stderr = log, log
-		if err := p.Start(); err != nil {
+		p, err := process.StartLogged(exec.CommandContext(ctx, command[0], command[1:]...), filepath.Join(c.dir, "log"))
+		if err != nil {
 			return err
 		}
 		c.processes = append(c.processes, p)
@@ -63,7 +58,7 @@ func (c *cluster) start(ctx context.Context) error {
 // kill ends the servers with SIGKILL.
 func (c *cluster) kill() {
 	for _, p := range c.processes {
-		_ = p.Process.Kill()
+		_ = p.Signal(os.Kill)
 	}
 	for _, p := range c.processes {
 		_ = p.Wait()
@@ -102,9 +97,9 @@ func retry(ctx context.Context, what string, attempt func(context.Context) error
 func (c *cluster) record(spec results.Spec, value float64) { c.report.Record(spec, c.side, value) }
 
 // cpuTime returns the user and system time of a process.
-func cpuTime(p *exec.Cmd) time.Duration {
+func cpuTime(p *process.Process) time.Duration {
 	var t unix.Timespec
-	_ = unix.ClockGettime(int32(^p.Process.Pid<<3|2), &t) // as clock_getcpuclockid(3); a dead server fails the workload anyway
+	_ = unix.ClockGettime(int32(^p.PID()<<3|2), &t) // as clock_getcpuclockid(3); a dead server fails the workload anyway
 	return time.Duration(t.Nano())
 }
 
@@ -119,7 +114,7 @@ func (c *cluster) cpuTime() (sum time.Duration) {
 // sum adds up a numeric field of /proc/PID/file over all servers.
 func (c *cluster) sum(file, field string) (sum float64) {
 	for _, p := range c.processes {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.Process.Pid, file))
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.PID(), file))
 		_, rest, _ := strings.Cut(string(text), "\n"+field+":")
 		if words := strings.Fields(rest); len(words) > 0 {
 			value, _ := strconv.ParseFloat(words[0], 64)

@@ -9,19 +9,21 @@ import (
 	"testing"
 
 	"github.com/weir-project/weir/bench/internal/results"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // BenchmarkConsole starts a cluster with 100,000 running dispatchers, and has the console's benchmark script measure it in
 // Chromium. `make bench-console` runs it.
 func BenchmarkConsole(b *testing.B) {
 	const dispatchers, nodeCount, leaseMS = 100_000, 20, 5000
-	if os.Getenv("WEIR_BINARY") == "" {
-		b.Skip("needs the weir binary in $WEIR_BINARY; run make bench-console")
+	weir, err := process.Build(b.Context(), b.TempDir())
+	if err != nil {
+		b.Fatal(err)
 	}
-	settings := &bench{weir: os.Getenv("WEIR_BINARY"), dir: b.TempDir(), report: results.New("console", "")}
+	settings := &bench{weir: weir, dir: b.TempDir(), report: results.New("console", "")}
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
-	err := settings.withWeir(ctx, nil, func(w *weirCluster) error {
+	err = settings.withWeir(ctx, nil, func(w *weirCluster) error {
 		w.kill() // to give each server its own HTTP address
 		for i := range w.commands {
 			w.commands[i] = append(w.commands[i], "--http", address(i, 2))

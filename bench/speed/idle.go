@@ -2,9 +2,10 @@ package main
 
 import (
 	"context"
-	"os/exec"
 	"slices"
 	"time"
+
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 const idleDispatchers = 1000
@@ -31,7 +32,7 @@ func weirIdle(ctx context.Context, b *bench) error {
 }
 
 func (w *weirCluster) idleAgent(ctx context.Context, what, source string, flags ...string) error {
-	return w.withAgents(ctx, 1, false, func(agents []*exec.Cmd) error {
+	return w.withAgents(ctx, 1, false, func(agents []*process.Process) error {
 		if err := w.replicate(ctx, source, idleDispatchers, flags...); err != nil {
 			return err
 		}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/weir-project/weir/bench/internal/results"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 )
 
 // cpuPercents returns the percentage of a core that each process uses during one measurement.
-func (b *bench) cpuPercents(processes ...*exec.Cmd) []float64 {
+func (b *bench) cpuPercents(processes ...*process.Process) []float64 {
 	percents, before, began := make([]float64, len(processes)), make([]time.Duration, len(processes)), time.Now()
 	for i, p := range processes {
 		before[i] = cpuTime(p)

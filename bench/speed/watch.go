@@ -3,11 +3,11 @@ package main
 import (
 	"context"
 	"errors"
-	"os/exec"
 	"sync"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 const (
@@ -58,7 +58,7 @@ func weirWatch(ctx context.Context, b *bench) error {
 	})
 }
 
-func corePercent(p *exec.Cmd, over time.Duration) float64 {
+func corePercent(p *process.Process, over time.Duration) float64 {
 	used, began := cpuTime(p), time.Now()
 	time.Sleep(over)
 	return 100 * (cpuTime(p) - used).Seconds() / time.Since(began).Seconds()

@@ -24,6 +24,7 @@ import (
 
 	"github.com/weir-project/weir/internal/doctest"
 	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // reasonFor sends a request while it reads the response, as curl does, and returns the reason code.
@@ -55,8 +56,8 @@ func (endless) Read(p []byte) (int, error) {
 // Without the limits, each kind of request here would take the server past the cap.
 func TestHTTPLimitsUnderAMemoryCap(t *testing.T) {
 	const memoryCap, clients = 512 << 20, 64
-	address, cmd, log := startHTTPServer(t, identity.Files{}, "--http-rate-limit", "1000")
-	require.NoError(t, unix.Prlimit(cmd.Process.Pid, unix.RLIMIT_DATA, &unix.Rlimit{Cur: memoryCap, Max: memoryCap}, nil))
+	address, server := startHTTPServer(t, identity.Files{}, "--http-rate-limit", "1000")
+	require.NoError(t, unix.Prlimit(server.PID(), unix.RLIMIT_DATA, &unix.Rlimit{Cur: memoryCap, Max: memoryCap}, nil))
 	text := func(s string) func() io.Reader { return func() io.Reader { return strings.NewReader(s) } }
 	operators := func(n int) string { return `{"operators":[` + strings.Repeat("{},", n) + "{}]}" }
 	for _, c := range []struct {
@@ -79,10 +80,10 @@ func TestHTTPLimitsUnderAMemoryCap(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		require.False(t, t.Failed(), "%.3000s", log)
+		require.False(t, t.Failed(), "%.3000s", server.Output())
 	}
 	require.Empty(t, reasonFor(t, address, "Cluster/GetServerStatus", nil))
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", server.PID()))
 	require.NoError(t, err)
 	peak, err := strconv.Atoi(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindStringSubmatch(string(status))[1])
 	require.NoError(t, err)
@@ -98,16 +99,14 @@ const selectCertificate = `{"profile": {"content_settings": {"exceptions": {"aut
 func TestChromiumAuthenticatesWithTLS(t *testing.T) {
 	needPrograms(t, "bash", "chromium", "certutil", "pk12util")
 	home := t.TempDir()
-	self, err := os.Executable()
-	require.NoError(t, err)
 	run := func(script string, env ...string) string {
-		return runBash(t, home, `weir() { "$WEIR" "$@"; }; `+script, append(env, "HOME="+home, "WEIR="+self, asProgram+"=1")...)
+		return runBash(t, home, `weir() { "$WEIR" "$@"; }; `+script, append(env, "HOME="+home, "WEIR="+process.Weir(t))...)
 	}
 	examples := doctest.Read(t, "../../docs/security.md")
 	issued := run("weir tls ca\n" + substitute(t, examples[0].Commands, "192.0.2.1", "127.0.0.1"))
 	run(examples[1].Commands, "PASSWORD="+regexp.MustCompile(`password (\S+)`).FindStringSubmatch(issued)[1])
-	server := identity.Identity{Name: "s1", Role: identity.Server}
-	address, _, log := startHTTPServer(t, server.FilesIn(filepath.Join(home, "tls")), "--log-level", "debug")
+	s1 := identity.Identity{Name: "s1", Role: identity.Server}
+	address, server := startHTTPServer(t, s1.FilesIn(filepath.Join(home, "tls")), "--log-level", "debug")
 	_, port, _ := net.SplitHostPort(address)
 
 	require.NoError(t, os.MkdirAll(filepath.Join(home, "profile", "Default"), 0o700))
@@ -131,5 +130,5 @@ func TestChromiumAuthenticatesWithTLS(t *testing.T) {
 	}))
 	defer site.Close()
 	open(site.URL)
-	log.waitFor(t, "reason=ORIGIN_NOT_ALLOWED")
+	server.AwaitOutput(t, "reason=ORIGIN_NOT_ALLOWED")
 }

@@ -3,12 +3,10 @@
 package main
 
 import (
-	"net"
 	"os"
 	"os/exec"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +16,7 @@ import (
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/identitytest"
 	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 func needPrograms(t *testing.T, names ...string) {
@@ -40,39 +39,27 @@ func runBash(t *testing.T, dir, script string, env ...string) string {
 	return string(out)
 }
 
-func unusedAddress(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
-}
-
 // startHTTPServer starts a cluster of one server, and returns its HTTP address.
-func startHTTPServer(t *testing.T, files identity.Files, flags ...string) (address string, cmd *exec.Cmd, log *output) {
-	log = newOutput()
-	cmd = program(t, log, append([]string{
-		"server", "--id", "s1", "--data", t.TempDir(), "--peer", "s1=" + unusedAddress(t) + "=127.0.0.1:0", "--http", "127.0.0.1:0",
+func startHTTPServer(t *testing.T, files identity.Files, flags ...string) (address string, server *process.Process) {
+	raft := process.FreeAddresses(t, 1)[0]
+	server = startWeir(t, append([]string{
+		"server", "--id", "s1", "--data", t.TempDir(), "--peer", "s1=" + raft + "=127.0.0.1:0", "--http", "127.0.0.1:0",
 		"--disk-reserve", "0", "--tls-ca=" + files.CA, "--tls-cert=" + files.Cert, "--tls-key=" + files.Key,
 	}, flags...)...)
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test kills it
-	log.waitFor(t, "serving:")
-	return regexp.MustCompile(`HTTP API: address=https?://([^/]+)/`).FindStringSubmatch(log.String())[1], cmd, log
+	server.AwaitOutput(t, "serving:")
+	return regexp.MustCompile(`HTTP API: address=https?://([^/]+)/`).FindStringSubmatch(server.Output())[1], server
 }
 
 // Each example of docs/http.md must print the block that follows it.
 func TestCurlExamples(t *testing.T) {
+	t.Parallel()
 	needPrograms(t, "bash", "curl")
 	ca := identitytest.New(t)
 	operator := ca.Files("ann.operator", time.Hour)
-	secure, _, _ := startHTTPServer(t, ca.Files("s1.server", time.Hour))
-	dev, out, _ := startDev(t)
-	defer func() {
-		_ = dev.Process.Signal(syscall.SIGTERM)
-		_ = dev.Wait()
-	}()
-	console := regexp.MustCompile(`console at (http://\S+)/\n`).FindStringSubmatch(out.String())
-	require.NotNil(t, console, out)
+	secure, _ := startHTTPServer(t, ca.Files("s1.server", time.Hour))
+	cluster, _ := startSmallestDev(t)
+	console := regexp.MustCompile(`console at (http://\S+)/\n`).FindStringSubmatch(cluster.Output())
+	require.NotNil(t, console)
 	require.Contains(t, runBash(t, "", "curl -sSf "+console[1]), "<title>")
 
 	examples := doctest.Read(t, "../../docs/http.md")

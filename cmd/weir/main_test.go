@@ -3,16 +3,12 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -20,86 +16,40 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
-// asProgram makes the test binary run as weir, so that tests can start it as a child process.
-const asProgram = "WEIR_TEST_AS_PROGRAM"
+func TestMain(m *testing.M) { os.Exit(process.Main(m, 4)) }
 
-func TestMain(m *testing.M) {
-	if os.Getenv(asProgram) != "" {
-		os.Exit(run())
-	}
-	os.Exit(m.Run())
-}
-
-// output collects a process's output, so that tests can wait for a string.
-type output struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-	more chan struct{}
-}
-
-func newOutput() *output { return &output{more: make(chan struct{}, 1)} }
-
-// Write keeps p.
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	select {
-	case o.more <- struct{}{}:
-	default:
-	}
-	return o.text.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.String()
-}
-
-func (o *output) waitFor(t *testing.T, text string) {
+// startWeir starts a weir command, which is killed at the end of the test.
+func startWeir(t *testing.T, args ...string) *process.Process {
 	t.Helper()
-	late := time.After(90 * time.Second)
-	for !strings.Contains(o.String(), text) {
-		select {
-		case <-o.more:
-		case <-late:
-			t.Fatalf("%q was not printed in time; this was:\n%s", text, o)
-		}
-	}
+	return process.Launch(t, process.Command(t, args...))
 }
 
-// program starts the program.
-func program(t *testing.T, out *output, args ...string) *exec.Cmd {
+// startDev starts a weir dev with one server, and waits until it is ready. It shuts down gracefully at the end of the test.
+func startDev(t *testing.T, agents int, dir string) (*process.Process, dev.State) {
 	t.Helper()
-	self, err := os.Executable()
+	cmd := process.Command(t, "dev", "--servers", "1", "--agents", strconv.Itoa(agents), "--port", "0", "--dir", dir)
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cluster := process.Launch(t, cmd)
+	cluster.AwaitOutput(t, "it stays up until Ctrl-C")
+	state, err := dev.ReadState(dir)
 	require.NoError(t, err)
-	cmd := exec.CommandContext(t.Context(), self, args...)
-	cmd.Env = append(os.Environ(), asProgram+"=1")
-	cmd.Stdout, cmd.Stderr = out, out
-	return cmd
+	require.Equal(t, cluster.PID(), state.PID)
+	return cluster, state
 }
 
-// startDev starts the smallest weir dev and returns it with its children's process ids.
-func startDev(t *testing.T) (cmd *exec.Cmd, out *output, pids []int) {
+// startSmallestDev starts one server and one agent, and returns their process ids too.
+func startSmallestDev(t *testing.T) (cluster *process.Process, pids []int) {
 	t.Helper()
-	dir := t.TempDir()
-	out = newOutput()
-	cmd = program(t, out, "dev", "--servers", "1", "--agents", "1", "--port", "0", "--dir", dir)
-	require.NoError(t, cmd.Start())
-	out.waitFor(t, "it stays up until Ctrl-C")
-	raw, err := os.ReadFile(filepath.Join(dir, dev.StateFile))
-	require.NoError(t, err)
-	var state dev.State
-	require.NoError(t, json.Unmarshal(raw, &state))
-	require.Equal(t, cmd.Process.Pid, state.PID)
+	cluster, state := startDev(t, 1, t.TempDir())
 	for _, p := range state.Processes {
 		require.True(t, isAlive(p.PID), "%s is not running", p.Name)
 		pids = append(pids, p.PID)
 	}
 	require.Len(t, pids, 2)
-	return cmd, out, pids
+	return cluster, pids
 }
 
 // isAlive reports whether the process is running. A zombie is not.
@@ -123,85 +73,66 @@ func procfs() bool {
 func requireGone(t *testing.T, pids []int) {
 	t.Helper()
 	require.Eventually(t, func() bool { return !slices.ContainsFunc(pids, isAlive) },
-		20*time.Second, 20*time.Millisecond, "children outlived weir dev: %v", pids)
+		process.WaitLimit, 20*time.Millisecond, "children outlived weir dev: %v", pids)
 }
 
 // Children exit even if weir dev is killed with SIGKILL.
 func TestChildrenDieWithDev(t *testing.T) {
-	cmd, _, pids := startDev(t)
-	require.NoError(t, cmd.Process.Kill())
-	require.Error(t, cmd.Wait())
+	t.Parallel()
+	cluster, pids := startSmallestDev(t)
+	require.NoError(t, cluster.Signal(syscall.SIGKILL))
 	requireGone(t, pids)
 }
 
 // A signal shuts everything down gracefully, with exit code 0.
 func TestDevShutsDownGracefully(t *testing.T) {
-	cmd, out, pids := startDev(t)
-	require.NoError(t, cmd.Process.Signal(syscall.SIGINT))
-	require.NoError(t, cmd.Wait(), out.String())
-	require.Contains(t, out.String(), "everything has stopped")
+	t.Parallel()
+	cluster, pids := startSmallestDev(t)
+	require.NoError(t, cluster.Signal(syscall.SIGINT))
+	cluster.RequireExit(t, 0)
+	require.Contains(t, cluster.Output(), "everything has stopped")
 	requireGone(t, pids)
 }
 
 // A paused agent is killed, because it might hold a SQLite lock.
 func TestDevKillsAStalledAgent(t *testing.T) {
-	cmd, out, pids := startDev(t)
+	t.Parallel()
+	cluster, pids := startSmallestDev(t)
 	agent := pids[1]
 	require.NoError(t, syscall.Kill(agent, syscall.SIGSTOP))
-	out.waitFor(t, "killed to release its SQLite locks")
+	cluster.AwaitOutput(t, "killed to release its SQLite locks")
 	requireGone(t, []int{agent})
-	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-	require.NoError(t, cmd.Wait(), out.String())
+	require.NoError(t, cluster.Signal(syscall.SIGTERM))
+	cluster.RequireExit(t, 0)
 	requireGone(t, pids)
 }
 
 // A child stops on EOF of its standard input, which works on every platform.
 func TestAgentStopsWhenItsParentExits(t *testing.T) {
-	out := newOutput()
-	cmd := program(t, out, "agent", "--stop-on-stdin-eof", "--node", "n1", "--data", t.TempDir(), "--servers", "127.0.0.1:1",
-		"--stop-timeout", "1s")
+	t.Parallel()
+	cmd := process.Command(t, "agent", "--stop-on-stdin-eof", "--node", "n1", "--data", t.TempDir(),
+		"--servers", process.FreeAddresses(t, 1)[0], "--stop-timeout", "1s")
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
-	out.waitFor(t, "agent")
+	agent := process.Launch(t, cmd)
+	agent.AwaitOutput(t, "agent")
 	require.NoError(t, in.Close())
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_ = cmd.Wait() // how it ended does not matter here
-	}()
-	select {
-	case <-ended:
-	case <-time.After(20 * time.Second):
-		require.NoError(t, cmd.Process.Kill())
-		t.Fatal("the agent did not stop when its standard input ended")
-	}
-	require.Contains(t, out.String(), "the parent process exited")
+	agent.AwaitExit(t) // the exit code does not matter here
+	require.Contains(t, agent.Output(), "the parent process exited")
 }
 
 // A process that cannot start prints one error and exits.
 func TestBadStart(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		args []string
 		says string
 	}{
 		{[]string{"server", "--id", "s1", "--data", filepath.Join(t.TempDir(), "d"), "--peer", "s1=192.0.2.1:1=192.0.2.1:2"}, "loopback"},
-		{[]string{"node", "list", "--servers", "127.0.0.1:1", "--timeout", "2s"}, "UNREACHABLE"},
+		{[]string{"node", "list", "--servers", process.FreeAddresses(t, 1)[0], "--timeout", "2s"}, "UNREACHABLE"},
 	} {
-		out := newOutput()
-		cmd := program(t, out, c.args...)
-		require.Error(t, cmd.Run())
-		require.Contains(t, out.String(), c.says)
+		p := startWeir(t, c.args...)
+		require.NotZero(t, p.AwaitExit(t))
+		require.Contains(t, p.Output(), c.says)
 	}
-}
-
-// loopbackAddresses returns distinct unused addresses.
-func loopbackAddresses(t *testing.T, n int) (addresses []string) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		defer func() { require.NoError(t, l.Close()) }()
-		addresses = append(addresses, l.Addr().String())
-	}
-	return addresses
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // smallCluster is the command lines of one server and one supervised agent, which share no process with the test.
@@ -32,7 +32,7 @@ type smallCluster struct {
 }
 
 func newSmallCluster(t *testing.T, flags ...string) smallCluster {
-	a := loopbackAddresses(t, 4)
+	a := process.FreeAddresses(t, 4)
 	api, err := client.New(client.Config{Addresses: a[1:2]})
 	require.NoError(t, err)
 	t.Cleanup(api.Close)
@@ -47,18 +47,12 @@ func newSmallCluster(t *testing.T, flags ...string) smallCluster {
 	}
 }
 
-func startProcess(t *testing.T, cmd *exec.Cmd) *exec.Cmd {
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
-	return cmd
-}
-
 func awaitProbe(t *testing.T, address, path string, status int) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		response, err := http.Get("http://" + address + path)
 		return err == nil && response.Body.Close() == nil && response.StatusCode == status
-	}, 30*time.Second, 20*time.Millisecond, "%s%s did not return %d", address, path, status)
+	}, process.WaitLimit, 20*time.Millisecond, "%s%s did not return %d", address, path, status)
 }
 
 // liveAgent waits until an agent process other than previous holds a lease, and returns its id.
@@ -68,7 +62,7 @@ func (c smallCluster) liveAgent(t *testing.T, previous int) (pid int) {
 		node, _ := c.api.Node(t.Context(), "n1", nil)
 		pid, _ = strconv.Atoi(regexp.MustCompile(`\d+$`).FindString(node.GetAddress()))
 		return node.GetLease().GetGateOpen() && pid != previous
-	}, 30*time.Second, 20*time.Millisecond)
+	}, process.WaitLimit, 20*time.Millisecond)
 	return pid
 }
 
@@ -85,6 +79,7 @@ func fullPipe(t *testing.T) (read, write *os.File) {
 }
 
 func TestProcessesWorkWithoutAReaderOfTheirLog(t *testing.T) {
+	t.Parallel()
 	for _, reader := range []string{"stalled", "gone"} {
 		t.Run(reader, func(t *testing.T) {
 			t.Parallel()
@@ -92,10 +87,10 @@ func TestProcessesWorkWithoutAReaderOfTheirLog(t *testing.T) {
 			if reader == "gone" {
 				require.NoError(t, read.Close())
 			}
-			start := func(args []string) *exec.Cmd {
-				cmd := program(t, nil, args...)
-				cmd.Stdout, cmd.Stderr = nil, write
-				return startProcess(t, cmd)
+			start := func(args []string) *process.Process {
+				cmd := process.Command(t, args...)
+				cmd.Stderr = write
+				return process.Launch(t, cmd)
 			}
 			c := newSmallCluster(t, "--log-level", "debug")
 			server, supervisor := start(c.server), start(c.agent)
@@ -103,13 +98,13 @@ func TestProcessesWorkWithoutAReaderOfTheirLog(t *testing.T) {
 			require.NoError(t, syscall.Kill(first, syscall.SIGKILL))
 			c.liveAgent(t, first)
 
-			require.NoError(t, supervisor.Process.Kill()) // nothing reports this exit, so the leader must expire the node
+			require.NoError(t, supervisor.Kill()) // nothing reports this exit, so the leader must expire the node
 			require.Eventually(t, func() bool {
 				node, _ := c.api.Node(t.Context(), "n1", nil)
 				return node.GetStatus() == weirv1.NodeStatus_NODE_STATUS_EXPIRED
-			}, 30*time.Second, 20*time.Millisecond)
-			require.NoError(t, server.Process.Signal(syscall.SIGTERM))
-			require.NoError(t, server.Wait())
+			}, process.WaitLimit, 20*time.Millisecond)
+			require.NoError(t, server.Signal(syscall.SIGTERM))
+			server.RequireExit(t, 0)
 		})
 	}
 }
@@ -117,23 +112,22 @@ func TestProcessesWorkWithoutAReaderOfTheirLog(t *testing.T) {
 func TestReadinessFollowsTheLease(t *testing.T) {
 	t.Parallel()
 	c := newSmallCluster(t)
-	startProcess(t, program(t, newOutput(), c.agent...))
+	startWeir(t, c.agent...)
 	awaitProbe(t, c.agentHealth, "/healthz", http.StatusOK)
 	awaitProbe(t, c.agentHealth, "/readyz", http.StatusServiceUnavailable)
-	server := startProcess(t, program(t, newOutput(), c.server...))
+	server := startWeir(t, c.server...)
 	awaitProbe(t, c.serverHealth, "/readyz", http.StatusOK)
 	awaitProbe(t, c.agentHealth, "/readyz", http.StatusOK)
-	require.NoError(t, server.Process.Kill())
+	require.NoError(t, server.Kill())
 	awaitProbe(t, c.agentHealth, "/readyz", http.StatusServiceUnavailable)
 	awaitProbe(t, c.agentHealth, "/healthz", http.StatusOK)
 }
 
 func TestServerWithoutAQuorumIsAliveButNotReady(t *testing.T) {
 	t.Parallel()
-	a, out := loopbackAddresses(t, 2), newOutput()
+	a := process.FreeAddresses(t, 2)
 	c := newSmallCluster(t)
-	startProcess(t, program(t, out, append(c.server, "--peer", "s2="+a[0]+"="+a[1])...))
-	out.waitFor(t, "serving")
+	startWeir(t, append(c.server, "--peer", "s2="+a[0]+"="+a[1])...).AwaitOutput(t, "serving")
 	awaitProbe(t, c.serverHealth, "/healthz", http.StatusOK)
 	for range 10 {
 		response, err := http.Get("http://" + c.serverHealth + "/readyz")
@@ -151,36 +145,35 @@ func TestHangupReloadsTheLogLevel(t *testing.T) {
 	configure := func(text string) { require.NoError(t, os.WriteFile(config, []byte("log-format: json\n"+text), 0o600)) }
 	configure("log-level: error\nprofile: fast\n")
 	c := newSmallCluster(t, "--config", config, "--profile", "normal")
-	serverLog, agentLog := newOutput(), newOutput()
-	server, supervisor := startProcess(t, program(t, serverLog, c.server...)), startProcess(t, program(t, agentLog, c.agent...))
+	server, supervisor := startWeir(t, c.server...), startWeir(t, c.agent...)
 	first := c.liveAgent(t, 0)
 	hangUp := func(expect string) {
-		require.NoError(t, server.Process.Signal(syscall.SIGHUP))
-		require.NoError(t, supervisor.Process.Signal(syscall.SIGHUP))
-		serverLog.waitFor(t, expect)
-		require.Eventually(t, func() bool { return strings.Count(agentLog.String(), expect) == 2 }, 30*time.Second, 20*time.Millisecond,
-			"the supervisor and its child both reload")
+		require.NoError(t, server.Signal(syscall.SIGHUP))
+		require.NoError(t, supervisor.Signal(syscall.SIGHUP))
+		server.AwaitOutput(t, expect)
+		require.Eventually(t, func() bool { return strings.Count(supervisor.Output(), expect) == 2 }, process.WaitLimit,
+			20*time.Millisecond, "the supervisor and its child both reload")
 	}
 	configure("log-level: loud\n")
 	hangUp("reload failed")
-	require.NotContains(t, serverLog.String(), "request admitted")
+	require.NotContains(t, server.Output(), "request admitted")
 
 	configure("log-level: info\nstop-timeout: 5s\n")
 	hangUp(`restart the process to apply the changes to stop-timeout"`)
 	require.Equal(t, first, c.liveAgent(t, 0))
 	require.NoError(t, syscall.Kill(first, syscall.SIGKILL))
 	c.liveAgent(t, first)
-	serverLog.waitFor(t, "request admitted")
-	agentLog.waitFor(t, "the agent exited unexpectedly")
-	require.Eventually(t, func() bool { return strings.Count(agentLog.String(), "the log level is info") == 3 }, 30*time.Second,
+	server.AwaitOutput(t, "request admitted")
+	supervisor.AwaitOutput(t, "the agent exited unexpectedly")
+	require.Eventually(t, func() bool { return strings.Count(supervisor.Output(), "the log level is info") == 3 }, process.WaitLimit,
 		20*time.Millisecond, "a restarted child gets the new level too")
 
-	for _, cmd := range []*exec.Cmd{supervisor, server} {
-		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-		require.NoError(t, cmd.Wait())
+	for _, p := range []*process.Process{supervisor, server} {
+		require.NoError(t, p.Signal(syscall.SIGTERM))
+		p.RequireExit(t, 0)
 	}
-	require.Contains(t, serverLog.String(), "--profile overrides profile")
-	for line := range strings.Lines(serverLog.String() + agentLog.String()) {
+	require.Contains(t, server.Output(), "--profile overrides profile")
+	for line := range strings.Lines(server.Output() + supervisor.Output()) {
 		var record map[string]any
 		require.NoError(t, json.Unmarshal([]byte(line), &record), line)
 		require.NotEmpty(t, record["@message"], line)

@@ -5,7 +5,6 @@ package main
 import (
 	"database/sql"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/database"
 )
 
@@ -27,28 +27,17 @@ type remoteCluster struct {
 	postgres     *database.Server
 	source, sink string
 	up, down     *sql.DB
-	processes    map[string]*exec.Cmd
-	logs         map[string]*output
+	processes    map[string]*process.Process
 }
 
 func startRemoteCluster(t *testing.T) *remoteCluster {
-	c := &remoteCluster{t: t, dir: t.TempDir(), processes: map[string]*exec.Cmd{}, logs: map[string]*output{}}
+	c := &remoteCluster{t: t, dir: t.TempDir(), processes: map[string]*process.Process{}}
 	c.startDatabases()
 	for _, line := range []string{"tls ca", "tls issue server s1 s2 s3", "tls issue agent n1 n2 n3", "tls issue operator ann", "tls issue reader bob"} {
 		c.weir(0, line)
 	}
-	var listeners []net.Listener
-	address := func() string {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		listeners = append(listeners, l)
-		return l.Addr().String()
-	}
-	api := []string{address(), address(), address()}
-	peers := fmt.Sprintf(" --peer s1=%s=%s --peer s2=%s=%s --peer s3=%s=%s", address(), api[0], address(), api[1], address(), api[2])
-	for _, l := range listeners {
-		require.NoError(t, l.Close())
-	}
+	api, raft := process.FreeAddresses(t, 3), process.FreeAddresses(t, 3)
+	peers := fmt.Sprintf(" --peer s1=%s=%s --peer s2=%s=%s --peer s3=%s=%s", raft[0], api[0], raft[1], api[1], raft[2], api[2])
 	c.servers = strings.Join(api, ",")
 	for _, i := range []string{"1", "2", "3"} {
 		c.start("s"+i, "server", "--id s"+i+peers)
@@ -99,23 +88,15 @@ func queryText(db *sql.DB, query string) (text string) {
 func (c *remoteCluster) as(certificate string, cmd *exec.Cmd, env ...string) *exec.Cmd {
 	cmd.Dir = c.dir
 	cmd.Env = append([]string{
-		asProgram + "=1", "HOME=" + c.dir, "WEIR_SERVERS=" + c.servers,
+		"HOME=" + c.dir, "WEIR_SERVERS=" + c.servers,
 		"WEIR_TLS_CA=tls/ca.crt", "WEIR_TLS_CERT=tls/" + certificate + ".crt", "WEIR_TLS_KEY=tls/" + certificate + ".key",
 	}, env...)
 	return cmd
 }
 
 func (c *remoteCluster) start(name, role, flags string, env ...string) {
-	out := newOutput()
-	cmd := c.as(name+"."+role, program(c.t, out, strings.Fields(role+" --data "+name+" "+flags)...), env...)
-	require.NoError(c.t, cmd.Start())
-	c.processes[name], c.logs[name] = cmd, out
-	c.t.Cleanup(func() {
-		_ = cmd.Wait() // the test's context has killed it
-		if log := out.String(); c.t.Failed() {
-			c.t.Logf("%s:\n%s", name, log[max(0, len(log)-2000):])
-		}
-	})
+	cmd := process.Command(c.t, strings.Fields(role+" --data "+name+" "+flags)...)
+	c.processes[name] = process.Launch(c.t, c.as(name+"."+role, cmd, env...))
 }
 
 func (c *remoteCluster) weir(code int, line string) string {
@@ -123,32 +104,25 @@ func (c *remoteCluster) weir(code int, line string) string {
 	if c.servers != "" {
 		line += " --timeout 1m"
 	}
-	out := newOutput()
-	cmd := c.as("ann.operator", program(c.t, out, strings.Fields(line)...))
-	_ = cmd.Run() // the exit code is checked
-	require.Equal(c.t, code, cmd.ProcessState.ExitCode(), "%s: %s", line, out)
-	return out.String()
+	return process.Run(c.t, code, c.as("ann.operator", process.Command(c.t, strings.Fields(line)...)))
 }
 
 // python starts the example with Debian's interpreter, which has the gRPC packages.
 func (c *remoteCluster) python(code int, args ...string) (wait func() string) {
 	script, err := filepath.Abs("../../examples/python/demo.py")
 	require.NoError(c.t, err)
-	out := newOutput()
-	cmd := c.as("ann.operator", exec.CommandContext(c.t.Context(), "/usr/bin/python3", append([]string{"-B", script}, args...)...), "PYTHONPATH=generated")
-	cmd.Stdout, cmd.Stderr = out, out
-	require.NoError(c.t, cmd.Start())
+	cmd := exec.CommandContext(c.t.Context(), "/usr/bin/python3", append([]string{"-B", script}, args...)...)
+	p := process.Launch(c.t, c.as("ann.operator", cmd, "PYTHONPATH=generated"))
 	return func() string {
 		c.t.Helper()
-		_ = cmd.Wait() // the exit code is checked
-		require.Equal(c.t, code, cmd.ProcessState.ExitCode(), "%s: %s", args, out)
-		return out.String()
+		p.RequireExit(c.t, code)
+		return p.Output()
 	}
 }
 
 func (c *remoteCluster) await(what string, done func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(waitTimeout); !done(); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(process.WaitLimit); !done(); time.Sleep(100 * time.Millisecond) {
 		require.True(c.t, time.Now().Before(deadline), "waiting for %s", what)
 	}
 }
@@ -198,7 +172,7 @@ func TestPythonClientLeavesNoSlot(t *testing.T) {
 	// An agent that is paused for the whole removal keeps its replication connection open.
 	before := c.slots()
 	require.NotEqual(t, "0", before)
-	paused := c.processes[regexp.MustCompile(`\bn[123]\b`).FindString(c.weir(0, "dispatcher list"))].Process
+	paused := c.processes[regexp.MustCompile(`\bn[123]\b`).FindString(c.weir(0, "dispatcher list"))]
 	require.NoError(t, paused.Signal(syscall.SIGSTOP))
 	c.python(0, "remove", "shop")()
 	require.Equal(t, "0", c.slots())
@@ -216,7 +190,7 @@ func TestPythonClientLeavesNoSlot(t *testing.T) {
 	require.NotEqual(t, "0", c.slots())
 	leader := regexp.MustCompile(`"leader": "(s\d)"`).FindStringSubmatch(c.weir(0, "cluster status -o json"))[1]
 	drops := func(agent string) int {
-		return strings.Count(c.logs[agent].String(), "task started: kind=TASK_KIND_DROP_SLOT")
+		return strings.Count(c.processes[agent].Output(), "task started: kind=TASK_KIND_DROP_SLOT")
 	}
 	earlier, victim := map[string]int{"n1": drops("n1"), "n2": drops("n2"), "n3": drops("n3")}, ""
 	require.NoError(t, c.postgres.Freeze())
@@ -229,8 +203,8 @@ func TestPythonClientLeavesNoSlot(t *testing.T) {
 		}
 		return victim != ""
 	})
-	require.NoError(t, c.processes[victim].Process.Kill())
-	require.NoError(t, c.processes[leader].Process.Kill())
+	require.NoError(t, c.processes[victim].Signal(syscall.SIGKILL))
+	require.NoError(t, c.processes[leader].Signal(syscall.SIGKILL))
 	c.awaitFeed("removing")
 	require.NoError(t, c.postgres.Thaw())
 	removed()
@@ -279,7 +253,7 @@ func TestCLINeedsNoDatabaseAccess(t *testing.T) {
 
 	// Without agents the CLI falls back to its own access, and has none.
 	for _, agent := range []string{"n1", "n2", "n3"} {
-		require.NoError(t, c.processes[agent].Process.Signal(syscall.SIGTERM))
+		require.NoError(t, c.processes[agent].Signal(syscall.SIGTERM))
 	}
 	c.await("no agents", func() bool { return !strings.Contains(c.weir(0, "node list"), " live ") })
 	require.Contains(t, c.weir(2, create), "SOURCE_ACCESS_DENIED")

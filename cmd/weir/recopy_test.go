@@ -13,6 +13,7 @@ import (
 )
 
 func TestRecopyCopiesANewTableButNotADroppedOne(t *testing.T) {
+	t.Parallel()
 	server, err := database.Start(t.Context(), database.Logical)
 	if err != nil {
 		database.SkipOrFail(t, err)
@@ -25,12 +26,12 @@ func TestRecopyCopiesANewTableButNotADroppedOne(t *testing.T) {
 	defer func() { require.NoError(t, db.Close()) }()
 	_, err = db.Exec("CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE unwanted (id int PRIMARY KEY)")
 	require.NoError(t, err)
-	cluster, out := quickStart(t, source.URL(), "sqlite:"+filepath.Join(t.TempDir(), "sink.db"), "--table", "public.*")
+	cluster := quickStart(t, source.URL(), "sqlite:"+filepath.Join(t.TempDir(), "sink.db"), "--table", "public.*")
 	defer func() {
-		require.NoError(t, cluster.Process.Signal(syscall.SIGINT))
-		require.NoError(t, cluster.Wait(), out)
+		require.NoError(t, cluster.Signal(syscall.SIGINT))
+		cluster.RequireExit(t, 0)
 	}()
-	run := commandsAt(t, out)
+	run := commandsAt(t, cluster)
 	run("table", "drop", "app", "--table", "unwanted")
 	run("changefeed", "pause", "app")
 	_, err = db.Exec("CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (1), (2)")

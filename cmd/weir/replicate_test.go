@@ -6,7 +6,6 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,12 +27,11 @@ import (
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 const (
 	mainFeed, refusedFeed = "main", "refused"
-	// waitTimeout is generous because these tests share few processors with others.
-	waitTimeout = 90 * time.Second
 	// syncEvery puts three sync points into testdata/changes.ndjson.
 	syncEvery = 0x1000
 )
@@ -98,6 +96,7 @@ type replication struct {
 // changefeed fails on DDL that the sink cannot apply. It does not affect the first, and resumes once the DDL is applied
 // manually as its error instructs.
 func TestAnyLogIsReplicated(t *testing.T) {
+	t.Parallel()
 	r := startReplication(t)
 	r.create(t)
 
@@ -134,20 +133,10 @@ func rows(ts uint64) fsm.Position { return fsm.Position{TS: ts, Stage: fsm.Stage
 
 func startReplication(t *testing.T) *replication {
 	t.Helper()
-	dir, out := t.TempDir(), newOutput()
-	cmd := program(t, out, "dev", "--servers", "1", "--agents", "3", "--port", "0", "--dir", dir)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) } // graceful shutdown at the end of the test
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() {
-		if err := cmd.Wait(); !errors.Is(err, context.Canceled) || t.Failed() {
-			t.Log(err, out.String())
-		}
-	})
-	out.waitFor(t, "it stays up until Ctrl-C")
-	r := &replication{dir: dir, log: filepath.Join(dir, "changes.ndjson"), replica: filepath.Join(dir, "replica.db")}
+	dir := t.TempDir()
+	_, state := startDev(t, 3, dir)
+	r := &replication{dev: state, dir: dir, log: filepath.Join(dir, "changes.ndjson"), replica: filepath.Join(dir, "replica.db")}
 	var err error
-	r.dev, err = dev.ReadState(dir)
-	require.NoError(t, err)
 	r.api, err = client.New(client.Config{Addresses: r.dev.Servers, By: "test"})
 	require.NoError(t, err)
 	t.Cleanup(r.api.Close)
@@ -206,7 +195,7 @@ func (r *replication) feed(t *testing.T) {
 // wait polls until nothing is missing, retrying on errors.
 func wait(t *testing.T, what string, missing func(ctx context.Context) string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), process.WaitLimit)
 	defer cancel()
 	again := time.NewTicker(20 * time.Millisecond)
 	defer again.Stop()
@@ -335,7 +324,7 @@ func (r *replication) move(t *testing.T) {
 		op = a.GetOpId()
 		return ""
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), process.WaitLimit)
 	defer cancel()
 	o, err := r.api.WaitOperator(ctx, op)
 	require.NoError(t, err)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // stubbornTree takes a file lock that all its descendants inherit, so the lock is free only when every one of them is gone. They
@@ -31,14 +32,13 @@ wait`
 
 const nobody = 65534
 
-// wrapper returns a weir run in a process group of its own.
-func (s singleServer) wrapper(t *testing.T, args ...string) (*exec.Cmd, *output) {
-	out := newOutput()
-	cmd := program(t, out, append([]string{"run", "--servers", s.address, "--lease", "2s"}, args...)...)
-	cmd.Path, cmd.Dir = "/proc/self/exe", "/" // another user cannot enter the test's directories
+// wrapper returns a weir run in a process group of its own. Its lease is long enough to outlast the stalls of a busy machine.
+func (s singleServer) wrapper(t *testing.T, args ...string) *exec.Cmd {
+	cmd := process.Command(t, append([]string{"run", "--servers", s.address, "--lease", "10s"}, args...)...)
+	cmd.Dir = "/" // another user cannot enter the test's directories
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.WaitDelay = time.Second
-	return cmd, out
+	cmd.WaitDelay = time.Second // a paused watchdog keeps the output open
+	return cmd
 }
 
 func watchdogOf(t *testing.T, wrapper int) int {
@@ -64,7 +64,6 @@ type runFault struct {
 func TestRunEndsTheProcessTreeBeforeASuccessorStarts(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "flock", "setsid", "unshare")
-	var starting sync.Mutex
 	for _, mode := range []struct {
 		name, namespace string
 		root            bool
@@ -92,7 +91,7 @@ func TestRunEndsTheProcessTreeBeforeASuccessorStarts(t *testing.T) {
 			} {
 				if namespaced || !fault.needsNamespace {
 					cases.Go(func() {
-						t.Run(fault.name, func(t *testing.T) { fault.run(t, server, user, mode.namespace, &starting) })
+						t.Run(fault.name, func(t *testing.T) { fault.run(t, server, user, mode.namespace) })
 					})
 				}
 			}
@@ -113,41 +112,36 @@ func skipWithoutNamespaces(t *testing.T, user *syscall.Credential, unprivileged 
 	}
 }
 
-func (f runFault) run(t *testing.T, server singleServer, user *syscall.Credential, namespace string, starting *sync.Mutex) {
+func (f runFault) run(t *testing.T, server singleServer, user *syscall.Credential, namespace string) {
 	lock, err := os.CreateTemp("", "weir-run-") //nolint:usetesting // another user must be able to open it
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.Remove(lock.Name()) })
 	require.NoError(t, lock.Chmod(0o644))
 	require.NoError(t, lock.Close())
-	start := func() (int, *output) {
-		cmd, out := server.wrapper(t, filepath.Base(lock.Name()), "--stop-grace", "300ms", "--pid-namespace", namespace,
+	start := func() *process.Process {
+		cmd := server.wrapper(t, filepath.Base(lock.Name()), "--stop-grace", "300ms", "--pid-namespace", namespace,
 			"--", "sh", "-c", stubbornTree, lock.Name())
 		cmd.SysProcAttr.Credential = user
-		return startProcess(t, cmd).Process.Pid, out
+		return process.Launch(t, cmd)
 	}
-	// Under the race detector a process takes much CPU to start. If all cases started theirs at once, they would starve the running
-	// wrappers, whose leases would lapse before the fault is injected.
-	starting.Lock()
-	started := sync.OnceFunc(starting.Unlock)
-	defer started()
-	first, firstOut := start()
-	firstOut.waitFor(t, "started\n")
-	_, secondOut := start()
-	secondOut.waitFor(t, "writes are allowed")
+	first := start()
+	first.AwaitOutput(t, "started\n")
+	second := start()
+	second.AwaitOutput(t, "writes are allowed")
 	require.Error(t, exec.Command("flock", "-n", lock.Name(), "true").Run(), "the first tree must hold the lock")
 
-	watchdog := watchdogOf(t, first)
-	require.NoError(t, syscall.Kill(first, f.wrapper))
-	require.NoError(t, syscall.Kill(-first, f.processGroup))
+	watchdog := watchdogOf(t, first.PID())
+	require.NoError(t, syscall.Kill(first.PID(), f.wrapper))
+	require.NoError(t, syscall.Kill(-first.PID(), f.processGroup))
 	if f.watchdog != 0 {
 		require.NoError(t, syscall.Kill(watchdog, f.watchdog))
 	}
-	started()
-	secondOut.waitFor(t, "started\n")
-	require.NotContains(t, firstOut.String()+secondOut.String(), "OVERLAP")
+	second.AwaitOutput(t, "started\n")
+	require.NotContains(t, first.Output()+second.Output(), "OVERLAP")
 }
 
 func TestRunStartsOneCommandPerShard(t *testing.T) {
+	t.Parallel()
 	server := startSingleServer(t)
 	// The outer shell dies of SIGTERM at once, and the inner one must still get its grace period.
 	const script = `[ $WEIR_SHARD = 1 ] && exit 7
@@ -155,21 +149,20 @@ func TestRunStartsOneCommandPerShard(t *testing.T) {
 wait`
 	_, err := server.api.CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Name: "jobs", Count: 2})
 	require.NoError(t, err)
-	cmd, out := server.wrapper(t, "jobs", "--lease", "10s", "--", "sh", "-c", script, "--help, a b")
-	startProcess(t, cmd)
+	wrapper := process.Launch(t, server.wrapper(t, "jobs", "--", "sh", "-c", script, "--help, a b"))
 	var token uint64
 	wait(t, "a running and a failed shard", func(ctx context.Context) string {
 		resp, err := weirv1.NewGroupsClient(server.api).ListShards(ctx, &weirv1.ListShardsRequest{Group: "jobs"})
 		if err != nil || resp.GetShards()[0].GetToken() == 0 || resp.GetShards()[1].GetDetail() != "the command exited with status 7" {
-			return fmt.Sprint(resp, err, out)
+			return fmt.Sprint(resp, err)
 		}
 		token = resp.GetShards()[0].GetToken()
 		return ""
 	})
-	out.waitFor(t, fmt.Sprintf("jobs 0/2 %d --help, a b\n", token))
-	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-	require.NoError(t, cmd.Wait(), out)
-	require.Contains(t, out.String(), "flushed")
+	wrapper.AwaitOutput(t, fmt.Sprintf("jobs 0/2 %d --help, a b\n", token))
+	require.NoError(t, wrapper.Signal(syscall.SIGTERM))
+	wrapper.RequireExit(t, 0)
+	require.Contains(t, wrapper.Output(), "flushed")
 
 	for _, c := range []struct {
 		line, want string
@@ -179,11 +172,8 @@ wait`
 		{"jobs -- /no/such/program", "/no/such/program", 2},
 		{"Jobs -- true", "lowercase", 2},
 		{"jobs --lease 1m -- true", "30s", 2},
-		{"jobs --max-write 2s -- true", "half of --lease", 2},
+		{"jobs --max-write 6s -- true", "half of --lease", 2},
 	} {
-		cmd, out := server.wrapper(t, strings.Fields(c.line)...)
-		require.Error(t, cmd.Run())
-		require.Equal(t, c.code, cmd.ProcessState.ExitCode(), out)
-		require.Contains(t, out.String(), c.want)
+		require.Contains(t, process.Run(t, c.code, server.wrapper(t, strings.Fields(c.line)...)), c.want)
 	}
 }

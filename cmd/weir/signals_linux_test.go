@@ -3,7 +3,6 @@
 package main
 
 import (
-	"os/exec"
 	"regexp"
 	"strconv"
 	"syscall"
@@ -14,7 +13,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/dev"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // singleServer is a weir dev with one server and no agents.
@@ -26,14 +25,7 @@ type singleServer struct {
 
 func startSingleServer(t *testing.T) singleServer {
 	t.Helper()
-	dir, out := t.TempDir(), newOutput()
-	cmd := program(t, out, "dev", "--servers", "1", "--agents", "0", "--port", "0", "--dir", dir)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() })
-	out.waitFor(t, "Ctrl-C")
-	state, err := dev.ReadState(dir)
-	require.NoError(t, err)
+	_, state := startDev(t, 0, t.TempDir())
 	api, err := client.New(client.Config{Addresses: state.Servers})
 	require.NoError(t, err)
 	t.Cleanup(api.Close)
@@ -41,52 +33,53 @@ func startSingleServer(t *testing.T) singleServer {
 }
 
 // supervise starts a supervised agent in a new process group and waits until it holds a lease.
-func (s singleServer) supervise(t *testing.T, name string) (supervisor *exec.Cmd, out *output, agent int) {
+func (s singleServer) supervise(t *testing.T, name string) (supervisor *process.Process, agent int) {
 	t.Helper()
-	out = newOutput()
-	supervisor = program(t, out, "agent", "--supervise", "--node", name, "--data", t.TempDir(), "--servers", s.address)
-	supervisor.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	require.NoError(t, supervisor.Start())
+	cmd := process.Command(t, "agent", "--supervise", "--node", name, "--data", t.TempDir(), "--servers", s.address)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	supervisor = process.Launch(t, cmd)
 	var node *weirv1.Node
 	require.Eventually(t, func() bool {
 		node, _ = s.api.Node(t.Context(), name, nil)
 		return node.GetLease().GetGateOpen()
-	}, time.Minute, 50*time.Millisecond)
+	}, process.WaitLimit, 50*time.Millisecond)
 	agent, err := strconv.Atoi(regexp.MustCompile(`\d+$`).FindString(node.GetAddress()))
 	require.NoError(t, err)
-	return supervisor, out, agent
+	return supervisor, agent
 }
 
 func TestSupervisedAgentSignals(t *testing.T) {
+	t.Parallel()
 	s := startSingleServer(t)
 	// Pausing the server keeps the agent in its graceful shutdown until the second signal has arrived.
-	signalTwice := func(t *testing.T, out *output, first, second int) (resume func()) {
+	signalTwice := func(t *testing.T, supervisor *process.Process, first, second int) (resume func()) {
 		require.NoError(t, syscall.Kill(s.pid, syscall.SIGSTOP))
 		require.NoError(t, syscall.Kill(first, syscall.SIGTERM))
-		out.waitFor(t, "weir: terminated")
+		supervisor.AwaitOutput(t, "weir: terminated")
 		require.NoError(t, syscall.Kill(second, syscall.SIGTERM))
 		return func() { require.NoError(t, syscall.Kill(s.pid, syscall.SIGCONT)) }
 	}
 	t.Run("SIGTERM to every process stops gracefully", func(t *testing.T) {
-		supervisor, out, agent := s.supervise(t, "n1")
-		resume := signalTwice(t, out, -supervisor.Process.Pid, agent)
+		supervisor, agent := s.supervise(t, "n1")
+		resume := signalTwice(t, supervisor, -supervisor.PID(), agent)
 		time.Sleep(100 * time.Millisecond)
 		resume()
-		require.NoError(t, supervisor.Wait(), "%s", out)
+		supervisor.RequireExit(t, 0)
 		node, err := s.api.Node(t.Context(), "n1", nil)
 		require.NoError(t, err)
 		require.NotEqual(t, weirv1.NodeStatus_NODE_STATUS_LIVE, node.GetStatus())
 	})
 	t.Run("a second SIGTERM to the supervisor stops at once", func(t *testing.T) {
-		supervisor, out, _ := s.supervise(t, "n2")
-		resume := signalTwice(t, out, supervisor.Process.Pid, supervisor.Process.Pid)
-		out.waitFor(t, "forced shutdown")
+		supervisor, _ := s.supervise(t, "n2")
+		resume := signalTwice(t, supervisor, supervisor.PID(), supervisor.PID())
+		supervisor.AwaitOutput(t, "forced shutdown")
 		resume()
-		require.EqualError(t, supervisor.Wait(), "exit status 1")
+		supervisor.RequireExit(t, 1)
 	})
 }
 
 func TestDevRestartsItsOnlyServer(t *testing.T) {
+	t.Parallel()
 	s := startSingleServer(t)
 	before, err := s.api.Status(t.Context(), false, nil)
 	require.NoError(t, err)
@@ -94,5 +87,5 @@ func TestDevRestartsItsOnlyServer(t *testing.T) {
 	require.Eventually(t, func() bool {
 		after, _ := s.api.Status(t.Context(), false, nil)
 		return after.GetTerm() > before.GetTerm()
-	}, 30*time.Second, 50*time.Millisecond)
+	}, process.WaitLimit, 50*time.Millisecond)
 }

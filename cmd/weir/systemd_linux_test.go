@@ -16,18 +16,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // Each unit's command becomes ready without a leader, and only its main process sends notifications.
 func TestSystemdNotifications(t *testing.T) {
-	a := loopbackAddresses(t, 4)
+	t.Parallel()
+	a := process.FreeAddresses(t, 4)
 	server := "--id s1 --peer s1=" + a[0] + "=" + a[1] + " --peer s2=" + a[2] + "=" + a[3]
 	for _, tc := range []struct{ role, flags string }{
 		{"server", server}, {"server", server + " --agent"}, {"agent", "--node n1 --servers " + a[1]},
 	} {
 		t.Run(tc.role, func(t *testing.T) {
 			require.Equal(t, "notify", unitSetting(t, tc.role, "Type"))
-			dir, out := t.TempDir(), newOutput()
+			dir := t.TempDir()
 			socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: "@weir-test-" + strconv.Itoa(os.Getpid())})
 			require.NoError(t, err)
 			defer func() { require.NoError(t, socket.Close()) }()
@@ -39,36 +41,36 @@ func TestSystemdNotifications(t *testing.T) {
 			require.NoError(t, socket.SetReadDeadline(time.Now().Add(time.Minute)))
 
 			line := strings.NewReplacer("/var/lib/weir", dir, "$WEIR_FLAGS", tc.flags).Replace(unitSetting(t, tc.role, "ExecStart"))
-			cmd := program(t, out, strings.Fields(line)[1:]...)
-			cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+socket.LocalAddr().String())
-			require.NoError(t, cmd.Start())
+			cmd := process.Command(t, strings.Fields(line)[1:]...)
+			cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+socket.LocalAddr().String())
+			p := process.Launch(t, cmd)
 			expect := func(state string) {
 				data, control := make([]byte, 256), make([]byte, 256)
 				n, controlSize, _, _, err := socket.ReadMsgUnix(data, control)
-				require.NoError(t, err, "%s", out)
+				require.NoError(t, err)
 				require.Contains(t, strings.Split(string(data[:n]), "\n"), state)
 				messages, err := syscall.ParseSocketControlMessage(control[:controlSize])
 				require.NoError(t, err)
 				sender, err := syscall.ParseUnixCredentials(&messages[0])
 				require.NoError(t, err)
-				require.EqualValues(t, cmd.Process.Pid, sender.Pid)
+				require.EqualValues(t, p.PID(), sender.Pid)
 			}
 			expect("READY=1")
 			require.DirExists(t, filepath.Join(dir, tc.role))
-			require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+			require.NoError(t, p.Signal(syscall.SIGTERM))
 			expect("STOPPING=1")
-			require.NoError(t, cmd.Wait(), "%s", out)
+			p.RequireExit(t, 0)
 		})
 	}
 }
 
 func TestSystemdAcceptsTheUnits(t *testing.T) {
+	t.Parallel()
 	testenv.Program(t, "systemd-analyze")
-	self, err := os.Executable()
-	require.NoError(t, err)
 	for _, role := range []string{"server", "agent"} {
 		path := filepath.Join(t.TempDir(), "weir-"+role+".service")
-		require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(unitText(t, role), "/usr/local/bin/weir", self)), 0o644))
+		unit := strings.ReplaceAll(unitText(t, role), "/usr/local/bin/weir", process.Weir(t))
+		require.NoError(t, os.WriteFile(path, []byte(unit), 0o644))
 		out, err := exec.Command("systemd-analyze", "verify", path).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		require.NotContains(t, string(out), "weir-", "unknown settings are only warnings")

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
@@ -96,6 +97,7 @@ func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
+	program := buildOutside(t)
 	at := database.New(t, database.PostgreSQL)
 	db, err := at.Open()
 	require.NoError(t, err)
@@ -103,21 +105,18 @@ func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
 	_, err = db.Exec(read(t, "schema.sql") + "INSERT INTO outbox (key, payload) SELECT i % 100, '{}' FROM generate_series(1, 5000) i")
 	require.NoError(t, err)
 
-	program := buildOutside(t)
 	servers := expose(t, shardstest.New(t))
-	firstRelay := make(chan *exec.Cmd, 1)
+	firstRelay := make(chan *process.Process, 1)
 	hook := &webhook{busy: sync.OnceFunc(func() {
-		assert.NoError(t, (<-firstRelay).Process.Signal(syscall.SIGTERM)) //nolint:testifylint // not the test's goroutine
+		assert.NoError(t, (<-firstRelay).Signal(syscall.SIGTERM)) //nolint:testifylint // not the test's goroutine
 		time.Sleep(100 * time.Millisecond)
 	})}
 	receiver := httptest.NewServer(hook)
 	defer receiver.Close()
-	start := func() *exec.Cmd {
+	start := func() *process.Process {
 		cmd := exec.CommandContext(t.Context(), program)
 		cmd.Env = []string{"WEIR_SERVERS=" + servers, "DATABASE_URL=" + at.URL(), "WEBHOOK_URL=" + receiver.URL}
-		cmd.Stderr = os.Stderr
-		require.NoError(t, cmd.Start())
-		return cmd
+		return process.Launch(t, cmd)
 	}
 	drained := func() (empty bool) {
 		assert.NoError(t, db.QueryRow("SELECT count(*) = 0 FROM outbox").Scan(&empty))
@@ -125,12 +124,12 @@ func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
 	}
 	first := start()
 	firstRelay <- first
-	require.NoError(t, first.Wait())
+	first.RequireExit(t, 0)
 	require.False(t, drained())
 	second := start()
 	require.Eventually(t, drained, time.Minute, 20*time.Millisecond)
-	require.NoError(t, second.Process.Signal(syscall.SIGTERM))
-	require.NoError(t, second.Wait())
+	require.NoError(t, second.Signal(syscall.SIGTERM))
+	second.RequireExit(t, 0)
 
 	hook.mu.Lock()
 	defer hook.mu.Unlock()

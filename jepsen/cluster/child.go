@@ -17,15 +17,15 @@ import (
 func (p *Process) KillChild() (int64, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cmd == nil {
+	if p.child == nil {
 		return 0, fmt.Errorf("kill the child of %s: not running", p.Name)
 	}
-	child, err := childOf(p.cmd.Process.Pid)
+	pid, err := childOf(p.child.PID())
 	if err != nil {
 		return 0, fmt.Errorf("kill the child of %s: %w", p.Name, err)
 	}
 	at := history.Now()
-	if err := syscall.Kill(child, syscall.SIGKILL); err != nil {
+	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		return 0, fmt.Errorf("kill the child of %s: %w", p.Name, err)
 	}
 	return at, nil

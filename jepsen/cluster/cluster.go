@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/internal/pki"
@@ -97,7 +98,6 @@ type Cluster struct {
 	Network *network.Network
 
 	config Config
-	starts *starter
 	stop   sync.Once
 	disks  []*disk
 
@@ -128,10 +128,9 @@ func (c *Cluster) members() []address {
 
 // New prepares a cluster; nothing runs yet.
 func New(cfg Config) (*Cluster, error) {
-	c := &Cluster{config: cfg, starts: newStarter()}
+	c := &Cluster{config: cfg}
 	machines, err := cfg.machines()
 	if err != nil {
-		c.starts.close()
 		return nil, err
 	}
 	for i, host := range machines {
@@ -154,7 +153,6 @@ func New(cfg Config) (*Cluster, error) {
 		c.Agents = append(c.Agents, c.agent(name))
 	}
 	if err := c.setUpEnvironment(); err != nil {
-		c.starts.close()
 		return nil, err
 	}
 	return c, nil
@@ -202,7 +200,7 @@ func (c *Cluster) connect() error {
 func (c *Cluster) process(role Role, name string, args []string) *Process {
 	p := &Process{
 		Name: name, Role: role, LogFile: filepath.Join(c.config.Dir, name+".log"),
-		binary: c.config.Binary, args: args, dir: c.config.Dir, env: c.config.Env, starts: c.starts, piped: c.config.PipeOutput,
+		binary: c.config.Binary, args: args, dir: c.config.Dir, env: c.config.Env, piped: c.config.PipeOutput,
 	}
 	if c.config.Hosts != nil {
 		p.on = func(start func() error) error { return c.config.Hosts.On(name, start) }
@@ -233,10 +231,13 @@ func (c *Config) machines() ([]string, error) {
 	return list, err
 }
 
-// freePrefix finds an unused loopback subnet. The search starts from the pid, so that concurrent harnesses do not collide.
+var prefixesTried atomic.Int64 //nolint:gochecknoglobals // the clusters of one process must get different subnets
+
+// freePrefix finds an unused loopback subnet. The search starts from the pid, so that concurrent harnesses do not collide. It never
+// returns to a subnet, because the servers of an earlier cluster may be down only for the moment.
 func freePrefix(servers int) (string, error) {
-	for try := range 64 {
-		n := os.Getpid() + try*251
+	for range 64 {
+		n := os.Getpid() + int(prefixesTried.Add(1))*251
 		prefix := fmt.Sprintf("127.%d.%d.", 2+n%250, 1+n/250%250)
 		if free(prefix, servers) {
 			return prefix, nil
@@ -308,7 +309,6 @@ func (c *Cluster) Stop(timeout time.Duration) []string {
 		if c.Network != nil {
 			_ = c.Network.Close() // all processes have exited
 		}
-		c.starts.close()
 		for _, d := range c.disks {
 			_ = d.open.Close() // all processes have exited
 		}
@@ -322,6 +322,7 @@ func stopAll(group []*Process, timeout time.Duration) []string {
 	var wait sync.WaitGroup
 	for _, p := range group {
 		wait.Go(func() {
+			p.ForbidStart() // a concurrent restart would outlive the cluster
 			if p.Running() && !p.Stop(timeout) {
 				mu.Lock()
 				defer mu.Unlock()

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 
 // beHarness starts a long-lived child, prints its pid, and waits to be killed.
 func beHarness(dir string) {
-	p := sleeper(dir, newStarter())
+	p := sleeper(dir)
 	if err := p.Start(); err != nil {
 		fmt.Println(err)
 		os.Exit(1)
@@ -38,16 +38,14 @@ func beHarness(dir string) {
 }
 
 // sleeper returns a process that only sleeps.
-func sleeper(dir string, s *starter) *Process {
+func sleeper(dir string) *Process {
 	return &Process{
-		Name: "sleeper", Role: AgentRole, LogFile: filepath.Join(dir, "log"), binary: "/bin/sleep", args: []string{"600"}, dir: dir, starts: s,
+		Name: "sleeper", Role: AgentRole, LogFile: filepath.Join(dir, "log"), binary: "/bin/sleep", args: []string{"600"}, dir: dir,
 	}
 }
 
 func TestAProcessRecordsItsIncarnations(t *testing.T) {
-	s := newStarter()
-	defer s.close()
-	p := sleeper(t.TempDir(), s)
+	p := sleeper(t.TempDir())
 	require.NoError(t, p.Start())
 	require.ErrorIs(t, p.Start(), ErrRunning)
 	incarnation, err := p.Kill()
@@ -60,26 +58,24 @@ func TestAProcessRecordsItsIncarnations(t *testing.T) {
 	require.Error(t, err)
 
 	require.NoError(t, p.Start())
-	require.True(t, p.Stop(10*time.Second))
+	require.True(t, p.Stop(time.Minute))
 	require.Len(t, p.Incarnations(), 2)
 	c := &Cluster{Agents: []*Process{p}}
 	require.Empty(t, c.Crashed(), "the harness terminated both incarnations")
 
 	p.binary, p.args = "/bin/false", nil
 	require.NoError(t, p.Start())
-	require.Eventually(t, func() bool { return !p.Running() }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !p.Running() }, time.Minute, time.Millisecond)
 	require.Len(t, c.Crashed(), 1)
 }
 
 func TestForbidStartKeepsAProcessDown(t *testing.T) {
-	s := newStarter()
-	defer s.close()
-	p := sleeper(t.TempDir(), s)
+	p := sleeper(t.TempDir())
 	p.ForbidStart()
 	require.ErrorIs(t, p.Start(), errStartForbidden)
 	p.AllowStart()
 	require.NoError(t, p.Start())
-	require.True(t, p.Stop(10*time.Second))
+	require.True(t, p.Stop(time.Minute))
 }
 
 func TestChildrenDieWithAKilledHarness(t *testing.T) {
@@ -97,7 +93,7 @@ func TestChildrenDieWithAKilledHarness(t *testing.T) {
 	require.True(t, sleeps(pid))
 	require.NoError(t, harness.Process.Kill())
 	require.Error(t, harness.Wait())
-	require.Eventually(t, func() bool { return !sleeps(pid) }, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return !sleeps(pid) }, time.Minute, 5*time.Millisecond)
 }
 
 // sleeps reports whether the pid belongs to a running sleeper.

@@ -60,11 +60,11 @@ func (o *outputPipe) pause() (resume func()) {
 func (p *Process) BlockOutput() (unblock func(), blocked bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cmd == nil || p.output == nil {
+	if p.child == nil || p.output == nil {
 		return nil, false
 	}
 	resume := p.output.pause()
-	if !fillPipe(fmt.Sprintf("/proc/%d/fd/2", p.cmd.Process.Pid)) {
+	if !fillPipe(fmt.Sprintf("/proc/%d/fd/2", p.child.PID())) {
 		resume()
 		return nil, false
 	}

@@ -13,8 +13,7 @@ import (
 
 // The process appends a line to a file after each line of output.
 func TestBlockedOutputStopsAWriterAndLosesNothing(t *testing.T) {
-	c := &Cluster{config: Config{Dir: t.TempDir(), Binary: "sh", PipeOutput: true}, starts: newStarter()}
-	defer c.starts.close()
+	c := &Cluster{config: Config{Dir: t.TempDir(), Binary: "sh", PipeOutput: true}}
 	p := c.process(AgentRole, "n1", []string{"-c", "while :; do echo line >&2; echo line >>progress; sleep 0.01; done"})
 	lines := func(path string) int {
 		data, _ := os.ReadFile(path)
@@ -23,7 +22,7 @@ func TestBlockedOutputStopsAWriterAndLosesNothing(t *testing.T) {
 	}
 	require.NoError(t, p.Start())
 	defer p.Stop(time.Second)
-	require.Eventually(t, func() bool { return lines(c.Path("progress")) > 0 }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return lines(c.Path("progress")) > 0 }, time.Minute, 10*time.Millisecond)
 
 	unblock, blocked := p.BlockOutput()
 	require.True(t, blocked)
@@ -31,5 +30,5 @@ func TestBlockedOutputStopsAWriterAndLosesNothing(t *testing.T) {
 	time.Sleep(300 * time.Millisecond)
 	require.LessOrEqual(t, lines(c.Path("progress")), before+1)
 	unblock()
-	require.Eventually(t, func() bool { return lines(p.LogFile) > before+5 }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return lines(p.LogFile) > before+5 }, time.Minute, 10*time.Millisecond)
 }

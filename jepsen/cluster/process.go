@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/history"
 )
 
@@ -68,13 +69,12 @@ type Process struct {
 	args   []string
 	dir    string
 	env    []string
-	starts *starter
 	piped  bool // see Config.PipeOutput
 	// on runs start in the process's network namespace. If nil, the harness's namespace is used.
 	on func(start func() error) error
 
 	mu           sync.Mutex
-	cmd          *exec.Cmd
+	child        *process.Process // nil unless running
 	gone         chan struct{}
 	incarnations []Incarnation
 	output       *outputPipe // of the latest incarnation; nil unless piped
@@ -125,7 +125,7 @@ func (p *Process) setArgs(args []string) {
 func (p *Process) Start() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cmd != nil {
+	if p.child != nil {
 		return fmt.Errorf("start %s: %w", p.Name, ErrRunning)
 	}
 	if p.startForbidden {
@@ -152,17 +152,20 @@ func (p *Process) Start() error {
 	if _, err := cmd.StdinPipe(); err != nil {
 		return fmt.Errorf("start %s: %w", p.Name, err)
 	}
-	if err := p.starts.start(cmd, p.on); err != nil {
+	// A separate process group keeps Ctrl-C from reaching the child directly.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	child, err := process.StartIn(p.on, cmd)
+	if err != nil {
 		return fmt.Errorf("start %s: %w", p.Name, err)
 	}
-	p.cmd, p.gone = cmd, make(chan struct{})
-	p.incarnations = append(p.incarnations, Incarnation{Process: p.Name, PID: cmd.Process.Pid, Started: history.Now()})
-	go p.reap(cmd, p.gone)
+	p.child, p.gone = child, make(chan struct{})
+	p.incarnations = append(p.incarnations, Incarnation{Process: p.Name, PID: child.PID(), Started: history.Now()})
+	go p.reap(child, p.gone)
 	return nil
 }
 
-func (p *Process) reap(cmd *exec.Cmd, gone chan struct{}) {
-	err := cmd.Wait()
+func (p *Process) reap(child *process.Process, gone chan struct{}) {
+	err := child.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	incarnation := &p.incarnations[len(p.incarnations)-1]
@@ -170,7 +173,7 @@ func (p *Process) reap(cmd *exec.Cmd, gone chan struct{}) {
 	if err != nil {
 		incarnation.Status = err.Error()
 	}
-	p.cmd = nil
+	p.child = nil
 	close(gone)
 }
 
@@ -178,14 +181,14 @@ func (p *Process) reap(cmd *exec.Cmd, gone chan struct{}) {
 func (p *Process) signal(s syscall.Signal) (<-chan struct{}, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cmd == nil {
+	if p.child == nil {
 		return nil, fmt.Errorf("signal %s: not running", p.Name)
 	}
 	incarnation := &p.incarnations[len(p.incarnations)-1]
 	if incarnation.Signalled == 0 {
 		incarnation.Signalled = history.Now()
 	}
-	if err := p.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := p.child.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return nil, fmt.Errorf("signal %s: %w", p.Name, err)
 	}
 	return p.gone, nil
@@ -202,10 +205,10 @@ func (p *Process) MarkExitExpected() {
 func (p *Process) PID() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cmd == nil {
+	if p.child == nil {
 		return 0
 	}
-	return p.cmd.Process.Pid
+	return p.child.PID()
 }
 
 // Freeze pauses the process with SIGSTOP until Thaw.
@@ -218,10 +221,10 @@ func (p *Process) Thaw() error { return p.pauseOrResume(syscall.SIGCONT) }
 func (p *Process) pauseOrResume(s syscall.Signal) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cmd == nil {
+	if p.child == nil {
 		return fmt.Errorf("signal %s: not running", p.Name)
 	}
-	if err := p.cmd.Process.Signal(s); err != nil {
+	if err := p.child.Signal(s); err != nil {
 		return fmt.Errorf("signal %s: %w", p.Name, err)
 	}
 	incarnation := &p.incarnations[len(p.incarnations)-1]
@@ -265,7 +268,7 @@ func (p *Process) Stop(timeout time.Duration) bool {
 func (p *Process) Running() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.cmd != nil
+	return p.child != nil
 }
 
 // Incarnations returns all incarnations so far.

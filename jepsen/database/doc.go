@@ -6,10 +6,9 @@
 //
 // fsync is disabled, so commits survive a server crash but not a power failure. Transactions, locks and isolation levels
 // behave normally.
-// Test files that start a server carry the build tag `full`.
 //
 // Tests call [New] for an empty database on a shared server. Programs call [Start]. The package does not depend on the
-// product, so any of Weir's tests may import it.
+// product, so any test of the full tier may import it.
 //
 // This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package database

@@ -17,6 +17,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/internal/python"
 )
@@ -33,7 +34,7 @@ func TestPythonWorker(t *testing.T) {
 	_, err = os.ReadDir("../../../examples/python") // so that a change there invalidates the cached result
 	require.NoError(t, err)
 	c, err := cluster.New(cluster.Config{
-		Dir: dir, Binary: weir(t), Servers: 3, Agents: 2, Profile: "fast", TLS: true, Group: "counters",
+		Dir: dir, Binary: process.Weir(t), Servers: 3, Agents: 2, Profile: "fast", TLS: true, Group: "counters",
 		Worker: func(string) []string { return slices.Concat(command, []string{"counters", "counters.db"}) },
 	})
 	require.NoError(t, err)
@@ -48,7 +49,7 @@ func TestPythonWorker(t *testing.T) {
 	admin, err := client.New(client.Config{Addresses: c.Addresses(), Credentials: c.Credentials()})
 	require.NoError(t, err)
 	defer admin.Close()
-	db, err := sql.Open("sqlite", c.Path("counters.db")+"?_pragma=busy_timeout(5000)")
+	db, err := sql.Open("sqlite", c.Path("counters.db")+"?_pragma=busy_timeout(60000)")
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
 

@@ -11,13 +11,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 var (
@@ -30,25 +30,16 @@ type testCluster struct {
 	t *testing.T
 	// site gives each server the network of a machine, with TLS. If nil, the cluster is plaintext on loopback.
 	site      *site
-	processes map[string]*process
+	processes map[string]member
 	// api and the agents are given only the addresses of the founders.
 	api *client.Client
 }
 
-type process struct {
-	*exec.Cmd
+// member is the latest incarnation of a server or an agent.
+type member struct {
+	*process.Process
 	binary string
 	args   []string
-	exited chan struct{}
-}
-
-func (p *process) running() bool {
-	select {
-	case <-p.exited:
-		return false
-	default:
-		return true
-	}
 }
 
 func startTLSCluster(t *testing.T) *testCluster {
@@ -62,7 +53,7 @@ func startTLSCluster(t *testing.T) *testCluster {
 }
 
 func startCluster(t *testing.T, s *site, binary string, agentFlags ...string) *testCluster {
-	c := &testCluster{t: t, site: s, processes: map[string]*process{}}
+	c := &testCluster{t: t, site: s, processes: map[string]member{}}
 	c.api = c.newClient()
 	var peers []string
 	for _, id := range founders {
@@ -125,7 +116,7 @@ func (c *testCluster) addresses(ids []string) (list []string) {
 // runningAddresses is the --servers value of an operator who knows which servers are up.
 func (c *testCluster) runningAddresses() string {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(c.processes)), func(name string) bool {
-		return slices.Contains(agents, name) || !c.processes[name].running()
+		return slices.Contains(agents, name) || !c.processes[name].Running()
 	})
 	return strings.Join(c.addresses(ids), ",")
 }
@@ -142,21 +133,14 @@ func (c *testCluster) join(id, data string) {
 }
 
 func (c *testCluster) start(name, binary string, args ...string) {
-	log, err := os.OpenFile(workPath(name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	require.NoError(c.t, err)
 	role, cmd := args[0], exec.Command(binary, args...)
 	if c.site != nil && role == "server" {
 		cmd = exec.Command("nsenter", append([]string{"--net", "--target", readFile(c.t, workPath(name+".pid")), binary}, args...)...)
 	}
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = workPath(), c.environment(name+"."+role), log, log
-	require.NoError(c.t, cmd.Start())
-	p := &process{Cmd: cmd, binary: binary, args: args, exited: make(chan struct{})}
-	require.NoError(c.t, log.Close())
-	c.processes[name] = p
-	go func() {
-		_ = p.Wait() // exitCode reports the result
-		close(p.exited)
-	}()
+	cmd.Dir, cmd.Env = workPath(), c.environment(name+"."+role)
+	p, err := process.StartLogged(cmd, workPath(name+".log"))
+	require.NoError(c.t, err)
+	c.processes[name] = member{Process: p, binary: binary, args: args}
 }
 
 // restart starts a process that has exited with the same arguments.
@@ -166,22 +150,17 @@ func (c *testCluster) restart(name, binary string) {
 
 func (c *testCluster) exitCode(name string) int {
 	c.t.Helper()
-	select {
-	case <-c.processes[name].exited:
-	case <-time.After(time.Minute):
-		c.t.Fatalf("%s did not exit", name)
-	}
-	return c.processes[name].ProcessState.ExitCode()
+	return c.processes[name].AwaitExit(c.t)
 }
 
 func (c *testCluster) stop(name string) {
-	require.NoError(c.t, c.processes[name].Process.Signal(syscall.SIGTERM), name)
+	require.NoError(c.t, c.processes[name].Signal(syscall.SIGTERM), name)
 	require.Zero(c.t, c.exitCode(name), "exit code of %s", name)
 }
 
 func (c *testCluster) kill(names ...string) {
 	for _, name := range names {
-		require.NoError(c.t, c.processes[name].Process.Kill(), name)
+		require.NoError(c.t, c.processes[name].Signal(syscall.SIGKILL), name)
 	}
 	for _, name := range names {
 		c.exitCode(name)

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,13 +17,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/internal/testenv"
-	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/hosts"
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
 const (
-	binaryVar  = "WEIR_BINARY"
+	binaryVar  = process.BinaryVariable
 	releaseVar = "WEIR_RELEASE_BINARY"
 	// workDirVar is set in the child process that runs one test.
 	workDirVar = "WEIR_OPERATIONS_DIR"
@@ -51,21 +50,9 @@ func run(m *testing.M) (int, error) {
 		if why != "" {
 			return 0, fmt.Errorf("create namespaces: %s", why)
 		}
-	case os.Getenv(binaryVar) == "":
-		dir, err := os.MkdirTemp("", "weir-build-")
-		if err != nil {
-			return 0, err
-		}
-		defer func() { _ = os.RemoveAll(dir) }()
-		binary, err := cluster.Build(context.Background(), dir)
-		if err != nil {
-			return 0, err
-		}
-		if err := os.Setenv(binaryVar, binary); err != nil {
-			return 0, err
-		}
+		return m.Run(), nil
 	}
-	return m.Run(), nil
+	return process.Main(m, 8), nil
 }
 
 // isolated runs the test in a child process with its own namespaces, so that tests can use the same addresses in parallel
@@ -78,14 +65,13 @@ func isolated(t *testing.T, test func(*testing.T), env ...string) {
 	}
 	dir, err := os.MkdirTemp("", "weir-operations-") //nolint:usetesting // kept after a failure
 	require.NoError(t, err)
-	output, err := os.Create(filepath.Join(dir, "test.out"))
-	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.timeout=12m", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
-	cmd.Env = append(append(os.Environ(), env...), workDirVar+"="+dir)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = output, output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	err = cmd.Run()
-	require.NoError(t, output.Close())
-	printed := readFile(t, output.Name())
+	cmd.Env = append(append(os.Environ(), env...), binaryVar+"="+process.Weir(t), workDirVar+"="+dir)
+	output := filepath.Join(dir, "test.out")
+	child, err := process.StartLogged(cmd, output)
+	require.NoError(t, err)
+	err = child.Wait()
+	printed := readFile(t, output)
 	t.Log("\n" + printed)
 	require.NoError(t, err, "logs and data directories are in %s", dir)
 	require.NoError(t, os.RemoveAll(dir))

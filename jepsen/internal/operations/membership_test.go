@@ -76,7 +76,7 @@ func membership(t *testing.T) {
 		c.site.sh("ip link set s2 nomaster")
 		remove("s2")
 		join("s7")
-		require.True(t, c.processes["s2"].running(), "s2 learned of its removal despite the partition")
+		require.True(t, c.processes["s2"].Running(), "s2 learned of its removal despite the partition")
 		c.site.sh("ip link set s2 master lan")
 	})
 

@@ -18,12 +18,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
 const (
 	// waitLimit bounds each wait. Only a failing test reaches it.
-	waitLimit = 90 * time.Second
+	waitLimit = process.WaitLimit
 	// commandTimeout replaces the CLI's default. Parallel tests share one cluster, and a request is checked again each time that
 	// another test creates a changefeed meanwhile.
 	commandTimeout = "60s"
@@ -53,21 +54,17 @@ type testCluster struct {
 	peak int
 }
 
-var (
-	shared struct {
-		sync.Mutex
-		cluster *testCluster
-	}
-	// starting keeps two clusters from choosing the same addresses.
-	starting sync.Mutex
-)
+var shared struct {
+	sync.Mutex
+	cluster *testCluster
+}
 
 // sharedCluster is for tests that leave the processes alone.
 func sharedCluster(t *testing.T) *testCluster {
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.cluster == nil {
-		shared.cluster = startCluster(t, build(t))
+		shared.cluster = startCluster(t, process.Weir(t))
 	}
 	return shared.cluster
 }
@@ -78,15 +75,7 @@ func ownCluster(t *testing.T, binary string, env ...string) *testCluster {
 	return c
 }
 
-func build(t *testing.T) string {
-	path, err := binary()
-	require.NoError(t, err)
-	return path
-}
-
 func startCluster(t *testing.T, binary string, env ...string) *testCluster {
-	starting.Lock()
-	defer starting.Unlock()
 	//nolint:usetesting // the shared cluster outlives its first test, and the logs outlive a failure
 	dir, err := os.MkdirTemp(workDir, strings.ReplaceAll(t.Name(), "/", "-")+"-")
 	require.NoError(t, err)

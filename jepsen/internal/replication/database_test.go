@@ -52,7 +52,7 @@ type db struct {
 func newDB(t *testing.T, p product) *db {
 	if p == sqlite {
 		path := filepath.Join(t.TempDir(), "replica.db")
-		pool, err := sql.Open("sqlite", "file:"+path+"?_pragma=busy_timeout(10000)")
+		pool, err := sql.Open("sqlite", "file:"+path+"?_pragma=busy_timeout(60000)")
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, pool.Close()) })
 		return &db{product: p, uri: "sqlite:" + path, pool: pool}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/database"
 )
 
@@ -104,7 +105,7 @@ func TestFailover(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := ownCluster(t, build(t))
+			c := ownCluster(t, process.Weir(t))
 			source, primary := ownServer(t, test.version)
 			c.install(t, source).exec(t, orders)
 			var lagging *standby

@@ -4,42 +4,29 @@ package replication
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
-	"sync"
 	"testing"
 
-	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/internal/testing/process"
+	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
-var (
-	// workDir holds the binary and the clusters.
-	workDir string
-
-	// binary is always named weir, so that advice can be run verbatim.
-	binary = sync.OnceValues(func() (string, error) {
-		prebuilt := os.Getenv("WEIR_BINARY")
-		if prebuilt == "" {
-			return cluster.Build(context.Background(), workDir)
-		}
-		link := filepath.Join(workDir, "weir")
-		return link, os.Symlink(prebuilt, link)
-	})
-)
+// workDir holds the clusters.
+var workDir string
 
 func TestMain(m *testing.M) {
-	// The tests mostly wait, so more of them than processors can run at once. The command line overrides this.
-	err := flag.Set("test.parallel", sized("6", "4"))
-	if err == nil {
-		workDir, err = os.MkdirTemp("", "weir-replication-")
-	}
+	var err error
+	workDir, err = os.MkdirTemp("", "weir-replication-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	code := m.Run()
+	if nightly {
+		// Compiling would slow down the running clusters, so it comes first. The tests that need the release report any error.
+		_, _ = release.First.Build(context.Background())
+	}
+	code := process.Main(m, sized(6, 4))
 	if shared.cluster != nil {
 		shared.cluster.Stop(0)
 	}
@@ -57,11 +44,4 @@ func sized[T any](sample, whole T) T {
 		return whole
 	}
 	return sample
-}
-
-func onlyNightly(t *testing.T) {
-	t.Helper()
-	if !nightly {
-		t.Skip("runs with -tags full,nightly")
-	}
 }

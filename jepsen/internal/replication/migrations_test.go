@@ -5,16 +5,14 @@ package replication
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 type migration struct {
@@ -124,7 +122,7 @@ func TestMigrations(t *testing.T) {
 func replay(t *testing.T, version product, sinks []product, mode string, migrations []migration) {
 	c := sharedCluster(t)
 	if mode == "killed" {
-		c = ownCluster(t, build(t))
+		c = ownCluster(t, process.Weir(t))
 	}
 	source, counted := c.install(t, newDB(t, version)), newShrinkage()
 	counted.exec(t, source, migrations[0].queries...)
@@ -172,42 +170,4 @@ func replay(t *testing.T, version product, sinks []product, mode string, migrati
 		f.awaitEqual(t)
 	})
 	t.Logf("%d migrations ended equal in %d sinks", len(migrations), len(feeds))
-}
-
-// pg_repack cannot be recorded: it swaps files through its extension.
-func TestRepack(t *testing.T) {
-	onlyNightly(t)
-	parallelWide(t)
-	program, err := kinds[postgres15].Program("pg_repack")
-	if err != nil {
-		testenv.Missing(t, "pg_repack is not installed; `make databases` installs it")
-	}
-	source := sharedCluster(t).install(t, newDB(t, postgres15))
-	source.exec(t, "CREATE TABLE bloated (id int PRIMARY KEY, hits int, v text)",
-		"INSERT INTO bloated SELECT n, 0, md5(n::text) FROM generate_series(-5000, 50) n", "DELETE FROM bloated WHERE id % 3 = 0")
-	feeds := fanOut(t, source, allSinks, "--table", "bloated")
-	source.exec(t, "CREATE EXTENSION pg_repack")
-	for _, mode := range []string{"--no-order", "--order-by=v", "--only-indexes"} {
-		const storage = "SELECT pg_relation_filenode('bloated_pkey')"
-		before := source.value(t, storage)
-		done := make(chan error, 1)
-		go func() {
-			out, err := exec.Command(program, "-h", "127.0.0.1", "-p", strconv.Itoa(source.at.Port), "-U", source.at.User,
-				"--no-kill-backend", "--table", "bloated", mode, source.at.Name).CombinedOutput()
-			if err != nil {
-				err = fmt.Errorf("%w: %s", err, out)
-			}
-			done <- err
-		}()
-		for len(done) == 0 {
-			churn(t, source)
-		}
-		require.NoError(t, <-done)
-		require.NotEqual(t, before, source.value(t, storage))
-		churn(t, source)
-		for _, f := range feeds {
-			f.awaitWatermark(t)
-			f.awaitEqual(t)
-		}
-	}
 }

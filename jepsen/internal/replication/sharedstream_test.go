@@ -1,4 +1,4 @@
-//go:build full
+//go:build nightly
 
 package replication
 
@@ -11,14 +11,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // Each changefeed has a table of its own, and all have the table "common". The load mostly inserts, so that no later change
 // repairs a row that was lost.
 func TestChangefeedsThatShareAStreamSurviveEachOther(t *testing.T) {
-	onlyNightly(t)
 	const count = 6
-	c := ownCluster(t, build(t))
+	c := ownCluster(t, process.Weir(t))
 	source, _ := ownServer(t, postgres15)
 	c.install(t, source)
 	source.exec(t, "CREATE TABLE common (id serial PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (2 * n) STORED)")

@@ -1,4 +1,4 @@
-//go:build full
+//go:build nightly
 
 package replication
 
@@ -12,15 +12,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
 // threeAgents returns a cluster of which only the server and the first agent are running.
 func threeAgents(t *testing.T) *testCluster {
-	onlyNightly(t)
-	c := &testCluster{cli: build(t)}
-	starting.Lock()
-	defer starting.Unlock()
+	c := &testCluster{cli: process.Weir(t)}
 	var err error
 	c.Cluster, err = cluster.New(cluster.Config{Dir: t.TempDir(), Binary: c.cli, Servers: 1, Agents: 3})
 	require.NoError(t, err)
@@ -76,7 +74,7 @@ func TestAgentsThatStartTogetherShareTheWork(t *testing.T) {
 		for _, agent := range c.Agents {
 			fewest = min(fewest, counts[agent.Name])
 		}
-		require.Less(t, time.Since(last), 5*time.Second, "the agents run %v", counts)
+		require.Less(t, time.Since(last), waitLimit, "the agents run %v", counts)
 		if total == dispatchers && fewest >= dispatchers/3*85/100 {
 			t.Logf("%v after the last agent was started, the agents run %v", time.Since(last).Round(time.Millisecond), counts)
 			return

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
+
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // memoryLimit is the most that an agent may use, in MiB, unless single rows are large.
@@ -21,7 +22,7 @@ func isolated(t *testing.T, version product, queries ...string) (c *testCluster,
 	if !nightly {
 		t.Parallel()
 	}
-	c = ownCluster(t, build(t))
+	c = ownCluster(t, process.Weir(t))
 	source, _ = ownServer(t, version)
 	c.install(t, source).exec(t, queries...)
 	return c, source
@@ -145,28 +146,4 @@ func TestLargeTransaction(t *testing.T) {
 	require.Equal(t, "0", sink.value(t, "SELECT count(*) FROM narrow WHERE v IS DISTINCT FROM -id"))
 	t.Logf("%d rows in %v, with one crash; peak agent memory %d MiB", rows, time.Since(began).Round(time.Second), c.notePeak(t))
 	require.Less(t, c.peak, memoryLimit)
-}
-
-func TestOversizedRowSkipsItsTable(t *testing.T) {
-	onlyNightly(t)
-	const huge = " VALUES (1, repeat(repeat('x', 1 << 20), 520))"
-	c, source := isolated(t, postgres15, orders, "CREATE TABLE copied (id int PRIMARY KEY, v text)",
-		"CREATE TABLE streamed (LIKE copied INCLUDING ALL)", "INSERT INTO copied"+huge)
-	for _, agent := range c.Agents {
-		require.NoError(t, unix.Prlimit(agent.PID(), unix.RLIMIT_DATA, &unix.Rlimit{Cur: memoryLimit << 20, Max: memoryLimit << 20}, nil))
-	}
-	f := c.create(t, source, newDB(t, postgres), "--table", "public.*")
-	f.awaitWatermark(t)
-	source.exec(t, "INSERT INTO streamed"+huge, "INSERT INTO orders VALUES (3, 'later')")
-	began := time.Now()
-	skips := []skipped{f.awaitSkipped(t, "copied"), f.awaitSkipped(t, "streamed")}
-	f.awaitEqual(t, "orders")
-	t.Logf("%s after %v; peak agent memory %d MiB", skips[1].Reason, time.Since(began).Round(time.Second), c.notePeak(t))
-	require.Less(t, time.Since(began), 30*time.Second)
-
-	source.exec(t, "UPDATE copied SET v = 'short'; UPDATE streamed SET v = 'short'")
-	for _, skip := range skips {
-		f.follow(t, f.commandFor(t, skip))
-	}
-	f.awaitEqual(t)
 }

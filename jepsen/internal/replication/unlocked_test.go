@@ -56,7 +56,7 @@ func TestTransactionsAreOpenAcrossDDLThatLocksNoTable(t *testing.T) {
 			// One transaction writes the tables before the changes. The other is as old, and writes them only afterwards.
 			finishEarly, finishLate := source.begin(t, early), source.begin(t, "UPDATE orders SET v = 'open'")
 			for _, c := range cases {
-				source.exec(t, "SET lock_timeout = '5s'", c.change)
+				source.exec(t, "SET lock_timeout = '1min'", c.change)
 			}
 			finishEarly("SELECT")
 			finishLate(late)

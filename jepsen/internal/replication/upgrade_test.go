@@ -1,25 +1,20 @@
-//go:build full
+//go:build nightly
 
 package replication
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
 func releasedBinary(t *testing.T) string {
-	build(t)
 	path, err := release.First.Build(t.Context())
-	if errors.Is(err, release.ErrNoHistory) && !nightly {
-		testenv.Missing(t, err.Error())
-	}
 	require.NoError(t, err)
 	return path
 }
@@ -73,9 +68,9 @@ func TestUpgradeFromWal2json(t *testing.T) {
 	}
 	progress("by_the_release")
 
-	c.cli = build(t)
+	c.cli = process.Weir(t)
 	for _, p := range c.Processes() {
-		p.Stop(10 * time.Second)
+		p.Stop(waitLimit)
 		p.SetBinary(c.cli)
 		require.NoError(t, p.Start())
 	}
@@ -107,12 +102,12 @@ func TestUpgradeFromWal2json(t *testing.T) {
 // A user who cannot create a publication still gets a changefeed, with the triggers of either build.
 func TestReleasedSetupCommands(t *testing.T) {
 	t.Parallel()
-	for name, installer := range map[string]func(*testing.T) string{"old triggers": releasedBinary, "new triggers": build} {
+	for name, installer := range map[string]string{"old triggers": releasedBinary(t), "new triggers": process.Weir(t)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, source := sharedCluster(t), newDB(t, postgres15)
 			source.exec(t, orders)
-			out, err := c.command(installer(t), "source", "install", source.uri).CombinedOutput()
+			out, err := c.command(installer, "source", "install", source.uri).CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			sink := newDB(t, postgres)
 			writer := sink.role(t, "")

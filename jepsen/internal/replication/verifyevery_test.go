@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 func (f *feed) awaitHealthReason(t *testing.T, health, reason string) {
@@ -26,7 +28,7 @@ func (f *feed) awaitHealthReason(t *testing.T, health, reason string) {
 
 func TestScheduledVerificationReportsADifferenceUntilItIsRepaired(t *testing.T) {
 	t.Parallel()
-	c := ownCluster(t, build(t))
+	c := ownCluster(t, process.Weir(t))
 	source, sink := c.install(t, newDB(t, postgres15)), newDB(t, sqlite)
 	source.exec(t, "CREATE TABLE a (id int PRIMARY KEY, v text)", "INSERT INTO a VALUES (1, 'x'), (2, 'y')")
 	f := c.create(t, source, sink, "--table", "a", "--verify-every", "1s")
