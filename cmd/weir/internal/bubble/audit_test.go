@@ -25,17 +25,18 @@ func (a *audit) check(id string, n *raftnode.Node) {
 	if !ok {
 		return
 	}
-	err := view.CheckInvariants()
-	index := view.Meta().Index
-	hash := view.Hash()
+	index, hash := view.Meta().Index, view.Hash()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.checked++
-	if err != nil {
+	known, seen := a.hashes[index]
+	if seen && known == hash {
+		return // the invariants are costly to check, and another server has had this state
+	}
+	if err := view.CheckInvariants(); err != nil {
 		a.violations = append(a.violations, fmt.Sprintf("%s at index %d: %v", id, index, err))
 	}
-	known, seen := a.hashes[index]
-	if seen && known != hash {
+	if seen {
 		a.violations = append(a.violations, fmt.Sprintf("%s has another state at index %d than another server", id, index))
 	}
 	a.hashes[index] = hash

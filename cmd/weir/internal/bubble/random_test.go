@@ -58,7 +58,7 @@ type verdict struct {
 // A random schedule kills, partitions, slows and restarts servers and nodes, breaks sessions and changes leaders, while
 // clients submit and cancel operators, add and drop tables, and pause changefeeds.
 //
-// After every entry the invariants hold on every server, and equal log prefixes give equal states. No range has two owners
+// After every entry the invariants hold, and equal log prefixes give equal states on all servers. No range has two owners
 // at once, even in the half of the schedules with an unfenced sink. Once faults are healed, all dispatchers run within a
 // bound and retries return their first verdict. Half of the schedules have barriers: each takes effect once and in order
 // with the rows, and in the end the sink has caught up and no dispatcher is blocked.
