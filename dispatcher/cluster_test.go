@@ -24,20 +24,17 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/memlog"
 )
 
 // smallCluster runs the real state machine, leader and nodes over a log without Raft. Streams, sources and the sink are
 // fakes.
 type smallCluster struct {
-	t       *testing.T
-	appends *fence.Appends
-	clk     *clock.Bubble
-	leader  *control.Leader
+	*memlog.Log
 
-	mu    sync.Mutex
-	state *fsm.State
-	index uint64
-	term  uint64
+	t      *testing.T
+	clk    *clock.Bubble
+	leader *control.Leader
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -45,17 +42,16 @@ type smallCluster struct {
 
 func newSmallCluster(t *testing.T) *smallCluster {
 	t.Helper()
-	c := &smallCluster{
-		t: t, appends: fence.NewAppends(), clk: clock.NewBubble(), state: fsm.New(), term: 1,
-	}
-	c.do(&fsm.BeginTerm{Server: "s1"})
+	clk := clock.NewBubble()
+	c := &smallCluster{Log: memlog.New(clk), t: t, clk: clk}
+	c.BeginTerm("s1")
 	c.do(&fsm.BeginGeneration{Generation: 7, Cluster: "c1", Why: fsm.GenerationBootstrap})
 	limits := scheduler.DefaultLimits()
 	limits.ColdStartMS = 0 // the tests start a standby after the owner, and expect it to stay empty
 	var err error
 	c.leader, err = control.New(control.Config{
 		Limits:   limits,
-		Proposer: c, Viewer: c, Appends: c.appends, Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
+		Proposer: c, Viewer: c, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
 		SharePercent: 100, StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
 	})
 	require.NoError(t, err)
@@ -67,28 +63,19 @@ func newSmallCluster(t *testing.T) *smallCluster {
 }
 
 func (c *smallCluster) do(command fsm.Command) fsm.Verdict {
-	vs, _ := c.Propose(context.Background(), fsm.Proposal{Term: c.term, Command: command})
+	vs, _ := c.Propose(context.Background(), fsm.Proposal{Term: c.Term(), Command: command})
 	return vs[0]
 }
 
-func (c *smallCluster) Propose(_ context.Context, p ...fsm.Proposal) ([]fsm.Verdict, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.index++
-	c.appends.NoteAppend(c.index, c.clk.Now())
-	verdicts := c.state.Apply(fsm.Entry{Index: c.index, Term: c.term, Proposals: p})
-	require.NoError(c.t, c.state.View().CheckInvariants())
-	return verdicts, nil
+// Propose checks the invariants after every entry.
+func (c *smallCluster) Propose(ctx context.Context, p ...fsm.Proposal) ([]fsm.Verdict, error) {
+	verdicts, err := c.Log.Propose(ctx, p...)
+	require.NoError(c.t, c.View().CheckInvariants())
+	return verdicts, err
 }
 
 func (c *smallCluster) ProposeTick(ctx context.Context, p ...fsm.Proposal) ([]fsm.Verdict, error) {
 	return c.Propose(ctx, p...)
-}
-
-func (c *smallCluster) View() *fsm.View {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.state.View()
 }
 
 // netLink is one node's network path to the leader.
@@ -187,7 +174,7 @@ func (k *netLink) Register(ctx context.Context, r session.Registration) (session
 		return session.Registered{}, codeError(v.Reason.String())
 	}
 	return session.Registered{
-		Cluster: "c1", Incarnation: v.Facts.Incarnation, LeaseMS: r.LeaseMS, Index: v.Index, Term: k.c.term,
+		Cluster: "c1", Incarnation: v.Facts.Incarnation, LeaseMS: r.LeaseMS, Index: v.Index, Term: k.c.Term(),
 		TickMS: 100, HeartbeatMS: 250,
 	}, nil
 }

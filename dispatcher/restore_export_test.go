@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/memlog"
 )
 
 // Generation is a smallCluster with one node that runs in real time, for tests with real sources and sinks.
@@ -25,25 +26,26 @@ type Generation struct {
 // StartGeneration bootstraps a cluster, or restores one from a backup and skips the wait for old leases.
 func StartGeneration(t *testing.T, number fsm.Generation, backup *fsm.View, source Source, sink Sink) Generation {
 	t.Helper()
-	c := &smallCluster{t: t, appends: fence.NewAppends(), clk: clock.NewBubble(), state: fsm.New(), term: uint64(number)}
+	clk := clock.NewBubble()
+	c := &smallCluster{Log: memlog.New(clk), t: t, clk: clk}
 	why := fsm.GenerationBootstrap
 	if backup != nil {
-		c.state, c.index, why = backup.Fork(), backup.Meta().Index, fsm.GenerationRestore
+		c.Log, why = memlog.Restore(clk, backup), fsm.GenerationRestore
 	}
-	c.do(&fsm.BeginTerm{Server: "s1"})
+	term := c.BeginTerm("s1")
 	require.Equal(t, fsm.Accepted, c.do(&fsm.BeginGeneration{Generation: number, Cluster: "c1", Why: why}).Reason)
 	for c.View().HoldLeftMS() > 0 {
 		c.do(&fsm.Tick{ElapsedMS: fsm.MaxTickMS})
 	}
 	var err error
 	c.leader, err = control.New(control.Config{
-		Proposer: c, Viewer: c, Appends: c.appends, Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
+		Proposer: c, Viewer: c, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
 		SharePercent: 100, StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
 	})
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	c.stop = cancel
-	c.running.Go(func() { _ = c.leader.Run(ctx, c.term) })
+	c.running.Go(func() { _ = c.leader.Run(ctx, term) })
 	node := c.join("n1", nil, func(cfg *Config) {
 		cfg.Sources = func(string) (Source, error) { return source, nil }
 		cfg.Sinks = func(string) (Sink, error) { return sink, nil }

@@ -168,7 +168,7 @@ func TestNewRequestsWaitOutABurst(t *testing.T) {
 			defer close(ticking)
 			for range 100 {
 				time.Sleep(100 * time.Millisecond)
-				c.Log.Apply(fsm.Proposal{Command: &fsm.Tick{ElapsedMS: 100}})
+				c.Log.Commit(fsm.Proposal{Command: &fsm.Tick{ElapsedMS: 100}})
 			}
 		}()
 		cl, batch := c.Client(), &weirv1.AdmitBatchRequest{Header: &weirv1.RequestHeader{RequestId: "batch"}}

@@ -255,7 +255,7 @@ func TestSlotExistsExactlyWhileItsChangefeedDoes(t *testing.T) {
 				case 0, 1:
 					go func() { _ = w.create("", []string{sourceA, sourceB}[i]) }()
 				case 2, 3:
-					w.Log.Apply(fsm.Proposal{Command: &fsm.RemoveChangefeed{Name: "shop"}})
+					w.Log.Commit(fsm.Proposal{Command: &fsm.RemoveChangefeed{Name: "shop"}})
 				case 4:
 					w.Lead([]fsm.ServerID{"s1", "s2"}[i])
 				case 5:
@@ -271,7 +271,7 @@ func TestSlotExistsExactlyWhileItsChangefeedDoes(t *testing.T) {
 				}
 			}
 			time.Sleep(30 * time.Second)
-			w.Log.Apply(fsm.Proposal{Command: &fsm.RemoveChangefeed{Name: "shop"}})
+			w.Log.Commit(fsm.Proposal{Command: &fsm.RemoveChangefeed{Name: "shop"}})
 			w.requireGone()
 			meta := w.Log.View().Meta()
 			reservations, commits = reservations+uint64(meta.LastChangefeed), commits+meta.LastRun

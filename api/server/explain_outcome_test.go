@@ -15,7 +15,7 @@ import (
 func TestNoItemOfARejectedBatchIsExplainedAsAdmitted(t *testing.T) {
 	c, cl := seeded(t)
 	item := fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 2, To: "n1"}
-	c.Log.Apply(fsm.Proposal{Request: "b", Command: &fsm.AdmitMany{AllOrNothing: true, Items: []fsm.AdmitOperator{item, item}}})
+	c.Log.Commit(fsm.Proposal{Request: "b", Command: &fsm.AdmitMany{AllOrNothing: true, Items: []fsm.AdmitOperator{item, item}}})
 	resp, err := cl.ExplainRequest(within(t, soonEnough), "b", nil)
 	require.NoError(t, err)
 	require.Len(t, resp.GetVerdict().GetItems(), 2)

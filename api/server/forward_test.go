@@ -152,7 +152,7 @@ func TestReadWaitsForMinIndex(t *testing.T) {
 		next := c.Log.View().Meta().Index + 1
 		go func() {
 			time.Sleep(100 * time.Millisecond)
-			c.Log.Apply(fsm.Proposal{Command: &fsm.Tick{}})
+			c.Log.Commit(fsm.Proposal{Command: &fsm.Tick{}})
 		}()
 		resp, err := weirv1.NewNodesClient(c.Conn("s1")).ListNodes(within(t, time.Second),
 			&weirv1.ListNodesRequest{Read: &weirv1.ReadOptions{MinIndex: next}})

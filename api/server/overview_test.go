@@ -62,7 +62,7 @@ func TestOwnershipPagesDescribeOneState(t *testing.T) {
 		require.Equal(t, want, list(&weirv1.ListOwnershipRequest{AtIndex: before + 1}, func() {}))
 
 		time.Sleep(2 * time.Minute)
-		c.Log.Cut(before)
+		c.Log.Compact(before)
 		for reason, req := range map[string]*weirv1.ListOwnershipRequest{
 			"INDEX_TOO_OLD": {AtIndex: before - 1}, "INDEX_NOT_YET": {AtIndex: 1000}, "UNKNOWN_CHANGEFEED": {Changefeed: "x"},
 			"MALFORMED": {PageToken: "AAAAAAAAAAAA"},
@@ -149,7 +149,7 @@ func TestEntriesHaveVerdictsAndChanges(t *testing.T) {
 		slices.Reverse(all)
 		require.Equal(t, all, list(&weirv1.ListEntriesRequest{FromIndex: from, Descending: true, PageSize: 1}))
 
-		c.Log.Cut(from)
+		c.Log.Compact(from)
 		require.Equal(t, all[1:2], list(&weirv1.ListEntriesRequest{ToIndex: from + 5}), "from the oldest entry that can be replayed")
 		_, err = weirv1.NewChangesClient(cl).ListEntries(t.Context(), &weirv1.ListEntriesRequest{FromIndex: from})
 		require.Equal(t, "INDEX_TOO_OLD", client.Reason(err))

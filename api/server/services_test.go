@@ -305,7 +305,7 @@ func TestADryRunGivesTheVerdictWithoutAnEntry(t *testing.T) {
 	require.Equal(t, "OPERATOR_EXISTS", now.GetReason())
 	require.Contains(t, now.GetMessage(), "already holds")
 	require.True(t, try(free).GetVerdict().GetAccepted(), "then it would have been admitted")
-	c.Log.Cut(free)
+	c.Log.Compact(free)
 	for reason, at := range map[string]uint64{"INDEX_TOO_OLD": free - 1, "INDEX_NOT_YET": 10_000} {
 		_, err := cl.DryRun(ctx, &weirv1.DryRunRequest{AtIndex: at, Request: &weirv1.DryRunRequest_AdmitOperator{AdmitOperator: add}})
 		require.Equal(t, reason, asError(t, err).Reason)

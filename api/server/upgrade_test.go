@@ -57,7 +57,7 @@ func TestUpgradeWaitsForARestartedServerToAnnounceItsLevel(t *testing.T) {
 	_, err := cl.Status(ctx, false, nil) // connect first, so that the upgrade arrives before the announcement
 	require.NoError(t, err)
 	late := time.AfterFunc(300*time.Millisecond, func() {
-		c.Log.Apply(fsm.Proposal{Command: &fsm.AnnounceServer{Server: "s2", Address: apitest.Address("s2"), HighestLevel: fsm.HighestLevel}})
+		c.Log.Commit(fsm.Proposal{Command: &fsm.AnnounceServer{Server: "s2", Address: apitest.Address("s2"), HighestLevel: fsm.HighestLevel}})
 	})
 	defer late.Stop()
 

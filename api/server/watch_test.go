@@ -166,7 +166,7 @@ func TestWatchRejectsAStartThatItCannotServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1, func(c *server.Config) { c.Limits.WatchBuffer, c.Limits.Watchers = 1000, 1 })
 		c.Log.Seed(t)
-		c.Log.Cut(3)
+		c.Log.Compact(3)
 		seeded := newest(c)
 		manyDispatchers(t, c, "a", 10)
 		manyDispatchers(t, c, "b", 10)
@@ -326,7 +326,7 @@ func TestTheClientResumesAWatchAtOtherServers(t *testing.T) {
 		}
 		require.Equal(t, []string{"created member s1 leader=true", "created node n1 live", "created node n2 live"}, got)
 
-		c.Log.Cut(7)
+		c.Log.Compact(7)
 		for _, err := range c.Client().Watch(t.Context(), &weirv1.WatchRequest{AfterIndex: 1, AllowStale: true}) {
 			require.Equal(t, "WATCH_EXPIRED", asError(t, err).Reason)
 			require.Equal(t, 3, asError(t, err).ExitCode())

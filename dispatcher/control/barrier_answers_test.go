@@ -18,7 +18,7 @@ func answersFromView(view *fsm.View, inc fsm.Incarnation, reports ...fsm.Barrier
 func TestReportsThatApplyWouldCountAreProposed(t *testing.T) {
 	log := newFakeLog(&clock.Manual{})
 	do := func(c fsm.Command) fsm.Verdict {
-		v := log.do(c)
+		v := log.Do(c)
 		require.True(t, v.OK(), v.Sentence())
 		return v
 	}

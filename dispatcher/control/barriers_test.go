@@ -16,7 +16,7 @@ import (
 // syncFeed creates changefeed a, with one table of the given number of spans and a sync point every ten ts.
 func (h *harness) syncFeed(spans int) fsm.Changefeed {
 	h.t.Helper()
-	v := h.log.do(&fsm.CreateChangefeed{
+	v := h.log.Do(&fsm.CreateChangefeed{
 		Name: "a", Source: "file:x", Sink: "sink:a", SinkFenced: true, Tables: []fsm.TableSpec{splitTable(spans)}, SyncPointEvery: 10,
 	})
 	require.Equal(h.t, fsm.Accepted, v.Reason, v.Facts.Detail)
@@ -156,9 +156,7 @@ func TestLargeBarrierReportsAreSplitAcrossEntries(t *testing.T) {
 		for id := range fsm.DispatcherID(spans) {
 			all = append(all, fsm.Proposal{Term: 1, Command: &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id + 1, To: "n1"}})
 		}
-		h.log.mu.Lock()
-		h.log.apply(all)
-		h.log.mu.Unlock()
+		h.log.Commit(all...)
 		h.pass(3 * time.Second)
 		var pairs []fsm.Pair
 		for id := range fsm.DispatcherID(spans) {
@@ -230,7 +228,7 @@ func TestHazard_OpenBarrierPollsMissingNodesAndShowsAsStuck(t *testing.T) {
 		h.log.hook(noScheduler())
 		policy := fsm.DefaultPolicy()
 		policy.BarrierDeadlineMS = 20_000
-		h.log.do(&fsm.SetPolicy{Policy: policy})
+		h.log.Do(&fsm.SetPolicy{Policy: policy})
 		n1, n2 := h.join("n1"), h.join("n2")
 		h.pass(time.Second)
 		feed := h.syncFeed(3)
@@ -254,11 +252,11 @@ func TestHazard_OpenBarrierPollsMissingNodesAndShowsAsStuck(t *testing.T) {
 		require.Equal(t, []int{4, 3, 4}, []int{shown.Members, shown.Behind, shown.Unpassed})
 		require.Greater(t, shown.OpenMS, uint64(25_000))
 
-		require.Equal(t, fsm.Accepted, h.log.do(&fsm.DecideBarrier{Key: key, Decision: fsm.DecideSkip}).Reason)
+		require.Equal(t, fsm.Accepted, h.log.Do(&fsm.DecideBarrier{Key: key, Decision: fsm.DecideSkip}).Reason)
 		h.pass(time.Second)
 		n1.sendBarrierReports(barrierReport(key, fsm.BarrierReportPassed, a))
 		n2.sendBarrierReports(barrierReport(key, fsm.BarrierReportPassed, b))
-		h.log.do(&fsm.RemoveChangefeed{Name: "a"})
+		h.log.Do(&fsm.RemoveChangefeed{Name: "a"})
 		h.pass(time.Second)
 		n1.forget()
 		n2.forget()
@@ -289,12 +287,12 @@ type barrierWorld struct {
 
 func newBarrierWorld(t *rapid.T) *barrierWorld {
 	w := &barrierWorld{t: t, log: newFakeLog(&clock.Manual{})}
-	w.log.do(&fsm.Tick{})
+	w.log.Do(&fsm.Tick{})
 	for _, name := range []fsm.NodeName{"n1", "n2"} {
-		v := w.log.do(&fsm.RegisterNode{Node: name, LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1})
+		v := w.log.Do(&fsm.RegisterNode{Node: name, LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1})
 		w.incs = append(w.incs, v.Facts.Incarnation)
 	}
-	v := w.log.do(&fsm.CreateChangefeed{
+	v := w.log.Do(&fsm.CreateChangefeed{
 		Name: "a", Source: "file:x", Sink: "sink:a", SinkFenced: true, Tables: []fsm.TableSpec{splitTable(3)}, SyncPointEvery: 10,
 	})
 	require.Equal(t, fsm.Accepted, v.Reason)
@@ -310,27 +308,27 @@ func (w *barrierWorld) step() {
 		"place", "report", "report", "move", "remove", "table", "advance", "barrier", "barrier", "barrier", "barrier", "all",
 	}).Draw(t, "step") {
 	case "place":
-		w.log.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: rapid.SampledFrom([]fsm.NodeName{"n1", "n2"}).Draw(t, "to")})
+		w.log.Do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: rapid.SampledFrom([]fsm.NodeName{"n1", "n2"}).Draw(t, "to")})
 	case "report":
 		what := rapid.SampledFrom([]fsm.ReportKind{fsm.ReportRunning, fsm.ReportRunning, fsm.ReportStopped}).Draw(t, "what")
 		n, _ := w.log.View().NodeOf(row.Incarnation)
-		w.log.do(&fsm.ReportPlacements{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.PlacementReport{
+		w.log.Do(&fsm.ReportPlacements{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.PlacementReport{
 			report(fsm.Pair{Dispatcher: id, Epoch: row.Epoch}, what),
 		}})
 	case "move":
-		w.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: id, FromAny: true, To: "n1"})
+		w.log.Do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: id, FromAny: true, To: "n1"})
 	case "remove":
 		if rapid.IntRange(0, 9).Draw(t, "really") == 0 {
-			w.log.do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: id})
+			w.log.Do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: id})
 		}
 	case "table":
 		table := splitTable(3)
-		if !w.log.do(&fsm.AddTables{Changefeed: "a", Tables: []fsm.TableSpec{table}}).OK() {
-			w.log.do(&fsm.DropTables{Changefeed: "a", Tables: []fsm.TableRef{{Schema: table.Schema, Name: table.Name}}})
+		if !w.log.Do(&fsm.AddTables{Changefeed: "a", Tables: []fsm.TableSpec{table}}).OK() {
+			w.log.Do(&fsm.DropTables{Changefeed: "a", Tables: []fsm.TableRef{{Schema: table.Schema, Name: table.Name}}})
 		}
 	case "advance":
 		bound, _ := w.log.View().CheckpointBound(w.feed)
-		w.log.do(&fsm.AdvanceCheckpoint{Changefeed: w.feed.ID, Run: 1, To: bound})
+		w.log.Do(&fsm.AdvanceCheckpoint{Changefeed: w.feed.ID, Run: 1, To: bound})
 	case "barrier":
 		rep := w.drawReport()
 		p := fsm.Pair{Dispatcher: id, Epoch: row.Epoch}
@@ -385,7 +383,7 @@ func (w *barrierWorld) compare(inc fsm.Incarnation, rep fsm.BarrierReport) {
 	before := w.log.View()
 	got := answersFromView(before, inc, rep)[0]
 	n, _ := before.NodeOf(inc)
-	v := w.log.do(&fsm.ReportBarrier{Node: n.Name, Incarnation: inc, Reports: []fsm.BarrierReport{rep}})
+	v := w.log.Do(&fsm.ReportBarrier{Node: n.Name, Incarnation: inc, Reports: []fsm.BarrierReport{rep}})
 	require.Equal(w.t, fsm.Accepted, v.Reason)
 	if got == 0 {
 		return

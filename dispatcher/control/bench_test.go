@@ -37,10 +37,10 @@ func BenchmarkDerive(b *testing.B) {
 func backlog(b *testing.B, n int) (*fsm.View, fsm.Incarnation) {
 	b.Helper()
 	l := newFakeLog(&clock.Manual{})
-	l.do(&fsm.Tick{})
-	inc := l.do(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1}).Facts.Incarnation
+	l.Do(&fsm.Tick{})
+	inc := l.Do(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1}).Facts.Incarnation
 	for first := fsm.DispatcherID(1); int(first) <= n; first += 10_000 {
-		v := l.do(&fsm.CreateChangefeed{
+		v := l.Do(&fsm.CreateChangefeed{
 			Name: fmt.Sprintf("f%d", first), Source: "file:x", Sink: fmt.Sprintf("sink:%d", first), SinkFenced: true,
 			Tables: []fsm.TableSpec{splitTable(min(n, 10_000))},
 		})
@@ -49,7 +49,7 @@ func backlog(b *testing.B, n int) (*fsm.View, fsm.Incarnation) {
 		}
 	}
 	for id := range fsm.DispatcherID(n) {
-		if v := l.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id + 1, To: "n1"}); !v.OK() {
+		if v := l.Do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id + 1, To: "n1"}); !v.OK() {
 			b.Fatal(v.Reason)
 		}
 	}

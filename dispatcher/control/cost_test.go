@@ -40,8 +40,8 @@ func TestSteadyLeaderOnlyTicks(t *testing.T) {
 
 func TestHeartbeatAllocatesNothing(t *testing.T) {
 	log := newFakeLog(&clock.Manual{})
-	inc := log.do(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1}).Facts.Incarnation
-	h := Config{Viewer: log, Appends: log.appends, Clock: log.clk, Logger: hclog.NewNullLogger(), SharePercent: 100}
+	inc := log.Do(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1}).Facts.Incarnation
+	h := Config{Viewer: log, Appends: log.Appends(), Clock: log.clk, Logger: hclog.NewNullLogger(), SharePercent: 100}
 	r, err := newLeaderTerm(&h, &counters{}, newDeclarations(), 1)
 	require.NoError(t, err)
 	r.fresh()
@@ -75,9 +75,9 @@ func TestHealthMonitorReadsDispatchersOnlyAfterAChange(t *testing.T) {
 			}})
 			n.with(func() { n.noHeartbeats = true })
 		},
-		health.ReasonPaused: func(h *harness, _ *fakeNode) { h.log.do(&fsm.PauseChangefeed{Name: "a"}) },
+		health.ReasonPaused: func(h *harness, _ *fakeNode) { h.log.Do(&fsm.PauseChangefeed{Name: "a"}) },
 		"SINK_ERROR": func(h *harness, n *fakeNode) { // the dispatcher runs again before the monitor's next round
-			h.log.do(&fsm.ReportPlacements{Node: n.name, Incarnation: n.inc, Reports: []fsm.PlacementReport{{
+			h.log.Do(&fsm.ReportPlacements{Node: n.name, Incarnation: n.inc, Reports: []fsm.PlacementReport{{
 				PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: h.dispatcher(1).Epoch}, What: fsm.ReportStopped, Reason: "SINK_ERROR",
 			}}})
 			h.place(1, n.name)

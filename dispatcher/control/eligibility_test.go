@@ -29,13 +29,13 @@ func (h *harness) joinContainer(name fsm.NodeName) *fakeNode {
 
 // splitFeed creates the changefeed f with a table that the scheduler spreads over all eligible nodes.
 func (h *harness) splitFeed(sink string) {
-	v := h.log.do(&fsm.CreateChangefeed{Name: "f", Source: "wal2json:x", Sink: sink, SinkFenced: true, Tables: []fsm.TableSpec{splitTable(8)}})
+	v := h.log.Do(&fsm.CreateChangefeed{Name: "f", Source: "wal2json:x", Sink: sink, SinkFenced: true, Tables: []fsm.TableSpec{splitTable(8)}})
 	require.Equal(h.t, fsm.Accepted, v.Reason)
 }
 
 func (n *fakeNode) shutDown() {
 	n.p.cut()
-	require.Equal(n.h.t, fsm.Accepted, n.h.log.do(&fsm.Goodbye{Node: n.name, Incarnation: n.inc}).Reason)
+	require.Equal(n.h.t, fsm.Accepted, n.h.log.Do(&fsm.Goodbye{Node: n.name, Incarnation: n.inc}).Reason)
 }
 
 // electAnother replaces the leader with one that knows only the replicated state, and connects the given nodes to it.
@@ -44,7 +44,7 @@ func (h *harness) electAnother(nodes ...*fakeNode) {
 	leader, err := New(h.leader.cfg)
 	require.NoError(h.t, err)
 	h.leader = leader
-	h.lead(h.log.begin("s2"))
+	h.lead(h.log.BeginTerm("s2"))
 	for _, n := range nodes {
 		n.open()
 	}
@@ -57,8 +57,8 @@ func TestANodeWithoutSchemesGetsOnlyWorkThatNoOtherNodeDeclares(t *testing.T) {
 		h.splitFeed("mysql://x")
 		h.pass(time.Second)
 		require.NotZero(t, custom.holds(), "below level 4, it may be an agent that has not been upgraded yet")
-		require.True(h.t, h.log.do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
-		require.True(t, h.log.do(&fsm.SetFeatureLevel{Level: fsm.Level4}).OK())
+		require.True(h.t, h.log.Do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
+		require.True(t, h.log.Do(&fsm.SetFeatureLevel{Level: fsm.Level4}).OK())
 		h.pass(3 * time.Second)
 		h.requireOwnersFor(time.Minute, "agent")
 

@@ -18,7 +18,7 @@ func TestField_B23_DeadlineDoesNotReassignWork(t *testing.T) {
 		t := h.t
 		policy := fsm.DefaultPolicy()
 		policy.OperatorDeadlineMS, policy.CancelStuck, policy.FenceStuck = 2_000, false, false
-		require.Equal(t, fsm.Accepted, h.log.do(&fsm.SetPolicy{Policy: policy}).Reason)
+		require.Equal(t, fsm.Accepted, h.log.Do(&fsm.SetPolicy{Policy: policy}).Reason)
 		h.feed("a", 6)
 		n1 := h.join("n1")
 		h.pass(5 * time.Second)
@@ -29,7 +29,7 @@ func TestField_B23_DeadlineDoesNotReassignWork(t *testing.T) {
 		var left []session.Pair
 		for row := range h.log.View().Dispatchers() {
 			if row.Phase == fsm.Running {
-				h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, FromAny: true, To: "n2"})
+				h.log.Do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, FromAny: true, To: "n2"})
 			}
 			left = append(left, session.Pair{Dispatcher: row.ID, Epoch: row.Epoch})
 		}
@@ -47,7 +47,7 @@ func TestField_B23_DeadlineDoesNotReassignWork(t *testing.T) {
 		require.Equal(t, 1, n2.holds(), "stopped dispatchers continue elsewhere")
 
 		n2.forget()
-		require.Equal(t, fsm.Accepted, h.log.do(&fsm.FenceNode{Node: "n1", Why: "its sinks do not close"}).Reason)
+		require.Equal(t, fsm.Accepted, h.log.Do(&fsm.FenceNode{Node: "n1", Why: "its sinks do not close"}).Reason)
 		h.pass(2 * h.timing.Lease)
 		require.Equal(t, 7, n2.holds())
 		margin := h.leader.Counters().SmallestExpiryMargin
@@ -102,7 +102,7 @@ func TestField_B44_StalledLeaderCannotExpireNodes(t *testing.T) {
 		}
 		// The old leader's replica stops applying. Only its expiries are forwarded, under the current term.
 		h.log.freeze()
-		h.log.begin("s2")
+		h.log.BeginTerm("s2")
 		h.log.hook(hooks{restamp: true, reject: func(p fsm.Proposal) error {
 			if _, expiry := p.Command.(*fsm.ExpireNode); expiry {
 				return nil
@@ -112,16 +112,14 @@ func TestField_B44_StalledLeaderCannotExpireNodes(t *testing.T) {
 		loyal.forget()
 		bits := []byte{0xfe, 0xff, 0x0f} // all nodes but one renew with the new leader
 		for range 3 * h.timing.Lease / h.timing.Tick {
-			v := h.log.do(&fsm.Tick{ElapsedMS: 100, Base: loyal.inc, Bits: bits})
+			v := h.log.Do(&fsm.Tick{ElapsedMS: 100, Base: loyal.inc, Bits: bits})
 			require.Equal(t, fsm.Accepted, v.Reason)
 			require.Empty(t, v.RefusedNames, "a renewed lease was expired")
 			h.pass(h.timing.Tick)
 		}
 		require.GreaterOrEqual(t, h.leader.Counters().ExpiriesRefused, uint64(nodes-1), "the old leader tried")
 		require.Empty(t, loyal.got(isAck), "a lease is extended only by a committed tick")
-		h.log.mu.Lock()
-		view := h.log.s.View()
-		h.log.mu.Unlock()
+		view := h.log.Log.View()
 		for _, n := range all[1:] {
 			row, _ := view.Node(n.name)
 			require.Equal(t, fsm.NodeStatusLive, row.Status, "%s", n.name)
@@ -143,20 +141,20 @@ func TestField_B46_FailedTermLeavesNoTimers(t *testing.T) {
 		require.ErrorIs(t, h.depose(), errCanceled)
 		for i := range 3 {
 			h.log.hook(hooks{reject: func(fsm.Proposal) error { return errUnknown }})
-			h.lead(h.log.begin("s1"))
+			h.lead(h.log.BeginTerm("s1"))
 			n.open()
 			h.pass(h.timing.StepDownAfter() + 2*h.timing.Tick)
 			require.GreaterOrEqual(t, len(h.gaveUp()), i+1, "a leader whose ticks do not commit steps down")
 			require.ErrorIs(t, h.depose(), errCanceled)
-			entries := len(h.log.entries)
+			entries := len(h.log.Entries())
 			h.log.hook(hooks{})
 			h.pass(200 * time.Millisecond)
-			require.Len(t, h.log.entries, entries, "a timer of an ended term has proposed something")
+			require.Len(t, h.log.Entries(), entries, "a timer of an ended term has proposed something")
 			require.Nil(t, h.leader.Leases(), "this server is not the leader")
 		}
 		last, _ := of[*fsm.ExpireNode](h.log)
 		require.Empty(t, last)
-		h.lead(h.log.begin("s1"))
+		h.lead(h.log.BeginTerm("s1"))
 		other := h.join("n2")
 		h.pass(time.Second)
 		require.NotEmpty(t, other.got(isAck), "the next leader leads")

@@ -16,7 +16,7 @@ func TestANewLeaderLetsNodesReconnectBeforeItExpiresThem(t *testing.T) {
 		n := h.register("n1")
 		require.ErrorIs(h.t, h.depose(), context.Canceled)
 		h.pass(2 * h.wait())
-		h.lead(h.log.begin("s1"))
+		h.lead(h.log.BeginTerm("s1"))
 		require.Len(h.t, h.leader.Leases(), 1, "the node was expired at once")
 		require.Equal(h.t, h.timing.ReconnectGrace(), h.leader.Leases()[0].ExpiresIn)
 		h.pass(h.timing.ReconnectGrace() - time.Millisecond)
@@ -32,7 +32,7 @@ func TestAServerGrantsASilentNodeOnlyOneGrace(t *testing.T) {
 		for _, want := range []fsm.NodeStatus{fsm.NodeStatusLive, fsm.NodeStatusExpired} {
 			require.ErrorIs(h.t, h.depose(), context.Canceled)
 			h.pass(2 * h.wait())
-			h.lead(h.log.begin("s1"))
+			h.lead(h.log.BeginTerm("s1"))
 			h.pass(h.timing.ReconnectGrace() / 2)
 			require.Equal(h.t, want, n.row().Status)
 		}

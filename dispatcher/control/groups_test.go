@@ -12,9 +12,9 @@ import (
 
 // createGroup raises the feature level, and creates the group g.
 func (h *harness) createGroup(count uint32) {
-	require.True(h.t, h.log.do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
-	require.True(h.t, h.log.do(&fsm.SetFeatureLevel{Level: fsm.Level4}).OK())
-	require.True(h.t, h.log.do(&fsm.CreateGroup{Name: "g", Count: count}).OK())
+	require.True(h.t, h.log.Do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
+	require.True(h.t, h.log.Do(&fsm.SetFeatureLevel{Level: fsm.Level4}).OK())
+	require.True(h.t, h.log.Do(&fsm.CreateGroup{Name: "g", Count: count}).OK())
 }
 
 func (h *harness) joinWorker(name string) *fakeNode {
@@ -59,8 +59,8 @@ func TestEndedWorkersAreRemovedUnlessAUserReliesOnThem(t *testing.T) {
 		for _, n := range []*fakeNode{h.join("agent"), h.joinWorker("drained"), h.joinWorker("pinned"), h.joinWorker("plain")} {
 			n.shutDown()
 		}
-		require.True(t, h.log.do(&fsm.StartDrain{Node: "g/drained"}).OK())
-		require.True(t, h.log.do(&fsm.PinDispatcher{Dispatcher: 1, Node: "g/pinned"}).OK())
+		require.True(t, h.log.Do(&fsm.StartDrain{Node: "g/drained"}).OK())
+		require.True(t, h.log.Do(&fsm.PinDispatcher{Dispatcher: 1, Node: "g/pinned"}).OK())
 		listed := func() (names []fsm.NodeName) {
 			for n := range h.log.View().Nodes() {
 				names = append(names, n.Name)

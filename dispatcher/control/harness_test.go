@@ -54,7 +54,7 @@ func newHarness(t *testing.T, changes ...func(*Config)) *harness {
 	h := &harness{t: t, began: time.Now(), clk: clock.NewBubble(), timing: fence.DefaultTiming()}
 	h.log = newFakeLog(h.clk)
 	cfg := Config{
-		Proposer: h.log, Viewer: h.log, Changed: h.log.Changed, Appends: h.log.appends, Clock: h.clk, Timers: clock.SystemTimers{},
+		Proposer: h.log, Viewer: h.log, Changed: h.log.Changed, Appends: h.log.Appends(), Clock: h.clk, Timers: clock.SystemTimers{},
 		Timing: h.timing, Limits: scheduler.DefaultLimits(), SharePercent: 100,
 		StepDown: func(string) {
 			h.mu.Lock()
@@ -112,7 +112,7 @@ func (h *harness) gaveUp() []time.Duration {
 // feed creates a changefeed with one table of the given number of spans.
 func (h *harness) feed(name string, spans int) {
 	h.t.Helper()
-	v := h.log.do(&fsm.CreateChangefeed{
+	v := h.log.Do(&fsm.CreateChangefeed{
 		Name: name, Source: "file:x", Sink: "sink:" + name, SinkFenced: true, Tables: []fsm.TableSpec{splitTable(spans)},
 	})
 	require.Equal(h.t, fsm.Accepted, v.Reason, v.Facts.Detail)
@@ -146,7 +146,7 @@ func noScheduler() hooks {
 // place puts a dispatcher on a node by hand and returns the pair.
 func (h *harness) place(id fsm.DispatcherID, node fsm.NodeName) session.Pair {
 	h.t.Helper()
-	v := h.log.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: node})
+	v := h.log.Do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: node})
 	require.Equal(h.t, fsm.Accepted, v.Reason)
 	return session.Pair{Dispatcher: id, Epoch: v.Facts.Epoch}
 }

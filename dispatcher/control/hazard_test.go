@@ -28,7 +28,7 @@ func TestHazard_AnAckIsNotReleasedByATickThatRejectedTheNode(t *testing.T) {
 			at = h.now()
 			row := n.row()
 			h.log.freeze() // only the verdict reveals the expiry
-			v := h.log.do(&fsm.ExpireNode{Node: n.name, Incarnation: n.inc, ExpectTick: row.LastTick})
+			v := h.log.Do(&fsm.ExpireNode{Node: n.name, Incarnation: n.inc, ExpectTick: row.LastTick})
 			require.Equal(t, fsm.Accepted, v.Reason)
 		}})
 		h.pass(2 * time.Second)
@@ -55,7 +55,7 @@ func TestHazard_ATickNamesIncarnationsNeverSlots(t *testing.T) {
 			if !ok || again != 0 || !slices.Contains(names(tick), n.inc) {
 				return
 			}
-			h.log.do(&fsm.ExpireNode{Node: n.name, Incarnation: n.inc, ExpectTick: n.row().LastTick})
+			h.log.Do(&fsm.ExpireNode{Node: n.name, Incarnation: n.inc, ExpectTick: n.row().LastTick})
 			again, m = h.register("n1").inc, h.register("n2").inc
 		}})
 		h.pass(time.Second)
@@ -104,11 +104,11 @@ func TestHazard_FencedNodeExpiresDespiteItsHeartbeats(t *testing.T) {
 		h.place(1, "n1")
 		h.pass(time.Second)
 		n.with(func() { n.ignoreOrders = true })
-		require.Equal(t, fsm.Accepted, h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"}).Reason)
+		require.Equal(t, fsm.Accepted, h.log.Do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"}).Reason)
 		h.pass(10 * time.Second)
 		require.Equal(t, fsm.Stopping, h.dispatcher(1).Phase, "work is not reassigned without the owner's report")
 
-		fencedAt, fence := h.now(), h.log.do(&fsm.FenceNode{Node: "n1", Why: "does not stop"})
+		fencedAt, fence := h.now(), h.log.Do(&fsm.FenceNode{Node: "n1", Why: "does not stop"})
 		require.Equal(t, fsm.Accepted, fence.Reason)
 		h.pass(h.wait() - 500*time.Millisecond)
 		require.Equal(t, fsm.Stopping, h.dispatcher(1).Phase)
@@ -196,11 +196,11 @@ func TestHazard_TheWaitCountsFromWhenTheEntryWasStoredAgain(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.register("n1")
-		first := h.log.index
+		first := h.log.View().Meta().Index
 		require.ErrorIs(t, h.depose(), context.Canceled)
 		h.pass(h.wait() - time.Second)
-		h.log.appends.NoteAppends(first, h.log.index, h.clk.Now())
-		h.lead(h.log.begin("s1"))
+		h.log.Appends().NoteAppends(first, h.log.View().Meta().Index, h.clk.Now())
+		h.lead(h.log.BeginTerm("s1"))
 		h.pass(2 * time.Second)
 		require.Equal(t, fsm.NodeStatusLive, n.row().Status, "the original wait would have ended")
 		h.pass(h.wait() - time.Second)
@@ -340,7 +340,7 @@ func TestHazard_AnOrphanThatReportsNothingIsFoundAndStopped(t *testing.T) {
 		good, orphan := h.place(1, "n1"), h.place(2, "n1")
 		h.pass(time.Second)
 		// The state records a stop, but the placement keeps running.
-		h.log.do(&fsm.ReportPlacements{
+		h.log.Do(&fsm.ReportPlacements{
 			Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(orphan, fsm.ReportStopped)},
 		})
 		h.pass(700 * time.Millisecond)

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/memlog"
 )
 
 var (
@@ -28,26 +28,21 @@ type hooks struct {
 	restamp bool
 }
 
-// fakeLog is a single-server log that applies proposals to a real state machine, with injected delays and losses. It applies
-// under its own term, regardless of the proposal's.
+// fakeLog injects delays and losses into an in-memory log.
 type fakeLog struct {
-	clk     clock.Clock
-	appends *fence.Appends
+	*memlog.Log
 
-	mu      sync.Mutex
-	s       *fsm.State
-	index   uint64
-	term    uint64
-	frozen  *fsm.View // what View shows instead of the state
-	entries []fsm.Entry
-	changed chan struct{} // nil without a waiter
+	clk clock.Clock
+
+	mu     sync.Mutex
+	frozen *fsm.View // what View shows instead of the state
 	hooks
 }
 
 func newFakeLog(clk clock.Clock) *fakeLog {
-	l := &fakeLog{clk: clk, appends: fence.NewAppends(), s: fsm.New(), term: 1}
-	l.do(&fsm.BeginTerm{Server: "s1"})
-	l.do(&fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
+	l := &fakeLog{Log: memlog.New(clk), clk: clk}
+	l.BeginTerm("s1")
+	l.Do(&fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
 	return l
 }
 
@@ -57,63 +52,22 @@ func (l *fakeLog) View() *fsm.View {
 	if l.frozen != nil {
 		return l.frozen
 	}
-	return l.s.View()
+	return l.Log.View()
 }
 
 // freeze pins the view, as on a server that has stopped applying.
 func (l *fakeLog) freeze() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.frozen = l.s.View()
+	l.frozen = l.Log.View()
 }
 
+// thaw ends a freeze, and wakes the leader as the delayed entries would.
 func (l *fakeLog) thaw() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.frozen = nil
-	l.notify()
-}
-
-func (l *fakeLog) Changed() <-chan struct{} {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.changed == nil {
-		l.changed = make(chan struct{})
-	}
-	return l.changed
-}
-
-func (l *fakeLog) notify() {
-	if l.changed != nil {
-		close(l.changed)
-		l.changed = nil
-	}
-}
-
-// do applies a command from outside the leader.
-func (l *fakeLog) do(c fsm.Command) fsm.Verdict {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.apply([]fsm.Proposal{{Term: l.term, Command: c}})[0]
-}
-
-// begin lets another leader begin a term.
-func (l *fakeLog) begin(server fsm.ServerID) uint64 {
-	l.mu.Lock()
-	l.term++
-	term := l.term
-	l.mu.Unlock()
-	l.do(&fsm.BeginTerm{Server: server})
-	return term
-}
-
-func (l *fakeLog) apply(proposals []fsm.Proposal) []fsm.Verdict {
-	l.index++
-	l.appends.NoteAppend(l.index, l.clk.Now())
-	e := fsm.Entry{Index: l.index, Term: l.term, Proposals: proposals}
-	l.entries = append(l.entries, e)
-	l.notify()
-	return l.s.Apply(e)
+	l.Wake()
 }
 
 // hook sets hooks.
@@ -154,14 +108,12 @@ func (l *fakeLog) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 	if h.before != nil {
 		h.before(first)
 	}
-	l.mu.Lock()
-	for i := range proposals {
-		if h.restamp {
-			proposals[i].Term = l.term
-		}
+	var verdicts []fsm.Verdict
+	if h.restamp {
+		verdicts = l.Commit(proposals...)
+	} else {
+		verdicts, _ = l.Log.Propose(ctx, proposals...) // it cannot fail
 	}
-	verdicts := l.apply(proposals)
-	l.mu.Unlock()
 	if h.lose != nil {
 		if err := h.lose(first); err != nil {
 			return nil, err
@@ -172,9 +124,7 @@ func (l *fakeLog) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 
 // of returns the applied commands of one type, with the index of their entries.
 func of[C fsm.Command](l *fakeLog) (out []C, at []uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, e := range l.entries {
+	for _, e := range l.Entries() {
 		for _, p := range e.Proposals {
 			if c, ok := p.Command.(C); ok {
 				out, at = append(out, c), append(at, e.Index)

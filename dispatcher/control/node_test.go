@@ -101,7 +101,7 @@ func (h *harness) registerAs(r fsm.RegisterNode) *fakeNode {
 	r.LeaseMS = uint32(h.timing.Lease.Milliseconds())
 	r.ClockClass = fsm.ClockBootRaw
 	r.Protocol = 1
-	v := h.log.do(&r)
+	v := h.log.Do(&r)
 	require.Equal(h.t, fsm.Accepted, v.Reason)
 	return &fakeNode{
 		h: h, name: r.Node, inc: v.Facts.Incarnation, lease: h.timing.Lease, quit: make(chan struct{}),

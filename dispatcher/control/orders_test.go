@@ -78,9 +78,7 @@ func TestOrdersOfALargeStateComeInBoundedMessages(t *testing.T) {
 		for id := range fsm.DispatcherID(spans) {
 			all = append(all, fsm.Proposal{Term: 1, Command: &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id + 1, To: "n1"}})
 		}
-		h.log.mu.Lock()
-		h.log.apply(all)
-		h.log.mu.Unlock()
+		h.log.Commit(all...)
 		h.pass(400 * time.Millisecond)
 		require.Len(t, n.ordered(), ordersWindow)
 		messages := n.got(isOrders)
@@ -116,7 +114,7 @@ func TestSlowSessionGetsTheLatestOrdersAndDelaysNoOther(t *testing.T) {
 		for id := range fsm.DispatcherID(19) {
 			// All but the last are removed before the node receives them.
 			row := h.dispatcher(id + 1)
-			h.log.do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: row.ID})
+			h.log.Do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: row.ID})
 		}
 		q := h.place(30, "n2")
 		h.pass(300 * time.Millisecond)
@@ -246,7 +244,7 @@ func TestReportResultsFromTheViewAgreeWithApply(t *testing.T) {
 				next++
 				p := h.place(next, "n1")
 				sendReport := func(what fsm.ReportKind) fsm.Verdict {
-					return h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(p, what)}})
+					return h.log.Do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(p, what)}})
 				}
 				switch phase {
 				case fsm.Absent:
@@ -256,7 +254,7 @@ func TestReportResultsFromTheViewAgreeWithApply(t *testing.T) {
 					sendReport(fsm.ReportRunning)
 				case fsm.Stopping:
 					sendReport(fsm.ReportRunning)
-					h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: next, FromAny: true, To: "n2"})
+					h.log.Do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: next, FromAny: true, To: "n2"})
 				}
 				require.Equal(t, phase, h.dispatcher(next).Phase)
 				rep := report(p, what)

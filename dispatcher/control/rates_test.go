@@ -68,7 +68,7 @@ func TestADispatcherKeepsItsRateOnItsNextNode(t *testing.T) {
 		t := h.t
 		other := h.join("n2")
 		w.write(12, 1_000)
-		require.True(t, h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"}).OK())
+		require.True(t, h.log.Do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"}).OK())
 		h.pass(500 * time.Millisecond)
 		rate, _ := h.loads().Node(other.inc)
 		require.InDelta(t, 1_000, rate, 150)

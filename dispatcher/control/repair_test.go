@@ -20,7 +20,7 @@ func TestHazard_DrainIsConfirmedByTheCurrentIncarnation(t *testing.T) {
 		n1, n2 := h.join("n1"), h.join("n2")
 		h.pass(2 * time.Second)
 		require.NotZero(t, n1.holds())
-		require.Equal(t, fsm.Accepted, h.log.do(&fsm.StartDrain{Node: "n1"}).Reason)
+		require.Equal(t, fsm.Accepted, h.log.Do(&fsm.StartDrain{Node: "n1"}).Reason)
 		n1.with(func() { n1.ignoreOrders = true })
 		h.pass(3 * time.Second)
 		o, _ := h.leader.Overview()
@@ -41,7 +41,7 @@ func TestHazard_DrainIsConfirmedByTheCurrentIncarnation(t *testing.T) {
 		require.True(t, o.Drains[0].Done)
 
 		n1.p.cut()
-		h.log.do(&fsm.Goodbye{Node: "n1", Incarnation: n1.inc})
+		h.log.Do(&fsm.Goodbye{Node: "n1", Incarnation: n1.inc})
 		again := h.join("n1")
 		h.pass(5 * time.Second)
 		require.Zero(t, again.holds())
@@ -59,7 +59,7 @@ func TestADrainWithoutAnotherNodeMovesNothing(t *testing.T) {
 		h.feed("a", 3)
 		n := h.join("n1")
 		h.pass(2 * time.Second)
-		h.log.do(&fsm.StartDrain{Node: "n1"})
+		h.log.Do(&fsm.StartDrain{Node: "n1"})
 		h.feed("b", 2)
 		h.pass(10 * time.Second)
 		require.Equal(t, 4, n.holds())
@@ -82,7 +82,7 @@ func TestHazard_PolicyFencesANodeThatNeverConfirmsAStop(t *testing.T) {
 		policy := fsm.DefaultPolicy()
 		policy.OperatorDeadlineMS, policy.FenceStuckMS = 5_000, 5_000
 		policy.CancelStuck, policy.FenceStuck = true, true
-		h.log.do(&fsm.SetPolicy{Policy: policy})
+		h.log.Do(&fsm.SetPolicy{Policy: policy})
 		h.feed("a", 1)
 		n := h.join("n1")
 		h.pass(time.Second)
@@ -90,7 +90,7 @@ func TestHazard_PolicyFencesANodeThatNeverConfirmsAStop(t *testing.T) {
 		h.pass(time.Second)
 		require.Equal(t, 2, n.holds())
 		n.with(func() { n.ignoreOrders = true })
-		v := h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
+		v := h.log.Do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
 		require.Equal(t, fsm.Accepted, v.Reason)
 		h.pass(4500 * time.Millisecond)
 		cancels, _ := of[*fsm.CancelOperator](h.log)
@@ -145,7 +145,7 @@ func TestRejectedRepairsBackOff(t *testing.T) {
 				policy := fsm.DefaultPolicy()
 				policy.OperatorDeadlineMS, policy.FenceStuckMS = 1_000, 1_000
 				policy.CancelStuck, policy.FenceStuck = name == "cancel", name == "fence"
-				h.log.do(&fsm.SetPolicy{Policy: policy})
+				h.log.Do(&fsm.SetPolicy{Policy: policy})
 				h.feed("a", 1)
 				n := h.join("n1")
 				h.pass(time.Second)
@@ -163,9 +163,9 @@ func TestRejectedRepairsBackOff(t *testing.T) {
 					return fsm.Verdict{Reason: fsm.LimitReached}, true
 				}})
 				if name == "move" {
-					h.log.do(&fsm.StartDrain{Node: "n1"})
+					h.log.Do(&fsm.StartDrain{Node: "n1"})
 				} else {
-					h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
+					h.log.Do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
 				}
 				h.pass(33 * time.Second)
 				require.InDelta(t, 6, len(proposedAt), 1, "at 0, 1, 3, 7, 15 and 31 seconds: %v", proposedAt)
@@ -207,7 +207,7 @@ func TestHazard_ExpiryOfFencedNodesIsNotThrottled(t *testing.T) {
 		}
 		h.pass(time.Second)
 		for _, name := range []fsm.NodeName{"n1", "n2", "n3"} {
-			h.log.do(&fsm.FenceNode{Node: name})
+			h.log.Do(&fsm.FenceNode{Node: name})
 		}
 		h.pass(h.wait() + 500*time.Millisecond)
 		for row := range h.log.View().Nodes() {

@@ -21,8 +21,8 @@ type lateFeed struct {
 
 func newLateFeed(h *harness, level uint32) *lateFeed {
 	h.log.hook(noScheduler())
-	require.True(h.t, h.log.do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
-	require.True(h.t, h.log.do(&fsm.SetFeatureLevel{Level: level}).OK())
+	require.True(h.t, h.log.Do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
+	require.True(h.t, h.log.Do(&fsm.SetFeatureLevel{Level: level}).OK())
 	f := &lateFeed{harness: h, node: h.join("n1")}
 	h.pass(time.Second)
 	f.feed = h.syncFeed(2)

@@ -26,19 +26,19 @@ func TestField_B08_DeposedLeaderChangesNothing(t *testing.T) {
 		h.pass(2 * time.Second)
 		silent.with(func() { silent.noHeartbeats = true })
 		n.with(func() { n.ignoreOrders = true })
-		h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: other(h, 1)})
+		h.log.Do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: other(h, 1)})
 		h.pass(500 * time.Millisecond)
 		// Proposals are in flight when the next term begins. This server applies nothing until it notices.
 		h.log.hook(hooks{delay: func(fsm.Proposal) time.Duration { return 50 * time.Millisecond }})
 		h.feed("b", 5)
 		h.pass(20 * time.Millisecond)
 		h.log.freeze()
-		term := h.log.begin("s2")
-		before := len(h.log.entries)
+		term := h.log.BeginTerm("s2")
+		before := len(h.log.Entries())
 		n.sendReport(fsm.ReportStopped, session.Pair{Dispatcher: 1, Epoch: h.dispatcher(1).Epoch})
 		at := h.now()
 		h.pass(2 * time.Second)
-		for _, e := range h.log.entries[before:] {
+		for _, e := range h.log.Entries()[before:] {
 			require.Equal(t, term, e.Term)
 			for _, p := range e.Proposals {
 				require.Equal(t, uint64(1), p.Term, "a late proposal carries its original term")
@@ -53,11 +53,11 @@ func TestField_B08_DeposedLeaderChangesNothing(t *testing.T) {
 		require.Equal(t, CloseNotLeader, n.closed())
 		require.Equal(t, "leader:1", n.got(func(m received) bool { return m.Close != nil })[0].Close.Leader)
 
-		entries := len(h.log.entries)
+		entries := len(h.log.Entries())
 		n.forget()
 		n.sendReport(fsm.ReportRunning, session.Pair{Dispatcher: 2, Epoch: 1})
 		h.pass(10 * time.Second)
-		require.Len(t, h.log.entries, entries, "nothing is proposed after the term")
+		require.Len(t, h.log.Entries(), entries, "nothing is proposed after the term")
 		require.Empty(t, n.got(func(received) bool { return true }), "nothing is sent after the term")
 		require.Equal(t, rows, rowsOf(h))
 		require.Equal(t, CloseNotLeader, h.serveOnce(n.hello()).Reason)
@@ -142,7 +142,7 @@ func TestConsecutiveTermsShareNoState(t *testing.T) {
 			require.NoError(t, <-n.done)
 			synctest.Wait()
 			require.Equal(t, CloseNotLeader, n.closed())
-			require.Equal(t, term, h.log.begin("s1"))
+			require.Equal(t, term, h.log.BeginTerm("s1"))
 			h.lead(term)
 			n.forget()
 			n.open()
@@ -171,7 +171,7 @@ func TestTicksCarryTheTimeBetweenThem(t *testing.T) {
 		h.log.hook(hooks{})
 		before := h.log.View().Meta().TimeMS
 		h.pass(time.Minute)
-		h.lead(h.log.begin("s1"))
+		h.lead(h.log.BeginTerm("s1"))
 		h.pass(50 * time.Millisecond)
 		require.Equal(t, before, h.log.View().Meta().TimeMS, "the first tick of a term carries nothing")
 	})
@@ -203,7 +203,7 @@ func TestATickOfAnotherTermReleasesNothing(t *testing.T) {
 		h.log.hook(hooks{restamp: true, before: func(p fsm.Proposal) {
 			if tick, ok := p.Command.(*fsm.Tick); ok && at == 0 && slices.Contains(names(tick), n.inc) {
 				at = h.now()
-				h.log.begin("s2")
+				h.log.BeginTerm("s2")
 			}
 		}})
 		h.pass(time.Second)
@@ -262,7 +262,7 @@ func TestRejectedSessionsGetAReasonCode(t *testing.T) {
 		unknown := n.hello()
 		unknown.Node = "nobody"
 		require.Equal(t, CloseStaleIncarnation, h.serveOnce(unknown).Reason)
-		h.log.do(&fsm.Goodbye{Node: "n1", Incarnation: n.inc})
+		h.log.Do(&fsm.Goodbye{Node: "n1", Incarnation: n.inc})
 		require.Equal(t, CloseStaleIncarnation, h.serveOnce(n.hello()).Reason)
 		require.Equal(t, uint64(5), h.leader.Counters().RefusedSessions)
 	})
@@ -301,7 +301,7 @@ func TestRejectedPlanBacksOff(t *testing.T) {
 		// Change the dispatcher: place it and let it become absent again.
 		p := h.place(1, "n1")
 		h.pass(time.Second)
-		v := h.log.do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: p.Dispatcher})
+		v := h.log.Do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: p.Dispatcher})
 		require.Equal(t, fsm.Accepted, v.Reason)
 		h.feed("b", 1)
 		h.log.hook(hooks{})
@@ -345,7 +345,7 @@ func TestOnlyTheOwnersProgressCounts(t *testing.T) {
 		require.True(t, ok)
 		require.Equal(t, progress, got)
 		require.Len(t, h.leader.current().peer(n1.inc).progress, 1, "only progress of the node's own placements is kept")
-		h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
+		h.log.Do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
 		h.pass(time.Second)
 		require.Equal(t, n2.inc, h.dispatcher(1).Incarnation)
 		_, ok = h.leader.Progress(1)

@@ -42,15 +42,13 @@ func TestWatermarksFollowTheNodes(t *testing.T) {
 		for i := range feeds {
 			require.Less(t, h.lag(fmt.Sprintf("f%d", i)), 1500*time.Millisecond)
 		}
-		h.log.mu.Lock()
 		entries, commands := 0, 0
-		for _, e := range h.log.entries[first:] {
+		for _, e := range h.log.Entries()[first:] {
 			if _, is := e.Proposals[0].Command.(*fsm.AdvanceCheckpoint); is {
 				entries++
 				commands += len(e.Proposals)
 			}
 		}
-		h.log.mu.Unlock()
 		require.InDelta(t, 20, entries, 2, "two a second, since one holds 256")
 		require.InDelta(t, 10*feeds, commands, feeds)
 		require.Zero(t, h.leader.Counters().CheckpointsRefused)
@@ -121,7 +119,7 @@ func TestHazard_UnreportedBarrierHoldsTheWatermark(t *testing.T) {
 		require.Equal(t, key.Before(), h.watermark("a"))
 		// The node crashes, and its dispatchers restart before the barrier.
 		row := n.row()
-		h.log.do(&fsm.ExpireNode{Node: "n1", Incarnation: n.inc, ExpectTick: row.LastTick})
+		h.log.Do(&fsm.ExpireNode{Node: "n1", Incarnation: n.inc, ExpectTick: row.LastTick})
 		h.pass(2 * time.Second)
 		for id := range fsm.DispatcherID(3) {
 			p := h.place(id+1, h.join("n2").name)
@@ -193,10 +191,10 @@ func TestHazard_WatermarksAdvanceDuringADrain(t *testing.T) {
 		h.pass(5 * time.Second)
 		policy := fsm.DefaultPolicy()
 		policy.DrainAtOnce = 10
-		h.log.do(&fsm.SetPolicy{Policy: policy})
+		h.log.Do(&fsm.SetPolicy{Policy: policy})
 		begun := h.leader.Counters()
 		for _, name := range []fsm.NodeName{"n1", "n2", "n1", "n2"} { // back and forth
-			h.log.do(&fsm.StartDrain{Node: name})
+			h.log.Do(&fsm.StartDrain{Node: name})
 			worst := time.Duration(0)
 			busy := 0
 			for range 40 {
@@ -208,7 +206,7 @@ func TestHazard_WatermarksAdvanceDuringADrain(t *testing.T) {
 			}
 			require.Less(t, worst, 4*time.Second)
 			require.Greater(t, busy, 15, "moves were under way")
-			h.log.do(&fsm.ClearDrain{Node: name})
+			h.log.Do(&fsm.ClearDrain{Node: name})
 		}
 		n := h.leader.Counters()
 		require.GreaterOrEqual(t, n.Checkpoints-begun.Checkpoints, uint64(6), "in eight seconds; %d were overtaken", n.CheckpointsRefused)
@@ -265,7 +263,7 @@ func TestMinimumOfAnOlderSetIsCappedByLaterAdditions(t *testing.T) {
 		s.proposing(h.log.View(), rep)
 		least, _ = s.currentMinimum(set)
 		require.Equal(t, h.dispatcher(2).Position, least)
-		v := h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: rep})
+		v := h.log.Do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: rep})
 		s.proposed(v0, h.log.View(), n.inc, rep, v.Index)
 		least, _ = s.currentMinimum(set)
 		require.Equal(t, h.dispatcher(2).Position, least, "the placement was added after the reported set")
@@ -276,7 +274,7 @@ func TestMinimumOfAnOlderSetIsCappedByLaterAdditions(t *testing.T) {
 		require.Equal(t, fsm.At(100), least, "this report covers both")
 
 		// A removal does not lower the minimum.
-		h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(a, fsm.ReportStopped)}})
+		h.log.Do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(a, fsm.ReportStopped)}})
 		s.record(h.log.View(), feed.ID, n.inc)
 		least, _ = s.currentMinimum(set)
 		require.Equal(t, fsm.At(100), least)
@@ -296,7 +294,7 @@ func TestAdditionWithAnUnknownOutcomeCounts(t *testing.T) {
 		a := h.place(1, "n1")
 		rep := []fsm.PlacementReport{report(a, fsm.ReportRunning)}
 		s.proposing(h.log.View(), rep)
-		h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: rep})
+		h.log.Do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: rep})
 		after := h.log.View()
 		s.record(after, feed.ID, n.inc)
 		_, hash := after.RunningSet(feed.ID, n.inc)

@@ -28,9 +28,9 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/memlog"
 	"github.com/weir-project/weir/shards"
 )
 
@@ -42,7 +42,8 @@ const (
 // Cluster is a cluster that lasts until its test ends.
 type Cluster struct {
 	t        testing.TB
-	replica  *replica
+	clock    clock.Clock
+	log      *memlog.Log
 	listener *bufconn.Listener
 	api      *client.Client
 	workers  map[fsm.NodeName]*Worker
@@ -51,10 +52,8 @@ type Cluster struct {
 // New starts a cluster without groups.
 func New(t testing.TB) *Cluster {
 	t.Helper()
-	c := &Cluster{
-		t: t, listener: bufconn.Listen(1 << 16), workers: map[fsm.NodeName]*Worker{},
-		replica: &replica{clock: testClock{clock.Wall()}, appends: fence.NewAppends(), state: fsm.New(), changed: make(chan struct{})},
-	}
+	clk := testClock{clock.Wall()}
+	c := &Cluster{t: t, clock: clk, log: memlog.New(clk), listener: bufconn.Listen(1 << 16), workers: map[fsm.NodeName]*Worker{}}
 	c.serve()
 	var err error
 	c.api, err = client.New(client.Config{Addresses: []string{serverAddress}, Dial: c.dial, By: "shardstest"})
@@ -70,7 +69,7 @@ func (c *Cluster) Client() *client.Client { return c.api }
 // three defaults: the lease is 2 s, warnings go to the test's log, and a hung handler fails the test instead of exiting.
 func (c *Cluster) Config(config shards.Config) shards.Config {
 	config.Servers, config.Dial, config.TLS = []string{serverAddress}, c.dial, shards.TLSFiles{}
-	config.Clock = c.replica.clock
+	config.Clock = c.clock
 	config.Lease = cmp.Or(config.Lease, defaultLease+config.MaxWrite)
 	if config.Logger == nil {
 		config.Logger = hclog.New(&hclog.LoggerOptions{Output: c.t.Output(), Level: hclog.Warn})
@@ -126,7 +125,7 @@ func (c *Cluster) await(what string, done func(*fsm.View) bool) {
 	c.t.Helper()
 	late := clock.SystemTimers{}.NewTimer(waitLimit)
 	defer late.Stop()
-	for changed := c.replica.Changed(); !done(c.replica.View()); changed = c.replica.Changed() {
+	for changed := c.log.Changed(); !done(c.log.View()); changed = c.log.Changed() {
 		select {
 		case <-changed:
 		case <-late.C():
@@ -141,7 +140,7 @@ func (c *Cluster) dial(ctx context.Context, _ string) (net.Conn, error) {
 
 func (c *Cluster) apply(command fsm.Command) {
 	c.t.Helper()
-	if v := c.replica.commit(fsm.Proposal{Command: command})[0]; !v.OK() {
+	if v := c.log.Do(command); !v.OK() {
 		c.t.Fatalf("shardstest: %s", v.Sentence())
 	}
 }

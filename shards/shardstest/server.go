@@ -14,6 +14,13 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/memlog/backend"
+)
+
+// The cluster has one server, which leads for one term.
+const (
+	serverID      = "s1"
+	serverAddress = "shardstest:7401"
 )
 
 // generation is as large as a real one, so that tests notice code that rounds tokens to a float64.
@@ -39,7 +46,7 @@ func (s softState) Lease(inc fsm.Incarnation) (server.LeaseState, bool) {
 // serve bootstraps the cluster, and runs its server until the test ends.
 func (c *Cluster) serve() {
 	c.t.Helper()
-	c.apply(&fsm.BeginTerm{Server: serverID})
+	term := c.log.BeginTerm(serverID)
 	c.apply(&fsm.BeginGeneration{Generation: generation, Cluster: "shardstest-" + rand.Text(), Why: fsm.GenerationBootstrap})
 	c.apply(&fsm.AnnounceServer{Server: serverID, Address: serverAddress, HighestLevel: fsm.HighestLevel})
 	c.apply(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
@@ -49,14 +56,15 @@ func (c *Cluster) serve() {
 	// The leader derives its own timeouts from this lease. No other server could take over if a busy machine made it step down.
 	timing := fence.DefaultTiming().WithLease(fence.MaxLease)
 	leader, err := control.New(control.Config{
-		Proposer: c.replica, Viewer: c.replica, Changed: c.replica.Changed, Appends: c.replica.appends,
-		Clock: c.replica.clock, Timers: clock.SystemTimers{}, Timing: timing, Limits: limits, SharePercent: 100,
+		Proposer: c.log, Viewer: c.log, Changed: c.log.Changed, Appends: c.log.Appends(),
+		Clock: c.clock, Timers: clock.SystemTimers{}, Timing: timing, Limits: limits, SharePercent: 100,
 		WallMS: wallMS, Logger: hclog.NewNullLogger(),
 		StepDown: func(reason string) { c.t.Errorf("shardstest: the leader has stepped down: %s", reason) },
 	})
 	c.must(err)
+	replica := backend.Leader{Log: c.log, Self: server.RaftMember{ID: serverID, Address: serverAddress, Voter: true}}
 	api, err := server.New(server.Config{
-		ID: serverID, Listener: c.listener, Backend: c.replica, Sessions: leader, Exits: leader, Soft: softState{leader},
+		ID: serverID, Listener: c.listener, Backend: replica, Sessions: leader, Exits: leader, Soft: softState{leader},
 		Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(), Wall: wallMS, PeerDial: c.dial,
 		Tick: timing.Tick, Heartbeat: timing.Heartbeat,
 	})

@@ -37,7 +37,7 @@ func (c *Cluster) Start(config shards.Config, handler shards.Handler) *Worker {
 	w := &Worker{cluster: c, group: config.Group, node: fsm.WorkerName(config.Group, config.Name), cancel: cancel, done: make(chan struct{})}
 	config.Dial = w.dial
 	c.workers[w.node] = w
-	previous, _ := c.replica.View().Node(w.node)
+	previous, _ := c.log.View().Node(w.node)
 	go func() {
 		defer close(w.done)
 		w.err = shards.Run(ctx, config, handler)

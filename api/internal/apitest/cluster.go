@@ -18,6 +18,8 @@ import (
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/memlog"
+	"github.com/weir-project/weir/internal/testing/memlog/backend"
 )
 
 // ClusterID is the id of every cluster of this package.
@@ -54,7 +56,8 @@ type Option func(*server.Config)
 func New(tb testing.TB, servers int, options ...Option) *Cluster {
 	tb.Helper()
 	c := &Cluster{
-		tb: tb, Log: NewLog(), servers: map[string]*Server{}, down: map[string]bool{}, mute: map[string]bool{},
+		tb: tb, Log: &Log{Log: memlog.New(clock.NewBubble())},
+		servers: map[string]*Server{}, down: map[string]bool{}, mute: map[string]bool{},
 	}
 	var ids []fsm.ServerID
 	for i := range servers {
@@ -72,8 +75,8 @@ func New(tb testing.TB, servers int, options ...Option) *Cluster {
 func (c *Cluster) start(id fsm.ServerID, ids []fsm.ServerID, options []Option) {
 	c.tb.Helper()
 	s := &Server{
-		Replica: &Replica{id: id, log: c.Log, members: ids, contact: true}, Address: Address(id),
-		listener: bufconn.Listen(1 << 16), done: make(chan error, 1),
+		Replica: &Replica{Leader: backend.Leader{Log: c.Log.Log, Self: server.RaftMember{ID: id}}, members: ids, contact: true},
+		Address: Address(id), listener: bufconn.Listen(1 << 16), done: make(chan error, 1),
 	}
 	config := server.Config{
 		ID: id, Listener: s.listener, Backend: s.Replica, Sessions: s.Replica, Soft: s.Replica, Timers: clock.SystemTimers{},
@@ -121,7 +124,7 @@ func (c *Cluster) Server(id fsm.ServerID) *Server {
 
 // Lead begins a new term with the given leader and informs every server.
 func (c *Cluster) Lead(id fsm.ServerID) {
-	c.Log.beginTerm(c.tb, id)
+	c.Log.BeginTerm(id)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.servers {

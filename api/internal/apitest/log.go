@@ -1,81 +1,35 @@
 package apitest
 
 import (
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/memlog"
 )
 
-// Log is the committed log and the state machine that all servers of a Cluster share.
+// Log is the log that all servers of a Cluster share, with helpers that prepare and inspect its state.
 type Log struct {
+	*memlog.Log
+
 	ids []fsm.ServerID
-
-	mu         sync.Mutex // guards the fields below
-	state      *fsm.State
-	term       uint64
-	hashes     map[uint64]fsm.Digest
-	log        []fsm.Entry
-	firstIndex uint64        // earlier entries count as compacted
-	changed    chan struct{} // closed at the next entry
-	// entries counts the proposals per request id.
-	entries map[fsm.RequestID]int
-}
-
-// NewLog returns an empty log.
-func NewLog() *Log {
-	return &Log{state: fsm.New(), hashes: map[uint64]fsm.Digest{}, entries: map[fsm.RequestID]int{}, changed: make(chan struct{})}
 }
 
 func (l *Log) begin(tb testing.TB, ids []fsm.ServerID) {
 	tb.Helper()
 	l.ids = ids
-	l.beginTerm(tb, ids[0])
+	l.BeginTerm(ids[0])
 	l.MustApply(tb, &fsm.BeginGeneration{Generation: 7, Cluster: ClusterID, Why: fsm.GenerationBootstrap})
 	for _, id := range ids {
 		l.MustApply(tb, &fsm.AnnounceServer{Server: id, Address: Address(id), HighestLevel: 1})
 	}
 }
 
-func (l *Log) beginTerm(tb testing.TB, id fsm.ServerID) {
-	tb.Helper()
-	l.mu.Lock()
-	l.term++
-	l.mu.Unlock()
-	l.MustApply(tb, &fsm.BeginTerm{Server: id})
-}
-
-// Term returns the current term.
-func (l *Log) Term() uint64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.term
-}
-
-// Apply appends one entry and applies it, under the newest term.
-func (l *Log) Apply(proposals ...fsm.Proposal) []fsm.Verdict {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	e := fsm.Entry{Index: l.state.Meta().Index + 1, Term: l.term}
-	for _, p := range proposals {
-		p.Term = l.term
-		e.Proposals = append(e.Proposals, p)
-		l.entries[p.Request]++
-	}
-	l.log = append(l.log, e)
-	verdicts := l.state.Apply(e)
-	l.hashes[e.Index] = l.state.Hash()
-	close(l.changed)
-	l.changed = make(chan struct{})
-	return verdicts
-}
-
 // MustApply applies a command that must be accepted.
 func (l *Log) MustApply(tb testing.TB, command fsm.Command) fsm.Verdict {
 	tb.Helper()
-	v := l.Apply(fsm.Proposal{Command: command})[0]
+	v := l.Do(command)
 	require.True(tb, v.OK(), "%T: %s", command, v.Sentence())
 	return v
 }
@@ -91,39 +45,15 @@ func (l *Log) Pass(tb testing.TB, ms uint64) {
 
 // Times returns the number of proposals in the log with the given request id.
 func (l *Log) Times(id fsm.RequestID) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.entries[id]
-}
-
-// View returns the current state.
-func (l *Log) View() *fsm.View {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.state.View()
-}
-
-// Cut simulates compaction of the entries before index.
-func (l *Log) Cut(index uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.firstIndex = index
-}
-
-// StateAt replays the log to an index; ok is false if the index has been compacted.
-func (l *Log) StateAt(index uint64) (view *fsm.View, oldest uint64, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if index < l.firstIndex {
-		return nil, l.firstIndex, false
-	}
-	s := fsm.New()
-	for _, e := range l.log {
-		if e.Index <= index {
-			s.Apply(e)
+	times := 0
+	for _, entry := range l.Entries() {
+		for _, p := range entry.Proposals {
+			if p.Request == id {
+				times++
+			}
 		}
 	}
-	return s.View(), l.firstIndex, true
+	return times
 }
 
 // World is the part of the state that a rejected request must not change.

@@ -2,13 +2,13 @@ package apitest
 
 import (
 	"context"
-	"iter"
 	"sync"
 	"time"
 
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/memlog/backend"
 )
 
 // Hooks inject faults into a server. Nil hooks are skipped.
@@ -30,8 +30,8 @@ type Hooks struct {
 
 // Replica fakes the dependencies of one API server.
 type Replica struct {
-	id      fsm.ServerID
-	log     *Log
+	backend.Leader
+
 	members []fsm.ServerID
 
 	mu       sync.Mutex // guards the fields below
@@ -54,7 +54,7 @@ func (r *Replica) SetHooks(h Hooks) { r.set(func() { r.hooks = h }) }
 
 // Freeze pins the server's local state at the current index.
 func (r *Replica) Freeze() {
-	v := r.log.View()
+	v := r.Log.View()
 	r.set(func() { r.frozen = v })
 }
 
@@ -83,7 +83,7 @@ func (r *Replica) hooksAndLeader() (Hooks, fsm.ServerID) {
 // Propose implements server.Backend.
 func (r *Replica) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
 	hooks, leader := r.hooksAndLeader()
-	if leader != r.id {
+	if leader != r.Self.ID {
 		return nil, &server.Error{Kind: server.NotLeader, Leader: leader}
 	}
 	if hooks.Before != nil {
@@ -92,7 +92,7 @@ func (r *Replica) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 		}
 	}
 	r.set(func() { r.proposed += len(proposals) })
-	verdicts := r.log.Apply(proposals...)
+	verdicts := r.Log.Commit(proposals...)
 	if hooks.After != nil {
 		if err := hooks.After(ctx, proposals); err != nil {
 			return nil, err
@@ -109,7 +109,7 @@ func (r *Replica) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 // Read implements server.Backend.
 func (r *Replica) Read(ctx context.Context) (*fsm.View, error) {
 	hooks, leader := r.hooksAndLeader()
-	if leader != r.id {
+	if leader != r.Self.ID {
 		return nil, &server.Error{Kind: server.NotLeader, Leader: leader}
 	}
 	if hooks.Read != nil {
@@ -117,7 +117,7 @@ func (r *Replica) Read(ctx context.Context) (*fsm.View, error) {
 			return nil, err
 		}
 	}
-	return r.log.View(), nil
+	return r.Log.View(), nil
 }
 
 // Local implements server.Backend.
@@ -130,13 +130,13 @@ func (r *Replica) Local() (*fsm.View, time.Duration, bool) {
 	if r.frozen != nil {
 		return r.frozen, time.Minute, true
 	}
-	return r.log.View(), 0, true
+	return r.Log.View(), 0, true
 }
 
 // Leadership implements server.Backend.
 func (r *Replica) Leadership() server.Leadership {
 	_, leader := r.hooksAndLeader()
-	return server.Leadership{Term: r.log.Term(), Leading: leader == r.id, Leader: leader}
+	return server.Leadership{Term: r.Log.Term(), Leading: leader == r.Self.ID, Leader: leader}
 }
 
 // Contact implements server.Backend.
@@ -153,55 +153,6 @@ func (r *Replica) AppliedIndex() uint64 {
 		return 0
 	}
 	return view.Meta().Index
-}
-
-// HashAt implements server.Backend.
-func (r *Replica) HashAt(index uint64) (fsm.Digest, bool) {
-	r.log.mu.Lock()
-	defer r.log.mu.Unlock()
-	hash, ok := r.log.hashes[index]
-	return hash, ok
-}
-
-// StateAt implements server.Backend.
-func (r *Replica) StateAt(_ context.Context, index uint64) (*fsm.View, error) {
-	view, oldest, ok := r.log.StateAt(index)
-	if !ok {
-		return nil, &server.Error{Kind: server.IndexTooOld, Have: oldest, Want: index}
-	}
-	return view, nil
-}
-
-// Entries implements server.Log.
-func (r *Replica) Entries(_ context.Context, after, through uint64) iter.Seq2[fsm.Entry, error] {
-	return func(yield func(fsm.Entry, error) bool) {
-		r.log.mu.Lock()
-		entries, oldest := r.log.log[after:through], r.log.firstIndex
-		r.log.mu.Unlock()
-		if after < oldest {
-			yield(fsm.Entry{}, &server.Error{Kind: server.IndexTooOld, Have: oldest, Want: after})
-			return
-		}
-		for _, e := range entries {
-			if !yield(e, nil) {
-				return
-			}
-		}
-	}
-}
-
-// OldestIndex implements server.Log.
-func (r *Replica) OldestIndex() (uint64, error) {
-	r.log.mu.Lock()
-	defer r.log.mu.Unlock()
-	return max(r.log.firstIndex, 1), nil
-}
-
-// Changed implements server.Log.
-func (r *Replica) Changed() <-chan struct{} {
-	r.log.mu.Lock()
-	defer r.log.mu.Unlock()
-	return r.log.changed
 }
 
 // Members implements server.Backend.
