@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 // barrierWorld is a cluster that replicates an upstream with schema changes and sync points.
@@ -27,16 +26,11 @@ type barrierWorld struct {
 	every   uint64
 }
 
-// seeded returns a seed, which WEIR_SEED overrides, and logs how to reproduce the run.
+// seeded returns the seed, and logs how to reproduce the run.
 func seeded(t *testing.T) uint64 {
 	t.Helper()
-	seed := uint64(1)
-	if s := os.Getenv("WEIR_SEED"); s != "" {
-		var err error
-		seed, err = strconv.ParseUint(s, 10, 64)
-		require.NoError(t, err)
-	}
-	t.Logf("seed %d; rerun: WEIR_SEED=%d go test ./dispatcher -run '^%s$'", seed, seed, t.Name())
+	seed := testflag.Seed()
+	t.Logf("seed %d; rerun: go test ./dispatcher -run '^%s$' -seed %d", seed, t.Name(), seed)
 	return seed
 }
 

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -416,13 +414,7 @@ func overlap(bySpan map[place][]SinkCall) (handovers int, overlaps []SinkCall) {
 }
 
 func TestNoTwoNodesWriteOneRangeUnderRandomFaults(t *testing.T) {
-	seed := uint64(1)
-	if s := os.Getenv("WEIR_SEED"); s != "" {
-		var err error
-		seed, err = strconv.ParseUint(s, 10, 64)
-		require.NoError(t, err)
-	}
-	t.Logf("seed %d; rerun: WEIR_SEED=%d go test ./dispatcher -run TestNoTwoNodesWrite", seed, seed)
+	seed := seeded(t)
 	handovers := 0
 	for round := range 5 {
 		synctest.Test(t, func(t *testing.T) {

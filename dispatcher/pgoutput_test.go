@@ -1,7 +1,8 @@
+//go:build full
+
 package dispatcher_test
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -16,12 +17,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/testflag"
 	"github.com/weir-project/weir/jepsen/database"
-)
-
-var (
-	migrationSeed  = flag.Uint64("migrations.seed", 1, "first seed of the random migrations")
-	migrationSeeds = flag.Uint64("migrations.seeds", 1, "number of seeds of the random migrations")
 )
 
 // newPgoutputRig replicates tables a and b through pgoutput, after the statements have run.
@@ -214,7 +211,7 @@ func randomStatement(random *rand.Rand) string {
 }
 
 func TestReplicasConvergeUnderRandomMigrations(t *testing.T) {
-	for seed := *migrationSeed; seed < *migrationSeed+*migrationSeeds; seed++ {
+	for seed := testflag.Seed(); seed < testflag.Seed()+uint64(testflag.Runs(1)); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			r := newPgoutputRig(t, "INSERT INTO a SELECT g, g FROM generate_series(1, 30) g")

@@ -1,7 +1,6 @@
 package fsm_test
 
 import (
-	"flag"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,9 +11,8 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/scenario"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
-
-var update = flag.Bool("update", false, "rewrite testdata/*.txt with the actual output")
 
 // runScript runs a script and compares its output with what it expects, or rewrites it.
 func runScript(t *testing.T, path string, o scenario.Options) scenario.Result {
@@ -23,7 +21,7 @@ func runScript(t *testing.T, path string, o scenario.Options) scenario.Result {
 	require.NoError(t, err)
 	require.Contains(t, string(data), "\n----\n", "%s expects nothing", path)
 	result, err := scenario.Run(strings.NewReader(string(data)), path, o)
-	if *update && err == nil {
+	if testflag.Update() && err == nil {
 		require.NoError(t, os.WriteFile(path, []byte(result.Script), 0o600))
 		result.Mismatches = nil
 	}

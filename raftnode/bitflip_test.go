@@ -1,9 +1,10 @@
+//go:build full
+
 package raftnode_test
 
 import (
 	"encoding/binary"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -15,10 +16,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testing/testflag"
 	"github.com/weir-project/weir/raftnode"
 )
-
-var flipCount = flag.Int("flips", 2000, "number of bits that TestFlippedBits flips; -short divides it by 10")
 
 // flipTargets returns groups of byte offsets in a file. Most of a log file is unused, and most of the rest is entries, so that
 // bits chosen evenly would hardly ever hit the structure of a page.
@@ -95,11 +95,8 @@ func TestFlippedBitsAreDetectedOrChangeNothing(t *testing.T) {
 			targets = append(targets, target{path, offsets})
 		}
 	}
-	flips := *flipCount
-	if testing.Short() {
-		flips /= 10
-	}
-	random := rand.New(rand.NewPCG(1, 1))
+	flips := testflag.Runs(2000)
+	random := rand.New(rand.NewPCG(testflag.Seed(), 1))
 	var rejected, repaired, harmless, silent int
 	for i := range flips {
 		at := targets[i%len(targets)]

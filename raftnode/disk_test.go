@@ -1,3 +1,5 @@
+//go:build full
+
 package raftnode_test
 
 import (
@@ -17,7 +19,6 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/raftnode"
 )
@@ -53,20 +54,6 @@ func freePorts(t *testing.T, n int) []string {
 		ports = append(ports, l.Addr().String())
 	}
 	return ports
-}
-
-func diskConfig(dir string, id fsm.ServerID, addresses map[fsm.ServerID]string) raftnode.Config {
-	cfg := raftnode.Config{
-		ID: id, DataDir: dir, RaftBind: addresses[id], GRPCAddress: "127.0.0.1:9999",
-		Clock: clock.System(), Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(),
-		Timing:     raftnode.Timing{Multiplier: 3}, // the machine of the tests may be busy
-		Generation: func() fsm.Generation { return 77 }, Wall: func() int64 { return 1 },
-		TrailingLogs: -1,
-	}
-	for peer, address := range addresses {
-		cfg.Peers = append(cfg.Peers, raftnode.Peer{ID: peer, RaftAddress: address})
-	}
-	return cfg
 }
 
 func run(t *testing.T, cfg raftnode.Config) *server {
@@ -596,19 +583,110 @@ func TestTCP_followers_whose_disks_hang_do_not_keep_a_leader_alive(t *testing.T)
 	tr.leader(t)
 }
 
-type lines struct {
-	mu sync.Mutex
-	b  strings.Builder
+// A stopped server's directory yields every state and entry, and reading does not modify it.
+func TestOffline_reads_a_stopped_servers_directory_and_changes_nothing(t *testing.T) {
+	cfg := single(t)
+	cfg.TrailingLogs = 4
+	hash, index := filled(t, cfg)
+	before := tree(t, cfg.DataDir)
+	o, err := raftnode.OpenOffline(cfg.DataDir)
+	require.NoError(t, err)
+	server, cluster := o.Owner()
+	require.Equal(t, fsm.ServerID("s1"), server)
+	require.NotEmpty(t, cluster)
+	oldest, newest, err := o.Range()
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, newest, index)
+	view, err := o.StateAt(t.Context(), index)
+	require.NoError(t, err)
+	require.Equal(t, hash, view.Hash())
+	_, err = o.StateAt(t.Context(), oldest)
+	require.NoError(t, err)
+	_, err = o.StateAt(t.Context(), oldest-1)
+	require.Equal(t, raftnode.IndexTooOld, asIndexError(t, err).Code)
+	_, err = o.StateAt(t.Context(), newest+1)
+	require.Equal(t, raftnode.IndexNotYet, asIndexError(t, err).Code)
+
+	first, last, err := o.LogRange()
+	require.NoError(t, err)
+	registered, next := 0, first
+	for r, err := range o.Entries(t.Context(), first, last) {
+		require.NoError(t, err)
+		require.Equal(t, next, r.Index)
+		next++
+		for _, p := range r.Entry.Proposals {
+			require.Equal(t, raftnode.RecordCommands, r.Kind)
+			if command, ok := p.Command.(*fsm.RegisterNode); ok && strings.HasPrefix(string(command.Node), "b") {
+				registered++
+			}
+		}
+	}
+	require.Equal(t, last+1, next)
+	require.Equal(t, 5, registered)
+	for _, err := range o.Entries(t.Context(), first-1, last) {
+		require.Equal(t, raftnode.IndexTooOld, asIndexError(t, err).Code)
+	}
+	for _, err := range o.Entries(t.Context(), first, last+1) {
+		require.Equal(t, raftnode.IndexNotYet, asIndexError(t, err).Code)
+	}
+	require.NoError(t, o.Close())
+	require.Empty(t, changes(before, tree(t, cfg.DataDir)))
 }
 
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
+func TestOffline_rejects_unusable_directories(t *testing.T) {
+	cfg := single(t)
+	filled(t, cfg)
+	t.Run("a directory that a server has open", func(t *testing.T) {
+		s := run(t, cfg)
+		eventually(t, func() bool { return begun(s.node) })
+		_, err := raftnode.OpenOffline(cfg.DataDir)
+		require.ErrorContains(t, err, "is in use by the process with pid")
+		require.ErrorContains(t, err, "stop it or use another directory")
+		require.NoError(t, s.stop(t))
+	})
+	t.Run("a directory that is none", func(t *testing.T) {
+		_, err := raftnode.OpenOffline(t.TempDir())
+		require.ErrorContains(t, err, "is not a server's data directory")
+	})
+	t.Run("a directory of another version", func(t *testing.T) {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "FORMAT"), []byte("weir-server 9\n"), 0o600))
+		_, err := raftnode.OpenOffline(dir)
+		require.ErrorContains(t, err, `has format "weir-server 9"`)
+	})
+	t.Run("a snapshot that is damaged", func(t *testing.T) {
+		states, err := filepath.Glob(filepath.Join(cfg.DataDir, "snapshots", "*", "state.bin"))
+		require.NoError(t, err)
+		require.NotEmpty(t, states)
+		for _, path := range states {
+			require.NoError(t, os.WriteFile(path, []byte("nonsense"), 0o600))
+		}
+		o, err := raftnode.OpenOffline(cfg.DataDir)
+		require.NoError(t, err)
+		_, newest, err := o.Range()
+		require.NoError(t, err)
+		_, err = o.StateAt(t.Context(), newest)
+		require.ErrorContains(t, err, "is damaged: state.bin")
+		require.NoError(t, o.Close())
+	})
 }
 
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
+func TestLevel_initial_level_survives_compaction_and_restart(t *testing.T) {
+	cfg := single(t)
+	unannounced := cfg
+	unannounced.GRPCAddress = ""
+	filled(t, unannounced)
+	s := run(t, cfg)
+	eventually(t, func() bool { return levelOf(s.node) == fsm.HighestLevel })
+}
+
+func TestSnapshots_unfinished_ones_are_removed_at_startup(t *testing.T) {
+	cfg := single(t)
+	filled(t, cfg)
+	complete := snapshotOf(t, cfg)
+	dir := filepath.Join(cfg.DataDir, "snapshots", "2-99-1234567890123.tmp")
+	require.NoError(t, os.Mkdir(dir, 0o750))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "state.bin"), []byte("partial"), 0o600))
+	run(t, cfg)
+	require.Equal(t, complete, snapshotOf(t, cfg))
 }

@@ -3,7 +3,6 @@ package raftnode_test
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -17,11 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/testflag"
 	"github.com/weir-project/weir/raftnode"
 	"github.com/weir-project/weir/raftnode/raftnodetest"
 )
-
-var durabilitySeeds = flag.Int("durability.seeds", 8, "number of schedules that TestRandomFaults runs")
 
 // randomFaults is one schedule of disk faults, partitions, crashes, transfers and removals.
 type randomFaults struct {
@@ -228,7 +226,8 @@ func (f *randomFaults) run(removals bool) {
 // The overlap of writes (overlap.go) and the quorum check (quorum.go) depend on how the library counts acknowledgements.
 func TestRandomFaults_applied_entries_are_on_a_majority_and_reads_are_current(t *testing.T) {
 	var applies, reads int64
-	for seed := range uint64(*durabilitySeeds) {
+	for i := range uint64(testflag.Runs(8)) {
+		seed := testflag.Seed() + i
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := &randomFaults{T: t, size: 3 + 2*int(seed%2), random: rand.New(rand.NewPCG(seed, 1))}

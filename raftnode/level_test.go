@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
@@ -33,15 +34,6 @@ func TestLevel_new_cluster_waits_for_its_last_voter(t *testing.T) {
 	})
 }
 
-func TestLevel_initial_level_survives_compaction_and_restart(t *testing.T) {
-	cfg := single(t)
-	unannounced := cfg
-	unannounced.GRPCAddress = ""
-	filled(t, unannounced)
-	s := run(t, cfg)
-	eventually(t, func() bool { return levelOf(s.node) == fsm.HighestLevel })
-}
-
 func TestLevel_cluster_of_an_earlier_release_is_not_upgraded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bootstrap, err := logcodec.AppendEntry(nil, []fsm.Proposal{
@@ -67,4 +59,18 @@ func TestLevel_cluster_of_an_earlier_release_is_not_upgraded(t *testing.T) {
 		require.Equal(t, fsm.HighestLevel, int(announced.HighestLevel))
 		require.Equal(t, fsm.Level1, levelOf(node))
 	})
+}
+
+func diskConfig(dir string, id fsm.ServerID, addresses map[fsm.ServerID]string) raftnode.Config {
+	cfg := raftnode.Config{
+		ID: id, DataDir: dir, RaftBind: addresses[id], GRPCAddress: "127.0.0.1:9999",
+		Clock: clock.System(), Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(),
+		Timing:     raftnode.Timing{Multiplier: 3}, // the machine of the tests may be busy
+		Generation: func() fsm.Generation { return 77 }, Wall: func() int64 { return 1 },
+		TrailingLogs: -1,
+	}
+	for peer, address := range addresses {
+		cfg.Peers = append(cfg.Peers, raftnode.Peer{ID: peer, RaftAddress: address})
+	}
+	return cfg
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package raftnode_test
 
 import (

@@ -1,3 +1,5 @@
+//go:build full
+
 package raftnode_test
 
 import (
@@ -41,21 +43,6 @@ func newestSnapshot(t *testing.T, cfg raftnode.Config) string {
 	require.NoError(t, err)
 	require.Len(t, names, 1)
 	return names[0]
-}
-
-func requireFault(t *testing.T, err error, cause raftnode.FaultCause, text string) {
-	t.Helper()
-	var fault *raftnode.FaultError
-	require.ErrorAs(t, err, &fault)
-	require.Equal(t, cause, fault.Cause, "%v", err)
-	require.ErrorContains(t, err, text)
-}
-
-func commit(t *testing.T, n *raftnode.Node, p fsm.Proposal) uint64 {
-	t.Helper()
-	verdicts, err := n.Propose(t.Context(), p)
-	require.NoError(t, raftnode.Outcome(verdicts, err))
-	return verdicts[0].Index
 }
 
 // quietTrio returns servers that propose nothing by themselves, and its leader.

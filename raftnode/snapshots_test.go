@@ -13,17 +13,6 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-func TestSnapshots_unfinished_ones_are_removed_at_startup(t *testing.T) {
-	cfg := single(t)
-	filled(t, cfg)
-	complete := snapshotOf(t, cfg)
-	dir := filepath.Join(cfg.DataDir, "snapshots", "2-99-1234567890123.tmp")
-	require.NoError(t, os.Mkdir(dir, 0o750))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "state.bin"), []byte("partial"), 0o600))
-	run(t, cfg)
-	require.Equal(t, complete, snapshotOf(t, cfg))
-}
-
 func TestSnapshots_failed_write_leaves_nothing_behind(t *testing.T) {
 	dir := t.TempDir()
 	files, err := raft.NewFileSnapshotStore(dir, 2, io.Discard)

@@ -3,6 +3,7 @@ package raftnode_test
 import (
 	"context"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -158,4 +159,21 @@ func TestGoodbye_with_200000_positions_is_replicated(t *testing.T) {
 		require.NoError(t, raftnode.Outcome(node.Propose(t.Context(), fsm.Proposal{Command: goodbye})))
 		c.Settle()
 	})
+}
+
+type lines struct {
+	mu sync.Mutex
+	b  strings.Builder
+}
+
+func (l *lines) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(p)
+}
+
+func (l *lines) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.String()
 }

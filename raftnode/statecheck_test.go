@@ -125,3 +125,18 @@ func TestStateCheck_the_last_survivor_may_copy_its_state(t *testing.T) {
 		require.Less(t, leader.Node().StateComparison().Confirmed, index)
 	})
 }
+
+func requireFault(t *testing.T, err error, cause raftnode.FaultCause, text string) {
+	t.Helper()
+	var fault *raftnode.FaultError
+	require.ErrorAs(t, err, &fault)
+	require.Equal(t, cause, fault.Cause, "%v", err)
+	require.ErrorContains(t, err, text)
+}
+
+func commit(t *testing.T, n *raftnode.Node, p fsm.Proposal) uint64 {
+	t.Helper()
+	verdicts, err := n.Propose(t.Context(), p)
+	require.NoError(t, raftnode.Outcome(verdicts, err))
+	return verdicts[0].Index
+}

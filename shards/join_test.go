@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -101,12 +100,4 @@ func TestConnectionSettingsComeFromTheEnvironment(t *testing.T) {
 	servers, err := defaultServers(getenv)
 	require.NoError(t, err)
 	require.Equal(t, []string{"d:4"}, servers)
-}
-
-// The linter sees only direct imports.
-func TestNeitherRaftNorADriverIsLinked(t *testing.T) {
-	out, err := exec.Command("go", "list", "-deps", "./...").Output()
-	require.NoError(t, err)
-	require.Contains(t, string(out), "internal/noderuntime")
-	require.NotRegexp(t, `hashicorp/raft|bbolt|raftnode|jackc|lib/pq|go-sql-driver|sqlite`, string(out))
 }

@@ -177,11 +177,13 @@ func TestACallThatIsCancelledEndsAtOnce(t *testing.T) {
 }
 
 func TestUnencodableRequestIsInvalid(t *testing.T) {
-	c := apitest.New(t, 1)
-	_, err := c.Client().PauseChangefeed(within(t, 20*time.Second), "not utf-8: \xff")
-	e := asError(t, err)
-	require.Equal(t, client.Invalid, e.Class)
-	require.Equal(t, 2, e.ExitCode())
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1)
+		_, err := c.Client().PauseChangefeed(within(t, 20*time.Second), "not utf-8: \xff")
+		e := asError(t, err)
+		require.Equal(t, client.Invalid, e.Class)
+		require.Equal(t, 2, e.ExitCode())
+	})
 }
 
 func TestInvalidConfigIsRejected(t *testing.T) {

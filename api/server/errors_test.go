@@ -236,20 +236,22 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 }
 
 func TestUnclassifiedErrorIsUnknownForAMutationAndInternalForARead(t *testing.T) {
-	c := apitest.New(t, 1)
-	broken := errors.New("disk on fire")
-	c.Server("s1").SetHooks(apitest.Hooks{
-		Before: func(context.Context, []fsm.Proposal) error { return broken },
-		Read:   func(context.Context) error { return broken },
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1)
+		broken := errors.New("disk on fire")
+		c.Server("s1").SetHooks(apitest.Hooks{
+			Before: func(context.Context, []fsm.Proposal) error { return broken },
+			Read:   func(context.Context) error { return broken },
+		})
+		_, err := weirv1.NewChangefeedsClient(c.Conn("s1")).PauseChangefeed(within(t, 20*time.Second),
+			&weirv1.PauseChangefeedRequest{Header: header("x")})
+		_, info, _, _ := details(t, err)
+		require.Equal(t, "OUTCOME_UNKNOWN", info.GetReason())
+		_, err = weirv1.NewNodesClient(c.Conn("s1")).ListNodes(within(t, 20*time.Second), &weirv1.ListNodesRequest{})
+		st, info, _, _ := details(t, err)
+		require.Equal(t, "INTERNAL", info.GetReason())
+		require.NotContains(t, st.Message(), "disk", "the cause stays in the server's log")
 	})
-	_, err := weirv1.NewChangefeedsClient(c.Conn("s1")).PauseChangefeed(within(t, 20*time.Second),
-		&weirv1.PauseChangefeedRequest{Header: header("x")})
-	_, info, _, _ := details(t, err)
-	require.Equal(t, "OUTCOME_UNKNOWN", info.GetReason())
-	_, err = weirv1.NewNodesClient(c.Conn("s1")).ListNodes(within(t, 20*time.Second), &weirv1.ListNodesRequest{})
-	st, info, _, _ := details(t, err)
-	require.Equal(t, "INTERNAL", info.GetReason())
-	require.NotContains(t, st.Message(), "disk", "the cause stays in the server's log")
 }
 
 func TestAReadIsNeverAnUnknownOutcome(t *testing.T) {
@@ -264,19 +266,21 @@ func TestAReadIsNeverAnUnknownOutcome(t *testing.T) {
 }
 
 func TestRejectedRegistrationCarriesARetryDelay(t *testing.T) {
-	c := apitest.New(t, 1, func(config *server.Config) {
-		config.TimeLeft = func(inc fsm.Incarnation) (time.Duration, bool) { return 1800 * time.Millisecond, inc == 7<<36+1 }
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1, func(config *server.Config) {
+			config.TimeLeft = func(inc fsm.Incarnation) (time.Duration, bool) { return 1800 * time.Millisecond, inc == 7<<36+1 }
+		})
+		c.Log.Seed(t)
+		_, err := weirv1.NewNodeSessionClient(c.Conn("s1")).Register(within(t, 20*time.Second), &weirv1.RegisterRequest{
+			Header: header("x"), Node: "n1", LeaseMs: 2000, ClockClass: 1, Protocol: 1,
+		})
+		st, info, retry, _ := details(t, err)
+		require.Equal(t, codes.AlreadyExists, st.Code())
+		require.Equal(t, "NODE_LIVE", info.GetReason())
+		require.Equal(t, "1800", info.GetMetadata()["retry_after_ms"])
+		require.Equal(t, 1800*time.Millisecond, retry.GetRetryDelay().AsDuration())
+		require.Contains(t, st.Message(), "1.8s")
 	})
-	c.Log.Seed(t)
-	_, err := weirv1.NewNodeSessionClient(c.Conn("s1")).Register(within(t, 20*time.Second), &weirv1.RegisterRequest{
-		Header: header("x"), Node: "n1", LeaseMs: 2000, ClockClass: 1, Protocol: 1,
-	})
-	st, info, retry, _ := details(t, err)
-	require.Equal(t, codes.AlreadyExists, st.Code())
-	require.Equal(t, "NODE_LIVE", info.GetReason())
-	require.Equal(t, "1800", info.GetMetadata()["retry_after_ms"])
-	require.Equal(t, 1800*time.Millisecond, retry.GetRetryDelay().AsDuration())
-	require.Contains(t, st.Message(), "1.8s")
 }
 
 func TestIncompleteConfigNamesTheMissingField(t *testing.T) {
@@ -287,25 +291,27 @@ func TestIncompleteConfigNamesTheMissingField(t *testing.T) {
 }
 
 func TestDeprecatedConfigFieldsStillServe(t *testing.T) {
-	for _, history := range []bool{false, true} {
-		c := apitest.New(t, 2, func(c *server.Config) {
-			b := c.Backend
-			c.Backend, c.Proposer, c.Reader, c.Leader, c.Contact, c.Replica = nil, b, b, b, b, b
-			if history {
-				c.History = b
-			}
-		})
-		c.Log.Seed(t)
-		cl := c.Client("s2")
-		h, err := cl.StartDrain(t.Context(), "n1")
-		require.NoError(t, err)
-		_, err = cl.StateAt(t.Context(), h.GetIndex()-1, nil)
-		if history {
+	synctest.Test(t, func(t *testing.T) {
+		for _, history := range []bool{false, true} {
+			c := apitest.New(t, 2, func(c *server.Config) {
+				b := c.Backend
+				c.Backend, c.Proposer, c.Reader, c.Leader, c.Contact, c.Replica = nil, b, b, b, b, b
+				if history {
+					c.History = b
+				}
+			})
+			c.Log.Seed(t)
+			cl := c.Client("s2")
+			h, err := cl.StartDrain(t.Context(), "n1")
 			require.NoError(t, err)
-		} else {
-			require.Equal(t, "INDEX_TOO_OLD", client.Reason(err))
+			_, err = cl.StateAt(t.Context(), h.GetIndex()-1, nil)
+			if history {
+				require.NoError(t, err)
+			} else {
+				require.Equal(t, "INDEX_TOO_OLD", client.Reason(err))
+			}
 		}
-	}
+	})
 }
 
 // The error types are aliases of internal ones, so the compatibility check does not see their fields and values.

@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -202,17 +203,18 @@ func seedRejections(t *testing.T, c *apitest.Cluster) {
 // B77: a handler reported success for a rejected command. Every mutation is rejected through the leader and through a
 // follower. The caller must get the status code, reason and exit code, and the state must not change.
 func TestField_B77_EveryRejectionReachesTheCallerAndChangesNothing(t *testing.T) {
-	c := apitest.New(t, 2)
-	seedRejections(t, c)
-	for _, via := range []fsm.ServerID{"s1", "s2"} {
-		cl := c.Client(via)
-		conn := c.Conn(via)
-		raw := &rawClients{
-			weirv1.NewChangefeedsClient(conn), weirv1.NewTablesClient(conn), weirv1.NewOperatorsClient(conn),
-			weirv1.NewNodesClient(conn), weirv1.NewClusterClient(conn), weirv1.NewNodeSessionClient(conn),
-		}
-		for _, r := range rejectedCalls() {
-			t.Run(string(via)+"/"+r.name, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 2)
+		seedRejections(t, c)
+		for _, via := range []fsm.ServerID{"s1", "s2"} {
+			cl := c.Client(via)
+			conn := c.Conn(via)
+			raw := &rawClients{
+				weirv1.NewChangefeedsClient(conn), weirv1.NewTablesClient(conn), weirv1.NewOperatorsClient(conn),
+				weirv1.NewNodesClient(conn), weirv1.NewClusterClient(conn), weirv1.NewNodeSessionClient(conn),
+			}
+			for _, r := range rejectedCalls() {
+				t.Log(string(via) + "/" + r.name)
 				before := c.Log.World()
 				ctx := within(t, 20*time.Second)
 				if r.raw != nil {
@@ -227,74 +229,80 @@ func TestField_B77_EveryRejectionReachesTheCallerAndChangesNothing(t *testing.T)
 					require.NotEmpty(t, e.Message)
 				}
 				require.Equal(t, before, c.Log.World(), "a rejection changes nothing")
-			})
+			}
 		}
-	}
+	})
 }
 
 func TestField_B77_ARejectionNamesTheWinner(t *testing.T) {
-	c := apitest.New(t, 1)
-	seedRejections(t, c)
-	d2, _ := c.Log.View().Dispatcher(2)
-	_, err := c.Client().AdmitOperator(within(t, 20*time.Second), admitSpec(kindAdd, 2, "", "n2", 0))
-	e := asError(t, err)
-	require.Equal(t, "OPERATOR_EXISTS", e.Reason)
-	require.Equal(t, uint64(d2.Slot), e.Number("operator"))
-	d1, _ := c.Log.View().Dispatcher(1)
-	_, err = c.Client().AdmitOperator(within(t, 20*time.Second), admitSpec(kindAdd, 1, "", "n2", 0))
-	e = asError(t, err)
-	require.Equal(t, "n1", e.Facts["node"])
-	require.Equal(t, uint64(d1.Epoch), e.Number("epoch"))
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1)
+		seedRejections(t, c)
+		d2, _ := c.Log.View().Dispatcher(2)
+		_, err := c.Client().AdmitOperator(within(t, 20*time.Second), admitSpec(kindAdd, 2, "", "n2", 0))
+		e := asError(t, err)
+		require.Equal(t, "OPERATOR_EXISTS", e.Reason)
+		require.Equal(t, uint64(d2.Slot), e.Number("operator"))
+		d1, _ := c.Log.View().Dispatcher(1)
+		_, err = c.Client().AdmitOperator(within(t, 20*time.Second), admitSpec(kindAdd, 1, "", "n2", 0))
+		e = asError(t, err)
+		require.Equal(t, "n1", e.Facts["node"])
+		require.Equal(t, uint64(d1.Epoch), e.Number("epoch"))
+	})
 }
 
 func TestField_B77_ABatchHasAVerdictForEachItem(t *testing.T) {
-	c := apitest.New(t, 1)
-	seedRejections(t, c)
-	resp, err := c.Client().AdmitBatch(within(t, 20*time.Second), &weirv1.AdmitBatchRequest{Operators: []*weirv1.OperatorSpec{
-		admitSpec(kindAdd, 1, "", "n2", 0), admitSpec(kindAdd, 3, "", "n2", 0), admitSpec(kindAdd, 99, "", "n2", 0),
-	}})
-	require.NoError(t, err)
-	v := resp.GetVerdicts()
-	require.Len(t, v, 3)
-	require.Equal(t, "ALREADY_OWNED", v[0].GetRefusal().GetReason())
-	require.Equal(t, int32(codes.AlreadyExists), v[0].GetRefusal().GetCode())
-	require.Equal(t, "n1", v[0].GetRefusal().GetFacts()["node"])
-	require.NotZero(t, v[1].GetAdmission().GetOpId())
-	require.Equal(t, "UNKNOWN_DISPATCHER", v[2].GetRefusal().GetReason())
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1)
+		seedRejections(t, c)
+		resp, err := c.Client().AdmitBatch(within(t, 20*time.Second), &weirv1.AdmitBatchRequest{Operators: []*weirv1.OperatorSpec{
+			admitSpec(kindAdd, 1, "", "n2", 0), admitSpec(kindAdd, 3, "", "n2", 0), admitSpec(kindAdd, 99, "", "n2", 0),
+		}})
+		require.NoError(t, err)
+		v := resp.GetVerdicts()
+		require.Len(t, v, 3)
+		require.Equal(t, "ALREADY_OWNED", v[0].GetRefusal().GetReason())
+		require.Equal(t, int32(codes.AlreadyExists), v[0].GetRefusal().GetCode())
+		require.Equal(t, "n1", v[0].GetRefusal().GetFacts()["node"])
+		require.NotZero(t, v[1].GetAdmission().GetOpId())
+		require.Equal(t, "UNKNOWN_DISPATCHER", v[2].GetRefusal().GetReason())
+	})
 }
 
 // A large batch spans several entries. If the leader fails after the first, the outcome is unknown, and a retry with the
 // same id returns the cached verdicts of the decided items.
 func TestInterruptedBatchCanBeRetried(t *testing.T) {
-	c := apitest.New(t, 1)
-	c.Log.Seed(t)
-	keys := make([]string, 0, 299)
-	for i := range 299 {
-		keys = append(keys, string([]byte{byte(i/100) + 1, byte(i % 100)}))
-	}
-	c.Log.MustApply(t, &fsm.AddTables{Changefeed: "feed", Tables: []fsm.TableSpec{{Name: "many", SplitKeys: keys}}})
-	req := &weirv1.AdmitBatchRequest{Header: header("batch")}
-	for d := uint64(6); d < 306; d++ {
-		req.Operators = append(req.Operators, admitSpec(kindAdd, d, "", "n1", 0))
-	}
-	entries := 0
-	c.Server("s1").SetHooks(apitest.Hooks{Before: func(context.Context, []fsm.Proposal) error {
-		entries++
-		if entries == 2 {
-			return &server.Error{Kind: server.NotLeader}
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1)
+		c.Log.Seed(t)
+		keys := make([]string, 0, 299)
+		for i := range 299 {
+			keys = append(keys, string([]byte{byte(i/100) + 1, byte(i % 100)}))
 		}
-		return nil
-	}})
-	_, err := weirv1.NewOperatorsClient(c.Conn("s1")).AdmitBatch(within(t, 20*time.Second), req)
-	_, info, _, _ := details(t, err)
-	require.Equal(t, "OUTCOME_UNKNOWN", info.GetReason(), "a partly decided batch has an unknown outcome")
-	require.Equal(t, 256, c.Log.View().OperatorCount())
+		c.Log.MustApply(t, &fsm.AddTables{Changefeed: "feed", Tables: []fsm.TableSpec{{Name: "many", SplitKeys: keys}}})
+		req := &weirv1.AdmitBatchRequest{Header: header("batch")}
+		for d := uint64(6); d < 306; d++ {
+			req.Operators = append(req.Operators, admitSpec(kindAdd, d, "", "n1", 0))
+		}
+		entries := 0
+		c.Server("s1").SetHooks(apitest.Hooks{Before: func(context.Context, []fsm.Proposal) error {
+			entries++
+			if entries == 2 {
+				return &server.Error{Kind: server.NotLeader}
+			}
+			return nil
+		}})
+		_, err := weirv1.NewOperatorsClient(c.Conn("s1")).AdmitBatch(within(t, 20*time.Second), req)
+		_, info, _, _ := details(t, err)
+		require.Equal(t, "OUTCOME_UNKNOWN", info.GetReason(), "a partly decided batch has an unknown outcome")
+		require.Equal(t, 256, c.Log.View().OperatorCount())
 
-	resp, err := c.Client().AdmitBatch(within(t, 20*time.Second), req)
-	require.NoError(t, err)
-	require.Equal(t, 300, c.Log.View().OperatorCount())
-	for i, v := range resp.GetVerdicts() {
-		require.NotZero(t, v.GetAdmission().GetOpId(), "item %d", i)
-		require.Equal(t, i < 256, v.GetAdmission().GetReplayed(), "item %d", i)
-	}
+		resp, err := c.Client().AdmitBatch(within(t, 20*time.Second), req)
+		require.NoError(t, err)
+		require.Equal(t, 300, c.Log.View().OperatorCount())
+		for i, v := range resp.GetVerdicts() {
+			require.NotZero(t, v.GetAdmission().GetOpId(), "item %d", i)
+			require.Equal(t, i < 256, v.GetAdmission().GetReplayed(), "item %d", i)
+		}
+	})
 }

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -46,63 +47,69 @@ func (f *groupFixture) moveA() {
 
 // An entry that an older server cannot decode would stop that server.
 func TestGroupsAreNotProposedBelowLevel4(t *testing.T) {
-	atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
-		ctx, api, before := within(t, soonEnough), weirv1.NewGroupsClient(cl), c.Log.View().Meta()
-		check := func(_ any, err error) {
-			t.Helper()
-			if before.Level >= fsm.Level4 {
-				require.NoError(t, err)
-				return
+	synctest.Test(t, func(t *testing.T) {
+		atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
+			ctx, api, before := within(t, soonEnough), weirv1.NewGroupsClient(cl), c.Log.View().Meta()
+			check := func(_ any, err error) {
+				t.Helper()
+				if before.Level >= fsm.Level4 {
+					require.NoError(t, err)
+					return
+				}
+				require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
+				require.Equal(t, before.Index, newest(c))
 			}
-			require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
-			require.Equal(t, before.Index, newest(c))
-		}
-		check(cl.CreateGroup(ctx, &weirv1.CreateGroupRequest{Name: "g"}))
-		check(cl.ChangeShards(ctx, &weirv1.ChangeShardsRequest{Group: "g", Add: []string{"a"}}))
-		check(api.UpdateGroup(ctx, &weirv1.UpdateGroupRequest{Name: "g"}))
-		check(api.PauseGroup(ctx, &weirv1.PauseGroupRequest{Name: "g"}))
-		check(api.ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: "g"}))
-		check(api.RemoveGroup(ctx, &weirv1.RemoveGroupRequest{Name: "g"}))
-		check(cl.NodeDialer().Register(ctx, session.Registration{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1}))
+			check(cl.CreateGroup(ctx, &weirv1.CreateGroupRequest{Name: "g"}))
+			check(cl.ChangeShards(ctx, &weirv1.ChangeShardsRequest{Group: "g", Add: []string{"a"}}))
+			check(api.UpdateGroup(ctx, &weirv1.UpdateGroupRequest{Name: "g"}))
+			check(api.PauseGroup(ctx, &weirv1.PauseGroupRequest{Name: "g"}))
+			check(api.ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: "g"}))
+			check(api.RemoveGroup(ctx, &weirv1.RemoveGroupRequest{Name: "g"}))
+			check(cl.NodeDialer().Register(ctx, session.Registration{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1}))
+		})
 	})
 }
 
 func TestAMissingClockClassNamesTheValidOnes(t *testing.T) {
-	_, cl := seeded(t)
-	_, err := cl.NodeDialer().Register(within(t, soonEnough), session.Registration{Node: "n9", LeaseMS: 2000, Protocol: 1})
-	require.Regexp(t, "clock_class is 0; use 1 for .* or 2 for", err)
+	synctest.Test(t, func(t *testing.T) {
+		_, cl := seeded(t)
+		_, err := cl.NodeDialer().Register(within(t, soonEnough), session.Registration{Node: "n9", LeaseMS: 2000, Protocol: 1})
+		require.Regexp(t, "clock_class is 0; use 1 for .* or 2 for", err)
+	})
 }
 
 func TestListsOmitGroupsUnlessAsked(t *testing.T) {
-	f := newGroupFixture(t)
-	f.moveA()
-	ctx, cl, shards := within(t, soonEnough), f.client, []uint64{uint64(f.a), uint64(f.b)}
+	synctest.Test(t, func(t *testing.T) {
+		f := newGroupFixture(t)
+		f.moveA()
+		ctx, cl, shards := within(t, soonEnough), f.client, []uint64{uint64(f.a), uint64(f.b)}
 
-	require.Len(t, collect(t, cl, &weirv1.ListDispatchersRequest{}), 6)
-	require.Len(t, collect(t, cl, &weirv1.ListDispatchersRequest{IncludeGroups: true}), 8)
-	require.Equal(t, shards, collect(t, cl, &weirv1.ListDispatchersRequest{Changefeed: "g"}))
-	require.Equal(t, shards, collect(t, cl, &weirv1.ListDispatchersRequest{Node: "g/w1"}))
+		require.Len(t, collect(t, cl, &weirv1.ListDispatchersRequest{}), 6)
+		require.Len(t, collect(t, cl, &weirv1.ListDispatchersRequest{IncludeGroups: true}), 8)
+		require.Equal(t, shards, collect(t, cl, &weirv1.ListDispatchersRequest{Changefeed: "g"}))
+		require.Equal(t, shards, collect(t, cl, &weirv1.ListDispatchersRequest{Node: "g/w1"}))
 
-	require.Empty(t, operatorIDs(t, cl, &weirv1.ListOperatorsRequest{}))
-	for _, req := range []*weirv1.ListOperatorsRequest{{IncludeGroups: true}, {Changefeed: "g"}, {Node: "g/w2"}, {Dispatcher: shards[0]}} {
-		require.Len(t, operatorIDs(t, cl, req), 1, "%v", req)
-	}
-	for want, req := range map[int]*weirv1.ListNodesRequest{3: {}, 5: {IncludeGroups: true}, 2: {Group: "g"}} {
-		nodes, err := cl.ListNodes(ctx, req)
+		require.Empty(t, operatorIDs(t, cl, &weirv1.ListOperatorsRequest{}))
+		for _, req := range []*weirv1.ListOperatorsRequest{{IncludeGroups: true}, {Changefeed: "g"}, {Node: "g/w2"}, {Dispatcher: shards[0]}} {
+			require.Len(t, operatorIDs(t, cl, req), 1, "%v", req)
+		}
+		for want, req := range map[int]*weirv1.ListNodesRequest{3: {}, 5: {IncludeGroups: true}, 2: {Group: "g"}} {
+			nodes, err := cl.ListNodes(ctx, req)
+			require.NoError(t, err)
+			require.Len(t, nodes, want)
+		}
+		for want, req := range map[[2]int]*weirv1.ListOwnershipRequest{{6, 3}: {}, {8, 5}: {IncludeGroups: true}, {2, 2}: {Changefeed: "g"}} {
+			page, err := weirv1.NewOverviewClient(cl).ListOwnership(ctx, req)
+			require.NoError(t, err)
+			require.Equal(t, want, [2]int{len(page.GetIds()), len(page.GetNodes())})
+		}
+
+		f.apply(&fsm.ChangeShards{Group: "g", Add: []string{"absent"}})
+		s, err := cl.Status(ctx, false, nil)
 		require.NoError(t, err)
-		require.Len(t, nodes, want)
-	}
-	for want, req := range map[[2]int]*weirv1.ListOwnershipRequest{{6, 3}: {}, {8, 5}: {IncludeGroups: true}, {2, 2}: {Changefeed: "g"}} {
-		page, err := weirv1.NewOverviewClient(cl).ListOwnership(ctx, req)
-		require.NoError(t, err)
-		require.Equal(t, want, [2]int{len(page.GetIds()), len(page.GetNodes())})
-	}
-
-	f.apply(&fsm.ChangeShards{Group: "g", Add: []string{"absent"}})
-	s, err := cl.Status(ctx, false, nil)
-	require.NoError(t, err)
-	require.Equal(t, []uint64{6, 3}, []uint64{s.GetDispatchers(), s.GetShards()})
-	require.Equal(t, []uint32{0, 3, 1, 2}, []uint32{s.GetRunningOperators(), s.GetNodes(), s.GetGroups(), s.GetWorkers()})
+		require.Equal(t, []uint64{6, 3}, []uint64{s.GetDispatchers(), s.GetShards()})
+		require.Equal(t, []uint32{0, 3, 1, 2}, []uint32{s.GetRunningOperators(), s.GetNodes(), s.GetGroups(), s.GetWorkers()})
+	})
 }
 
 func TestWatchesOmitGroupsUnlessAsked(t *testing.T) {
@@ -127,28 +134,32 @@ func TestWatchesOmitGroupsUnlessAsked(t *testing.T) {
 }
 
 func TestShardsArePaged(t *testing.T) {
-	f := newGroupFixture(t)
-	f.apply(&fsm.ChangeShards{Group: "g", Add: []string{"c", "d"}})
-	for want, notRunning := range map[string]bool{"abcd": false, "cd": true} {
-		names := ""
-		for shard, err := range f.client.Shards(within(t, soonEnough), &weirv1.ListShardsRequest{Group: "g", PageSize: 1, NotRunning: notRunning}) {
-			require.NoError(t, err)
-			names += shard.GetName()
+	synctest.Test(t, func(t *testing.T) {
+		f := newGroupFixture(t)
+		f.apply(&fsm.ChangeShards{Group: "g", Add: []string{"c", "d"}})
+		for want, notRunning := range map[string]bool{"abcd": false, "cd": true} {
+			names := ""
+			for shard, err := range f.client.Shards(within(t, soonEnough), &weirv1.ListShardsRequest{Group: "g", PageSize: 1, NotRunning: notRunning}) {
+				require.NoError(t, err)
+				names += shard.GetName()
+			}
+			require.Equal(t, want, names)
 		}
-		require.Equal(t, want, names)
-	}
+	})
 }
 
 func TestADrainWaitsForANodeOfItsOwnKind(t *testing.T) {
-	for want, drained := range map[string][]fsm.NodeName{
-		"another worker of group g": {"g/w1", "g/w2"}, "a node that can take its work": {"n1", "n2", "n3"},
-	} {
-		f := newGroupFixture(t)
-		for _, name := range drained {
-			f.apply(&fsm.StartDrain{Node: name})
+	synctest.Test(t, func(t *testing.T) {
+		for want, drained := range map[string][]fsm.NodeName{
+			"another worker of group g": {"g/w1", "g/w2"}, "a node that can take its work": {"n1", "n2", "n3"},
+		} {
+			f := newGroupFixture(t)
+			for _, name := range drained {
+				f.apply(&fsm.StartDrain{Node: name})
+			}
+			node, err := f.client.Node(within(t, soonEnough), string(drained[0]), nil)
+			require.NoError(t, err)
+			require.Contains(t, node.GetDrain().GetWaitsFor(), want)
 		}
-		node, err := f.client.Node(within(t, soonEnough), string(drained[0]), nil)
-		require.NoError(t, err)
-		require.Contains(t, node.GetDrain().GetWaitsFor(), want)
-	}
+	})
 }

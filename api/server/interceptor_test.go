@@ -81,107 +81,112 @@ func TestHealthFollowsLeadershipAndContact(t *testing.T) {
 }
 
 func TestReflectionListsTheServices(t *testing.T) {
-	c := apitest.New(t, 1)
-	stream, err := reflectionv1.NewServerReflectionClient(c.Conn("s1")).ServerReflectionInfo(within(t, 20*time.Second))
-	require.NoError(t, err)
-	require.NoError(t, stream.Send(&reflectionv1.ServerReflectionRequest{
-		MessageRequest: &reflectionv1.ServerReflectionRequest_ListServices{},
-	}))
-	resp, err := stream.Recv()
-	require.NoError(t, err)
-	var names []string
-	for _, s := range resp.GetListServicesResponse().GetService() {
-		names = append(names, s.GetName())
-	}
-	require.Subset(t, names, []string{
-		"weir.v1.Changefeeds", "weir.v1.Tables", "weir.v1.Dispatchers", "weir.v1.Operators", "weir.v1.Nodes",
-		"weir.v1.Cluster", "weir.v1.NodeSession", "grpc.health.v1.Health",
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1)
+		stream, err := reflectionv1.NewServerReflectionClient(c.Conn("s1")).ServerReflectionInfo(within(t, 20*time.Second))
+		require.NoError(t, err)
+		require.NoError(t, stream.Send(&reflectionv1.ServerReflectionRequest{
+			MessageRequest: &reflectionv1.ServerReflectionRequest_ListServices{},
+		}))
+		resp, err := stream.Recv()
+		require.NoError(t, err)
+		var names []string
+		for _, s := range resp.GetListServicesResponse().GetService() {
+			names = append(names, s.GetName())
+		}
+		require.Subset(t, names, []string{
+			"weir.v1.Changefeeds", "weir.v1.Tables", "weir.v1.Dispatchers", "weir.v1.Operators", "weir.v1.Nodes",
+			"weir.v1.Cluster", "weir.v1.NodeSession", "grpc.health.v1.Health",
+		})
+		require.NoError(t, stream.CloseSend())
 	})
-	require.NoError(t, stream.CloseSend())
 }
 
 func TestMalformedRequestsAreNotProposed(t *testing.T) {
-	c := apitest.New(t, 2)
-	c.Log.Seed(t)
-	huge := strings.Repeat("k", 300<<10)
-	for _, via := range []fsm.ServerID{"s1", "s2"} {
-		conn := c.Conn(via)
-		for name, row := range map[string]struct {
-			reason, field string
-			call          func(context.Context) error
-		}{
-			"no request id": {"MALFORMED", "header.request_id", func(ctx context.Context) error {
-				_, err := weirv1.NewChangefeedsClient(conn).PauseChangefeed(ctx, &weirv1.PauseChangefeedRequest{Name: "feed"})
-				return err
-			}},
-			"a request id that is too long": {"MALFORMED", "header.request_id", func(ctx context.Context) error {
-				_, err := weirv1.NewChangefeedsClient(conn).PauseChangefeed(ctx,
-					&weirv1.PauseChangefeedRequest{Header: header(strings.Repeat("x", 65)), Name: "feed"})
-				return err
-			}},
-			"a command that is too large": {"COMMAND_TOO_LARGE", "", func(ctx context.Context) error {
-				_, err := weirv1.NewTablesClient(conn).AddTables(ctx, &weirv1.AddTablesRequest{
-					Header: header("x"), Changefeed: "feed", Tables: []*weirv1.TableSpec{{Name: "x", SplitKeys: [][]byte{[]byte(huge)}}},
-				})
-				return err
-			}},
-			"a stage that is not known": {"MALFORMED", "start", func(ctx context.Context) error {
-				_, err := weirv1.NewTablesClient(conn).AddTables(ctx, &weirv1.AddTablesRequest{
-					Header: header("x"), Changefeed: "feed", Start: &weirv1.Position{Ts: 1, Stage: 9},
-				})
-				return err
-			}},
-			"an operator that is missing": {"MALFORMED", "operator", func(ctx context.Context) error {
-				_, err := weirv1.NewOperatorsClient(conn).AdmitOperator(ctx, &weirv1.AdmitOperatorRequest{Header: header("x")})
-				return err
-			}},
-			"a kind that is not known": {"MALFORMED", "operators[1].kind", func(ctx context.Context) error {
-				_, err := weirv1.NewOperatorsClient(conn).AdmitBatch(ctx, &weirv1.AdmitBatchRequest{
-					Header: header("x"), Operators: []*weirv1.OperatorSpec{{Kind: kindAdd}, {Kind: 300}},
-				})
-				return err
-			}},
-			"an empty batch": {"MALFORMED", "operators", func(ctx context.Context) error {
-				_, err := weirv1.NewOperatorsClient(conn).AdmitBatch(ctx, &weirv1.AdmitBatchRequest{Header: header("x")})
-				return err
-			}},
-			"a batch that is too large": {"COMMAND_TOO_LARGE", "", func(ctx context.Context) error {
-				_, err := weirv1.NewOperatorsClient(conn).AdmitBatch(ctx, &weirv1.AdmitBatchRequest{
-					Header: header("x"), Operators: make([]*weirv1.OperatorSpec, 4097),
-				})
-				return err
-			}},
-			"a clock class that does not fit": {"MALFORMED", "clock_class", func(ctx context.Context) error {
-				_, err := weirv1.NewNodeSessionClient(conn).Register(ctx, &weirv1.RegisterRequest{Header: header("x"), ClockClass: 257})
-				return err
-			}},
-		} {
-			t.Run(string(via)+"/"+name, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 2)
+		c.Log.Seed(t)
+		huge := strings.Repeat("k", 300<<10)
+		for _, via := range []fsm.ServerID{"s1", "s2"} {
+			conn := c.Conn(via)
+			for name, row := range map[string]struct {
+				reason, field string
+				call          func(context.Context) error
+			}{
+				"no request id": {"MALFORMED", "header.request_id", func(ctx context.Context) error {
+					_, err := weirv1.NewChangefeedsClient(conn).PauseChangefeed(ctx, &weirv1.PauseChangefeedRequest{Name: "feed"})
+					return err
+				}},
+				"a request id that is too long": {"MALFORMED", "header.request_id", func(ctx context.Context) error {
+					_, err := weirv1.NewChangefeedsClient(conn).PauseChangefeed(ctx,
+						&weirv1.PauseChangefeedRequest{Header: header(strings.Repeat("x", 65)), Name: "feed"})
+					return err
+				}},
+				"a command that is too large": {"COMMAND_TOO_LARGE", "", func(ctx context.Context) error {
+					_, err := weirv1.NewTablesClient(conn).AddTables(ctx, &weirv1.AddTablesRequest{
+						Header: header("x"), Changefeed: "feed", Tables: []*weirv1.TableSpec{{Name: "x", SplitKeys: [][]byte{[]byte(huge)}}},
+					})
+					return err
+				}},
+				"a stage that is not known": {"MALFORMED", "start", func(ctx context.Context) error {
+					_, err := weirv1.NewTablesClient(conn).AddTables(ctx, &weirv1.AddTablesRequest{
+						Header: header("x"), Changefeed: "feed", Start: &weirv1.Position{Ts: 1, Stage: 9},
+					})
+					return err
+				}},
+				"an operator that is missing": {"MALFORMED", "operator", func(ctx context.Context) error {
+					_, err := weirv1.NewOperatorsClient(conn).AdmitOperator(ctx, &weirv1.AdmitOperatorRequest{Header: header("x")})
+					return err
+				}},
+				"a kind that is not known": {"MALFORMED", "operators[1].kind", func(ctx context.Context) error {
+					_, err := weirv1.NewOperatorsClient(conn).AdmitBatch(ctx, &weirv1.AdmitBatchRequest{
+						Header: header("x"), Operators: []*weirv1.OperatorSpec{{Kind: kindAdd}, {Kind: 300}},
+					})
+					return err
+				}},
+				"an empty batch": {"MALFORMED", "operators", func(ctx context.Context) error {
+					_, err := weirv1.NewOperatorsClient(conn).AdmitBatch(ctx, &weirv1.AdmitBatchRequest{Header: header("x")})
+					return err
+				}},
+				"a batch that is too large": {"COMMAND_TOO_LARGE", "", func(ctx context.Context) error {
+					_, err := weirv1.NewOperatorsClient(conn).AdmitBatch(ctx, &weirv1.AdmitBatchRequest{
+						Header: header("x"), Operators: make([]*weirv1.OperatorSpec, 4097),
+					})
+					return err
+				}},
+				"a clock class that does not fit": {"MALFORMED", "clock_class", func(ctx context.Context) error {
+					_, err := weirv1.NewNodeSessionClient(conn).Register(ctx, &weirv1.RegisterRequest{Header: header("x"), ClockClass: 257})
+					return err
+				}},
+			} {
+				t.Log(string(via) + "/" + name)
 				err := row.call(within(t, 20*time.Second))
 				_, info, _, bad := details(t, err)
 				require.Equal(t, row.reason, info.GetReason())
 				if row.field != "" {
 					require.Equal(t, row.field, bad.GetFieldViolations()[0].GetField())
 				}
-			})
+			}
 		}
-	}
-	require.Zero(t, c.Server("s1").Proposed())
+		require.Zero(t, c.Server("s1").Proposed())
+	})
 }
 
 func TestAGoodbyeMayBeLargerThanACommand(t *testing.T) {
-	c := apitest.New(t, 1)
-	c.Log.Seed(t)
-	n, _ := c.Log.View().Node("n1")
-	g := fsm.Goodbye{Node: "n1", Incarnation: n.Incarnation}
-	for i := range 20_000 {
-		g.Stopped = append(g.Stopped, fsm.PlacementPosition{
-			Dispatcher: fsm.DispatcherID(i), Epoch: 1 << 62, HasPosition: true, Position: fsm.At(1 << 60),
-		})
-	}
-	require.NoError(t, c.Client().NodeDialer().Goodbye(within(t, 20*time.Second), g))
-	n, _ = c.Log.View().Node("n1")
-	require.Equal(t, fsm.NodeStatusGone, n.Status)
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1)
+		c.Log.Seed(t)
+		n, _ := c.Log.View().Node("n1")
+		g := fsm.Goodbye{Node: "n1", Incarnation: n.Incarnation}
+		for i := range 20_000 {
+			g.Stopped = append(g.Stopped, fsm.PlacementPosition{
+				Dispatcher: fsm.DispatcherID(i), Epoch: 1 << 62, HasPosition: true, Position: fsm.At(1 << 60),
+			})
+		}
+		require.NoError(t, c.Client().NodeDialer().Goodbye(within(t, 20*time.Second), g))
+		n, _ = c.Log.View().Node("n1")
+		require.Equal(t, fsm.NodeStatusGone, n.Status)
+	})
 }
 
 func TestShutdownEndsWaitsAndSessionsAndRejectsNewCalls(t *testing.T) {

@@ -180,31 +180,35 @@ func TestASessionEndsWithItsTerm(t *testing.T) {
 }
 
 func TestRegisterReturnsTheLeaseAndIntervals(t *testing.T) {
-	c := apitest.New(t, 2)
-	r, err := c.Client("s2").NodeDialer().Register(within(t, 20*time.Second), session.Registration{
-		Node: "n9", LeaseMS: 1500, ClockClass: 1, Protocol: 1,
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 2)
+		r, err := c.Client("s2").NodeDialer().Register(within(t, 20*time.Second), session.Registration{
+			Node: "n9", LeaseMS: 1500, ClockClass: 1, Protocol: 1,
+		})
+		require.NoError(t, err)
+		n, _ := c.Log.View().Node("n9")
+		require.Equal(t, session.Registered{
+			Cluster: apitest.ClusterID, Incarnation: n.Incarnation, LeaseMS: 1500, Index: n.RegisteredAt, Term: c.Log.Term(), TickMS: 100,
+			HeartbeatMS: 250,
+		}, r)
 	})
-	require.NoError(t, err)
-	n, _ := c.Log.View().Node("n9")
-	require.Equal(t, session.Registered{
-		Cluster: apitest.ClusterID, Incarnation: n.Incarnation, LeaseMS: 1500, Index: n.RegisteredAt, Term: c.Log.Term(), TickMS: 100,
-		HeartbeatMS: 250,
-	}, r)
 }
 
 func TestNodeOfAnotherClusterOrNewerGenerationIsRejected(t *testing.T) {
-	c := apitest.New(t, 1)
-	before := c.Log.World()
-	dialer := c.Client().NodeDialer()
-	_, err := dialer.Register(within(t, 20*time.Second),
-		session.Registration{Cluster: "other", Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
-	require.Equal(t, "WRONG_CLUSTER", asError(t, err).Reason)
-	_, err = dialer.Register(within(t, 20*time.Second),
-		session.Registration{Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1, HighestGeneration: 8})
-	e := asError(t, err)
-	require.Equal(t, "GENERATION_TOO_OLD", e.Reason)
-	require.Equal(t, uint64(8), e.Number("want"))
-	require.Equal(t, before, c.Log.World())
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1)
+		before := c.Log.World()
+		dialer := c.Client().NodeDialer()
+		_, err := dialer.Register(within(t, 20*time.Second),
+			session.Registration{Cluster: "other", Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+		require.Equal(t, "WRONG_CLUSTER", asError(t, err).Reason)
+		_, err = dialer.Register(within(t, 20*time.Second),
+			session.Registration{Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1, HighestGeneration: 8})
+		e := asError(t, err)
+		require.Equal(t, "GENERATION_TOO_OLD", e.Reason)
+		require.Equal(t, uint64(8), e.Number("want"))
+		require.Equal(t, before, c.Log.World())
+	})
 }
 
 func TestRegistrationBeforeBootstrapIsNotProposed(t *testing.T) {

@@ -62,20 +62,22 @@ func TestStatusReportsUnreachableMembers(t *testing.T) {
 }
 
 func TestHashAtIsServedLocally(t *testing.T) {
-	c := apitest.New(t, 2)
-	cl := c.Client()
-	index := c.Log.View().Meta().Index
-	want := c.Log.View().Hash()
-	h, err := cl.HashAt(within(t, 20*time.Second), apitest.Address("s2"), index)
-	require.NoError(t, err)
-	require.Equal(t, want.A, h.GetA())
-	require.Equal(t, want.B, h.GetB())
-	_, err = cl.HashAt(within(t, 20*time.Second), apitest.Address("s2"), index+1)
-	require.Equal(t, "HASH_NOT_KEPT", asError(t, err).Reason)
-	own, err := cl.ServerStatus(within(t, 20*time.Second), apitest.Address("s2"))
-	require.NoError(t, err)
-	require.Equal(t, "s2", own.GetHeader().GetServer())
-	require.Equal(t, weirv1.Role_ROLE_FOLLOWER, own.GetRole())
-	_, err = cl.ServerStatus(within(t, 20*time.Second), "nobody:1")
-	require.Equal(t, "UNREACHABLE", asError(t, err).Reason)
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 2)
+		cl := c.Client()
+		index := c.Log.View().Meta().Index
+		want := c.Log.View().Hash()
+		h, err := cl.HashAt(within(t, 20*time.Second), apitest.Address("s2"), index)
+		require.NoError(t, err)
+		require.Equal(t, want.A, h.GetA())
+		require.Equal(t, want.B, h.GetB())
+		_, err = cl.HashAt(within(t, 20*time.Second), apitest.Address("s2"), index+1)
+		require.Equal(t, "HASH_NOT_KEPT", asError(t, err).Reason)
+		own, err := cl.ServerStatus(within(t, 20*time.Second), apitest.Address("s2"))
+		require.NoError(t, err)
+		require.Equal(t, "s2", own.GetHeader().GetServer())
+		require.Equal(t, weirv1.Role_ROLE_FOLLOWER, own.GetRole())
+		_, err = cl.ServerStatus(within(t, 20*time.Second), "nobody:1")
+		require.Equal(t, "UNREACHABLE", asError(t, err).Reason)
+	})
 }

@@ -3,6 +3,7 @@ package server_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -64,42 +65,46 @@ func (f uriField) request(uri string) *dynamicpb.Message {
 }
 
 func TestEveryMethodRejectsAPasswordBeforeProposing(t *testing.T) {
-	c := apitest.New(t, 2)
-	follower := c.Conn("s2")
-	before := c.Log.View().Meta().Index
-	fields := uriFields()
-	require.GreaterOrEqual(t, len(fields), 12)
-	for _, f := range fields {
-		name := fmt.Sprintf("/%s/%s", f.method.Parent().FullName(), f.method.Name())
-		for uri, want := range map[string]string{
-			"postgres://u:se?secret@h/d":     "contains a password",
-			"host=h password=secret":         "contains a password",
-			"app:secret@tcp(h:3306)/d":       "contains a password",
-			"mysql -h db -u app -psecret db": "is not a URI",
-		} {
-			err := follower.Invoke(within(t, 20*time.Second), name, f.request(uri), dynamicpb.NewMessage(f.method.Output()))
-			require.Equal(t, codes.InvalidArgument, status.Code(err), "%s: %v", name, err)
-			require.ErrorContains(t, err, want, name)
-			require.NotContains(t, status.Convert(err).Proto().String(), "secret", name)
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 2)
+		follower := c.Conn("s2")
+		before := c.Log.View().Meta().Index
+		fields := uriFields()
+		require.GreaterOrEqual(t, len(fields), 12)
+		for _, f := range fields {
+			name := fmt.Sprintf("/%s/%s", f.method.Parent().FullName(), f.method.Name())
+			for uri, want := range map[string]string{
+				"postgres://u:se?secret@h/d":     "contains a password",
+				"host=h password=secret":         "contains a password",
+				"app:secret@tcp(h:3306)/d":       "contains a password",
+				"mysql -h db -u app -psecret db": "is not a URI",
+			} {
+				err := follower.Invoke(within(t, 20*time.Second), name, f.request(uri), dynamicpb.NewMessage(f.method.Output()))
+				require.Equal(t, codes.InvalidArgument, status.Code(err), "%s: %v", name, err)
+				require.ErrorContains(t, err, want, name)
+				require.NotContains(t, status.Convert(err).Proto().String(), "secret", name)
+			}
 		}
-	}
-	require.Equal(t, before, c.Log.View().Meta().Index)
+		require.Equal(t, before, c.Log.View().Meta().Index)
+	})
 }
 
 func TestURIsAreStoredInOneSpelling(t *testing.T) {
-	c := apitest.New(t, 1)
-	for i, sink := range [][2]string{
-		{"postgresql:///d?host=replica", "postgres://replica/d"},
-		{"kafka://b:9092/t?host=x&owner=ops@example.com", "kafka://b:9092/t?host=x&owner=ops@example.com"},
-		{"memory", "memory"},
-	} {
-		name := fmt.Sprint("feed", i)
-		_, err := c.Client().CreateChangefeed(within(t, 20*time.Second), &weirv1.CreateChangefeedRequest{
-			Name: name, Source: "custom:log", Sink: sink[0], SinkFenced: true, Start: &weirv1.Position{Ts: 1},
-			Tables: []*weirv1.TableSpec{{Name: "t"}},
-		})
-		require.NoError(t, err)
-		feed, _ := c.Log.View().Changefeed(name)
-		require.Equal(t, sink[1], feed.Sink)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1)
+		for i, sink := range [][2]string{
+			{"postgresql:///d?host=replica", "postgres://replica/d"},
+			{"kafka://b:9092/t?host=x&owner=ops@example.com", "kafka://b:9092/t?host=x&owner=ops@example.com"},
+			{"memory", "memory"},
+		} {
+			name := fmt.Sprint("feed", i)
+			_, err := c.Client().CreateChangefeed(within(t, 20*time.Second), &weirv1.CreateChangefeedRequest{
+				Name: name, Source: "custom:log", Sink: sink[0], SinkFenced: true, Start: &weirv1.Position{Ts: 1},
+				Tables: []*weirv1.TableSpec{{Name: "t"}},
+			})
+			require.NoError(t, err)
+			feed, _ := c.Log.View().Changefeed(name)
+			require.Equal(t, sink[1], feed.Sink)
+		}
+	})
 }

@@ -2,7 +2,6 @@ package control
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"math"
 	"os"
@@ -14,15 +13,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
-var (
-	simFirst      = flag.Uint64("sim.first", 0, "seed of the first schedule; 0: random")
-	simSeeds      = flag.Uint64("sim.seeds", 100, "number of schedules")
-	simTwice      = flag.Uint64("sim.twice", 100, "run every Nth schedule twice to check determinism")
-	simStop       = flag.Int("sim.stop", 3, "stop after this many violations; 0: never")
-	simTraceLines = flag.Int("sim.trace", 60, "how many of the last events a failure shows")
-	simShows      = flag.Bool("sim.show", false, "trace the whole first schedule")
+const (
+	simTwice      = 100 // every Nth schedule runs twice, to check determinism
+	simTraceLines = 60  // how many of the last events a failure shows
 )
 
 // simNear is how close at least one of many schedules must come to a violation.
@@ -76,8 +73,8 @@ func (t *simTotal) String() string {
 		t.done, len(t.failed), strings.Join(parts, ", "), t.worst, t.worstSeed, t.calm)
 }
 
-// simMany runs schedules on all cores, reporting progress, and stops early after enough failures.
-func simMany(first, seeds uint64, enough int) *simTotal {
+// simMany runs schedules on all cores, and reports its progress.
+func simMany(first, seeds uint64) *simTotal {
 	total := &simTotal{simOutcome: simOutcome{worst: math.MaxInt64}}
 	var mu sync.Mutex
 	next, began, loggedAt := first, time.Now(), time.Now()
@@ -87,7 +84,7 @@ func simMany(first, seeds uint64, enough int) *simTotal {
 			for {
 				mu.Lock()
 				seed := next
-				over := seed >= first+seeds || enough > 0 && len(total.failed) >= enough
+				over := seed >= first+seeds
 				if !over {
 					next++
 				}
@@ -96,7 +93,7 @@ func simMany(first, seeds uint64, enough int) *simTotal {
 					return
 				}
 				o := simulate(seed)
-				if *simTwice > 0 && seed%*simTwice == 0 && o.firstViolation == "" {
+				if seed%simTwice == 0 && o.firstViolation == "" {
 					if again := simulate(seed); again.print != o.print {
 						o.firstViolation = fmt.Sprintf("a seed is an exact replay: the fingerprint was %x and then %x", o.print, again.print)
 					}
@@ -105,7 +102,7 @@ func simMany(first, seeds uint64, enough int) *simTotal {
 				total.add(o)
 				if time.Since(loggedAt) > 10*time.Second {
 					loggedAt = time.Now()
-					fmt.Fprintf(os.Stderr, "%d of %d schedules in %v, %d violations; go on from here: -sim.first=%d\n",
+					fmt.Fprintf(os.Stderr, "%d of %d schedules in %v, %d violations; go on from here: -seed %d\n",
 						total.done, seeds, time.Since(began).Round(time.Second), len(total.failed), next)
 				}
 				mu.Unlock()
@@ -116,19 +113,16 @@ func simMany(first, seeds uint64, enough int) *simTotal {
 	return total
 }
 
-// TestSimulation runs random schedules of the whole lease protocol; see simWorld.
+// TestSimulation runs random schedules of the whole lease protocol; see simWorld. With -runs 1 it logs the whole trace.
 func TestSimulation(t *testing.T) {
-	first := *simFirst
-	if first == 0 {
-		first = uint64(time.Now().UnixNano()) & 0xffff_ffff
-	}
-	if *simShows {
+	first, seeds := testflag.Seed(), uint64(testflag.Runs(100))
+	if seeds == 1 {
 		w := newSimWorld(first, true)
 		w.run()
 		t.Logf("seed %d:\n%s", first, strings.Join(w.trace.lines, "\n"))
 	}
 	began := time.Now()
-	total := simMany(first, *simSeeds, *simStop)
+	total := simMany(first, seeds)
 	t.Logf("seeds %d to %d in %v: %v", first, first+total.done-1, time.Since(began).Round(time.Millisecond), total)
 	slices.SortFunc(total.failed, func(a, b simOutcome) int { return cmp.Compare(a.seed, b.seed) })
 	for i, o := range total.failed {
@@ -142,10 +136,10 @@ func TestSimulation(t *testing.T) {
 		w := newSimWorld(o.seed, true)
 		w.run()
 		lines := w.trace.lines
-		t.Errorf("seed %d: %s\nagain: go test ./dispatcher/control -run '^TestSimulation$' -sim.first=%d -sim.seeds=1\n%s",
-			o.seed, o.firstViolation, o.seed, strings.Join(lines[max(0, len(lines)-*simTraceLines):], "\n"))
+		t.Errorf("seed %d: %s\nagain: go test ./dispatcher/control -run '^TestSimulation$' -seed %d -runs 1\n%s",
+			o.seed, o.firstViolation, o.seed, strings.Join(lines[max(0, len(lines)-simTraceLines):], "\n"))
 	}
-	if *simSeeds >= 1000 && !t.Failed() { // fewer seeds are not significant
+	if seeds >= 1000 && !t.Failed() { // fewer seeds are not significant
 		require.Less(t, total.worst, simNear, "no schedule comes close to a violation: the faults are too weak")
 		for i, name := range countNames() {
 			require.NotZero(t, total.counts[i], name)

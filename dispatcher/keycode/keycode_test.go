@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"encoding/hex"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"math"
 	"math/big"
@@ -18,9 +17,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
-
-var update = flag.Bool("update", false, "append the encodings of new golden inputs; existing lines never change")
 
 const null = "\x00null"
 
@@ -80,7 +78,7 @@ func TestGolden(t *testing.T) {
 		}
 		key, err := Encode(cols)
 		require.NoError(t, err, s.Text())
-		if *update && g.Key == "" {
+		if testflag.Update() && g.Key == "" {
 			g.Key, g.Text = hex.EncodeToString([]byte(key)), Describe(key)
 		}
 		require.Equal(t, g.Key, hex.EncodeToString([]byte(key)), s.Text())
@@ -90,7 +88,7 @@ func TestGolden(t *testing.T) {
 		out.WriteString(string(line) + "\n")
 	}
 	require.GreaterOrEqual(t, lines, 40)
-	if *update {
+	if testflag.Update() {
 		require.NoError(t, os.WriteFile(path, []byte(out.String()), 0o600))
 	}
 }

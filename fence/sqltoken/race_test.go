@@ -1,3 +1,5 @@
+//go:build full
+
 package sqltoken
 
 import (
@@ -5,14 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 // Workers race to claim random ranges of raceKeys, and keep writing with stale tokens.
@@ -33,13 +35,8 @@ type claim struct {
 // writes. A mismatch reveals a stale write after the claim, or a write that the claim did not wait for.
 func TestRaceOfClaimsAndWrites(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
-		seed := uint64(1)
-		if text := raceSeed(); text != "" {
-			var err error
-			seed, err = strconv.ParseUint(text, 10, 64)
-			require.NoError(t, err)
-		}
-		t.Logf("again: WEIR_RACE_SEED=%d go test ./fence/sqltoken -run 'TestRaceOfClaimsAndWrites/%s'", seed, p.name)
+		seed := testflag.Seed()
+		t.Logf("again: go test -tags full ./fence/sqltoken -run 'TestRaceOfClaimsAndWrites/%s' -seed %d", p.name, seed)
 		d := p.database(t)
 		_, err := d.db.ExecContext(t.Context(), "CREATE TABLE journal (epoch BIGINT, pos BIGINT)")
 		require.NoError(t, err)
@@ -170,5 +167,3 @@ func (r *race) check(t *testing.T) {
 	require.Greater(t, overtaken, 10, "the race exercised nothing")
 	require.Greater(t, r.refused, 10, "the race exercised nothing")
 }
-
-func raceSeed() string { return os.Getenv("WEIR_RACE_SEED") }

@@ -1,17 +1,8 @@
 package cost
 
 import (
-	"flag"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"reflect"
-	"runtime"
-	"runtime/debug"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -66,94 +57,6 @@ func hasList(typ reflect.Type) bool {
 		}
 	}
 	return false
-}
-
-var atLimit = flag.Bool("cost.limit", false, "also apply every command at its size limit")
-
-func TestAllocationsAreLinearUpToTheSizeLimit(t *testing.T) {
-	if !*atLimit {
-		t.Skip("too slow for every run; pass -cost.limit")
-	}
-	allocated := func(t *testing.T, load workload, n int) float64 {
-		w := newWorld(t)
-		command := load.prepare(w, n)
-		require.LessOrEqual(t, logcodec.Size(fsm.Proposal{Command: command}), maxCommandBytes)
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		w.apply(command)
-		runtime.ReadMemStats(&after)
-		return float64(after.TotalAlloc - before.TotalAlloc)
-	}
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // collection would take most of the time
-	const noise = 64 << 10                            // a few tree nodes, and the runtime's own allocations
-	for _, load := range scalable() {
-		t.Run(load.name, func(t *testing.T) {
-			require.Less(t, allocated(t, load, load.limit), maxRatio*allocated(t, load, load.limit/growth)+noise)
-		})
-	}
-}
-
-// A nested loop need not allocate, so this test counts the statements that Apply executes, with the counters of Go's coverage
-// tool. Loops inside the standard library, such as that of slices.Contains, are not counted; BenchmarkApply shows those.
-func TestStatementsAreLinear(t *testing.T) {
-	if testing.Short() || race {
-		t.Skip("builds the package again with coverage counters")
-	}
-	binary := filepath.Join(t.TempDir(), "cost.test")
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", binary, "-covermode=count", "-coverpkg=..,../internal/...").
-		CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	for _, load := range scalable() {
-		t.Run(load.name, func(t *testing.T) {
-			executed := func(n int) float64 {
-				return countStatements(t, binary, load, n, true) - countStatements(t, binary, load, n, false)
-			}
-			n := min(load.limit, 1_000)
-			small, large := executed(n/growth), executed(n)
-			t.Logf("%.0f statements for %d, %.0f for %d: ratio %.1f", small, n/growth, large, n, large/small)
-			require.Positive(t, small)
-			require.Less(t, large/small, maxStatementRatio)
-		})
-	}
-}
-
-var (
-	childWorkload = flag.String("cost.workload", "", "the workload that TestChild runs")
-	childSize     = flag.Int("cost.size", 0, "the size of that workload")
-	childApplies  = flag.Bool("cost.apply", false, "apply the command, instead of only preparing it")
-)
-
-// countStatements runs a workload in a process of its own, because a test cannot read its own coverage counters.
-func countStatements(t *testing.T, binary string, load workload, n int, apply bool) (total float64) {
-	path := filepath.Join(t.TempDir(), "profile")
-	out, err := exec.CommandContext(t.Context(), binary, "-test.run=^TestChild$", "-test.coverprofile="+path,
-		"-cost.workload="+load.name, fmt.Sprint("-cost.size=", n), fmt.Sprint("-cost.apply=", apply)).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	profile, err := os.ReadFile(path)
-	require.NoError(t, err)
-	for line := range strings.Lines(string(profile)) {
-		if fields := strings.Fields(line); len(fields) == 3 { // block, statements, executions
-			statements, err := strconv.ParseFloat(fields[1], 64)
-			require.NoError(t, err)
-			executions, err := strconv.ParseFloat(fields[2], 64)
-			require.NoError(t, err)
-			total += statements * executions
-		}
-	}
-	return total
-}
-
-// TestChild is the process that countStatements starts. Without its flags it runs nothing.
-func TestChild(t *testing.T) {
-	for _, load := range workloads() {
-		if load.name != *childWorkload {
-			continue
-		}
-		w := newWorld(t)
-		if command := load.prepare(w, *childSize); *childApplies {
-			w.apply(command)
-		}
-	}
 }
 
 // BenchmarkApply reports the time of each command at its limit, and how many times longer that is than at a quarter of the size.

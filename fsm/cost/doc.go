@@ -4,7 +4,7 @@
 //
 // Every kind of command has at least one workload. The tests compare counts, which do not depend on the machine's load:
 //
-//	go test ./fsm/cost               statements executed
-//	go test ./fsm/cost -cost.limit   also bytes allocated at the size limit
-//	go test ./fsm/cost -bench .      time at the size limit, and its ratio to the time at a quarter of that size
+//	go test ./fsm/cost -tags full      statements executed
+//	go test ./fsm/cost -tags nightly   bytes allocated at the size limit
+//	go test ./fsm/cost -bench .        time at the size limit, and its ratio to the time at a quarter of that size
 package cost

@@ -9,14 +9,14 @@
 // The package also verifies that each snippet occurs exactly once in its file; that every admission table row, invariant
 // and hazard of the state machine has a mutant; and that all listed checks exist and pass without a mutant.
 //
-// With -mutants.results=FILE, a run records each result as it goes, and skips the mutants that the file lists as caught. A result
+// With -results=FILE, a run records each result as it goes, and skips the mutants that the file lists as caught. A result
 // stops counting when the mutant's definition or its source file changes. Delete the file to test against other changes.
 //
 // The package contains only tests and must not be imported:
 //
-//	make mutants                        all of them
-//	make mutants MUTANTS=sample         five, the same ones each time
-//	make mutants MUTANTS=held,reports   those whose id or rule contains one of the words
-//	make sim-mutants                    the mutants of leases, orders and tokens
-//	make seeded-bugs                    the seeded bugs
+//	make mutants                                        the mutants of the state machine
+//	make mutants MUTANTS=sample                         five, the same ones each time
+//	make mutants MUTANTS=held,reports                   those whose id or rule contains one of the words
+//	make mutants RUN=TestLeaseMutantsAreCaught          the mutants of leases, orders and tokens
+//	make mutants RUN=TestSeededBugsAreFound             the seeded bugs
 package mutants

@@ -2,22 +2,18 @@ package mutants
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-var (
-	leasesFlag    = flag.String("mutants.leases", "", "as -mutants.run, for the rules of leases, orders and tokens")
-	schedulesFlag = flag.Int("mutants.schedules", 500, "schedules to simulate per mutant, starting at seed 1")
-)
+// schedulesPerMutant is how many schedules are simulated with each mutant, starting at seed 1.
+const schedulesPerMutant = 500
 
 // minDetectionPercent is the percentage of schedules that must detect a mutant. Fewer means that a fault sequence is
 // missing.
@@ -39,62 +35,17 @@ type leaseResult struct {
 // detectionPercent returns the percentage of schedules that detect the mutant.
 func (f *leaseResult) detectionPercent() float64 { return 100 * float64(f.Failing) / float64(f.All) }
 
-func TestLeaseMutantsAreCaught(t *testing.T) {
-	if *leasesFlag == "" {
-		t.Skip("pass -mutants.leases=all, sample or words: make sim-mutants")
-	}
-	all := leaseMutants()
-	chosen := chooseFrom(*leasesFlag, plain(all))
-	require.NotEmpty(t, chosen, "no mutant has %s in its id or rules", *leasesFlag)
-	l := newRunner(t)
-	var results []leaseResult
-	var untried []*leaseMutant
-	var stages []stage
-	for _, m := range chosen {
-		m := &all[m.number-1]
-		earlier := leaseResult{mutant: m}
-		if l.results.get(l.leaseKey(m), &earlier) && earlier.Why == "" {
-			results = append(results, earlier)
-			continue
-		}
-		untried = append(untried, m)
-		if !slices.ContainsFunc(stages, func(s stage) bool { return s.pkg == m.shown.pkg }) {
-			stages = append(stages, stage{pkg: m.shown.pkg})
-		}
-	}
-	l.build(plain(all), stages)
-	passesUnmutated := map[string]bool{}
-	for _, m := range untried {
-		if !passesUnmutated[m.shown.test] {
-			baseline := l.show(m, 0)
-			require.Equal(t, testPasses, baseline.Why, "%s fails without any mutant: %s", m.shown.test, baseline.Message)
-			passesUnmutated[m.shown.test] = true
-		}
-		began := time.Now()
-		f := l.show(m, m.number)
-		f.Seconds = time.Since(began).Seconds()
-		results = append(results, f)
-		require.NoError(t, l.results.put(l.leaseKey(m), f))
-		t.Logf("%-26s %5.1f s  %s %s%s", m.id, f.Seconds, f.times(), f.Message, f.Why)
-		if f.Why != "" {
-			t.Errorf("mutant %s survives: %s\n  %s of %s: %s", m.id, m.breaks, m.shown.test, m.shown.pkg, f.Why)
-		}
-	}
-	slices.SortFunc(results, func(a, b leaseResult) int { return a.mutant.number - b.mutant.number })
-	t.Log("\n" + leaseTable(results))
-}
-
 // leaseKey returns a mutant's key in the results file.
 func (l *runner) leaseKey(m *leaseMutant) string {
 	l.t.Helper()
-	return l.resultKey(&m.mutant, fmt.Sprintf("%+v %d", m.shown, *schedulesFlag))
+	return l.resultKey(&m.mutant, fmt.Sprintf("%+v %d", m.shown, schedulesPerMutant))
 }
 
 var violationCount = regexp.MustCompile(`simulation: (\d+) of (\d+) schedules are violated, the first is number (\d+): (.*)`)
 
-// namedTest returns a stage that runs one test in full. Under -short, its cases that need a database server would be skipped.
+// namedTest returns a stage that runs one test.
 func namedTest(pkg, name string) stage {
-	return stage{pkg: pkg, args: []string{"-test.run=^" + name + "$", "-test.short=false"}}
+	return stage{pkg: pkg, args: []string{"-test.run=^" + name + "$"}}
 }
 
 // show runs the test that must fail with a mutant, or without one for zero.
@@ -102,11 +53,11 @@ func (l *runner) show(m *leaseMutant, number int) (f leaseResult) {
 	f.mutant = m
 	s := namedTest(m.shown.pkg, m.shown.test)
 	if m.shown.test == simulation {
-		schedules := *schedulesFlag
+		schedules := schedulesPerMutant
 		if number == 0 {
 			schedules = min(schedules, 50)
 		}
-		s.args = append(s.args, "-sim.first=1", "-sim.seeds="+strconv.Itoa(schedules), "-sim.stop=0", "-sim.trace=0", "-sim.twice=0")
+		s.args = append(s.args, "-runs="+strconv.Itoa(schedules))
 	}
 	run, err := l.run(s, number)
 	switch {
@@ -174,7 +125,7 @@ func leaseTable(results []leaseResult) string {
 			f.mutant.id, strings.Join(f.mutant.rules, ", "), cell(f.mutant.breaks), f.mutant.file, f.mutant.shown.test,
 			first, detectionPercent, quoted(strings.TrimSpace(f.Message+" "+f.Why)))
 	}
-	fmt.Fprintf(&b, "\ncaught %d of %d mutants, with %d schedules per simulation", shown, len(results), *schedulesFlag)
+	fmt.Fprintf(&b, "\ncaught %d of %d mutants, with %d schedules per simulation", shown, len(results), schedulesPerMutant)
 	return b.String()
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var resultsFlag = flag.String("mutants.results", "",
+var resultsFlag = flag.String("results", "",
 	"results file, absolute or relative to the repository: mutants that it lists as caught are skipped, and new results are added")
 
 // resultsFile keeps the result of each mutant, so that an interrupted run can be resumed. State machine mutants, lease mutants and

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -20,10 +21,8 @@ import (
 )
 
 var (
-	runFlag      = flag.String("mutants.run", "", "all, sample, or comma-separated words from ids or rules; empty: only check the lists")
-	discoverFlag = flag.Bool("mutants.discover", false, "print everything that fails for each mutant, in every stage")
-	parallelFlag = flag.Int("mutants.parallel", 2, "number of state machine mutants to test at once")
-	dirFlag      = flag.String("mutants.dir", "", "directory in which to build and keep the mutated binaries; empty: a temporary one")
+	chosenFlag   = flag.String("mutants", "all", "all, sample, or comma-separated words from the ids, rules or levels of the mutants to run")
+	discoverFlag = flag.Bool("discover", false, "print everything that fails for each mutant, in every stage")
 )
 
 // stage is a package and the tests to run in it.
@@ -59,31 +58,6 @@ type outcome struct {
 	ok      bool
 	why     string // set if the mutant survived
 	seconds float64
-}
-
-func TestMutantsAreCaught(t *testing.T) {
-	if *runFlag == "" {
-		t.Skip("pass -mutants.run=all, sample or words: make mutants")
-	}
-	chosen := choose(*runFlag)
-	require.NotEmpty(t, chosen, "no mutant has %s in its id or rules", *runFlag)
-	l := newRunner(t)
-	outcomes, untried := l.resume(chosen)
-	t.Logf("%d mutants, %d of them caught in earlier runs", len(chosen), len(outcomes))
-	if len(untried) > 0 {
-		l.build(mutants(), stages())
-		l.control()
-		outcomes = append(outcomes, l.all(untried)...)
-	}
-	slices.SortFunc(outcomes, func(a, b outcome) int { return a.mutant.number - b.mutant.number })
-	survivors := 0
-	for _, o := range outcomes {
-		if !o.ok {
-			survivors++
-			t.Errorf("mutant %s survives: %s\n  %s\n  %s", o.mutant.id, o.mutant.breaks, strings.Join(names(o.mutant.catchers), ", "), o.why)
-		}
-	}
-	t.Logf("\n%s\ncaught %d of %d mutants", table(outcomes), len(outcomes)-survivors, len(outcomes))
 }
 
 // storedCatch is a caught mutant in the results file.
@@ -177,11 +151,7 @@ func newRunner(t *testing.T) *runner {
 	t.Helper()
 	abs, err := filepath.Abs(root)
 	require.NoError(t, err)
-	dir := *dirFlag
-	if dir == "" {
-		dir = t.TempDir()
-	}
-	require.NoError(t, os.MkdirAll(dir, 0o750))
+	dir := t.TempDir()
 	results, err := openResults(*resultsFlag)
 	require.NoError(t, err)
 	tool, err := exec.CommandContext(t.Context(), "go", "tool", "-n", "test2json").Output()
@@ -215,7 +185,7 @@ func (l *runner) build(all []mutant, stages []stage) {
 	defer cancel()
 	for _, s := range stages {
 		binary := filepath.Join(l.dir, filepath.Base(s.pkg)+".test")
-		cmd := exec.CommandContext(ctx, "go", "test", "-c", "-overlay", overlay, "-vet=off", "-o", binary, s.pkg)
+		cmd := exec.CommandContext(ctx, "go", "test", "-c", "-tags", "full", "-overlay", overlay, "-vet=off", "-o", binary, s.pkg)
 		cmd.Dir = l.root
 		out, err := cmd.CombinedOutput()
 		require.NoError(l.t, err, "a mutant does not compile; NAME__3 is NAME of the third mutant\n%s", out)
@@ -243,7 +213,7 @@ func (l *runner) all(chosen []*mutant) []outcome {
 	}
 	work := make(chan int)
 	var workers sync.WaitGroup
-	for range max(1, *parallelFlag) {
+	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for i := range work {
 				outcomes[i] = l.try(chosen[i])
@@ -330,11 +300,11 @@ func (l *runner) run(s stage, number int) (testRun, error) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), runTimeout)
 	defer cancel()
 	args := append([]string{
-		"-t", l.binaries[s.pkg], "-test.v=test2json", "-test.short", "-test.timeout=" + runTimeout.String(),
+		"-t", l.binaries[s.pkg], "-test.v=test2json", "-test.timeout=" + runTimeout.String(),
 	}, s.args...)
 	cmd := exec.CommandContext(ctx, l.test2json, args...)
 	cmd.Dir = filepath.Join(l.root, s.pkg)
-	cmd.Env = append(os.Environ(), "WEIR_SEED=1", fmt.Sprintf("%s=%d", mutantEnv, number))
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", mutantEnv, number))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

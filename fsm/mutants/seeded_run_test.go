@@ -2,49 +2,15 @@ package mutants
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
-
-var seededFlag = flag.String("mutants.seeded", "", "as -mutants.run, for seeded bugs; a word may also be a level")
-
-func TestSeededBugsAreFound(t *testing.T) {
-	if *seededFlag == "" {
-		t.Skip("pass -mutants.seeded=all, sample or words: make seeded-bugs")
-	}
-	all := seededBugs()
-	chosen := chooseSeeded(*seededFlag, all)
-	require.NotEmpty(t, chosen, "no seeded bug has %s in its id or level", *seededFlag)
-	l := newRunner(t)
-	missing := slices.DeleteFunc(slices.Clone(chosen), func(b *seededBug) bool {
-		var earlier detection
-		return l.results.get(l.seededKey(b), &earlier) && earlier.Why == ""
-	})
-	t.Logf("%d seeded bugs, %d of them found in earlier runs", len(chosen), len(chosen)-len(missing))
-	if len(missing) > 0 {
-		l.prepare(all, missing)
-	}
-	for _, b := range missing {
-		s := l.find(b)
-		t.Logf("%-32s %6.1f s  %s %s%s", b.id, s.Seconds, s.By, s.Message, s.Why)
-		if s.Why != "" {
-			t.Errorf("seeded bug %s survives: %s\n  %s", b.id, b.breaks, s.Why)
-		}
-		require.NoError(t, l.results.put(l.seededKey(b), s))
-	}
-	t.Log("\n" + l.seededTable(chosen))
-	if *seededFlag == "all" {
-		t.Log(l.release())
-	}
-}
 
 func chooseSeeded(which string, all []seededBug) []*seededBug {
 	words := make([]mutant, len(all))

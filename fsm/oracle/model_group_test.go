@@ -180,7 +180,7 @@ func TestModelAgreesOnGroups(t *testing.T) {
 	for seed := range uint64(20) {
 		p := newPair(scenario.Seeded(seed))
 		p.w.groups = true
-		for range *commands {
+		for range commands {
 			require.NoError(t, p.step(), "seed %d", seed)
 			reached[fmt.Sprint(p.lastCommand, " ", p.lastReason)] = true
 			reached[p.lastReason.String()] = true

@@ -130,7 +130,7 @@ func TestModelAgreesOnPlacementRules(t *testing.T) {
 	for seed := range uint64(12) {
 		p := newPair(scenario.Seeded(seed))
 		p.w.placementRules = true
-		for range *commands {
+		for range commands {
 			require.NoError(t, p.step(), "seed %d", seed)
 			reached[fmt.Sprint(p.lastCommand, " ", p.lastReason)] = true
 		}

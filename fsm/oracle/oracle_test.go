@@ -2,7 +2,6 @@ package oracle
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,27 +15,27 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
 	"github.com/weir-project/weir/fsm/scenario"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
-var (
-	worlds   = flag.Int("oracle.worlds", 20, "number of random logs to compare")
-	worldOf  = flag.Uint64("oracle.seed", 1, "the first world's seed")
-	logs     = flag.Int("oracle.logs", 3, "logs that eight replicas apply")
-	commands = flag.Int("oracle.commands", 300, "commands in a world")
+// The default numbers of random logs, which -runs overrides, and their length.
+const (
+	worlds   = 20 // compared with the model
+	logs     = 3  // applied by eight replicas
+	commands = 300
 )
 
 // each runs a test with n seeds. A failure prints the command to reproduce it.
 func each(t *testing.T, n int, run func(t *testing.T, seed uint64)) {
 	t.Helper()
-	first := *worldOf
-	for i := range uint64(max(n, 1)) {
+	first := testflag.Seed()
+	for i := range uint64(testflag.Runs(n)) {
 		seed := first + i
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Cleanup(func() {
 				if t.Failed() {
 					test, _, _ := strings.Cut(t.Name(), "/")
-					t.Logf("again: go test ./fsm/oracle -count=1 -run '^%s$' -oracle.worlds=1 -oracle.logs=1 -oracle.seed=%d -oracle.commands=%d",
-						test, seed, *commands)
+					t.Logf("again: go test ./fsm/oracle -count=1 -run '^%s$' -seed %d -runs 1", test, seed)
 				}
 			})
 			run(t, seed)
@@ -120,9 +119,9 @@ func TestTheModelAgrees(t *testing.T) {
 
 // TestModelAgreesOnLongLogs goes deeper than rapid's short logs.
 func TestModelAgreesOnLongLogs(t *testing.T) {
-	each(t, *worlds, func(t *testing.T, seed uint64) {
+	each(t, worlds, func(t *testing.T, seed uint64) {
 		p := newPair(scenario.Seeded(seed))
-		for range *commands {
+		for range commands {
 			require.NoError(t, p.step())
 		}
 	})
@@ -130,9 +129,9 @@ func TestModelAgreesOnLongLogs(t *testing.T) {
 
 // Uses the logs of package scenario, which have more nodes, changefeeds and sinks, and batched entries.
 func TestTheModelAgreesOnLargerWorlds(t *testing.T) {
-	each(t, *worlds/10, func(t *testing.T, seed uint64) {
+	each(t, worlds/10, func(t *testing.T, seed uint64) {
 		l, s, m := scenario.NewRandomLog(scenario.Seeded(seed)), fsm.New(), newModel()
-		for range *commands {
+		for range commands {
 			e := l.Next()
 			verdicts, answers := s.Apply(e), m.apply(e)
 			for i := range verdicts {
@@ -165,13 +164,13 @@ func restored(t require.TestingT, s *fsm.State) *fsm.State {
 // Hashes, verdicts and the model must agree after every entry.
 func TestEightReplicasOfOneLog(t *testing.T) {
 	const replicas = 8
-	each(t, *logs, func(t *testing.T, seed uint64) {
+	each(t, logs, func(t *testing.T, seed uint64) {
 		w, when := newWorld(scenario.Seeded(seed)), scenario.Seeded(^seed)
 		states := make([]*fsm.State, replicas)
 		for r := range states {
 			states[r] = fsm.New()
 		}
-		for range *commands / 2 {
+		for range commands / 2 {
 			e := w.entry(1 + when(4))
 			w.m.apply(e)
 			first := states[0].Apply(e)
@@ -197,13 +196,13 @@ func TestEightReplicasOfOneLog(t *testing.T) {
 
 // A dry run changes neither the state nor the view.
 func TestADryRunLeavesNoTrace(t *testing.T) {
-	each(t, *logs, func(t *testing.T, seed uint64) { dryRuns(t, newWorld(scenario.Seeded(seed))) })
+	each(t, logs, func(t *testing.T, seed uint64) { dryRuns(t, newWorld(scenario.Seeded(seed))) })
 }
 
 func dryRuns(t *testing.T, w *world) {
 	t.Helper()
 	s := fsm.New()
-	for range *commands {
+	for range commands {
 		e := w.entry(1)
 		view, hash := s.View(), s.Hash()
 		fork := s.Fork()

@@ -1,17 +1,16 @@
 package scenario
 
 import (
-	"flag"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 const docs = "../../docs/scenarios.md"
-
-var update = flag.Bool("update", false, "rewrite the examples of docs/scenarios.md with their actual output")
 
 // fences splits a page at its scenario code fences. The parts with odd indexes are the examples.
 func fences(t *testing.T, text string) []string {
@@ -37,13 +36,13 @@ func TestDocumentedExamplesRun(t *testing.T) {
 	for i := 1; i < len(parts); i += 2 {
 		r, err := Run(strings.NewReader(parts[i]), "example", Options{})
 		require.NoError(t, err, "%s", r.Script)
-		if !*update {
+		if !testflag.Update() {
 			require.Empty(t, r.Mismatches)
 			require.Equal(t, parts[i], r.Script, "an example without its output; rewrite it: go test ./fsm/scenario -run Document -update")
 		}
 		parts[i] = "```scenario\n" + r.Script + "```"
 	}
-	if *update {
+	if testflag.Update() {
 		require.NoError(t, os.WriteFile(docs, []byte(strings.Join(parts, "")), 0o600))
 	}
 }

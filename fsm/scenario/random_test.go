@@ -3,9 +3,7 @@ package scenario_test
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -15,18 +13,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
 	"github.com/weir-project/weir/fsm/scenario"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
-// seed returns WEIR_SEED or a fixed seed, and logs the command to reproduce the test.
+// seed returns the seed, and logs the command to reproduce the test.
 func seed(t *testing.T) uint64 {
 	t.Helper()
-	s := uint64(1)
-	if text := os.Getenv("WEIR_SEED"); text != "" {
-		var err error
-		s, err = strconv.ParseUint(text, 10, 64)
-		require.NoError(t, err)
-	}
-	t.Logf("again: WEIR_SEED=%d go test ./fsm/scenario -run '^%s$'", s, t.Name())
+	s := testflag.Seed()
+	t.Logf("again: go test ./fsm/scenario -run '^%s$' -seed %d", t.Name(), s)
 	return s
 }
 
@@ -131,20 +125,18 @@ func restored(t *testing.T, v *fsm.View) *fsm.State {
 	return s
 }
 
-// The number of entries replayed on each snapshot. Some snapshots, and all with WEIR_REPLAY=full, replay the rest of the
-// log.
+// The number of entries replayed on each snapshot. Some snapshots, and all in a log of 2,000 commands or more, replay the
+// rest of the log.
 const (
 	replayNear     = 40
 	replayAllEvery = 12
 )
 
 // TestReplayFromEverySnapshot takes a snapshot at every index of a random log: each restores to the same
-// hash, and gives the same verdicts and hashes for the later entries.
+// hash, and gives the same verdicts and hashes for the later entries. -runs sets the number of commands.
 func TestReplayFromEverySnapshot(t *testing.T) {
-	commands, full := 500, os.Getenv("WEIR_REPLAY") == "full"
-	if full {
-		commands = 2000
-	}
+	commands := testflag.Runs(500)
+	full := commands >= 2000
 	entries := randomLog(seed(t), commands)
 	type step struct {
 		verdicts []fsm.Verdict

@@ -1,7 +1,6 @@
 package explore
 
 import (
-	"flag"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -10,28 +9,24 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
-)
-
-var (
-	auditSeed  = flag.Uint64("explore.seed", 1, "seed of the audit")
-	auditWalks = flag.Int("explore.walks", 10, "random walks of the audit in each world")
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 // The model checker memoizes each command's result per equivalence class. Long random walks on real states, with real ids
 // and encoded entries, must produce the same verdict and shape at every step.
 func TestAuditRememberedSteps(t *testing.T) {
-	seed := *auditSeed
-	t.Logf("rerun: go test ./internal/explore -run '^TestAuditRememberedSteps$' -explore.seed=%d -explore.walks=%d", seed, *auditWalks)
+	seed, walks := testflag.Seed(), testflag.Runs(10)
+	t.Logf("rerun: go test ./internal/explore -run '^TestAuditRememberedSteps$' -seed %d -runs %d", seed, walks)
 	for _, w := range Worlds() {
 		t.Run(w.Name, func(t *testing.T) {
 			require.NoError(t, w.prepare())
 			m := newMachine(w)
 			r := rand.New(rand.NewPCG(seed, 0))
 			steps := 0
-			for range *auditWalks {
+			for range walks {
 				steps += audit(t, m, r)
 			}
-			require.Greater(t, steps, *auditWalks*10)
+			require.Greater(t, steps, walks*10)
 		})
 	}
 }

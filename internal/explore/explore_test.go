@@ -1,19 +1,19 @@
 package explore
 
 import (
-	"flag"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
 // `make explore` searches the large worlds exhaustively; this test stops at a state limit.
-var statesOfEach = flag.Int("explore.states", 1_500, "maximum states to explore per world")
+// statesOfEach bounds the search in each world. The nightly run has no such bound.
+const statesOfEach = 1_500
 
 func TestNoWorldBreaksARule(t *testing.T) {
 	for _, w := range Worlds() {
 		t.Run(w.Name, func(t *testing.T) {
-			r, err := Explore(t.Context(), Config{World: w, MaxStates: *statesOfEach})
+			r, err := Explore(t.Context(), Config{World: w, MaxStates: statesOfEach})
 			if err != nil {
 				require.ErrorIs(t, err, ErrTooLarge)
 			}

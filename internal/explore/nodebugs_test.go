@@ -11,9 +11,6 @@ import (
 
 // Each NodeRules bug is seeded in a world where it matters, and the model checker must find a counterexample.
 func TestHazard_SeededNodeBugsAreFound(t *testing.T) {
-	if raceDetector {
-		t.Skip("with the race detector these searches take many minutes")
-	}
 	for _, c := range []struct {
 		name  string
 		world func() *World
@@ -53,9 +50,6 @@ func runScript(t *testing.T, found *Counterexample) string {
 
 // The control: without seeded bugs, the same worlds have no violation.
 func TestSmallWorldsAreSound(t *testing.T) {
-	if raceDetector {
-		t.Skip("with the race detector these searches take many minutes")
-	}
 	for _, w := range []*World{smallWorld(), smallBarrierWorld()} {
 		t.Run(w.Name, func(t *testing.T) {
 			r, err := Explore(t.Context(), Config{World: w, MaxStates: 2_000_000})

@@ -1,3 +1,5 @@
+//go:build full
+
 package explore
 
 import (
@@ -78,9 +80,6 @@ func changes() []change {
 // Each seeded state machine bug must produce the expected violation and a script. The state machine's own invariants, which
 // would catch some of them first, are disabled.
 func TestHazard_SeededStateMachineBugsAreFound(t *testing.T) {
-	if testing.Short() || raceDetector {
-		t.Skip("rebuilds and runs the model checker: run without -short and -race")
-	}
 	binary := brokenExplorer(t)
 	for _, c := range changes() {
 		t.Run(c.id, func(t *testing.T) {

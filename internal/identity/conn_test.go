@@ -1,33 +1,24 @@
+//go:build full
+
 package identity
 
 import (
+	"errors"
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/identity/identitytest"
+	"github.com/weir-project/weir/internal/testenv"
 )
-
-// process is a store with its own clock, polled by the test.
-type process struct {
-	*Store
-
-	skew   time.Duration
-	logged strings.Builder
-}
-
-func start(t *testing.T, f Files, skew time.Duration) *process {
-	p := &process{skew: skew}
-	var err error
-	p.Store, err = load(f, hclog.New(&hclog.LoggerOptions{Output: &p.logged}), func() time.Time { return time.Now().Add(p.skew) })
-	require.NoError(t, err)
-	return p
-}
 
 func (p *process) settle() {
 	p.poll()
@@ -210,4 +201,82 @@ func TestRemovingACAClosesItsConnections(t *testing.T) {
 	server.poll()
 	require.False(t, goes.works())
 	stays.requireOpen(t)
+}
+
+// The metrics port has no check of its own for each request, so its listener must not serve a denied peer at all.
+func TestAListenerServesNoDeniedPeer(t *testing.T) {
+	ca := identitytest.New(t)
+	server := ca.Store("s1.server")
+	server.Deny(func(id identity.Identity) error {
+		if id.Name == "bob" {
+			return errors.New("revoked")
+		}
+		return nil
+	})
+	raw, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	listener := server.Listener(raw)
+	defer func() { require.NoError(t, listener.Close()) }()
+	for name, want := range map[string]string{"ann.reader": "metrics", "bob.reader": ""} {
+		dialed, err := net.Dial("tcp", raw.Addr().String())
+		require.NoError(t, err)
+		accepted, err := listener.Accept()
+		require.NoError(t, err)
+		var serving sync.WaitGroup
+		serving.Go(func() {
+			_, _ = io.WriteString(accepted, "metrics") // fails for the denied peer
+			_ = accepted.Close()
+		})
+		conn, err := ca.Store(name).Connect(t.Context(), dialed)
+		require.NoError(t, err)
+		got, _ := io.ReadAll(conn) // ends with the connection, which sends no close_notify
+		serving.Wait()
+		require.Equal(t, want, string(got), name)
+		require.NoError(t, conn.Close())
+	}
+}
+
+func TestCertificatesFromOpenSSL(t *testing.T) {
+	testenv.Program(t, "openssl")
+	t.Chdir(t.TempDir())
+	out, err := exec.Command("sh", "-ec", `
+sign() { # name, key, issuer, days, extensions
+	printf "$5\n" > ext
+	openssl req -new -key $2.key -subj /CN=$1 | openssl x509 -req -CA $3.crt -CAkey $3.key -CAcreateserial -days $4 -extfile ext -out $1.crt
+	cat $3.crt >> $1.crt
+}
+openssl ecparam -genkey -name secp384r1 -out root.key
+openssl ecparam -genkey -name prime256v1 -out ec.key
+openssl genpkey -algorithm ed25519 -out mid.key
+openssl genrsa -out rsa.key 2048
+openssl req -x509 -key root.key -subj /CN=root -out root.crt
+sign mid mid root 2 basicConstraints=CA:true
+sign server rsa mid 9 subjectAltName=DNS:db.example,DNS:s1.server.weir
+sign client ec mid 9 'subjectAltName=DNS:ann.operator.weir\nextendedKeyUsage=clientAuth'
+sign web ec mid 9 'subjectAltName=DNS:s1.server.weir\nextendedKeyUsage=serverAuth'
+sign s1.server.weir ec mid 9 basicConstraints=CA:false
+sign two ec mid 9 subjectAltName=DNS:s1.server.weir,DNS:s2.server.weir
+sign wildcard ec mid 9 'subjectAltName=DNS:*.server.weir'
+openssl x509 -in client.crt -out alone.crt
+openssl pkey -in ec.key -aes128 -passout pass:test -out pkcs8.key
+openssl ec -in ec.key -aes128 -passout pass:test -out legacy.key
+openssl pkcs12 -export -in client.crt -inkey ec.key -passout pass:test -out p12.crt`).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	files := func(cert, key string) Files { return Files{"root.crt", cert + ".crt", key + ".key"} }
+
+	server := start(t, files("server", "rsa"), 0)
+	connect(t, start(t, files("client", "ec"), 0), server).requireOpen(t)
+	require.WithinDuration(t, time.Now().Add(2*day), server.Status().Expiry, time.Hour, "the intermediate CA expires first")
+	server.skew = 3 * day
+	server.poll()
+	require.Regexp(t, "TLS_CERT_EXPIRED: the CA .*CN=mid", server.logged.String())
+
+	for _, name := range []string{"s1.server.weir", "two", "wildcard"} {
+		requireReason(t, loadError(files(name, "ec")), ReasonWrongName, "CN="+name, "NAME.ROLE.weir")
+	}
+	requireReason(t, loadError(files("web", "ec")), ReasonWrongRole, "clientAuth")
+	requireReason(t, loadError(files("alone", "ec")), ReasonUntrusted, "intermediate")
+	requireReason(t, loadError(files("client", "pkcs8")), ReasonFileInvalid, "openssl pkey")
+	requireReason(t, loadError(files("client", "legacy")), ReasonFileInvalid, "openssl pkey")
+	requireReason(t, loadError(files("p12", "ec")), ReasonFileInvalid, "openssl pkcs12")
 }

@@ -3,7 +3,6 @@ package identity
 import (
 	"encoding/pem"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,8 +10,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
-
-	"github.com/weir-project/weir/internal/testenv"
 )
 
 const day = 24 * time.Hour
@@ -111,51 +108,6 @@ func TestBadCertificatesAtStartup(t *testing.T) {
 	t.Logf("%d bad configurations rejected", len(cases))
 }
 
-func TestCertificatesFromOpenSSL(t *testing.T) {
-	testenv.Program(t, "openssl")
-	t.Chdir(t.TempDir())
-	out, err := exec.Command("sh", "-ec", `
-sign() { # name, key, issuer, days, extensions
-	printf "$5\n" > ext
-	openssl req -new -key $2.key -subj /CN=$1 | openssl x509 -req -CA $3.crt -CAkey $3.key -CAcreateserial -days $4 -extfile ext -out $1.crt
-	cat $3.crt >> $1.crt
-}
-openssl ecparam -genkey -name secp384r1 -out root.key
-openssl ecparam -genkey -name prime256v1 -out ec.key
-openssl genpkey -algorithm ed25519 -out mid.key
-openssl genrsa -out rsa.key 2048
-openssl req -x509 -key root.key -subj /CN=root -out root.crt
-sign mid mid root 2 basicConstraints=CA:true
-sign server rsa mid 9 subjectAltName=DNS:db.example,DNS:s1.server.weir
-sign client ec mid 9 'subjectAltName=DNS:ann.operator.weir\nextendedKeyUsage=clientAuth'
-sign web ec mid 9 'subjectAltName=DNS:s1.server.weir\nextendedKeyUsage=serverAuth'
-sign s1.server.weir ec mid 9 basicConstraints=CA:false
-sign two ec mid 9 subjectAltName=DNS:s1.server.weir,DNS:s2.server.weir
-sign wildcard ec mid 9 'subjectAltName=DNS:*.server.weir'
-openssl x509 -in client.crt -out alone.crt
-openssl pkey -in ec.key -aes128 -passout pass:test -out pkcs8.key
-openssl ec -in ec.key -aes128 -passout pass:test -out legacy.key
-openssl pkcs12 -export -in client.crt -inkey ec.key -passout pass:test -out p12.crt`).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	files := func(cert, key string) Files { return Files{"root.crt", cert + ".crt", key + ".key"} }
-
-	server := start(t, files("server", "rsa"), 0)
-	connect(t, start(t, files("client", "ec"), 0), server).requireOpen(t)
-	require.WithinDuration(t, time.Now().Add(2*day), server.Status().Expiry, time.Hour, "the intermediate CA expires first")
-	server.skew = 3 * day
-	server.poll()
-	require.Regexp(t, "TLS_CERT_EXPIRED: the CA .*CN=mid", server.logged.String())
-
-	for _, name := range []string{"s1.server.weir", "two", "wildcard"} {
-		requireReason(t, loadError(files(name, "ec")), ReasonWrongName, "CN="+name, "NAME.ROLE.weir")
-	}
-	requireReason(t, loadError(files("web", "ec")), ReasonWrongRole, "clientAuth")
-	requireReason(t, loadError(files("alone", "ec")), ReasonUntrusted, "intermediate")
-	requireReason(t, loadError(files("client", "pkcs8")), ReasonFileInvalid, "openssl pkey")
-	requireReason(t, loadError(files("client", "legacy")), ReasonFileInvalid, "openssl pkey")
-	requireReason(t, loadError(files("p12", "ec")), ReasonFileInvalid, "openssl pkcs12")
-}
-
 func TestIssuingPreservesExistingFiles(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	ca, err := CreateAuthority(dir, now)
@@ -198,4 +150,20 @@ func TestOnlyLoopbackWorksWithoutTLS(t *testing.T) {
 		requireReason(t, CheckAddress("it", address, s1, false), ReasonRequired, "weir tls ca", "weir tls issue server s1")
 		require.NoError(t, CheckAddress("it", address, s1, true))
 	}
+}
+
+// process is a store with its own clock, polled by the test.
+type process struct {
+	*Store
+
+	skew   time.Duration
+	logged strings.Builder
+}
+
+func start(t *testing.T, f Files, skew time.Duration) *process {
+	p := &process{skew: skew}
+	var err error
+	p.Store, err = load(f, hclog.New(&hclog.LoggerOptions{Output: &p.logged}), func() time.Time { return time.Now().Add(p.skew) })
+	require.NoError(t, err)
+	return p
 }

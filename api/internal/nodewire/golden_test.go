@@ -2,7 +2,6 @@ package nodewire
 
 import (
 	"encoding/hex"
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -13,9 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
-)
 
-var update = flag.Bool("update", false, "rewrite the golden file")
+	"github.com/weir-project/weir/internal/testing/testflag"
+)
 
 // TestGoldenMessages pins the encoding of every session message. Nodes and servers of different versions interoperate, so
 // field numbers and meanings must not change.
@@ -37,7 +36,7 @@ func TestGoldenMessages(t *testing.T) {
 		line("leader "+name, m, err)
 	}
 	file := filepath.Join("testdata", "messages.txt")
-	if *update {
+	if testflag.Update() {
 		require.NoError(t, os.MkdirAll("testdata", 0o750))
 		require.NoError(t, os.WriteFile(file, []byte(out.String()), 0o600))
 	}

@@ -1,3 +1,5 @@
+//go:build full
+
 package mysql
 
 import (
@@ -138,12 +140,6 @@ func TestKeysCompareByTheirBytes(t *testing.T) {
 	}
 }
 
-func TestKeysOfManyColumns(t *testing.T) {
-	require.Equal(t, []string{"varchar(768)"}, keyTypes([]string{"text"}))
-	require.Equal(t, []string{"varchar(380)", "bigint", "varbinary(1520)"}, keyTypes([]string{"text", "bigint", "bytea"}))
-	require.Equal(t, []string{"decimal(65,30)", "datetime(6)"}, keyTypes([]string{"numeric", "timestamp with time zone"}))
-}
-
 // An existing table is accepted if it stores the source's values losslessly.
 func TestExistingTables(t *testing.T) {
 	json := map[bool]string{true: "declared json"}[*useMySQL] // it is a text type in MariaDB
@@ -179,25 +175,6 @@ func TestExistingTables(t *testing.T) {
 		Changes: []dispatcher.Change{sinktest.Row(sinktest.Text("k", "a"))}, Resume: sinktest.At(1),
 	}, sinktest.Always)
 	require.ErrorContains(t, err, "column k is declared varchar(20) collate utf8mb4_general_ci, which would change values")
-}
-
-func TestTableNames(t *testing.T) {
-	for name, want := range map[dispatcher.TableName]string{
-		{Name: "orders"}: "orders", {Schema: "public", Name: "Orders"}: "Orders", {Schema: "sales", Name: "orders"}: "sales.orders",
-		{Name: "a`b"}: "a`b",
-	} {
-		known, err := sinkTable(name)
-		require.NoError(t, err)
-		require.Equal(t, want, known)
-	}
-	for name, why := range map[dispatcher.TableName]string{
-		{Name: ""}: "has no name", {Name: "Weir_x"}: "are reserved", {Name: "a "}: "a trailing space",
-		{Name: "a\x00b"}: "zero byte", {Schema: "s", Name: strings.Repeat("ü", 63)}: "longer than the 64 characters",
-	} {
-		_, err := sinkTable(name)
-		require.Equal(t, "SINK_TABLE_NAME", sinktest.Stop(t, err).Reason)
-		require.ErrorContains(t, err, why)
-	}
 }
 
 func TestDomainsInTextColumns(t *testing.T) { sinktest.DomainsInTextColumns(t, newFixture(t)) }

@@ -102,13 +102,6 @@ func nameOf(name dispatcher.TableName) string {
 	return known
 }
 
-func TestSink(t *testing.T) {
-	sinktest.All(t, func(t testing.TB) *sinktest.Fixture {
-		t.Helper()
-		return at(dbPath(t))
-	})
-}
-
 func dbPath(t testing.TB) string {
 	t.Helper()
 	return filepath.Join(t.TempDir(), "replica.db")

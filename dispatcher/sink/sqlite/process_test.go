@@ -1,3 +1,5 @@
+//go:build full
+
 package sqlite
 
 import (
@@ -121,4 +123,11 @@ func TestBusyWritersShareTheFile(t *testing.T) {
 	for i := range written {
 		require.GreaterOrEqual(t, written[i].Load(), int64(fair), "writer %d", i)
 	}
+}
+
+func TestSink(t *testing.T) {
+	sinktest.All(t, func(t testing.TB) *sinktest.Fixture {
+		t.Helper()
+		return at(dbPath(t))
+	})
 }

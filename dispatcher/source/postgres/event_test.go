@@ -1,3 +1,5 @@
+//go:build full
+
 package postgres
 
 import (
@@ -81,11 +83,4 @@ func TestTableChangedBeforeItsCopy(t *testing.T) {
 	later, err := Now(t.Context(), s.uri)
 	require.NoError(t, err)
 	s.open(s.spec("t", later)).until("upsert 1,null")
-}
-
-func stopOf(t *testing.T, err error) *dispatcher.StopError {
-	t.Helper()
-	var stop *dispatcher.StopError
-	require.ErrorAs(t, err, &stop)
-	return stop
 }

@@ -1,9 +1,9 @@
+//go:build full
+
 package postgres
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -14,61 +14,6 @@ import (
 	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/jepsen/database"
 )
-
-func TestInheritAcceptsOnlyWhatPrecedesTheFork(t *testing.T) {
-	// Timeline 1 ends at 800 and timeline 2 at 1600. Timeline 3 was another server's.
-	history, err := parseHistory(4, "1\t0/320\tno recovery target specified\n\n# comment\n2\t0/640\tno recovery target specified\n")
-	require.NoError(t, err)
-	for name, test := range map[string]struct {
-		mark          string
-		resume        uint64
-		want, problem string
-	}{
-		"same timeline":          {mark: "4/1600/0", resume: 5000, want: "4/1600/5000"},
-		"at the fork":            {mark: "2/800/1600", resume: 808, want: "4/1600/1600"},
-		"start at the fork":      {mark: "2/800/0", resume: 1601, want: "4/1600/1600"},
-		"two failovers":          {mark: "1/0/0", resume: 800, want: "4/1600/800"},
-		"barrier after the fork": {mark: "2/800/0", resume: 1615, problem: "left timeline 2"},
-		"page after the fork":    {mark: "2/800/1608", resume: 808, problem: "left timeline 2"},
-		"after the first fork":   {mark: "1/0/0", resume: 808, problem: "left timeline 1"},
-		"sibling":                {mark: "3/880/0", resume: 888, problem: "does not descend"},
-		"same number":            {mark: "4/1608/0", resume: 1608, problem: "does not descend"},
-		"former primary":         {mark: "5/2000/0", resume: 2000, problem: "former primary"},
-		"earlier release":        {resume: 8, problem: "add timeline=4"},
-		"damaged":                {mark: "4/x", problem: "invalid mark"},
-	} {
-		placement := &placementTimeline{
-			loc: &location{changefeed: "app", server: serverIdentity{timeline: 4}}, history: history, note: publicationNote{Timeline: "1"},
-		}
-		err := placement.Inherit(test.mark, fsm.At(test.resume))
-		if test.problem == "" {
-			require.NoError(t, err, name)
-			require.Equal(t, test.want, placement.Mark(), name)
-			continue
-		}
-		require.ErrorContains(t, err, test.problem, name)
-		require.ErrorContains(t, err, "weir changefeed resume app --recopy", name)
-	}
-	_, err = parseHistory(2, "1\n")
-	require.Error(t, err)
-}
-
-func TestEachHostHasItsOwnPassword(t *testing.T) {
-	t.Setenv("PGPASSWORD", "")
-	file := filepath.Join(t.TempDir(), "pgpass")
-	require.NoError(t, os.WriteFile(file, []byte("a:1:*:*:first\nb:2:*:*:second\n"), 0o600))
-	uri := "postgres://u@a:1,b:2,[::1]:3/d?sslmode=disable&passfile=" + file
-	loc, err := parseURI(uri)
-	require.NoError(t, err)
-	for i, want := range []string{"first", "second", ""} {
-		require.Equal(t, want, loc.configs[i].Password)
-		require.NotNil(t, loc.configs[i].ValidateConnect, "a standby is passed over")
-	}
-	endpoints, err := Endpoints(uri)
-	require.NoError(t, err)
-	require.Equal(t, []string{"a:1", "b:2", "[::1]:3"}, endpoints)
-	require.ErrorContains(t, CheckURI("postgres://u@a:1,u:secret@b:2/d"), "contains a password")
-}
 
 func (s *server) integer(query string) (n uint64) {
 	s.t.Helper()

@@ -1,3 +1,5 @@
+//go:build full
+
 package postgres
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/inspection"
 )
 
 // untilStop reads until the reader fails.
@@ -142,4 +145,19 @@ func TestSchemaChangesReachEveryTableTheyChange(t *testing.T) {
 	r.until("event ALTER TABLE moved SET SCHEMA")
 	rename := r.seen[len(r.seen)-1].Event.Spec.Rename
 	require.Equal(t, []fsm.TableRename{{From: moved.Table.Ref(), To: fsm.TableRef{Schema: "public", Name: "moved"}}}, rename)
+}
+
+func TestAStalledChangefeedKeepsItsReplayWindow(t *testing.T) {
+	s := newServer(t)
+	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
+	r := s.openTracked("t", s.beginTracked("t"))
+	s.exec("INSERT INTO t VALUES (1)")
+	r.until("upsert 1")
+	before, watermark := s.slots()[0].Confirmed, changelog.RowsAt(r.seen[len(r.seen)-1].Position.TS)
+	s.exec("INSERT INTO t VALUES (2)")
+
+	s.inspect(inspection.Request{Running: true, Idle: true, Watermark: watermark})
+	require.Equal(t, before, s.slots()[0].Confirmed, "the source has gone on, so the sink may be failing over")
+	s.inspect(inspection.Request{Idle: true, Watermark: watermark})
+	require.True(t, before.Less(s.slots()[0].Confirmed), "a paused changefeed releases its WAL")
 }

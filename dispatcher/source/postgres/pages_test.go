@@ -1,3 +1,5 @@
+//go:build full
+
 package postgres
 
 import (
@@ -130,13 +132,6 @@ func TestRawPagesHaveTheRowsAndCursorsOfDecodedOnes(t *testing.T) {
 	require.Equal(t, rows, gap.Rows)
 }
 
-func TestARawPageRejectsInvalidText(t *testing.T) {
-	p := page{shape: &rowShape{}, raw: true, lastKey: make([][]byte, 1)}
-	p.shape.add("id", "text", true)
-	require.Nil(t, p.add([][]byte{{}}))
-	require.Equal(t, ReasonEncoding, p.add([][]byte{{0xff}}).Reason)
-}
-
 func TestTablesArePublishedTogether(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY); CREATE TABLE c (id int PRIMARY KEY); CREATE TABLE keyless ()")
@@ -165,4 +160,22 @@ func TestAReusedSessionStillFlushesItsCommits(t *testing.T) {
 			return nil
 		}))
 	}
+}
+
+func TestTheTotalOfACopyFollowsItsTable(t *testing.T) {
+	s := newServer(t)
+	s.exec("CREATE TABLE t (id int PRIMARY KEY, v text) WITH (autovacuum_enabled = off)",
+		"INSERT INTO t SELECT i, repeat('x', 500) FROM generate_series(1, 2000) i")
+	pages := s.copyOf("t", s.beginTracked("t"))
+	tx, err := pages.next(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, uint64(2000), tx.Copy.Total, "the table has no statistics")
+
+	s.exec("ANALYZE t", "INSERT INTO t SELECT i, repeat('x', 500) FROM generate_series(2001, 20000) i")
+	for !tx.Copy.Done {
+		tx, err = pages.next(t.Context())
+		require.NoError(t, err)
+		require.InEpsilon(t, 20000, tx.Copy.Total, 0.15, "after %d rows", tx.Copy.Gap.Rows)
+	}
+	require.Equal(t, uint64(20000), tx.Copy.Total)
 }

@@ -1,8 +1,9 @@
+//go:build full
+
 package postgres
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -12,9 +13,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
-
-var seedFlag = flag.Uint64("postgres.seed", 1, "seed of the random schedule")
 
 // replica models a span at a sink: its rows, by key and column, and its resume position.
 type replica struct {
@@ -48,10 +48,10 @@ func (r *replica) apply(t *testing.T, tx *dispatcher.Transaction) {
 // Rows, some with TOASTed values, change continuously while readers restart at random from their resume positions, even
 // mid-copy. The replicas must converge to the table.
 func TestSpanReplicasConvergeUnderRandomRestarts(t *testing.T) {
-	seed := *seedFlag
+	seed := testflag.Seed()
 	defer func() {
 		if t.Failed() {
-			t.Logf("go test ./dispatcher/source/postgres -run '^%s$' -postgres.seed=%d", t.Name(), seed)
+			t.Logf("go test -tags full ./dispatcher/source/postgres -run '^%s$' -seed %d", t.Name(), seed)
 		}
 	}()
 	rng := rand.New(rand.NewPCG(seed, 0))

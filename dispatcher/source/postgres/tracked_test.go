@@ -1,3 +1,5 @@
+//go:build full
+
 package postgres
 
 import (
@@ -237,23 +239,6 @@ func TestAReplicationUserNeedsOnlySelect(t *testing.T) {
 	start := s.beginTracked()
 	s.openTracked("t", start, dispatcher.Gap{}).until("upsert 1")
 	s.openTracked("secret", start, dispatcher.Gap{}).requireSkip(ReasonNoRight)
-}
-
-func FuzzTableChangesNeverPanic(f *testing.F) {
-	f.Add(`{"format":1,"before":{"oid":1,"name":"t","columns":[{"number":1,"name":"a"}],"key":[1]},"after":{"oid":1,"name":"u","key":[2]}}`,
-		`{"format":1,"after":{"oid":2,"name":"t","kind":"r","logged":true},"created":true,"fill":{"1":"x"}}`)
-	f.Fuzz(func(t *testing.T, first, second string) {
-		var m migration
-		for _, content := range []string{first, second} {
-			if c, _ := parseTableChange([]byte(content), "slot", &messageProof{}); c != nil {
-				m.add(c)
-			}
-		}
-		steps, _ := m.steps(scope{})
-		for _, name := range m.event(steps).Spec.Tables {
-			require.NotEmpty(t, name.Name)
-		}
-	})
 }
 
 func TestRowsFollowTheRenameOfTheirSchema(t *testing.T) {

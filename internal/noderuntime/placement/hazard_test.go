@@ -2,8 +2,6 @@ package placement
 
 import (
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 	"time"
 
@@ -11,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
 // orderModel models one dispatcher, two leaders, and a node with a placement table.
@@ -183,14 +182,8 @@ func searchOrders(seed uint64, schedules int, mutant string) (broken int) {
 }
 
 func TestHazard_DelayedOrdersNeverReviveAPlacement(t *testing.T) {
-	seed := uint64(20250117)
-	if s := os.Getenv("WEIR_SEED"); s != "" {
-		var err error
-		seed, err = strconv.ParseUint(s, 10, 64)
-		require.NoError(t, err)
-	}
-	t.Logf("seed %d; rerun: WEIR_SEED=%d go test ./internal/noderuntime/placement -run TestHazard_DelayedOrdersNeverReviveAPlacement",
-		seed, seed)
+	seed := testflag.Seed()
+	t.Logf("rerun: go test ./internal/noderuntime/placement -run %s -seed %d", t.Name(), seed)
 	const schedules = 10_000
 	require.Zero(t, searchOrders(seed, schedules, ""))
 	for _, mutant := range []string{"forget at once", "no floor from acks", "no floor"} {
