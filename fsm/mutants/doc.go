@@ -14,9 +14,9 @@
 //
 // The package contains only tests and must not be imported:
 //
-//	make mutants                                        the mutants of the state machine
-//	make mutants MUTANTS=sample                         five, the same ones each time
-//	make mutants MUTANTS=held,reports                   those whose id or rule contains one of the words
-//	make mutants RUN=TestLeaseMutantsAreCaught          the mutants of leases, orders and tokens
-//	make mutants RUN=TestSeededBugsAreFound             the seeded bugs
+//	make mutants                              the mutants of the state machine
+//	make mutants ARGS=-mutants=sample         five, the same ones each time
+//	make mutants ARGS=-mutants=held,reports   those whose id or rule contains one of the words
+//	make mutants ONLY=leases                  the mutants of leases, orders and tokens
+//	make mutants ONLY=seeded                  the seeded bugs
 package mutants

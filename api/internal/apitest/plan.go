@@ -9,8 +9,8 @@ import (
 func (r *Replica) schedulerInput() (scheduler.Input, bool) {
 	_, leader := r.hooksAndLeader()
 	return scheduler.Input{
-		View: r.log.View(), Limits: scheduler.DefaultLimits(), Usable: func(fsm.Node) bool { return true }, DryRun: true,
-	}, leader == r.id
+		View: r.Log.View(), Limits: scheduler.DefaultLimits(), Usable: func(fsm.Node) bool { return true }, DryRun: true,
+	}, leader == r.Self.ID
 }
 
 // ExplainPlacement runs the real scheduler.
