@@ -44,26 +44,24 @@ func TestExplanationsDecodeKeysAndLSNs(t *testing.T) {
 }
 
 func TestARewindAcrossADropIsRejectedWithItsCause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
-			c.Log.MustApply(t, &fsm.CreateChangefeed{Name: "f", Source: "x:a", Sink: "x:b", SinkFenced: true})
-			feed, _ := c.Log.View().Changefeed("f")
-			c.Log.Run(t, feed.Trigger, "n1")
-			row, _ := c.Log.View().Dispatcher(feed.Trigger)
-			at := fsm.Position{TS: 50, Stage: fsm.StageDDL}
-			for _, what := range []fsm.BarrierReportKind{fsm.BarrierReportWaiting, fsm.BarrierReportWritten} {
-				c.Log.MustApply(t, &fsm.ReportBarrier{Node: "n1", Incarnation: row.Incarnation, Reports: []fsm.BarrierReport{{
-					Key: fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: at}, What: what, Permission: 1,
-					Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}},
-					Spec:  fsm.BarrierSpec{Influence: fsm.InfluenceAll, Drop: []fsm.TableRef{{Name: "a"}}, Statement: "DROP TABLE a"},
-				}}})
-			}
-			c.Log.MustApply(t, &fsm.PauseChangefeed{Name: "f"})
-			c.Log.Report(t, row.ID, fsm.ReportStopped)
-			c.Log.MustApply(t, &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run, To: at})
-			_, err := cl.ResumeFrom(within(t, soonEnough), &weirv1.ResumeChangefeedRequest{Name: "f", From: &weirv1.Position{Ts: 20}, Force: true})
-			require.Equal(t, "REWIND_ACROSS_DDL", asError(t, err).Reason)
-			require.ErrorContains(t, err, "DROP TABLE a")
-		})
+	atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
+		c.Log.MustApply(t, &fsm.CreateChangefeed{Name: "f", Source: "x:a", Sink: "x:b", SinkFenced: true})
+		feed, _ := c.Log.View().Changefeed("f")
+		c.Log.Run(t, feed.Trigger, "n1")
+		row, _ := c.Log.View().Dispatcher(feed.Trigger)
+		at := fsm.Position{TS: 50, Stage: fsm.StageDDL}
+		for _, what := range []fsm.BarrierReportKind{fsm.BarrierReportWaiting, fsm.BarrierReportWritten} {
+			c.Log.MustApply(t, &fsm.ReportBarrier{Node: "n1", Incarnation: row.Incarnation, Reports: []fsm.BarrierReport{{
+				Key: fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: at}, What: what, Permission: 1,
+				Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}},
+				Spec:  fsm.BarrierSpec{Influence: fsm.InfluenceAll, Drop: []fsm.TableRef{{Name: "a"}}, Statement: "DROP TABLE a"},
+			}}})
+		}
+		c.Log.MustApply(t, &fsm.PauseChangefeed{Name: "f"})
+		c.Log.Report(t, row.ID, fsm.ReportStopped)
+		c.Log.MustApply(t, &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run, To: at})
+		_, err := cl.ResumeFrom(within(t, soonEnough), &weirv1.ResumeChangefeedRequest{Name: "f", From: &weirv1.Position{Ts: 20}, Force: true})
+		require.Equal(t, "REWIND_ACROSS_DDL", asError(t, err).Reason)
+		require.ErrorContains(t, err, "DROP TABLE a")
 	})
 }

@@ -47,26 +47,24 @@ func (f *groupFixture) moveA() {
 
 // An entry that an older server cannot decode would stop that server.
 func TestGroupsAreNotProposedBelowLevel4(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
-			ctx, api, before := within(t, soonEnough), weirv1.NewGroupsClient(cl), c.Log.View().Meta()
-			check := func(_ any, err error) {
-				t.Helper()
-				if before.Level >= fsm.Level4 {
-					require.NoError(t, err)
-					return
-				}
-				require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
-				require.Equal(t, before.Index, newest(c))
+	atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
+		ctx, api, before := within(t, soonEnough), weirv1.NewGroupsClient(cl), c.Log.View().Meta()
+		check := func(_ any, err error) {
+			t.Helper()
+			if before.Level >= fsm.Level4 {
+				require.NoError(t, err)
+				return
 			}
-			check(cl.CreateGroup(ctx, &weirv1.CreateGroupRequest{Name: "g"}))
-			check(cl.ChangeShards(ctx, &weirv1.ChangeShardsRequest{Group: "g", Add: []string{"a"}}))
-			check(api.UpdateGroup(ctx, &weirv1.UpdateGroupRequest{Name: "g"}))
-			check(api.PauseGroup(ctx, &weirv1.PauseGroupRequest{Name: "g"}))
-			check(api.ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: "g"}))
-			check(api.RemoveGroup(ctx, &weirv1.RemoveGroupRequest{Name: "g"}))
-			check(cl.NodeDialer().Register(ctx, session.Registration{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1}))
-		})
+			require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
+			require.Equal(t, before.Index, newest(c))
+		}
+		check(cl.CreateGroup(ctx, &weirv1.CreateGroupRequest{Name: "g"}))
+		check(cl.ChangeShards(ctx, &weirv1.ChangeShardsRequest{Group: "g", Add: []string{"a"}}))
+		check(api.UpdateGroup(ctx, &weirv1.UpdateGroupRequest{Name: "g"}))
+		check(api.PauseGroup(ctx, &weirv1.PauseGroupRequest{Name: "g"}))
+		check(api.ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: "g"}))
+		check(api.RemoveGroup(ctx, &weirv1.RemoveGroupRequest{Name: "g"}))
+		check(cl.NodeDialer().Register(ctx, session.Registration{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1}))
 	})
 }
 

@@ -19,32 +19,30 @@ import (
 
 // An entry that an older server cannot decode would stop that server.
 func TestPlacementControlsAreNotProposedBelowLevel4(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
-			ctx, api, before := within(t, soonEnough), weirv1.NewSchedulingClient(cl), c.Log.View().Meta()
-			n3, _ := c.Log.View().Node("n3")
-			rules := &weirv1.PlacementRules{Require: map[string]string{"zone": "a"}}
-			check := func(_ any, err error) {
-				t.Helper()
-				if before.Level >= fsm.Level4 {
-					require.NoError(t, err)
-					return
-				}
-				require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
-				require.Equal(t, before.Index, c.Log.View().Meta().Index)
+	atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
+		ctx, api, before := within(t, soonEnough), weirv1.NewSchedulingClient(cl), c.Log.View().Meta()
+		n3, _ := c.Log.View().Node("n3")
+		rules := &weirv1.PlacementRules{Require: map[string]string{"zone": "a"}}
+		check := func(_ any, err error) {
+			t.Helper()
+			if before.Level >= fsm.Level4 {
+				require.NoError(t, err)
+				return
 			}
-			check(api.ConfigureNode(ctx, &weirv1.ConfigureNodeRequest{Name: "n1", Weight: 5}))
-			check(api.PinDispatcher(ctx, &weirv1.PinDispatcherRequest{Dispatcher: 1, Node: "n1"}))
-			check(api.SetPlacementRules(ctx, &weirv1.SetPlacementRulesRequest{Changefeed: "feed"}))
-			check(weirv1.NewChangefeedsClient(cl).CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-				Name: "new", Source: "in:", Sink: "out:", SinkFenced: true, Placement: rules,
-			}))
-			check(cl.NodeDialer().Register(ctx, session.Registration{Node: "n9", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Labels: "zone=a"}))
-			check(cl.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: &weirv1.Policy{BalanceOff: new(true)}, UpdateFields: []string{"balance_off"}}))
-			c.Log.MustApply(t, &fsm.Goodbye{Node: "n3", Incarnation: n3.Incarnation})
-			before = c.Log.View().Meta()
-			check(api.RemoveNode(ctx, &weirv1.RemoveNodeRequest{Name: "n3"}))
-		})
+			require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
+			require.Equal(t, before.Index, c.Log.View().Meta().Index)
+		}
+		check(api.ConfigureNode(ctx, &weirv1.ConfigureNodeRequest{Name: "n1", Weight: 5}))
+		check(api.PinDispatcher(ctx, &weirv1.PinDispatcherRequest{Dispatcher: 1, Node: "n1"}))
+		check(api.SetPlacementRules(ctx, &weirv1.SetPlacementRulesRequest{Changefeed: "feed"}))
+		check(weirv1.NewChangefeedsClient(cl).CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
+			Name: "new", Source: "in:", Sink: "out:", SinkFenced: true, Placement: rules,
+		}))
+		check(cl.NodeDialer().Register(ctx, session.Registration{Node: "n9", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Labels: "zone=a"}))
+		check(cl.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: &weirv1.Policy{BalanceOff: new(true)}, UpdateFields: []string{"balance_off"}}))
+		c.Log.MustApply(t, &fsm.Goodbye{Node: "n3", Incarnation: n3.Incarnation})
+		before = c.Log.View().Meta()
+		check(api.RemoveNode(ctx, &weirv1.RemoveNodeRequest{Name: "n3"}))
 	})
 }
 

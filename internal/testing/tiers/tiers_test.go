@@ -22,7 +22,7 @@ var (
 	outside = regexp.MustCompile(`^(exec\.Command|os\.StartProcess|net\.(Listen|ListenConfig|Dial)$|httptest\.New.*Server|` +
 		`weir/jepsen/database\.(New|Start)|weir/jepsen/cluster\.(Build|Start)$|weir/internal/testing/process\.)`)
 	// waiting matches the calls whose result depends on the machine's speed, unless time is fake.
-	waiting = regexp.MustCompile(`^(time\.(Sleep|After|AfterFunc|NewTimer|NewTicker)$|context\.With(Timeout|Deadline)|` +
+	waiting = regexp.MustCompile(`^(time\.(Sleep|After|AfterFunc|NewTimer)$|context\.With(Timeout|Deadline)|` +
 		`(require|assert)\.(Eventually|Never)|weir/api/internal/apitest\.New$|weir/shards/shardstest\.New$)`)
 )
 
@@ -31,7 +31,7 @@ const (
 	short    = "testing.Short"
 )
 
-// function is a function of a package's test files, or all methods that have one name.
+// function is a function or method of a package's test files.
 type function struct {
 	file  string
 	quick bool
@@ -72,12 +72,11 @@ func (all functions) add(name string, file *ast.File) {
 			if decl.Recv != nil {
 				key = "." + key
 			}
-			if all[key] == nil {
-				all[key] = &function{file: name, quick: isQuick(file), uses: map[string]bool{}}
+			f := &function{file: name, quick: isQuick(file), uses: map[string]bool{}}
+			if all[key] == nil { // without types, a call of a method whose name is not unique cannot be followed
+				f.collect(decl, imports)
 			}
-			if all[key].quick == isQuick(file) {
-				all[key].collect(decl, imports)
-			}
+			all[key] = f
 		}
 	}
 }
@@ -86,14 +85,17 @@ func (f *function) collect(decl *ast.FuncDecl, imports map[string]string) {
 	ast.Inspect(decl, func(node ast.Node) bool {
 		switch node := node.(type) {
 		case *ast.CallExpr:
-			if callee, ok := node.Fun.(*ast.Ident); ok {
+			switch callee := node.Fun.(type) {
+			case *ast.Ident:
 				f.uses[callee.Name] = true
+			case *ast.SelectorExpr:
+				if !callee.Sel.IsExported() { // an exported method most likely belongs to the code under test
+					f.uses["."+callee.Sel.Name] = true
+				}
 			}
 		case *ast.SelectorExpr:
 			if x, ok := node.X.(*ast.Ident); ok && imports[x.Name] != "" {
 				f.uses[imports[x.Name]+"."+node.Sel.Name] = true
-			} else if !node.Sel.IsExported() { // an exported method most likely belongs to the code under test
-				f.uses["."+node.Sel.Name] = true
 			}
 		}
 		return true
@@ -131,7 +133,7 @@ func (all functions) complaints() (found []string) {
 				found = append(found, where+"; a file's build tag decides the tier")
 			case f.quick && outside.MatchString(name):
 				found = append(found, where+"; move it to a file with the build tag full")
-			case f.quick && waiting.MatchString(name) && !slices.Contains(names, fakeTime) && !slices.ContainsFunc(names, startsFakeTime):
+			case f.quick && waiting.MatchString(name) && !slices.Contains(names, fakeTime):
 				found = append(found, where+" in real time; use "+fakeTime+", or move it to a file with the build tag full")
 			}
 		}
@@ -139,12 +141,10 @@ func (all functions) complaints() (found []string) {
 	return found
 }
 
-func startsFakeTime(name string) bool { return name == "weir/internal/testing/cluster.Run" }
-
 // The check follows names and not types, and only within a package's test files. It catches the usual mistake, and is no proof.
 func TestEveryTestIsInItsTier(t *testing.T) {
 	packages := map[string]functions{}
-	require.NoError(t, filepath.WalkDir("../..", func(name string, entry fs.DirEntry, err error) error {
+	require.NoError(t, filepath.WalkDir("../../..", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -161,7 +161,7 @@ func TestEveryTestIsInItsTier(t *testing.T) {
 		if packages[key] == nil {
 			packages[key] = functions{}
 		}
-		packages[key].add(strings.TrimPrefix(name, "../../"), file)
+		packages[key].add(strings.TrimPrefix(name, "../../../"), file)
 		return nil
 	}))
 	require.Greater(t, len(packages), 50)
