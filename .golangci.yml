@@ -1,4 +1,4 @@
-# `make lint` runs these rules. `make lint-proof` checks that each import rule detects a violation.
+# `make lint` runs these rules. `make lint ONLY=imports` checks that each import rule detects a violation.
 version: "2"
 
 run:

@@ -1,4 +1,4 @@
-# Rules for the public protobuf API. Run through `make lint`, `make breaking` and `make generate`.
+# Rules for the public protobuf API. Run through `make lint`, `make compatibility` and `make generate`.
 version: v2
 modules:
   - path: api/proto

@@ -106,7 +106,7 @@ func BenchmarkView(b *testing.B) {
 	}
 }
 
-// BenchmarkRemoveMany applies the batches of `make compare-speed`, with a view after each entry.
+// BenchmarkRemoveMany applies the batches of `make bench ONLY=speed`, with a view after each entry.
 func BenchmarkRemoveMany(b *testing.B) {
 	const chunk, chunksPerEntry, entries = 256, 4, 200
 	for b.Loop() {

@@ -13,7 +13,7 @@ import (
 )
 
 // BenchmarkConsole starts a cluster with 100,000 running dispatchers, and has the console's benchmark script measure it in
-// Chromium. `make bench-console` runs it.
+// Chromium. `make bench ONLY=console` runs it.
 func BenchmarkConsole(b *testing.B) {
 	const dispatchers, nodeCount, leaseMS = 100_000, 20, 5000
 	weir, err := process.Build(b.Context(), b.TempDir())

@@ -84,7 +84,7 @@ func run(ctx context.Context) error {
 	stalls := flag.Duration("stalls", 0, "instead of measuring, check for this long that short leases survive a stalling disk (as root)")
 	flag.Parse()
 	if b.weir == "" {
-		return errors.New("-weir is required; `make compare-speed` builds and passes both binaries")
+		return errors.New("-weir is required; `make bench ONLY=speed` builds and passes both binaries")
 	}
 	b.weirFlags = strings.Fields(*weirFlags)
 	if *stalls > 0 {

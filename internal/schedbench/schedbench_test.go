@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/internal/schedbench"
 )
 
-// `make bench-scheduler` runs 200 worlds, of which these are the first.
+// `make bench ONLY=scheduler` runs 200 worlds, of which these are the first.
 func TestASampleOfWorldsMeetsTheTargets(t *testing.T) {
 	require.NoError(t, schedbench.MeasureAll(1, 8, schedbench.Current()).Check())
 }

@@ -26,7 +26,7 @@ var oldClients = flag.Bool("upgrade.old-clients", false, "run the test that buil
 // The server is of this build. The agent and the CLI are of release 0.2.0, which knows nothing of groups.
 func TestOldClientsBesideAGroup(t *testing.T) {
 	if !*oldClients {
-		t.Skip("builds a release; run: make old-clients")
+		t.Skip("builds a release; run: make nightly ONLY=old-clients")
 	}
 	old, err := release.All[1].Build(t.Context())
 	require.NoError(t, err)

@@ -4,7 +4,7 @@
 // It builds the tests of cmd/weir/internal/bubble with a runtime that derives every choice inside a testing/synctest bubble
 // from the seed (see changes), and runs them on one core without garbage collection. It is not part of the weir binary.
 //
-//	make sim-clusters ARGS='-first 1 -seeds 2000'
+//	make sim ONLY=clusters ARGS='-first 1 -seeds 2000'
 package main
 
 import (

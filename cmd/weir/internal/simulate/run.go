@@ -54,5 +54,5 @@ func runSeed(ctx context.Context, s settings, seed uint64) (runResult, string, e
 
 // replayCommand returns the command that reruns a seed.
 func replayCommand(s settings, seed uint64) string {
-	return "make sim-clusters ARGS='-first " + strconv.FormatUint(seed, 10) + " -seeds 1 -time " + s.length.String() + "'"
+	return "make sim ONLY=clusters ARGS='-first " + strconv.FormatUint(seed, 10) + " -seeds 1 -time " + s.length.String() + "'"
 }

@@ -1,4 +1,4 @@
-// Command compare runs the scheduler's benchmark. It is in testdata because it only builds after `make bench-scheduler` has
+// Command compare runs the scheduler's benchmark. It is in testdata because it only builds after `make bench ONLY=scheduler` has
 // extracted the released scheduler.
 package main
 
