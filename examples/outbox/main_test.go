@@ -25,24 +25,25 @@ import (
 	"github.com/weir-project/weir/shards/shardstest"
 )
 
-// buildOutside builds the example in a module of its own. That has the checkout's requirements, so nothing is downloaded.
-func buildOutside(t *testing.T) string {
+func runGo(t *testing.T, dir string, args ...string) {
+	t.Helper()
+	cmd := exec.Command("go", args...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off", "GOPROXY=off")
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+// The other module has the checkout's requirements, so nothing is downloaded. Listing the packages checks every import. A build
+// would also compile Weir again, because -trimpath records the packages of a dependency under other paths.
+func TestAnotherModuleMayImportWhatTheExampleImports(t *testing.T) {
 	dir := t.TempDir()
 	checkout, err := filepath.Abs("../..")
 	require.NoError(t, err)
 	for _, path := range []string{"main.go", "relay.go", "../../go.mod", "../../go.sum"} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, filepath.Base(path)), []byte(read(t, path)), 0o600))
 	}
-	for _, args := range [][]string{
-		{"mod", "edit", "-module=example.com/relay", "-require=" + module + "@v0.0.0", "-replace=" + module + "=" + checkout},
-		{"build", "-o", "relay"},
-	} {
-		cmd := exec.Command("go", args...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off", "GOPROXY=off")
-		out, err := cmd.CombinedOutput()
-		require.NoError(t, err, "%s", out)
-	}
-	return filepath.Join(dir, "relay")
+	runGo(t, dir, "mod", "edit", "-module=example.com/relay", "-require="+module+"@v0.0.0", "-replace="+module+"="+checkout)
+	runGo(t, dir, "list", "-deps")
 }
 
 // expose makes the cluster reachable for other processes.
@@ -97,7 +98,8 @@ func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
-	program := buildOutside(t)
+	program := filepath.Join(t.TempDir(), "relay")
+	runGo(t, ".", "build", "-o", program)
 	at := database.New(t, database.PostgreSQL)
 	db, err := at.Open()
 	require.NoError(t, err)

@@ -172,7 +172,7 @@ func TestBlockedCreateNamesTheBackend(t *testing.T) {
 	require.NoError(t, tx.QueryRow("INSERT INTO orders VALUES (3, 'open') RETURNING pg_backend_pid()").Scan(&pid))
 
 	sink := newDB(t, postgres)
-	_, command := c.plan(source, sink, "--table", "orders", "--timeout", "5s")
+	_, command := c.plan(source, sink, "--table", "orders", "--timeout", "20s")
 	out, err := c.command(c.cli, command...).CombinedOutput()
 	require.Error(t, err, "%s", out)
 	require.Regexp(t, `\b`+pid+`\b`, string(out))

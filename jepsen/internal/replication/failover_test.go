@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"runtime"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -184,4 +185,22 @@ func recoverFromFailover(t *testing.T, f *feed) {
 		return compare(f.source, f.sink, "orders")
 	})
 	require.Contains(t, string(out), "TABLE_ADDED: table public.missed ")
+}
+
+// runInBackground runs a program until stop is called or the test ends.
+func runInBackground(t *testing.T, cmd *exec.Cmd) (stop func()) {
+	started, ended := make(chan error, 1), make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer reserveThread()()
+		started <- cmd.Start()
+		_ = cmd.Wait() // the status tells nothing after SIGQUIT
+	}()
+	require.NoError(t, <-started)
+	stop = sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(syscall.SIGQUIT) // it may have ended
+		<-ended
+	})
+	t.Cleanup(stop)
+	return stop
 }

@@ -54,7 +54,7 @@ func TestUpgradeFromWal2json(t *testing.T) {
 	source.exec(t, "CREATE TABLE events (id serial PRIMARY KEY, at timestamptz DEFAULT now(), f float8 DEFAULT random(), ok bool DEFAULT true)",
 		"CREATE TABLE totals (id int PRIMARY KEY, n int); INSERT INTO totals VALUES (1, 0); INSERT INTO events DEFAULT VALUES")
 	var feeds []*feed
-	for _, p := range sized(allSinks[:1], []product{postgres, mariadb, sqlite}) {
+	for _, p := range []product{postgres, mariadb, sqlite} {
 		f := c.create(t, source, newDB(t, p).with("ledger=true"), "--table", "events,at=100", "--table", "totals")
 		f.awaitEqual(t)
 		feeds = append(feeds, f)

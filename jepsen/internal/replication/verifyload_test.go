@@ -1,4 +1,4 @@
-//go:build full
+//go:build nightly
 
 package replication
 
@@ -35,21 +35,21 @@ func repeat(ctx context.Context, t *testing.T, source *db, pause time.Duration, 
 }
 
 // Besides pgbench, whose one branch changes in every transaction, a key is inserted and deleted all the time, and the tables are
-// altered, truncated, rewritten and renamed.
+// altered, truncated, rewritten and renamed. A verification gives up if it cannot finish between two renames, so the test needs
+// the machine to itself.
 func TestVerifyUnderLoad(t *testing.T) {
 	c, source := isolated(t, postgres15, "CREATE TABLE jobs (id int PRIMARY KEY)", "CREATE TABLE side (id int PRIMARY KEY, v int)",
 		"INSERT INTO side SELECT n, n FROM generate_series(1, 500) n")
 	out, err := pgbench(t.Context(), t, source, "-i", "-q").CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	source.exec(t, "ALTER TABLE pgbench_history ADD id bigserial PRIMARY KEY",
-		fmt.Sprintf("DELETE FROM pgbench_accounts WHERE aid > %d", sized(10_000, 100_000)))
+	source.exec(t, "ALTER TABLE pgbench_history ADD id bigserial PRIMARY KEY")
 	// One changefeed at a time, because on a small machine four of them cannot keep up with the schema changes.
-	for _, p := range sized([]product{postgres}, allSinks) {
+	for _, p := range allSinks {
 		f := c.create(t, source, newDB(t, p), "--table", "public.*")
 		f.wait(t)
-		runs := sized(2, 5)
+		runs := 5
 		if p == postgres {
-			runs = sized(2, 20)
+			runs = 20
 		}
 		verifyUnderLoad(t, f, runs)
 		t.Logf("%s: %d verifications found no difference", p, runs)
@@ -92,4 +92,34 @@ func verifyUnderLoad(t *testing.T, f *feed, runs int) {
 	load.Wait()
 	f.wait(t)
 	require.NoError(t, compare(source, f.sink))
+}
+
+// TestVerifySpeed prints how long a verification takes in relation to a new copy of the same tables.
+func TestVerifySpeed(t *testing.T) {
+	const rows = 400_000
+	c, source := isolated(t, postgres15, "CREATE EXTENSION citext",
+		"CREATE TABLE by_number (id int PRIMARY KEY, at timestamptz, amount numeric(10,2), note text)",
+		fmt.Sprintf("INSERT INTO by_number SELECT n, now() + n * interval '1 s', n / 100.0, md5(n::text) FROM generate_series(1, %d) n", rows),
+		// No sink stores this key in the source's order.
+		"CREATE TABLE by_word (word citext PRIMARY KEY, at timestamptz, amount numeric(10,2), note text)",
+		"INSERT INTO by_word SELECT translate(note, 'ace', 'ACE'), at, amount, note FROM by_number WHERE id % 4 = 0", "VACUUM ANALYZE")
+	for _, p := range allSinks {
+		f := c.create(t, source, newDB(t, p), "--table", "public.*")
+		f.wait(t)
+		var copying, verifying time.Duration
+		for _, table := range []string{"by_number", "by_word"} {
+			start := time.Now()
+			c.run(t, "table", "copy", f.name, "--table", table)
+			f.wait(t)
+			copied := time.Since(start)
+			compared := f.requireVerified(t, "--table", table).Rows
+			verified := time.Since(start) - copied
+			t.Logf("%s, %d rows of %s: copy %.1f s, verify %.1f s, ratio %.2f", p, compared, table, copied.Seconds(), verified.Seconds(),
+				verified.Seconds()/copied.Seconds())
+			copying, verifying = copying+copied, verifying+verified
+		}
+		t.Logf("%s, both tables: ratio %.2f; peak agent memory %d MiB", p, verifying.Seconds()/copying.Seconds(), c.notePeak(t))
+		require.Less(t, c.peak, memoryLimit)
+		c.run(t, "changefeed", "remove", f.name)
+	}
 }
