@@ -1,4 +1,4 @@
-// Package release builds the released weir binaries from the Git history, for tests of upgrades and rollbacks.
+// Package release lists the releases, and builds their binaries from the Git history for tests of upgrades and rollbacks.
 package release
 
 import (
@@ -19,19 +19,35 @@ type Release struct {
 	// Version is the number by which docs, messages and fixtures name the release.
 	Version string
 	Commit  string
+	// Level is the highest feature level that the release supports.
+	Level uint32
 	// EnvBinary is the environment variable that names a prebuilt binary of Commit.
 	EnvBinary string
 }
 
-// All lists the releases that the current build must stay compatible with, oldest first. .ci/compatibility reads the commits
-// from these lines.
+// All lists the releases that the current build must stay compatible with, oldest first. It is the only place in the code that
+// maps version numbers to commits. docs/releases.md shows it, and scripts read it through the command in ./releases.
 var All = []Release{
-	{Commit: "40eab12", Version: "0.1.0", EnvBinary: "WEIR_RELEASE_BINARY"},
-	{Commit: "6a412ac", Version: "0.2.0", EnvBinary: "WEIR_RELEASE_BINARY_0_2_0"},
+	{Version: "0.1.0", Commit: "40eab12", Level: 1, EnvBinary: "WEIR_RELEASE_BINARY"},
+	{Version: "0.2.0", Commit: "6a412ac", Level: 3, EnvBinary: "WEIR_RELEASE_BINARY_0_2_0"},
+	{Version: "0.3.0", Commit: "1165b1b5", Level: 4, EnvBinary: "WEIR_RELEASE_BINARY_0_3_0"},
 }
 
 // First is the oldest release. It supports only feature level 1 and wal2json, and has no TLS.
 var First = All[0]
+
+// Find returns the release with a version number, or the last one for "newest".
+func Find(version string) (Release, error) {
+	if version == "newest" {
+		return All[len(All)-1], nil
+	}
+	for _, r := range All {
+		if r.Version == version {
+			return r, nil
+		}
+	}
+	return Release{}, fmt.Errorf("there is no release %q; docs/releases.md lists them", version)
+}
 
 // ErrNoHistory means that a release's commit cannot be read, as in a shallow clone or a source archive.
 var ErrNoHistory = errors.New("is not in the Git history")
@@ -54,7 +70,7 @@ func (r Release) Build(ctx context.Context) (string, error) {
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("build release %s: %w", r.Commit, err)
+		return "", fmt.Errorf("build release %s: %w", r.Version, err)
 	}
 	dir := filepath.Join(cache, "weir", "release-"+r.Commit)
 	held, err := lock(ctx, dir)
@@ -66,10 +82,34 @@ func (r Release) Build(ctx context.Context) (string, error) {
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil
 	}
-	if err := r.compile(ctx, filepath.Join(dir, "src"), binary); err != nil {
-		return "", fmt.Errorf("build release %s: %w", r.Commit, err)
+	// Without -trimpath, the path of the source tree is part of Go's cache keys, so it must not vary.
+	src := filepath.Join(dir, "src")
+	err = r.extract(ctx, src)
+	if err == nil {
+		err = compile(ctx, src, "./cmd/weir", binary)
+	}
+	if err != nil {
+		return "", fmt.Errorf("build release %s: %w", r.Version, err)
 	}
 	return binary, nil
+}
+
+// BuildProgram builds a program of the working tree against the release's libraries. It copies dir, which is relative to the
+// repository's root, into the release's source tree, and compiles the main package pkg there. Nothing is cached.
+func (r Release) BuildProgram(ctx context.Context, dir, pkg, binary string) error {
+	root, err := r.repository(ctx)
+	if err != nil {
+		return err
+	}
+	src := binary + ".src"
+	if err := r.extract(ctx, src); err != nil {
+		return err
+	}
+	target := filepath.Join(src, dir)
+	if err := errors.Join(os.RemoveAll(target), os.CopyFS(target, os.DirFS(filepath.Join(root, dir)))); err != nil {
+		return err
+	}
+	return compile(ctx, src, pkg, binary)
 }
 
 func (r Release) prebuilt(path string) (string, error) {
@@ -87,8 +127,8 @@ func (r Release) prebuilt(path string) (string, error) {
 func (r Release) repository(ctx context.Context) (string, error) {
 	out, err := run(ctx, "", "git", "rev-parse", "--show-toplevel", r.Commit+"^{commit}")
 	if err != nil {
-		return "", fmt.Errorf("commit %s %w: run `git fetch --unshallow` in a clone, or set %s to a binary built from that commit (%w)",
-			r.Commit, ErrNoHistory, r.EnvBinary, err)
+		return "", fmt.Errorf("release %s %w: run `git fetch --unshallow` in a clone, or set %s to a binary of that release (%w)",
+			r.Version, ErrNoHistory, r.EnvBinary, err)
 	}
 	root, _, _ := strings.Cut(out, "\n")
 	return root, nil
@@ -115,8 +155,8 @@ func lock(ctx context.Context, dir string) (*os.File, error) {
 	}
 }
 
-// compile extracts the commit into src and builds it. The path of src is part of Go's cache keys, so it must not vary.
-func (r Release) compile(ctx context.Context, src, binary string) error {
+// extract replaces src with the release's source tree.
+func (r Release) extract(ctx context.Context, src string) error {
 	root, err := r.repository(ctx)
 	if err != nil {
 		return err
@@ -125,23 +165,26 @@ func (r Release) compile(ctx context.Context, src, binary string) error {
 		return err
 	}
 	archive := filepath.Join(src, "source.tar")
-	for _, args := range [][]string{
-		{"git", "-C", root, "archive", "--output", archive, r.Commit},
-		{"tar", "-xf", archive},
-		{"nice", "go", "build", "-buildvcs=false", "-o", "weir.new", "./cmd/weir"}, // at low priority, because clusters may be running
-	} {
-		if _, err := run(ctx, src, args...); err != nil {
-			return err
-		}
+	if _, err := run(ctx, root, "git", "archive", "--output", archive, r.Commit); err != nil {
+		return err
 	}
-	return errors.Join(os.Rename(filepath.Join(src, "weir.new"), binary), os.RemoveAll(src))
+	_, err = run(ctx, src, "tar", "-xf", archive)
+	return err
+}
+
+// compile builds a main package of the source tree src, and removes the tree. The binary appears only when it is complete.
+func compile(ctx context.Context, src, pkg, binary string) error {
+	if _, err := run(ctx, src, "go", "build", "-buildvcs=false", "-o", "program.new", pkg); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(filepath.Join(src, "program.new"), binary), os.RemoveAll(src))
 }
 
 func run(ctx context.Context, dir string, args ...string) (string, error) {
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.Stderr = dir, &stderr
-	// cluster.Build disables cgo too, so both builds share their compiled dependencies.
+	// The build inherits GOFLAGS and disables cgo, as the Makefile does, so it reuses every package that has not changed since.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
 	out, err := cmd.Output()
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build full
+
 package upgrade
 
 import (
@@ -33,6 +35,8 @@ type manifest struct {
 	Requests     []request
 	// Remaining are the parts of the change log that the released build never saw.
 	Remaining []part `json:",omitempty"`
+	// Events are the start of the cluster's history. Their log entries are compacted, so only the history files have them.
+	Events []event `json:",omitempty"`
 	// Backup is the output of `weir backup verify`.
 	Backup map[string]any `json:",omitempty"`
 }

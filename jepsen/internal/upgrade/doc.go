@@ -1,6 +1,6 @@
 // Package upgrade tests that the current build continues from the data directories and sinks of released builds.
 //
-// Each archive in testdata is named after the commit that wrote it. It holds a cluster that was killed while it replicated
+// Each archive in testdata is named after the release that wrote it. It holds a cluster that was killed while it replicated
 // one change log into SQLite, PostgreSQL and MariaDB:
 //
 //	s1.data, s2.data, s3.data   servers with a snapshot and a log; s3 caught up by InstallSnapshot
@@ -10,19 +10,24 @@
 //	complete.wal2json           the change log; source.wal2json is the prefix that the cluster was given
 //	manifest.json               the state hash and the responses that the released build reported
 //
+// From release 0.3.0 on, the data directories also have a history of events, and a shard group was running. Its worker, package
+// shardworker, linked the release's library:
+//
+//	shards.db                   the writes and the fence row of one shard; those of two others are in the dumps
+//	earlier                     the servers' data directories from before the shards had owners, which issue outdated tokens
+//
 // The archives in testdata/pgoutput hold a cluster that was killed while it replicated from PostgreSQL to PostgreSQL:
 //
 //	s1.data to s4.data, n1.data   three founding servers, a joined server and the agent
 //	source                        the source's data directory, with the release's event triggers, publication and slot,
 //	                              and unread WAL that contains rows and schema changes
 //	postgres.sql                  a dump of the sink, in which the copy of one table is unfinished
-//	weir.backup                   a backup of the cluster
+//	weir.backup                   a backup of the cluster, from release 0.3.0 on with a group
 //
 // Only a data directory can keep a slot and its WAL, so that test needs the PostgreSQL major version that wrote the archive.
 //
 // Never regenerate an archive with a newer build. To add a release, list it in package release, install the databases
-// (make databases) and run:
+// (make databases) and run the following command. It builds the release, and writes only the archives that are missing.
 //
-//	go test -tags fixture ./jepsen/internal/upgrade -run TestGenerate \
-//		-args -fixture.binary=/path/to/released/weir -fixture.name=COMMIT
+//	go test -tags full,fixture ./jepsen/internal/upgrade -run TestGenerate
 package upgrade

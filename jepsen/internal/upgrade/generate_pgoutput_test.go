@@ -1,4 +1,4 @@
-//go:build fixture
+//go:build full && fixture
 
 package upgrade
 
@@ -13,19 +13,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/jepsen/database"
+	"github.com/weir-project/weir/jepsen/internal/release"
+	"github.com/weir-project/weir/jepsen/internal/upgrade/shardworker"
 )
 
 func TestGeneratePgoutputFixture(t *testing.T) {
-	require.NotEmpty(t, *releasedBinary, "pass -fixture.binary")
-	require.NotEmpty(t, *fixtureName, "pass -fixture.name")
-	c := newCluster(t, *releasedBinary, 0)
+	generateMissing(t, pgoutputReleases, pgoutputArchivePath, generatePgoutput)
+}
+
+func generatePgoutput(t *testing.T, from release.Release) {
+	c := newCluster(t, releasedBinary(t, from), 0)
 	// A recycled WAL segment is full of old records, which do not compress.
 	server, source := c.startSource(database.Options{Args: []string{"-c", "wal_recycle=off", "-c", "autovacuum=off"}})
 	shrink(t, source)
 	const items = "CREATE TABLE items (id int PRIMARY KEY, name text)"
 	execute(t, source,
 		items,
-		"INSERT INTO items SELECT n, 'item ' || n FROM generate_series(1, 500) n",
+		"INSERT INTO items SELECT n, 'item ' || n FROM generate_series(1, 2000) n", // a smaller table is copied in one page
 		"CREATE TABLE orders (id int PRIMARY KEY, customer text, total numeric(8, 2))",
 		"INSERT INTO orders SELECT n, 'customer ' || n, n * 1.25 FROM generate_series(1, 20) n",
 		"CREATE TABLE obsolete (id int PRIMARY KEY)",
@@ -44,7 +48,7 @@ func TestGeneratePgoutputFixture(t *testing.T) {
 	execute(t, sink.db, items)
 	blocker, err := sink.db.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
-	_, err = blocker.ExecContext(t.Context(), "INSERT INTO items VALUES (500, '')")
+	_, err = blocker.ExecContext(t.Context(), "INSERT INTO items VALUES (2000, '')")
 	require.NoError(t, err)
 	require.NoError(t, c.Command(t.Context(), "changefeed", "create", pgoutputFeed,
 		"--source", sourceURI, "--sink", sink.uri, "--table", "public.*"))
@@ -56,6 +60,7 @@ func TestGeneratePgoutputFixture(t *testing.T) {
 		require.Equal(t, "public.items", value(t, sink.db, unfinishedCopies))
 	})
 	require.Equal(t, "pgoutput", value(t, source, "SELECT plugin FROM pg_replication_slots WHERE NOT temporary"))
+	require.NoError(t, c.Command(t.Context(), "group", "create", shardworker.Group, "--shards", "2"))
 	require.NoError(t, c.Command(t.Context(), "backup", "create", backupFile))
 	m := manifest{Backup: c.verifyBackup()}
 	delete(m.Backup, "source") // the path of the file
@@ -75,7 +80,7 @@ func TestGeneratePgoutputFixture(t *testing.T) {
 		"ALTER TABLE orders RENAME COLUMN total TO amount",
 		"UPDATE orders SET amount = 0 WHERE id = 2")
 	c.copySource(server, source)
-	c.archive(m, filepath.Join("testdata", "pgoutput", *fixtureName+".zip"))
+	c.archive(m, pgoutputArchivePath(from))
 }
 
 // shrink removes most of what initdb has written, and starts a new WAL segment.

@@ -1,4 +1,4 @@
-//go:build fixture
+//go:build full && fixture
 
 package upgrade
 
@@ -8,12 +8,12 @@ import (
 	"compress/flate"
 	"context"
 	"encoding/json"
-	"flag"
 	"io"
 	"math"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -23,17 +23,31 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/database"
+	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
-var (
-	releasedBinary = flag.String("fixture.binary", "", "absolute path of the released weir that writes the fixture")
-	fixtureName    = flag.String("fixture.name", "", "the commit that it was built from")
-)
+func TestGenerateFixture(t *testing.T) { generateMissing(t, release.All, archivePath, generate) }
 
-func TestGenerateFixture(t *testing.T) {
-	require.NotEmpty(t, *releasedBinary, "pass -fixture.binary")
-	require.NotEmpty(t, *fixtureName, "pass -fixture.name")
-	c, sinks := newCluster(t, *releasedBinary, 1000), allSinks()
+// generateMissing runs a generator for each release that has no archive yet. It never replaces an archive.
+func generateMissing(t *testing.T, releases []release.Release, path func(release.Release) string, write func(*testing.T, release.Release)) {
+	for _, r := range releases {
+		if _, err := os.Stat(path(r)); err != nil {
+			t.Run(r.Version, func(t *testing.T) { write(t, r) })
+		}
+	}
+}
+
+func releasedBinary(t *testing.T, of release.Release) string {
+	binary, err := of.Build(t.Context())
+	require.NoError(t, err)
+	return binary
+}
+
+func generate(t *testing.T, from release.Release) {
+	const workerDir = "jepsen/internal/upgrade/shardworker"
+	workerBinary := filepath.Join(t.TempDir(), "worker")
+	require.NoError(t, from.BuildProgram(t.Context(), workerDir, "./"+workerDir+"/run", workerBinary))
+	c, sinks := newCluster(t, releasedBinary(t, from), 1000), allSinks()
 	for _, s := range sinks {
 		s.open(t, c)
 	}
@@ -41,10 +55,18 @@ func TestGenerateFixture(t *testing.T) {
 	m := manifest{Remaining: parts[3:]}
 	c.extendSource(parts[0])
 	require.NoError(t, c.Start())
+	g := c.createGroup(sinks)
 	for _, s := range sinks {
 		m.Requests = append(m.Requests, c.createChangefeed(s, ""))
 		c.awaitWatermark(s.name, parts[0].TS)
 	}
+	// The changefeeds have used many epochs, so the shards' tokens are far above those that the earlier directories will issue.
+	worker := g.startReleasedWorker(workerBinary)
+	g.verify()
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		m.Events = c.events(ctx, t)
+		require.True(t, slices.ContainsFunc(m.Events, func(e event) bool { return e.Kind == "failure" }), "%v", m.Events)
+	})
 	c.installSnapshot()
 
 	// The responses above are in the snapshots; this one is only in the log.
@@ -53,6 +75,7 @@ func TestGenerateFixture(t *testing.T) {
 	for _, s := range sinks {
 		c.awaitWatermark(s.name, parts[1].TS)
 	}
+	g.verify()
 	c.extendSource(parts[2])
 	c.awaitWatermark(sinks[0].name, parts[1].TS+1)
 	require.NoError(t, c.Agents[0].Freeze())
@@ -60,12 +83,22 @@ func TestGenerateFixture(t *testing.T) {
 	feed, err := c.api.Changefeed(t.Context(), sinks[0].name, nil)
 	require.NoError(t, err)
 	require.Less(t, feed.GetWatermark().GetTs(), parts[2].TS, "the changefeed caught up before the kill; run the generator again")
+	require.NoError(t, worker.Kill())
 	c.killAll()
 
 	for _, s := range sinks[1:] {
 		require.NoError(t, os.WriteFile(c.path(s.name+".sql"), s.dump(t), 0o600))
 	}
-	c.archive(m, filepath.Join("testdata", *fixtureName+".zip"))
+	c.archive(m, archivePath(from))
+}
+
+// awaitLevel waits until a new cluster has raised its feature level.
+func (c *testCluster) awaitLevel(level uint32) {
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		status, err := c.api.Status(ctx, false, nil)
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, status.GetLevel(), level)
+	})
 }
 
 // recordState notes the feature level and state hash that the current build must arrive at.

@@ -1,3 +1,5 @@
+//go:build full
+
 package upgrade
 
 import (
@@ -14,9 +16,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/internal/release"
+	"github.com/weir-project/weir/jepsen/internal/upgrade/shardworker"
 	"github.com/weir-project/weir/jepsen/link"
 )
 
@@ -35,11 +39,15 @@ func TestContinuePgoutputFromRelease(t *testing.T) {
 	if err != nil {
 		database.SkipOrFail(t, err)
 	}
-	binary := currentBinary(t)
-	for _, from := range release.All[1:] { // the first release has no pgoutput
-		fixture := filepath.Join("testdata", "pgoutput", from.Version+".zip")
-		t.Run(from.Version, func(t *testing.T) { continuePgoutput(t, binary, fixture) })
+	for _, from := range pgoutputReleases {
+		t.Run(from.Version, func(t *testing.T) { continuePgoutput(t, process.Weir(t), pgoutputArchivePath(from)) })
 	}
+}
+
+var pgoutputReleases = release.All[1:] // the first release has no pgoutput
+
+func pgoutputArchivePath(of release.Release) string {
+	return filepath.Join("testdata", "pgoutput", of.Version+".zip")
 }
 
 func continuePgoutput(t *testing.T, binary, fixture string) {
@@ -89,6 +97,9 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 	// A restored server waits for up to a minute before it serves, so it is checked last.
 	c.eventually(func(ctx context.Context, t *assert.CollectT) {
 		require.NoError(t, restored.Command(ctx, "changefeed", "get", pgoutputFeed))
+		if m.Level >= groupsLevel {
+			require.NoError(t, restored.Command(ctx, "group", "shards", shardworker.Group))
+		}
 	})
 }
 

@@ -1,10 +1,11 @@
+//go:build full
+
 package upgrade
 
 import (
 	"archive/zip"
 	"context"
 	"encoding/json"
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,32 +17,21 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/changelog"
-	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
-var testedBinary = flag.String("upgrade.binary", "", "absolute path of the weir under test; by default it is built")
+// The tests run one at a time, because every archive has the same addresses.
+func TestMain(m *testing.M) { os.Exit(process.Main(m, 1)) }
 
 func TestContinueFromRelease(t *testing.T) {
-	binary := currentBinary(t)
-	releases := release.All
-	if testing.Short() {
-		releases = releases[len(releases)-1:]
-	}
-	for _, from := range releases {
-		t.Run(from.Version, func(t *testing.T) { continueFrom(t, binary, filepath.Join("testdata", from.Version+".zip")) })
+	for _, from := range release.All {
+		t.Run(from.Version, func(t *testing.T) { continueFrom(t, process.Weir(t), archivePath(from)) })
 	}
 }
 
-func currentBinary(t *testing.T) string {
-	if *testedBinary != "" {
-		return *testedBinary
-	}
-	binary, err := cluster.Build(t.Context(), t.TempDir())
-	require.NoError(t, err)
-	return binary
-}
+func archivePath(of release.Release) string { return filepath.Join("testdata", of.Version+".zip") }
 
 func continueFrom(t *testing.T, binary, fixture string) {
 	c := newCluster(t, binary, 0)
@@ -59,6 +49,12 @@ func continueFrom(t *testing.T, binary, fixture string) {
 		}
 	}
 
+	var g *group
+	if m.Level >= groupsLevel {
+		g = c.openGroup(sinks)
+		g.verifyFences()
+	}
+
 	require.NoError(t, c.Start())
 	require.Equal(t, [2]uint64{m.HashA, m.HashB}, c.hashAt(m.HashIndex), "the state differs from the released build's")
 	for _, s := range missing {
@@ -67,10 +63,15 @@ func continueFrom(t *testing.T, binary, fixture string) {
 	}
 	c.verifyReplays(m.Requests)
 	c.replicate(m.Remaining[0], sinks)
+	if g != nil {
+		c.verifyHistory(m.Events)
+		defer g.startWorker()()
+		g.verify()
+	}
 	require.Equal(t, m.Level, c.status().GetLevel(), "an existing cluster keeps its feature level until it is upgraded")
 
 	c.upgrade()
-	// The restart replays a log that has entries of both builds and both feature levels.
+	// The restart replays a log that has entries of both builds and their feature levels.
 	index := c.status().GetHeader().GetIndex()
 	hash := c.hashAt(index)
 	c.killAll()
@@ -78,6 +79,9 @@ func continueFrom(t *testing.T, binary, fixture string) {
 	require.Equal(t, hash, c.hashAt(index))
 	c.verifyReplays(m.Requests)
 	c.replicate(m.Remaining[1], sinks)
+	if g != nil {
+		g.verify()
+	}
 }
 
 func (c *testCluster) extract(fixture string) (m manifest) {

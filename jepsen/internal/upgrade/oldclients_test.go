@@ -1,9 +1,10 @@
+//go:build nightly
+
 package upgrade
 
 import (
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,18 +17,14 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/internal/release"
 	"github.com/weir-project/weir/shards"
 )
 
-var oldClients = flag.Bool("upgrade.old-clients", false, "run the test that builds the last release without shard groups")
-
 // The server is of this build. The agent and the CLI are of release 0.2.0, which knows nothing of groups.
 func TestOldClientsBesideAGroup(t *testing.T) {
-	if !*oldClients {
-		t.Skip("builds a release; run: make nightly ONLY=old-clients")
-	}
 	old, err := release.All[1].Build(t.Context())
 	require.NoError(t, err)
 	c := startWithOldAgent(t, old)
@@ -83,7 +80,7 @@ const oneTransaction = `{"action":"B","nextlsn":"0/1000"}
 func startWithOldAgent(t *testing.T, old string) *testCluster {
 	c := &testCluster{t: t, dir: t.TempDir()}
 	var err error
-	c.Cluster, err = cluster.New(cluster.Config{Dir: c.dir, Binary: old, ServerBinary: currentBinary(t), Servers: 1, Agents: 1})
+	c.Cluster, err = cluster.New(cluster.Config{Dir: c.dir, Binary: old, ServerBinary: process.Weir(t), Servers: 1, Agents: 1})
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Stop(0) })
 	require.NoError(t, c.Start())

@@ -1,0 +1,88 @@
+// Package shardworker is the application whose shard group the upgrade archives contain.
+//
+// Fence rows are written by the library that a worker links, not by the weir binary. The generator of an archive therefore compiles
+// this directory inside the release's source tree, and the tests run it with the current library. It must compile in both.
+package shardworker
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	_ "modernc.org/sqlite" // the driver of the shard that has no server
+
+	"github.com/weir-project/weir/jepsen/database"
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardsql"
+)
+
+const (
+	// Group has one shard for each kind of database, and the shard Poison, whose handler fails fatally.
+	Group  = "tenants"
+	Poison = "poison"
+	// Schema is the table in which a shard numbers its writes, and records the token of each.
+	Schema = "CREATE TABLE shard_writes (n BIGINT PRIMARY KEY, token BIGINT NOT NULL)"
+)
+
+// Config configures a worker.
+type Config struct {
+	Name    string
+	Servers []string
+	// Databases maps the name of a shard to its database. A shard that is not listed does nothing.
+	Databases map[string]Database
+}
+
+// Database is a SQLite file, or else a database at a server.
+type Database struct {
+	File   string
+	Server database.Database
+}
+
+// Open returns a new pool.
+func (d Database) Open() (*sql.DB, error) {
+	if d.File != "" {
+		return sql.Open("sqlite", "file:"+d.File+"?_pragma=busy_timeout(60000)")
+	}
+	return d.Server.Open()
+}
+
+// Run works for the group until ctx is canceled.
+func Run(ctx context.Context, config Config) error {
+	// A test waits for the archived worker's lease to expire, so the lease is short.
+	worker := shards.Config{Group: Group, Name: config.Name, Servers: config.Servers, Lease: 3 * time.Second, StopGrace: time.Minute}
+	return shards.Run(ctx, worker, func(ctx context.Context, s *shards.Shard) error {
+		if s.Name() == Poison {
+			return shards.Fatal(errors.New("bad row"))
+		}
+		if at, ok := config.Databases[s.Name()]; ok {
+			return write(ctx, s, at)
+		}
+		<-ctx.Done()
+		return nil
+	})
+}
+
+func write(ctx context.Context, s *shards.Shard, at Database) error {
+	db, err := at.Open()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = db.Close() }() // every transaction has ended
+	insert := fmt.Sprintf("INSERT INTO shard_writes SELECT COALESCE(MAX(n), 0) + 1, %d FROM shard_writes", s.Token())
+	for {
+		err := shardsql.Tx(ctx, db, s, func(tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, insert)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}
