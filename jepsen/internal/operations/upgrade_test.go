@@ -3,77 +3,141 @@
 package operations
 
 import (
+	"context"
 	"os"
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
+// groupsLevel is the feature level from which a cluster has shard groups.
+const groupsLevel = 4
+
 func TestRollingUpgrade(t *testing.T) {
 	for _, from := range release.All {
-		t.Run(from.Version, func(t *testing.T) { isolated(t, rollingUpgrade, withRelease(t, from)) })
+		t.Run(from.Version, func(t *testing.T) {
+			isolated(t, func(t *testing.T) { rollingUpgrade(t, from) }, withRelease(t, from))
+		})
 	}
 }
 
+// rollout is a cluster with running work, whose processes change their binaries one at a time.
+type rollout struct {
+	*testCluster
+	feed *fileFeed
+	load *load
+	// group is nil if the release has no shard groups.
+	group *shardGroup
+	// level is the release's feature level, which the cluster must keep.
+	level uint32
+
+	swaps, leaderChanges, kills int
+}
+
 // rollingUpgrade upgrades a release, rolls it back, upgrades it again and only then raises the feature level.
-func rollingUpgrade(t *testing.T) {
+func rollingUpgrade(t *testing.T, from release.Release) {
 	previous, current := os.Getenv(releaseVar), os.Getenv(binaryVar)
-	c := startCluster(t, nil, previous)
-	level := c.status().GetLevel()
-	feed, load := c.startFileFeed(), c.startFullLoad()
-	load.runFor(2)
-
-	var swaps, leaderChanges, kills int
-	restart := func(id, binary string) {
-		// The new leader is read while the server is still down. After its restart, the old leader could be elected again.
-		require.NotEqual(t, id, c.status().GetLeader())
-		c.restart(id, binary)
-		c.weir("cluster", "members", "--wait", "--timeout=1m")
-		c.awaitVoters(founders...)
-		load.runFor(1)
+	r := &rollout{testCluster: startCluster(t, nil, previous), level: from.Level}
+	eventually(t, func(ctx context.Context, t *assert.CollectT) { // a new cluster raises its level shortly after its start
+		status, err := r.api.Status(ctx, false, nil)
+		require.NoError(t, err)
+		require.Equal(t, r.level, status.GetLevel())
+	})
+	if r.level >= groupsLevel {
+		r.group = r.startGroup(previous)
 	}
+	r.feed, r.load = r.startFileFeed(), r.startFullLoad()
+	r.load.runFor(2)
+
 	for _, binary := range []string{current, previous, current} {
-		leader := c.status().GetLeader()
-		followers := slices.DeleteFunc(slices.Clone(founders), func(id string) bool { return id == leader })
-		for i, id := range append([]string{leader}, followers...) {
-			if c.status().GetLeader() == id {
-				leaderChanges++
-			}
-			c.stop(id)
-			restart(id, binary)
-			swaps++
-			if i > 0 {
-				continue
-			}
-			// The leader crashes while the cluster runs both versions.
-			victim := c.status().GetLeader()
-			c.kill(victim)
-			restart(victim, c.processes[victim].binary)
-			kills++
-			leaderChanges++
-			output, code := c.try("cluster", "upgrade")
-			require.NotZero(t, code, "the level was raised while a server ran the previous release: %s", output)
-		}
-		for _, name := range agents {
-			c.stop(name)
-			c.restart(name, binary)
-			c.awaitAgents()
-			swaps++
-		}
-		feed.verify()
-		require.Equal(t, level, c.status().GetLevel())
+		r.swapServers(binary)
+		r.swapNodes(binary)
+		r.verifyWork()
+		require.Equal(t, r.level, r.status().GetLevel())
 	}
-	c.weir("cluster", "upgrade")
-	require.Greater(t, c.status().GetLevel(), level)
-	load.runFor(1)
+	r.weir("cluster", "upgrade")
+	require.Equal(t, r.highestLevel(), r.status().GetLevel())
+	r.load.runFor(1)
 
-	load.finish(t)
-	feed.verify()
-	c.awaitVoters(founders...)
-	count(t, "binaries swapped", swaps, 15)
-	count(t, "leader changes", leaderChanges, 4)
-	count(t, "leaders killed with SIGKILL", kills, 1)
+	r.load.finish(t)
+	r.feed.verify()
+	r.awaitVoters(founders...)
+	count(t, "binaries swapped", r.swaps, 15)
+	count(t, "leader changes", r.leaderChanges, 4)
+	count(t, "leaders killed with SIGKILL", r.kills, 1)
+	if r.group != nil {
+		count(t, "handoffs of shards", r.group.verify(), 3*shardCount)
+	}
+}
+
+// swapServers begins with the leader.
+func (r *rollout) swapServers(binary string) {
+	leader := r.status().GetLeader()
+	r.swapServer(leader, binary)
+
+	// The leader crashes while the cluster runs both versions.
+	victim := r.status().GetLeader()
+	r.kill(victim)
+	r.restartServer(victim, r.processes[victim].binary)
+	r.kills++
+	r.leaderChanges++
+	r.verifyWork()
+	if r.highestLevel() > r.level {
+		output, code := r.try("cluster", "upgrade")
+		require.NotZero(r.t, code, "the level was raised while a server ran the previous release: %s", output)
+	}
+
+	for _, id := range slices.DeleteFunc(slices.Clone(founders), func(id string) bool { return id == leader }) {
+		r.swapServer(id, binary)
+	}
+}
+
+func (r *rollout) swapServer(id, binary string) {
+	if r.status().GetLeader() == id {
+		r.leaderChanges++
+	}
+	r.stop(id)
+	r.restartServer(id, binary)
+	r.swaps++
+}
+
+func (r *rollout) restartServer(id, binary string) {
+	// The new leader is read while the server is still down. After its restart, the old leader could be elected again.
+	require.NotEqual(r.t, id, r.status().GetLeader())
+	r.restart(id, binary)
+	r.weir("cluster", "members", "--wait", "--timeout=1m")
+	r.awaitVoters(founders...)
+	r.load.runFor(1)
+}
+
+func (r *rollout) swapNodes(binary string) {
+	for _, name := range agents {
+		r.stop(name)
+		r.restart(name, binary)
+		r.awaitAgents()
+		r.swaps++
+	}
+	if r.group != nil {
+		r.group.swapWorkers(binary)
+	}
+}
+
+func (r *rollout) verifyWork() {
+	r.feed.verify()
+	if r.group != nil {
+		r.group.verify()
+	}
+}
+
+// highestLevel returns the highest feature level that any server supports. It is the release's own as long as the current build
+// has added none.
+func (r *rollout) highestLevel() (level uint32) {
+	for _, member := range r.status().GetMembers() {
+		level = max(level, member.GetHighestLevel())
+	}
+	return level
 }
