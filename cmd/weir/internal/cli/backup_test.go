@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -13,8 +14,7 @@ import (
 )
 
 func TestBackupAndRestore(t *testing.T) {
-	r, dir := newRig(t), t.TempDir()
-	r.apply(&fsm.CreateChangefeed{Name: "f", Source: "x:a", Sink: "x:b", SinkFenced: true})
+	dir := t.TempDir()
 	file := filepath.Join(dir, "backup")
 	described := func(got result) (row backupRow) {
 		require.Equal(t, ExitOK, got.code, got.stderr)
@@ -26,8 +26,17 @@ func TestBackupAndRestore(t *testing.T) {
 		return run(t, &fakeServer{},
 			append([]string{"server", "restore", "-o", "json", "--id", "s1", "--data", filepath.Join(dir, into)}, args...)...)
 	}
-	want := described(r.run("backup create -o json " + file))
-	require.Equal(t, want.StateHash, r.view().Hash().String())
+	var want backupRow
+	synctest.Test(t, func(t *testing.T) {
+		r := newClusterRig(t)
+		r.apply(&fsm.CreateChangefeed{Name: "f", Source: "x:a", Sink: "x:b", SinkFenced: true})
+		require.NoError(t, json.Unmarshal([]byte(r.must("backup create -o json "+file).stdout), &want))
+		state, err := r.server.Node().StateAt(t.Context(), want.Index)
+		require.NoError(t, err)
+		require.Equal(t, want.StateHash, state.Hash().String())
+	})
+	require.EqualValues(t, 1, want.Changefeeds)
+	want.Source = ""
 
 	whole, err := os.ReadFile(file)
 	require.NoError(t, err)
@@ -41,6 +50,7 @@ func TestBackupAndRestore(t *testing.T) {
 	require.Equal(t, want, described(restore("first", file)))
 	require.JSONEq(t, `{"entries": []}`, run(t, &fakeServer{}, "log", "show", "-o", "json", "--data-dir", filepath.Join(dir, "first")).stdout)
 	require.Contains(t, restore("first", file).stderr, "DATA_DIR_NOT_EMPTY")
+	want.Created = "" // only a backup file has that time
 	require.Equal(t, want, described(restore("second", "--from", filepath.Join(dir, "first"))))
 	require.Equal(t, ExitUsage, restore("third").code)
 
@@ -57,8 +67,10 @@ func TestBackupAndRestore(t *testing.T) {
 
 // A server of an older version would exit on a command that it cannot decode.
 func TestRemovalProposesNothingBelowItsFeatureLevel(t *testing.T) {
-	r := newRig(t)
-	before := r.AppliedIndex()
-	require.Contains(t, r.run("cluster remove s1").stderr, "weir cluster upgrade")
-	require.Equal(t, before, r.AppliedIndex())
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t)
+		before := r.appliedIndex()
+		require.Contains(t, r.run("cluster remove s1").stderr, "weir cluster upgrade")
+		require.Equal(t, before, r.appliedIndex())
+	})
 }

@@ -137,7 +137,7 @@ func TestCreateRejectsAnUnusableSinkBeforeASlotExists(t *testing.T) {
 	r.expect(create+noUser.URL(), ExitUsage, `SINK_DENIED.*role "typo"`)
 	r.expect(create+"sqlite:"+filepath.Join(t.TempDir(), "typo", "sink.db"), ExitUsage, "SINK_UNWRITABLE.*mkdir -p")
 
-	api, err := connectTo(r.listener, client.Config{Addresses: []string{"s1:1"}})
+	api, err := r.connect(client.Config{Addresses: []string{"s1:1"}})
 	require.NoError(t, err)
 	defer api.Close()
 	_, err = api.CreateChangefeed(t.Context(), &weirv1.CreateChangefeedRequest{Name: "shop", Source: r.source, Sink: noDatabase.URL()})
@@ -224,7 +224,7 @@ func TestConcurrentRequestsCannotFormACycle(t *testing.T) {
 	// Neither changefeed is reserved until both have been checked: the first one waits here for the second one's check.
 	var first sync.Once
 	results := make(chan string, 2)
-	r.intercept.Store(new(func(c fsm.Command) error {
+	r.script.intercept.Store(new(func(c fsm.Command) error {
 		if c.Kind() == fsm.KindReserveChangefeed {
 			first.Do(func() {
 				checked := make(chan struct{})

@@ -14,12 +14,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fsm"
 )
 
 func TestBundleHoldsNoSecrets(t *testing.T) {
-	r, dir := newRig(t), t.TempDir()
+	r, dir := newScriptedRig(t), t.TempDir()
 	// The API rejects passwords today, but the log of an earlier release may hold one.
 	r.apply(&fsm.CreateChangefeed{Name: "app", Source: "x://u:hunter2@db1/app", Sink: "x://db2/app?password=hunter2", SinkFenced: true})
 	process := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -42,7 +41,7 @@ func TestBundleHoldsNoSecrets(t *testing.T) {
 	code := Run(t.Context(), Env{
 		Stdin: strings.NewReader("[INFO] agent: running\n[WARN] failed: uri=postgres://u:hunter2@db/app\n"), Stdout: &output, Stderr: &output,
 		Getenv:  func(name string) string { return variables[name] },
-		Connect: func(config client.Config) (*client.Client, error) { return connectTo(r.listener, config) },
+		Connect: r.connect,
 	}, args)
 	require.Equal(t, ExitOK, code, output.String())
 

@@ -244,9 +244,9 @@ func TestRaftErrorKeepsItsReasonUpToTheExitCode(t *testing.T) {
 		raftnode.ClassDiskSpaceLow + 1: {ExitUnknown, "OUTCOME_UNKNOWN: "},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t)
+			r := newScriptedRig(t)
 			r.timeout = "1s"
-			r.intercept.Store(new(func(fsm.Command) error { return &raftnode.Error{Class: class, Detail: "the detail"} }))
+			r.script.intercept.Store(new(func(fsm.Command) error { return &raftnode.Error{Class: class, Detail: "the detail"} }))
 			got := r.run("changefeed pause shop")
 			require.Regexp(t, "(?is)^weir: "+want.text, got.stderr)
 			require.Equal(t, want.code, got.code, got.stderr)

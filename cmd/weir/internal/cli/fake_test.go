@@ -59,12 +59,6 @@ type waitResponse struct {
 	err      error
 }
 
-// connectTo returns a client whose every address leads to the listener.
-func connectTo(listener *bufconn.Listener, config client.Config) (*client.Client, error) {
-	config.Dial = func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
-	return client.New(config)
-}
-
 // start serves until stop is called.
 func (f *fakeServer) start() (connect func(client.Config) (*client.Client, error), stop func()) {
 	listener, server := bufconn.Listen(1<<12), grpc.NewServer(grpc.UnknownServiceHandler(f.handle), grpc.WaitForHandlers(true))
@@ -74,7 +68,8 @@ func (f *fakeServer) start() (connect func(client.Config) (*client.Client, error
 			return nil, f.err
 		}
 		f.addresses, f.connected = config.Addresses, time.Now()
-		return connectTo(listener, config)
+		config.Dial = func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+		return client.New(config)
 	}, server.Stop
 }
 

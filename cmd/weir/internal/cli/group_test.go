@@ -7,19 +7,19 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
 
-// newGroupRig adds the group g with the absent shards acme and eu/x,y, and its workers g/w1 and g/w2.
-func newGroupRig(t *testing.T) *rig {
-	t.Helper()
-	r := newPlacementRig(t, fsm.Level4)
+// withGroup adds to withShop the group g with the absent shards acme and eu/x,y, and its workers g/w1 and g/w2.
+func (r *rig) withGroup() *rig {
+	r.t.Helper()
+	r.withShop()
 	r.must("group create g --named")
 	r.must("group add g acme eu/x,y")
 	for _, name := range []fsm.NodeName{"g/w1", "g/w2"} {
@@ -29,77 +29,83 @@ func newGroupRig(t *testing.T) *rig {
 }
 
 func TestGroupCommands(t *testing.T) {
-	r := newGroupRig(t)
-	for _, step := range [][2]string{
-		{"group list", `g +named +stalled +2 +0 +2 +SHARD_UNOWNED`},
-		{"operator add g/acme --to g/w1", `admitted`},
-		{"operator add g/eu/x,y --to g/w1", `admitted`},
-		{"operator move g/acme --to g/w2", `admitted`},
-		{"group get g", `(?s)health +ok.*2 named: 2 running.*g/w1 +live.* 1 +host:1`},
-		{"group owner g --key acme -o json", `"node": "g/w2",\s+"address": "host:1",\s+"token": "\d+"`},
-		{"group shards g", `acme +running +g/w2 +\d+ +4\neu/x,y +running +g/w1`},
-		{"dispatcher pin g/acme g/w2", `pinned`},
-		{"dispatcher get g/acme", `(?s)shard +g/acme.*pinned to +g/w2`},
-		{"dispatcher history g/acme", `(?s)WHY IT ENDED\n.*g/w1.*g/w2`},
-		{"dispatcher explain g/acme", `shard acme of group g`},
-		{"operator list --finished --dispatcher g/acme", `move +4 +acme`},
-		{"node list --groups", `(?s)g/w1.*n1`},
-		{"log replay", `(?s)dispatchers +3:.*groups +1`},
-		{"group update g --require zone=a", `updated`},
-		{"group update g --spread-by rack", `updated`},
-		{"group pause g", `paused`},
-		{"group get g", `(?s)requires +zone=a.*spread by +rack.*GROUP_PAUSED`},
-		{"group resume g", `running`},
-		{"group add g acme new new", `^1 shard added to group g; 1 already existed`},
-		{"group drop g acme", `^1 shard dropped`},
-		{"group remove g --dry-run", `would be accepted`},
-		{"group remove g", `being removed`},
-		{"group list", `no groups`},
-		{"group create n --shards 256", `256 shards`},
-		{"group owner n --key abc", `shard +234\n`}, // the eighth byte of the SHA-256 of "abc" is 0xea
-	} {
-		require.Regexp(t, step[1], r.must(step[0]).stdout, step[0])
-		r.settle()
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
+		for _, step := range [][2]string{
+			{"group list", `g +named +stalled +2 +0 +2 +SHARD_UNOWNED`},
+			{"operator add g/acme --to g/w1", `admitted`},
+			{"operator add g/eu/x,y --to g/w1", `admitted`},
+			{"operator move g/acme --to g/w2", `admitted`},
+			{"group get g", `(?s)health +ok.*2 named: 2 running.*g/w1 +live.* 1 +host:1`},
+			{"group owner g --key acme -o json", `"node": "g/w2",\s+"address": "host:1",\s+"token": "\d+"`},
+			{"group shards g", `acme +running +g/w2 +\d+ +4\neu/x,y +running +g/w1`},
+			{"dispatcher pin g/acme g/w2", `pinned`},
+			{"dispatcher get g/acme", `(?s)shard +g/acme.*pinned to +g/w2`},
+			{"dispatcher history g/acme", `(?s)WHY IT ENDED\n.*g/w1.*g/w2`},
+			{"dispatcher explain g/acme", `shard acme of group g`},
+			{"operator list --finished --dispatcher g/acme", `move +4 +acme`},
+			{"node list --groups", `(?s)g/w1.*n1`},
+			{"log replay", `(?s)dispatchers +3:.*groups +1`},
+			{"group update g --require zone=a", `updated`},
+			{"group update g --spread-by rack", `updated`},
+			{"group pause g", `paused`},
+			{"group get g", `(?s)requires +zone=a.*spread by +rack.*GROUP_PAUSED`},
+			{"group resume g", `running`},
+			{"group add g acme new new", `^1 shard added to group g; 1 already existed`},
+			{"group drop g acme", `^1 shard dropped`},
+			{"group remove g --dry-run", `would be accepted`},
+			{"group remove g", `being removed`},
+			{"group list", `no groups`},
+			{"group create n --shards 256", `256 shards`},
+			{"group owner n --key abc", `shard +234\n`}, // the eighth byte of the SHA-256 of "abc" is 0xea
+		} {
+			require.Regexp(t, step[1], r.must(step[0]).stdout, step[0])
+			r.settle()
+		}
+	})
 }
 
 func TestGroupCommandsExplainMistakes(t *testing.T) {
-	r := newGroupRig(t)
-	r.fails("group create h", ExitUsage, "--shards")
-	r.fails("group create H --named", ExitUsage, "lowercase")
-	r.fails("group create shop --named", ExitRejected, "CHANGEFEED_EXISTS")
-	r.fails("group pause shop", ExitRejected, "UNKNOWN_GROUP")
-	r.fails("changefeed pause g", ExitRejected, "UNKNOWN_CHANGEFEED")
-	r.fails("group add g -", ExitUsage, "--file -")
-	r.fails("group owner g", ExitUsage, "--key")
-	r.fails("dispatcher get g/missing", ExitRejected, "UNKNOWN_SHARD")
-	r.fails("dispatcher get acme", ExitUsage, "GROUP/SHARD")
-	r.fails("operator add g/acme --to n1", ExitRejected, "has not joined group g")
-	r.fails("operator add 1 --to g/w1", ExitRejected, "NODE_NOT_ELIGIBLE")
-	newPlacementRig(t, fsm.Level3).fails("group create g --named", ExitRejected, "FEATURE_LEVEL")
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
+		r.fails("group create h", ExitUsage, "--shards")
+		r.fails("group create H --named", ExitUsage, "lowercase")
+		r.fails("group create shop --named", ExitRejected, "CHANGEFEED_EXISTS")
+		r.fails("group pause shop", ExitRejected, "UNKNOWN_GROUP")
+		r.fails("changefeed pause g", ExitRejected, "UNKNOWN_CHANGEFEED")
+		r.fails("group add g -", ExitUsage, "--file -")
+		r.fails("group owner g", ExitUsage, "--key")
+		r.fails("dispatcher get g/missing", ExitRejected, "UNKNOWN_SHARD")
+		r.fails("dispatcher get acme", ExitUsage, "GROUP/SHARD")
+		r.fails("operator add g/acme --to n1", ExitRejected, "has not joined group g")
+		r.fails("operator add 1 --to g/w1", ExitRejected, "NODE_NOT_ELIGIBLE")
+		newScriptedRig(t).atLevel(fsm.Level3).withShop().fails("group create g --named", ExitRejected, "FEATURE_LEVEL")
+	})
 }
 
 func TestAnInterruptedListOfShardsIsCompletedByItsRequestID(t *testing.T) {
-	r := newGroupRig(t)
-	var text strings.Builder
-	for i := range 2500 {
-		fmt.Fprintf(&text, "%0128d\n", i)
-	}
-	file := filepath.Join(t.TempDir(), "names")
-	require.NoError(t, os.WriteFile(file, []byte(text.String()), 0o600))
-	require.Contains(t, r.must("group add g --file "+file).stdout, "2500 shards added")
-
-	r.intercept.Store(new(func(command fsm.Command) error {
-		if c, ok := command.(*fsm.ChangeShards); ok && len(c.Remove) < shardsPerRequest {
-			return &server.Error{Kind: server.PermissionDenied}
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
+		var text strings.Builder
+		for i := range 2500 {
+			fmt.Fprintf(&text, "%0128d\n", i)
 		}
-		return nil
-	}))
-	drop := "group drop g --request-id r1 --file " + file
-	r.fails(drop, ExitRejected, "the first 2000 shards are done")
-	r.intercept.Store(nil)
-	require.Contains(t, r.must(drop).stdout, "2500 shards dropped")
-	require.Contains(t, r.must("group get g").stdout, " 2 named")
+		file := filepath.Join(t.TempDir(), "names")
+		require.NoError(t, os.WriteFile(file, []byte(text.String()), 0o600))
+		require.Contains(t, r.must("group add g --file "+file).stdout, "2500 shards added")
+
+		r.script.intercept.Store(new(func(command fsm.Command) error {
+			if c, ok := command.(*fsm.ChangeShards); ok && len(c.Remove) < shardsPerRequest {
+				return &server.Error{Kind: server.PermissionDenied}
+			}
+			return nil
+		}))
+		drop := "group drop g --request-id r1 --file " + file
+		r.fails(drop, ExitRejected, "the first 2000 shards are done")
+		r.script.intercept.Store(nil)
+		require.Contains(t, r.must(drop).stdout, "2500 shards dropped")
+		require.Contains(t, r.must("group get g").stdout, " 2 named")
+	})
 }
 
 func TestShardNamesAreReadAsEditorsSaveThem(t *testing.T) {
@@ -115,16 +121,18 @@ func TestShardNamesAreReadAsEditorsSaveThem(t *testing.T) {
 }
 
 func TestGroupsAndShardsAreCompleted(t *testing.T) {
-	r := newGroupRig(t)
-	r.must("group add g a;b")
-	for line, want := range map[string]string{
-		"group get ": "g\n", "group drop g x a": "acme\n", "operator move g/a": "g/acme\n", "node drain g": "g/w1\ng/w2\n",
-	} {
-		var out strings.Builder
-		env := Env{Stdout: &out, Connect: func(config client.Config) (*client.Client, error) { return connectTo(r.listener, config) }}
-		require.Zero(t, Run(t.Context(), env, strings.Split(completeWord+" "+line, " ")))
-		require.Equal(t, want, out.String(), line)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newClusterRig(t).withGroup()
+		r.must("group add g a;b")
+		for line, want := range map[string]string{
+			"group get ": "g\n", "group drop g x a": "acme\n", "operator move g/a": "g/acme\n", "node drain g": "g/w1\ng/w2\n",
+		} {
+			var out strings.Builder
+			env := Env{Stdout: &out, Connect: r.connect}
+			require.Zero(t, Run(t.Context(), env, strings.Split(completeWord+" "+line, " ")))
+			require.Equal(t, want, out.String(), line)
+		}
+	})
 }
 
 func TestADispatcherIDKeepsItsFingerprint(t *testing.T) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -9,18 +10,19 @@ import (
 )
 
 func TestLagThresholdIsSetWithoutAPause(t *testing.T) {
-	r := newRig(t)
-	create := "changefeed create shop --lag-threshold 5m --sink sqlite:" + t.TempDir() + "/db --source wal2json:" + logFile(t)
-	require.Contains(t, r.run(create).stderr, "FEATURE_LEVEL")
-	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel})
-	r.apply(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
-	for _, step := range [][2]string{
-		{create, "5m0s"},
-		{"changefeed update shop --lag-threshold 9s --dry-run", "5m0s"},
-		{"changefeed update shop --lag-threshold 9s --verify-every 0", "9s"},
-		{"changefeed update shop --lag-threshold 0", "1m0s"},
-	} {
-		r.must(step[0])
-		require.Contains(t, r.must("changefeed get shop").stdout, "(threshold "+step[1]+")")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t)
+		create := "changefeed create shop --lag-threshold 5m --sink sqlite:" + t.TempDir() + "/db --source wal2json:" + logFile(t)
+		require.Contains(t, r.run(create).stderr, "FEATURE_LEVEL")
+		r.atLevel(fsm.HighestLevel)
+		for _, step := range [][2]string{
+			{create, "5m0s"},
+			{"changefeed update shop --lag-threshold 9s --dry-run", "5m0s"},
+			{"changefeed update shop --lag-threshold 9s --verify-every 0", "9s"},
+			{"changefeed update shop --lag-threshold 0", "1m0s"},
+		} {
+			r.must(step[0])
+			require.Contains(t, r.must("changefeed get shop").stdout, "(threshold "+step[1]+")")
+		}
+	})
 }

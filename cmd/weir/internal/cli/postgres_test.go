@@ -50,9 +50,8 @@ func withAndWithoutAgent(t *testing.T, test func(*testing.T, *postgresRig)) {
 
 func newPostgresRig(t *testing.T) *postgresRig {
 	source, path := database.New(t, database.Logical), filepath.Join(t.TempDir(), "sink.db")
-	r := &postgresRig{rig: newRig(t), source: source.URL(), sink: "sqlite:" + path}
-	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel})
-	r.apply(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
+	r := &postgresRig{rig: newScriptedRig(t), source: source.URL(), sink: "sqlite:" + path}
+	r.atLevel(fsm.HighestLevel)
 	var err error
 	r.db, err = source.Open()
 	require.NoError(t, err)
@@ -75,7 +74,7 @@ func newPostgresRig(t *testing.T) *postgresRig {
 func (r *postgresRig) withAgent() *postgresRig {
 	r.apply(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 	node, _ := r.view().Node("n1")
-	api, err := connectTo(r.listener, client.Config{Addresses: []string{"s1:1"}})
+	api, err := r.connect(client.Config{Addresses: []string{"s1:1"}})
 	require.NoError(r.t, err)
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -119,7 +118,7 @@ func TestAnAgentThatStartsDuringCreateDoesNotSelectWal2json(t *testing.T) {
 		t.Run(fmt.Sprint("at read ", startAt), func(t *testing.T) {
 			r := newPostgresRig(t)
 			var reads atomic.Int32
-			r.beforeRead.Store(new(func() {
+			r.script.beforeRead.Store(new(func() {
 				if reads.Add(1) == startAt {
 					r.withAgent()
 				}
@@ -204,7 +203,7 @@ func TestWal2jsonChangefeedIsMigrated(t *testing.T) {
 	r.must("table copy shop --table a --request-id copy")
 	r.expect("table copy shop --table a --request-id copy", ExitOK, "already applied")
 
-	api, err := connectTo(r.listener, client.Config{Addresses: []string{"s1:1"}})
+	api, err := r.connect(client.Config{Addresses: []string{"s1:1"}})
 	require.NoError(t, err)
 	defer api.Close()
 	_, err = weirv1.NewSinksClient(api).CleanSink(t.Context(), &weirv1.CleanSinkRequest{Changefeed: "shop", Sink: r.sink})
@@ -235,7 +234,7 @@ func TestBlockedCreateNamesTheBackend(t *testing.T) {
 }
 
 func TestRepeatsLeaveReplicationSlotsAlone(t *testing.T) {
-	source, r := database.New(t, database.Logical), newRig(t)
+	source, r := database.New(t, database.Logical), newScriptedRig(t)
 	db, err := source.Open()
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()

@@ -106,7 +106,7 @@ func TestRecopyAddsATableWhoseBarrierWasBeingWritten(t *testing.T) {
 	}}})
 	r.must("changefeed pause shop")
 	r.settle()
-	verdicts, err := r.Propose(t.Context(), fsm.Proposal{Command: &fsm.AddTables{Changefeed: "shop", Tables: late}})
+	verdicts, err := r.propose(t.Context(), fsm.Proposal{Command: &fsm.AddTables{Changefeed: "shop", Tables: late}})
 	require.NoError(t, err)
 	require.Equal(t, fsm.BarrierWriting, verdicts[0].Reason)
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
@@ -26,8 +27,12 @@ func requireReused(t *testing.T, got result) {
 }
 
 func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
-	t.Run("with records, across an upgrade", func(t *testing.T) { repeatEveryMutation(t, fsm.Level1) })
-	t.Run("with fingerprints", func(t *testing.T) { repeatEveryMutation(t, fsm.Level4) })
+	t.Run("with records, across an upgrade", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { repeatEveryMutation(t, fsm.Level1) })
+	})
+	t.Run("with fingerprints", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { repeatEveryMutation(t, fsm.Level4) })
+	})
 }
 
 func (r *rig) upgrade(level uint32) {
@@ -41,7 +46,7 @@ func repeatEveryMutation(t *testing.T, level uint32) {
 		line, id string
 		first    result
 	}
-	r, log := newRig(t), logFile(t)
+	r, log := newScriptedRig(t), logFile(t)
 	r.upgrade(level)
 	var history []attempt
 	do := func(code int, line string) {
@@ -157,52 +162,57 @@ func repeatEveryMutation(t *testing.T, level uint32) {
 }
 
 func TestAChosenIDTakesOneEntryAtLevel4(t *testing.T) {
-	r := newRig(t)
-	r.upgrade(fsm.Level4)
-	before := r.view().Meta().LastRequest
-	for range 2 {
-		r.must("policy set fail_after=7 --request-id r")
-		require.Equal(t, before+1, r.view().Meta().LastRequest)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newClusterRig(t)
+		before := r.view().Meta().LastRequest
+		for range 2 {
+			r.must("policy set fail_after=7 --request-id r")
+			require.Equal(t, before+1, r.view().Meta().LastRequest)
+		}
+	})
 }
 
 func TestGeneratedIDReplays(t *testing.T) {
-	r, log := newRig(t), logFile(t)
-	line := createLine(t, "wal2json:"+log) + " --table accounts,split=2"
-	var first, again Done
-	before := r.view().Meta().LastRequest
-	require.NoError(t, json.Unmarshal([]byte(r.must(line+" -o json").stdout), &first))
-	require.Equal(t, before+1, r.view().Meta().LastRequest, "a generated id needs no record")
-	require.NoError(t, os.Remove(log))
+	atLowestAndHighestLevel(t, func(t *testing.T, r *rig) {
+		log := logFile(t)
+		line := createLine(t, "wal2json:"+log) + " --table accounts,split=2"
+		var first, again Done
+		before := r.view().Meta().LastRequest
+		require.NoError(t, json.Unmarshal([]byte(r.must(line+" -o json").stdout), &first))
+		require.Equal(t, before+1, r.view().Meta().LastRequest, "a generated id needs no record")
+		require.NoError(t, os.Remove(log))
 
-	line += " --request-id " + first.RequestID
-	require.NoError(t, json.Unmarshal([]byte(r.must(line+" --stale --output=json").stdout), &again))
-	first.Replayed = true
-	require.Equal(t, first, again)
-	r.must(line + " --dry-run")
-	requireReused(t, r.run(line+" --unseen"))
+		line += " --request-id " + first.RequestID
+		require.NoError(t, json.Unmarshal([]byte(r.must(line+" --stale --output=json").stdout), &again))
+		first.Replayed = true
+		require.Equal(t, first, again)
+		r.must(line + " --dry-run")
+		requireReused(t, r.run(line+" --unseen"))
+	})
 }
 
 func TestDryRunAndUsageErrorLeaveIDUnused(t *testing.T) {
-	r := newRig(t)
-	r.must("policy set fail_after=1 --request-id r --dry-run")
-	require.Equal(t, ExitUsage, r.run(createLine(t, "wal2json:missing")+" --request-id r").code)
-	r.must("policy set fail_after=2 --request-id r")
+	atLowestAndHighestLevel(t, func(t *testing.T, r *rig) {
+		r.must("policy set fail_after=1 --request-id r --dry-run")
+		require.Equal(t, ExitUsage, r.run(createLine(t, "wal2json:missing")+" --request-id r").code)
+		r.must("policy set fail_after=2 --request-id r")
+	})
 }
 
 func TestRepeatedWaitAfterClearedDrain(t *testing.T) {
-	r := newRig(t)
-	r.apply(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
-	first := r.must("node drain n1 --request-id r")
-	r.must("node clear n1")
-	require.Equal(t, first.stdout, r.must("node drain n1 --request-id r --wait").stdout)
+	atLowestAndHighestLevel(t, func(t *testing.T, r *rig) {
+		r.apply(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+		first := r.must("node drain n1 --request-id r")
+		r.must("node clear n1")
+		require.Equal(t, first.stdout, r.must("node drain n1 --request-id r --wait").stdout)
+	})
 }
 
 // overtake calls a function just before the next create is applied.
 func (r *rig) overtake(before func()) {
-	r.intercept.Store(new(func(c fsm.Command) error {
+	r.script.intercept.Store(new(func(c fsm.Command) error {
 		if _, ok := c.(*fsm.CreateChangefeed); ok {
-			r.intercept.Store(nil)
+			r.script.intercept.Store(nil)
 			before()
 		}
 		return nil
@@ -210,21 +220,25 @@ func (r *rig) overtake(before func()) {
 }
 
 func TestConcurrentAttemptsWithDifferentContent(t *testing.T) {
-	r := newRig(t)
-	t.Chdir(filepath.Dir(logFile(t)))
-	line := createLine(t, "wal2json:log.ndjson") + " --request-id r"
-	r.overtake(func() {
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t)
 		t.Chdir(filepath.Dir(logFile(t)))
-		r.must(line)
+		line := createLine(t, "wal2json:log.ndjson") + " --request-id r"
+		r.overtake(func() {
+			t.Chdir(filepath.Dir(logFile(t)))
+			r.must(line)
+		})
+		require.Contains(t, r.must(line).stderr, replayNote)
 	})
-	require.Contains(t, r.must(line).stderr, replayNote)
 }
 
 func TestAnotherClientsVerdictIsNotReplayed(t *testing.T) {
-	r := newRig(t)
-	r.overtake(func() {
-		_, err := r.Propose(t.Context(), fsm.Proposal{Request: "r", RequestTimeMS: r.view().RequestTimeMS(), Command: &fsm.Tick{}})
-		require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t)
+		r.overtake(func() {
+			_, err := r.propose(t.Context(), fsm.Proposal{Request: "r", RequestTimeMS: r.view().RequestTimeMS(), Command: &fsm.Tick{}})
+			require.NoError(t, err)
+		})
+		requireReused(t, r.run(createLine(t, "wal2json:"+logFile(t))+" --request-id r"))
 	})
-	requireReused(t, r.run(createLine(t, "wal2json:"+logFile(t))+" --request-id r"))
 }

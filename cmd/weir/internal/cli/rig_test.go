@@ -3,11 +3,12 @@ package cli
 import (
 	"bytes"
 	"context"
+	"net"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -18,35 +19,62 @@ import (
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/internal/testing/memlog"
+	"github.com/weir-project/weir/internal/testing/memlog/backend"
 )
 
-// rig runs commands through the real client, API server and state machine, at feature level 1. The test stands in for
-// Raft and the agents.
+// rig runs commands through the real client against a real API server. No agent runs: the test registers nodes and reports for
+// them.
 type rig struct {
-	server.Backend // for the methods that no test calls
-	server.Sessions
+	t       *testing.T
+	timeout string
+	dial    func(context.Context, string) (net.Conn, error)
+	propose func(context.Context, ...fsm.Proposal) ([]fsm.Verdict, error)
+	view    func() *fsm.View
+	// Only one of these is set.
+	server *cluster.Server
+	script *scriptedLog
+}
 
-	t        *testing.T
-	listener *bufconn.Listener
-	timeout  string
+// newClusterRig starts a cluster of one server, at the highest feature level. It needs a synctest bubble.
+func newClusterRig(t *testing.T) *rig {
+	t.Helper()
+	c := cluster.Start(t, cluster.Config{Servers: 1})
+	s, dial := c.Servers[0], c.Net.Dialer("cli")
+	return &rig{
+		t: t, timeout: "1m", propose: s.Node().Propose, view: s.View, server: s,
+		dial: func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx, s.Address()) },
+	}
+}
+
+// scriptedLog takes the place of Raft and the leader's loops. Tests use it for what a cluster cannot give them: an old feature
+// level, dispatchers that no scheduler places, a proposal that fails or is overtaken, entries at fixed indexes, or real time
+// for a database.
+type scriptedLog struct {
+	backend.Leader
+	server.Sessions // no test opens one
+
 	// intercept, if set, runs before each command is applied, and can fail it.
 	intercept atomic.Pointer[func(fsm.Command) error]
 	// beforeRead, if set, runs before each linearizable read.
 	beforeRead atomic.Pointer[func()]
-
-	mu    sync.Mutex // guards state and log
-	state *fsm.State
-	log   []fsm.Entry
 }
 
-func newRig(t *testing.T) *rig {
+// newScriptedRig starts an API server on a scriptedLog, at feature level 1.
+func newScriptedRig(t *testing.T) *rig {
 	t.Helper()
-	r := &rig{t: t, timeout: "1m", listener: bufconn.Listen(1 << 16), state: fsm.New()}
-	r.apply(&fsm.BeginTerm{Server: "s1"})
+	log, listener := memlog.New(clock.NewBubble()), bufconn.Listen(1<<16)
+	script := &scriptedLog{Leader: backend.Leader{Log: log, Self: server.RaftMember{ID: "s1", Voter: true}}}
+	r := &rig{
+		t: t, timeout: "1m", propose: script.Propose, view: log.View, script: script,
+		dial: func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) },
+	}
+	log.BeginTerm("s1")
 	r.apply(&fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
-	r.apply(&fsm.Tick{})
+	r.apply(&fsm.Tick{ElapsedMS: 100}) // clients raise a request time of 0 to 1, which the next entry would have too
 	s, err := server.New(server.Config{
-		ID: "s1", Listener: r.listener, Backend: r, Sessions: r,
+		ID: "s1", Listener: listener, Backend: script, Sessions: script,
 		Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(), Wall: func() int64 { return 0 }, Tick: time.Second, Heartbeat: time.Second,
 	})
 	require.NoError(t, err)
@@ -56,50 +84,49 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
-func (r *rig) Propose(_ context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
-	if intercept := r.intercept.Load(); intercept != nil {
+func (l *scriptedLog) Propose(_ context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
+	if intercept := l.intercept.Load(); intercept != nil {
 		if err := (*intercept)(proposals[0].Command); err != nil {
 			return nil, err
 		}
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for i := range proposals {
-		proposals[i].Term = 1
-	}
 	// Time passes with every entry, so that no two attempts share a request time by accident.
-	entry := fsm.Entry{Index: r.state.Meta().Index + 1, Term: 1}
-	entry.Proposals = append(slices.Clone(proposals), fsm.Proposal{Term: 1, Command: &fsm.Tick{ElapsedMS: 1}})
-	r.log = append(r.log, entry)
-	return r.state.Apply(entry)[:len(proposals)], nil
+	return l.Log.Commit(append(slices.Clone(proposals), fsm.Proposal{Command: &fsm.Tick{ElapsedMS: 1}})...)[:len(proposals)], nil
 }
 
-func (r *rig) view() *fsm.View {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.state.View()
-}
-
-func (r *rig) Read(context.Context) (*fsm.View, error) {
-	if before := r.beforeRead.Load(); before != nil {
+func (l *scriptedLog) Read(ctx context.Context) (*fsm.View, error) {
+	if before := l.beforeRead.Load(); before != nil {
 		(*before)()
 	}
-	return r.view(), nil
+	return l.Leader.Read(ctx)
 }
 
-func (r *rig) Local() (*fsm.View, time.Duration, bool) { return r.view(), 0, true }
-func (r *rig) Contact() (bool, time.Duration)          { return true, 0 }
-func (r *rig) AppliedIndex() uint64                    { return r.view().Meta().Index }
-func (r *rig) HashAt(uint64) (fsm.Digest, bool)        { return fsm.Digest{}, false }
-func (r *rig) Members() []server.RaftMember            { return []server.RaftMember{{ID: "s1", Voter: true}} }
-
-func (r *rig) Leadership() server.Leadership {
-	return server.Leadership{Term: 1, Leading: true, Leader: "s1"}
+// atLowestAndHighestLevel runs a test under fake time at feature level 1, where the CLI records request ids itself, and on a cluster.
+func atLowestAndHighestLevel(t *testing.T, test func(*testing.T, *rig)) {
+	t.Helper()
+	for name, newRig := range map[string]func(*testing.T) *rig{"level 1": newScriptedRig, "cluster": newClusterRig} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, newRig(t)) }) })
+	}
 }
+
+// atLevel raises a scripted rig to a feature level, which is also the highest that its server supports.
+func (r *rig) atLevel(level uint32) *rig {
+	r.t.Helper()
+	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: level})
+	r.apply(&fsm.SetFeatureLevel{Level: level})
+	return r
+}
+
+func (r *rig) connect(config client.Config) (*client.Client, error) {
+	config.Dial = r.dial
+	return client.New(config)
+}
+
+func (r *rig) appliedIndex() uint64 { return r.view().Meta().Index }
 
 func (r *rig) apply(command fsm.Command) {
 	r.t.Helper()
-	verdicts, err := r.Propose(r.t.Context(), fsm.Proposal{Command: command})
+	verdicts, err := r.propose(r.t.Context(), fsm.Proposal{Command: command})
 	require.NoError(r.t, err)
 	require.True(r.t, verdicts[0].OK(), verdicts[0].Sentence())
 }
@@ -134,7 +161,7 @@ func (r *rig) run(line string) result {
 		Stdin: strings.NewReader("op dispatcher to\nadd 2 n1\nadd 3 n1\n"), Stdout: &stdout, Stderr: &stderr,
 		Connect: func(config client.Config) (*client.Client, error) {
 			config.Try = config.Call // no retry while a test holds the request
-			return connectTo(r.listener, config)
+			return r.connect(config)
 		},
 	}, append(strings.Fields(line), "--timeout", r.timeout))
 	return result{code: code, stdout: stdout.String(), stderr: stderr.String()}

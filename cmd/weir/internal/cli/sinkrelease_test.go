@@ -37,7 +37,7 @@ func TestSinkReleaseFreesOnlyAbandonedClaims(t *testing.T) {
 }
 
 func testRelease(t *testing.T, uri string, fence sqltoken.Config) {
-	r, allow, sequence := newRig(t), func() error { return nil }, uint64(0)
+	r, allow, sequence := newScriptedRig(t), func() error { return nil }, uint64(0)
 	claim := func(table, cluster, changefeed string) (*sqltoken.Guard, error) {
 		fence.Table, fence.Owner = table, sqltoken.Owner{Cluster: cluster, Changefeed: changefeed}
 		g, err := sqltoken.New(fence)

@@ -3,6 +3,7 @@ package cli
 import (
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -19,20 +20,21 @@ func TestSinkReleaseCreatesNoFile(t *testing.T) {
 }
 
 func TestUpdateOfTheSinkNeedsLevel4(t *testing.T) {
-	r := newRig(t)
-	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.Level3})
-	r.apply(&fsm.SetFeatureLevel{Level: fsm.Level3})
-	r.apply(&fsm.CreateChangefeed{Name: "shop", Source: "wal2json:/log", Sink: "sqlite:/old", SinkFenced: true})
-	r.must("changefeed pause shop")
-	require.Contains(t, r.run("changefeed update shop --sink sqlite:/new").stderr, "FEATURE_LEVEL: this needs feature level 4")
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t)
+		r.atLevel(fsm.Level3)
+		r.apply(&fsm.CreateChangefeed{Name: "shop", Source: "wal2json:/log", Sink: "sqlite:/old", SinkFenced: true})
+		r.must("changefeed pause shop")
+		require.Contains(t, r.run("changefeed update shop --sink sqlite:/new").stderr, "FEATURE_LEVEL: this needs feature level 4")
 
-	api, err := connectTo(r.listener, client.Config{Addresses: []string{"s1:1"}})
-	require.NoError(t, err)
-	defer api.Close()
-	r.intercept.Store(new(func(c fsm.Command) error {
-		require.NotEqual(t, fsm.KindReplaceSink, c.Kind(), "older servers cannot decode it")
-		return nil
-	}))
-	_, err = api.UpdateChangefeed(t.Context(), &weirv1.UpdateChangefeedRequest{Name: "shop", Sink: "sqlite:/new"})
-	require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
+		api, err := r.connect(client.Config{Addresses: []string{"s1:1"}})
+		require.NoError(t, err)
+		defer api.Close()
+		r.script.intercept.Store(new(func(c fsm.Command) error {
+			require.NotEqual(t, fsm.KindReplaceSink, c.Kind(), "older servers cannot decode it")
+			return nil
+		}))
+		_, err = api.UpdateChangefeed(t.Context(), &weirv1.UpdateChangefeedRequest{Name: "shop", Sink: "sqlite:/new"})
+		require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
+	})
 }

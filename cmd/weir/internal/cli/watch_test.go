@@ -1,78 +1,53 @@
 package cli
 
 import (
-	"context"
 	"fmt"
-	"iter"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
 )
 
-func (r *rig) Entries(_ context.Context, after, through uint64) iter.Seq2[fsm.Entry, error] {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	entries := r.log[after:through]
-	return func(yield func(fsm.Entry, error) bool) {
-		for _, e := range entries {
-			if !yield(e, nil) {
-				return
-			}
-		}
-	}
-}
-
-func (r *rig) StateAt(ctx context.Context, index uint64) (*fsm.View, error) {
-	s := fsm.New()
-	for e := range r.Entries(ctx, 0, index) {
-		s.Apply(e)
-	}
-	return s.View(), nil
-}
-
-func (*rig) OldestIndex() (uint64, error) { return 1, nil }
-
-// Changed never fires: the tests watch only past entries.
-func (*rig) Changed() <-chan struct{} { return nil }
-
 func TestChangesAndOverviewCommands(t *testing.T) {
-	r := newRig(t)
-	r.apply(&fsm.CreateChangefeed{Name: "shop", Source: "wal2json:x", Sink: "sqlite:y", SinkFenced: true, Tables: []fsm.TableSpec{{Name: "t\x1b"}}})
-	r.apply(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
-	created := r.AppliedIndex()
-	r.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"})
-	require.Equal(t, ExitRejected, r.run("operator add 1 --to n1").code)
-	r.settle()
-	r.apply(&fsm.FenceNode{Node: "n1", Why: "test"})
-	past := fmt.Sprintf("--after %d --until %d", created, r.AppliedIndex())
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t)
+		r.apply(&fsm.CreateChangefeed{Name: "shop", Source: "wal2json:x", Sink: "sqlite:y", SinkFenced: true, Tables: []fsm.TableSpec{{Name: "t\x1b"}}})
+		r.apply(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+		created := r.appliedIndex()
+		r.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"})
+		require.Equal(t, ExitRejected, r.run("operator add 1 --to n1").code)
+		r.settle()
+		r.apply(&fsm.FenceNode{Node: "n1", Why: "test"})
+		past := fmt.Sprintf("--after %d --until %d", created, r.appliedIndex())
 
-	for line, want := range map[string]string{
-		"watch " + past: `^6  updated dispatcher 1 \(shop t\\x1b \[-inf, \+inf\)\): starting, on n1, epoch 7.2\n` +
-			`6  created operator 7.1: add of dispatcher 1, to n1, running\n8  updated dispatcher 1 .*running.*\n` +
-			`8  deleted operator 7.1: .*done.*\n9  updated node n1: fenced, incarnation 7.1\n$`,
-		"watch --kind node,barrier -o json " + past: `^{"index":9,"type":"updated","kind":"node","node":{"name":"n1",.*}}\n$`,
-		"watch --operator 7.1 --after 5 --until 6":  `^6 .*\n6 .*\n$`,
+		for line, want := range map[string]string{
+			"watch " + past: `^6  updated dispatcher 1 \(shop t\\x1b \[-inf, \+inf\)\): starting, on n1, epoch 7.2\n` +
+				`6  created operator 7.1: add of dispatcher 1, to n1, running\n8  updated dispatcher 1 .*running.*\n` +
+				`8  deleted operator 7.1: .*done.*\n9  updated node n1: fenced, incarnation 7.1\n$`,
+			"watch --kind node,barrier -o json " + past: `^{"index":9,"type":"updated","kind":"node","node":{"name":"n1",.*}}\n$`,
+			"watch --operator 7.1 --after 5 --until 6":  `^6 .*\n6 .*\n$`,
 
-		"log list --dispatcher 1 --limit 2": `^7  admit-operator op=add dispatcher=1 to=n1: OPERATOR_EXISTS\n7  tick.*\n` +
-			`8  report-placements .*: ACCEPTED\n8  tick.*\n    updated dispatcher 1 .*\n    deleted operator 7.1.*\n$`,
-		"log list --dispatcher 1 --limit 0": `(?s)^\d+  create-changefeed .*\n6  admit-operator .*\n7  admit-operator .*\n8  report-placements `,
-		"log list --from 9 -o json":         `(?s)"index": 9,.*"kind": "fence-node".*"accepted": true.*"change_count": 1.*"more": false`,
-		"log list --node n9":                `^no entries match\n$`,
+			"log list --dispatcher 1 --limit 2": `^7  admit-operator op=add dispatcher=1 to=n1: OPERATOR_EXISTS\n7  tick.*\n` +
+				`8  report-placements .*: ACCEPTED\n8  tick.*\n    updated dispatcher 1 .*\n    deleted operator 7.1.*\n$`,
+			"log list --dispatcher 1 --limit 0": `(?s)^\d+  create-changefeed .*\n6  admit-operator .*\n7  admit-operator .*\n8  report-placements `,
+			"log list --from 9 -o json":         `(?s)"index": 9,.*"kind": "fence-node".*"accepted": true.*"change_count": 1.*"more": false`,
+			"log list --node n9":                `^no entries match\n$`,
 
-		"dispatcher owners":                   `\nshop +t\\x1b +\[-inf, \+inf\) +1 +running +n1 +-\nshop +\(trigger\) `,
-		"dispatcher owners --at 6":            ` 1 +starting +n1 +7.1\n`,
-		"dispatcher owners --limit 1 -o json": `(?s)"at_index": 9,.*"more": true,.*"dispatcher": 1,`,
+			"dispatcher owners":                   `\nshop +t\\x1b +\[-inf, \+inf\) +1 +running +n1 +-\nshop +\(trigger\) `,
+			"dispatcher owners --at 6":            ` 1 +starting +n1 +7.1\n`,
+			"dispatcher owners --limit 1 -o json": `(?s)"at_index": 9,.*"more": true,.*"dispatcher": 1,`,
 
-		"cluster concerns":         `(?s)Warning: \w+ n1 .*\[NODE_FENCED\]\n  Cause: .*[Tt]est.*\n  Next step: `,
-		"cluster concerns -o json": `(?s)"severity": "warning",.*"node": "n1",`,
-	} {
-		require.Regexp(t, want, r.must(line).stdout, line)
-	}
-	for line, want := range map[string]int{"watch --after 5 --generation 6": ExitRejected, "watch --kind table": ExitUsage} {
-		require.Equal(t, want, r.run(line).code, line)
-	}
-	require.True(t, strings.HasPrefix(r.must("watch "+past).stderr, "weir: watching the changes after entry 5"))
+			"cluster concerns":         `(?s)Warning: \w+ n1 .*\[NODE_FENCED\]\n  Cause: .*[Tt]est.*\n  Next step: `,
+			"cluster concerns -o json": `(?s)"severity": "warning",.*"node": "n1",`,
+		} {
+			require.Regexp(t, want, r.must(line).stdout, line)
+		}
+		for line, want := range map[string]int{"watch --after 5 --generation 6": ExitRejected, "watch --kind table": ExitUsage} {
+			require.Equal(t, want, r.run(line).code, line)
+		}
+		require.True(t, strings.HasPrefix(r.must("watch "+past).stderr, "weir: watching the changes after entry 5"))
+	})
 }
