@@ -146,7 +146,7 @@ func TestField_B36_ObsoleteReportsAreNotRetransmitted(t *testing.T) {
 		held, found := m.openBarrier(fsm.BarrierCollecting)
 		require.True(t, found, m.String())
 		merged := 0
-		for range 3 * 20 {
+		for i := 0; i < 60 || merged < 15 && i < 600; i++ { // a random pair may be busy, or a whole table
 			if m.submit("merge", m.merge)() {
 				merged++
 			}

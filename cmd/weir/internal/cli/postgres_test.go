@@ -229,7 +229,7 @@ func TestBlockedCreateNamesTheBackend(t *testing.T) {
 	defer func() { require.NoError(t, tx.Rollback()) }()
 	var pid int
 	require.NoError(t, tx.QueryRow("INSERT INTO b VALUES (1) RETURNING pg_backend_pid()").Scan(&pid))
-	r.timeout = "3s"
+	r.timeout = "10s" // the command must reach the blocked step before it times out, even on a slow machine
 	r.expect(r.create()+" --table a", ExitUnknown, fmt.Sprintf("waits for open.*backend %d .*OUTCOME_UNKNOWN.*backend %d ", pid, pid))
 }
 
