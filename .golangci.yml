@@ -639,7 +639,7 @@ linters:
   exclusions:
     generated: strict
     rules:
-      - path: (_test\.go$|^dispatcher/sink/internal/sinktest/|^internal/testing/cluster/)
+      - path: (_test\.go$|^dispatcher/sink/internal/sinktest/|^internal/testing/(cluster|process)/)
         linters: [exhaustive, funlen, gocognit, gochecknoglobals, gosec, forbidigo, noctx]
       - path: _test\.go$ # tests build short strings
         linters: [modernize]

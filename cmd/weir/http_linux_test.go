@@ -56,6 +56,7 @@ func (endless) Read(p []byte) (int, error) {
 // Without the limits, each kind of request here would take the server past the cap.
 func TestHTTPLimitsUnderAMemoryCap(t *testing.T) {
 	const memoryCap, clients = 512 << 20, 64
+	t.Setenv("GOGC", "100") // the server inherits it, and the cap assumes the default
 	address, server := startHTTPServer(t, identity.Files{}, "--http-rate-limit", "1000")
 	require.NoError(t, unix.Prlimit(server.PID(), unix.RLIMIT_DATA, &unix.Rlimit{Cur: memoryCap, Max: memoryCap}, nil))
 	text := func(s string) func() io.Reader { return func() io.Reader { return strings.NewReader(s) } }

@@ -231,7 +231,7 @@ func (c *Config) machines() ([]string, error) {
 	return list, err
 }
 
-var prefixesTried atomic.Int64 //nolint:gochecknoglobals // the clusters of one process must get different subnets
+var prefixesTried atomic.Int64
 
 // freePrefix finds an unused loopback subnet. The search starts from the pid, so that concurrent harnesses do not collide. It never
 // returns to a subnet, because the servers of an earlier cluster may be down only for the moment.

@@ -12,7 +12,7 @@ import (
 // test could take a port before the process that it is meant for listens on it.
 const firstPort, ports = 7500, 2500
 
-var portsTried atomic.Int64 //nolint:gochecknoglobals // parallel tests must get different ports
+var portsTried atomic.Int64
 
 // FreeAddresses returns unused loopback addresses that no other caller in this process gets.
 func FreeAddresses(t testing.TB, n int) (addresses []string) {

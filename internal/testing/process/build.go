@@ -43,7 +43,6 @@ func copyProgram(ctx context.Context, from, to string) error {
 	if _, err := os.Stat(from); err != nil {
 		return err
 	}
-	//nolint:gosec // the caller names both files
 	if out, err := exec.CommandContext(ctx, "install", "-m", "755", from, to).CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
@@ -76,7 +75,6 @@ func dependOnSources(ctx context.Context, tags []string) error {
 }
 
 func goCommand(ctx context.Context, verb string, tags []string, args ...string) *exec.Cmd {
-	//nolint:gosec // the arguments are constants and build tags
 	cmd := exec.CommandContext(ctx, "go", append([]string{verb, "-tags", strings.Join(tags, ",")}, args...)...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	return cmd

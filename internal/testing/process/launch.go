@@ -16,7 +16,7 @@ const WaitLimit = 90 * time.Second
 // Command returns a weir command that is killed at the end of the test.
 func Command(t testing.TB, args ...string) *exec.Cmd {
 	t.Helper()
-	return exec.CommandContext(t.Context(), Weir(t), args...) //nolint:gosec // runs the binary under test
+	return exec.CommandContext(t.Context(), Weir(t), args...)
 }
 
 // Launch starts cmd, which must have been made with the test's context, and collects its output unless cmd sends that elsewhere.

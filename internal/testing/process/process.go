@@ -31,7 +31,7 @@ func StartIn(enter func(start func() error) error, cmd *exec.Cmd) (*Process, err
 
 // StartLogged is [Start] with the standard output and error appended to a file.
 func StartLogged(cmd *exec.Cmd, logFile string) (*Process, error) {
-	log, err := os.OpenFile(logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600) //nolint:gosec // the caller names its own file
+	log, err := os.OpenFile(logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // sharedBinary is nil outside of Main.
-var sharedBinary func() (string, error) //nolint:gochecknoglobals // all tests of a package share one binary
+var sharedBinary func() (string, error)
 
 // Main runs the tests of a package that calls [Weir], removes the binary afterwards, and returns the exit code. parallel is the
 // default of -parallel: tests of processes mostly wait, so more of them than processors can run at once.
@@ -20,7 +20,7 @@ func Main(m *testing.M, parallel int) int {
 	dir, err := os.MkdirTemp("", "weir-binary-")
 	if err == nil {
 		defer os.RemoveAll(dir) //nolint:errcheck // it is a temporary directory
-		//nolint:gosec // some tests run the binary as another user
+		// Some tests run the binary as another user.
 		err = errors.Join(os.Chmod(dir, 0o755), flag.Set("test.parallel", strconv.Itoa(parallel)))
 	}
 	if err != nil {
