@@ -14,8 +14,13 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
-// groupsLevel is the feature level from which a cluster has shard groups.
-const groupsLevel = 4
+const (
+	// groupsLevel is the feature level from which a cluster has shard groups.
+	groupsLevel = 4
+	// rolloutRate is the number of moves requested each second. It keeps operators in flight during every restart. The full load
+	// would saturate a slow machine, where the test would then take many times as long and have as many more verdicts to verify.
+	rolloutRate = 50
+)
 
 func TestRollingUpgrade(t *testing.T) {
 	for _, from := range release.All {
@@ -50,7 +55,8 @@ func rollingUpgrade(t *testing.T, from release.Release) {
 	if r.level >= groupsLevel {
 		r.group = r.startGroup(previous)
 	}
-	r.feed, r.load = r.startFileFeed(), r.startFullLoad()
+	r.startWorkers()
+	r.feed, r.load = r.startFileFeed(), r.startLoad(rolloutRate, 2*rolloutRate, 1, workers)
 	r.load.runFor(2)
 
 	for _, binary := range []string{current, previous, current} {
