@@ -14,7 +14,7 @@ import (
 var number string
 
 // release is set by the linker for packages and images, which may be built without Git.
-var release string
+var release string //nolint:gochecknoglobals // the linker can set only a variable
 
 // pseudoVersion matches what the go command derives from a commit without a tag, such as v0.0.0-20261229021500-0123456789ab.
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+dirty)?$`)

@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	// Group has one shard for each kind of database, and the shard Poison, whose handler fails fatally.
-	Group  = "tenants"
+	// Group has one shard for each kind of database, and the shard Poison.
+	Group = "tenants"
+	// Poison is the shard whose handler fails fatally, which parks it.
 	Poison = "poison"
 	// Schema is the table in which a shard numbers its writes, and records the token of each.
 	Schema = "CREATE TABLE shard_writes (n BIGINT PRIMARY KEY, token BIGINT NOT NULL)"
