@@ -29,6 +29,8 @@ type sink struct {
 
 	database database.Database
 	db       *sql.DB
+	// archived is the number of ledger entries that the release wrote.
+	archived int
 }
 
 func allSinks() []*sink {
@@ -93,12 +95,21 @@ func (s *sink) restore(t *testing.T, c *testCluster) {
 	}
 }
 
-// verify checks that the tables are equal, and from the sink's ledger that no change was applied twice by either build.
-func (s *sink) verify(t *testing.T, want *changelog.Replica) {
+func (s *sink) ledger(t *testing.T) []evidence.Entry {
 	entries, err := evidence.SinkOf(s.db).Entries(t.Context())
 	require.NoError(t, err)
+	return entries
+}
+
+// verify checks that the tables are equal, and from the sink's ledger that no change was applied twice by either build.
+func (s *sink) verify(t *testing.T, want *changelog.Replica) {
+	entries := s.ledger(t)
 	for i := range entries { // PostgreSQL's ledger qualifies table names
 		entries[i].Table = strings.TrimPrefix(entries[i].Table, "public.")
+	}
+	// The ledger's times count from the machine's boot. Those of the archive are from an earlier boot, so they go before zero.
+	for i := range entries[:s.archived] {
+		entries[i].At -= 1 << 60
 	}
 	reports := []*checker.Report{checker.SinkOrder(s.name, entries), checker.Delivery(s.name, entries, want)}
 	for table, rows := range want.Tables {

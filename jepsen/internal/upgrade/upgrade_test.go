@@ -41,6 +41,7 @@ func continueFrom(t *testing.T, binary, fixture string) {
 		require.True(t, t.Run("restore "+s.name, func(t *testing.T) {
 			s.open(t, c)
 			s.restore(t, c)
+			s.archived = len(s.ledger(t))
 		}))
 		if s.db == nil {
 			missing = append(missing, s)
