@@ -95,9 +95,8 @@ compatibility: build ## compare the Go API, the protobuf API and the CLI with th
 	.ci/compatibility $(filter-out all,$(or $(ONLY),newest))
 
 .PHONY: jepsen
-jepsen: build ## run real processes under faults for two minutes (as root; ARGS=--help lists the longer runs)
-	$(if $(ARGS),,rm -rf jepsen/store/short)
-	go run ./jepsen/cmd/jepsen $(or $(ARGS),soak --hours 0 --min-runs 1 --each 14s --seed 1 --dir jepsen/store/short)
+jepsen: build ## run real processes under faults for a minute (as root; ARGS=--help lists the longer runs)
+	go run ./jepsen/cmd/jepsen $(or $(ARGS),run --workload barriers --short --time 45s --seed 1)
 
 .PHONY: upgrade
 upgrade: build ## upgrade a working cluster from the newest release, roll back and upgrade again (as root)
@@ -140,8 +139,9 @@ bench.election = cd bench && go run ./election
 bench.apply = cd bench && go run ./apply
 bench.console = $(NODE_MODULES) && cd bench && go test -tags full,nightly ./speed -run '^$$' -bench '^BenchmarkConsole$$' -benchtime 1x
 bench.triggers = go test -tags full ./dispatcher/source/postgres -run '^$$' -bench '^BenchmarkEventTriggers$$' -benchtime 1x -timeout 20m
-bench.scheduler = mkdir -p tmp/scheduler-6a412ac && \
-	git archive 6a412ac:dispatcher/scheduler | tar -x -C tmp/scheduler-6a412ac --exclude '*_test.go' && \
+bench.scheduler = mkdir -p tmp/scheduler-0.2.0 && \
+	git archive "$$(go run ./jepsen/internal/release/releases commit 0.2.0):dispatcher/scheduler" | \
+	tar -x -C tmp/scheduler-0.2.0 --exclude '*_test.go' && \
 	go run ./internal/schedbench/testdata/compare
 NODE_MODULES = npm ci --prefix cmd/weir/internal/console
 
