@@ -4,14 +4,9 @@ package postgres
 
 import (
 	"context"
-	"fmt"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -22,7 +17,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/dispatcher/sink/internal/sinktest"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/database"
 )
 
@@ -121,27 +116,10 @@ func TestPoolerIsRejectedButNotAGateway(t *testing.T) {
 }
 
 func TestPgBouncerIsRejected(t *testing.T) {
-	program := testenv.Program(t, "pgbouncer")
 	d := database.New(t, database.PostgreSQL)
 	for _, mode := range []string{"session", "transaction"} {
-		l, port := listen(t)
-		require.NoError(t, l.Close())
-		config := fmt.Sprintf("[databases]\n* = host=127.0.0.1 port=%d user=%s\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\n"+
-			"unix_socket_dir =\nauth_type = any\npool_mode = %s\n", d.Port, d.User, port, mode)
-		if os.Getuid() == 0 {
-			config += "user = nobody\n"
-		}
-		file := filepath.Join(t.TempDir(), "pgbouncer.ini")
-		require.NoError(t, os.WriteFile(file, []byte(config), 0o600))
-		pooler := exec.CommandContext(t.Context(), program, file)
-		require.NoError(t, pooler.Start())
-		t.Cleanup(func() { _ = pooler.Wait() }) // the context has killed it
 		through := d
-		through.Port = port
-		require.Eventually(t, func() bool {
-			conn, err := net.Dial("tcp", through.Address())
-			return err == nil && conn.Close() == nil
-		}, time.Minute, 10*time.Millisecond)
+		through.Port = process.PgBouncer(t, d.Port, d.User, "pool_mode = "+mode)
 		requirePoolerRejected(t, through.URL())
 	}
 }
