@@ -24,7 +24,7 @@ var newerToken = regexp.MustCompile(`: token (\d+\.\d+)#\d+ of .* is newer`)
 // this generation at a sink was therefore issued by a state that the servers have since lost, typically by returning to disk
 // snapshots. Retrying would raise the epoch by one each time, and would finally write with tokens that were issued before. Only
 // a new generation makes the tokens unique again. Epochs of later generations have their own remedy; see generationTooOld.
-func explainRollback(report *fsm.PlacementReport, meta fsm.Meta) {
+func explainRollback(report *fsm.PlacementReport, view *fsm.View, from fsm.Incarnation) {
 	if report.Reason != reasonFenced {
 		return
 	}
@@ -33,15 +33,19 @@ func explainRollback(report *fsm.PlacementReport, meta fsm.Meta) {
 		return
 	}
 	token, err := fsm.ParseToken(match[1])
-	found := fsm.Epoch(token)
+	found, meta := fsm.Epoch(token), view.Meta()
 	if err != nil || found <= meta.LastEpoch || found.Generation() != meta.Generation {
 		return
 	}
+	store, work := "sink", "changefeed"
+	if node, _ := view.NodeOf(from); node.Group != "" {
+		store, work = "database", "group"
+	}
 	report.Reason, report.Fatal = ReasonRolledBack, true
-	report.Detail = fmt.Sprintf("the sink has token %s, but the last that this cluster has issued is %s, so the servers' data "+
+	report.Detail = fmt.Sprintf("the %s has token %s, but the last that this cluster has issued is %s, so the servers' data "+
 		"directories went back in time, as after a return to disk snapshots; stop all servers, begin a new generation with "+
-		"weir server restore --from DIR, then resume the changefeed or group (runbook: The servers were rolled back)",
-		found, meta.LastEpoch)
+		"weir server restore --from DIR, then resume the %s (runbook: The servers were rolled back)",
+		store, found, meta.LastEpoch, work)
 }
 
 // hasLaterOrders reports whether a node has applied orders from a later state than this one. Either this leader has been
