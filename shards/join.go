@@ -119,7 +119,7 @@ func (c Config) checkCount(actual uint32) error {
 	case actual == 0:
 		return fmt.Errorf("%w: the group has named shards, but this process expects a count of %d; omit the count", ErrCountMismatch, c.Count)
 	default:
-		return fmt.Errorf("%w: the group has a count of %d, but this process expects %d; a count cannot change, so correct the process "+
-			"or use another group", ErrCountMismatch, actual, c.Count)
+		return fmt.Errorf("%w: the group has a count of %d, but this process expects %d; correct the process, or change the count: "+
+			"stop all workers, run weir group remove %s, and start them with the new count", ErrCountMismatch, actual, c.Count, c.Group)
 	}
 }

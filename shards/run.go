@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/weir-project/weir/api/client"
@@ -75,8 +76,9 @@ func newNode(ctx context.Context, config Config, api *client.Client, handler Han
 	}
 	w := &worker.Worker{
 		Name: fsm.WorkerName(config.Group, config.Name), Timers: clock.SystemTimers{},
-		StopGrace: config.StopGrace, MaxWrite: config.MaxWrite, Abort: config.Abort,
-		Handler: func(ctx context.Context, s *worker.Shard) error { return handler(ctx, (*Shard)(s)) },
+		Lease: config.Lease, StopGrace: config.StopGrace, MaxWrite: config.MaxWrite, Abort: config.Abort,
+		LowestToken: func(ctx context.Context) (uint64, error) { return lowestToken(ctx, api, config.Group) },
+		Handler:     func(ctx context.Context, s *worker.Shard) error { return handler(ctx, (*Shard)(s)) },
 		Admit: func(work *fsm.Work) { // the group may have been removed and created again since the registration
 			if err := config.checkCount(work.ShardCount); err != nil {
 				fail(err)
@@ -101,4 +103,17 @@ func newNode(ctx context.Context, config Config, api *client.Client, handler Han
 	})
 	dialer.node = w.Node
 	return w.Node, err
+}
+
+func lowestToken(ctx context.Context, api *client.Client, group string) (uint64, error) {
+	lowest := uint64(math.MaxUint64)
+	for shard, err := range api.Shards(ctx, &weirv1.ListShardsRequest{Group: group, PageSize: 5000}) {
+		if err != nil {
+			return 0, err
+		}
+		if shard.GetToken() != 0 {
+			lowest = min(lowest, shard.GetToken())
+		}
+	}
+	return lowest, nil
 }

@@ -11,6 +11,9 @@ import (
 // groupRenderer returns a function that renders the groups of a view with their counts, health and concerns.
 func (s *Server) groupRenderer(view *fsm.View) func(fsm.Changefeed) *weirv1.Group {
 	evaluator := grouphealth.New(view, s.heardAge)
+	if s.config.Soft != nil {
+		evaluator.UseProgress(s.config.Soft.Progress)
+	}
 	for _, n := range scheduler.Suspects(view) {
 		evaluator.AddSuspect(grouphealth.Suspect{
 			Node: n.Node, Group: n.Changefeed, Failures: n.Failures, LastMS: n.LastMS, Reason: n.Reason, Detail: n.Detail,

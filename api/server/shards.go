@@ -39,7 +39,7 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 			break
 		}
 		shard := render.Shard(view, t, d)
-		shard.Load = s.loadOf(d)
+		s.addProgress(shard, d)
 		resp.Shards = append(resp.Shards, shard)
 		after = uint64(t.ID)
 	}
@@ -62,14 +62,19 @@ func shardsAfter(view *fsm.View, group fsm.ChangefeedID, after fsm.TableID) iter
 	}
 }
 
-func (s *Server) loadOf(d fsm.Dispatcher) uint64 {
+// addProgress adds what the shard's current owner has reported in its heartbeats.
+func (s *Server) addProgress(shard *weirv1.Shard, d fsm.Dispatcher) {
 	if s.config.Soft == nil {
-		return 0
+		return
 	}
-	if p, ok := s.config.Soft.Progress(d.ID); ok && p.Epoch == d.Epoch {
-		return p.Rows
+	p, ok := s.config.Soft.Progress(d.ID)
+	if !ok || p.Epoch != d.Epoch {
+		return
 	}
-	return 0
+	shard.Load = p.Rows
+	if shard.GetReason() == "" {
+		shard.Reason, shard.Detail = fsm.DisplayText(p.StallReason), fsm.DisplayText(p.StallDetail)
+	}
 }
 
 // GetOwner implements weir.v1.

@@ -311,7 +311,7 @@ type Shard struct {
 	Failures uint32 `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`
 	// A fatal error has stopped the shard until ResumeGroup.
 	Parked bool `protobuf:"varint,7,opt,name=parked,proto3" json:"parked,omitempty"`
-	// Stable reason code and description of that error, or of the last failure.
+	// Stable reason code and description of that error, of the last failure, or else of a stall that its worker reports.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	Detail string `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The load that its worker has counted under the token. Only the leader knows it.

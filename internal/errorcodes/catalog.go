@@ -379,6 +379,7 @@ var catalog = []section{
 	{"Concerns", "`weir cluster concerns` lists these, besides codes from the other sections.", []entry{
 		{"NO_WORKER", "No worker of the group can take its waiting shards.", "Start a worker, or end a drain."},
 		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir dispatcher explain GROUP/SHARD`."},
+		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
 		{"SHARD_FAILING", "A shard has failed, and is retried with backoff.", "Fix the error that `weir group shards` shows."},
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operations.md#replace-a-server)."},
 		{
@@ -393,7 +394,7 @@ var catalog = []section{
 		},
 		{
 			"CLUSTER_ROLLED_BACK",
-			"A sink has a token that the servers have not issued, so their disks went back in time. The changefeed fails.",
+			"A database has a token that the servers have not issued, so their disks went back in time. The work stops.",
 			"[Recover the cluster](runbook.md#the-servers-were-rolled-back), then resume.",
 		},
 		{"SERVER_DATA_REPAIRED", "A server has replaced damaged data.", "Check its disk and memory, then restart it."},
@@ -446,11 +447,45 @@ var catalog = []section{
 			"Read the message and the worker's log.",
 		},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
-		{"SHARD_COUNT_MISMATCH", "A process expects another count than its group has.", "Correct the process, or use another group."},
+		{
+			"SHARD_COUNT_MISMATCH",
+			"A process expects another count than its group has.",
+			"Correct the process, or [change the count](groups.md#change-the-count).",
+		},
 		{
 			"SHARD_CLAIMED_BY_OTHER",
 			"A worker of another cluster has claimed the shard in the database.",
 			"Check the database's address. If that cluster is gone, run the statement in the message.",
+		},
+		{
+			"SHARD_CLAIM_BLOCKED",
+			"A session holds the shard's fence row, and the new owner may not terminate it.",
+			"End the session that the message names, or [grant the privilege](sql.md#takeovers).",
+		},
+		{
+			"SHARD_DATABASE_WAIT",
+			"A fenced transaction waits for the database, or keeps being retried.",
+			"Check the database, and the [size of the pool](sql.md#pools).",
+		},
+		{
+			"SHARD_COMMIT_UNKNOWN",
+			"A fenced transaction may or may not have committed.",
+			"Return the error from the handler. The next owner reads the outcome.",
+		},
+		{
+			"SHARD_TX_ROLLED_BACK",
+			"A function ignored the error with which the database ended its transaction.",
+			"Return the errors of statements from the function.",
+		},
+		{
+			"SHARD_TX_IDLE",
+			"The session ended during a function that ran for longer than the idle timeout.",
+			"Shorten the function, or raise `shardsql.IdleTimeout`.",
+		},
+		{
+			"SHARD_FENCE_UNAVAILABLE",
+			"The fence cannot work with this database, account or call.",
+			"Follow the message. It may require you to [create the tables](sql-fence.md#tables).",
 		},
 		{"SHARD_CLAIM_LOST", "The database has lost the owner's claim. The shard starts again.", "Check what else the database has lost."},
 	}},

@@ -54,7 +54,7 @@ func (inc *Incarnation) progress() []session.Progress {
 	for pair, p := range inc.progressCandidates() {
 		s := p.runner.Progress(now)
 		s.Dispatcher, s.Epoch = pair.Dispatcher, pair.Epoch
-		if inc.node.cfg.Group != "" && !hasNews(p.sent, s) { // a new session marks every shard
+		if inc.node.cfg.Group != "" && !p.hasNews(s) { // a new session marks every shard
 			delete(inc.unreported, pair)
 			continue
 		}
@@ -78,7 +78,9 @@ func (inc *Incarnation) progress() []session.Progress {
 		}
 		out = append(out, all[i].Progress)
 		pair := session.Pair{Dispatcher: all[i].Dispatcher, Epoch: all[i].Epoch}
-		inc.active[pair].sent = all[i].Progress
+		p := inc.active[pair]
+		p.sent = all[i].Progress
+		p.sentStall = p.sentStall || p.sent.StallReason != ""
 		delete(inc.unreported, pair)
 	}
 	for pair := range inc.unreported {
@@ -102,9 +104,10 @@ func (inc *Incarnation) progressCandidates() iter.Seq2[session.Pair, *Placement]
 	}
 }
 
-// hasNews reports whether a shard's progress differs from what the leader knows.
-func hasNews(sent, now session.Progress) bool {
-	return now.Rows != sent.Rows || now.StallReason != sent.StallReason
+// hasNews reports whether a shard's progress may differ from what the leader knows. A leader keeps a stall across sessions, and the
+// heartbeat that ended the stall may have been lost, so a shard that has ever reported one always has news.
+func (p *Placement) hasNews(now session.Progress) bool {
+	return now.Rows != p.sent.Rows || now.StallReason != "" || p.sentStall
 }
 
 // runningSets returns the hash and the minimum position of each changefeed's running set. A placement whose runner has returned

@@ -23,7 +23,8 @@ CREATE TABLE weir_shard_fence (
 	PRIMARY KEY (table_name, start_key)
 );
 
--- write returns false if check_token is set and the shard has a newer token. Go workers leave that check to shardsql.
+-- write returns false if check_token is set and the shard has a newer token. Go workers leave that check to shardsql. The rows
+-- that it writes are those of release 0.3.0, so the workload also covers a group with workers of both formats.
 CREATE FUNCTION write(group_name text, shard text, token bigint, worker text, check_token boolean) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
 	name text := group_name || '/' || shard;
@@ -32,7 +33,8 @@ BEGIN
 		INSERT INTO weir_shard_fence_lock VALUES (name) ON CONFLICT DO NOTHING;
 		PERFORM FROM weir_shard_fence_lock WHERE table_name = name FOR UPDATE;
 		INSERT INTO weir_shard_fence AS fence VALUES (name, '', NULL, token, 0, 'jepsen', group_name, 0, '0', 0, worker, 0)
-		ON CONFLICT (table_name, start_key) DO UPDATE SET epoch = token, session = worker WHERE fence.epoch <= token;
+		ON CONFLICT (table_name, start_key) DO UPDATE SET epoch = token, claim = 0, run = 0, session = worker
+		WHERE (fence.epoch, fence.claim) <= (token, 0);
 		IF NOT FOUND THEN
 			RETURN false;
 		END IF;

@@ -5,82 +5,173 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
-	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
 const (
-	fenceTable = "weir_shard_fence"
-	// preemptAfter is how long a claim waits for an earlier owner's transaction. That owner has already lost the shard, so the wait
-	// does not depend on its lease.
-	preemptAfter = 500 * time.Millisecond
-	// claimTimeout turns a claim that stays blocked into a failure of the shard, which would otherwise look healthy.
+	// preemptAfter is how long a claim lets an earlier owner's transaction run. That owner has already lost the shard, so this only
+	// needs to cover a commit that is under way.
+	preemptAfter = 100 * time.Millisecond
+	// A claim keeps its connection for up to keepConnection while it expects the row to become free, and looks every recheckEvery.
+	// In a saturated pool, queueing for a connection again would take longer.
+	keepConnection = 300 * time.Millisecond
+	recheckEvery   = 10 * time.Millisecond
+	// reportAfter is how long a claim may be blocked before the group's health says so.
+	reportAfter = time.Second
+	// claimTimeout fails a claim that stays blocked. The shard then moves to another worker, whose account may have more privileges.
 	claimTimeout = 30 * time.Second
 )
 
-// claim is one owner's claim at one database.
+var errClaimBlocked = errors.New("SHARD_CLAIM_BLOCKED")
+
+// claim is one owner's claim at one database. It outlives a call, so a handler with short timeouts still preempts and reports a blocker.
 type claim struct {
-	lock  semaphore
-	guard *sqltoken.Guard // nil until the claim has succeeded
+	shard *worker.Shard
+	began time.Duration
+	lock  semaphore                      // held by the call that advances the claim
+	owner atomic.Pointer[sqlfence.Owner] // nil until the claim is complete
 }
 
-// guardOf returns the shard's guard, and claims the shard on first use.
-func (d *database) guardOf(ctx context.Context, db *sql.DB, shard *worker.Shard) (*sqltoken.Guard, error) {
-	stored, _ := shard.Claims().LoadOrStore(db, &claim{lock: make(semaphore, 1)})
-	c, _ := stored.(*claim)
+func claimOf(db *sql.DB, shard *worker.Shard) *claim {
+	c, _ := loadOrCreate(shard.Claims(), db, func() *claim {
+		return &claim{shard: shard, began: shard.Worker().Node.Elapsed(), lock: make(semaphore, 1)}
+	})
+	return c
+}
+
+func (c *claim) age() time.Duration { return c.shard.Worker().Node.Elapsed() - c.began }
+
+// complete claims the shard on first use. It leaves its connection in the link, so that the first transaction need not queue again.
+func (c *claim) complete(ctx context.Context, l *link) error {
 	if err := c.lock.acquire(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	defer c.lock.release()
-	var err error
-	if c.guard == nil {
-		c.guard, err = d.claim(ctx, db, shard)
+	if c.owner.Load() != nil {
+		return nil
 	}
-	return c.guard, err
+	if err := l.detect(ctx, l.db); err != nil {
+		return err
+	}
+	work := c.shard.Work()
+	owner := &sqlfence.Owner{
+		Keys: sqlfence.Keys{Shard: work.Shard, Modulus: uint64(work.ShardCount)}, Token: uint64(c.shard.Epoch()), Dialect: l.dialect(),
+		Cluster: c.shard.Incarnation().Cluster, Group: work.Group, Worker: string(c.shard.Worker().Name),
+	}
+	if err := c.persist(ctx, l, owner); err != nil {
+		return fmt.Errorf("claim shard %q: %w", work.Shard, err)
+	}
+	c.owner.Store(owner)
+	c.shard.ClearStall(c)
+	return nil
 }
 
-func (d *database) claim(ctx context.Context, db *sql.DB, shard *worker.Shard) (*sqltoken.Guard, error) {
-	if err := d.slots.acquire(ctx); err != nil {
-		return nil, err
+// persist repeats the claim until nothing blocks it. It holds no connection while it waits.
+func (c *claim) persist(ctx context.Context, l *link, owner *sqlfence.Owner) error {
+	sweep := l.sweepOf(c.shard)
+	pause := backoff{timers: c.shard.Worker().Timers, limit: 500 * time.Millisecond}
+	for deadline := c.age() + claimTimeout; ; {
+		blocker, err := c.try(ctx, l, owner, sweep)
+		if blocker == "" && err == nil {
+			return nil
+		}
+		l.release()
+		switch {
+		case errors.Is(err, errNeedFloor):
+			if err := sweep.fetchFloor(ctx, c.shard); err != nil {
+				return err
+			}
+			continue
+		case l.dialect().Classify(err) == sqlfence.Conflict:
+			blocker = fmt.Sprintf("another process holds a lock on %s (%v); resume or stop that process", sqlfence.Table, err)
+		case err != nil:
+			return err
+		}
+		if c.age() >= reportAfter {
+			c.shard.SetStall(c, errClaimBlocked.Error(), blocker, c.began)
+		}
+		if c.age() >= deadline {
+			return fmt.Errorf("%w: %s", errClaimBlocked, blocker)
+		}
+		if pause.wait(ctx) != nil {
+			return fmt.Errorf("%w: %s: %w", errClaimBlocked, blocker, ctx.Err())
+		}
 	}
-	defer d.slots.release()
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-	defer cancel()
-	work := shard.Work()
-	config := d.kind.guardConfig()
-	config.DB, config.Lease = db, 4*preemptAfter
-	// A group's name has no slash, so the key is unique. It has no id, so a group that is created again fences its predecessor.
-	config.Table = work.Group + "/" + work.Shard
-	config.Owner = sqltoken.Owner{Cluster: shard.Incarnation().Cluster, Changefeed: work.Group, Session: string(shard.Worker().Name)}
-	guard, err := sqltoken.New(config)
-	if err != nil {
-		return nil, err
+}
+
+// try works on the claim with one connection, and describes what still blocks it.
+func (c *claim) try(ctx context.Context, l *link, owner *sqlfence.Owner, sweep *sweep) (blocker string, err error) {
+	if l.db.Stats().MaxOpenConnections == 0 {
+		if err := l.claims.acquire(ctx); err != nil {
+			return "", err
+		}
+		defer l.claims.release()
 	}
-	if _, err := guard.Claim(ctx, sqltoken.Token{Epoch: uint64(shard.Epoch())}, sqltoken.Position{}, shard.Check); err != nil {
-		return nil, err
+	if err := l.connect(ctx); err != nil {
+		return "", err
 	}
-	return guard, nil
+	err = owner.WithClaimer(ctx, l.conn, func(claimer sqlfence.Claimer) error {
+		for until := c.age() + keepConnection; ; {
+			found, err := c.step(ctx, claimer, sweep)
+			blocker = found.Description
+			if err != nil || !found.Ending || c.age() >= until {
+				return err
+			}
+			_ = clock.Sleep(ctx, c.shard.Worker().Timers, recheckEvery) // the next step notices a cancellation
+		}
+	})
+	return blocker, err
+}
+
+// step returns the zero Blocker once the claim is complete.
+func (c *claim) step(ctx context.Context, claimer sqlfence.Claimer, sweep *sweep) (blocker sqlfence.Blocker, err error) {
+	if err := c.shard.Check(); err != nil {
+		return blocker, err
+	}
+	locked, err := claimer.Claim(ctx)
+	if err == nil && len(locked) == 0 {
+		locked, err = sweep.advance(ctx, claimer, c.shard)
+	}
+	if err != nil || len(locked) == 0 {
+		return blocker, err
+	}
+	if c.age() < preemptAfter {
+		return sqlfence.Blocker{Description: "the earlier owner " + locked[0].Worker + " has an open transaction", Ending: true}, nil
+	}
+	for _, row := range locked {
+		blocker, err = claimer.Preempt(ctx, row)
+		if err != nil || !blocker.Ending {
+			break
+		}
+	}
+	return blocker, err
 }
 
 // loseIfRejected ends the ownership if err shows that the database will not accept its token. A handler that only logs its errors
 // would otherwise keep a shard for which it can do nothing.
 func loseIfRejected(shard *worker.Shard, err error) error {
-	if stale, ok := errors.AsType[*sqltoken.StaleError](err); ok {
-		found := fsm.Epoch(stale.Found.Epoch)
-		shard.Worker().Node.ObserveGeneration(found.Generation())
-		// The leader parses this text, to detect that its own state was rolled back.
-		return shard.Lose("FENCED", fmt.Sprintf("the database rejected token %v: token %v#0 of %q is newer", shard.Epoch(), found, stale.Holder))
-	}
-	if other, ok := errors.AsType[*sqltoken.OtherOwnerError](err); ok {
-		return shard.Lose("SHARD_CLAIMED_BY_OTHER", fmt.Sprintf("a worker of cluster %q has claimed the shard in this database; "+
-			"if that cluster is gone for good, run: DELETE FROM %s WHERE changefeed = '%s'", other.Owner.Cluster, fenceTable, shard.Work().Group))
-	}
-	if _, ok := errors.AsType[*sqltoken.LostError](err); ok {
+	rejected, ok := errors.AsType[*sqlfence.RejectedError](err)
+	switch {
+	case errors.Is(err, sqlfence.ErrClaimLost):
 		return shard.Lose("SHARD_CLAIM_LOST", "the database no longer has this owner's claim, as after a restore or a failover; "+
 			"the shard starts again with a new token")
+	case !ok:
+		return err
+	case rejected.By.Cluster != shard.Incarnation().Cluster:
+		return shard.Lose("SHARD_CLAIMED_BY_OTHER", fmt.Sprintf("a worker of cluster %q has claimed the shard in this database; "+
+			"if that cluster is gone for good, run: DELETE FROM %s WHERE changefeed = '%s'", rejected.By.Cluster, sqlfence.Table, shard.Work().Group))
+	case rejected.By.Token == uint64(shard.Epoch()):
+		return shard.Lose("FENCED", fmt.Sprintf("the database rejected token %v: a later owner of its keys has revoked it", shard.Epoch()))
+	default:
+		found := fsm.Epoch(rejected.By.Token)
+		shard.Worker().Node.ObserveGeneration(found.Generation())
+		// The leader parses this text, to detect that its own state was rolled back.
+		return shard.Lose("FENCED", fmt.Sprintf("the database rejected token %v: token %v#0 of %q is newer", shard.Epoch(), found, rejected.By.Worker))
 	}
-	return err
 }

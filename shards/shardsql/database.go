@@ -3,55 +3,109 @@ package shardsql
 import (
 	"context"
 	"database/sql"
-	"errors"
+	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"weak"
+
+	"github.com/weir-project/weir/shards/internal/sqlfence"
 )
 
-// maxClaims limits the concurrent claims in one pool, so that a worker's start does not exhaust the server's connections.
-const maxClaims = 8
+// maxClaims limits the concurrent claims in a pool of unknown size, so that a worker's start does not exhaust the server's connections.
+const maxClaims = 16
 
 // database is the state that all shards share for one pool. It must not refer to the pool, which could then never be collected.
 type database struct {
-	setup semaphore // guards the initialization of the other fields
-	kind  kind
-	// slots limits concurrent claims. If blocked claims held all connections, none would be left to terminate their blockers.
-	slots semaphore
+	detecting semaphore
+	detected  atomic.Uint32 // a sqlfence.Dialect, or 0
+	claims    semaphore
+	// writer queues the shards at SQLite. It has one writer, and its busy handler polls, so shards that competed for the lock could
+	// starve each other.
+	writer semaphore
+	sweeps sync.Map // from groupID to *sweep
 }
 
 // databases maps a weak.Pointer[sql.DB] to its *database.
-var databases sync.Map //nolint:gochecknoglobals // Tx takes a plain *sql.DB, which has no place for this state
+var databases sync.Map //nolint:gochecknoglobals // Do takes a plain *sql.DB, which has no place for this state
 
-func databaseOf(ctx context.Context, db *sql.DB) (*database, error) {
+func databaseOf(db *sql.DB) *database {
 	key := weak.Make(db)
-	stored, known := databases.LoadOrStore(key, &database{setup: make(semaphore, 1)})
-	if !known {
+	d, created := loadOrCreate(&databases, key, func() *database {
+		return &database{detecting: make(semaphore, 1), claims: make(semaphore, maxClaims), writer: make(semaphore, 1)}
+	})
+	if created {
 		runtime.AddCleanup(db, databases.Delete, any(key))
 	}
-	d, _ := stored.(*database)
-	if err := d.setup.acquire(ctx); err != nil {
-		return nil, err
+	return d
+}
+
+func loadOrCreate[V any](m *sync.Map, key any, create func() V) (value V, created bool) {
+	stored, known := m.Load(key)
+	if !known {
+		stored, known = m.LoadOrStore(key, create())
 	}
-	defer d.setup.release()
-	if d.slots != nil {
-		return d, nil
+	value, _ = stored.(V)
+	return value, !known
+}
+
+func (d *database) dialect() sqlfence.Dialect { return sqlfence.Dialect(d.detected.Load()) }
+
+func (d *database) detect(ctx context.Context, db *sql.DB) error {
+	if err := d.detecting.acquire(ctx); err != nil {
+		return err
 	}
-	found, err := detect(ctx, db)
+	defer d.detecting.release()
+	if d.dialect() != 0 {
+		return nil
+	}
+	dialect, err := sqlfence.Detect(ctx, db)
+	d.detected.Store(uint32(dialect))
+	return err
+}
+
+// link is one call's use of a pool. It has at most one connection, so a pool of any size will do.
+type link struct {
+	*database
+
+	db      *sql.DB
+	conn    *sql.Conn
+	writing bool // it holds database.writer
+}
+
+func (l *link) awaitTurn(ctx context.Context) error {
+	if l.dialect() != sqlfence.SQLite || l.writing {
+		return nil
+	}
+	err := l.writer.acquire(ctx)
+	l.writing = err == nil
+	return err
+}
+
+// connect takes a connection, unless the link has one.
+func (l *link) connect(ctx context.Context) error {
+	if l.conn != nil {
+		return nil
+	}
+	if err := l.awaitTurn(ctx); err != nil {
+		return err
+	}
+	conn, err := l.db.Conn(ctx)
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("connect: %w", err)
 	}
-	slots := maxClaims
-	switch limit := db.Stats().MaxOpenConnections; {
-	case found == sqlite:
-		slots = 1
-	case limit == 1:
-		return nil, errors.New("shardsql needs a second connection to terminate a stalled owner's session; call SetMaxOpenConns with 2 or more")
-	case limit > 1:
-		slots = min(limit-1, maxClaims)
+	l.conn = conn
+	return l.dialect().Prepare(ctx, conn)
+}
+
+func (l *link) release() {
+	if l.conn != nil {
+		_ = l.conn.Close() // an error here must not make a commit look failed
 	}
-	d.kind, d.slots = found, make(semaphore, slots)
-	return d, nil
+	if l.writing {
+		l.writer.release()
+	}
+	l.conn, l.writing = nil, false
 }
 
 // semaphore is a lock whose waits end with their context.

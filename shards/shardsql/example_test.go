@@ -4,14 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"log"
-	"time"
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
 // Start `weir dev`, and then several copies of this program. The tokens of each shard's rows never decrease.
-func ExampleTx() {
+func ExamplePoll() {
 	db, err := sql.Open("sqlite", "file:ticks.db?_pragma=busy_timeout(5000)") // import _ "modernc.org/sqlite"
 	if err != nil {
 		log.Fatal(err)
@@ -20,16 +19,9 @@ func ExampleTx() {
 		log.Fatal(err)
 	}
 	log.Fatal(shards.Run(context.Background(), shards.Config{Group: "ticks", Count: 4}, func(ctx context.Context, s *shards.Shard) error {
-		for ctx.Err() == nil {
-			err := shardsql.Tx(ctx, db, s, func(tx *sql.Tx) error {
-				_, err := tx.ExecContext(ctx, "INSERT INTO ticks VALUES (?, ?)", s.Name(), s.Token())
-				return err
-			})
-			if err != nil {
-				return err
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
-		return nil
+		return shardsql.Poll(ctx, db, s, func(ctx context.Context, tx *sql.Tx) (int, error) {
+			_, err := tx.ExecContext(ctx, "INSERT INTO ticks VALUES (?, ?)", s.Name(), s.Token())
+			return 0, err // there is no backlog, so Poll waits for up to a second
+		})
 	}))
 }

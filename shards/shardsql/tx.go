@@ -1,104 +1,46 @@
-// Package shardsql runs database/sql transactions that only the current owner of a shard can commit, on PostgreSQL, MySQL, MariaDB
-// and SQLite. It links no driver, and recognizes the database by querying it.
-//
-// The table weir_shard_fence has one row for each shard, with the highest fencing token that the database has seen. Before its
-// first transaction, an owner claims the shard by storing its token there. Each transaction locks that row and compares the token.
-// Once an owner's first transaction has begun, no earlier owner can commit, whatever its clock says. Read a shard's progress inside
-// [Tx] for that reason: a read before the first Tx could miss the predecessor's last commit.
-//
-// The package creates weir_shard_fence and weir_shard_fence_lock if they are missing. They are separate from the tables of a
-// changefeed's sink, so both can use one database.
-//
-// # Stalled owners
-//
-// An owner that is paused inside a transaction keeps its row locked. On PostgreSQL and MySQL, the successor terminates that session
-// after half a second. It needs a pool of at least two connections, and the same account or the privilege to terminate sessions.
-// On SQLite, a paused process blocks all writers until it resumes or is killed.
 package shardsql
 
 import (
 	"context"
 	"database/sql"
-	"fmt"
 
-	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/shards"
-	"github.com/weir-project/weir/shards/internal/worker"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
 )
 
-// Tx calls fn at most once, in a transaction at the database's default isolation level. It commits if fn returns nil and the worker
-// still owns the shard, and otherwise rolls back. fn must not end the transaction, which on MySQL includes running DDL, and must not
-// call Tx.
+// ErrCommitUnknown matches the error of a transaction that may have committed, or may still do so, for example because the connection
+// was lost during the commit. Return it from the handler. The shard then starts again, and its next claim settles the outcome.
+var ErrCommitUnknown = sqlfence.ErrCommitUnknown
+
+// ErrRolledBack matches the error of a transaction whose function returned nil although the database had rolled it back.
+var ErrRolledBack = sqlfence.ErrRolledBack
+
+// Do calls fn in a transaction. It commits if fn returns nil and the worker still owns the shard, and otherwise rolls back. fn must
+// close its rows, must not end the transaction, which on MySQL includes running DDL, and must not call this package.
 //
-// If the ownership has ended, the error matches [shards.ErrNotOwner], and the handler's context is canceled. If ctx is canceled by
-// a planned stop while fn runs, the transaction has half of the stop grace to commit, so that the successor need not repeat its work.
+// After a serialization failure, a deadlock, a lock timeout or a connection that was lost before the commit, Do calls fn again in a
+// new transaction; see [RetryFor]. Any error but [ErrCommitUnknown] means that nothing was committed. If the ownership has ended, the
+// error matches [shards.ErrNotOwner], and the handler's context is canceled.
 //
-// Tx is safe for concurrent use. It sets a busy timeout on SQLite connections that have none.
-func Tx(ctx context.Context, db *sql.DB, s *shards.Shard, fn func(*sql.Tx) error) error {
-	if err := s.Check(); err != nil {
-		return err
-	}
-	shard := (*worker.Shard)(s)
-	d, err := databaseOf(ctx, db)
-	if err != nil {
-		return err
-	}
-	guard, err := d.guardOf(ctx, db, shard)
-	if err != nil {
-		return loseIfRejected(shard, err)
-	}
-	if d.kind == sqlite {
-		// SQLite has one writer, and its busy handler polls, so shards that competed for the lock could starve each other.
-		if err := d.slots.acquire(ctx); err != nil {
-			return err
-		}
-		defer d.slots.release()
-	}
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		return fmt.Errorf("connect: %w", err)
-	}
-	defer func() { _ = conn.Close() }() // an error here must not make a commit look failed
-	if d.kind == sqlite {
-		if err := ensureBusyTimeout(ctx, conn); err != nil {
-			return err
-		}
-	}
-	return transact(ctx, conn, guard, shard, fn)
+// fn must use the context that it is given. If ctx is canceled, as by a planned stop, that context lasts for half of the stop grace,
+// so that the transaction can commit and the successor need not repeat its work. It ends at once at ctx's deadline, and when the
+// ownership is lost. Do returns within the stop grace even if the driver blocks, and so calls fn on another goroutine.
+//
+// Do is safe for concurrent use. On a SQLite connection, it sets a busy timeout if there is none, and replaces the commit hook.
+func Do(ctx context.Context, db *sql.DB, s *shards.Shard, fn func(context.Context, *sql.Tx) error, options ...Option) error {
+	return standardPool(db).Do(ctx, s, fn, options...)
 }
 
-func transact(ctx context.Context, conn *sql.Conn, guard *sqltoken.Guard, shard *worker.Shard, fn func(*sql.Tx) error) error {
-	// database/sql rolls a transaction back as soon as its context ends. This one ends later than ctx, but early enough that an
-	// unreachable database does not make the handler exceed its stop grace.
-	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() {
-		_ = clock.Sleep(lasting, shard.Worker().Timers, shard.Worker().StopGrace/2)
-		cancel()
-	})
-	defer stop()
+// Poll calls fn as [Do] does, again and again. It returns nil once ctx is canceled, or else the first error that Do does not retry.
+//
+// fn returns how many items it has processed, which Poll adds to the shard's load after the commit. While there are none, Poll waits
+// between transactions, for up to [PollInterval].
+func Poll(ctx context.Context, db *sql.DB, s *shards.Shard, fn func(context.Context, *sql.Tx) (int, error), options ...Option) error {
+	return standardPool(db).Poll(ctx, s, fn, options...)
+}
 
-	tx, err := conn.BeginTx(lasting, nil)
-	if err != nil {
-		return fmt.Errorf("begin: %w", err)
-	}
-	defer func() { _ = tx.Rollback() }() // also if fn panics
-	if err := guard.Hold(ctx, tx); err != nil {
-		return loseIfRejected(shard, err)
-	}
-	if err := shard.Check(); err != nil { // the waits for a connection and for the row may have been long
-		return err
-	}
-	err = fn(tx)
-	if lost := shard.Check(); lost != nil {
-		return lost
-	}
-	if err != nil {
-		return err
-	}
-	if err := tx.Commit(); err != nil {
-		return fmt.Errorf("commit: %w", err)
-	}
-	return nil
+// Tx is like [Do], but calls fn at most once, sets no [IdleTimeout], and gives fn no context. A statement that uses the handler's
+// context fails as soon as a planned stop begins, which rolls the transaction back, so prefer Do.
+func Tx(ctx context.Context, db *sql.DB, s *shards.Shard, fn func(*sql.Tx) error) error {
+	return Do(ctx, db, s, func(_ context.Context, tx *sql.Tx) error { return fn(tx) }, RetryFor(0), IdleTimeout(0))
 }

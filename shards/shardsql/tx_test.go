@@ -7,141 +7,20 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"net"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	_ "modernc.org/sqlite"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardsql"
 	"github.com/weir-project/weir/shards/shardstest"
 )
-
-// rig is a cluster, and a database with the table writes.
-type rig struct {
-	*shardstest.Cluster
-	t       *testing.T
-	dialect sqltoken.Dialect
-	open    func() (*sql.DB, error)
-	db      *sql.DB
-}
-
-func eachDatabase(t *testing.T, test func(*testing.T, *rig)) {
-	t.Parallel()
-	for kind, dialect := range map[database.Kind]sqltoken.Dialect{
-		0: sqltoken.SQLite(), database.PostgreSQL: sqltoken.PostgreSQL(), database.MariaDB: sqltoken.MySQL(),
-	} {
-		t.Run(dialect.Name, func(t *testing.T) {
-			file := "file:" + filepath.Join(t.TempDir(), "db")
-			r := &rig{t: t, dialect: dialect, open: func() (*sql.DB, error) { return sql.Open("sqlite", file) }}
-			if kind != 0 {
-				r.open = database.New(t, kind).Open
-			}
-			r.Cluster, r.db = shardstest.New(t), r.pool(2)
-			r.exec("CREATE TABLE writes (token BIGINT NOT NULL)")
-			test(t, r)
-		})
-	}
-}
-
-func (r *rig) pool(size int) *sql.DB {
-	db, err := r.open()
-	require.NoError(r.t, err)
-	db.SetMaxOpenConns(size)
-	r.t.Cleanup(func() { _ = db.Close() })
-	return db
-}
-
-func (r *rig) exec(statement string) {
-	_, err := r.db.Exec(statement)
-	require.NoError(r.t, err)
-}
-
-func (r *rig) number(query string) (n int) {
-	require.NoError(r.t, r.db.QueryRow(query).Scan(&n))
-	return n
-}
-
-func (r *rig) writes() int { return r.number("SELECT count(*) FROM writes") }
-
-func (r *rig) write(db *sql.DB, s *shards.Shard) error {
-	return shardsql.Tx(r.t.Context(), db, s, func(tx *sql.Tx) error { return insert(tx, s) })
-}
-
-func insert(tx *sql.Tx, s *shards.Shard) error {
-	_, err := tx.Exec(fmt.Sprintf("INSERT INTO writes VALUES (%d)", s.Token()))
-	return err
-}
-
-// worker passes its shards to the test. The shards of a worker that is deposed are reassigned while its checks still succeed, as if
-// its clock had stopped. Only the database can then reject it.
-func (r *rig) worker(name string, count int) (next func() *shards.Shard, depose func()) {
-	config := r.Config(shards.Config{Group: "g", Count: count, Name: name, Lease: fence.MaxLease, Logger: hclog.NewNullLogger()})
-	connected, partition := context.WithCancel(context.Background())
-	dial := config.Dial
-	var closed sync.WaitGroup
-	config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-		if r.t.Context().Err() != nil { // for the goodbye
-			return dial(ctx, address)
-		}
-		if connected.Err() != nil {
-			return nil, connected.Err()
-		}
-		conn, err := dial(ctx, address)
-		if err == nil {
-			closed.Go(func() {
-				<-connected.Done()
-				_ = conn.Close()
-			})
-		}
-		return conn, err
-	}
-	owned := make(chan *shards.Shard, 100)
-	var running sync.WaitGroup
-	running.Go(func() {
-		defer partition()
-		assert.NoError(r.t, shards.Run(r.t.Context(), config, func(ctx context.Context, s *shards.Shard) error {
-			owned <- s
-			<-ctx.Done()
-			return nil
-		}))
-	})
-	r.t.Cleanup(running.Wait)
-	next = func() *shards.Shard {
-		select {
-		case s := <-owned:
-			return s
-		case <-time.After(time.Minute):
-			r.t.Fatalf("worker %s got no shard", name)
-			return nil
-		}
-	}
-	return next, func() {
-		partition()
-		closed.Wait()
-		r.endIncarnation(name)
-	}
-}
-
-// endIncarnation says goodbye on a worker's behalf, so that its lease need not expire.
-func (r *rig) endIncarnation(name string) {
-	node, err := r.Client().Node(r.t.Context(), "g/"+name, nil)
-	require.NoError(r.t, err)
-	goodbye := fsm.Goodbye{Node: fsm.WorkerName("g", name), Incarnation: fsm.Incarnation(node.GetIncarnation())}
-	require.NoError(r.t, r.Client().NodeDialer().Goodbye(r.t.Context(), goodbye))
-}
 
 func TestStaleOwnerIsRejectedEvenAfterTheGroupWasCreatedAgain(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, r *rig) {
@@ -149,8 +28,7 @@ func TestStaleOwnerIsRejectedEvenAfterTheGroupWasCreatedAgain(t *testing.T) {
 		claimed, unclaimed := next(), next()
 		require.NoError(t, r.write(r.db, claimed))
 		depose()
-		_, err := weirv1.NewGroupsClient(r.Client()).RemoveGroup(t.Context(), &weirv1.RemoveGroupRequest{Name: "g"})
-		require.NoError(t, err)
+		r.removeGroup()
 		next, _ = r.worker("new", 2)
 		require.NoError(t, r.write(r.db, next()))
 		require.NoError(t, r.write(r.db, next()))
@@ -209,7 +87,7 @@ func TestOwnerPausedInATransactionCannotCommitAfterItsSuccessor(t *testing.T) {
 
 func TestManyShardsStartAtOnceOnAnEmptyDatabase(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, r *rig) {
-		names := []string{"acme", "Acme", "ACME", "acmé", "😀", "😁", "'; ? $1 weir_fence", strings.Repeat("x", 128)}
+		names := []string{"acme", "Acme", "ACME", "acmé", "😀", "😁", `\'; ? $1 ${own} weir_fence`, strings.Repeat("x", 128)}
 		for len(names) < 64 {
 			names = append(names, fmt.Sprint("tenant ", len(names)))
 		}
@@ -225,7 +103,7 @@ func TestManyShardsStartAtOnceOnAnEmptyDatabase(t *testing.T) {
 		}
 		writers.Wait()
 		require.Equal(t, 128, r.writes())
-		require.Equal(t, 64, r.number("SELECT count(*) FROM weir_shard_fence"))
+		require.Equal(t, 64, r.number("SELECT count(*) FROM weir_shard_fence WHERE table_name NOT LIKE '%:%'"))
 		if r.dialect.Name == "mysql" {
 			require.Equal(t, 1, r.number("SELECT @@SESSION.wait_timeout = @@GLOBAL.wait_timeout"))
 		}
@@ -243,9 +121,6 @@ func TestOnlyASuccessfulFunctionCommits(t *testing.T) {
 		require.Panics(t, func() { _ = insertThen(t.Context(), func() error { panic("boom") }) })
 		require.Zero(t, r.db.Stats().InUse)
 		require.Zero(t, r.writes())
-		if r.dialect.Name != "sqlite" {
-			require.ErrorContains(t, r.write(r.pool(1), s), "SetMaxOpenConns")
-		}
 
 		ctx, cancel := context.WithCancel(t.Context())
 		require.NoError(t, insertThen(ctx, func() error {

@@ -55,6 +55,9 @@ func (e *Evaluator) findings(group fsm.Changefeed, c *census) (all []Finding) {
 			Command:  fmt.Sprintf("weir dispatcher history %d", t.row.ID),
 		})
 	}
+	if c.stalled.count > 0 {
+		all = append(all, e.stalled(group, c))
+	}
 	if f, found := e.suspectWorkers(group); found {
 		all = append(all, f)
 	}
@@ -105,6 +108,18 @@ func (e *Evaluator) unowned(group fsm.Changefeed, c *census) Finding {
 	f.Cause = fmt.Sprintf("The first is shard %s: %s.", t.table.Name, why)
 	f.Detail = fmt.Sprintf("shards without a working owner: %d of %d; the first is %s: %s", t.count, c.shards, t.table.Name, why)
 	return f
+}
+
+func (e *Evaluator) stalled(group fsm.Changefeed, c *census) Finding {
+	t := &c.stalled
+	node, _ := e.view.NodeOf(t.row.Incarnation)
+	reason, detail := fsm.DisplayText(c.stall.StallReason), fsm.DisplayText(c.stall.StallDetail)
+	return Finding{
+		Reason: ReasonShardStalled, NeedsAction: e.lasts(t), SinceMS: t.sinceMS, Summary: summarize(group, t.count, c, "stalled"),
+		Cause:    advice.Sentence(fmt.Sprintf("Shard %s cannot work on %s: %s", t.table.Name, node.Name, cmp.Or(detail, reason))),
+		Detail:   joinPresent(fmt.Sprintf("stalled shards: %d of %d; the first is %s", t.count, c.shards, t.table.Name), reason, detail),
+		NextStep: "Remove that cause. The shards then continue by themselves.", Command: "weir group shards " + group.Name,
+	}
 }
 
 // suspectWorkers reports the live workers that the scheduler avoids. If it suspects them all, nothing sets one apart.

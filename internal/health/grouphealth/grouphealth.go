@@ -5,6 +5,7 @@ package grouphealth
 import (
 	"time"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -28,6 +29,7 @@ const (
 	ReasonNoWorker     = "NO_WORKER"
 	ReasonShardUnowned = "SHARD_UNOWNED"
 	ReasonShardFailing = "SHARD_FAILING"
+	ReasonShardStalled = "SHARD_STALLED"
 )
 
 // Health is the result for one group.
@@ -36,7 +38,7 @@ type Health struct {
 	// Running counts the shards that the replicated state has in that phase, and Workers the live nodes of the group.
 	Shards, Running, Workers int
 	// A shard with a problem counts as the first of these that applies.
-	Parked, Failing, Unowned int
+	Parked, Failing, Unowned, Stalled int
 	// Findings has at most one element for each reason code, however many shards are affected.
 	Findings []Finding
 }
@@ -59,6 +61,7 @@ type Evaluator struct {
 	// responsive holds those of them that are not known to have fallen silent.
 	responsive map[fsm.Incarnation]bool
 	suspects   []Suspect
+	progress   func(fsm.DispatcherID) (session.Progress, bool)
 }
 
 // New reads what all groups share. heardAge returns the time since a node's last heartbeat, which only the leader knows.
@@ -88,12 +91,18 @@ type Suspect struct {
 // AddSuspect makes later evaluations consider a suspect node.
 func (e *Evaluator) AddSuspect(s Suspect) { e.suspects = append(e.suspects, s) }
 
+// UseProgress makes later evaluations consider the stalls that workers have reported, which only the leader knows.
+func (e *Evaluator) UseProgress(progress func(fsm.DispatcherID) (session.Progress, bool)) {
+	e.progress = progress
+}
+
 // Evaluate reads every shard of the group.
 func (e *Evaluator) Evaluate(group fsm.Changefeed) Health {
 	c := e.count(group)
 	h := Health{
 		Shards: c.shards, Running: c.running, Workers: len(e.workers[group.Name]),
-		Parked: c.parked.count, Failing: c.failing.count, Unowned: c.unowned.count, Findings: e.findings(group, &c),
+		Parked: c.parked.count, Failing: c.failing.count, Unowned: c.unowned.count, Stalled: c.stalled.count,
+		Findings: e.findings(group, &c),
 	}
 	switch {
 	case group.Status == fsm.ChangefeedIsRemoving:
@@ -102,7 +111,7 @@ func (e *Evaluator) Evaluate(group fsm.Changefeed) Health {
 		h.State = Paused
 	case len(h.Findings) == 0:
 		h.State = OK
-	case h.Parked+h.Failing+h.Unowned == h.Shards:
+	case h.Parked+h.Failing+h.Unowned+h.Stalled == h.Shards:
 		h.State = Stalled
 	default:
 		h.State = Degraded

@@ -1,6 +1,9 @@
 package grouphealth
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+)
 
 const (
 	// handoverMS is how long a planned stop, and then the next start, may take before the shard counts as unowned.
@@ -11,8 +14,9 @@ const (
 
 // census sorts a group's shards by their condition.
 type census struct {
-	shards, running          int
-	parked, failing, unowned tally
+	shards, running                   int
+	parked, failing, unowned, stalled tally
+	stall                             session.Progress // the report of the shard that has been stalled longest
 }
 
 // tally counts the shards with one problem, and keeps the one that has had it longest.
@@ -47,9 +51,21 @@ func (e *Evaluator) count(group fsm.Changefeed) (c census) {
 			c.unowned.add(t, row, nowMS)
 		case row.Phase != fsm.Running && !e.inHandover(group, row):
 			c.unowned.add(t, row, row.PhaseMS)
+		case e.progress != nil:
+			if p, _ := e.progress(row.ID); p.Epoch == row.Epoch && p.StallReason != "" {
+				c.addStall(t, row, p, nowMS)
+			}
 		}
 	}
 	return c
+}
+
+func (c *census) addStall(table fsm.Table, row fsm.Dispatcher, p session.Progress, nowMS uint64) {
+	ageMS := min(uint64(max(p.StateAgeMS, 0)), nowMS)
+	c.stalled.add(table, row, nowMS-ageMS)
+	if c.stalled.row.ID == row.ID {
+		c.stall = p
+	}
 }
 
 // isFailing reports whether a shard has yet to recover from a failure. That it runs again is not enough, because a retry also runs

@@ -84,7 +84,7 @@ func (g *group) verify() {
 			require.Equal(t, token, value(t, db, "SELECT min(epoch) FROM weir_shard_fence"), name)
 			require.True(t, shards[shardworker.Poison].GetParked())
 		})
-		require.Equal(g.c.t, "1", value(g.c.t, db, "SELECT count(*) FROM weir_shard_fence"), name)
+		require.Equal(g.c.t, "1", value(g.c.t, db, "SELECT count(*) FROM weir_shard_fence WHERE table_name NOT LIKE '%:%'"), name)
 		require.Equal(g.c.t, "0", value(g.c.t, db, decreases), name)
 	}
 }

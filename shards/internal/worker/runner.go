@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -20,7 +19,6 @@ type runner struct {
 	*Shard
 
 	parent context.Context //nolint:containedctx // the runtime's interface cannot pass the worker's context to Run
-	hung   atomic.Bool
 }
 
 // Run implements noderuntime.Runner. The end of the incarnation closes the gate, so the hard context adds nothing.
@@ -37,6 +35,7 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 	ctx, cancel := context.WithCancelCause(r.parent)
 	defer cancel(nil)
 	r.opening, r.cancel = opening, cancel
+	r.lasting, r.endLasting = context.WithCancel(context.Background())
 
 	r.placement.Running()
 	returned := make(chan noderuntime.FinalReport, 1)
@@ -105,15 +104,19 @@ func (r *runner) plannedStop() noderuntime.FinalReport {
 func (r *runner) await(returned <-chan noderuntime.FinalReport) noderuntime.FinalReport {
 	grace := r.worker.Timers.NewTimer(r.worker.StopGrace)
 	defer grace.Stop()
-	select {
-	case report := <-returned:
-		return report
-	case <-grace.C():
+	late := r.worker.Timers.NewTimer(r.worker.StopGrace - r.worker.StopGrace/5)
+	defer late.Stop()
+	for {
+		select {
+		case report := <-returned:
+			return report
+		case <-late.C():
+			r.endLasting()
+		case <-grace.C():
+			r.SetStall(r, reasonHung, r.hungDetail(), r.worker.Node.Elapsed())
+			r.worker.Abort(errors.New(reasonHung + ": " + r.hungDetail()))
+		}
 	}
-	r.hung.Store(true)
-	r.placement.MarkProgress()
-	r.worker.Abort(errors.New(reasonHung + ": " + r.hungDetail()))
-	return <-returned
 }
 
 func (r *runner) hungDetail() string {
@@ -122,11 +125,12 @@ func (r *runner) hungDetail() string {
 }
 
 // Progress implements noderuntime.Runner.
-func (r *runner) Progress(time.Duration) session.Progress {
+func (r *runner) Progress(now time.Duration) session.Progress {
 	r.loadChanged.Store(false) // before the load is read, so that no later addition goes unmarked
 	progress := session.Progress{LagMS: -1, Rows: r.load.Load()}
-	if r.hung.Load() {
-		progress.StallReason, progress.StallDetail = reasonHung, r.hungDetail()
+	if stall, found := r.stalls.oldest(); found {
+		progress.StallReason, progress.StallDetail = stall.reason, stall.detail
+		progress.StateAgeMS = max(now-stall.since, 0).Milliseconds()
 	}
 	return progress
 }

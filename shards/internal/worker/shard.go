@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
@@ -16,14 +18,17 @@ type Shard struct {
 	inc       *noderuntime.Incarnation
 	placement *noderuntime.Placement
 
-	// opening and cancel are set before the handler is called.
-	opening uint64
-	cancel  context.CancelCauseFunc
+	// These are set before the handler is called.
+	lasting    context.Context //nolint:containedctx // it marks a point in the shard's life, and belongs to no call
+	endLasting context.CancelFunc
+	opening    uint64
+	cancel     context.CancelCauseFunc
 
 	lost        atomic.Pointer[LostError]
 	load        atomic.Uint64
 	loadChanged atomic.Bool // the runtime has been told of load that it has not read yet
 	claims      sync.Map
+	stalls      stalls
 }
 
 // Work names the shard and its group.
@@ -37,6 +42,13 @@ func (s *Shard) Worker() *Worker { return s.worker }
 
 // Incarnation returns the incarnation whose lease covers the shard.
 func (s *Shard) Incarnation() *noderuntime.Incarnation { return s.inc }
+
+// Log returns the placement's logger.
+func (s *Shard) Log() hclog.Logger { return s.placement.Log }
+
+// Lasting ends when the ownership is lost, or when a canceled handler has only a fifth of its stop grace left. Calls that the handler
+// makes must then give up, whatever their own contexts, so that it can still return in time.
+func (s *Shard) Lasting() context.Context { return s.lasting }
 
 // Claims holds package shardsql's state for each database, so that the state lasts exactly as long as the shard.
 func (s *Shard) Claims() *sync.Map { return &s.claims }
@@ -67,6 +79,7 @@ func (s *Shard) Lose(reason, detail string) error {
 	s.lost.CompareAndSwap(nil, &LostError{Reason: reason, Detail: detail})
 	lost := s.lost.Load()
 	s.cancel(lost)
+	s.endLasting()
 	return lost
 }
 

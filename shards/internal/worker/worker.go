@@ -20,9 +20,11 @@ type Worker struct {
 	// Admit is called before each handler. It may end the worker's context, and the handler is then not called.
 	Admit func(*fsm.Work)
 	// Abort is called for a handler that has not returned StopGrace after its cancellation.
-	Abort               func(error)
-	StopGrace, MaxWrite time.Duration
-	Timers              clock.Timers
+	Abort func(error)
+	// LowestToken asks the cluster for the lowest token among the group's current placements.
+	LowestToken                func(context.Context) (uint64, error)
+	Lease, StopGrace, MaxWrite time.Duration
+	Timers                     clock.Timers
 }
 
 // Workload returns the workload of an incarnation. ctx ends when the worker shuts down, and is the parent of its handlers' contexts.

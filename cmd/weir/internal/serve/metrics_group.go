@@ -31,6 +31,7 @@ func (s *serverStatus) addGroups(p *plane.Plane) {
 		}
 		return lease.HeardAge, true
 	})
+	evaluator.UseProgress(p.Leader.Progress)
 	for _, n := range scheduler.Suspects(view) {
 		evaluator.AddSuspect(grouphealth.Suspect{
 			Node: n.Node, Group: n.Changefeed, Failures: n.Failures, LastMS: n.LastMS, Reason: n.Reason, Detail: n.Detail,
@@ -51,6 +52,7 @@ func groupMetrics() []family[serverStatus] {
 		groupGauge("weir_group_failing_shards", "Shards that have failed and not yet recovered.", func(h *health) int { return h.Failing }),
 		groupGauge("weir_group_unowned_shards", "Other shards without a working owner, apart from brief planned moves.",
 			func(h *health) int { return h.Unowned }),
+		groupGauge("weir_group_stalled_shards", "Other shards whose owner reports that it cannot work.", func(h *health) int { return h.Stalled }),
 		groupGauge("weir_group_workers", "Live workers of the group.", func(h *health) int { return h.Workers }),
 		labeled(prometheus.GaugeValue, "weir_group_health", "1 for the group's current health state, 0 for the others.",
 			[]string{"group", "health"}, emitGroupHealth),

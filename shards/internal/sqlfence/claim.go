@@ -1,0 +1,192 @@
+package sqlfence
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Claimer runs the steps of a claim on one connection. Each step can be repeated, also on another connection.
+type Claimer struct{ store store }
+
+// WithClaimer prepares a connection for claims while fn runs.
+func (o *Owner) WithClaimer(ctx context.Context, conn *sql.Conn, fn func(Claimer) error) error {
+	c := Claimer{store{Owner: o, conn: conn}}
+	if o.Dialect == MySQL {
+		return c.store.withMySQLSettings(ctx, func() error { return fn(c) })
+	}
+	return fn(c)
+}
+
+// Claim advances the claim as far as it can without waiting. If it returns neither rows nor an error, no earlier owner of any of the keys
+// can commit, provided that its count is known; see [Claimer.RevokeUnknown]. Otherwise transactions have locked those rows.
+func (c Claimer) Claim(ctx context.Context) (locked []Row, err error) {
+	for len(locked) == 0 && err == nil {
+		var found survey
+		found, err = c.store.survey(ctx)
+		switch {
+		case err != nil:
+		case found.key.Token < c.store.Token || found.owner.Token < c.store.Token:
+			locked, err = c.store.publish(ctx, found.key, found.owner)
+		case len(found.overlaps) > 0:
+			locked, err = c.store.revokeOverlaps(ctx, found.overlaps)
+		case !found.ordered:
+			err = fmt.Errorf("%w: %s.table_name is not sorted by bytes; give it the collation of docs/sql-fence.md", ErrUnavailable, Table)
+		default:
+			return nil, nil
+		}
+	}
+	return locked, err
+}
+
+// Explain says why a transaction has got [ErrNotHeld].
+func (c Claimer) Explain(ctx context.Context) error {
+	found, err := c.store.survey(ctx)
+	switch {
+	case err != nil:
+		return err
+	case found.owner.Token < c.store.Token:
+		return ErrClaimLost
+	default:
+		return ErrNotHeld
+	}
+}
+
+// Unknown returns some of the owner rows below a token that release 0.3.0 has written, and that are not revoked. They do not say
+// which keys their owners have.
+func (c Claimer) Unknown(ctx context.Context, below uint64) ([]Row, error) {
+	s := c.store
+	return s.read(ctx, s.hasPrefix(s.ownerRow(""))+" AND "+s.revocable(unknownLayout, below)+" LIMIT "+decimal(batch))
+}
+
+// RevokeUnknown revokes all rows of [Claimer.Unknown], or returns those that are locked. No current owner may be below the token.
+func (c Claimer) RevokeUnknown(ctx context.Context, below uint64) (locked []Row, err error) {
+	for len(locked) == 0 {
+		rows, err := c.Unknown(ctx, below)
+		if err != nil || len(rows) == 0 {
+			return nil, err
+		}
+		names := make([]string, len(rows))
+		for i, r := range rows {
+			names[i] = r.Name
+		}
+		locked, err = c.store.update(ctx, names, c.store.revocable(unknownLayout, below), revokeAssignment)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return locked, nil
+}
+
+// survey holds the rows that concern an owner. A missing row has only a name.
+type survey struct {
+	owner, key Row
+	overlaps   []overlap
+	// ordered is set if the search for overlaps has come across the owner's modulus. In a table that was created by hand with a
+	// linguistic collation, that search finds nothing, and would silently miss other owners.
+	ordered bool
+}
+
+// survey returns an error if a row rejects the owner. It reads the owner's rows first, so if those have its token, then every
+// overlapping claim that the survey misses will see them.
+func (s store) survey(ctx context.Context) (survey, error) {
+	found := survey{owner: Row{Name: s.ownerRow(s.Shard)}, key: Row{Name: s.keyRow(s.Keys)}}
+	rows, err := s.readOrCreate(ctx, s.isOneOf(found.owner.Name, found.key.Name))
+	if err != nil {
+		return survey{}, err
+	}
+	for _, r := range rows {
+		if r.Name[len(s.Group)] == '/' {
+			found.owner = r
+		} else {
+			found.key = r
+		}
+	}
+	found.overlaps, found.ordered, err = s.readOverlaps(ctx)
+	if err != nil {
+		return survey{}, err
+	}
+	for _, o := range found.overlaps {
+		rows = append(rows, o.Row)
+	}
+	return found, s.rejection(rows)
+}
+
+// rejection looks for other clusters first, because their tokens are not comparable with the owner's.
+func (o *Owner) rejection(rows []Row) error {
+	for _, rejects := range []func(Row) bool{
+		func(r Row) bool { return r.Cluster != o.Cluster },
+		func(r Row) bool { return r.Token > o.Token },
+		func(r Row) bool { return r.Token == o.Token && r.revoked },
+	} {
+		if i := slices.IndexFunc(rows, rejects); i >= 0 {
+			return &RejectedError{By: rows[i]}
+		}
+	}
+	return nil
+}
+
+// readOrCreate creates the tables only on demand, so that an account without that privilege can use existing ones.
+func (s store) readOrCreate(ctx context.Context, condition string) ([]Row, error) {
+	rows, err := s.read(ctx, condition)
+	if err == nil || s.Dialect.Classify(err) == Conflict {
+		return rows, err
+	}
+	var create error
+	for _, statement := range s.Dialect.schema() {
+		// In PostgreSQL, the loser of a race to create a table gets an error, so only the next read decides.
+		create = s.exec(ctx, statement, nil)
+	}
+	if s.Dialect.Classify(create) == Conflict {
+		return nil, create
+	}
+	rows, err = s.read(ctx, condition)
+	if s.Dialect.Classify(err) == Refused {
+		return nil, fmt.Errorf("%w: this account can neither read nor create the table %s; create it and grant access as in "+
+			"docs/sql-fence.md: %w", ErrUnavailable, Table, errors.Join(err, create))
+	}
+	return rows, err
+}
+
+// publish stores the owner's token in the rows, in their order.
+func (s store) publish(ctx context.Context, rows ...Row) (locked []Row, err error) {
+	for _, r := range rows {
+		switch {
+		case r.Cluster == "":
+			err = s.insert(ctx, r.Name)
+		case r.Token < s.Token:
+			locked, err = s.update(ctx, []string{r.Name}, s.expand(publishCondition, nil), s.expand(publishAssignment, nil))
+		}
+		if err != nil || len(locked) > 0 {
+			break
+		}
+	}
+	return locked, err
+}
+
+func (s store) revocable(layout, below uint64) string {
+	return s.expand(revokeCondition, values{"other_layout": decimal(layout), "below": decimal(below)})
+}
+
+// revokeOverlaps revokes the owners of the first modulus among the overlaps. A key row is marked only after its owner row, because
+// later claims skip it from then on.
+func (s store) revokeOverlaps(ctx context.Context, overlaps []overlap) ([]Row, error) {
+	modulus := overlaps[0].Modulus
+	overlaps = slices.DeleteFunc(overlaps, func(o overlap) bool { return o.Modulus != modulus })
+	for part := range slices.Chunk(overlaps, batch) {
+		var ownerRows, keyRows []string
+		for _, o := range part {
+			ownerRows = append(ownerRows, s.ownerRow(o.Shard))
+			keyRows = append(keyRows, o.Name)
+		}
+		for _, names := range [][]string{ownerRows, keyRows} {
+			locked, err := s.update(ctx, names, s.revocable(layout(modulus), s.Token), revokeAssignment)
+			if err != nil || len(locked) > 0 {
+				return locked, err
+			}
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,115 @@
+package sqlfence
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/weir-project/weir/fence/sqltoken"
+)
+
+// Table has the rows of all groups.
+const Table = "weir_shard_fence"
+
+// Dialect is a family of databases.
+type Dialect uint8
+
+// The dialects. MySQL includes MariaDB.
+const (
+	PostgreSQL Dialect = iota + 1
+	MySQL
+	SQLite
+)
+
+// Detect queries the database, because tracing libraries wrap drivers and so hide their types.
+func Detect(ctx context.Context, db *sql.DB) (Dialect, error) {
+	var version string
+	err := db.QueryRowContext(ctx, "SELECT version()").Scan(&version)
+	switch {
+	case err != nil && (strings.Contains(err.Error(), "no such function") || strings.Contains(err.Error(), "database is locked")):
+		return SQLite, nil // these messages come from SQLite itself, whatever the driver
+	case err != nil:
+		return 0, fmt.Errorf("identify the database: %w", err)
+	case strings.HasPrefix(version, "PostgreSQL"):
+		return PostgreSQL, nil
+	case strings.IndexAny(version, "0123456789") == 0:
+		return MySQL, nil
+	default:
+		return 0, fmt.Errorf("%w: the database is %q; use PostgreSQL, MySQL, MariaDB or SQLite", ErrUnavailable, version)
+	}
+}
+
+// schema returns the statements that create the tables. They are those of a sink's fence, under other names.
+func (d Dialect) schema() []string {
+	var statements []string
+	switch d {
+	case PostgreSQL:
+		statements = sqltoken.PostgreSQL().Schema
+	case MySQL:
+		statements = sqltoken.MySQL().Schema
+	case SQLite:
+		statements = sqltoken.SQLite().Schema
+	}
+	for i := range statements {
+		statements[i] = strings.ReplaceAll(statements[i], sqltoken.FenceTable, Table)
+	}
+	return statements
+}
+
+// literal quotes text. The fence uses no parameters, because many drivers prepare such a statement in a round trip of its own, after
+// which a pooler may have switched the connection. Escape sequences depend on a session's settings, so unusual text is hexadecimal.
+func (d Dialect) literal(text string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:;"
+	quoted := "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	switch {
+	case d == SQLite || strings.Trim(text, plain) == "":
+		return quoted
+	case d == MySQL:
+		return "_utf8mb4 X'" + hex.EncodeToString([]byte(text)) + "'"
+	default:
+		return "convert_from(decode('" + hex.EncodeToString([]byte(text)) + "', 'hex'), 'UTF8')"
+	}
+}
+
+func (d Dialect) list(texts []string) string {
+	literals := make([]string, len(texts))
+	for i, text := range texts {
+		literals[i] = d.literal(text)
+	}
+	return strings.Join(literals, ", ")
+}
+
+// querier is a *sql.Conn or a *sql.Tx.
+type querier interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+}
+
+// query scans each result row into the fields of a T.
+func query[T any](ctx context.Context, q querier, statement string, fields func(*T) []any) (all []T, err error) {
+	rows, err := q.QueryContext(ctx, statement)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	for rows.Next() {
+		var next T
+		if err := rows.Scan(fields(&next)...); err != nil {
+			return nil, err
+		}
+		all = append(all, next)
+	}
+	return all, rows.Err()
+}
+
+func column[T any](value *T) []any { return []any{value} }
+
+// discard keeps a connection whose settings could not be restored from returning to the application's pool.
+func discard(conn *sql.Conn) {
+	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+}

@@ -1,0 +1,79 @@
+package sqlfence
+
+import (
+	"context"
+	"database/sql"
+	"time"
+)
+
+// Tx is a transaction that has just begun. Any implementation will do for PostgreSQL; the other dialects need a [StdTx].
+type Tx interface {
+	// Exec returns the number of rows that the statement has changed or, in PostgreSQL, selected.
+	Exec(ctx context.Context, statement string) (int64, error)
+	Commit(ctx context.Context) error
+	Rollback(ctx context.Context) error
+	// Interrupt rolls back while another goroutine uses the transaction, or does nothing if the driver does not allow that.
+	Interrupt()
+}
+
+// StdTx is a transaction of database/sql. Conn is nil if the application has begun it.
+type StdTx struct {
+	Tx   *sql.Tx
+	Conn *sql.Conn
+}
+
+// Exec implements Tx.
+func (t StdTx) Exec(ctx context.Context, statement string) (int64, error) {
+	result, err := t.Tx.ExecContext(ctx, statement)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+// Commit implements Tx.
+func (t StdTx) Commit(context.Context) error { return t.Tx.Commit() }
+
+// Rollback implements Tx.
+func (t StdTx) Rollback(context.Context) error { return t.Tx.Rollback() }
+
+// Interrupt implements Tx.
+func (t StdTx) Interrupt() { _ = t.Tx.Rollback() }
+
+// Guard fences one transaction. Its user must end it with either Commit or Rollback, also after an error.
+type Guard interface {
+	// Hold locks the owner row, or returns ErrNotHeld. From then on, no claim of the owner's keys completes while a statement of this
+	// transaction can still take effect. Unless idle is zero, the server ends the session if it receives no statement for that long.
+	Hold(ctx context.Context, idle time.Duration) error
+	// Verify fails if the database has rolled the transaction back since Hold, and Commit would not notice that.
+	Verify(ctx context.Context) error
+	// Commit returns ErrCommitUnknown unless it knows the outcome.
+	Commit(ctx context.Context) error
+	// Rollback returns an error if the connection is lost.
+	Rollback(ctx context.Context) error
+}
+
+// Guard returns the guard for a transaction of an owner whose claim is complete.
+func (o *Owner) Guard(tx Tx) Guard {
+	std, ok := tx.(StdTx)
+	switch {
+	case ok && o.Dialect == MySQL:
+		return &mysqlGuard{owner: o, tx: std}
+	case ok && o.Dialect == SQLite:
+		return &sqliteGuard{owner: o, tx: std}
+	default:
+		return postgresGuard{owner: o, Tx: tx}
+	}
+}
+
+func held(rows int64, err error) error {
+	if err == nil && rows == 0 {
+		return ErrNotHeld
+	}
+	return err
+}
+
+// ceiling converts a timeout without shortening it, and without exceeding the 24 days that PostgreSQL accepts.
+func ceiling(d, unit time.Duration) string {
+	return decimal(uint64((min(d, 24*24*time.Hour) + unit - 1) / unit))
+}

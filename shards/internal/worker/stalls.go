@@ -1,0 +1,62 @@
+package worker
+
+import (
+	"cmp"
+	"strings"
+	"sync"
+	"time"
+)
+
+// maxStallDetail bounds a heartbeat, which can carry the stalls of hundreds of shards.
+const maxStallDetail = 512
+
+// stalls holds what keeps a shard from working. Concurrent calls can wait for different things, so each has its own entry.
+type stalls struct {
+	mu       sync.Mutex
+	bySource map[any]stall
+}
+
+type stall struct {
+	reason, detail string
+	since          time.Duration
+}
+
+// SetStall reports to the leader that the shard has been unable to work since the given elapsed time of the node. The report lasts until
+// ClearStall is called with the same source, which is any comparable value.
+func (s *Shard) SetStall(source any, reason, detail string, since time.Duration) {
+	detail = strings.ToValidUTF8(detail[:min(len(detail), maxStallDetail)], "")
+	if s.stalls.set(source, stall{reason: reason, detail: detail, since: since}) {
+		s.placement.MarkProgress()
+	}
+}
+
+// ClearStall withdraws a source's report, if it has made one.
+func (s *Shard) ClearStall(source any) { s.SetStall(source, "", "", 0) }
+
+func (s *stalls) set(source any, next stall) (changed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.bySource[source] == next:
+		return false
+	case next.reason == "":
+		delete(s.bySource, source)
+	case s.bySource == nil:
+		s.bySource = map[any]stall{source: next}
+	default:
+		s.bySource[source] = next
+	}
+	return true
+}
+
+// oldest returns the stall that is the likely cause of the others.
+func (s *stalls) oldest() (oldest stall, found bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, next := range s.bySource {
+		if !found || cmp.Or(cmp.Compare(next.since, oldest.since), cmp.Compare(next.reason, oldest.reason)) < 0 {
+			oldest, found = next, true
+		}
+	}
+	return oldest, found
+}

@@ -1,0 +1,132 @@
+package shardsql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+// transaction is a transaction that has begun, with the application's function for it.
+type transaction struct {
+	sqlfence.Tx
+
+	fn func(context.Context) error
+}
+
+// call runs the attempts of one transaction, on the goroutine that its supervisor starts.
+type call struct {
+	settings
+
+	shard      *worker.Shard
+	claim      *claim
+	link       link
+	supervisor *supervisor
+	last       attempt
+}
+
+// attempt holds the facts that decide, together with its error, whether a failed attempt is retried.
+type attempt struct {
+	called         bool // the function was called
+	took           time.Duration
+	lostConnection bool
+}
+
+func newCall(db *sql.DB, s *shards.Shard, options []Option) *call {
+	shard := (*worker.Shard)(s)
+	return &call{settings: newSettings(shard, options), shard: shard, claim: claimOf(db, shard), link: link{database: databaseOf(db), db: db}}
+}
+
+func (c *call) now() time.Duration { return c.shard.Worker().Node.Elapsed() }
+
+func (c *call) run(ctx context.Context, work func() error) error {
+	c.supervisor = newSupervisor(ctx, c.shard)
+	err := c.supervisor.run(work)
+	if err == nil || errors.Is(err, ErrCommitUnknown) {
+		return err
+	}
+	if lost := c.shard.Check(); lost != nil { // the likely cause of any other error
+		return lost
+	}
+	return err
+}
+
+func (c *call) prepare() error {
+	if err := c.shard.Check(); err != nil || c.claim.owner.Load() != nil {
+		return err
+	}
+	return loseIfRejected(c.shard, c.claim.complete(c.supervisor.waiting, &c.link))
+}
+
+func (c *call) attempt(onConn bool, begin func(context.Context, *sql.Conn) (transaction, error)) error {
+	defer c.link.release()
+	if err := c.prepare(); err != nil {
+		return err
+	}
+	acquire := c.link.connect
+	if !onConn {
+		c.link.release() // begin may need the connection that the claim has used
+		acquire = c.link.awaitTurn
+	}
+	if err := acquire(c.supervisor.waiting); err != nil {
+		return err
+	}
+	// database/sql keeps the context of a begin, and rolls back when that ends. It therefore follows the caller's only while begin runs.
+	ctx, cancel := context.WithCancel(c.supervisor.cleanup)
+	defer cancel()
+	detach := context.AfterFunc(c.supervisor.waiting, cancel)
+	t, err := begin(ctx, c.link.conn)
+	if !detach() && err != nil {
+		return c.supervisor.waiting.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("begin: %w", err)
+	}
+	return c.fenced(t)
+}
+
+// fenced runs and ends a transaction. If the fence rejects it, the reason is read afterwards, which keeps the usual case short.
+func (c *call) fenced(t transaction) error {
+	owner := c.claim.owner.Load()
+	err := c.guarded(owner.Guard(t.Tx), t)
+	if c.last.called || !errors.Is(err, sqlfence.ErrNotHeld) {
+		return err
+	}
+	ctx := c.supervisor.waiting
+	c.link.release() // the server may have closed a stale owner's session
+	if err := c.link.connect(ctx); err != nil {
+		return err
+	}
+	return loseIfRejected(c.shard, owner.WithClaimer(ctx, c.link.conn, func(claimer sqlfence.Claimer) error { return claimer.Explain(ctx) }))
+}
+
+func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
+	committing := false
+	defer func() { // also if the function panics
+		if !committing {
+			err := guard.Rollback(c.supervisor.cleanup)
+			c.last.lostConnection = err != nil && !errors.Is(err, sql.ErrTxDone)
+		}
+	}()
+	if err := guard.Hold(c.supervisor.waiting, c.idleTimeout); err != nil {
+		return fmt.Errorf("lock the shard's fence row: %w", err)
+	}
+	began := c.now()
+	err := c.supervisor.callFunction(t)
+	c.last.called, c.last.took = true, c.now()-began
+	if err != nil {
+		return err
+	}
+	if err := guard.Verify(c.supervisor.cleanup); err != nil {
+		return err
+	}
+	return c.supervisor.commit(func(ctx context.Context) error {
+		committing = true
+		return guard.Commit(ctx)
+	})
+}

@@ -1,0 +1,94 @@
+//go:build full
+
+package shardsql_test
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+
+	"modernc.org/sqlite"
+)
+
+// interceptor runs around each call of the driver that is a round trip to the database.
+type interceptor func(statement string, send func() error) error
+
+// intercepted returns a pool of one connection.
+func (r *rig) intercepted(around interceptor) *sql.DB {
+	db := sql.OpenDB(connector{rig: r, around: around})
+	db.SetMaxOpenConns(1)
+	r.t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+type connector struct {
+	rig    *rig
+	around interceptor
+}
+
+func (c connector) Driver() driver.Driver { return c.rig.db.Driver() }
+
+func (c connector) Connect(context.Context) (driver.Conn, error) {
+	_, address := c.rig.address()
+	inner, err := c.Driver().Open(address)
+	if err != nil {
+		return nil, err
+	}
+	wrapped := conn{fullConn: inner.(fullConn), around: c.around}
+	if hooks, ok := inner.(sqlite.HookRegisterer); ok && !c.rig.opaque {
+		return hookedConn{conn: wrapped, HookRegisterer: hooks}, nil
+	}
+	return wrapped, nil
+}
+
+type fullConn interface {
+	driver.Conn
+	driver.ConnBeginTx
+	driver.ExecerContext
+	driver.QueryerContext
+	driver.SessionResetter
+}
+
+type conn struct {
+	fullConn
+	around interceptor
+}
+
+type hookedConn struct {
+	conn
+	sqlite.HookRegisterer
+}
+
+func intercept[T any](around interceptor, statement string, send func() (T, error)) (result T, err error) {
+	err = around(statement, func() (err error) {
+		result, err = send()
+		return err
+	})
+	return result, err
+}
+
+// Prepare follows an ExecContext or QueryContext that the driver has declined. That call stands in for the statement's execution.
+func (c conn) Prepare(query string) (driver.Stmt, error) {
+	return intercept(c.around, "PREPARE "+query, func() (driver.Stmt, error) { return c.fullConn.Prepare(query) })
+}
+
+func (c conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	return intercept(c.around, query, func() (driver.Result, error) { return c.fullConn.ExecContext(ctx, query, args) })
+}
+
+func (c conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	return intercept(c.around, query, func() (driver.Rows, error) { return c.fullConn.QueryContext(ctx, query, args) })
+}
+
+func (c conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	inner, err := intercept(c.around, "BEGIN", func() (driver.Tx, error) { return c.fullConn.BeginTx(ctx, options) })
+	return driverTx{inner: inner, around: c.around}, err
+}
+
+type driverTx struct {
+	inner  driver.Tx
+	around interceptor
+}
+
+func (t driverTx) Commit() error   { return t.around("COMMIT", t.inner.Commit) }
+func (t driverTx) Rollback() error { return t.around("ROLLBACK", t.inner.Rollback) }

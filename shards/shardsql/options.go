@@ -1,0 +1,39 @@
+package shardsql
+
+import (
+	"database/sql"
+	"time"
+
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+// Option changes a setting of [Do] or [Poll].
+type Option func(*settings)
+
+type settings struct {
+	isolation                           sql.IsolationLevel
+	retryFor, idleTimeout, pollInterval time.Duration
+}
+
+func newSettings(shard *worker.Shard, options []Option) settings {
+	s := settings{retryFor: 30 * time.Second, idleTimeout: shard.Worker().Lease + time.Second, pollInterval: time.Second}
+	for _, option := range options {
+		option(&s)
+	}
+	return s
+}
+
+// Isolation sets the isolation level. The default is that of the connection. A [Pool] rejects this option, because its own function
+// begins the transactions.
+func Isolation(level sql.IsolationLevel) Option { return func(s *settings) { s.isolation = level } }
+
+// RetryFor sets for how long after its first failure a transaction is retried. The default is 30 s, and 0 turns retries off.
+func RetryFor(d time.Duration) Option { return func(s *settings) { s.retryFor = d } }
+
+// IdleTimeout makes the server end a transaction that sends no statement for this long. That frees the locks and the connection of a
+// paused worker even if its successor cannot terminate the session. The default is one second more than the lease, and 0 keeps the
+// server's setting. SQLite has no such timeout.
+func IdleTimeout(d time.Duration) Option { return func(s *settings) { s.idleTimeout = d } }
+
+// PollInterval sets the longest wait of [Poll] between transactions that find no work. The default is 1 s.
+func PollInterval(d time.Duration) Option { return func(s *settings) { s.pollInterval = d } }

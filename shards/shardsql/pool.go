@@ -1,0 +1,108 @@
+package shardsql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+// Pool fences transactions of type T. Create one with [Pgx] or [Adapt], and share it among all shards.
+type Pool[T any] struct {
+	db *sql.DB
+	// beginsOnConn is set if begin needs a connection of db. Otherwise it gets nil, and takes one by itself.
+	beginsOnConn bool
+	begin        func(context.Context, *sql.Conn, sql.IsolationLevel) (T, error)
+	adapt        func(T, *sql.Conn) sqlfence.Tx
+}
+
+// Do is the function [Do] for the pool's transactions.
+func (p *Pool[T]) Do(ctx context.Context, s *shards.Shard, fn func(context.Context, T) error, options ...Option) error {
+	c := newCall(p.db, s, options)
+	if err := p.check(c.settings); err != nil {
+		return err
+	}
+	begin := func(ctx context.Context, conn *sql.Conn) (transaction, error) {
+		tx, err := p.begin(ctx, conn, c.isolation)
+		if err != nil {
+			return transaction{}, err
+		}
+		return p.bind(tx, conn, fn), nil
+	}
+	return c.run(ctx, func() error {
+		return c.retry(func() error { return c.attempt(p.beginsOnConn, begin) })
+	})
+}
+
+// Poll is the function [Poll] for the pool's transactions.
+func (p *Pool[T]) Poll(ctx context.Context, s *shards.Shard, fn func(context.Context, T) (int, error), options ...Option) error {
+	shard := (*worker.Shard)(s)
+	idle := backoff{timers: shard.Worker().Timers, limit: newSettings(shard, options).pollInterval}
+	for ctx.Err() == nil {
+		var items int
+		err := p.Do(ctx, s, func(ctx context.Context, tx T) (err error) {
+			items, err = fn(ctx, tx)
+			return err
+		}, options...)
+		switch {
+		case err != nil && errors.Is(err, ctx.Err()) && !errors.Is(err, ErrCommitUnknown):
+		case err != nil:
+			return err
+		case items > 0:
+			s.AddLoad(items)
+			idle.reset()
+		default:
+			_ = idle.wait(ctx)
+		}
+	}
+	return nil
+}
+
+// Claim shuts out the earlier owners of the shard's keys, as the first [Pool.Do] would. Only [Pool.Commit] needs it. After its first
+// success for a shard, it sends no statement.
+func (p *Pool[T]) Claim(ctx context.Context, s *shards.Shard, options ...Option) error {
+	c := newCall(p.db, s, options)
+	return c.run(ctx, func() error {
+		return c.retry(func() error {
+			defer c.link.release()
+			return c.prepare()
+		})
+	})
+}
+
+// Commit is like [Pool.Do], for a transaction that the caller has begun and not yet used. It cannot retry. It always ends the
+// transaction, perhaps only after it has returned, so the caller must not use that afterwards, not even to roll back.
+//
+// Call [Pool.Claim] before you begin: a claim must commit by itself, and open transactions may hold all connections. Begin with a
+// context that a planned stop does not cancel, because database/sql rolls back as soon as that context ends.
+func (p *Pool[T]) Commit(ctx context.Context, s *shards.Shard, tx T, fn func(context.Context, T) error, options ...Option) error {
+	c := newCall(p.db, s, options)
+	return c.run(ctx, func() error {
+		t := p.bind(tx, nil, fn)
+		err := p.check(c.settings)
+		if c.claim.owner.Load() == nil {
+			err = fmt.Errorf("%w: the shard is not claimed; call Claim before you begin the transaction", sqlfence.ErrUnavailable)
+		}
+		if err != nil {
+			_ = t.Rollback(c.supervisor.cleanup)
+			return err
+		}
+		defer c.link.release()
+		return c.fenced(t)
+	})
+}
+
+func (p *Pool[T]) check(s settings) error {
+	if s.isolation != sql.LevelDefault && !p.beginsOnConn {
+		return fmt.Errorf("%w: the option Isolation does not apply to a Pool; set the level where you begin the transaction", sqlfence.ErrUnavailable)
+	}
+	return nil
+}
+
+func (p *Pool[T]) bind(tx T, conn *sql.Conn, fn func(context.Context, T) error) transaction {
+	return transaction{Tx: p.adapt(tx, conn), fn: func(ctx context.Context) error { return fn(ctx, tx) }}
+}

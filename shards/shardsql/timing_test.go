@@ -1,0 +1,249 @@
+package shardsql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"net"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/weirv1"
+	_ "github.com/weir-project/weir/internal/oneprocessor"
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
+	"github.com/weir-project/weir/shards/internal/worker"
+	"github.com/weir-project/weir/shards/shardstest"
+)
+
+// fakeTx stands in for a driver under fake time. Like a blocked driver, it ignores contexts.
+type fakeTx struct{ on func(call string) }
+
+func (f fakeTx) RowsAffected() int64 { return 1 }
+
+func (f fakeTx) Exec(context.Context, string, ...any) (fakeTx, error) { return f, f.call("exec") }
+func (f fakeTx) Commit(context.Context) error                         { return f.call("commit") }
+func (f fakeTx) Rollback(context.Context) error                       { return f.call("rollback") }
+
+func (f fakeTx) call(name string) error { //nolint:unparam // the result keeps the methods above short
+	if f.on != nil {
+		f.on(name)
+	}
+	return nil
+}
+
+type serializationError struct{}
+
+func (serializationError) Error() string    { return "could not serialize" }
+func (serializationError) SQLState() string { return "40001" }
+
+// scene is a worker with one claimed shard.
+type scene struct {
+	cluster *shardstest.Cluster
+	worker  *shardstest.Worker
+	shard   *shards.Shard
+	pool    *Pool[fakeTx]
+	tx      fakeTx
+}
+
+// inHandler runs the test with the context of a handler, which returns when the test does.
+func inHandler(t *testing.T, test func(context.Context, *testing.T, *scene)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &scene{cluster: shardstest.New(t)}
+		started := make(chan context.Context, 1)
+		s.worker = s.cluster.Start(shards.Config{Group: "g", Count: 1, Abort: func(error) {}}, func(ctx context.Context, shard *shards.Shard) error {
+			s.shard = shard
+			started <- ctx
+			<-t.Context().Done()
+			<-ctx.Done()
+			return nil
+		})
+		ctx := <-started
+		db := new(sql.DB)
+		claimOf(db, (*worker.Shard)(s.shard)).owner.Store(&sqlfence.Owner{Dialect: sqlfence.PostgreSQL})
+		s.pool = Pgx(db, func(context.Context) (fakeTx, error) { return s.tx, s.tx.call("begin") })
+		test(ctx, t, s)
+	})
+}
+
+func (s *scene) stopAfter(d time.Duration) { time.AfterFunc(d, func() { _ = s.worker.Stop() }) }
+
+func (s *scene) health(t *testing.T) string {
+	group, err := s.cluster.Client().Group(t.Context(), "g", nil)
+	require.NoError(t, err)
+	text := group.GetHealth()
+	for shard, err := range s.cluster.Client().Shards(t.Context(), &weirv1.ListShardsRequest{Group: "g"}) {
+		require.NoError(t, err)
+		text += " " + shard.GetReason() + " " + shard.GetDetail()
+	}
+	return text
+}
+
+func TestBlockedDriverDoesNotOutlastTheStopGrace(t *testing.T) {
+	for _, blocked := range []string{"begin", "exec", "commit", "rollback"} {
+		for _, detached := range []bool{false, true} {
+			inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+				s.tx.on = func(call string) {
+					if call == blocked {
+						<-t.Context().Done()
+					}
+				}
+				if detached {
+					ctx = context.WithoutCancel(ctx)
+				}
+				began := time.Now()
+				s.stopAfter(time.Second)
+				err := s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error {
+					if blocked == "rollback" {
+						return sql.ErrNoRows
+					}
+					return nil
+				})
+				require.ErrorIs(t, err, errDatabaseWait)
+				require.Equal(t, blocked == "commit", errors.Is(err, ErrCommitUnknown))
+				require.Less(t, time.Since(began)-time.Second, shards.DefaultStopGrace)
+			})
+		}
+	}
+}
+
+func TestFunctionsContext(t *testing.T) {
+	lasts := func(ctx context.Context, t *testing.T, s *scene, want error) time.Duration {
+		began := time.Now()
+		s.tx.on = func(call string) { require.NotEqual(t, "commit", call) }
+		require.ErrorIs(t, s.pool.Do(ctx, s.shard, func(ctx context.Context, _ fakeTx) error {
+			<-ctx.Done()
+			return nil
+		}), want)
+		return time.Since(began)
+	}
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		timed, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		require.Equal(t, time.Second, lasts(timed, t, s, context.DeadlineExceeded))
+		s.stopAfter(time.Second)
+		require.Equal(t, time.Second+shards.DefaultStopGrace/2, lasts(ctx, t, s, context.Canceled))
+	})
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		time.AfterFunc(time.Second, func() { _ = (*worker.Shard)(s.shard).Lose("FENCED", "by the test") })
+		require.Equal(t, time.Second, lasts(ctx, t, s, shards.ErrNotOwner))
+	})
+}
+
+// The shard would be reported as stopped while the function still had side effects.
+func TestFunctionThatHangsOutsideTheDriverIsNotAbandoned(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		began := time.Now()
+		require.Error(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error {
+			time.Sleep(time.Minute)
+			return nil
+		}))
+		require.Equal(t, time.Minute, time.Since(began))
+	})
+}
+
+func TestGoexitEndsTheCaller(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		var calls []string
+		s.tx.on = func(call string) { calls = append(calls, call) }
+		go func() {
+			defer s.tx.on("exited")
+			_ = s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error {
+				runtime.Goexit()
+				return nil
+			})
+			s.tx.on("returned")
+		}()
+		synctest.Wait()
+		require.Equal(t, []string{"begin", "exec", "rollback", "exited"}, calls)
+	})
+}
+
+func TestRetriesShowInHealthAndEnd(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		began, result := time.Now(), make(chan error, 1)
+		go func() {
+			result <- s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return serializationError{} })
+		}()
+		time.Sleep(stallAfter + time.Second)
+		require.Regexp(t, "^stalled SHARD_DATABASE_WAIT .*could not serialize", s.health(t))
+		require.ErrorIs(t, <-result, serializationError{})
+		require.InDelta(t, 30.5, time.Since(began).Seconds(), 0.5)
+		time.Sleep(time.Second)
+		require.Regexp(t, "^ok", s.health(t))
+	})
+}
+
+func TestSlowFunctionShowsInHealthUnlessItHasADeadline(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		bounded, cancel := context.WithTimeout(ctx, time.Hour)
+		defer cancel()
+		for want, ctx := range map[string]context.Context{"^stalled SHARD_DATABASE_WAIT": ctx, "^ok": bounded} {
+			require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error {
+				time.Sleep(slowFunction - time.Second)
+				require.Regexp(t, "^ok", s.health(t))
+				time.Sleep(3 * time.Second)
+				require.Regexp(t, want, s.health(t))
+				return nil
+			}))
+		}
+	})
+}
+
+func TestStallThatEndsBetweenSessionsIsWithdrawn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &scene{cluster: shardstest.New(t)}
+		config := s.cluster.Config(shards.Config{Group: "g", Count: 1, Lease: 10 * time.Second})
+		dial, conns, owned := config.Dial, make(chan net.Conn, 10), make(chan *worker.Shard, 1)
+		config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := dial(ctx, address)
+			conns <- conn
+			return conn, err
+		}
+		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
+		running.Go(func() {
+			_ = shards.Run(t.Context(), config, func(ctx context.Context, shard *shards.Shard) error {
+				owned <- (*worker.Shard)(shard)
+				<-ctx.Done()
+				return nil
+			})
+		})
+		shard := <-owned
+		shard.SetStall(t, "BUSY", "by the test", 0)
+		time.Sleep(2500 * time.Millisecond)
+		require.Regexp(t, "^stalled BUSY", s.health(t))
+		for range len(conns) {
+			require.NoError(t, (<-conns).Close())
+		}
+		shard.ClearStall(t)
+		time.Sleep(3 * time.Second)
+		require.Regexp(t, "^ok", s.health(t))
+		require.NoError(t, shard.Check())
+	})
+}
+
+func TestPollBacksOffOnlyWithoutWork(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		var gaps []time.Duration
+		last := time.Now()
+		s.stopAfter(30 * time.Second)
+		require.NoError(t, s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) {
+			gaps, last = append(gaps, time.Since(last)), time.Now()
+			if len(gaps) == 12 {
+				return 7, nil
+			}
+			return 0, nil
+		}, PollInterval(2*time.Second)))
+		require.InDelta(t, 1.5, gaps[11].Seconds(), 0.5)
+		require.Zero(t, gaps[12])
+		require.InDelta(t, 7500, gaps[13].Microseconds(), 2500)
+	})
+}
