@@ -17,19 +17,10 @@ func main() {
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	db := openDatabase(ctx)
 	err := shards.Run(ctx, shards.Config{Group: "outbox", Count: shardCount}, func(ctx context.Context, s *shards.Shard) error {
-		for ctx.Err() == nil {
-			var sent int
-			err := shardsql.Tx(ctx, db, s, func(tx *sql.Tx) (err error) {
-				sent, err = relay(ctx, tx, s.Name(), s.Check)
-				return err
-			})
-			if err != nil {
-				return err // only this shard backs off
-			}
-			s.AddLoad(sent)
-			waitIfDrained(ctx, sent)
-		}
-		return nil
+		// An error that Poll cannot retry fails only this shard, which starts again after a backoff.
+		return shardsql.Poll(ctx, db, s, func(ctx context.Context, tx *sql.Tx) (int, error) {
+			return relay(ctx, tx, s.Name(), s.Check)
+		}, shardsql.PollInterval(pollEvery))
 	})
 	if err != nil {
 		log.Fatal(err)

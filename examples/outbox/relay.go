@@ -53,8 +53,7 @@ func relay(ctx context.Context, tx *sql.Tx, shard string, allow func() error) (s
 	if err := allow(); err != nil {
 		return 0, err
 	}
-	// If a move interrupted the request, the successor would send the events again.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	return sent, publish(ctx, events)
 }
@@ -81,14 +80,4 @@ func publish(ctx context.Context, events []byte) error {
 		return fmt.Errorf("the webhook responded with %s", response.Status)
 	}
 	return nil
-}
-
-// waitIfDrained waits for new events, unless the last batch was full.
-func waitIfDrained(ctx context.Context, sent int) {
-	if sent < batchSize {
-		select {
-		case <-ctx.Done():
-		case <-time.After(pollEvery):
-		}
-	}
 }

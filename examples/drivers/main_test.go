@@ -1,0 +1,107 @@
+//go:build full
+
+package main
+
+import (
+	"context"
+	"database/sql"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jmoiron/sqlx"
+	_ "github.com/lib/pq"
+	"github.com/stretchr/testify/require"
+	"gorm.io/driver/postgres"
+	"gorm.io/gorm"
+
+	"github.com/weir-project/weir/jepsen/database"
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardsql"
+	"github.com/weir-project/weir/shards/shardstest"
+)
+
+// Each worker has a pool of one connection.
+func TestArchivers(t *testing.T) {
+	example := func(useGORM bool) func(*testing.T, string) shards.Handler {
+		return func(t *testing.T, url string) shards.Handler {
+			native, err := pgxpool.New(t.Context(), url+"&pool_max_conns=1")
+			require.NoError(t, err)
+			t.Cleanup(native.Close)
+			handler, err := newHandler(native, useGORM)
+			require.NoError(t, err)
+			return handler
+		}
+	}
+	for name, open := range map[string]func(*testing.T, string) shards.Handler{
+		"pgx": example(false), "gorm": example(true), "gorm with prepared statements": preparedGORM, "sqlx with pq": sqlxArchiver,
+	} {
+		t.Run(name, func(t *testing.T) { checkArchiver(t, open) })
+	}
+}
+
+func openPQ(t *testing.T, url string) *sqlx.DB {
+	db := sqlx.MustOpen("postgres", url)
+	db.SetMaxOpenConns(1)
+	t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+func preparedGORM(t *testing.T, url string) shards.Handler {
+	orm, err := gorm.Open(postgres.New(postgres.Config{Conn: openPQ(t, url).DB}), &gorm.Config{PrepareStmt: true})
+	require.NoError(t, err)
+	pool, err := fenceGORM(orm)
+	require.NoError(t, err)
+	return gormArchiver(pool)
+}
+
+func sqlxArchiver(t *testing.T, url string) shards.Handler {
+	db := openPQ(t, url)
+	pool := shardsql.Adapt(db.DB,
+		func(ctx context.Context) (*sqlx.Tx, error) { return db.BeginTxx(ctx, nil) },
+		func(tx *sqlx.Tx) *sql.Tx { return tx.Tx })
+	return func(ctx context.Context, s *shards.Shard) error {
+		return pool.Poll(ctx, s, func(ctx context.Context, tx *sqlx.Tx) (int, error) {
+			var orders []order
+			if err := tx.SelectContext(ctx, &orders, "DELETE FROM orders WHERE shard = $1 RETURNING id, item", s.Name()); err != nil || len(orders) == 0 {
+				return 0, err
+			}
+			_, err := tx.NamedExecContext(ctx, "INSERT INTO archive (id, item) VALUES (:id, :item)", orders)
+			return len(orders), err
+		})
+	}
+}
+
+func checkArchiver(t *testing.T, open func(*testing.T, string) shards.Handler) {
+	url := database.New(t, database.PostgreSQL).URL()
+	db := openPQ(t, url)
+	schema, err := os.ReadFile("schema.sql")
+	require.NoError(t, err)
+	db.MustExec(string(schema))
+	addOrders := func() { db.MustExec("INSERT INTO orders (item) SELECT 'x' FROM generate_series(1, 1000)") }
+	await := func(condition string) {
+		require.Eventually(t, func() (met bool) { return db.Get(&met, condition) == nil && met }, time.Minute, 10*time.Millisecond, condition)
+	}
+
+	cluster := shardstest.New(t)
+	config := shards.Config{Group: "archive", Count: 4, Lease: 30 * time.Second}
+	addOrders()
+	first := cluster.Start(config, open(t, url))
+	await("SELECT count(*) > 0 FROM archive")
+	second, ended := open(t, url), make(chan error, 100)
+	cluster.Start(config, func(ctx context.Context, s *shards.Shard) error {
+		err := second(ctx, s)
+		ended <- err
+		return err
+	})
+	require.NoError(t, first.Stop())
+	addOrders()
+	await("SELECT count(*) = 2000 AND count(DISTINCT id) = 2000 FROM archive")
+
+	db.MustExec("UPDATE weir_shard_fence SET epoch = epoch + 1000 WHERE table_name = 'archive/0'") // as a successor would
+	addOrders()
+	require.Eventually(t, func() bool { return len(ended) > 0 }, time.Minute, 10*time.Millisecond)
+	require.ErrorIs(t, <-ended, shards.ErrNotOwner)
+	await("SELECT count(*) = 250 AND max(shard) = 0 FROM orders")
+}

@@ -1,0 +1,7 @@
+CREATE TABLE orders (
+    id    bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    item  text NOT NULL,
+    shard int GENERATED ALWAYS AS (id % 4) STORED
+);
+CREATE INDEX ON orders (shard, id);
+CREATE TABLE archive (id bigint NOT NULL, item text NOT NULL);
