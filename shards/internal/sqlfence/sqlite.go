@@ -91,25 +91,20 @@ func (g *sqliteGuard) release() {
 	}
 }
 
-// refuseCommits sets or removes a connection's commit hook, and reports whether the driver has one. modernc.org/sqlite and
-// mattn/go-sqlite3 have the same method, but with function types that no interface here could name.
+// refuseCommits sets or removes the commit hook of a connection of modernc.org/sqlite, and returns false for any other. The method's
+// parameter has a type of that driver, so no interface here could name it. mattn/go-sqlite3 has a similar method, but keeps every hook in
+// memory until the connection is closed.
 func refuseCommits(conn *sql.Conn, refuse bool) (done bool) {
+	var hook func() int32
+	if refuse {
+		hook = func() int32 { return 1 }
+	}
+	argument := reflect.ValueOf(hook)
 	_ = conn.Raw(func(driverConn any) error {
 		register := reflect.ValueOf(driverConn).MethodByName("RegisterCommitHook")
-		if !register.IsValid() || register.Type().NumIn() != 1 {
-			return nil
-		}
-		want := register.Type().In(0)
-		for _, candidate := range []any{func() int32 { return 1 }, func() int { return 1 }} {
-			hook := reflect.ValueOf(candidate)
-			if !hook.Type().AssignableTo(want) {
-				continue
-			}
-			if !refuse {
-				hook = reflect.Zero(want)
-			}
-			register.Call([]reflect.Value{hook})
-			done = true
+		done = register.IsValid() && register.Type().NumIn() == 1 && argument.Type().AssignableTo(register.Type().In(0))
+		if done {
+			register.Call([]reflect.Value{argument})
 		}
 		return nil
 	})
