@@ -52,6 +52,13 @@ func TestTakeoverWithSaturatedPools(t *testing.T) {
 			}
 			return sum
 		}
+		awaitCommits := func() {
+			for i := range commits {
+				last := commits[i].Load()
+				require.Eventually(t, func() bool { return commits[i].Load() > last+1 }, time.Minute, 10*time.Millisecond)
+			}
+		}
+		awaitCommits()
 		began, before := time.Now(), total()
 		var takeovers sync.WaitGroup
 		for _, s := range owned[:4] {
@@ -59,10 +66,7 @@ func TestTakeoverWithSaturatedPools(t *testing.T) {
 		}
 		takeovers.Wait()
 		t.Logf("all four shards committed within %v, and the others %d times meanwhile", time.Since(began).Round(time.Millisecond), total()-before)
-		for i := range commits {
-			last := commits[i].Load()
-			require.Eventually(t, func() bool { return commits[i].Load() > last+1 }, time.Minute, 10*time.Millisecond)
-		}
+		awaitCommits()
 		for _, resume := range paused {
 			require.Error(t, resume())
 		}
