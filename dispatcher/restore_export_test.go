@@ -40,7 +40,7 @@ func StartGeneration(t *testing.T, number fsm.Generation, backup *fsm.View, sour
 	var err error
 	c.leader, err = control.New(control.Config{
 		Proposer: c, Viewer: c, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
-		SharePercent: 100, StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
+		StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
 	})
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))

@@ -12,7 +12,7 @@
 //     continuously valid is an opening.
 //   - [Tracker] is the server side for one leader term. It batches heartbeats into ticks (log entries that renew the leases
 //     of the incarnations they name) and quorum checks, releases acks, and finds incarnations to expire. [Appends] records when
-//     this process received log entries, across terms. [Guard] rate-limits mass expiry.
+//     this process received log entries, across terms.
 //
 // # Safety
 //

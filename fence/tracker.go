@@ -245,8 +245,7 @@ type Node struct {
 	// Lease and Class are those recorded at registration.
 	Lease time.Duration
 	Class clock.Class
-	// Fenced is set if a command has fenced the incarnation. Ticks no longer renew it, and the Guard does not delay its
-	// expiry.
+	// Fenced is set if a command has fenced the incarnation. Ticks no longer renew it.
 	Fenced bool
 }
 

@@ -225,14 +225,6 @@ groups:
           summary: "Nodes of {{ $labels.job }} keep losing their leases."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirnodesexpiring
 
-      - alert: WeirExpiriesHeld
-        expr: max by (job) (weir_leader_expiries_held) > 0
-        for: 30s
-        labels: {severity: critical}
-        annotations:
-          summary: "So many nodes of {{ $labels.job }} are silent that the leader delays their failover."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirexpiriesheld
-
       - alert: WeirWritersMayOverlap
         expr: increase(weir_node_writes_late_total{sink="unfenced"}[1h]) > 0
         labels: {severity: critical}

@@ -47,7 +47,6 @@ tests:
         values: _x10 1x29 stale
       - {series: 'weir_node_gate_open{job="weir", instance="n1"}', values: 1x9 0x29 1x80}
       - {series: 'weir_leader_expiries_total{job="weir", outcome="applied"}', values: 0x9 1+1x29 30x80}
-      - {series: 'weir_leader_expiries_held{job="weir"}', values: 0x9 4x29 0x80}
       - {series: 'weir_node_writes_late_total{job="weir", instance="n1", sink="unfenced"}', values: 0x9 1x110}
       - {series: 'weir_node_fenced_total{job="weir", instance="n1", reason="CLOCK_STALLED"}', values: _x10 1x110}
       - {series: 'weir_tls_certificate_expiry_timestamp_seconds{job="weir", instance="n1"}', values: 2592600x39 31536000x80}
@@ -86,7 +85,6 @@ tests:
           - {value: 1, labels: '{alertname="WeirSourceNotInspected", changefeed="g"}'}
           - {value: 1, labels: '{alertname="WeirNodeCannotWrite", instance="n1"}'}
           - {value: 1, labels: '{alertname="WeirNodesExpiring"}'}
-          - {value: 1, labels: '{alertname="WeirExpiriesHeld"}'}
           - {value: 1, labels: '{alertname="WeirWritersMayOverlap", instance="n1", sink="unfenced"}'}
           - {value: 1, labels: '{alertname="WeirNodeClockFault", instance="n1", reason="CLOCK_STALLED"}'}
           - {value: 1, labels: '{alertname="WeirCertificateExpiring", instance="n1"}'}
@@ -114,7 +112,6 @@ tests:
       # A lost node and its failover.
       - {series: 'weir_leader_expiries_total{job="weir", outcome="applied"}', values: 0x9 1x21}
       - {series: 'weir_leader_expiries_total{job="weir", outcome="refused"}', values: 0+1x30}
-      - {series: 'weir_leader_expiries_held{job="weir"}', values: 0x9 1 0x20}
       - {series: 'weir_changefeed_health{job="weir", changefeed="moved", health="retrying"}', values: 0x9 1 1 0x19}
       - {series: 'weir_node_writes_late_total{job="weir", instance="n1", sink="fenced"}', values: 0x9 1x21}
       - {series: 'weir_node_fenced_total{job="weir", instance="n1", reason="INCARNATION_EXPIRED"}', values: _x10 1x20}

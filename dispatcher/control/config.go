@@ -52,7 +52,9 @@ type Config struct {
 	SplitKeys func(fsm.Dispatcher) ([]string, bool)
 	// Checker runs checks of a node's access to a source and a sink. If it is nil, no node is checked or named in health.
 	Checker Checker
-	// SharePercent is the percentage of live nodes that may expire together before expiry is throttled. One node always may.
+	// SharePercent has no effect.
+	//
+	// Deprecated: Every node whose lease has ended is expired at once, however many there are.
 	SharePercent int
 	// StepDown asks the server to step down. It is called from within Run and must not wait for Run to return.
 	StepDown func(reason string)
@@ -84,9 +86,6 @@ func (c *Config) Validate() error {
 		if !p.set {
 			errs = append(errs, fmt.Errorf("%s is required", p.name))
 		}
-	}
-	if c.SharePercent < 0 || c.SharePercent > 100 {
-		errs = append(errs, fmt.Errorf("SharePercent is %d; set it from 0 to 100", c.SharePercent))
 	}
 	return errors.Join(append(errs, c.Timing.Validate(), c.Limits.Validate())...)
 }

@@ -41,7 +41,7 @@ func TestSteadyLeaderOnlyTicks(t *testing.T) {
 func TestHeartbeatAllocatesNothing(t *testing.T) {
 	log := newFakeLog(&clock.Manual{})
 	inc := log.Do(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1}).Facts.Incarnation
-	h := Config{Viewer: log, Appends: log.Appends(), Clock: log.clk, Logger: hclog.NewNullLogger(), SharePercent: 100}
+	h := Config{Viewer: log, Appends: log.Appends(), Clock: log.clk, Logger: hclog.NewNullLogger()}
 	r, err := newLeaderTerm(&h, &counters{}, newDeclarations(), 1)
 	require.NoError(t, err)
 	r.fresh()

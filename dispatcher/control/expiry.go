@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -16,9 +15,8 @@ import (
 // proposes ExpireNode. From then on only a tick can renew the lease. The command names the incarnation's last tick, so it is
 // rejected if another one has come first.
 //
-// Expiring a node later is always safe, and the leader does so in two cases. After an election, it gives the nodes time to
-// reconnect (graceLeft). If many nodes fall silent together, the fence.Guard limits the rate, because a network partition is
-// then more likely than the failure of them all.
+// Expiring a node later is always safe, and the leader does so after an election, to give the nodes time to reconnect
+// (graceLeft). It does not matter how many nodes are due: none of them may work any longer, so waiting would protect nothing.
 
 // expiryLoop expires incarnations whose lease must have ended even under worst-case clock drift.
 func (r *leaderTerm) expiryLoop(ctx context.Context) error {
@@ -31,41 +29,12 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 		return nil
 	}
 	now := r.cfg.Clock.Now()
-	nodes, live := leased(view)
-	due := r.tracker.Due(now, nodes)
+	due := r.tracker.Due(now, leased(view))
 	due = slices.DeleteFunc(due, func(e fence.Expirable) bool { return r.graceLeft(now, e.ExpectTick, e.Fenced) > 0 })
-	admitted, err := r.limitExpiries(view, now, due, live)
-	if err != nil {
-		return err
-	}
-	for batch := range slices.Chunk(admitted, perProposal) {
+	for batch := range slices.Chunk(due, perProposal) {
 		r.proposeExpiries(ctx, view, batch)
 	}
-	r.counters.held.Store(uint64(len(due) - len(admitted)))
 	return nil
-}
-
-// limitExpiries returns the due expiries that may be proposed now. The workers of each group have their own guard, as do the
-// nodes that run changefeeds. Otherwise one group that loses many workers would delay every other failover.
-func (r *leaderTerm) limitExpiries(
-	view *fsm.View, now clock.Reading, due []fence.Expirable, live map[string]int,
-) (admitted []fence.Expirable, err error) {
-	dueByGroup := make(map[string][]fence.Expirable)
-	for _, e := range due {
-		n, _ := view.NodeOf(fsm.Incarnation(e.Incarnation))
-		dueByGroup[n.Group] = append(dueByGroup[n.Group], e)
-	}
-	maps.DeleteFunc(r.guards, func(group string, _ *fence.Guard) bool { return live[group] == 0 })
-	for _, group := range slices.Sorted(maps.Keys(dueByGroup)) {
-		if r.guards[group] == nil {
-			r.guards[group], err = fence.NewGuard(fence.GuardConfig{SharePercent: r.cfg.SharePercent})
-			if err != nil {
-				return nil, err
-			}
-		}
-		admitted = append(admitted, r.guards[group].Admit(now, dueByGroup[group], live[group])...)
-	}
-	return admitted, nil
 }
 
 // graceLeft returns how much longer this leader waits for a node to reconnect, whatever the state of its lease.
@@ -80,19 +49,14 @@ func (r *leaderTerm) graceLeft(now clock.Reading, lastTick uint64, fenced bool) 
 	return max(0, r.cfg.Timing.ReconnectGrace()-clock.MinElapsed(r.began, now))
 }
 
-// leased returns the incarnations that can hold a lease, and how many of them are live, by group.
-func leased(view *fsm.View) (nodes []fence.Node, live map[string]int) {
-	live = make(map[string]int)
+// leased returns the incarnations that can hold a lease.
+func leased(view *fsm.View) (nodes []fence.Node) {
 	for n := range view.Nodes() {
-		if ended(n.Status) {
-			continue
+		if !ended(n.Status) {
+			nodes = append(nodes, leaseHolder(n))
 		}
-		if n.Status == fsm.NodeStatusLive {
-			live[n.Group]++
-		}
-		nodes = append(nodes, leaseHolder(n))
 	}
-	return nodes, live
+	return nodes
 }
 
 func leaseHolder(n fsm.Node) fence.Node {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -74,21 +75,23 @@ func TestEndedWorkersAreRemovedUnlessAUserReliesOnThem(t *testing.T) {
 	})
 }
 
-func TestAGroupThatLosesManyWorkersDelaysNoOtherExpiry(t *testing.T) {
+func TestAllSilentNodesExpireAfterOneLease(t *testing.T) {
 	inBubble(t, func(h *harness) {
-		h.createGroup(1)
-		workers := []*fakeNode{h.joinWorker("a"), h.joinWorker("b"), h.joinWorker("c"), h.joinWorker("d")}
-		agent := h.join("agent")
+		h.createGroup(24)
+		var lost []*fakeNode
+		for i := range 12 {
+			lost = append(lost, h.joinWorker(fmt.Sprint("w", i)), h.join(fsm.NodeName(fmt.Sprint("agent", i))))
+		}
+		survivor := h.joinWorker("survivor")
 		h.pass(time.Second)
-		for _, n := range append(workers, agent) {
+		for _, n := range lost {
 			n.p.cut()
 		}
-		h.pass(h.wait() + time.Second)
-		require.Equal(t, fsm.NodeStatusExpired, agent.row().Status)
-		statuses := make(map[fsm.NodeStatus]int) // which worker expires first depends on their last heartbeats
-		for _, n := range workers {
-			statuses[n.row().Status]++
+		h.pass(h.wait() + 2*h.timing.Tick)
+		for _, n := range lost {
+			require.Equal(h.t, fsm.NodeStatusExpired, n.row().Status, n.row().Name)
 		}
-		require.Equal(t, map[fsm.NodeStatus]int{fsm.NodeStatusExpired: 1, fsm.NodeStatusLive: 3}, statuses)
-	}, func(c *Config) { c.SharePercent = 0 })
+		h.pass(time.Second)
+		require.Equal(h.t, 24, survivor.holds())
+	})
 }

@@ -55,7 +55,7 @@ func newHarness(t *testing.T, changes ...func(*Config)) *harness {
 	h.log = newFakeLog(h.clk)
 	cfg := Config{
 		Proposer: h.log, Viewer: h.log, Changed: h.log.Changed, Appends: h.log.Appends(), Clock: h.clk, Timers: clock.SystemTimers{},
-		Timing: h.timing, Limits: scheduler.DefaultLimits(), SharePercent: 100,
+		Timing: h.timing, Limits: scheduler.DefaultLimits(),
 		StepDown: func(string) {
 			h.mu.Lock()
 			defer h.mu.Unlock()

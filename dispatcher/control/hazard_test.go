@@ -208,38 +208,6 @@ func TestHazard_TheWaitCountsFromWhenTheEntryWasStoredAgain(t *testing.T) {
 	})
 }
 
-// Mass expiry is throttled. Beyond SharePercent, one node expires every two seconds.
-func TestHazard_MassExpiryIsThrottled(t *testing.T) {
-	inBubble(t, func(h *harness) {
-		t := h.t
-		var nodes []*fakeNode
-		for _, name := range []fsm.NodeName{"n1", "n2", "n3", "n4"} {
-			nodes = append(nodes, h.join(name))
-		}
-		h.pass(3 * time.Second)
-		for _, n := range nodes {
-			n.with(func() { n.noHeartbeats = true })
-		}
-		h.pass(h.wait() + 500*time.Millisecond)
-		for left := 3; left >= 0; left-- {
-			require.Equal(t, left, live(h), "at %v", h.now())
-			if left > 0 {
-				require.Equal(t, uint64(left), h.leader.Counters().HeldExpiries)
-			}
-			h.pass(2 * time.Second)
-		}
-	}, func(c *Config) { c.SharePercent = 0 })
-}
-
-func live(h *harness) (n int) {
-	for row := range h.log.View().Nodes() {
-		if row.Status == fsm.NodeStatusLive {
-			n++
-		}
-	}
-	return n
-}
-
 // A node has an epoch that this server has not issued, so the server is stale. It must close the session instead of ordering
 // a stop.
 func TestHazard_AServerThatIsProvenStaleOrdersNothing(t *testing.T) {

@@ -198,8 +198,7 @@ func TestHazard_OnlyTheSchedulerBacksOff(t *testing.T) {
 	})
 }
 
-// The expiry of fenced nodes is not throttled.
-func TestHazard_ExpiryOfFencedNodesIsNotThrottled(t *testing.T) {
+func TestHazard_FencedNodesExpireDespiteTheirHeartbeats(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		for _, name := range []fsm.NodeName{"n1", "n2", "n3"} {
@@ -213,7 +212,7 @@ func TestHazard_ExpiryOfFencedNodesIsNotThrottled(t *testing.T) {
 		for row := range h.log.View().Nodes() {
 			require.Equal(t, fsm.NodeStatusExpired, row.Status)
 		}
-	}, func(c *Config) { c.SharePercent = 0 })
+	})
 }
 
 // A new node gets its share, with one move at a time per dispatcher, and then balancing stops.

@@ -91,7 +91,7 @@ func (s *simServer) boot() {
 	s.patience = s.w.between(300*time.Millisecond, 600*time.Millisecond)
 	s.cfg = Config{
 		Proposer: s, Confirm: s.confirm, Viewer: s, Appends: s.appends, Clock: s.clock, Timers: simTimers{s}, Timing: s.w.timing,
-		Limits: scheduler.DefaultLimits(), SharePercent: 50, StepDown: s.stepDown, Logger: hclog.NewNullLogger(),
+		Limits: scheduler.DefaultLimits(), StepDown: s.stepDown, Logger: hclog.NewNullLogger(),
 		LeaderAddress: func() string { return "" }, WallMS: func() int64 { return 0 },
 	}
 	s.on(s.w.upTo(50*time.Millisecond), s.poll)

@@ -413,7 +413,7 @@ func (w *simWorld) hasLeaderChurn() bool { return w.seed%5 == 4 }
 
 // churnLeaders keeps every term shorter than a lease while a node is dead. The node must still expire, because at most the
 // first election restarts the wait. Ten terms suffice: the one in which it died, two in which each of the three servers waits for it
-// to reconnect, and one for the expiry of each node, because the guard against mass expiry may admit only one per term.
+// to reconnect, and three for the expiry, whose entry may be lost with its term.
 func (w *simWorld) churnLeaders() {
 	w.healAll()
 	dead := w.nodes[w.rand.IntN(simNodes)]

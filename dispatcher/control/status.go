@@ -125,9 +125,12 @@ type Counters struct {
 	Reports, ReportsDeduplicated uint64
 	// ListsAsked counts placement lists requested after a set hash mismatch.
 	ListsAsked uint64
-	// Expiries counts applied expiries, and ExpiriesRefused those that lost the race with a newer tick. HeldExpiries is the
-	// number currently throttled.
-	Expiries, ExpiriesRefused, HeldExpiries uint64
+	// Expiries counts applied expiries, and ExpiriesRefused those that lost the race with a newer tick.
+	Expiries, ExpiriesRefused uint64
+	// HeldExpiries is always zero.
+	//
+	// Deprecated: No expiry is held back.
+	HeldExpiries uint64
 	// SmallestExpiryMargin is the minimum time by which an expired node's silence exceeded its lease, on this server's
 	// clock. It is zero before the first expiry.
 	SmallestExpiryMargin time.Duration
@@ -148,7 +151,7 @@ type counters struct {
 
 	ticks, ticksLost, acks, refusedNames, silenced, stepDowns, sessions, refusedSessions atomic.Uint64
 	orders, strays, reports, reportsDeduplicated, listsAsked                             atomic.Uint64
-	expiries, expiriesRefused, held, planned, plansRefused                               atomic.Uint64
+	expiries, expiriesRefused, planned, plansRefused                                     atomic.Uint64
 	barrierReports, barrierReportsDeduplicated, barriersAsked                            atomic.Uint64
 	checkpoints, checkpointsRefused, drained, terms                                      atomic.Uint64
 	expiryMargin                                                                         atomic.Int64 // zero: none yet
@@ -172,7 +175,7 @@ func (c *counters) read() Counters {
 		Silenced: c.silenced.Load(), StepDowns: c.stepDowns.Load(), Sessions: c.sessions.Load(),
 		RefusedSessions: c.refusedSessions.Load(), Orders: c.orders.Load(), Strays: c.strays.Load(),
 		Reports: c.reports.Load(), ReportsDeduplicated: c.reportsDeduplicated.Load(), ListsAsked: c.listsAsked.Load(),
-		Expiries: c.expiries.Load(), ExpiriesRefused: c.expiriesRefused.Load(), HeldExpiries: c.held.Load(),
+		Expiries: c.expiries.Load(), ExpiriesRefused: c.expiriesRefused.Load(),
 		Planned: c.planned.Load(), PlansRefused: c.plansRefused.Load(),
 		BarrierReports: c.barrierReports.Load(), BarrierReportsDeduplicated: c.barrierReportsDeduplicated.Load(),
 		BarriersAsked: c.barriersAsked.Load(), Checkpoints: c.checkpoints.Load(),

@@ -22,12 +22,11 @@ type leaderTerm struct {
 	term       uint64
 	log        hclog.Logger
 	tracker    *fence.Tracker
-	guards     map[string]*fence.Guard // by group; owned by expiryLoop
-	planning   planning                // owned by scheduleLoop
-	earlyPlans earlyPlans              // owned by reconcileLoop
-	kicked     chan struct{}           // wakes reconcileLoop
-	planDue    chan struct{}           // wakes scheduleLoop before its period has passed
-	served     sync.WaitGroup          // sessions
+	planning   planning       // owned by scheduleLoop
+	earlyPlans earlyPlans     // owned by reconcileLoop
+	kicked     chan struct{}  // wakes reconcileLoop
+	planDue    chan struct{}  // wakes scheduleLoop before its period has passed
+	served     sync.WaitGroup // sessions
 	view       atomic.Pointer[fsm.View]
 	began      clock.Reading
 	health     healthResults
@@ -58,7 +57,7 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 	}
 	now := cfg.Clock.Now()
 	return &leaderTerm{
-		cfg: cfg, counters: n, term: term, log: cfg.Logger.With("term", term), tracker: tracker, guards: make(map[string]*fence.Guard),
+		cfg: cfg, counters: n, term: term, log: cfg.Logger.With("term", term), tracker: tracker,
 		planning: planning{rejected: make(map[subject]rejection)}, kicked: make(chan struct{}, 1), planDue: make(chan struct{}, 1),
 		peers: make(map[fsm.Incarnation]*peer), holders: make(map[fsm.ChangefeedID]holderRecord),
 		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,

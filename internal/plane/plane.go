@@ -69,7 +69,6 @@ func New(cfg Config) (*Plane, error) {
 	replica := &replica{admissions: admissionLogger{cfg.Logger.Named("admission")}}
 	leader, err := control.New(control.Config{
 		Proposer: replica, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
-		SharePercent:  expirePercent,
 		Checker:       taskChecker{p},
 		Confirm:       func(ctx context.Context, term uint64) error { return p.Node.Confirm(ctx, term) },
 		Changed:       func() <-chan struct{} { return p.Node.Changed() },
@@ -124,9 +123,6 @@ func (p *Plane) InContact() bool {
 	ok, _ := p.Node.Contact()
 	return ok
 }
-
-// expirePercent is the percentage of live nodes that may expire at once without throttling.
-const expirePercent = 34
 
 // lead runs the control loop for one leader term.
 func (p *Plane) lead(ctx context.Context, term uint64) {

@@ -57,7 +57,7 @@ func (c *Cluster) serve() {
 	timing := fence.DefaultTiming().WithLease(fence.MaxLease)
 	leader, err := control.New(control.Config{
 		Proposer: c.log, Viewer: c.log, Changed: c.log.Changed, Appends: c.log.Appends(),
-		Clock: c.clock, Timers: clock.SystemTimers{}, Timing: timing, Limits: limits, SharePercent: 100,
+		Clock: c.clock, Timers: clock.SystemTimers{}, Timing: timing, Limits: limits,
 		WallMS: wallMS, Logger: hclog.NewNullLogger(),
 		StepDown: func(reason string) { c.t.Errorf("shardstest: the leader has stepped down: %s", reason) },
 	})
