@@ -1,0 +1,135 @@
+package availability
+
+import "time"
+
+// excuses holds when one shard may be without a working owner.
+type excuses struct {
+	// waits are those that no policy can avoid, and those of the time in which Weir learns of a defect.
+	waits set
+	// restarts follow each handoff and each error. They are short, but may not add up; see MinShare.
+	restarts set
+}
+
+func (f *facts) excuse(s *Shard, gaps set) excuses {
+	obstacles := []Interval{{f.Span.From, f.Span.From}}
+	obstacles = append(obstacles, f.leaderless...)
+	obstacles = append(obstacles, f.unstaffed...)
+	for _, broken := range s.Broken {
+		obstacles = append(obstacles, Interval{broken.From, broken.To + f.retryDelay(s)})
+	}
+	for i := range s.Ownerships {
+		obstacles = append(obstacles, f.handlerDelays(&s.Ownerships[i])...)
+	}
+	var restarts []Interval
+	for _, gap := range gaps {
+		obstacles = append(obstacles, f.leaseWaits(s, gap)...)
+		restarts = append(restarts, f.backoffs(s, gap)...)
+	}
+	return excuses{waits: f.untilStarted(obstacles...), restarts: f.untilStarted(restarts...)}
+}
+
+// retryDelay returns how long after its repair a broken shard may be tried again.
+func (f *facts) retryDelay(s *Shard) time.Duration {
+	if s.Poison {
+		return f.Lease + IsolationBackoff
+	}
+	return Backoff
+}
+
+// handlerDelays returns when Weir had to wait for a handler: to miss its progress deadline, and to return.
+func (f *facts) handlerDelays(o *Ownership) (delays []Interval) {
+	if o.Stuck {
+		delays = append(delays, Interval{o.workEnd(), min(o.Held.To, o.workEnd()+f.ProgressDeadline)})
+	}
+	if o.Canceled > 0 && o.Held.To > o.Canceled {
+		delays = append(delays, Interval{o.Canceled, min(o.Held.To, o.Canceled+f.StopGrace)})
+	}
+	return delays
+}
+
+// backoffs returns the start of a gap, and the delays after the errors in it.
+func (f *facts) backoffs(s *Shard, gap Interval) []Interval {
+	delays := []Interval{{gap.From, gap.From}}
+	probed := false
+	for i := range s.Ownerships {
+		o := &s.Ownerships[i]
+		if !o.Failed || o.Held.To < gap.From || o.Held.To > gap.To {
+			continue
+		}
+		if f.workers[o.Worker].Defective && f.avoidable(o, o.Held.To) {
+			if probed { // only a probe can show that a worker has been repaired, but one is enough
+				continue
+			}
+			probed = true
+		}
+		delay := Interval{o.Held.To, o.Held.To}
+		if o.Held.Length() < QuickFailure {
+			delay.To += Backoff
+		}
+		delays = append(delays, delay)
+	}
+	return delays
+}
+
+// leaseWaits returns the waits for the leases of lost workers in one gap. The shard waits for its owner. It may also have been
+// given to a worker that was lost before it could start the handler, which no record shows.
+func (f *facts) leaseWaits(s *Shard, gap Interval) (waits []Interval) {
+	free := gap.From // before this, the shard cannot have been given to another worker
+	unseen := 0
+	for _, l := range f.losses {
+		if l.at > gap.To {
+			break
+		}
+		wait := Interval{l.at, f.expiry(l.at)}
+		switch owner := s.ownershipEndedBy(l); {
+		case f.started(wait.To+SuspectWait) < gap.From:
+			continue
+		case owner != nil:
+			free = max(free, l.at+f.Lease-f.Lease/5) // the last renewal may be two heartbeats old
+		case l.at+Lag >= free && f.mayHaveChosen(l):
+			unseen++
+		default:
+			continue
+		}
+		if f.lossesInARow(s, l.at)+unseen >= SuspectLosses {
+			wait.To += SuspectWait
+		}
+		waits = append(waits, wait)
+	}
+	return waits
+}
+
+// mayHaveChosen reports whether Weir may have given a shard to the worker just before its loss. Otherwise workers in a crash loop
+// would excuse a gap of any length.
+func (f *facts) mayHaveChosen(l loss) bool {
+	before := Interval{l.at - Lag, l.at}
+	if !l.worker.Alive.touches(before) {
+		return false
+	}
+	return !l.defect || f.learning.has(l.at) || f.untilStarted(f.unstaffed...).meets(Interval{l.at - Lag, l.at + Lag})
+}
+
+func (s *Shard) ownershipEndedBy(l loss) *Ownership {
+	for i := range s.Ownerships {
+		if o := &s.Ownerships[i]; o.endedBy(l) {
+			return o
+		}
+	}
+	return nil
+}
+
+// lossesInARow counts the shard's losses up to the given time, since it last worked for as long as Weir remembers a defect.
+func (f *facts) lossesInARow(s *Shard, until time.Duration) (count int) {
+	for _, l := range f.losses {
+		switch o := s.ownershipEndedBy(l); {
+		case l.at > until:
+			return count
+		case o == nil:
+		case o.Held.Length() >= Learning:
+			count = 1
+		default:
+			count++
+		}
+	}
+	return count
+}
