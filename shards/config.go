@@ -3,12 +3,10 @@ package shards
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -49,7 +47,8 @@ type Config struct {
 	Name string
 	// Address is what routers return for this worker's shards. Weir never connects to it.
 	Address string
-	// Labels are matched against the group's placement rules.
+	// Labels are matched against the group's placement rules. A worker without a Name also gets the label "host", with its host name,
+	// unless that is set here. By that label the cluster spreads small groups, and recognizes a worker that has restarted.
 	Labels map[string]string
 	// Weight is the worker's capacity relative to the others. The default is 100.
 	Weight uint32
@@ -62,9 +61,17 @@ type Config struct {
 	// MaxWrite is for stores that check no tokens: the longest time from [Shard.Check] until the write takes effect. Check then
 	// fails that long before the lease ends, and a successor starts no sooner than that long after the handler has returned.
 	MaxWrite time.Duration
-	// Abort is called for each handler that exceeds StopGrace. Go cannot stop a goroutine, so the default prints the error and exits
-	// the process with status 1. If Abort returns, the worker keeps the shard until the handler returns or the lease expires.
+	// ProgressDeadline is how long a handler may run without calling [Shard.Progress], from its start on. A handler that misses it is
+	// reported as stalled and canceled, and its shard is started again. The default is no deadline.
+	ProgressDeadline time.Duration
+	// Abort replaces the response to a handler that exceeds StopGrace. Go cannot stop a goroutine, so by default all workers of the
+	// [Process] hand over their other shards, and the process exits with status 1.
+	//
+	// If Abort is set, it is called at once for each such handler, and nothing is handed over. If it returns, the worker carries on,
+	// and keeps the shard until the handler returns or the lease expires. To replace only the exit, set Process.Exit instead.
 	Abort func(error)
+	// Process is the process that the worker belongs to. The default is [DefaultProcess].
+	Process *Process
 
 	// Logger receives failures and connection problems. The default writes warnings to standard error.
 	Logger hclog.Logger
@@ -76,31 +83,14 @@ func (c Config) withDefaults() Config {
 	c.Lease = cmp.Or(c.Lease, DefaultLease)
 	c.StopGrace = cmp.Or(c.StopGrace, DefaultStopGrace)
 	if c.Name == "" {
-		c.Name = uniqueName()
+		host, _ := os.Hostname() // an unknown host name is empty
+		c.Name, c.Labels = uniqueName(host), withHostLabel(c.Labels, host)
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.New(&hclog.LoggerOptions{Name: "weir", Level: hclog.Warn})
 	}
-	if c.Abort == nil {
-		c.Abort = exitProcess
-	}
+	c.Process = cmp.Or(c.Process, DefaultProcess)
 	return c
-}
-
-func exitProcess(err error) {
-	fmt.Fprintln(os.Stderr, "weir: exiting:", err)
-	os.Exit(1)
-}
-
-// uniqueName uses no process id, because containers can share both that and their host name.
-func uniqueName() string {
-	const maxHost = 55 // with the longest group name and the suffix, a node's name has 128 bytes
-	host, err := os.Hostname()
-	host = host[:min(len(host), maxHost)]
-	if err != nil || fsm.CheckShardName(host) != nil {
-		host = "worker"
-	}
-	return host + "-" + strings.ToLower(rand.Text()[:8])
 }
 
 // Validate returns an error if a setting is invalid. [Run] and [NewRouter] call it too.
@@ -116,8 +106,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("worker name %q: use printable text, so that GROUP/NAME has at most 128 bytes", c.Name)
 	case c.Lease < fence.MinLease || c.Lease > fence.MaxLease:
 		return fmt.Errorf("the lease is %v; set it from %v to %v", c.Lease, fence.MinLease, fence.MaxLease)
-	case c.StopGrace < 0 || c.MaxWrite < 0:
-		return errors.New("the stop grace and the maximum write time must not be negative")
+	case c.StopGrace < 0 || c.MaxWrite < 0 || c.ProgressDeadline < 0:
+		return errors.New("the stop grace, the progress deadline and the maximum write time must not be negative")
 	}
 	return c.timing().CheckWriteTime(c.MaxWrite)
 }

@@ -49,7 +49,7 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	ctx, shutDown := context.WithCancel(ctx)
 	defer shutDown()
 	failure := make(chan error, 1)
-	node, err := newNode(ctx, config, api, handler, func(err error) {
+	w, err := newWorker(ctx, config, api, handler, func(err error) {
 		select {
 		case failure <- err:
 		default:
@@ -59,7 +59,7 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	if err != nil {
 		return err
 	}
-	err = node.Run(ctx)
+	err = config.Process.run(&member{Worker: w, shutDown: shutDown}, func() error { return w.Node.Run(ctx) })
 	select {
 	case cause := <-failure:
 		return errors.Join(fmt.Errorf("join group %s: %w", config.Group, cause), err)
@@ -68,15 +68,15 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	}
 }
 
-// newNode connects the handler to a node runtime. fail ends ctx with a permanent error.
-func newNode(ctx context.Context, config Config, api *client.Client, handler Handler, fail func(error)) (*noderuntime.Node, error) {
+// newWorker connects the handler to a node runtime. fail ends ctx with a permanent error.
+func newWorker(ctx context.Context, config Config, api *client.Client, handler Handler, fail func(error)) (*worker.Worker, error) {
 	declared, err := labels.FromMap(config.Labels)
 	if err != nil {
 		return nil, err
 	}
 	w := &worker.Worker{
 		Name: fsm.WorkerName(config.Group, config.Name), Timers: clock.SystemTimers{},
-		Lease: config.Lease, StopGrace: config.StopGrace, MaxWrite: config.MaxWrite, Abort: config.Abort,
+		Lease: config.Lease, StopGrace: config.StopGrace, MaxWrite: config.MaxWrite, ProgressDeadline: config.ProgressDeadline, Abort: config.Abort,
 		LowestToken: func(ctx context.Context) (uint64, error) { return lowestToken(ctx, api, config.Group) },
 		Handler:     func(ctx context.Context, s *worker.Shard) error { return handler(ctx, (*Shard)(s)) },
 		Admit: func(work *fsm.Work) { // the group may have been removed and created again since the registration
@@ -84,6 +84,13 @@ func newNode(ctx context.Context, config Config, api *client.Client, handler Han
 				fail(err)
 			}
 		},
+	}
+	if w.Abort == nil {
+		w.AbortExits = true
+		w.Abort = func(err error) {
+			config.Process.handOverAndExit(err) // first, because a logger may block
+			config.Logger.Error("a handler is hung; handing over all other shards, and then exiting", "error", err)
+		}
 	}
 	dialer := &groupDialer{Dialer: api.NodeDialer(), config: config, groups: weirv1.NewGroupsClient(api), fail: fail}
 	timing := config.timing()
@@ -102,7 +109,7 @@ func newNode(ctx context.Context, config Config, api *client.Client, handler Han
 		},
 	})
 	dialer.node = w.Node
-	return w.Node, err
+	return w, err
 }
 
 func lowestToken(ctx context.Context, api *client.Client, group string) (uint64, error) {

@@ -10,8 +10,8 @@ import (
 // Handler works on one shard until ctx is canceled by a move, a drain, a pause, the worker's shutdown or a lapsed lease. It must then
 // stop everything that it has started, and return within Config.StopGrace. An error after the cancellation is not a failure.
 //
-// If it returns earlier, even with nil, or panics, the shard has failed. The shard is started again after a backoff, preferably on
-// another worker, unless the error is [Fatal]. Other shards are not affected.
+// If it returns earlier, even with nil, panics, or misses Config.ProgressDeadline, the shard has failed. The shard is started again,
+// unless the error is [Fatal]. Other shards are not affected.
 type Handler func(ctx context.Context, s *Shard) error
 
 // Shard is the ownership of one shard, for one call of a [Handler]. Its methods are safe for concurrent use.
@@ -20,6 +20,9 @@ type Shard worker.Shard
 // ErrNotOwner matches, with [errors.Is], every error of [Shard.Check]. It also matches the [context.Cause] of a handler that was
 // canceled because it had already lost its shard.
 var ErrNotOwner = worker.ErrNotOwner
+
+// ErrNoProgress is the [context.Cause] of a handler that was canceled because it has missed Config.ProgressDeadline.
+var ErrNoProgress = worker.ErrNoProgress
 
 func (s *Shard) state() *worker.Shard { return (*worker.Shard)(s) }
 
@@ -53,6 +56,10 @@ func (s *Shard) AddLoad(n int) {
 		s.state().AddLoad(uint64(n))
 	}
 }
+
+// Progress tells the worker that the handler is not stuck; see Config.ProgressDeadline. Call it after each step that has succeeded,
+// including one that has found no work. [Shard.AddLoad] and each commit of package shardsql count as progress too.
+func (s *Shard) Progress() { s.state().NoteProgress() }
 
 // Fatal marks an error that neither a retry nor another worker can fix. If a handler returns it, the shard is parked until
 // `weir group resume`. Fatal(nil) is nil.

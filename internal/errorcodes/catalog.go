@@ -446,6 +446,16 @@ var catalog = []section{
 			"A shard's handler or command ended without having been told to stop. The shard starts again after a backoff.",
 			"Read the message and the worker's log.",
 		},
+		{
+			"HANDLER_STUCK",
+			"A handler missed its progress deadline, or a command its health deadline. It is canceled, and the shard starts again.",
+			"Find the call that blocks, or raise the deadline.",
+		},
+		{
+			"HANDLER_RETRYING",
+			"A shard's handler failed without making progress, and its successor has made none yet.",
+			"Read the message and the worker's log.",
+		},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
 		{
 			"SHARD_COUNT_MISMATCH",

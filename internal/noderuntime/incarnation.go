@@ -53,7 +53,9 @@ type Incarnation struct {
 
 	fenced  chan struct{} // signalled when the gate is fenced
 	opened  chan struct{} // signalled when the gate opens, if heartbeats are infrequent
+	urgent  chan struct{} // signalled when there is progress that should not wait for the next periodic heartbeat
 	wake    chan struct{} // signalled when there may be something to send
+	settled chan struct{} // signalled when onlyAbandonedLeft may have become true
 	drained chan struct{} // closed when the last runner returns after stopAll or dropAll
 	ended   chan struct{} // closed by dropAll
 
@@ -63,6 +65,7 @@ type Incarnation struct {
 	holdReports   bool // placement reports are held back, because the Goodbye is expected to replace them
 	table         *placement.Table
 	active        map[session.Pair]*Placement // the placements whose runner has not returned
+	abandoned     map[session.Pair]bool       // those of them that a graceful shutdown does not wait for
 	unreported    map[session.Pair]int        // the placements with new progress, and how many heartbeats have left each one out
 	listRequested bool                        // the leader has requested the list of placements
 	session       SessionStatus
@@ -79,6 +82,7 @@ func newIncarnation(n *Node, reg session.Registered) (*Incarnation, error) {
 		Log: n.log.With("incarnation", reg.Incarnation.String()), node: n, opened: make(chan struct{}, 1),
 		fenced: make(chan struct{}, 1), wake: make(chan struct{}, 1), drained: make(chan struct{}), ended: make(chan struct{}),
 		table: placement.NewTable(), active: make(map[session.Pair]*Placement), unreported: make(map[session.Pair]int),
+		urgent: make(chan struct{}, 1), settled: make(chan struct{}, 1), abandoned: make(map[session.Pair]bool),
 	}
 	gate, err := fence.NewGate(fence.GateConfig{
 		Lease:  fence.LeaseConfig{Incarnation: uint64(reg.Incarnation), Lease: timing.Lease, Class: clock.ClassOf(n.cfg.Clock)},
@@ -195,6 +199,10 @@ func (inc *Incarnation) stopAll() bool {
 			return true
 		case <-deadline.C():
 			return true
+		case <-inc.settled:
+			if inc.onlyAbandonedLeft() {
+				return true
+			}
 		case <-inc.fenced:
 			return false
 		case <-hold.C():
@@ -204,6 +212,13 @@ func (inc *Incarnation) stopAll() bool {
 			inc.Wake()
 		}
 	}
+}
+
+// onlyAbandonedLeft reports whether the leader has acknowledged the end of every placement but the abandoned ones.
+func (inc *Incarnation) onlyAbandonedLeft() bool {
+	inc.mu.Lock()
+	defer inc.mu.Unlock()
+	return len(inc.abandoned) > 0 && inc.table.Len() == len(inc.abandoned)
 }
 
 // closeDrained requires inc.mu.

@@ -22,6 +22,7 @@ type Node struct {
 	log    hclog.Logger
 	ranges *ranges
 	work   sync.WaitGroup // the runners of all incarnations, and the goroutines that watch them close
+	left   chan struct{}  // see Left
 
 	mu         sync.Mutex
 	current    *Incarnation   // nil before the first registration
@@ -30,13 +31,14 @@ type Node struct {
 	gates      GateCounters
 }
 
-// New validates cfg and returns a node. Call Run to start it.
+// New validates cfg and returns a node. Call Run, once, to start it.
 func New(cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Node{cfg: cfg, log: cfg.Logger.Named("node").With("node", string(cfg.Node)), ranges: newRanges()}, nil
+	log := cfg.Logger.Named("node").With("node", string(cfg.Node))
+	return &Node{cfg: cfg, log: log, ranges: newRanges(), left: make(chan struct{})}, nil
 }
 
 // Run runs the node until ctx is done, and then shuts down gracefully: it stops all placements within Limits.StopDeadline
@@ -190,9 +192,13 @@ func (n *Node) sendGoodbye(ctx context.Context, inc *Incarnation) error {
 	return n.await(err)
 }
 
-// await waits up to Limits.StopDeadline for the runners of all incarnations. It returns err, joined with an error of its own if
-// some have not returned.
+// Left returns a channel that is closed when Run has nothing more to tell the cluster, and only waits for hung runners.
+func (n *Node) Left() <-chan struct{} { return n.left }
+
+// await is the last step of Run. It waits up to Limits.StopDeadline for the runners of all incarnations. It returns err, joined with
+// an error of its own if some have not returned.
 func (n *Node) await(err error) error {
+	close(n.left)
 	done := make(chan struct{})
 	go func() {
 		n.work.Wait()

@@ -69,6 +69,16 @@ func (p *Placement) Running() {
 	inc.Wake()
 }
 
+// Abandon declares that the runner is not expected to return. A graceful shutdown then ends as soon as the leader has released all
+// other placements. This one is not reported as stopped unless the runner does return.
+func (p *Placement) Abandon() {
+	inc := p.inc
+	inc.mu.Lock()
+	defer inc.mu.Unlock()
+	inc.abandoned[p.Pair] = true
+	signal(inc.settled)
+}
+
 // run is the placement's goroutine. Only the runner's return releases the key range and queues the final report.
 func (p *Placement) run() {
 	final := p.runner.Run(p.contexts())
@@ -78,6 +88,7 @@ func (p *Placement) run() {
 	inc.node.ranges.release(p.resource, p.Work.Span, p.Pair)
 	inc.mu.Lock()
 	delete(inc.active, p.Pair)
+	delete(inc.abandoned, p.Pair)
 	delete(inc.unreported, p.Pair)
 	inc.extension.PlacementEnded(p.Pair)
 	report := final.placementReport(p.Pair, p.ran)

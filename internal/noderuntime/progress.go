@@ -33,6 +33,12 @@ func (p *Placement) MarkProgress() {
 	}
 }
 
+// MarkUrgent is like [Placement.MarkProgress], and also sends a heartbeat early. It is for the beginning and the end of a stall.
+func (p *Placement) MarkUrgent() {
+	p.MarkProgress()
+	signal(p.inc.urgent)
+}
+
 // onlyPositionDiffers reports whether now has no news but its position. A higher StateAgeMS is no news either, because the
 // leader extrapolates that age.
 func onlyPositionDiffers(sent, now session.Progress) bool {
@@ -63,7 +69,11 @@ func (inc *Incarnation) progress() []session.Progress {
 			continue
 		}
 		inc.unreported[pair] = waited
-		all = append(all, ranked{s, s.LagMS + int64(waited)*time.Second.Milliseconds(), onlyPositionDiffers(p.sent, s)})
+		rank := s.LagMS + int64(waited)*time.Second.Milliseconds()
+		if inc.node.cfg.Group != "" && s.StallReason != p.sent.StallReason {
+			rank += time.Hour.Milliseconds() // health must not wait for the load of thousands of other shards
+		}
+		all = append(all, ranked{s, rank, onlyPositionDiffers(p.sent, s)})
 	}
 	slices.SortFunc(all, func(x, y ranked) int {
 		return cmp.Or(cmp.Compare(y.rank, x.rank), cmp.Compare(x.Dispatcher, y.Dispatcher))

@@ -34,6 +34,8 @@ const (
 	// maxSessionBackoff caps the delay between attempts to open a session. A new leader waits only fence.Timing.ReconnectGrace
 	// for the nodes to reconnect, so the delay must be shorter than that.
 	maxSessionBackoff = 250 * time.Millisecond
+	// urgentGap is the shortest time between two heartbeats that are sent early for [Placement.MarkUrgent].
+	urgentGap = 250 * time.Millisecond
 )
 
 // errQuiet ends a session whose leader does not acknowledge heartbeats.
@@ -149,6 +151,7 @@ func (inc *Incarnation) receive(stream session.NodeStream) error {
 			inc.table.Acked(placement.Version{Term: m.ReportAck.Term, Index: m.ReportAck.Index}, m.ReportAck.Pairs)
 			inc.extension.ReportsAcked()
 			inc.mu.Unlock()
+			signal(inc.settled)
 			inc.Wake()
 		case m.AskList != nil:
 			inc.mu.Lock()
@@ -190,6 +193,10 @@ func (inc *Incarnation) send(ctx context.Context, stream session.NodeStream) err
 	defer heartbeats.Stop()
 	flushTimer := inc.node.cfg.Timers.NewTimer(inc.Timing.Heartbeat)
 	defer flushTimer.Stop()
+	gap := inc.node.cfg.Timers.NewTimer(urgentGap)
+	gap.Stop()
+	defer gap.Stop()
+	urgent := inc.urgent
 	for {
 		if err := inc.heartbeat(stream); err != nil {
 			return err
@@ -207,6 +214,11 @@ func (inc *Incarnation) send(ctx context.Context, stream session.NodeStream) err
 				due = true
 			case <-inc.opened:
 				due = true
+			case <-urgent:
+				due, urgent = true, nil
+				gap.Reset(urgentGap)
+			case <-gap.C():
+				urgent = inc.urgent
 			case <-flushTimer.C():
 			case <-inc.wake:
 			}

@@ -127,6 +127,10 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	}
 	return c.supervisor.commit(func(ctx context.Context) error {
 		committing = true
-		return guard.Commit(ctx)
+		if err := guard.Commit(ctx); err != nil {
+			return err
+		}
+		c.shard.NoteProgress()
+		return nil
 	})
 }

@@ -35,5 +35,6 @@ func RetryFor(d time.Duration) Option { return func(s *settings) { s.retryFor = 
 // server's setting. SQLite has no such timeout.
 func IdleTimeout(d time.Duration) Option { return func(s *settings) { s.idleTimeout = d } }
 
-// PollInterval sets the longest wait of [Poll] between transactions that find no work. The default is 1 s.
+// PollInterval sets the longest wait of [Poll] between transactions that find no work. The default is 1 s. Poll never waits for
+// more than a quarter of the worker's progress deadline.
 func PollInterval(d time.Duration) Option { return func(s *settings) { s.pollInterval = d } }

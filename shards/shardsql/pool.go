@@ -42,6 +42,9 @@ func (p *Pool[T]) Do(ctx context.Context, s *shards.Shard, fn func(context.Conte
 func (p *Pool[T]) Poll(ctx context.Context, s *shards.Shard, fn func(context.Context, T) (int, error), options ...Option) error {
 	shard := (*worker.Shard)(s)
 	idle := backoff{timers: shard.Worker().Timers, limit: newSettings(shard, options).pollInterval}
+	if deadline := shard.Worker().ProgressDeadline; deadline > 0 {
+		idle.limit = min(idle.limit, deadline/4) // the rest is for the transaction
+	}
 	for ctx.Err() == nil {
 		var items int
 		err := p.Do(ctx, s, func(ctx context.Context, tx T) (err error) {

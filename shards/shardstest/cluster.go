@@ -67,6 +67,7 @@ func (c *Cluster) Client() *client.Client { return c.api }
 
 // Config connects a configuration to the cluster, for [shards.NewRouter] or for code that calls [shards.Run] itself. It also changes
 // three defaults: the lease is 2 s, warnings go to the test's log, and a hung handler fails the test instead of exiting.
+// To test the handover that precedes the exit, set a Process with an Exit function.
 func (c *Cluster) Config(config shards.Config) shards.Config {
 	config.Servers, config.Dial, config.TLS = []string{serverAddress}, c.dial, shards.TLSFiles{}
 	config.Clock = c.clock
@@ -74,7 +75,7 @@ func (c *Cluster) Config(config shards.Config) shards.Config {
 	if config.Logger == nil {
 		config.Logger = hclog.New(&hclog.LoggerOptions{Output: c.t.Output(), Level: hclog.Warn})
 	}
-	if config.Abort == nil {
+	if config.Abort == nil && (config.Process == nil || config.Process.Exit == nil) {
 		config.Abort = func(err error) { c.t.Errorf("shardstest: %v", err) }
 	}
 	return config

@@ -247,6 +247,9 @@ func (t *Table) Resend() {
 	}
 }
 
+// Len counts the placements that run, or whose final report is unacknowledged.
+func (t *Table) Len() int { return len(t.pairs) }
+
 // List returns all pairs in the table, sorted.
 func (t *Table) List() []session.Pair {
 	out := make([]session.Pair, 0, len(t.pairs))

@@ -2,12 +2,14 @@ package worker
 
 import "errors"
 
-// The reason codes of a shard's failures.
+// The reason codes of a shard's failures and stalls.
 const (
 	reasonFailed   = "HANDLER_FAILED"
 	reasonPanicked = "HANDLER_PANICKED"
 	reasonReturned = "HANDLER_RETURNED"
+	reasonStuck    = "HANDLER_STUCK"
 	reasonHung     = "HANDLER_HUNG"
+	reasonRetrying = "HANDLER_RETRYING"
 )
 
 // ErrNotOwner matches every [LostError].
@@ -15,6 +17,9 @@ var ErrNotOwner = errors.New("this worker no longer owns the shard")
 
 // ErrStopping cancels a handler that still owns its shard.
 var ErrStopping = errors.New("the shard is being moved, paused or removed")
+
+// ErrNoProgress cancels a handler that has missed its progress deadline.
+var ErrNoProgress = errors.New("the handler has missed its progress deadline")
 
 // LostError says why an ownership has ended. Unless the handler has already returned, it becomes the placement's final report.
 type LostError struct{ Reason, Detail string }

@@ -37,15 +37,11 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 	r.opening, r.cancel = opening, cancel
 	r.lasting, r.endLasting = context.WithCancel(context.Background())
 
+	r.beginProgress()
 	r.placement.Running()
 	returned := make(chan noderuntime.FinalReport, 1)
 	go r.call(ctx, returned) //nolint:contextcheck // a handler inherits the values of the worker's context
-	select {
-	case <-ctx.Done(): // also when the handler returns
-	case <-soft.Done():
-	case <-leased.Done():
-		_ = r.loseLease()
-	}
+	r.watch(ctx, soft, leased)
 	if r.Check() == nil {
 		cancel(ErrStopping)
 	}
@@ -55,6 +51,32 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 		_ = clock.Sleep(context.WithoutCancel(soft), r.worker.Timers, fence.EffectWait(r.worker.MaxWrite, clock.Monotonic))
 	}
 	return report
+}
+
+// watch returns when the handler has returned, or has to be canceled.
+func (r *runner) watch(handler, soft, leased context.Context) {
+	var timer clock.Timer
+	var due <-chan time.Time
+	if wait := r.reviewProgress(); wait > 0 {
+		timer = r.worker.Timers.NewTimer(wait)
+		defer timer.Stop()
+		due = timer.C()
+	}
+	for {
+		select {
+		case <-handler.Done(): // also when the handler returns
+			return
+		case <-soft.Done():
+			return
+		case <-leased.Done():
+			_ = r.loseLease()
+			return
+		case <-due:
+			if wait := r.reviewProgress(); wait > 0 {
+				timer.Reset(wait)
+			}
+		}
+	}
 }
 
 // call runs the handler. It has a goroutine of its own, so that even runtime.Goexit ends only the handler.
@@ -67,17 +89,25 @@ func (r *runner) call(ctx context.Context, returned chan<- noderuntime.FinalRepo
 		}
 		// Goroutines that the handler has left behind must fail their checks before a successor can start.
 		_ = r.Lose(reasonReturned, "the shard's handler has returned, so this worker no longer owns the shard")
+		r.endProgress(report)
 		returned <- report
 	}()
 	report = r.classify(ctx, r.worker.Handler(ctx, r.Shard))
-	if report.Reason != "" && report.Reason != fsm.EndedByGoodbye && report.Reason != fsm.EndedByLapse {
+	if failed(report) {
 		r.placement.Log.Warn("shard failed", "shard", r.Work().Shard, "reason", report.Reason, "error", report.Detail, "fatal", report.Fatal)
 	}
+}
+
+func failed(report noderuntime.FinalReport) bool {
+	return report.Reason != "" && report.Reason != fsm.EndedByGoodbye && report.Reason != fsm.EndedByLapse
 }
 
 // classify returns the report for a handler's result. Cancellation makes libraries fail with errors of their own, so an error that
 // follows it is no failure. Nor may a worker that has lost its shard park it: the loss is the likely cause of its error.
 func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalReport {
+	if errors.Is(context.Cause(ctx), ErrNoProgress) {
+		return r.stuckReport(err)
+	}
 	if lost, ok := errors.AsType[*LostError](r.Check()); ok {
 		return noderuntime.FinalReport{Reason: lost.Reason, Detail: lost.Detail}
 	}
@@ -113,10 +143,22 @@ func (r *runner) await(returned <-chan noderuntime.FinalReport) noderuntime.Fina
 		case <-late.C():
 			r.endLasting()
 		case <-grace.C():
-			r.SetStall(r, reasonHung, r.hungDetail(), r.worker.Node.Elapsed())
+			r.SetStall(r, reasonHung, r.hungDetail(), r.stalledSince())
+			r.ClearStall(&r.progress)
+			if r.worker.AbortExits {
+				r.placement.Abandon()
+			}
 			r.worker.Abort(errors.New(reasonHung + ": " + r.hungDetail()))
 		}
 	}
+}
+
+// stalledSince keeps the start time of a stall whose reason changes.
+func (r *runner) stalledSince() time.Duration {
+	if stall, found := r.stalls.oldest(); found {
+		return stall.since
+	}
+	return r.worker.Node.Elapsed()
 }
 
 func (r *runner) hungDetail() string {

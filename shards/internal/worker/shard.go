@@ -27,6 +27,7 @@ type Shard struct {
 	lost        atomic.Pointer[LostError]
 	load        atomic.Uint64
 	loadChanged atomic.Bool // the runtime has been told of load that it has not read yet
+	progress    progress
 	claims      sync.Map
 	stalls      stalls
 }
@@ -87,8 +88,9 @@ func (s *Shard) loseLease() error {
 	return s.Lose(fsm.EndedByLapse, "the worker's lease was not renewed in time, so it no longer owns the shard")
 }
 
-// AddLoad counts work. It takes the incarnation's lock at most once per heartbeat.
+// AddLoad counts work, which is also progress. It takes the incarnation's lock at most once per heartbeat.
 func (s *Shard) AddLoad(n uint64) {
+	s.NoteProgress()
 	s.load.Add(n)
 	if !s.loadChanged.Swap(true) {
 		s.placement.MarkProgress()

@@ -25,7 +25,11 @@ type stall struct {
 // ClearStall is called with the same source, which is any comparable value.
 func (s *Shard) SetStall(source any, reason, detail string, since time.Duration) {
 	detail = strings.ToValidUTF8(detail[:min(len(detail), maxStallDetail)], "")
-	if s.stalls.set(source, stall{reason: reason, detail: detail, since: since}) {
+	next := stall{reason: reason, detail: detail, since: since}
+	switch previous := s.stalls.swap(source, next); {
+	case previous.reason != next.reason:
+		s.placement.MarkUrgent()
+	case previous != next:
 		s.placement.MarkProgress()
 	}
 }
@@ -33,12 +37,11 @@ func (s *Shard) SetStall(source any, reason, detail string, since time.Duration)
 // ClearStall withdraws a source's report, if it has made one.
 func (s *Shard) ClearStall(source any) { s.SetStall(source, "", "", 0) }
 
-func (s *stalls) set(source any, next stall) (changed bool) {
+func (s *stalls) swap(source any, next stall) (previous stall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	previous = s.bySource[source]
 	switch {
-	case s.bySource[source] == next:
-		return false
 	case next.reason == "":
 		delete(s.bySource, source)
 	case s.bySource == nil:
@@ -46,7 +49,7 @@ func (s *stalls) set(source any, next stall) (changed bool) {
 	default:
 		s.bySource[source] = next
 	}
-	return true
+	return previous
 }
 
 // oldest returns the stall that is the likely cause of the others.

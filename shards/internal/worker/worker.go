@@ -12,7 +12,8 @@ import (
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
-// Worker holds what the shards of one worker share, across its incarnations. It must not change once the node runs.
+// Worker holds what the shards of one worker share, across its incarnations. Its exported fields must not change once the
+// node runs.
 type Worker struct {
 	Name    fsm.NodeName
 	Node    *noderuntime.Node
@@ -21,10 +22,16 @@ type Worker struct {
 	Admit func(*fsm.Work)
 	// Abort is called for a handler that has not returned StopGrace after its cancellation.
 	Abort func(error)
+	// AbortExits says that Abort shuts the worker down and ends the process, so that the shutdown need not wait for that handler.
+	AbortExits bool
+	// ProgressDeadline is how long a handler may run without progress, or zero for no limit.
+	ProgressDeadline time.Duration
 	// LowestToken asks the cluster for the lowest token among the group's current placements.
 	LowestToken                func(context.Context) (uint64, error)
 	Lease, StopGrace, MaxWrite time.Duration
 	Timers                     clock.Timers
+
+	fruitless fruitlessRuns
 }
 
 // Workload returns the workload of an incarnation. ctx ends when the worker shuts down, and is the parent of its handlers' contexts.

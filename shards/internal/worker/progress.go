@@ -1,0 +1,95 @@
+package worker
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/weir-project/weir/internal/noderuntime"
+)
+
+// minRetryStall is the shortest time for which a handler without a progress deadline is doubted; see beginProgress.
+const minRetryStall = time.Minute
+
+// progress records whether a handler gets work done. Its times are readings of the node's elapsed time.
+type progress struct {
+	// These are set before the handler is called.
+	began     time.Duration
+	doubtedTo time.Duration // when the stall HANDLER_RETRYING ends by itself, or zero
+
+	made atomic.Bool
+	last atomic.Int64 // maintained only if there is a deadline
+}
+
+// NoteProgress records that the handler is working.
+func (s *Shard) NoteProgress() {
+	if s.worker.ProgressDeadline > 0 {
+		s.progress.last.Store(int64(s.worker.Node.Elapsed()))
+	}
+	if !s.progress.made.Load() && !s.progress.made.Swap(true) {
+		s.worker.fruitless.progressSeen.Store(true)
+		s.ClearStall(&s.progress)
+	}
+}
+
+// beginProgress starts the deadline, and reports a stall if the shard's previous handler has failed without any progress. A handler
+// that blocks for seconds before each failure would otherwise look like one that works.
+//
+// Without a deadline, a healthy handler may be silent for as long as its shard is idle. The stall then also ends once the handler has
+// clearly outlived its predecessor.
+func (r *runner) beginProgress() {
+	w, now := r.worker, r.worker.Node.Elapsed()
+	r.progress.began = now
+	r.progress.last.Store(int64(now))
+	previous, found := w.fruitless.last(r.Work().Shard, now)
+	if !found || w.ProgressDeadline == 0 && !w.fruitless.progressSeen.Load() {
+		return
+	}
+	r.progress.doubtedTo = now + max(minRetryStall, 2*previous.took)
+	r.SetStall(&r.progress, reasonRetrying, "the handler has made no progress since this failure: "+previous.detail, previous.since)
+}
+
+// endProgress remembers for the shard's next handler how this one has ended.
+func (r *runner) endProgress(report noderuntime.FinalReport) {
+	if r.progress.made.Load() || !failed(report) {
+		r.worker.fruitless.forget(r.Work().Shard)
+		return
+	}
+	r.worker.fruitless.add(r.Work().Shard, r.progress.began, r.worker.Node.Elapsed(), report.Detail)
+}
+
+// reviewProgress cancels a handler that has missed its deadline. It returns when to call it again, or zero for never.
+func (r *runner) reviewProgress() (wait time.Duration) {
+	now, deadline := r.worker.Node.Elapsed(), r.worker.ProgressDeadline
+	if deadline == 0 {
+		if now < r.progress.doubtedTo {
+			return r.progress.doubtedTo - now
+		}
+		r.ClearStall(&r.progress)
+		return 0
+	}
+	last := time.Duration(r.progress.last.Load())
+	if now-last < deadline {
+		return deadline - (now - last)
+	}
+	if r.Check() == nil { // a process that was paused past its lease is not the handler's failure
+		r.SetStall(r, reasonStuck, r.stuckDetail(), min(last, r.stalledSince()))
+		r.ClearStall(&r.progress)
+		r.cancel(ErrNoProgress)
+	}
+	return 0
+}
+
+func (r *runner) stuckDetail() string {
+	return fmt.Sprintf("the handler made no progress for %v and was canceled", r.worker.ProgressDeadline)
+}
+
+// stuckReport includes the handler's error, which often names the call that was blocked. That error follows the cancellation, so it
+// does not park the shard even if it is fatal.
+func (r *runner) stuckReport(err error) noderuntime.FinalReport {
+	report := noderuntime.FinalReport{Reason: reasonStuck, Detail: r.stuckDetail()}
+	if err != nil {
+		report.Detail += ": " + err.Error()
+	}
+	return report
+}
