@@ -85,8 +85,8 @@ func (t Timing) WithLease(lease time.Duration) Timing {
 // expiry always use the lease itself.
 func (t Timing) TimeoutLease() time.Duration { return max(t.Lease, minTimeoutLease) }
 
-// ReconnectGrace returns how long a new leader lets nodes reconnect before it expires them, since they could not send
-// heartbeats while there was no leader. A node may need a backoff, an attempt at the lost leader, and one at the new one.
+// ReconnectGrace returns how long a leader lets nodes reconnect before it expires them, after an election or any other time in
+// which it could not hear them. A node may need a backoff, an attempt at the lost leader, and one at the new one.
 // Waiting longer than [Wait] is always safe.
 func (t Timing) ReconnectGrace() time.Duration { return 3 * t.Reconnect }
 

@@ -159,6 +159,17 @@ func (s *health) silenced(now clock.Reading) bool {
 		s.stalled && clock.MinElapsed(s.stalledSince, now) > s.limit
 }
 
+// Excuse takes d, which ends now, off the time for which nodes have been closed or stalled. Call it when the leader could not
+// send acks or orders for that long, so that it does not silence nodes for a failure of its own.
+func (t *Tracker) Excuse(d time.Duration, now clock.Reading) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	postpone := func(since clock.Reading) clock.Reading { return since.Add(max(0, min(d, clock.MinElapsed(since, now)))) }
+	for _, c := range t.contacts {
+		c.closedSince, c.stalledSince = postpone(c.closedSince), postpone(c.stalledSince)
+	}
+}
+
 // Batch is the set of heartbeats that one tick or quorum check covers, and whose acks it may release.
 type Batch struct {
 	heartbeats []captured

@@ -31,6 +31,7 @@ func TestConfirm_needs_no_disk(t *testing.T) {
 		for range 7 {
 			time.Sleep(100 * time.Millisecond)
 			require.NoError(t, node.Confirm(within(t, 10*time.Millisecond), before.Term))
+			require.True(t, node.HasQuorum())
 		}
 		require.NoError(t, <-applied)
 		require.Equal(t, before, node.Leadership())
@@ -66,6 +67,7 @@ func TestConfirm_fails_once_a_successor_is_elected(t *testing.T) {
 		require.Error(t, node.Confirm(within(t, time.Second), term))
 		inContact, _ := node.Contact()
 		require.False(t, inContact)
+		require.False(t, node.HasQuorum())
 	})
 }
 

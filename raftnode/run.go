@@ -209,6 +209,13 @@ func (n *Node) Contact() (ok bool, age time.Duration) {
 	return age <= n.cfg.ContactTimeout, age
 }
 
+// HasQuorum reports whether this server leads, and a majority of the voters has responded lately. Unlike [Node.Contact], it stays
+// true while an entry waits for a disk, because [Node.Confirm] still succeeds then.
+func (n *Node) HasQuorum() bool {
+	_, leads := n.lead.leading()
+	return leads && min(n.since(n.contact.Load()), n.quorumAge()) <= n.cfg.ContactTimeout
+}
+
 // never is the age of an event that has not happened.
 const never = time.Duration(1<<63 - 1)
 

@@ -27,6 +27,9 @@ type Config struct {
 
 	Backend  Backend
 	Sessions Sessions
+	// AcceptsSessions reports whether this server, while it leads, can renew leases. Nil means whenever the Backend has contact,
+	// which a slow disk interrupts too.
+	AcceptsSessions func() bool
 	// Exits is optional. Without it exit reports are proposed immediately, and may be rejected with EXIT_TOO_RECENT.
 	Exits Exits
 	// Soft is optional. Without it responses omit progress and lease state.

@@ -211,12 +211,25 @@ func (s *Server) awaitHello(ctx context.Context, stream *leaderStream) (session.
 	}
 }
 
+// acceptsSessions reports whether this server can renew leases, provided that it leads.
+func (s *Server) acceptsSessions() bool {
+	if s.config.AcceptsSessions != nil {
+		return s.config.AcceptsSessions()
+	}
+	contact, _ := s.replica.Contact()
+	return contact
+}
+
 // sessionRejection returns the Close that rejects the session, or nil if this server can serve it.
 func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *session.Close {
 	if s.host.Stopping() {
 		return &session.Close{Reason: "SERVER_STOPPING", Text: "this server is shutting down; try another server"}
 	}
-	if contact, _ := s.replica.Contact(); !contact {
+	if lead.Leading && !s.acceptsSessions() {
+		// After a rejection with any other reason, the nodes of earlier releases would not go on to the next server.
+		return &session.Close{Reason: outcome.ReasonNotLeader, Text: "this server was elected, but cannot renew leases now; try another server"}
+	}
+	if contact, _ := s.replica.Contact(); !contact && !lead.Leading {
 		e := s.host.OutOfContact(lead)
 		return &session.Close{Reason: outcome.ReasonNotLeader, Text: e.Error()}
 	}

@@ -327,7 +327,8 @@ func (s *Server) syncWithLeadership() {
 	contact, _ := s.replica.Contact()
 	s.setHealth(HealthReady, contact && (lead.Leading || (lead.Leader != "" && lead.Leader != s.config.ID)))
 	s.setHealth(HealthLeader, contact && lead.Leading)
-	s.endSessions(func(term uint64) bool { return !contact || !lead.Leading || lead.Term != term })
+	serves := lead.Leading && s.acceptsSessions()
+	s.endSessions(func(term uint64) bool { return !serves || lead.Term != term })
 }
 
 func (s *Server) setHealth(name string, serving bool) {

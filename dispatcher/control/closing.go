@@ -21,6 +21,8 @@ const (
 	CloseGenerationTooOld = "GENERATION_TOO_OLD"
 	// CloseServerStopping means that this server is shutting down.
 	CloseServerStopping = "SERVER_STOPPING"
+	// CloseQuorumLost means that this leader has no responses from a majority of the voters, and so cannot renew leases.
+	CloseQuorumLost = "QUORUM_LOST"
 	// CloseReplaced means that the incarnation has opened a newer session.
 	CloseReplaced = "REPLACED"
 	// CloseProtocol means that this server does not support the node's protocol version.
@@ -71,6 +73,11 @@ func unknownProtocol(version uint32) session.Close {
 
 func replaced() session.Close {
 	return session.Close{Reason: CloseReplaced, Text: "the node has opened a newer session; use that one"}
+}
+
+func quorumLost() session.Close {
+	return session.Close{Reason: CloseQuorumLost, Text: "a majority of the servers does not respond to this leader, so it cannot " +
+		"renew leases; try another server"}
 }
 
 func serverStopping() session.Close {

@@ -38,6 +38,9 @@ type Config struct {
 	// call. If it is set, leases are renewed without the log from feature level 4 on, and ticks become rare. The log must then put
 	// [Leader.PendingTicks] at the start of each entry.
 	Confirm func(ctx context.Context, term uint64) error
+	// HasQuorum reports whether a majority of the voters has responded lately. While it is false, the leader serves no sessions. It
+	// must not block, nor depend on a disk, since Confirm does not. Nil means always.
+	HasQuorum func() bool
 	// Changed returns a channel that is closed when the next entry is applied. If it is nil, the leader polls the Viewer.
 	Changed func() <-chan struct{}
 	// Appends holds when this process received log entries; it outlives terms.

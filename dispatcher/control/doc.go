@@ -8,7 +8,7 @@
 //
 //   - acknowledges heartbeats, which renews the nodes' leases, after a log entry (tick.go) or a quorum check (renewal.go);
 //   - advances the state machine's clock (logtime.go);
-//   - expires the incarnations whose lease must have ended (expiry.go);
+//   - expires the incarnations whose lease must have ended (expiry.go), unless it could not hear them itself (grace.go);
 //   - derives orders from the state, and retransmits them until the state changes (orders.go);
 //   - proposes the nodes' placement and barrier reports, unless they would change nothing (reports.go, barriers.go);
 //   - polls the nodes that an overdue barrier is waiting for (barrier_poll.go);

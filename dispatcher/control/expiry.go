@@ -15,8 +15,8 @@ import (
 // proposes ExpireNode. From then on only a tick can renew the lease. The command names the incarnation's last tick, so it is
 // rejected if another one has come first.
 //
-// Expiring a node later is always safe, and the leader does so after an election, to give the nodes time to reconnect
-// (graceLeft). It does not matter how many nodes are due: none of them may work any longer, so waiting would protect nothing.
+// Expiring a node later is always safe, and the leader does so if it could not hear the node (grace.go). It does not matter how
+// many nodes are due: none of them may work any longer, so waiting would protect nothing.
 
 // expiryLoop expires incarnations whose lease must have ended even under worst-case clock drift.
 func (r *leaderTerm) expiryLoop(ctx context.Context) error {
@@ -29,24 +29,14 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 		return nil
 	}
 	now := r.cfg.Clock.Now()
+	r.listen(now) // after a pause, this loop may be the first to run
 	due := r.tracker.Due(now, leased(view))
-	due = slices.DeleteFunc(due, func(e fence.Expirable) bool { return r.graceLeft(now, e.ExpectTick, e.Fenced) > 0 })
+	r.listening.noteDue(due)
+	due = slices.DeleteFunc(due, func(e fence.Expirable) bool { return r.graceLeft(now, e.Incarnation, e.ExpectTick, e.Fenced) > 0 })
 	for batch := range slices.Chunk(due, perProposal) {
 		r.proposeExpiries(ctx, view, batch)
 	}
 	return nil
-}
-
-// graceLeft returns how much longer this leader waits for a node to reconnect, whatever the state of its lease.
-//
-// A server does not grant it again and again: a node whose last tick precedes this server's previous term gets none.
-// Otherwise a dead node would never be expired while every term is shorter than the grace. A fenced node gets none either,
-// because its lease cannot be renewed.
-func (r *leaderTerm) graceLeft(now clock.Reading, lastTick uint64, fenced bool) time.Duration {
-	if fenced || lastTick < r.previousBegin {
-		return 0
-	}
-	return max(0, r.cfg.Timing.ReconnectGrace()-clock.MinElapsed(r.began, now))
 }
 
 // leased returns the incarnations that can hold a lease.

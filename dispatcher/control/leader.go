@@ -102,6 +102,13 @@ func (l *Leader) Serve(ctx context.Context, stream session.LeaderStream, hello s
 	return r.serve(ctx, k)
 }
 
+// AcceptsSessions reports whether a leading server should accept a session now. The Leader takes false to mean that a node was
+// turned away, and lets the nodes reconnect before it expires any.
+func (l *Leader) AcceptsSessions() bool {
+	r := l.current()
+	return r != nil && r.listen(l.cfg.Clock.Now())
+}
+
 func (l *Leader) reject(stream session.LeaderStream, c session.Close) error {
 	l.counters.refusedSessions.Add(1)
 	if err := stream.Send(session.FromLeader{Close: &c}); err != nil {

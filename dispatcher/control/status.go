@@ -102,7 +102,8 @@ func (c *peer) describe(info *LeaseInfo, now clock.Reading) {
 // expiresIn returns the time until an incarnation may be expired.
 func (r *leaderTerm) expiresIn(n fsm.Node, now clock.Reading) time.Duration {
 	wait := fence.Wait(leaseOf(n), clock.Class(n.ClockClass), clock.ClassOf(r.cfg.Clock))
-	return max(wait-r.tracker.Silence(leaseHolder(n), now), r.graceLeft(now, n.LastTick, n.Status == fsm.NodeStatusFenced))
+	holder := leaseHolder(n)
+	return max(wait-r.tracker.Silence(holder, now), r.graceLeft(now, holder.Incarnation, holder.LastTick, holder.Fenced))
 }
 
 // Counters holds a Leader's totals across all terms.

@@ -34,6 +34,7 @@ type leaderTerm struct {
 	watchdog   watchdog
 	checks     *checkResults
 	logTime    logTime
+	listening  listening
 	// quorumInDoubt is set when a tick or a quorum check has failed. It calls for a tick, which either commits or makes the leader
 	// step down.
 	quorumInDoubt atomic.Bool
@@ -63,6 +64,7 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,
 		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)}, watchdog: watchdog{cfg: cfg},
 		checks: newCheckResults(), declarations: declared, logTime: logTime{began: now},
+		listening:     listening{timing: cfg.Timing, observed: now, resumed: now},
 		previousBegin: n.lastBegin.Swap(cfg.Viewer.View().Meta().BeganAt),
 	}, nil
 }
@@ -93,6 +95,7 @@ func (r *leaderTerm) loops() []func(context.Context) error {
 		r.watchdog.watch("tick", r.tickLoop),
 		r.watchdog.watch("step-down", r.stepDownLoop),
 		r.watchdog.watch("reconcile", r.reconcileLoop),
+		r.watchdog.watch("listening", r.listeningLoop),
 		r.watchdog.watch("expiry", r.expiryLoop),
 		r.watchdog.watch("scheduling", r.scheduleLoop),
 		r.watchdog.watch("watermark", r.watermarkLoop),
@@ -116,6 +119,12 @@ func (r *leaderTerm) close() {
 	c := notLeader(r.cfg.LeaderAddress())
 	r.mu.Lock()
 	r.closed = true
+	r.mu.Unlock()
+	r.closeSessions(c)
+}
+
+func (r *leaderTerm) closeSessions(c session.Close) {
+	r.mu.Lock()
 	sessions := r.sessionsLocked()
 	r.mu.Unlock()
 	for _, k := range sessions {

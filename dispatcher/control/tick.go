@@ -59,10 +59,12 @@ func (r *leaderTerm) tick(ctx context.Context, batch *fence.Batch, now clock.Rea
 	if err != nil {
 		r.counters.ticksLost.Add(1)
 		r.quorumInDoubt.Store(true)
+		r.excuseDropped(batch, now)
 		r.log.Debug("tick not applied, its heartbeats are not acknowledged", "error", err)
 		return
 	}
 	r.counters.ticks.Add(1)
+	r.listening.noteDropped(nil)
 	r.noteCommitted(now)
 	index, rejected := verdicts[0].Index, rejectedIncarnations(verdicts)
 	if len(rejected) > 0 {
@@ -75,6 +77,13 @@ func (r *leaderTerm) tick(ctx context.Context, batch *fence.Batch, now clock.Rea
 	if r.owns(view) && r.renewsByQuorum(view) {
 		r.tracker.Enroll(batch, index)
 	}
+}
+
+// excuseDropped keeps the leader from blaming nodes for a tick that it captured at the given time, and has failed to commit.
+func (r *leaderTerm) excuseDropped(batch *fence.Batch, captured clock.Reading) {
+	now := r.cfg.Clock.Now()
+	r.listening.noteDropped(batch.Incarnations())
+	r.tracker.Excuse(max(clock.MaxElapsed(captured, now), r.cfg.Timing.Tick), now)
 }
 
 func (r *leaderTerm) release(acks []fence.Ack, index uint64, captured clock.Reading) {

@@ -533,7 +533,7 @@ var catalog = []section{
 			"It claims its spans once the lease is valid.",
 		},
 		{"LEASE_FENCED INCARNATION_EXPIRED INCARNATION_REPLACED", "The incarnation has ended.", "The node registers again."},
-		{"STALE_SERVER SERVER_STOPPING LEADER_QUIET REPLACED", "The session has ended.", "The node opens another."},
+		{"STALE_SERVER SERVER_STOPPING QUORUM_LOST LEADER_QUIET REPLACED", "The session has ended.", "The node opens another."},
 		{"SESSION_DUPLICATE", "Two attempts to open one session reached the leader.", "The node keeps the first."},
 		{"EXIT_TOO_RECENT", "An exited node's writes may be in flight.", "The leader waits."},
 		{

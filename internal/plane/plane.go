@@ -71,6 +71,7 @@ func New(cfg Config) (*Plane, error) {
 		Proposer: replica, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
 		Checker:       taskChecker{p},
 		Confirm:       func(ctx context.Context, term uint64) error { return p.Node.Confirm(ctx, term) },
+		HasQuorum:     func() bool { return p.Node.HasQuorum() },
 		Changed:       func() <-chan struct{} { return p.Node.Changed() },
 		StepDown:      func(reason string) { p.Node.StepDown(reason) },
 		LeaderAddress: func() string { return p.Node.LeaderHint().GRPCAddress },
@@ -106,7 +107,8 @@ func New(cfg Config) (*Plane, error) {
 	replica.Node = p.Node
 	p.API, err = server.New(server.Config{
 		ID: raft.ID, Listener: cfg.Listener, HTTP: cfg.HTTP, PeerDial: cfg.PeerDial, Backend: replica,
-		Sessions: leader, Exits: leader, Soft: softState{leader}, Timers: cfg.Timers, HistoryDir: cfg.HistoryDir,
+		Sessions: leader, AcceptsSessions: leader.AcceptsSessions,
+		Exits: leader, Soft: softState{leader}, Timers: cfg.Timers, HistoryDir: cfg.HistoryDir,
 		Logger: cfg.Logger.Named("api"), Wall: cfg.Wall, TimeLeft: timeLeft(leader),
 		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat, Version: version.String(),
 		Credentials: grpctls.New(cfg.TLS, cfg.Logger.Named("api")), PeerCredentials: grpctls.New(cfg.TLS, nil),
