@@ -32,3 +32,25 @@ func TestTheWaitForANameCoversItsHoldersLease(t *testing.T) {
 		require.NoError(t, r.stop())
 	})
 }
+
+// silentHolderError is the NODE_LIVE of a holder that the leader does not hear.
+type silentHolderError struct{ nameHeldError }
+
+func (silentHolderError) Number(fact string) uint64 {
+	return map[string]uint64{"holder_silent": 1}[fact]
+}
+
+func TestNodeGivesUpANameOnlyWhileItsHolderIsHeard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, began := newLeader(t), time.Now()
+		l.reject = func(int) error {
+			if time.Since(began) < 5*time.Minute {
+				return silentHolderError{}
+			}
+			return nameHeldError{}
+		}
+		r := newRig(t, newWorld(), func(c *Config) { c.Dialer, c.WaitForName = l, 5*time.Second })
+		require.ErrorContains(t, <-r.result, codeNodeLive)
+		require.InDelta(t, 301, time.Since(began).Seconds(), 1)
+	})
+}

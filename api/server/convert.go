@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/internal/render"
@@ -52,4 +53,17 @@ func (s *Server) nodeToProto(view *fsm.View, n fsm.Node) *weirv1.Node {
 		}
 	}
 	return out
+}
+
+// holderSilence is twice the longest heartbeat period. A new process waits longer than this for its name, so a holder that was heard
+// more recently has outlived that process's start, and is not its crashed predecessor.
+const holderSilence = 2 * time.Second
+
+// silent reports whether the leader has not heard from an incarnation lately.
+func (s *Server) silent(inc fsm.Incarnation) bool {
+	if s.config.Soft == nil {
+		return false
+	}
+	lease, heard := s.config.Soft.Lease(inc)
+	return !heard || lease.HeardAge > holderSilence
 }

@@ -152,6 +152,7 @@ func (s *Server) assemble() {
 	s.log, _ = s.replica.(Log)
 	s.host = host.New(host.Config{
 		ID: c.ID, Replica: s.replica, Soft: c.Soft, Timers: c.Timers, Logger: c.Logger, Wall: c.Wall, Tick: c.Tick, TimeLeft: c.TimeLeft,
+		Silent:     s.silent,
 		Leadership: func() host.Leadership { return host.Leadership(s.replica.Leadership()) },
 	})
 	s.tasks = taskboard.New(s.host)

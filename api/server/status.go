@@ -96,6 +96,9 @@ func kindToWireError(e *Error) wireError {
 func verdictToWireError(e *apierror.RejectedError) wireError {
 	v := e.Verdict
 	r := wireError{reason: v.Code(), message: e.Error(), facts: render.VerdictFacts(v), retry: e.TimeLeft}
+	if e.HolderSilent {
+		r.facts[outcome.FactHolderSilent] = "1"
+	}
 	r.code, r.class = apierror.Classify(v)
 	if r.code == codes.OK { // a bug: only rejections belong here, and an error must never become OK
 		r.code, r.class = codes.Internal, outcome.Fault

@@ -74,7 +74,7 @@ type Config struct {
 	// Reason returns the reason code of a Dialer error, or "" if it has none. The default calls the error's ReasonCode method.
 	Reason func(error) string
 	// WaitForName is how long the first registration retries while the name belongs to a live incarnation, as it does for
-	// one lease after a crash. After that, Run assumes that another process uses the name and fails. Zero fails immediately.
+	// one lease after a crash. After that, Run fails as soon as the leader still hears that incarnation. Zero fails immediately.
 	WaitForName time.Duration
 	// Abort is called when a runner is hung and could still cause a side effect. It must exit the process. If Abort is nil,
 	// the placement's key range stays locked on this node until the runner returns.

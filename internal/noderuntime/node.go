@@ -102,21 +102,33 @@ func (n *Node) register(ctx context.Context, first bool, attempt int) (session.R
 		if ctx.Err() != nil {
 			return session.Registered{}, context.Cause(ctx)
 		}
-		if n.permanent(err, first && n.Elapsed()-began >= n.waitForName(err)) {
+		if n.permanent(err, first && n.nameIsTaken(err, n.Elapsed()-began)) {
 			return session.Registered{}, fmt.Errorf("register node %s: %w", n.cfg.Node, err)
 		}
 		n.log.Warn("registration failed; retrying", "attempt", attempt, "error", err)
 	}
 }
 
+// numberedError is a rejection with facts.
+type numberedError interface {
+	error
+	Number(fact string) uint64
+}
+
+// nameIsTaken reports whether a NODE_LIVE rejection comes from another running process. Time alone does not show that, because
+// elections prolong a dead node's lease. The leader therefore says when the holder is silent; servers up to 0.3.0 never do.
+func (n *Node) nameIsTaken(err error, waited time.Duration) bool {
+	if rejection, ok := errors.AsType[numberedError](err); ok && n.cfg.WaitForName > 0 && rejection.Number("holder_silent") != 0 {
+		return false
+	}
+	return waited >= n.waitForName(err)
+}
+
 // waitForName returns how long to wait for the name after the rejection err. Config.WaitForName is chosen for the default lease,
 // but the name's holder may have a longer one, for example this node before a restart that changed its lease. The rejection then
 // states that lease, and the wait grows by the difference.
 func (n *Node) waitForName(err error) time.Duration {
-	rejection, ok := errors.AsType[interface {
-		error
-		Number(fact string) uint64
-	}](err)
+	rejection, ok := errors.AsType[numberedError](err)
 	if !ok || n.cfg.WaitForName == 0 {
 		return n.cfg.WaitForName
 	}
@@ -156,13 +168,13 @@ func (n *Node) reason(err error) string {
 }
 
 // permanent reports whether retrying a registration is pointless. NODE_LIVE is normal for one lease after a crash. It is
-// permanent only once the node has waited that long, because another process must then be renewing the lease.
-func (n *Node) permanent(err error, waited bool) bool {
+// permanent only if another process is renewing the lease.
+func (n *Node) permanent(err error, nameIsTaken bool) bool {
 	switch n.reason(err) {
 	case codeWrongCluster, codeMalformed:
 		return true
 	case codeNodeLive:
-		return waited
+		return nameIsTaken
 	default:
 		return false
 	}

@@ -40,7 +40,7 @@ func (s softState) Lease(inc fsm.Incarnation) (server.LeaseState, bool) {
 	l, ok := s.Leader.Lease(inc)
 	return server.LeaseState{
 		HeardAge: l.HeardAge, GateOpen: l.GateOpen, GateReason: l.GateReason, SetHashEqual: l.SetHashEqual, Silenced: l.Silenced,
-	}, ok
+	}, ok && l.Heard
 }
 
 // serve bootstraps the cluster, and runs its server until the test ends.

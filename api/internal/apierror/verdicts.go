@@ -18,6 +18,8 @@ type RejectedError struct {
 	// TimeLeft is the suggested retry delay, or zero if unknown. For NODE_LIVE it is the live incarnation's remaining lease;
 	// for EXIT_TOO_RECENT, how long the exited process's in-flight writes may still take effect.
 	TimeLeft time.Duration
+	// HolderSilent is set for NODE_LIVE unless the leader has just heard from the live incarnation.
+	HolderSilent bool
 }
 
 // Error returns the verdict's message.

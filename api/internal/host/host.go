@@ -44,6 +44,8 @@ type Config struct {
 	Wall     func() int64
 	Tick     time.Duration
 	TimeLeft func(fsm.Incarnation) (time.Duration, bool)
+	// Silent, if set, reports whether an incarnation may have died.
+	Silent func(fsm.Incarnation) bool
 }
 
 // Host is one API server. Its methods are safe for concurrent use.

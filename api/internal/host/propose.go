@@ -154,5 +154,6 @@ func (h *Host) Rejection(v fsm.Verdict) error {
 			e.TimeLeft = left
 		}
 	}
+	e.HolderSilent = v.Reason == fsm.NodeLive && h.Silent != nil && h.Silent(v.Facts.Incarnation)
 	return e
 }

@@ -98,6 +98,7 @@ const (
 	FactNode          = "node"
 	FactIncarnation   = "incarnation"
 	FactLease         = "lease_ms"
+	FactHolderSilent  = "holder_silent" // 1 if nothing shows that the incarnation in a NODE_LIVE rejection is still running
 	FactChangefeed    = "changefeed"
 	FactChangefeedID  = "changefeed_id"
 	FactTable         = "table"
