@@ -54,6 +54,7 @@ func TestHandlerThatMissesItsDeadlineIsReportedAndRestarted(t *testing.T) {
 
 		time.Sleep(3 * time.Second)
 		require.Len(t, r.of("stuck"), 2)
+		require.Equal(t, "HANDLER_RETRYING", progress(t, c, "stuck").GetStallReason(), "until the successor's first progress")
 		require.ErrorIs(t, r.of("stuck")[0].cause, shards.ErrNoProgress)
 		require.EqualValues(t, 1, status(t, c, "stuck").GetFailures())
 		require.Equal(t, "HANDLER_STUCK", status(t, c, "stuck").GetReason())

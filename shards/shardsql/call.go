@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/shards"
@@ -46,7 +47,20 @@ func (c *call) now() time.Duration { return c.shard.Worker().Node.Elapsed() }
 
 func (c *call) run(ctx context.Context, work func() error) error {
 	c.supervisor = newSupervisor(ctx, c.shard)
-	err := c.supervisor.run(work)
+	defer c.shard.ClearStall(c.supervisor) // only after the outage has taken over, so that the stall has no gap
+	began, futile := c.now(), ctx.Err() != nil
+	var declined atomic.Bool // work may outlast this function
+	err := c.supervisor.run(func() error {
+		err := work()
+		declined.Store(err != nil && c.declined(err))
+		return err
+	})
+	switch {
+	case declined.Load():
+		c.claim.outage.end()
+	case err != nil && !futile:
+		c.claim.outage.extend(began, err)
+	}
 	if err == nil || errors.Is(err, ErrCommitUnknown) {
 		return err
 	}
@@ -54,6 +68,12 @@ func (c *call) run(ctx context.Context, work func() error) error {
 		return lost
 	}
 	return err
+}
+
+// declined reports whether an error is the function's own decision, in a transaction that the database has served well.
+func (c *call) declined(err error) bool {
+	return c.last.called && c.supervisor.lasting.Err() == nil && !c.last.lostConnection && !errors.Is(err, ErrCommitUnknown) &&
+		!c.last.retriable(c.link.dialect(), err)
 }
 
 func (c *call) prepare() error {
@@ -130,6 +150,7 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 		if err := guard.Commit(ctx); err != nil {
 			return err
 		}
+		c.claim.outage.end()
 		c.shard.NoteProgress()
 		return nil
 	})

@@ -36,11 +36,13 @@ type claim struct {
 	began time.Duration
 	lock  semaphore                      // held by the call that advances the claim
 	owner atomic.Pointer[sqlfence.Owner] // nil until the claim is complete
+
+	outage outage
 }
 
 func claimOf(db *sql.DB, shard *worker.Shard) *claim {
 	c, _ := loadOrCreate(shard.Claims(), db, func() *claim {
-		return &claim{shard: shard, began: shard.Worker().Node.Elapsed(), lock: make(semaphore, 1)}
+		return &claim{shard: shard, began: shard.Worker().Node.Elapsed(), lock: make(semaphore, 1), outage: outage{shard: shard}}
 	})
 	return c
 }

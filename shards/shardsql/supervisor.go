@@ -16,8 +16,10 @@ import (
 )
 
 const (
-	// stallAfter is how long a call may wait for the database, or retry, before the group's health says so.
-	stallAfter = 5 * time.Second
+	// failingAfter is how long a shard's transactions may fail before the group's health says so.
+	failingAfter = 2 * time.Second
+	// stallAfter is the same for a call that waits for the database.
+	stallAfter = 3 * time.Second
 	// slowFunction is the same for the application's function, which may be waiting for a database that has stopped responding.
 	slowFunction = 30 * time.Second
 )
@@ -80,7 +82,6 @@ func withDeadlineOf(parent, other context.Context) (context.Context, context.Can
 
 func (s *supervisor) run(work func() error) error {
 	defer s.release()
-	defer s.shard.ClearStall(s)
 	done := s.start(work)
 	ticker := s.shard.Worker().Timers.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -214,11 +215,11 @@ func (s *supervisor) report() {
 	waited := s.shard.Worker().Node.Elapsed() - since
 	_, bounded := s.lasting.Deadline()
 	switch {
-	case waited < stallAfter, running && retried == nil && (bounded || waited < slowFunction):
+	case retried != nil && waited >= failingAfter:
+		detail = "its transaction is being retried after this error: " + retried.Error()
+	case waited < stallAfter, running && (bounded || waited < slowFunction):
 		s.shard.ClearStall(s)
 		return
-	case retried != nil:
-		detail = "its transaction is being retried after this error: " + retried.Error()
 	case running:
 		detail = fmt.Sprintf("its transaction has run for over %v; check the database for locks, or give the call a deadline if that is normal", slowFunction)
 	case committing:

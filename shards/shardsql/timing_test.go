@@ -7,6 +7,8 @@ import (
 	"net"
 	"runtime"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,14 +51,20 @@ type scene struct {
 	shard   *shards.Shard
 	pool    *Pool[fakeTx]
 	tx      fakeTx
+	down    atomic.Bool // the database refuses connections
 }
 
 // inHandler runs the test with the context of a handler, which returns when the test does.
 func inHandler(t *testing.T, test func(context.Context, *testing.T, *scene)) {
+	inHandlerWith(t, shards.Config{}, test)
+}
+
+func inHandlerWith(t *testing.T, config shards.Config, test func(context.Context, *testing.T, *scene)) {
+	config.Group, config.Count, config.Abort = "g", 1, func(error) {}
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{cluster: shardstest.New(t)}
 		started := make(chan context.Context, 1)
-		s.worker = s.cluster.Start(shards.Config{Group: "g", Count: 1, Abort: func(error) {}}, func(ctx context.Context, shard *shards.Shard) error {
+		s.worker = s.cluster.Start(config, func(ctx context.Context, shard *shards.Shard) error {
 			s.shard = shard
 			started <- ctx
 			<-t.Context().Done()
@@ -66,7 +74,12 @@ func inHandler(t *testing.T, test func(context.Context, *testing.T, *scene)) {
 		ctx := <-started
 		db := new(sql.DB)
 		claimOf(db, (*worker.Shard)(s.shard)).owner.Store(&sqlfence.Owner{Dialect: sqlfence.PostgreSQL})
-		s.pool = Pgx(db, func(context.Context) (fakeTx, error) { return s.tx, s.tx.call("begin") })
+		s.pool = Pgx(db, func(context.Context) (fakeTx, error) {
+			if s.down.Load() {
+				return s.tx, syscall.ECONNREFUSED
+			}
+			return s.tx, s.tx.call("begin")
+		})
 		test(ctx, t, s)
 	})
 }
@@ -176,8 +189,71 @@ func TestRetriesShowInHealthAndEnd(t *testing.T) {
 		require.Regexp(t, "^stalled SHARD_DATABASE_WAIT .*could not serialize", s.health(t))
 		require.ErrorIs(t, <-result, serializationError{})
 		require.InDelta(t, 30.5, time.Since(began).Seconds(), 0.5)
+		require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil }))
 		time.Sleep(time.Second)
 		require.Regexp(t, "^ok", s.health(t))
+	})
+}
+
+func TestOutageShowsInHealthAcrossShortCalls(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		callFor := func(d time.Duration, result error) {
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+				call, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+				_ = s.pool.Do(call, s.shard, func(context.Context, fakeTx) error { return result })
+				cancel()
+			}
+		}
+		callFor(5*time.Second, sql.ErrNoRows)
+		require.Regexp(t, "^ok", s.health(t), "the function's own errors are no outage")
+		for name, end := range map[string]func(){
+			"a commit":               func() { callFor(time.Second, nil) },
+			"the function's error":   func() { callFor(time.Second, sql.ErrNoRows) },
+			"a minute without calls": func() { time.Sleep(outageMemory + time.Second) },
+		} {
+			s.down.Store(true)
+			callFor(time.Second, nil)
+			require.Regexp(t, "^ok", s.health(t), name)
+			callFor(2*time.Second, nil)
+			for range 100 {
+				require.Regexp(t, "^stalled SHARD_DATABASE_WAIT .*connection refused", s.health(t), name)
+				callFor(time.Second, nil)
+			}
+			s.down.Store(false)
+			end()
+			require.Regexp(t, "^ok", s.health(t), name)
+		}
+	})
+}
+
+func TestPollReportsAnOutageAndResumesAfterIt(t *testing.T) {
+	inHandlerWith(t, shards.Config{Lease: shards.DefaultLease}, func(ctx context.Context, t *testing.T, s *scene) {
+		var polls atomic.Int64
+		go func() {
+			_ = s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) {
+				polls.Add(1)
+				return 0, nil
+			}, RetryFor(time.Hour))
+		}()
+		time.Sleep(5 * time.Second)
+		s.down.Store(true)
+		time.Sleep(3100 * time.Millisecond)
+		require.Regexp(t, "^stalled SHARD_DATABASE_WAIT", s.health(t))
+		time.Sleep(5 * time.Minute)
+		polls.Store(0)
+		s.down.Store(false)
+		time.Sleep(1300 * time.Millisecond)
+		require.Positive(t, polls.Load())
+		require.Regexp(t, "^ok", s.health(t))
+	})
+}
+
+func TestIdlePollMeetsTheProgressDeadline(t *testing.T) {
+	inHandlerWith(t, shards.Config{ProgressDeadline: 2 * time.Second}, func(ctx context.Context, t *testing.T, s *scene) {
+		polling, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		require.NoError(t, s.pool.Poll(polling, s.shard, func(context.Context, fakeTx) (int, error) { return 0, nil }, PollInterval(time.Hour)))
+		require.NoError(t, context.Cause(ctx))
 	})
 }
 

@@ -49,13 +49,21 @@ func (r *runner) beginProgress() {
 	r.SetStall(&r.progress, reasonRetrying, "the handler has made no progress since this failure: "+previous.detail, previous.since)
 }
 
-// endProgress remembers for the shard's next handler how this one has ended.
+// endProgress remembers for the shard's next handler how this one has ended. A handler that has worked, but fails while it is stalled,
+// was fruitless since the stall began. Its restart does not end an outage, and must not look as if it did.
 func (r *runner) endProgress(report noderuntime.FinalReport) {
-	if r.progress.made.Load() || !failed(report) {
+	began, fruitless := r.progress.began, failed(report)
+	worked := r.progress.made.Load()
+	if worked || !fruitless {
 		r.worker.fruitless.forget(r.Work().Shard)
-		return
 	}
-	r.worker.fruitless.add(r.Work().Shard, r.progress.began, r.worker.Node.Elapsed(), report.Detail)
+	if worked {
+		stall, stalled := r.stalls.oldest()
+		began, fruitless = stall.since, fruitless && stalled
+	}
+	if fruitless {
+		r.worker.fruitless.add(r.Work().Shard, began, r.worker.Node.Elapsed(), report.Detail)
+	}
 }
 
 // reviewProgress cancels a handler that has missed its deadline. It returns when to call it again, or zero for never.
