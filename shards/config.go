@@ -30,8 +30,8 @@ type TLSFiles = client.TLSFiles
 type Config struct {
 	// Group names the group to join.
 	Group string
-	// Count is the group's number of shards. A worker creates a missing group with it, and fails with [ErrCountMismatch] if the
-	// group has another. With 0, the worker accepts any count or named shards, and waits for a missing group.
+	// Count is the group's number of shards. A starting worker creates a missing group with it, and fails with [ErrCountMismatch] if
+	// the group has another. With 0, the worker accepts any count or named shards, and waits for a missing group.
 	Count int
 
 	// Servers are the cluster's addresses, as HOST:PORT. The default is that of the weir command: WEIR_SERVERS, or else the

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/noderuntime"
@@ -30,10 +29,12 @@ type groupDialer struct {
 	noderuntime.Dialer
 
 	config  Config
-	groups  weirv1.GroupsClient
+	group   *groupPresence
 	node    *noderuntime.Node
 	fail    func(error)
 	cluster string // of the first registration; the tokens of another cluster would not be comparable
+	// generation is that of the latest registration. A restore begins a new one.
+	generation fsm.Generation
 	// levelDeadline is the node's elapsed time at which waitForLevel ends, or zero if that wait has not begun.
 	levelDeadline time.Duration
 }
@@ -57,9 +58,12 @@ func (d *groupDialer) levelMayRise(err error) bool {
 	return d.node.Elapsed() < d.levelDeadline
 }
 
-// join looks for the group before every registration, because the cluster may have been restored from a backup that lacks it.
+// join creates a missing group at the worker's first registration. Later, a missing group has been removed on purpose, unless the
+// cluster was restored from a backup that lacks it. Only the registration's generation shows that, so it has to come first.
 func (d *groupDialer) join(ctx context.Context, r session.Registration) (session.Registered, error) {
-	if err := d.ensureGroup(ctx); err != nil {
+	first := d.generation == 0
+	exists, err := d.group.ensure(ctx, first)
+	if err != nil {
 		return session.Registered{}, err
 	}
 	r.Cluster = d.cluster
@@ -75,7 +79,19 @@ func (d *groupDialer) join(ctx context.Context, r session.Registration) (session
 			Message: "the servers do not support shard groups; upgrade every server, then run weir cluster upgrade",
 		}
 	}
-	d.cluster, d.levelDeadline = registered.Cluster, 0
+	generation := registered.Incarnation.Generation()
+	switch {
+	case exists || first:
+	case generation == d.generation:
+		d.group.noteRemoval()
+		d.group.removed.Store(true)
+	case !d.group.removed.Load():
+		if _, err := d.group.ensure(ctx, true); err != nil {
+			_ = d.Goodbye(ctx, fsm.Goodbye{Node: r.Node, Incarnation: registered.Incarnation}) // or else it expires
+			return session.Registered{}, err
+		}
+	}
+	d.cluster, d.generation, d.levelDeadline = registered.Cluster, generation, 0
 	return registered, nil
 }
 
@@ -86,30 +102,6 @@ func (d *groupDialer) Open(ctx context.Context, hello session.Hello) (session.No
 		d.fail(err)
 	}
 	return stream, err
-}
-
-// ensureGroup creates the group if it is missing and has a count, and otherwise compares the counts.
-func (d *groupDialer) ensureGroup(ctx context.Context) error {
-	get := &weirv1.GetGroupRequest{Name: d.config.Group}
-	found, err := d.groups.GetGroup(ctx, get)
-	if client.Reason(err) == fsm.UnknownGroup.String() {
-		if d.config.Count == 0 {
-			d.config.Logger.Warn("the group does not exist; waiting for weir group create", "group", d.config.Group)
-			return nil
-		}
-		_, err = d.groups.CreateGroup(ctx, &weirv1.CreateGroupRequest{Name: d.config.Group, Count: uint32(d.config.Count)})
-		if client.Reason(err) != fsm.GroupExists.String() {
-			return err
-		}
-		found, err = d.groups.GetGroup(ctx, get) // another worker has won the race, perhaps with another count
-	}
-	if err != nil {
-		return err
-	}
-	if d.config.Count > 0 && found.GetGroup().GetStatus() == weirv1.GroupStatus_GROUP_STATUS_REMOVING {
-		return fmt.Errorf("%v: the group is created again when its removal has finished", fsm.GroupRemoving)
-	}
-	return d.config.checkCount(found.GetGroup().GetCount())
 }
 
 func (c Config) checkCount(actual uint32) error {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,7 +21,10 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime"
 )
 
 type bubbleClock struct{ origin time.Time }
@@ -64,6 +68,47 @@ func TestPermanentErrorsEndTheWorker(t *testing.T) {
 			require.ErrorContains(t, err, want)
 			require.Equal(t, client.Reason(err) == reasonFeatureLevel, time.Since(began) >= waitForLevel, want)
 		})
+	}
+}
+
+// restorable is a cluster whose generation and group the test sets.
+type restorable struct {
+	noderuntime.Dialer
+	weirv1.GroupsClient
+
+	generation uint64
+	hasGroup   bool
+}
+
+func (c *restorable) Register(_ context.Context, r session.Registration) (session.Registered, error) {
+	id, err := fsm.ParseToken(strconv.FormatUint(c.generation, 10) + ".1")
+	return session.Registered{Group: r.Group, Incarnation: fsm.Incarnation(id)}, err
+}
+
+func (c *restorable) GetGroup(context.Context, *weirv1.GetGroupRequest, ...grpc.CallOption) (*weirv1.GetGroupResponse, error) {
+	if !c.hasGroup {
+		return nil, &client.Error{Reason: fsm.UnknownGroup.String()}
+	}
+	return &weirv1.GetGroupResponse{Group: &weirv1.Group{Count: 1}}, nil
+}
+
+func (c *restorable) CreateGroup(context.Context, *weirv1.CreateGroupRequest, ...grpc.CallOption) (*weirv1.CreateGroupResponse, error) {
+	c.hasGroup = true
+	return &weirv1.CreateGroupResponse{}, nil
+}
+
+func TestWorkerCreatesItsGroupOnlyAtFirstAndAfterARestore(t *testing.T) {
+	cluster, config := &restorable{}, Config{Group: "g", Count: 1, Logger: hclog.NewNullLogger()}
+	dialer := &groupDialer{Dialer: cluster, config: config, group: &groupPresence{config: config, groups: cluster}}
+	for _, step := range []struct {
+		name       string
+		generation uint64
+		creates    bool
+	}{{"first", 1, true}, {"restored", 2, true}, {"removed", 2, false}, {"restored after the removal", 3, false}} {
+		cluster.generation, cluster.hasGroup = step.generation, false
+		_, err := dialer.Register(t.Context(), session.Registration{Group: "g"})
+		require.NoError(t, err)
+		require.Equal(t, step.creates, cluster.hasGroup, step.name)
 	}
 }
 

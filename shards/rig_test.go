@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -94,6 +96,22 @@ func removeGroup(t *testing.T, c *shardstest.Cluster) {
 	_, err := weirv1.NewGroupsClient(c.Client()).RemoveGroup(t.Context(), &weirv1.RemoveGroupRequest{Name: "g"})
 	require.NoError(t, err)
 	time.Sleep(time.Second)
+}
+
+// logBuffer collects a worker's warnings.
+type logBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *logBuffer) logger() hclog.Logger {
+	return hclog.New(&hclog.LoggerOptions{Output: &b.text, Mutex: &b.mu, Level: hclog.Warn})
+}
+
+func (b *logBuffer) count(text string) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return strings.Count(b.text.String(), text)
 }
 
 // background runs a worker until the test ends, and delivers its result.

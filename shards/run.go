@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/weir-project/weir/api/client"
@@ -49,7 +50,8 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	ctx, shutDown := context.WithCancel(ctx)
 	defer shutDown()
 	failure := make(chan error, 1)
-	w, err := newWorker(ctx, config, api, handler, func(err error) {
+	group := &groupPresence{config: config, groups: weirv1.NewGroupsClient(api)}
+	w, err := newWorker(ctx, group, api, handler, func(err error) {
 		select {
 		case failure <- err:
 		default:
@@ -59,7 +61,11 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	if err != nil {
 		return err
 	}
+	var watching sync.WaitGroup
+	watching.Go(func() { group.watch(ctx, w) })
 	err = config.Process.run(&member{Worker: w, shutDown: shutDown}, func() error { return w.Node.Run(ctx) })
+	shutDown()
+	watching.Wait()
 	select {
 	case cause := <-failure:
 		return errors.Join(fmt.Errorf("join group %s: %w", config.Group, cause), err)
@@ -69,17 +75,19 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 }
 
 // newWorker connects the handler to a node runtime. fail ends ctx with a permanent error.
-func newWorker(ctx context.Context, config Config, api *client.Client, handler Handler, fail func(error)) (*worker.Worker, error) {
+func newWorker(ctx context.Context, group *groupPresence, api *client.Client, handler Handler, fail func(error)) (*worker.Worker, error) {
+	config := group.config
 	declared, err := labels.FromMap(config.Labels)
 	if err != nil {
 		return nil, err
 	}
 	w := &worker.Worker{
-		Name: fsm.WorkerName(config.Group, config.Name), Timers: clock.SystemTimers{},
+		Name: fsm.WorkerName(config.Group, config.Name), Timers: clock.SystemTimers{}, Emptied: make(chan struct{}, 1),
 		Lease: config.Lease, StopGrace: config.StopGrace, MaxWrite: config.MaxWrite, ProgressDeadline: config.ProgressDeadline, Abort: config.Abort,
 		LowestToken: func(ctx context.Context) (uint64, error) { return lowestToken(ctx, api, config.Group) },
 		Handler:     func(ctx context.Context, s *worker.Shard) error { return handler(ctx, (*Shard)(s)) },
 		Admit: func(work *fsm.Work) { // the group may have been removed and created again since the registration
+			group.notePresence()
 			if err := config.checkCount(work.ShardCount); err != nil {
 				fail(err)
 			}
@@ -92,7 +100,7 @@ func newWorker(ctx context.Context, config Config, api *client.Client, handler H
 			config.Logger.Error("a handler is hung; handing over all other shards, and then exiting", "error", err)
 		}
 	}
-	dialer := &groupDialer{Dialer: api.NodeDialer(), config: config, groups: weirv1.NewGroupsClient(api), fail: fail}
+	dialer := &groupDialer{Dialer: api.NodeDialer(), config: config, group: group, fail: fail}
 	timing := config.timing()
 	w.Node, err = noderuntime.New(noderuntime.Config{
 		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight,

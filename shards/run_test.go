@@ -13,7 +13,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
@@ -297,5 +299,49 @@ func TestNameOfALiveWorkerIsAnError(t *testing.T) {
 		config := shards.Config{Group: "g", Name: "same"}
 		c.Start(config, idle)
 		require.ErrorContains(t, shards.Run(t.Context(), c.Config(config), idle), "NODE_LIVE")
+	})
+}
+
+func TestRejectionSaysWhetherTheNamesHolderIsSilent(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
+		config := c.Config(shards.Config{Group: "g", Name: "same", Lease: 10 * time.Second})
+		connect := switchable(&config)
+		background(t, config, idle)
+		silent := func() uint64 {
+			time.Sleep(3 * time.Second)
+			_, err := c.Client().NodeDialer().Register(t.Context(),
+				session.Registration{Node: "g/same", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: session.Protocol})
+			rejection, ok := errors.AsType[*client.Error](err)
+			require.True(t, ok)
+			require.Equal(t, "NODE_LIVE", rejection.Reason)
+			return rejection.Number("holder_silent")
+		}
+		require.Zero(t, silent())
+		connect(nil)
+		require.EqualValues(t, 1, silent())
+	})
+}
+
+func TestRemovedGroupStaysRemovedWhileItsWorkersRun(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
+		var ownerLog, standbyLog logBuffer
+		owner := c.Start(shards.Config{Group: "g", Count: 1, Logger: ownerLog.logger()}, idle)
+		c.Owner("g", "0")
+		c.Start(shards.Config{Group: "g", Count: 1, Logger: standbyLog.logger()}, idle)
+		removeGroup(t, c)
+		time.Sleep(time.Second)
+		require.Equal(t, 1, ownerLog.count("the group has been removed"))
+
+		owner.CutLease()
+		owner.Reconnect()
+		time.Sleep(2 * time.Minute)
+		_, err := c.Client().Group(t.Context(), "g", nil)
+		require.Equal(t, "UNKNOWN_GROUP", client.Reason(err))
+		require.Equal(t, 1, ownerLog.count("the group has been removed"))
+		require.Equal(t, 1, standbyLog.count("the group has been removed"))
+
+		_, err = c.Client().CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Name: "g", Count: 1})
+		require.NoError(t, err)
+		require.NotNil(t, c.Owner("g", "0"))
 	})
 }

@@ -458,6 +458,11 @@ var catalog = []section{
 		},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
 		{
+			"GROUP_HAS_WORKERS",
+			"A warning that a removed group still has live workers. One that restarts with a count creates the group again.",
+			"Stop the workers, and whatever restarts them.",
+		},
+		{
 			"SHARD_COUNT_MISMATCH",
 			"A process expects another count than its group has.",
 			"Correct the process, or [change the count](groups.md#change-the-count).",
@@ -474,7 +479,7 @@ var catalog = []section{
 		},
 		{
 			"SHARD_DATABASE_WAIT",
-			"A fenced transaction waits for the database, or keeps being retried.",
+			"A fenced transaction waits for the database or keeps being retried, or several in a row have failed there.",
 			"Check the database, and the [size of the pool](sql.md#pools).",
 		},
 		{

@@ -23,6 +23,8 @@ type runner struct {
 
 // Run implements noderuntime.Runner. The end of the incarnation closes the gate, so the hard context adds nothing.
 func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
+	r.worker.runners.Add(1)
+	defer func() { r.worker.runnerEnded(soft.Err() != nil) }()
 	r.worker.Admit(r.Work())
 	if _, err := r.inc.Gate.WaitOpen(soft); err != nil || soft.Err() != nil || r.parent.Err() != nil {
 		return r.plannedStop()

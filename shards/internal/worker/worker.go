@@ -5,6 +5,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
@@ -30,8 +31,23 @@ type Worker struct {
 	LowestToken                func(context.Context) (uint64, error)
 	Lease, StopGrace, MaxWrite time.Duration
 	Timers                     clock.Timers
+	// Emptied has a capacity of one, and is signalled when a stop order has ended the worker's last shard.
+	Emptied chan struct{}
 
+	runners   atomic.Int64
 	fruitless fruitlessRuns
+}
+
+// Idle reports whether the worker has no shard.
+func (w *Worker) Idle() bool { return w.runners.Load() == 0 }
+
+func (w *Worker) runnerEnded(ordered bool) {
+	if w.runners.Add(-1) == 0 && ordered {
+		select {
+		case w.Emptied <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // Workload returns the workload of an incarnation. ctx ends when the worker shuts down, and is the parent of its handlers' contexts.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 
 	"google.golang.org/grpc"
 
@@ -162,6 +163,29 @@ func (c *groupRemove) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Group: c.Group}, "group %s is being removed; its name is free when its last shard has stopped", c.Group)
+		return x.printDone(r.GetHeader(), Done{Group: c.Group, Warnings: x.warnLiveWorkers(ctx, c.Group)},
+			"group %s is being removed; its name is free when its last shard has stopped", c.Group)
 	})
+}
+
+// warnLiveWorkers warns of workers that outlive their group. It is best effort: the command has succeeded either way.
+func (x *call) warnLiveWorkers(ctx context.Context, group string) []ProblemRow {
+	if x.sent.decided() {
+		return nil
+	}
+	nodes, _ := x.api.ListNodes(ctx, &weirv1.ListNodesRequest{Group: group})
+	live := 0
+	for _, node := range nodes {
+		if node.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE {
+			live++
+		}
+	}
+	if live == 0 {
+		return nil
+	}
+	return x.warn([]*weirv1.Problem{{
+		Reason: "GROUP_HAS_WORKERS", Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
+		Detail: fmt.Sprintf("group %s still has %s, and a worker that restarts with a count creates the group again", group, count(live, "live worker")),
+		Remedy: "stop the workers, and whatever restarts them",
+	}})
 }

@@ -65,6 +65,15 @@ func TestGroupCommands(t *testing.T) {
 	})
 }
 
+func TestRemovingAGroupWarnsOfItsLiveWorkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
+		r.must("group create empty --named")
+		require.Empty(t, r.must("group remove empty").stderr)
+		require.Regexp(t, `(?s)GROUP_HAS_WORKERS.*2 live workers`, r.must("group remove g").stderr)
+	})
+}
+
 func TestGroupCommandsExplainMistakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
