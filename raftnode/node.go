@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -63,6 +64,9 @@ type Parts struct {
 	Logs      raft.LogStore
 	Stable    raft.StableStore
 	Snapshots raft.SnapshotStore
+	// DirectoryID identifies the stores, as the id of a data directory does. Keep it across restarts, or else the cluster takes the
+	// server for one that has lost its log. The default is a random id.
+	DirectoryID string
 }
 
 // Open verifies and loads the data directory and starts Raft. If the log or the snapshot is damaged, it first tries to replace
@@ -135,7 +139,8 @@ func OpenWith(cfg Config, parts Parts) (*Node, error) {
 	if err := cfg.validateCommon(); err != nil {
 		return nil, err
 	}
-	known := &identityStore{id: identity{Server: cfg.ID, Cluster: cfg.Cluster, DirectoryID: randomID(), Joiner: cfg.Join}}
+	directory := cmp.Or(parts.DirectoryID, randomID())
+	known := &identityStore{id: identity{Server: cfg.ID, Cluster: cfg.Cluster, DirectoryID: directory, Joiner: cfg.Join}}
 	if err := discardBelowGap(parts.Logs, parts.Snapshots); err != nil {
 		return nil, err
 	}

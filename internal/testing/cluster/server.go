@@ -146,7 +146,9 @@ func (s *Server) start() {
 		Raft: s.raftConfig(), Listener: c.Net.listen(s.ID), PeerDial: c.Net.Dialer(s.ID), Clock: s.Clock, Timers: clock.SystemTimers{},
 		Timing: c.config.Timing, Wall: func() int64 { return time.Now().UnixMilli() }, Logger: c.config.Logger.Named(s.ID),
 		Open: func(config raftnode.Config) (*raftnode.Node, error) {
-			node, err := raftnode.OpenWith(config, raftnode.Parts{Wire: wire, Logs: s.Logs, Stable: s.Logs, Snapshots: s.Snapshots})
+			node, err := raftnode.OpenWith(config, raftnode.Parts{
+				Wire: wire, Logs: s.Logs, Stable: s.Logs, Snapshots: s.Snapshots, DirectoryID: s.ID,
+			})
 			s.node.Store(node)
 			return node, err
 		},

@@ -9,8 +9,9 @@ import (
 )
 
 var (
-	timeFlag = flag.Duration("bubble.time", 20*time.Second, "fake time during which each random schedule injects faults")
-	logFlag  = flag.String("bubble.log", "", "log level; empty disables logging")
+	timeFlag     = flag.Duration("bubble.time", 20*time.Second, "fake time during which each random schedule injects faults")
+	logFlag      = flag.String("bubble.log", "", "log level; empty disables logging")
+	timelineFlag = flag.Bool("bubble.timeline", false, "print the whole timeline of each world")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

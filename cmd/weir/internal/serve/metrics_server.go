@@ -33,6 +33,11 @@ type serverStatus struct {
 	states           raftnode.StateComparison
 }
 
+// ServerMetrics returns the collector of a server's metrics. The simulation scrapes it without a socket.
+func ServerMetrics(p *plane.Plane, timing fence.Timing) prometheus.Collector {
+	return serverCollector(func() serverStatus { return statusOf(p, timing) })
+}
+
 func statusOf(p *plane.Plane, timing fence.Timing) serverStatus {
 	l := p.Node.Leadership()
 	s := serverStatus{

@@ -70,7 +70,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	if err != nil {
 		return err
 	}
-	metrics.add(serverCollector(func() serverStatus { return statusOf(p, timing) }))
+	metrics.add(ServerMetrics(p, timing))
 	logger.Info("serving", "id", cfg.ID, "grpc", cfg.GRPCAddress, "raft", cfg.RaftAddress, "data", cfg.DataDir)
 	defer probes.follow(ctx, p.InContact)()
 	defer notifyReady(ctx, logger)()

@@ -5,6 +5,7 @@
 // from the seed (see changes), and runs them on one core without garbage collection. It is not part of the weir binary.
 //
 //	make sim ONLY=clusters ARGS='-first 1 -seeds 2000'
+//	make sim ONLY=worlds ARGS='-first 1 -seeds 2000'
 package main
 
 import (
@@ -32,7 +33,9 @@ type settings struct {
 	limit  time.Duration
 	memory int
 	plain  bool
-	binary string
+	// worlds selects the worlds of applications instead of the schedules of faults, and timeline prints all that happens in them.
+	worlds, timeline bool
+	binary           string
 }
 
 func main() { os.Exit(run(os.Args[1:])) }
@@ -69,6 +72,8 @@ func parse(args []string, out io.Writer) (s settings, err error) {
 	f.DurationVar(&s.limit, "limit", 5*time.Minute, "real-time limit per run")
 	f.IntVar(&s.memory, "memory", 6000, "address space limit per run, in MiB")
 	f.BoolVar(&s.plain, "plain", false, "use the unpatched runtime, without exact replay")
+	f.BoolVar(&s.worlds, "worlds", false, "check the availability of shard groups in worlds of misbehaving applications; ignores -time")
+	f.BoolVar(&s.timeline, "timeline", false, "print the whole timeline of a world that fails")
 	f.StringVar(&s.binary, "binary", "", "path of the test binary, which is built if missing")
 	if err := f.Parse(args); err != nil {
 		return s, err

@@ -78,6 +78,8 @@ func simrandn(n uint32) uint32 {
 		// Threads are created at unpredictable times, and their allocations shift later heap addresses. With LockOSThread
 		// disabled, one thread is enough.
 		{"proc.go", "	gp := getg()\n	gp.m.lockedg.set(gp)\n", "	gp := getg()\n	if simState != 0 {\n		return\n	}\n	gp.m.lockedg.set(gp)\n"},
+		// Without garbage collection every allocation touches new memory, and page faults would take a quarter of the time.
+		{"mem_linux.go", "	if debug.disablethp != 0 {\n", "	sysHugePageOS(v, n)\n	if debug.disablethp != 0 {\n"},
 		{"proc.go", "\n	goenvs()\n", "\n	goenvs()\n	simInit(gogetenv(\"" + seedVariable + "\"))\n"},
 		{
 			"proc.go", "	if randomizeScheduler && next && randn(2) == 0 {\n",

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// runResult is the summary that a run prints. It mirrors the type of the same name in package bubble.
+// runResult is the summary that a run prints. It mirrors the types runResult and worldResult of package bubble.
 type runResult struct {
 	Age                           time.Duration
 	Fingerprint                   uint64
@@ -22,6 +22,9 @@ type runResult struct {
 	Accepted, Rejected, Handovers int
 	Smallest                      time.Duration
 	Written, Known                int
+
+	Owed, Worked, LongestGap time.Duration
+	Gaps, Reports            int
 }
 
 var resultLine = regexp.MustCompile(`result: (\{.*\})`)
@@ -31,11 +34,15 @@ var resultLine = regexp.MustCompile(`result: (\{.*\})`)
 func runSeed(ctx context.Context, s settings, seed uint64) (runResult, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.limit)
 	defer cancel()
+	test := "TestRandomSchedules"
+	if s.worlds {
+		test = "TestRandomWorlds"
+	}
 	script := fmt.Sprintf(`ulimit -v %d; exec env -i "$@"`, s.memory<<10)
 	cmd := exec.CommandContext(ctx, "sh", "-c", script, "sh", //nolint:gosec // numbers, and a binary that was made here
 		"GOMAXPROCS=1", "GOGC=off", "GODEBUG=asyncpreemptoff=1,memprofilerate=0", fmt.Sprintf("%s=%020d", seedVariable, seed),
-		"./"+filepath.Base(s.binary), "-test.run=^TestRandomSchedules$", "-test.v", "-test.timeout=0",
-		"-runs=1", fmt.Sprintf("-seed=%#016x", seed), fmt.Sprintf("-bubble.time=%v", s.length))
+		"./"+filepath.Base(s.binary), "-test.run=^"+test+"$", "-test.v", "-test.timeout=0",
+		"-runs=1", fmt.Sprintf("-seed=%#016x", seed), fmt.Sprintf("-bubble.time=%v", s.length), fmt.Sprintf("-bubble.timeline=%d", boolDigit(s.timeline)))
 	cmd.Dir = filepath.Dir(s.binary)
 	out, err := cmd.CombinedOutput()
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -52,7 +59,18 @@ func runSeed(ctx context.Context, s settings, seed uint64) (runResult, string, e
 	return p, "", nil
 }
 
+// boolDigit spells both values of a flag with the same length.
+func boolDigit(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
 // replayCommand returns the command that reruns a seed.
 func replayCommand(s settings, seed uint64) string {
+	if s.worlds {
+		return "make sim ONLY=worlds ARGS='-first " + strconv.FormatUint(seed, 10) + " -seeds 1 -timeline'"
+	}
 	return "make sim ONLY=clusters ARGS='-first " + strconv.FormatUint(seed, 10) + " -seeds 1 -time " + s.length.String() + "'"
 }

@@ -25,6 +25,7 @@ type tally struct {
 	lastProgress time.Time
 	total        runResult
 	smallestAt   uint64          // seed
+	longestAt    uint64          // seed
 	ages         []time.Duration // of the aged clusters that passed
 }
 
@@ -112,6 +113,13 @@ func (t *tally) add(seed uint64, p runResult) {
 	a.Handovers += p.Handovers
 	a.Written += p.Written
 	a.Known += p.Known
+	a.Owed += p.Owed
+	a.Worked += p.Worked
+	a.Gaps += p.Gaps
+	a.Reports += p.Reports
+	if p.LongestGap > a.LongestGap {
+		a.LongestGap, t.longestAt = p.LongestGap, seed
+	}
 }
 
 func (t *tally) report() {
@@ -127,6 +135,12 @@ func (t *tally) report() {
 	if len(t.ages) > 0 {
 		t.printf("%d clusters were aged by %v to %v of log time before their faults, and every node of them recovered\n",
 			len(t.ages), slices.Min(t.ages), slices.Max(t.ages))
+	}
+	if t.s.worlds {
+		t.printf("%d troubles: %s\n", faults, strings.Join(words, ", "))
+		t.printf("healthy shards worked %.2f %% of %.0f shard-hours, with %d gaps of up to %v (seed %d); %d reports checked\n",
+			100*a.Worked.Seconds()/max(a.Owed.Seconds(), 1), a.Owed.Hours(), a.Gaps, a.LongestGap.Round(time.Millisecond), t.longestAt, a.Reports)
+		return
 	}
 	t.printf("%d faults and requests: %s\n", faults, strings.Join(words, ", "))
 	t.printf("%d states checked, %d requests retried, %d calls accepted at the sinks, %d rejected, %d handovers, "+
@@ -146,7 +160,11 @@ func (t *tally) verdict(ctx context.Context) error {
 		return fmt.Errorf("interrupted; resume with: -first %d", t.next-uint64(t.s.jobs))
 	case t.failures > 0:
 		return fmt.Errorf("%d of %d clusters failed", t.failures, t.done)
-	case t.done >= minRuns && (t.total.Handovers < 3*t.done || t.total.Written == 0 || t.total.Known == 0 || len(t.ages) == 0):
+	case t.done < minRuns:
+		return nil
+	case t.s.worlds && (t.total.Gaps < 10*t.done || t.total.Reports < 100*t.done):
+		return errors.New("minimum counts not reached: too few gaps or reports")
+	case !t.s.worlds && (t.total.Handovers < 3*t.done || t.total.Written == 0 || t.total.Known == 0 || len(t.ages) == 0):
 		return errors.New("minimum counts not reached: too few handovers, barriers or aged clusters")
 	default:
 		return nil
