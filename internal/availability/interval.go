@@ -14,7 +14,9 @@ type Interval struct{ From, To time.Duration }
 func (i Interval) Length() time.Duration { return i.To - i.From }
 
 // String returns both ends in seconds.
-func (i Interval) String() string { return fmt.Sprintf("%.1fs to %.1fs", i.From.Seconds(), i.To.Seconds()) }
+func (i Interval) String() string {
+	return fmt.Sprintf("%.1fs to %.1fs", i.From.Seconds(), i.To.Seconds())
+}
 
 // touches is true also for intervals that share only an end, or have no length.
 func (i Interval) touches(o Interval) bool { return i.From <= o.To && o.From <= i.To }

@@ -187,7 +187,7 @@ func (s *site) requireBalanced() {
 	s.t.Helper()
 	for _, a := range s.apps {
 		if counts := a.holdings(); slices.Max(counts)-slices.Min(counts) > 1 {
-			s.t.Fatalf("unbalanced: the workers of group %s end with %v shards\n%s",
+			s.t.Fatalf("violation: unbalanced: the workers of group %s end with %v shards\n%s",
 				a.name, counts, s.timeline(a.name, availability.Interval{From: s.end - 2*time.Minute, To: s.end}))
 		}
 	}

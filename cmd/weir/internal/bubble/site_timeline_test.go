@@ -22,20 +22,24 @@ func (s *site) notef(group, format string, args ...any) {
 	s.notes = append(s.notes, note{s.now(), group, fmt.Sprintf(format, args...)})
 }
 
-// explain lists the violations, and shows what led to the first.
+// explain lists the first violations of each kind and group, and shows what led to the very first.
 func (s *site) explain(found []availability.Violation) string {
-	const listed, before, after = 12, 30 * time.Second, 3 * time.Second
+	const listed, before, after = 3, 30 * time.Second, 3 * time.Second
 	var text strings.Builder
 	fmt.Fprintf(&text, "%d violations with seed %d:\n", len(found), s.seed)
-	for _, v := range found[:min(len(found), listed)] {
-		fmt.Fprintf(&text, "violation: %v\n", v)
+	seen := map[[2]string]int{}
+	for _, v := range found {
+		key := [2]string{v.Group, string(v.Kind)}
+		seen[key]++
+		if seen[key] <= listed {
+			fmt.Fprintf(&text, "violation: %v\n", v)
+		}
+	}
+	if *timelineFlag {
+		return text.String() + s.timeline("", period{To: s.end})
 	}
 	first := found[0]
-	window := availability.Interval{From: first.During.From - before, To: first.During.To + after}
-	if *timelineFlag {
-		window = availability.Interval{To: s.end}
-	}
-	return text.String() + s.timeline(first.Group, window)
+	return text.String() + s.timeline(first.Group, period{From: first.During.From - before, To: first.During.To + after})
 }
 
 // timeline shows the troubles up to the end of the window, and all that happened within it to one group, or to all if it is empty.
