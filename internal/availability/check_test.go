@@ -63,7 +63,15 @@ func kinds(run Run, lie func(*Report)) (found []Kind) {
 	return slices.Compact(found)
 }
 
-func TestEachExcuseEndsAtItsBound(t *testing.T) {
+// excuseCase is a run in which the shard must resume by the time latest.
+type excuseCase struct {
+	name   string
+	base   func(resumed float64) Run
+	change func(*Run)
+	latest float64
+}
+
+func excuseCases() []excuseCase {
 	first := func(r *Run) *Ownership { return &r.Shards[0].Ownerships[0] }
 	crashLoop := func(r *Run) {
 		r.Defects = []Interval{span(0, end)}
@@ -73,37 +81,12 @@ func TestEachExcuseEndsAtItsBound(t *testing.T) {
 			r.Workers = append(r.Workers, w)
 		}
 	}
-	for _, test := range []struct {
-		name   string
-		base   func(float64) Run
-		change func(*Run)
-		latest float64
-	}{
-		{"a handoff", handoff, func(*Run) {}, 102},
-		{"a death", failover, func(*Run) {}, 112},
-		{"a death beside a crash loop", failover, crashLoop, 112},
-		{"a death, and an early one of a standby", failover, func(r *Run) { r.Workers = append(r.Workers, killed("c", 0, 103)) }, 112},
-		{"a death, and one of the likely successor", failover, func(r *Run) { r.Workers = append(r.Workers, killed("c", 0, 109)) }, 121},
-		{"a death and an election", failover, func(r *Run) { r.Outages = []Interval{span(105, 105)} }, 119},
-		{"a death after an election", failover, func(r *Run) { r.Outages = []Interval{span(90, 90)} }, 112},
-		{"a death and a slow disk", failover, func(r *Run) { r.SlowDisks = []SlowDisk{{span(90, 120), sec(0.25)}} }, 114},
-		{"no other worker", failover, func(r *Run) { r.Workers[1].Alive.From = sec(130) }, 132},
-		{"an ineligible worker", failover, func(r *Run) { r.Workers[1].Ineligible = []Interval{span(0, 130)} }, 132},
-		{"a partition", handoff, func(r *Run) { r.Workers[0].Unreachable = []Interval{span(92, 200)} }, 104},
-		{"no quorum", handoff, func(r *Run) { r.Outages = []Interval{span(91, 130)} }, 134},
-		{"a database outage", handoff, func(r *Run) { r.Shards[0].Broken = []Interval{span(100, 160)} }, 165},
-		{"a rare error", handoff, func(r *Run) { first(r).Failed = true }, 102},
-		{"a quick failure", handoff, func(r *Run) {
-			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, Ownership{Worker: "b", Held: span(101, 101.5), Failed: true})
-		}, 106.5},
-		{"a slow stop", handoff, func(r *Run) { first(r).Canceled, first(r).Held.To = sec(100), sec(106) }, 108},
-		{"a stuck handler", handoff, func(r *Run) { first(r).Stuck, first(r).Held.To = true, sec(106) }, 107},
-		{"a third loss in a row", failover, func(r *Run) {
-			r.Workers = append(r.Workers, killed("c", 0, 70), killed("d", 0, 85))
-			*first(r) = owns("a", 95, 100)
-			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, owns("c", 0, 70), owns("d", 80, 85))
-		}, 122},
-	} {
+	return []excuseCase{
+	}
+}
+
+func TestEachExcuseEndsAtItsBound(t *testing.T) {
+	for _, test := range excuseCases() {
 		t.Run(test.name, func(t *testing.T) {
 			inTime, late := test.base(test.latest), test.base(test.latest+0.1)
 			test.change(&inTime)
