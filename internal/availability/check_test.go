@@ -82,6 +82,42 @@ func excuseCases() []excuseCase {
 		}
 	}
 	return []excuseCase{
+		{"a handoff", handoff, func(*Run) {}, 102},
+		{"a death", failover, func(*Run) {}, 112},
+		{"a death beside a crash loop", failover, crashLoop, 112},
+		{"a death, and an early one of a standby", failover, func(r *Run) { r.Workers = append(r.Workers, killed("c", 0, 103)) }, 112},
+		{"a death, and one of the likely successor", failover, func(r *Run) { r.Workers = append(r.Workers, killed("c", 0, 109)) }, 121},
+		{"a death and an election", failover, func(r *Run) { r.Outages = []Interval{span(105, 105)} }, 119},
+		{"a death after an election", failover, func(r *Run) { r.Outages = []Interval{span(90, 90)} }, 112},
+		{"a death and a slow disk", failover, func(r *Run) { r.SlowDisks = []SlowDisk{{span(90, 120), sec(0.25)}} }, 114},
+		{"no other worker", failover, func(r *Run) { r.Workers[1].Alive.From = sec(130) }, 132},
+		{"a successor with the same name", failover, func(r *Run) {
+			r.Workers[1].Alive.From, r.Workers[1].Name = sec(121), "w"
+			r.Workers = append(r.Workers, Worker{ID: "c", Name: "w", Alive: span(0, 120), Killed: true, Ineligible: []Interval{span(0, end)}})
+		}, 132},
+		{"an ineligible worker", failover, func(r *Run) { r.Workers[1].Ineligible = []Interval{span(0, 130)} }, 132},
+		{"a partition", handoff, func(r *Run) { r.Workers[0].Unreachable = []Interval{span(92, 200)} }, 104},
+		{"no quorum", handoff, func(r *Run) { r.Outages = []Interval{span(91, 130)} }, 134},
+		{"a database outage", handoff, func(r *Run) { r.Shards[0].Broken = []Interval{span(100, 160)} }, 165},
+		{"a repaired poison shard", handoff, func(r *Run) { r.Shards[0].Broken, r.Shards[0].Poison = []Interval{span(100, 160)}, true }, 202},
+		{"starts on a worker that is known to fail", handoff, func(r *Run) {
+			r.Defects = []Interval{span(0, end)}
+			r.Workers = append(r.Workers, Worker{ID: "c", Alive: span(0, end), Defective: true})
+			for _, at := range []float64{101, 105} {
+				r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, Ownership{Worker: "c", Held: span(at, at+0.5), Failed: true})
+			}
+		}, 106.5},
+		{"a rare error", handoff, func(r *Run) { first(r).Failed = true }, 102},
+		{"a quick failure", handoff, func(r *Run) {
+			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, Ownership{Worker: "b", Held: span(101, 101.5), Failed: true})
+		}, 106.5},
+		{"a slow stop", handoff, func(r *Run) { first(r).Canceled, first(r).Held.To = sec(100), sec(106) }, 108},
+		{"a stuck handler", handoff, func(r *Run) { first(r).Stuck, first(r).Held.To = true, sec(106) }, 107},
+		{"a third loss in a row", failover, func(r *Run) {
+			r.Workers = append(r.Workers, killed("c", 0, 70), killed("d", 0, 85))
+			*first(r) = owns("a", 95, 100)
+			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, owns("c", 0, 70), owns("d", 80, 85))
+		}, 122},
 	}
 }
 
