@@ -11,7 +11,7 @@ import (
 )
 
 // Process is the set of workers that end together, because they run in one operating system process. When a handler of one of them
-// hangs, all hand over their other shards before the process exits.
+// hangs, all hand over their other shards before the process exits. A Process is also the HTTP handler for their metrics and probes.
 //
 // Most programs need only [DefaultProcess]. A test that simulates several processes gives each its own. The zero value is ready to use.
 type Process struct {
@@ -31,6 +31,8 @@ var DefaultProcess = &Process{} //nolint:gochecknoglobals // an exit ends worker
 type member struct {
 	*worker.Worker
 
+	group    string
+	stopping <-chan struct{} // closed when the shutdown begins
 	shutDown func()
 }
 

@@ -63,7 +63,8 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	}
 	var watching sync.WaitGroup
 	watching.Go(func() { group.watch(ctx, w) })
-	err = config.Process.run(&member{Worker: w, shutDown: shutDown}, func() error { return w.Node.Run(ctx) })
+	m := &member{Worker: w, group: config.Group, stopping: ctx.Done(), shutDown: shutDown}
+	err = config.Process.run(m, func() error { return w.Node.Run(ctx) })
 	shutDown()
 	watching.Wait()
 	select {

@@ -23,8 +23,6 @@ type runner struct {
 
 // Run implements noderuntime.Runner. The end of the incarnation closes the gate, so the hard context adds nothing.
 func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
-	r.worker.runners.Add(1)
-	defer func() { r.worker.runnerEnded(soft.Err() != nil) }()
 	r.worker.Admit(r.Work())
 	if _, err := r.inc.Gate.WaitOpen(soft); err != nil || soft.Err() != nil || r.parent.Err() != nil {
 		return r.plannedStop()
@@ -40,6 +38,7 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 	r.lasting, r.endLasting = context.WithCancel(context.Background())
 
 	r.beginProgress()
+	r.worker.census.begin(r.Shard)
 	r.placement.Running()
 	returned := make(chan noderuntime.FinalReport, 1)
 	go r.call(ctx, returned) //nolint:contextcheck // a handler inherits the values of the worker's context
@@ -48,6 +47,12 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 		cancel(ErrStopping)
 	}
 	report := r.await(returned)
+	if empty := r.worker.census.end(r.Shard, report); empty && soft.Err() != nil {
+		select {
+		case r.worker.Emptied <- struct{}{}:
+		default:
+		}
+	}
 	if r.worker.MaxWrite > 0 {
 		// The handler may have abandoned a write that is still on its way to a store that checks no tokens.
 		_ = clock.Sleep(context.WithoutCancel(soft), r.worker.Timers, fence.EffectWait(r.worker.MaxWrite, clock.Monotonic))

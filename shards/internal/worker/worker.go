@@ -5,7 +5,6 @@ package worker
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
@@ -34,20 +33,8 @@ type Worker struct {
 	// Emptied has a capacity of one, and is signalled when a stop order has ended the worker's last shard.
 	Emptied chan struct{}
 
-	runners   atomic.Int64
+	census    census
 	fruitless fruitlessRuns
-}
-
-// Idle reports whether the worker has no shard.
-func (w *Worker) Idle() bool { return w.runners.Load() == 0 }
-
-func (w *Worker) runnerEnded(ordered bool) {
-	if w.runners.Add(-1) == 0 && ordered {
-		select {
-		case w.Emptied <- struct{}{}:
-		default:
-		}
-	}
 }
 
 // Workload returns the workload of an incarnation. ctx ends when the worker shuts down, and is the parent of its handlers' contexts.
