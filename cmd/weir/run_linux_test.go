@@ -5,9 +5,12 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -144,24 +147,26 @@ func TestRunStartsOneCommandPerShard(t *testing.T) {
 	t.Parallel()
 	server := startSingleServer(t)
 	// The outer shell dies of SIGTERM at once, and the inner one must still get its grace period.
-	const script = `[ $WEIR_SHARD = 1 ] && exit 7
+	const script = `[ $WEIR_SHARD = 1 ] && { printf 'no route\npassword=hunter2\n' >&2; exit 7; }
 (trap 'sleep 0.2; echo flushed; exit' TERM; sleep 100 & echo "$WEIR_GROUP $WEIR_SHARD/$WEIR_SHARD_COUNT $WEIR_TOKEN $0"; wait) &
 wait`
 	_, err := server.api.CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Name: "jobs", Count: 2})
 	require.NoError(t, err)
 	wrapper := process.Launch(t, server.wrapper(t, "jobs", "--", "sh", "-c", script, "--help, a b"))
+	const detail = "the command exited with status 7; standard error: no route | [redacted]"
 	var token uint64
 	wait(t, "a running and a failed shard", func(ctx context.Context) string {
 		resp, err := weirv1.NewGroupsClient(server.api).ListShards(ctx, &weirv1.ListShardsRequest{Group: "jobs"})
-		if err != nil || resp.GetShards()[0].GetToken() == 0 || resp.GetShards()[1].GetDetail() != "the command exited with status 7" {
+		if err != nil || resp.GetShards()[0].GetToken() == 0 || resp.GetShards()[1].GetDetail() != detail {
 			return fmt.Sprint(resp, err)
 		}
 		token = resp.GetShards()[0].GetToken()
 		return ""
 	})
 	wrapper.AwaitOutput(t, fmt.Sprintf("jobs 0/2 %d --help, a b\n", token))
-	require.NoError(t, wrapper.Signal(syscall.SIGTERM))
+	require.NoError(t, wrapper.Signal(syscall.SIGHUP))
 	wrapper.RequireExit(t, 0)
+	require.Contains(t, wrapper.Output(), "no route\npassword=hunter2\n")
 	require.Contains(t, wrapper.Output(), "flushed")
 
 	for _, c := range []struct {
@@ -172,8 +177,64 @@ wait`
 		{"jobs -- /no/such/program", "/no/such/program", 2},
 		{"Jobs -- true", "lowercase", 2},
 		{"jobs --lease 1m -- true", "30s", 2},
+		{"jobs --health-check true --health-interval 20s -- true", "half of --health-deadline", 2},
 		{"jobs --max-write 6s -- true", "half of --lease", 2},
 	} {
 		require.Contains(t, process.Run(t, c.code, server.wrapper(t, strings.Fields(c.line)...)), c.want)
+	}
+}
+
+func TestRunGivesConcurrentCommandsDifferentProcessIDs(t *testing.T) {
+	t.Parallel()
+	needPrograms(t, "unshare")
+	var user *syscall.Credential
+	if os.Geteuid() == 0 {
+		user = &syscall.Credential{Uid: nobody, Gid: nobody}
+	}
+	skipWithoutNamespaces(t, user, true)
+	server := startSingleServer(t)
+	// Moving the counter stands in for a command that has forked its way out of its range. Only root keeps the privilege for that.
+	const script = `if echo 1 2>/dev/null >/proc/sys/kernel/ns_last_pid; then
+	while [ $(cat /proc/sys/kernel/ns_last_pid) -lt 300 ]; do sleep 1; done
+fi
+sh -c 'echo "ids $PPID $$ of $WEIR_SHARD"; exec sleep 100'`
+	seen := map[string]bool{}
+	for i, credential := range []*syscall.Credential{nil, user} {
+		cmd := server.wrapper(t, "ids"+strconv.Itoa(i), "--shards", "2", "--pid-namespace", "always", "--", "sh", "-c", script+"; true")
+		cmd.SysProcAttr.Credential = credential
+		wrapper := process.Launch(t, cmd)
+		wrapper.AwaitOutput(t, " of 0\n")
+		wrapper.AwaitOutput(t, " of 1\n")
+		for _, ids := range regexp.MustCompile(`ids (\d+) (\d+) of`).FindAllStringSubmatch(wrapper.Output(), -1) {
+			seen[ids[1]], seen[ids[2]] = true, true
+		}
+	}
+	require.Len(t, seen, 8)
+}
+
+func TestRunRestartsACommandThatFailsItsHealthCheck(t *testing.T) {
+	t.Parallel()
+	server := startSingleServer(t)
+	wrapper := process.Launch(t, server.wrapper(t, "jobs", "--shards", "2", "--http", "127.0.0.1:0",
+		"--health-check", `[ $WEIR_SHARD = 0 ] || { echo no heartbeat >&2; exit 3; }`, "--health-interval", "500ms", "--health-deadline", "4s",
+		"--", "sh", "-c", `echo "started $WEIR_SHARD" >&2; exec sleep 100`))
+	wait(t, "a failed health check", func(ctx context.Context) string {
+		resp, err := weirv1.NewGroupsClient(server.api).ListShards(ctx, &weirv1.ListShardsRequest{Group: "jobs"})
+		const want = "the health check failed: the command exited with status 3; it printed: no heartbeat; standard error: started 1"
+		if err != nil || !strings.HasSuffix(resp.GetShards()[1].GetDetail(), want) || strings.Count(wrapper.Output(), "started 1\n") < 2 {
+			return fmt.Sprint(resp, err)
+		}
+		return ""
+	})
+	require.Equal(t, 1, strings.Count(wrapper.Output(), "started 0\n"))
+
+	base := regexp.MustCompile(`(http://\S+)/readyz`).FindStringSubmatch(wrapper.Output())[1]
+	for path, want := range map[string]string{"/readyz": "^ok", "/metrics": `weir_worker_handler_failures_total\{.*"HANDLER_STUCK"\} [1-9]`} {
+		response, err := http.Get(base + path)
+		require.NoError(t, err)
+		body, err := io.ReadAll(response.Body)
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+		require.Regexp(t, want, string(body))
 	}
 }

@@ -39,7 +39,7 @@ func redact(text string) string {
 	for line := range strings.Lines(text) {
 		record, ok := redactJSON(line, "")
 		if !ok {
-			record = redactText(line)
+			record = RedactText(line)
 		}
 		out.WriteString(record)
 	}
@@ -68,7 +68,7 @@ func redactJSON(text, indent string) (string, bool) {
 func redactValue(value any) any {
 	switch v := value.(type) {
 	case string:
-		return redactText(v)
+		return RedactText(v)
 	case []any:
 		for i := range v {
 			v[i] = redactValue(v[i])
@@ -85,9 +85,9 @@ func redactValue(value any) any {
 	return value
 }
 
-// redactText cuts each line where its first secret begins. The rest of the line goes too, because the end of an unescaped
+// RedactText cuts each line where its first secret begins. The rest of the line goes too, because the end of an unescaped
 // password cannot be told from what follows it.
-func redactText(text string) string {
+func RedactText(text string) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		if keep := safePrefix(line); keep < len(line) {

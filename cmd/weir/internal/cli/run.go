@@ -7,14 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"strconv"
 	"syscall"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/proctree"
+	"github.com/weir-project/weir/cmd/weir/internal/serve"
+	"github.com/weir-project/weir/cmd/weir/internal/shardcommand"
 	"github.com/weir-project/weir/shards"
 )
 
@@ -23,7 +22,7 @@ type runCmd struct {
 	Command []string `arg:"" help:"The program and its arguments, after --."`
 
 	Shards  int      `placeholder:"N" help:"Number of shards. A missing group is created with it, and an existing one must have it. Default: any, and 1 for a new group."`
-	Name    string   `placeholder:"NAME" help:"Name of this worker within the group. Default: the host name with a random suffix."`
+	Name    string   `placeholder:"NAME" help:"Name of this worker within the group. Default: the host name with a random suffix, and the label host."`
 	Address string   `placeholder:"HOST:PORT" help:"Address that weir group owner and routers return for this worker."`
 	Label   []string `placeholder:"KEY=VALUE" help:"Label of this worker; repeat it, or separate with commas."`
 	Weight  *uint32  `placeholder:"N" help:"Capacity relative to the other workers, 1 to 10000. Default: 100."`
@@ -32,6 +31,11 @@ type runCmd struct {
 	StopGrace    time.Duration `default:"10s" help:"Time from SIGTERM to SIGKILL in a planned stop."`
 	MaxWrite     time.Duration `placeholder:"TIME" help:"How long a write can take effect after its process has died, at a store that checks no tokens. Successors wait that long."`
 	PIDNamespace string        `name:"pid-namespace" enum:"auto,always,never" default:"auto" help:"Run each command in a PID namespace: auto (if privileged), always (in a user namespace if necessary) or never."`
+
+	HealthCheck    string        `placeholder:"COMMAND" help:"Shell command that exits with status 0 while a shard's command works. It gets the same environment. Default: none."`
+	HealthInterval time.Duration `default:"5s" help:"Time between health checks."`
+	HealthDeadline time.Duration `default:"30s" help:"Restart a command whose health check has not passed for this long, from its start on."`
+	HTTP           string        `name:"http" placeholder:"HOST:PORT" help:"Serve /metrics, /healthz and /readyz over plain HTTP, without authentication. Default: disabled."`
 
 	Servers   []string `env:"WEIR_SERVERS" placeholder:"HOST:PORT" help:"Server addresses. Default: those found in --dir, or else the default ports of weir dev."`
 	Dir       string   `env:"WEIR_DIR" type:"path" placeholder:"DIR" help:"Connect to the weir dev that runs in this directory."`
@@ -48,7 +52,7 @@ const killAllowance = 5 * time.Second
 func (*runCmd) Help() string {
 	return "Start the same line on several machines:\n\n  weir run nightly -- ./job.sh\n\n" +
 		"The command runs once for each shard that this worker owns, with WEIR_GROUP, WEIR_SHARD, WEIR_SHARD_COUNT and WEIR_TOKEN in its " +
-		"environment. If it exits, even with status 0, it is started again after a backoff. All its processes are gone before a successor " +
+		"environment. If it exits, even with status 0, it is started again. All its processes are gone before a successor " +
 		"starts: a watchdog kills them before the lease ends, even if weir run is paused or killed. This needs Linux.\n\n" +
 		"Only the token covers a paused machine or container, a write that is still in the network, work handed to another service " +
 		"(such as docker run or ssh), and a watchdog that fails together with weir run. To be safe in those cases, send WEIR_TOKEN with " +
@@ -77,11 +81,28 @@ func (c *runCmd) Run(x *call) error {
 	}
 	log.Info("joining the group", "group", c.Group, "pid_namespace", wrapper.UsesNamespaces())
 
+	if c.HTTP != "" {
+		stop, err := serve.Probes("the HTTP address", c.HTTP, shards.DefaultProcess, log)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	command := &shardcommand.Command{
+		Wrapper: wrapper, Log: log, Args: c.Command, Lease: c.Lease, StopGrace: c.StopGrace,
+		Check: c.HealthCheck, CheckInterval: c.HealthInterval, CheckTimeout: c.HealthDeadline / 2,
+	}
+
+	// A closing terminal sends SIGHUP twice, so it never forces the shutdown, and stays handled until the exit. nohup ignores it.
+	var ctx context.Context = x
+	if !signal.Ignored(syscall.SIGHUP) {
+		ctx, _ = signal.NotifyContext(ctx, syscall.SIGHUP)
+	}
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
 	done := make(chan error, 1)
-	go func() { done <- c.work(x, config, c.handler(wrapper, log)) }()
+	go func() { done <- c.work(ctx, config, command.Handle) }()
 	for range 2 { // the first signal cancels x
 		select {
 		case err := <-done:
@@ -102,6 +123,13 @@ func (c *runCmd) config() (config shards.Config, err error) {
 	}
 	if c.MaxWrite > c.Lease/2 {
 		return config, usage("--max-write %v is invalid; use at most half of --lease, which is %v", c.MaxWrite, c.Lease)
+	}
+	if c.HealthCheck != "" {
+		if c.HealthInterval <= 0 || c.HealthInterval > c.HealthDeadline/2 {
+			return config, usage("--health-interval %v is invalid; use more than 0s, and at most half of --health-deadline, which is %v",
+				c.HealthInterval, c.HealthDeadline)
+		}
+		config.ProgressDeadline = c.HealthDeadline
 	}
 	if err := config.Validate(); err != nil {
 		return config, usage("%v", err)
@@ -129,30 +157,5 @@ func (c *runCmd) work(ctx context.Context, config shards.Config, handler shards.
 	default:
 		config.Count = 0
 		return shards.Run(ctx, config, handler)
-	}
-}
-
-func (c *runCmd) handler(wrapper *proctree.Wrapper, log hclog.Logger) shards.Handler {
-	killMargin := min(c.Lease/5, time.Second) // the watchdog's time to be scheduled and to kill the tree
-	return func(ctx context.Context, s *shards.Shard) error {
-		token := strconv.FormatUint(s.Token(), 10)
-		log.Info("starting the command", "shard", s.Name(), "token", token)
-		err := wrapper.Run(ctx, proctree.Command{
-			Args: c.Command,
-			Env: append(os.Environ(),
-				"WEIR_GROUP="+s.Group(), "WEIR_SHARD="+s.Name(), "WEIR_SHARD_COUNT="+strconv.Itoa(s.Count()), "WEIR_TOKEN="+token),
-			Remaining: func() time.Duration { return s.Remaining() - killMargin },
-			Poll:      killMargin / 4,
-			Grace:     c.StopGrace,
-		})
-		log.Info("the command's processes are gone", "shard", s.Name(), "token", token)
-		if errors.Is(err, proctree.ErrExpired) {
-			// The lease usually lapses next, and that is not counted as a failure of the shard.
-			select {
-			case <-ctx.Done():
-			case <-time.After(killMargin):
-			}
-		}
-		return err
 	}
 }

@@ -39,7 +39,7 @@ func (i isolation) attributes() *syscall.SysProcAttr {
 		attributes.Cloneflags |= syscall.CLONE_NEWUSER
 		attributes.UidMappings = []syscall.SysProcIDMap{{ContainerID: os.Geteuid(), HostID: os.Geteuid(), Size: 1}}
 		attributes.GidMappings = []syscall.SysProcIDMap{{ContainerID: os.Getegid(), HostID: os.Getegid(), Size: 1}}
-		attributes.AmbientCaps = []uintptr{unix.CAP_SYS_ADMIN} // to mount /proc
+		attributes.AmbientCaps = []uintptr{unix.CAP_SYS_ADMIN} // to mount /proc, and to choose process ids
 	}
 	return attributes
 }
@@ -58,6 +58,9 @@ func (i isolation) enter() error {
 	}
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return fmt.Errorf("mount /proc: %w", err)
+	}
+	if err := enterPIDRange(); err != nil {
+		return err
 	}
 	if i == userNamespace {
 		return unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0)

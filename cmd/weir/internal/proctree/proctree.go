@@ -7,11 +7,12 @@
 // A process can leave its process group and its session, but not its ancestors, provided that they adopt orphans. Watchdog and
 // wrapper are both subreapers for that reason: if a watchdog is killed, the wrapper inherits its tree and kills it. Where possible,
 // the watchdog is also the first process of a PID namespace. The kernel then kills the tree with the watchdog, even if the wrapper
-// has died too.
+// has died too. Each namespace has process ids of its own range, because programs name their temporary files after those ids.
 package proctree
 
 import (
 	"errors"
+	"io"
 	"os"
 	"time"
 )
@@ -28,9 +29,13 @@ const (
 	Never Namespaces = "never"
 )
 
-// Command is a program and the limits on its lifetime. It inherits standard output and standard error, and has no input.
+// Command is a program and the limits on its lifetime. It has no input.
 type Command struct {
 	Args, Env []string
+	// Stdout is given to the command, and nil discards its output. Stderr gets a copy of what the command writes to a pipe. Its errors
+	// are ignored, and it may still be called after the command has ended.
+	Stdout *os.File
+	Stderr io.Writer
 	// Remaining returns how long the tree may live if nothing extends that time. It is called once per Poll.
 	Remaining func() time.Duration
 	Poll      time.Duration
@@ -40,6 +45,9 @@ type Command struct {
 
 // ErrExpired means that the tree was killed because Command.Remaining had run out.
 var ErrExpired = errors.New("the command was killed because its lease was about to lapse")
+
+// ErrExitedZero means that the command has exited with status 0.
+var ErrExitedZero = errors.New("the command exited with status 0")
 
 // watchdogName is a watchdog's argument 0. It lacks "weir", so that killing the wrapper by name spares the watchdog.
 const watchdogName = "shard-watchdog"

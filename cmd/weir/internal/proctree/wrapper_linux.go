@@ -1,6 +1,7 @@
 package proctree
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -62,11 +63,19 @@ func (w *Wrapper) Run(ctx context.Context, c Command) error {
 		return err
 	}
 	defer closeAll(result, resultIn)
+	stderr, err := startRelay(cmp.Or[io.Writer](c.Stderr, os.Stderr))
+	if err != nil {
+		return err
+	}
+	defer stderr.finish()
 	watchdog := &exec.Cmd{
 		Path: "/proc/self/exe", // the same version, even after an upgrade has replaced the file
 		Args: append([]string{watchdogName, string(w.isolation)}, c.Args...), Env: c.Env,
-		Stdin: ordersOut, Stdout: os.Stdout, Stderr: os.Stderr, ExtraFiles: []*os.File{resultIn},
+		Stdin: ordersOut, Stderr: stderr.in, ExtraFiles: []*os.File{resultIn},
 		SysProcAttr: w.isolation.attributes(),
+	}
+	if c.Stdout != nil {
+		watchdog.Stdout = c.Stdout
 	}
 	if err := w.start(watchdog); err != nil {
 		return fmt.Errorf("start a watchdog: %w", err)
@@ -156,6 +165,8 @@ func readResult(r io.Reader) error {
 		return err
 	case string(text) == ErrExpired.Error():
 		return ErrExpired
+	case string(text) == ErrExitedZero.Error():
+		return ErrExitedZero
 	default:
 		return errors.New(string(text))
 	}

@@ -39,18 +39,24 @@ func startProbes(address string, log hclog.Logger) (p *probes, stop func(), err 
 	if address == "" {
 		return nil, func() {}, nil
 	}
-	listener, err := bind("the health address", address)
-	if err != nil {
-		return nil, nil, err
-	}
 	p = &probes{}
+	stop, err = Probes("the health address", address, p.handler(), log)
+	return p, stop, err
+}
+
+// Probes serves a handler to unauthenticated clients over plain HTTP, until stop is called. name describes the address in errors.
+func Probes(name, address string, handler http.Handler, log hclog.Logger) (stop func(), err error) {
+	listener, err := bind(name, address)
+	if err != nil {
+		return nil, err
+	}
 	server := &http.Server{
-		Handler: p.handler(), ReadTimeout: probeTimeout, ReadHeaderTimeout: probeTimeout, WriteTimeout: probeTimeout,
+		Handler: handler, ReadTimeout: probeTimeout, ReadHeaderTimeout: probeTimeout, WriteTimeout: probeTimeout,
 		MaxHeaderBytes: probeHeaderBytes,
 	}
 	server.SetKeepAlivesEnabled(false)
 	log.Info("health checks", "address", "http://"+listener.Addr().String()+"/readyz")
-	return p, serveHTTP(server, netutil.LimitListener(listener, probeConnections), log), nil
+	return serveHTTP(server, netutil.LimitListener(listener, probeConnections), log), nil
 }
 
 func (p *probes) handler() http.Handler {
