@@ -163,15 +163,17 @@ func (c *groupRemove) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Group: c.Group, Warnings: x.warnLiveWorkers(ctx, c.Group)},
+		warnings := x.liveWorkers(ctx, c.Group)
+		defer x.noteProblems(warnings) // after the note of a replay
+		return x.printDone(r.GetHeader(), Done{Group: c.Group, Warnings: problemRows(warnings)},
 			"group %s is being removed; its name is free when its last shard has stopped", c.Group)
 	})
 }
 
-// warnLiveWorkers warns of workers that outlive their group. It is best effort: the command has succeeded either way.
-func (x *call) warnLiveWorkers(ctx context.Context, group string) []ProblemRow {
-	if x.sent.decided() {
-		return nil
+// liveWorkers returns a warning of workers that outlive their group. It is best effort: the command has succeeded either way.
+func (x *call) liveWorkers(ctx context.Context, group string) []*weirv1.Problem {
+	if g, err := x.api.Group(ctx, group, nil); err == nil && g.GetStatus() != weirv1.GroupStatus_GROUP_STATUS_REMOVING {
+		return nil // the response is a replay, and the group has been created again
 	}
 	nodes, _ := x.api.ListNodes(ctx, &weirv1.ListNodesRequest{Group: group})
 	live := 0
@@ -183,9 +185,9 @@ func (x *call) warnLiveWorkers(ctx context.Context, group string) []ProblemRow {
 	if live == 0 {
 		return nil
 	}
-	return x.warn([]*weirv1.Problem{{
+	return []*weirv1.Problem{{
 		Reason: "GROUP_HAS_WORKERS", Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
 		Detail: fmt.Sprintf("group %s still has %s, and a worker that restarts with a count creates the group again", group, count(live, "live worker")),
 		Remedy: "stop the workers, and whatever restarts them",
-	}})
+	}}
 }
