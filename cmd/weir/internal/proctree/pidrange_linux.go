@@ -39,7 +39,7 @@ func enterPIDRange() error {
 		return err
 	}
 	// The random start keeps a command from taking its predecessor's stale PID file for its own.
-	if err := setLastPID(r.first + rand.N(r.size/2)); err != nil { //nolint:gosec // not a secret
+	if err := setLastPID(r.first + rand.N(r.size/2)); err != nil {
 		return fmt.Errorf("choose the namespace's process ids: %w", err)
 	}
 	go r.confine()
@@ -51,7 +51,7 @@ func enterPIDRange() error {
 func pidRanges(limit int) (ranges []pidRange) {
 	size := max(limit/maxRanges, minRangeSize)
 	for i := range uint(maxRanges) {
-		first := int(bits.Reverse(i)>>(bits.UintSize-bits.Len(maxRanges-1))) * size //nolint:gosec // below maxRanges
+		first := int(bits.Reverse(i)>>(bits.UintSize-bits.Len(maxRanges-1))) * size
 		if first >= reservedPIDs && first+size <= limit {
 			ranges = append(ranges, pidRange{first: first, size: size})
 		}
