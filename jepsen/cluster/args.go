@@ -19,6 +19,9 @@ func (c *Cluster) serverArgs(name string, me address, peers ...address) []string
 	if me.advertised != me.grpc {
 		args = append(args, "--grpc", me.grpc)
 	}
+	if c.config.Metrics {
+		args = append(args, "--metrics", me.metrics())
+	}
 	if n := c.config.SnapshotThreshold; n > 0 {
 		args = append(args, "--snapshot-threshold", strconv.Itoa(n))
 	}

@@ -38,6 +38,8 @@ type Config struct {
 	LogLevel string
 	// PipeOutput passes the processes' output through the harness, for [Process.BlockOutput].
 	PipeOutput bool
+	// Metrics makes the servers serve metrics at [Cluster.MetricsAddress].
+	Metrics bool
 	// Profile names the timing profile of servers and agents. If it is empty, they use the binary's default.
 	Profile string
 	// Cuttable routes agent connections through a proxy that can partition individual agents.
@@ -117,6 +119,11 @@ type address struct {
 func (a *address) listenOn(host string) {
 	a.raft, a.grpc = net.JoinHostPort(host, strconv.Itoa(RaftPort)), net.JoinHostPort(host, strconv.Itoa(GRPCPort))
 	a.advertised = a.grpc
+}
+
+func (a address) metrics() string {
+	host, _, _ := net.SplitHostPort(a.grpc) // listenOn has joined it
+	return net.JoinHostPort(host, strconv.Itoa(metricsPort))
 }
 
 // members returns the addresses of Servers.
@@ -210,9 +217,10 @@ func (c *Cluster) process(role Role, name string, args []string) *Process {
 
 // The ports of every server.
 const (
-	RaftPort  = 7301
-	GRPCPort  = 7302
-	frontPort = 7303
+	RaftPort    = 7301
+	GRPCPort    = 7302
+	frontPort   = 7303
+	metricsPort = 7304
 )
 
 // machines returns the IP address of each server and spare.
@@ -248,7 +256,7 @@ func freePrefix(servers int) (string, error) {
 
 func free(prefix string, servers int) bool {
 	for i := range servers {
-		for _, port := range []int{RaftPort, GRPCPort, frontPort} {
+		for _, port := range []int{RaftPort, GRPCPort, frontPort, metricsPort} {
 			l, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", net.JoinHostPort(prefix+strconv.Itoa(i+1), strconv.Itoa(port)))
 			if err != nil {
 				return false
@@ -269,6 +277,9 @@ func (c *Cluster) Addresses() []string {
 	}
 	return list
 }
+
+// MetricsAddress returns where a server serves metrics, if Config.Metrics is set.
+func (c *Cluster) MetricsAddress(server *Process) string { return c.addressOf(server).metrics() }
 
 // Binary is the program under test.
 func (c *Cluster) Binary() string { return c.config.Binary }

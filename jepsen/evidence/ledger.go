@@ -61,8 +61,10 @@ type Call struct {
 	// Allowed is the time of the last successful lease check, or 0 if none is known. Returned is 0 if the process died
 	// during the call.
 	Allowed, Returned int64
-	Outcome           string
-	Error             string
+	// Waited is the latest time at which an unfinished call is known to have been in flight, or 0.
+	Waited  int64
+	Outcome string
+	Error   string
 	// Arrived is the ts through which all rows are in the sink after the call. For a claim it is the resume position.
 	Arrived uint64
 }
@@ -226,7 +228,7 @@ func (a *Agents) add(l *Line, open map[callKey]int) error {
 			Deadline: l.Deadline, Reason: l.Reason,
 		})
 		return nil
-	case "barrier", "attempt", "outcome":
+	case "barrier", "attempt", "waiting", "outcome":
 	default:
 		return fmt.Errorf("event %q is not known", l.Event)
 	}
@@ -264,6 +266,10 @@ func (a *Agents) addCall(l *Line, epoch Epoch, open map[callKey]int) error {
 	at, known := open[key]
 	if !known {
 		return fmt.Errorf("an outcome of %s has no attempt", l.Call)
+	}
+	if l.Event == "waiting" {
+		a.Calls[at].Waited = l.At
+		return nil
 	}
 	delete(open, key)
 	a.Calls[at] = call

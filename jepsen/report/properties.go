@@ -30,6 +30,7 @@ func Properties() map[string]string {
 		"work with a healthy node makes progress":            "Work leaves an agent that cannot reach a database, and none is moved back to it.",
 		"only a broken node is named":                        "The concerns name an agent that cannot reach a database, and no other.",
 		"every shard makes progress":                         "No shard goes without a committed write for long, except during a restore.",
+		"every shard has a working owner":                    "Each gap in a shard's work is within its bound, and health, counts and metrics agree with the ledgers.",
 		"ledgers and database agree":                         "Each acknowledged write is in the database, and each write there is in its worker's ledger.",
 		"faults take effect":                                 "Killed processes exit, and partitioned agents stop writing within a lease.",
 		"state hashes match":                                 "The hash at a log index is the same on all servers and across restarts.",

@@ -112,8 +112,10 @@ func checkShards(_ context.Context, dir string, s *Summary) error {
 	e, evidenceErr := readShardEvidence(dir)
 	setting, settingErr := ReadSetting(dir)
 	records, faultsErr := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
+	reports, reportsErr := jsonfile.ReadLines[groupReport](filepath.Join(dir, reportsFile))
 	var windows []checker.Window
-	if err := errors.Join(evidenceErr, settingErr, faultsErr, jsonfile.Read(filepath.Join(dir, windowsFile), &windows)); err != nil {
+	windowsErr := jsonfile.Read(filepath.Join(dir, windowsFile), &windows)
+	if err := errors.Join(evidenceErr, settingErr, faultsErr, reportsErr, windowsErr); err != nil {
 		return err
 	}
 	var names []string
@@ -126,6 +128,8 @@ func checkShards(_ context.Context, dir string, s *Summary) error {
 		checker.ShardProgress(names, e.writes, windows, shardStallBound),
 		checker.FaultEffects(shardFaultEffects(records), e.agents, setting.Lives, shardLease),
 	)
+	span := checker.Window{From: windows[0].From, To: setting.Mended}
+	(&groupRecords{span: span, lives: setting.Lives, calls: e.agents.Calls, faults: records, reports: reports}).check(s)
 	e.noteTable(s)
 	e.countCoverage(s, float64(max(1, int(setting.Seconds/slowestRound.Seconds()))))
 	return nil
@@ -148,11 +152,14 @@ func (e *shardEvidence) countCoverage(s *Summary, rounds float64) {
 	s.count("generations with committed writes", float64(len(generations)), 2)
 }
 
+// actionOf returns the name of a fault without its target, such as "pause" for pause-python.
+func actionOf(r *fault.Record) string { return r.Kind[:max(0, strings.LastIndex(r.Kind, "-"))] }
+
 // shardFaultEffects lists the processes that had to die, and the workers that had to stop writing within a lease.
 func shardFaultEffects(records []fault.Record) (effects []checker.FaultEffect) {
 	for i := range records {
 		r := &records[i]
-		action := r.Kind[:max(0, strings.LastIndex(r.Kind, "-"))]
+		action := actionOf(r)
 		for _, target := range r.Targets {
 			effect := checker.FaultEffect{N: r.N, Kind: r.Kind, Target: target, Begun: r.Begun, Mended: r.Mended, Kills: action == "kill"}
 			if kindOfNode[target] != "" && slices.Contains([]string{"pause", "isolate", "one-way"}, action) {

@@ -145,7 +145,7 @@ func (f *shardFaults) overlappingKinds() []*fault.Kind {
 	return kinds
 }
 
-// loneKinds returns the faults that check the recovery themselves, and therefore overlap no others.
+// loneKinds returns the faults that check the recovery themselves or hit many workers, and therefore overlap no others.
 func (f *shardFaults) loneKinds() []*fault.Kind {
 	kinds := []*fault.Kind{fault.Named("rolling-restart"), {
 		Name: "rolling-workers", Family: fault.Processes, Begin: f.restartWorkers,
@@ -153,6 +153,7 @@ func (f *shardFaults) loneKinds() []*fault.Kind {
 			return f.cluster.Agents
 		},
 	}}
+	kinds = append(kinds, f.applicationKinds()...)
 	for _, kind := range workerKinds {
 		kinds = append(kinds, f.against(kind, "broken", &fault.Kind{Family: fault.Work, Least: time.Second, Most: shardLease, Begin: f.breakWorker}))
 	}

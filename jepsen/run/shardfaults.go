@@ -28,7 +28,7 @@ const shardFaultsName = "shard-faults"
 var shardSchema string
 
 // ShardFaults runs Go workers, Python workers and `weir run` in one shard group, under faults and a restore. It checks that owners
-// never overlap, that PostgreSQL accepts no stale write, and that every shard makes progress.
+// never overlap, that PostgreSQL accepts no stale write, that every shard has a working owner, and that Weir reports it truthfully.
 //
 // A short control run comes first. Its workers ignore the end of their leases, and half of its shards check no tokens. The same
 // checkers must find overlaps and stale writes there.
@@ -58,9 +58,10 @@ func shardWorkload(control bool) *Workload {
 		Name: name, Does: "Go workers, Python workers and weir run share a shard group and write to PostgreSQL, through faults and a restore",
 		Tune: func(c *cluster.Config) {
 			c.Profile, c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = "fast", 1000, time.Second, 256
+			c.Metrics = true
 		},
 		New: func(env *Environment) (Execution, error) {
-			return &shardFaults{Environment: env, control: control}, nil
+			return &shardFaults{Environment: env, control: control, sampler: groupSampler{env: env}}, nil
 		},
 		install: func(ctx context.Context, o *Options, c *cluster.Config) error {
 			return installWorkers(ctx, o, c, control)
@@ -73,6 +74,7 @@ type shardFaults struct {
 	*Environment
 	control bool
 	store   testDatabase
+	sampler groupSampler
 	// windows are the times in which every shard must make progress: the whole run except for the restore.
 	windows []checker.Window
 	moves   atomic.Int64
@@ -106,10 +108,10 @@ func (f *shardFaults) Prepare(ctx context.Context) (err error) {
 	return f.converge(ctx, "")
 }
 
-// Load moves shards. The workers generate the writes.
+// Load moves shards, and samples what Weir says about them. The workers generate the writes.
 func (f *shardFaults) Load(ctx context.Context) error {
 	r := rand.New(rand.NewPCG(f.Seed, 0x54a2d))
-	return every(700*time.Millisecond, func(ctx context.Context) { f.move(ctx, r) })(ctx)
+	return concurrently(ctx, f.sampler.run, every(700*time.Millisecond, func(ctx context.Context) { f.move(ctx, r) }))
 }
 
 func (f *shardFaults) shards(ctx context.Context) ([]*weirv1.Shard, error) {
@@ -204,11 +206,14 @@ func (f *shardFaults) Settle(ctx context.Context) error {
 // Collect has nothing to add, because the workers write until the cluster stops.
 func (f *shardFaults) Collect(context.Context) error { return nil }
 
-// verify copies the database's evidence to the run directory, for the checkers.
+// verify copies the database's evidence and the samples to the run directory, for the checkers.
 func (f *shardFaults) verify(ctx context.Context, _ *evidence.Agents) error {
 	writes, err := f.commits(ctx, 0)
 	if err != nil {
 		return err
 	}
-	return errors.Join(jsonfile.WriteLines(f.path(commitsFile), writes), jsonfile.Write(f.path(windowsFile), f.windows))
+	return errors.Join(
+		jsonfile.WriteLines(f.path(commitsFile), writes), jsonfile.Write(f.path(windowsFile), f.windows),
+		jsonfile.WriteLines(f.path(reportsFile), f.sampler.reports),
+	)
 }

@@ -1,8 +1,8 @@
 // Shardworker is the application of the workload shard-faults. It is a worker that uses package shards or, under `weir run`, the
 // command for one shard. It writes to PostgreSQL without a break, and records each write in a ledger like that of an agent.
 //
-// It runs in the directory of the run. The harness provides the file database.url there, and NAME.broken while the worker is to
-// fail all its shards.
+// It runs in the directory of the run. The harness provides the file database.url there, NAME.broken while the worker is to
+// fail all its shards, and the file flaky while all workers are to fail some writes at random.
 package main
 
 import (
@@ -12,6 +12,7 @@ import (
 	"errors"
 	"flag"
 	"log"
+	"math/rand/v2"
 	"os"
 	"os/signal"
 	"strconv"
@@ -33,6 +34,8 @@ const (
 	writesAfterStop = 2
 	// stopGrace outlasts a write that a partition has blocked.
 	stopGrace = time.Minute
+	// flakyShare is the share of the writes that fail while the application is flaky.
+	flakyShare = 0.02
 )
 
 var (
@@ -42,6 +45,7 @@ var (
 	control = flag.Bool("control", false, "write the shards with even numbers without checking tokens")
 
 	errBroken = errors.New("this worker is broken")
+	errFlaky  = errors.New("this write fails at random")
 	// errFenced is the reason code with which shardsql reports a rejected token.
 	errFenced = errors.New("FENCED")
 )
@@ -138,11 +142,28 @@ func (o *owner) recordedWrite(ctx context.Context) error {
 	if err := json.NewEncoder(o.ledger).Encode(l); err != nil {
 		return err
 	}
-	err := o.write(ctx)
+	err := o.awaitWrite(ctx, l)
 	l.Event, l.Outcome = "outcome", outcomeOf(err)
 	l.Returned = history.Now()
 	l.At = l.Returned
 	return errors.Join(err, json.NewEncoder(o.ledger).Encode(l))
+}
+
+// awaitWrite records that a slow write is still in flight. `weir run` may kill the command meanwhile, and nothing else would then
+// show for how long the shard had waited for the database.
+func (o *owner) awaitWrite(ctx context.Context, attempt line) error {
+	written := make(chan error, 1)
+	go func() { written <- o.write(ctx) }()
+	attempt.Event = "waiting"
+	for {
+		select {
+		case err := <-written:
+			return err
+		case <-time.After(3 * workTime):
+			attempt.At = history.Now()
+			_ = json.NewEncoder(o.ledger).Encode(attempt) // recording the outcome reports a ledger that has failed
+		}
+	}
 }
 
 func outcomeOf(err error) string {
@@ -162,6 +183,9 @@ func (o *owner) write(ctx context.Context) error {
 	const query = "SELECT write($1, $2, $3, $4, $5)"
 	if _, err := os.Stat(*name + ".broken"); err == nil {
 		return errBroken
+	}
+	if _, err := os.Stat("flaky"); err == nil && rand.Float64() < flakyShare {
+		return errFlaky
 	}
 	number, err := strconv.Atoi(o.shard)
 	if err != nil {

@@ -5,6 +5,7 @@ import json
 import logging
 import math
 import os
+import random
 import time
 from contextlib import closing
 from pathlib import Path
@@ -17,6 +18,7 @@ from weir_worker import Config, Fenced, Shard, run
 
 WORK_SECONDS = 0.1
 WRITES_AFTER_STOP = 2
+FLAKY_SHARE = 0.02
 
 parser = argparse.ArgumentParser()
 parser.add_argument("--group")
@@ -60,6 +62,8 @@ def write(shard: Shard, cursor: "psycopg2.extensions.cursor") -> None:
         if Path(flags.name + ".broken").exists():
             outcome = "broken"
             raise RuntimeError("this worker is broken")
+        if Path("flaky").exists() and random.random() < FLAKY_SHARE:
+            raise RuntimeError("this write fails at random")
         time.sleep(WORK_SECONDS)
         fenced = not flags.control or int(shard.name) % 2 == 1
         cursor.execute("SELECT write(%s, %s, %s, %s, %s)", (flags.group, shard.name, shard.token, flags.name, fenced))

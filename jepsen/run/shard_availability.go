@@ -1,0 +1,218 @@
+package run
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/jepsen/checker"
+	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/evidence"
+	"github.com/weir-project/weir/jepsen/fault"
+)
+
+// This file translates the ledgers of the workers and the history of faults for package availability. Nothing that Weir has
+// reported, not even a change of leader, can therefore excuse a gap.
+
+const (
+	// slowWrite is the longest write that counts as work. A write takes 100 ms, unless it waits for a lock or a partitioned database.
+	slowWrite = time.Second
+	// writeTimeout is how long the workers wait for their database.
+	writeTimeout = 8 * time.Second
+	// startup is how long a process may take to start and register, or a worker to reconnect after a partition.
+	startup = 2 * time.Second
+	// restoreHold is how long a restored cluster waits for the longest possible lease, with the allowance for clock drift.
+	restoreHold = 31 * time.Second
+	// minChecked is the share of a run, apart from its restore, in which no fault of the servers may excuse a gap.
+	minChecked = 0.4
+)
+
+type interval = availability.Interval
+
+// groupRecords is what a run has recorded about its group. Times are CLOCK_BOOTTIME in nanoseconds.
+type groupRecords struct {
+	// span is the time that is checked. Its start is the origin of all intervals.
+	span    checker.Window
+	lives   []cluster.Incarnation
+	calls   []evidence.Call
+	faults  []fault.Record
+	reports []groupReport
+}
+
+func (g *groupRecords) at(t int64) time.Duration { return time.Duration(t - g.span.From) }
+
+// check adds the verdict of the availability checker, and minimum counts which show that it had enough to check.
+func (g *groupRecords) check(s *Summary) {
+	run := g.run()
+	r := &checker.Report{Check: "every shard has a working owner", Looked: len(run.Reports)}
+	for _, v := range availability.Check(run) {
+		r.Count++
+		r.Violations = append(r.Violations, v.String())
+		r.Instants = append(r.Instants, g.span.From+int64(v.During.From))
+	}
+	for _, shard := range run.Shards {
+		r.Looked += len(shard.Ownerships)
+	}
+	s.add(r)
+	s.note("while a quorum and a healthy worker existed, %v", availability.Measure(run))
+
+	// Each outage also excuses the election and the starts that follow it.
+	for i := range run.Outages {
+		run.Outages[i].To += availability.Election + availability.Slack
+	}
+	checked, length := availability.Measure(run).Owed/shardCount, run.Span.Length()
+	s.note("availability was checked for %.0f s of %.0f s; times count from %d", checked.Seconds(), length.Seconds(), g.span.From)
+	minimum := minChecked * (length - restoreHold).Seconds()
+	s.count("seconds in which availability was checked", checked.Seconds(), minimum)
+	samples := map[string]float64{}
+	for _, report := range run.Reports {
+		samples[report.Source]++
+	}
+	for _, source := range []string{fromAPI, fromMetrics} {
+		s.count("samples of "+source, samples[source], minimum/reportPeriod.Seconds())
+	}
+}
+
+func (g *groupRecords) run() availability.Run {
+	// The workers set no progress deadline. The timeout of their writes has the same effect.
+	run := availability.Run{
+		Group: shardGroup, Span: interval{To: g.at(g.span.To)}, Lease: shardLease, ProgressDeadline: writeTimeout + slowWrite,
+		Outages: g.outages(),
+	}
+	for _, life := range g.lives {
+		if kindOfNode[life.Process] != "" {
+			run.Workers = append(run.Workers, g.worker(life))
+		}
+	}
+	run.Shards = make([]availability.Shard, shardCount)
+	placements := g.placements()
+	for i := range run.Shards {
+		shard := &run.Shards[i]
+		shard.Name = strconv.Itoa(i)
+		for _, calls := range placements[shard.Name] {
+			shard.Ownerships = append(shard.Ownerships, g.ownerships(calls, run.Workers)...)
+		}
+	}
+	for _, r := range g.reports {
+		run.Reports = append(run.Reports, availability.Report{
+			At: g.at(r.At), Source: r.Source, Health: r.Health, Running: r.Running, Workers: r.Workers,
+		})
+	}
+	return run
+}
+
+// outages returns when the servers may have had no leader. A fault of one server costs at most an election, because the scheduler
+// of faults keeps a quorum.
+func (g *groupRecords) outages() (outages []interval) {
+	for i := range g.faults {
+		r := &g.faults[i]
+		begun, mended := g.at(r.Begun), g.at(r.Mended)
+		switch {
+		case r.Kind == "restore":
+			outages = append(outages, interval{From: begun, To: mended + restoreHold})
+		case r.Majority || r.Kind == "halves": // the record does not say which workers were with the minority
+			outages = append(outages, interval{From: begun, To: mended})
+		case kindOfNode[r.Targets[0]] == "":
+			outages = append(outages, interval{From: begun, To: g.at(r.Injected)})
+		}
+	}
+	return outages
+}
+
+func (g *groupRecords) worker(life cluster.Incarnation) availability.Worker {
+	alive := interval{From: g.at(life.Started), To: g.at(life.Gone)}
+	w := availability.Worker{
+		ID: fmt.Sprintf("%s (pid %d)", life.Process, life.PID), Name: life.Process, Alive: alive, Killed: life.Status != "exit status 0",
+		Ineligible: []interval{{From: alive.From, To: alive.From + startup}},
+	}
+	if life.Signalled != 0 {
+		w.Ineligible = append(w.Ineligible, interval{From: g.at(life.Signalled), To: alive.To})
+	}
+	for i := range g.faults {
+		r := &g.faults[i]
+		during := interval{From: max(g.at(r.Begun), alive.From), To: min(g.at(r.Mended), alive.To)}
+		if during.Length() <= 0 || !slices.Contains(r.Targets, life.Process) {
+			continue
+		}
+		switch actionOf(r) {
+		case "pause", "brief-pause", "isolate", "one-way":
+			w.Unreachable = append(w.Unreachable, during)
+			w.Ineligible = append(w.Ineligible, interval{From: during.To, To: during.To + startup})
+		case "broken":
+			w.Ineligible = append(w.Ineligible, during)
+		}
+	}
+	return w
+}
+
+// placements returns the writes of each shard by token, in the order of the tokens.
+func (g *groupRecords) placements() map[string][][]evidence.Call {
+	calls := slices.Clone(g.calls)
+	slices.SortFunc(calls, func(a, b evidence.Call) int {
+		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Begun, b.Begun))
+	})
+	placements := map[string][][]evidence.Call{}
+	for len(calls) > 0 {
+		n := 1
+		for n < len(calls) && calls[n].Epoch == calls[0].Epoch {
+			n++
+		}
+		placements[calls[0].Table] = append(placements[calls[0].Table], calls[:n])
+		calls = calls[n:]
+	}
+	return placements
+}
+
+// ownerships returns the record of one placement, followed by one for each time in which it waited for the database.
+func (g *groupRecords) ownerships(calls []evidence.Call, workers []availability.Worker) []availability.Ownership {
+	first, last := &calls[0], &calls[len(calls)-1]
+	w := &availability.Worker{ID: first.Node} // the checker reports a worker that it does not know
+	for i := range workers {
+		if workers[i].Name == first.Node && workers[i].Alive.From <= g.at(first.Begun) {
+			w = &workers[i]
+		}
+	}
+	var steps []time.Duration
+	var waits []availability.Ownership
+	for i := range calls {
+		write := g.write(&calls[i], w)
+		if write.Length() > slowWrite {
+			waits = append(waits, waitsForDatabase(write, w)...)
+		}
+		if calls[i].Outcome == "accepted" {
+			steps = append(steps, write.From, write.To)
+		}
+	}
+	return append([]availability.Ownership{{
+		Worker: w.ID, Held: interval{From: g.at(first.Begun), To: g.write(last, w).To}, Work: availability.Steps(steps, slowWrite),
+		Failed: last.Outcome != "accepted" && last.Outcome != "",
+	}}, waits...)
+}
+
+// write returns for how long a write occupied its handler.
+func (g *groupRecords) write(c *evidence.Call, w *availability.Worker) interval {
+	switch {
+	case c.Outcome != "":
+		return interval{From: g.at(c.Begun), To: g.at(c.Returned)}
+	case kindOfNode[c.Node] == wrappedWorker: // the command was killed, but its worker may live on
+		return interval{From: g.at(c.Begun), To: g.at(max(c.Begun, c.Waited))}
+	default:
+		return interval{From: g.at(c.Begun), To: w.Alive.To}
+	}
+}
+
+// waitsForDatabase describes a slow write as a handler that is stuck, which Weir may or may not count as running. That leaves out
+// the times in which the worker was unreachable: Weir knows of those, and must move the shard.
+func waitsForDatabase(write interval, w *availability.Worker) (waits []availability.Ownership) {
+	away := slices.SortedFunc(slices.Values(w.Unreachable), func(a, b interval) int { return cmp.Compare(a.From, b.From) })
+	for _, next := range append(away, interval{From: write.To, To: write.To}) {
+		if wait := (interval{From: write.From, To: min(write.To, next.From)}); wait.Length() > 0 {
+			waits = append(waits, availability.Ownership{Worker: w.ID, Held: wait, Stuck: true})
+		}
+		write.From = max(write.From, next.To)
+	}
+	return waits
+}
