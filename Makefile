@@ -136,6 +136,7 @@ fuzz: ## fuzz every fuzz target for FUZZTIME=30s (ONLY=DIRECTORY:TARGET)
 
 bench.speed = cd bench && go run ./speed -weir ../bin/weir -etcd "$$(go tool -n server)" -docs ../docs
 bench.rows = cd bench && go run ./rows -weir ../bin/weir -docs ../docs
+bench.availability = cd bench && go run ./availability -weir ../bin/weir
 bench.election = cd bench && go run ./election
 bench.apply = cd bench && go run ./apply
 bench.console = $(NODE_MODULES) && cd bench && go test -tags full,nightly ./speed -run '^$$' -bench '^BenchmarkConsole$$' -benchtime 1x
@@ -147,7 +148,7 @@ bench.scheduler = mkdir -p tmp/scheduler-0.2.0 && \
 NODE_MODULES = npm ci --prefix cmd/weir/internal/console
 
 .PHONY: bench
-bench: build ## run a benchmark of docs/performance.md (ONLY=speed, rows, election, apply, console, triggers or scheduler)
+bench: build ## run a benchmark of docs/performance.md (ONLY=speed, rows, availability, election, apply, console, triggers or scheduler)
 	$(call part) $(ARGS)
 
 .PHONY: packages
