@@ -164,7 +164,9 @@ func (s *health) silenced(now clock.Reading) bool {
 func (t *Tracker) Excuse(d time.Duration, now clock.Reading) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	postpone := func(since clock.Reading) clock.Reading { return since.Add(max(0, min(d, clock.MinElapsed(since, now)))) }
+	postpone := func(since clock.Reading) clock.Reading {
+		return since.Add(max(0, min(d, clock.MinElapsed(since, now))))
+	}
 	for _, c := range t.contacts {
 		c.closedSince, c.stalledSince = postpone(c.closedSince), postpone(c.stalledSince)
 	}
