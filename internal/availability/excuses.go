@@ -103,7 +103,7 @@ func (f *facts) leaseWaits(s *Shard, gap Interval) (waits []Interval) {
 // would excuse a gap of any length.
 func (f *facts) mayHaveChosen(l loss) bool {
 	before := Interval{l.at - Lag, l.at}
-	if !l.worker.Alive.touches(before) {
+	if !l.worker.Alive.touches(before) || union(l.worker.Ineligible).covers(before) {
 		return false
 	}
 	return !l.defect || f.learning.has(l.at) || f.untilStarted(f.unstaffed...).meets(Interval{l.at - Lag, l.at + Lag})
