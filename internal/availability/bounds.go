@@ -18,6 +18,8 @@ const (
 	IsolationBackoff = 30 * time.Second
 	// Learning is how long a poison shard or a bad release may keep interrupting healthy shards.
 	Learning = time.Minute
+	// ProbationMargin is added to one and a half times the life of a crashing worker. An older worker is known to be better.
+	ProbationMargin = 5 * time.Second
 	// MinShare is the share of each ShareWindow in which healthy shards must work, apart from the waits that no policy can avoid.
 	MinShare    = 0.9
 	ShareWindow = time.Minute

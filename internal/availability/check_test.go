@@ -153,14 +153,27 @@ func TestDefectsMustBeContainedAfterTheTimeToLearn(t *testing.T) {
 		"poison": func(w *Worker) { w.Poisoned = true }, "bad release": func(w *Worker) { w.Defective = true },
 	} {
 		run := failover(111)
-		run.Shards[0].Ownerships[0] = owns("a", 5, 100)
-		run.Span.From = sec(5)
+		run.Shards[0].Ownerships = []Ownership{owns("b", 0, 90), owns("a", 90, 100), owns("b", 111, end)}
+		run.Workers[0].Alive.From = sec(90)
 		mark(&run.Workers[0])
 		run.Defects = []Interval{span(41, end)}
 		require.Empty(t, kinds(run, nil), name)
 		run.Defects = []Interval{span(39, end)}
 		require.Equal(t, []Kind{Collateral}, kinds(run, nil), name)
 	}
+}
+
+func TestBadReleaseIsExcusedUntilAHealthyWorkerHasOutlivedIt(t *testing.T) {
+	beside := func(healthySince float64) Run {
+		run := failover(111)
+		run.Span.From, run.Defects = sec(90), []Interval{span(0, end)}
+		run.Shards[0].Ownerships[0] = owns("a", 90, 100)
+		run.Workers[0].Alive.From, run.Workers[0].Defective = sec(90), true
+		run.Workers[1].Alive.From = sec(healthySince)
+		return run
+	}
+	require.Empty(t, kinds(beside(69), nil))
+	require.Equal(t, []Kind{Collateral}, kinds(beside(67), nil))
 }
 
 func TestReportsMayBeWrongOnlyBriefly(t *testing.T) {

@@ -106,7 +106,10 @@ func (f *facts) mayHaveChosen(l loss) bool {
 	if !l.worker.Alive.touches(before) || union(l.worker.Ineligible).covers(before) {
 		return false
 	}
-	return !l.defect || f.learning.has(l.at) || f.untilStarted(f.unstaffed...).meets(Interval{l.at - Lag, l.at + Lag})
+	if !l.defect || f.learning.has(l.at) {
+		return true
+	}
+	return l.worker.Defective && !f.hadBetterThan(l.worker, Interval{l.at - Lag, l.at + Lag})
 }
 
 func (s *Shard) ownershipEndedBy(l loss) *Ownership {

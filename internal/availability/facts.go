@@ -119,8 +119,26 @@ func (f *facts) avoidable(o *Ownership, struck time.Duration) bool {
 	if f.learning.has(struck) {
 		return false
 	}
-	// A bad release is better than no worker at all.
-	return !f.workers[o.Worker].Defective || !f.untilStarted(f.unstaffed...).has(o.Held.From)
+	w := f.workers[o.Worker]
+	return !w.Defective || f.hadBetterThan(w, Interval{o.Held.From, o.Held.From + 1})
+}
+
+// hadBetterThan reports whether, throughout a window, Weir had an eligible worker that it could tell from a defective one. Next to
+// a release that crashes, a healthy worker looks the same until it has clearly outlived that release.
+func (f *facts) hadBetterThan(defective *workerFacts, window Interval) bool {
+	probation := time.Duration(0)
+	if defective.Killed {
+		probation = defective.Alive.Length()*3/2 + ProbationMargin
+	}
+	var proven []Interval
+	for _, w := range f.workers {
+		for _, eligible := range w.eligible {
+			if !w.Defective {
+				proven = append(proven, Interval{f.started(eligible.From + probation), eligible.To})
+			}
+		}
+	}
+	return union(proven).covers(window)
 }
 
 func (s *Shard) work() set {
