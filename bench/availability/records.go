@@ -99,7 +99,7 @@ func (g *group) read() error {
 }
 
 func readFrom(path string, offset int64) ([]byte, error) {
-	file, err := os.Open(path) //nolint:gosec // the benchmark names its own files
+	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
