@@ -13,6 +13,8 @@ type simFaults struct {
 	stall    bool // clocks may pause, as in a paused virtual machine
 	scripted bool // a scripted sequence is running, so random faults are off
 	over     bool
+	// onQueuedExpiry, if set, makes the next expiry wait in a long queue, and is called when it enters that queue.
+	onQueuedExpiry func()
 }
 
 type simStyle uint8
@@ -35,9 +37,9 @@ const (
 func (f *simFaults) begin(w *simWorld) {
 	d := time.Duration(0)
 	switch w.seed % 12 {
-	case 1, 7:
+	case 1, 5, 7:
 		d = f.race(w)
-	case 4:
+	case 4, 11:
 		d = f.overwrite(w)
 	case 2, 8, 10:
 		d = f.lateStart(w)
@@ -235,7 +237,7 @@ func (w *simWorld) command(v *fsm.View) fsm.Command {
 	switch w.rand.IntN(9) {
 	case 0, 1, 2, 3:
 		return &fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, FromAny: true, To: to}
-	case 4:
+	case 4, 11:
 		key := row.Span.Start + "5"
 		if row.Span.End != "" && row.Span.End <= key {
 			return nil

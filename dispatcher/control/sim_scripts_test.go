@@ -50,8 +50,8 @@ func (f *simFaults) edge(w *simWorld) {
 	})
 }
 
-// race silences a node, and delivers its next heartbeat just before its expiry is proposed or while that is in flight. A
-// second process is waiting for the name.
+// race silences a node, and delivers its next heartbeat just before its expiry is proposed or while that is queued or in
+// flight. A second process is waiting for the name.
 func (f *simFaults) race(w *simWorld) time.Duration {
 	n := w.nodes[0]
 	if n.inc == 0 {
@@ -64,6 +64,10 @@ func (f *simFaults) race(w *simWorld) time.Duration {
 	var l *simServer
 	proposed := w.oneIn(3)
 	early := w.upTo(2 * w.timing.Tick)
+	queued := false
+	if proposed && !w.oneIn(3) {
+		f.onQueuedExpiry = func() { queued = true }
+	}
 	due := func() bool {
 		l = w.leader()
 		if l == nil {
@@ -75,7 +79,7 @@ func (f *simFaults) race(w *simWorld) time.Duration {
 		if left < 200*time.Millisecond && (n.session == nil || n.session.server != l) {
 			n.connect(l.host)
 		}
-		return left <= early && !proposed || l.expires(inc)
+		return left <= early && !proposed || queued || l.expires(inc)
 	}
 	w.after(500*time.Millisecond, func() {
 		for i := range simServers * simServers { // delay the tick past the leader's next expiry check

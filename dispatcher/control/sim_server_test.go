@@ -179,6 +179,10 @@ func (s *simServer) Propose(_ context.Context, proposals ...fsm.Proposal) (verdi
 	}}
 	s.on(s.w.timing.StepDownAfter(), func() { p.end(nil, errSimUnknown) })
 	switch {
+	case proposals[0].Command.Kind() == fsm.KindExpireNode && s.w.faults.onQueuedExpiry != nil:
+		s.w.after(0, s.w.faults.onQueuedExpiry)
+		s.w.faults.onQueuedExpiry = nil
+		s.on(s.w.between(300*time.Millisecond, 450*time.Millisecond), func() { s.append(p, proposals) })
 	case s.w.oneIn(6): // it waits in a queue
 		s.on(s.w.upTo(20*time.Millisecond), func() { s.append(p, proposals) })
 	case proposals[0].Command.Kind() == fsm.KindExpireNode && !s.w.faults.over && s.w.oneIn(3): // ticks and quorum checks overtake a long queue
