@@ -98,6 +98,10 @@ func excuseCases() []excuseCase {
 		{"an ineligible worker", failover, func(r *Run) { r.Workers[1].Ineligible = []Interval{span(0, 130)} }, 132},
 		{"a partition", handoff, func(r *Run) { r.Workers[0].Unreachable = []Interval{span(92, 200)} }, 104},
 		{"no quorum", handoff, func(r *Run) { r.Outages = []Interval{span(91, 130)} }, 134},
+		{"a shutdown without a quorum", failover, func(r *Run) {
+			r.Outages = []Interval{span(99, 110)}
+			r.Workers[0].Alive.To, r.Workers[0].Ineligible = sec(105), []Interval{span(95, end)}
+		}, 124},
 		{"a database outage", handoff, func(r *Run) { r.Shards[0].Broken = []Interval{span(100, 160)} }, 165},
 		{"a repaired poison shard", handoff, func(r *Run) { r.Shards[0].Broken, r.Shards[0].Poison = []Interval{span(100, 160)}, true }, 202},
 		{"starts on a worker that is known to fail", handoff, func(r *Run) {

@@ -1,6 +1,9 @@
 package availability
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // excuses holds when one shard may be without a working owner.
 type excuses struct {
@@ -84,7 +87,7 @@ func (f *facts) leaseWaits(s *Shard, gap Interval) (waits []Interval) {
 		switch owner := s.ownershipEndedBy(l); {
 		case f.started(wait.To+SuspectWait) < gap.From:
 			continue
-		case owner != nil:
+		case owner != nil, f.releaseWasLost(s, l):
 			free = max(free, l.at+f.Lease-f.Lease/5) // the last renewal may be two heartbeats old
 		case l.at+Lag >= free && f.mayHaveChosen(l):
 			unseen++
@@ -110,6 +113,13 @@ func (f *facts) mayHaveChosen(l loss) bool {
 		return true
 	}
 	return l.worker.Defective && !f.hadBetterThan(l.worker, Interval{l.at - Lag, l.at + Lag})
+}
+
+// releaseWasLost reports whether a handler of the lost worker had returned, but no leader could be told before the loss.
+func (f *facts) releaseWasLost(s *Shard, l loss) bool {
+	return slices.ContainsFunc(s.Ownerships, func(o Ownership) bool {
+		return o.Worker == l.worker.ID && o.Held.To < l.at && f.leaderless.covers(Interval{o.Held.To, l.at})
+	})
 }
 
 func (s *Shard) ownershipEndedBy(l loss) *Ownership {
