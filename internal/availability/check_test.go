@@ -117,6 +117,11 @@ func excuseCases() []excuseCase {
 		}, 106.5},
 		{"a slow stop", handoff, func(r *Run) { first(r).Canceled, first(r).Held.To = sec(100), sec(106) }, 108},
 		{"a stuck handler", handoff, func(r *Run) { first(r).Stuck, first(r).Held.To = true, sec(106) }, 107},
+		{"a third loss, after one before the handler started", failover, func(r *Run) {
+			r.Workers = append(r.Workers, killed("c", 0, 70), killed("d", 0, 80))
+			*first(r) = owns("a", 91, 100)
+			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, owns("c", 0, 70))
+		}, 122},
 		{"a third loss in a row", failover, func(r *Run) {
 			r.Workers = append(r.Workers, killed("c", 0, 70), killed("d", 0, 85))
 			*first(r) = owns("a", 95, 100)

@@ -24,8 +24,12 @@ func (f *facts) excuse(s *Shard, gaps set) excuses {
 		obstacles = append(obstacles, f.handlerDelays(&s.Ownerships[i])...)
 	}
 	var restarts []Interval
-	for _, gap := range gaps {
-		obstacles = append(obstacles, f.leaseWaits(s, gap)...)
+	streak := map[loss]bool{}
+	for i, gap := range gaps {
+		if i > 0 && gap.From-gaps[i-1].To >= Learning {
+			clear(streak)
+		}
+		obstacles = append(obstacles, f.leaseWaits(s, gap, streak)...)
 		restarts = append(restarts, f.backoffs(s, gap)...)
 	}
 	return excuses{waits: f.untilStarted(obstacles...), restarts: f.untilStarted(restarts...)}
@@ -75,26 +79,30 @@ func (f *facts) backoffs(s *Shard, gap Interval) []Interval {
 }
 
 // leaseWaits returns the waits for the leases of lost workers in one gap. The shard waits for its owner. It may also have been
-// given to a worker that was lost before it could start the handler, which no record shows.
-func (f *facts) leaseWaits(s *Shard, gap Interval) (waits []Interval) {
+// given to a worker that was lost before it could start the handler, which no record shows. Both kinds of loss are added to
+// streak, which holds those since the shard last worked for long.
+func (f *facts) leaseWaits(s *Shard, gap Interval, streak map[loss]bool) (waits []Interval) {
 	free := gap.From // before this, the shard cannot have been given to another worker
-	unseen := 0
 	for _, l := range f.losses {
 		if l.at > gap.To {
 			break
 		}
 		wait := Interval{l.at, f.expiry(l.at)}
 		switch owner := s.ownershipEndedBy(l); {
-		case f.started(wait.To+SuspectWait) < gap.From:
+		case f.started(wait.To) < gap.From:
 			continue
 		case owner != nil, f.releaseWasLost(s, l):
 			free = max(free, l.at+f.Lease-f.Lease/5) // the last renewal may be two heartbeats old
 		case l.at+Lag >= free && f.mayHaveChosen(l):
-			unseen++
 		default:
 			continue
 		}
-		if f.lossesInARow(s, l.at)+unseen >= SuspectLosses {
+		streak[l] = true
+		switch {
+		case len(streak) < SuspectLosses:
+		case s.Poison: // even if it has been repaired, the loss looks like another of its crashes
+			wait.To += IsolationBackoff
+		default:
 			wait.To += SuspectWait
 		}
 		waits = append(waits, wait)
@@ -129,20 +137,4 @@ func (s *Shard) ownershipEndedBy(l loss) *Ownership {
 		}
 	}
 	return nil
-}
-
-// lossesInARow counts the shard's losses up to the given time, since it last worked for as long as Weir remembers a defect.
-func (f *facts) lossesInARow(s *Shard, until time.Duration) (count int) {
-	for _, l := range f.losses {
-		switch o := s.ownershipEndedBy(l); {
-		case l.at > until:
-			return count
-		case o == nil:
-		case o.Held.Length() >= Learning:
-			count = 1
-		default:
-			count++
-		}
-	}
-	return count
 }
