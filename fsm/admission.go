@@ -388,6 +388,10 @@ func (s *State) canTakeWork(n Node) Verdict {
 		f := limitFacts("placements on one node", uint64(load), uint64(p.MaxPlacementsPerNode))
 		f.Node = n.Name
 		return rejected(LimitReached, f)
+	case n.Group != "" && uint64(load) >= s.Capacity(&n):
+		f := limitFacts(limitShardsPerWorker, uint64(load), s.Capacity(&n))
+		f.Node = n.Name
+		return rejected(LimitReached, f)
 	case s.operators.len() >= int(p.MaxOperators):
 		return rejected(LimitReached, limitFacts("running operators", uint64(s.operators.len()), uint64(p.MaxOperators)))
 	default:

@@ -11,6 +11,7 @@ func (m *CreateGroup) Code(c *wire.Coder) {
 	wire.Uint32(c, &m.Count)
 	wire.Slice(c, &m.Shards, wire.Str[string])
 	m.Placement.code(c)
+	codeMaxPerWorker(c, &m.MaxPerWorker)
 }
 
 // Kind implements [Command].
@@ -30,6 +31,11 @@ func (*UpdateGroup) Kind() CommandKind { return KindUpdateGroup }
 func (m *UpdateGroup) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	m.Placement.code(c)
+	codeMaxPerWorker(c, &m.MaxPerWorker)
+}
+
+func codeMaxPerWorker(c *wire.Coder, limit *uint32) {
+	wire.Trailing(c, limit, func(n *uint32, c *wire.Coder) { wire.Uint32(c, n) })
 }
 
 // Kind implements [Command].
@@ -79,5 +85,51 @@ func codeNodeTail(c *wire.Coder, settings *NodeSettings, group *string) {
 	wire.TrailingFields(c, isSet, func() {
 		settings.code(c)
 		wire.Trailing(c, group, func(name *string, c *wire.Coder) { wire.Str(c, name) })
+	})
+}
+
+// shardTail holds the fields of a table's row that only a shard uses.
+type shardTail struct {
+	parked  Parking
+	crashes ShardCrashes
+}
+
+func (t *shardTail) code(c *wire.Coder) {
+	t.parked.code(c)
+	wire.Trailing(c, &t.crashes, (*ShardCrashes).code)
+}
+
+func (s *ShardCrashes) code(c *wire.Coder) {
+	wire.Uint32(c, &s.Count)
+	wire.Uint32(c, &s.Among)
+	wire.Uint32(c, &s.Alone)
+	c.Uint64(&s.RanMS)
+	c.Uint64(&s.ProofMS)
+}
+
+// changefeedTail5 holds the fields that level 5 appends to a group's row.
+type changefeedTail5 struct {
+	maxPerWorker uint32
+	crashes      WorkerCrashes
+}
+
+func (t *changefeedTail5) code(c *wire.Coder) {
+	wire.Uint32(c, &t.maxPerWorker)
+	wire.Uint32(c, &t.crashes.Count)
+	c.Uint64(&t.crashes.LifeMS)
+	c.Uint64(&t.crashes.FirstMS)
+	c.Uint64(&t.crashes.LastMS)
+	c.Uint64(&t.crashes.IdleMS)
+	wire.Str(c, &t.crashes.Last)
+}
+
+// codeShardRun codes the fields that level 5 appends to the record of a shard's placement.
+func (r *PlacementRecord) codeShardRun(c *wire.Coder) {
+	if c.Decoding() {
+		r.Group, r.RanMS = 0, 0
+	}
+	wire.TrailingFields(c, func() bool { return r.Group != 0 || r.RanMS != 0 }, func() {
+		wire.Uint(c, &r.Group)
+		c.Uint64(&r.RanMS)
 	})
 }

@@ -64,7 +64,8 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	last := changefeedTail4Last{f.Placement, changefeedGroupTail{f.Group, f.LagThresholdMS}}
+	level5 := changefeedLagTail{f.LagThresholdMS, changefeedTail5{f.MaxPerWorker, f.WorkerCrashes}}
+	last := changefeedTail4Last{f.Placement, changefeedGroupTail{f.Group, level5}}
 	level4 := changefeedTail4{f.Scope, changefeedTail4Rest{f.Verification, last}}
 	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, level4}}
 	wire.Trailing(c, &tail, (*changefeedTail).code)
@@ -72,7 +73,8 @@ func (f *Changefeed) code(c *wire.Coder) {
 	level4 = tail.rest.rest
 	f.Scope, f.Verification = level4.scope, level4.rest.verification
 	last = level4.rest.last
-	f.Placement, f.Group, f.LagThresholdMS = last.placement, last.rest.group, last.rest.lagThresholdMS
+	f.Placement, f.Group, level5 = last.placement, last.rest.group, last.rest.rest
+	f.LagThresholdMS, f.MaxPerWorker, f.WorkerCrashes = level5.lagThresholdMS, level5.rest.maxPerWorker, level5.rest.crashes
 }
 
 func (t *Table) code(c *wire.Coder) {
@@ -83,10 +85,10 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
-	tail := tableTail{t.Start, tableTailRest{t.Origin, tableTailLast{t.Difference, t.Parked}}}
+	tail := tableTail{t.Start, tableTailRest{t.Origin, tableTailLast{t.Difference, shardTail{t.Parked, t.Crashes}}}}
 	wire.Trailing(c, &tail, (*tableTail).code)
 	t.Start, t.Origin = tail.start, tail.rest.origin
-	t.Difference, t.Parked = tail.rest.last.difference, tail.rest.last.parked
+	t.Difference, t.Parked, t.Crashes = tail.rest.last.difference, tail.rest.last.shard.parked, tail.rest.last.shard.crashes
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {
@@ -193,6 +195,7 @@ func (r *PlacementRecord) code(c *wire.Coder) {
 	wire.Uint8(c, &r.OperatorKind)
 	r.Position.code(c)
 	c.Uint64(&r.Seq)
+	r.codeShardRun(c)
 }
 
 // code encodes the settings of level 1. Those of later levels are optional, and must therefore come last in the enclosing row or
@@ -341,13 +344,24 @@ func (t *changefeedTail4Last) code(c *wire.Coder) {
 
 // changefeedGroupTail holds the fields of level 4 that follow the placement rules.
 type changefeedGroupTail struct {
-	group          GroupSpec
-	lagThresholdMS uint64
+	group GroupSpec
+	rest  changefeedLagTail
 }
 
 func (t *changefeedGroupTail) code(c *wire.Coder) {
 	t.group.code(c)
-	wire.Trailing(c, &t.lagThresholdMS, func(ms *uint64, c *wire.Coder) { c.Uint64(ms) })
+	wire.Trailing(c, &t.rest, (*changefeedLagTail).code)
+}
+
+// changefeedLagTail holds the last field of level 4, and those of level 5.
+type changefeedLagTail struct {
+	lagThresholdMS uint64
+	rest           changefeedTail5
+}
+
+func (t *changefeedLagTail) code(c *wire.Coder) {
+	c.Uint64(&t.lagThresholdMS)
+	wire.Trailing(c, &t.rest, (*changefeedTail5).code)
 }
 
 func (s *Scope) code(c *wire.Coder) {
@@ -380,12 +394,12 @@ func (t *tableTailRest) code(c *wire.Coder) {
 // tableTailLast holds the fields of level 4 that follow the origin.
 type tableTailLast struct {
 	difference Difference
-	parked     Parking
+	shard      shardTail
 }
 
 func (t *tableTailLast) code(c *wire.Coder) {
 	t.difference.code(c)
-	wire.Trailing(c, &t.parked, (*Parking).code)
+	wire.Trailing(c, &t.shard, (*shardTail).code)
 }
 
 func (v *Verdict) code(c *wire.Coder) {

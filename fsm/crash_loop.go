@@ -15,6 +15,8 @@ import "fmt"
 //
 // A single crash, a network partition or a lost quorum does not meet the second condition. Nodes that are killed repeatedly for
 // another reason do not meet the third, because the changefeed advances between the kills.
+//
+// Shards have no watermark, and can be told apart from each other. From level 5 on, shard_crashes.go has their rule instead.
 
 const (
 	// crashSoonMS is how long after its start a placement can be blamed for the death of its node.
@@ -46,12 +48,17 @@ type loss struct {
 	shared bool
 }
 
-// lossOf decides whether the end of an incarnation can be blamed on its work. That is possible only if the node was live: a
-// fenced node was ended on purpose. The caller must therefore not have changed the node's status yet.
+// crashed reports whether an incarnation is ending unexpectedly. A fenced node was ended on purpose.
+func crashed(n *Node, why endCause) bool {
+	return n.Status == NodeStatusLive && (why.reason == EndedByExpiry || why.reason == EndedByExit)
+}
+
+// lossOf decides whether the end of an incarnation can be blamed on its work. The caller must not have changed the node's
+// status yet.
 func (s *State) lossOf(n Node, why endCause) loss {
 	// Scenario files run under a simulated level. This check uses the recorded level, so that files recorded with releases
 	// 0.1.0 and 0.2.0 keep their output.
-	if s.meta.Level < Level4 || n.Status != NodeStatusLive || (why.reason != EndedByExpiry && why.reason != EndedByExit) {
+	if s.meta.Level < Level4 || !crashed(&n, why) || s.recordsShardRuns(&n) {
 		return loss{}
 	}
 	var stalled ChangefeedID

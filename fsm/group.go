@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"iter"
+	"strings"
 
 	"github.com/weir-project/weir/fsm/internal/tree"
 )
@@ -55,6 +56,33 @@ func (f *Changefeed) WorkerGroup() string {
 		return f.Name
 	}
 	return ""
+}
+
+// Workers yields the nodes that have joined a group, by name, including those that have ended.
+func (d *data) Workers(group string) iter.Seq[Node] {
+	return func(yield func(Node) bool) {
+		prefix := string(WorkerName(group, ""))
+		for n := range d.nodes.from(NodeName(prefix)) {
+			if !strings.HasPrefix(string(n.Name), prefix) || (n.Group == group && !yield(n)) {
+				return
+			}
+		}
+	}
+}
+
+// limitShardsPerWorker names Changefeed.MaxPerWorker in a verdict.
+const limitShardsPerWorker = "shards on one worker"
+
+// Capacity returns the number of placements that a node may have.
+func (d *data) Capacity(n *Node) uint64 {
+	limit := d.meta.Policy.MaxPlacementsPerNode
+	if n.Group == "" {
+		return uint64(limit)
+	}
+	if group, _ := d.Group(n.Group); group.MaxPerWorker > 0 {
+		limit = min(limit, group.MaxPerWorker)
+	}
+	return uint64(limit)
 }
 
 // Groups yields the shard groups, oldest first, those being removed included.

@@ -20,6 +20,8 @@ type CreateGroup struct {
 	Count     uint32
 	Shards    []string
 	Placement PlacementRules
+	// MaxPerWorker must be zero below [Level5].
+	MaxPerWorker uint32
 }
 
 func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
@@ -33,7 +35,7 @@ func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
 	s.meta.LastChangefeed++
 	group := Changefeed{
 		ID: s.meta.LastChangefeed, Name: m.Name, Status: ChangefeedRunning, SinkFenced: true, Run: s.nextRun(),
-		CreatedAt: x.index, StatusAt: x.index, StatusBy: x.by, Placement: m.Placement, Group: spec,
+		CreatedAt: x.index, StatusAt: x.index, StatusBy: x.by, Placement: m.Placement, Group: spec, MaxPerWorker: m.MaxPerWorker,
 	}
 	s.setChangefeed(group)
 	for i := range int(m.Count) {
@@ -60,13 +62,20 @@ func (m *CreateGroup) admissible(s *State) Verdict {
 	if v := checkShardNames(m.Shards); !v.OK() {
 		return v
 	}
-	if v := s.checkPlacementRules(m.Placement); !v.OK() {
+	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker); !v.OK() {
 		return v
 	}
 	if old, taken := s.ChangefeedOrGroup(m.Name); taken {
 		return nameTaken(old)
 	}
 	return s.roomForDispatchers(int(m.Count) + len(m.Shards))
+}
+
+func (d *data) checkGroupRules(rules PlacementRules, maxPerWorker uint32) Verdict {
+	if v := d.RequireLevel(Level5); maxPerWorker != 0 && !v.OK() {
+		return v
+	}
+	return d.checkPlacementRules(rules)
 }
 
 // addShard creates an absent shard. If an earlier shard of that name is still stopping, the new one waits for it; see HeldBy.
@@ -141,19 +150,21 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 	return accepted(shardCountFacts(group, len(added)))
 }
 
-// UpdateGroup replaces the placement rules of a group, which may be running.
+// UpdateGroup replaces the placement rules of a group, which may be running, and its limit of shards per worker.
 type UpdateGroup struct {
 	Name      string
 	Placement PlacementRules
+	// MaxPerWorker must be zero below [Level5].
+	MaxPerWorker uint32
 }
 
 func (m *UpdateGroup) apply(s *State, _ entryContext) Verdict {
-	if v := s.checkPlacementRules(m.Placement); !v.OK() {
+	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker); !v.OK() {
 		return v
 	}
 	group, v := s.groupNamed(m.Name)
 	if v.OK() {
-		group.Placement = m.Placement
+		group.Placement, group.MaxPerWorker = m.Placement, m.MaxPerWorker
 		s.setChangefeed(group)
 	}
 	return v
@@ -170,7 +181,7 @@ func (m *PauseGroup) apply(s *State, x entryContext) Verdict {
 	return s.pause(group, x)
 }
 
-// ResumeGroup ends the pause of a group, unparks its shards and forgets their failures. [Facts.Shards] is the number of shards
+// ResumeGroup ends the pause of a group, unparks its shards and forgets all failures and crashes. [Facts.Shards] is the number of shards
 // that were parked.
 type ResumeGroup struct {
 	Name string
@@ -192,13 +203,14 @@ func (m *ResumeGroup) apply(s *State, x entryContext) Verdict {
 		return v
 	case len(shards) == 0:
 		shards = s.tablesOfFeed(group.ID)
+		group.WorkerCrashes = WorkerCrashes{}
 	case group.stopped():
 		return rejected(GroupPaused, feedFacts(group))
 	}
 	if group.stopped() {
 		group.Status, group.StatusAt, group.StatusBy = ChangefeedRunning, x.index, x.by
-		s.setChangefeed(group)
 	}
+	s.setChangefeed(group)
 	return accepted(shardCountFacts(group, s.resumeShards(shards)))
 }
 

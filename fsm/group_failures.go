@@ -36,7 +36,9 @@ func (s *State) resumeShards(shards []Table) (unparked int) {
 	for _, t := range shards {
 		if t.IsParked() {
 			unparked++
-			t.Parked = Parking{}
+		}
+		if t.IsParked() || t.Crashes.Count > 0 {
+			t.Parked, t.Crashes = Parking{}, ShardCrashes{}
 			s.setTable(t)
 		}
 		for _, row := range s.dispatchersOfTable(t.ID) {

@@ -54,13 +54,18 @@ func (s *State) dropChangefeed(f Changefeed) {
 }
 
 func (s *State) setTable(t Table) {
-	s.tables.put(&s.hash, t)
+	if old, _ := s.tables.put(&s.hash, t); old.Crashes.Isolated() {
+		s.isolated.del(uint64(t.Changefeed), uint64(t.ID))
+	}
 	s.indexTable(t)
 }
 
 func (s *State) indexTable(t Table) {
 	s.tablesOf.add(uint64(t.Changefeed), uint64(t.ID))
 	tree.Set(&s.tableNames, t.ID, TableRef{t.Schema, t.Name}.String())
+	if t.Crashes.Isolated() && !t.Dropping {
+		s.isolated.add(uint64(t.Changefeed), uint64(t.ID))
+	}
 	switch {
 	case t.Trigger:
 	case t.Dropping:
@@ -84,6 +89,7 @@ func (s *State) dropTable(t Table) {
 	s.tables.drop(&s.hash, t.ID)
 	tree.Delete(&s.tableNames, t.ID)
 	s.tablesOf.del(uint64(t.Changefeed), uint64(t.ID))
+	s.isolated.del(uint64(t.Changefeed), uint64(t.ID))
 }
 
 func (s *State) setDispatcher(row Dispatcher) {

@@ -237,7 +237,7 @@ func (d *data) checkIndexes() error {
 		tree.Set(&fresh.requestsBySeq, r.Seq, r.ID)
 	}
 	for r := range d.history.all() {
-		tree.Set(&fresh.historyByEnd, r.Seq, recordKey{r.Dispatcher, r.Epoch})
+		fresh.indexRecord(r)
 	}
 	for b := range d.barriers.all() {
 		fresh.indexBarrier(b)
@@ -270,6 +270,8 @@ func compareIndexes(have, want *derived) error {
 		compareIndex("ended operators", have.operatorsByEnd.tree, want.operatorsByEnd.tree),
 		compareIndex("request order", have.requestsBySeq, want.requestsBySeq),
 		compareIndex("history order", have.historyByEnd, want.historyByEnd),
+		compareIndex("history of groups", have.historyByGroup, want.historyByGroup),
+		compareIndex("isolated shards", have.isolated.tree, want.isolated.tree),
 		compareIndex("running sets", have.runningSets.tree, want.runningSets.tree),
 		compareIndex("dispatchers without a minimum", have.withoutMinimum.tree, want.withoutMinimum.tree),
 		compareIndex("waiting", have.waiting.tree, want.waiting.tree),

@@ -228,6 +228,9 @@ func (m *Goodbye) apply(s *State, x entryContext) Verdict {
 // to stop proceed; Moves that have it as their destination are aborted.
 func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryContext) {
 	lost := s.lossOf(n, why)
+	if s.recordsShardRuns(&n) && crashed(&n, why) {
+		s.recordCrash(n, why)
+	}
 	n.Status, n.EndedAt = status, x.index
 	s.setNode(n)
 	// The loops change both indexes, so they iterate over copies.

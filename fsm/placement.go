@@ -255,6 +255,7 @@ func (d *data) ranHealthy(row *Dispatcher) bool {
 // forgiveFailures is called when a placement leaves the phase Running. It clears the dispatcher's failure count if the placement
 // has run for Policy.HealthyMS. Below level 4 only countFailure clears the count, so a move or a lost node leaves it as it is.
 func (s *State) forgiveFailures(row *Dispatcher) {
+	s.creditRun(row)
 	if s.atLevel(Level4) && s.ranHealthy(row) {
 		row.Failures = 0
 	}
@@ -277,9 +278,13 @@ func (s *State) recordHistory(row Dispatcher, why endCause, x entryContext) {
 		op, _ = s.operators.get(row.Slot)
 		why.reason, why.detail = EndedByOperator, ""
 	}
-	s.addRecord(PlacementRecord{
+	record := PlacementRecord{
 		Dispatcher: row.ID, Epoch: row.Epoch, Node: n.Name, Incarnation: row.Incarnation, HasRun: row.HasRun,
 		PlacedAt: row.PlacedAt, EndedAt: x.index, EndedMS: s.meta.TimeMS, WallMS: x.wallMS, Reason: why.reason,
 		Detail: why.detail, Operator: op.ID, OperatorKind: op.Kind, Position: row.Position,
-	})
+	}
+	if s.recordsShardRuns(&n) {
+		record.Group, record.RanMS = ChangefeedID(s.feedOf(row)), s.ranMS(&row)
+	}
+	s.addRecord(record)
 }

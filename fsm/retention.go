@@ -38,7 +38,7 @@ func (s *State) addRecord(r PlacementRecord) {
 	s.meta.LastRecord++
 	r.Seq = s.meta.LastRecord
 	s.history.put(&s.hash, r)
-	tree.Set(&s.historyByEnd, r.Seq, recordKey{r.Dispatcher, r.Epoch})
+	s.indexRecord(r)
 	n, own := 0, recordKey{dispatcher: r.Dispatcher}
 	for old := range s.history.from(own) {
 		if old.Dispatcher != r.Dispatcher {
@@ -63,7 +63,16 @@ func (s *State) addRecord(r PlacementRecord) {
 func (s *State) dropRecord(r PlacementRecord) {
 	s.history.drop(&s.hash, recordKey{r.Dispatcher, r.Epoch})
 	tree.Delete(&s.historyByEnd, r.Seq)
+	tree.Delete(&s.historyByGroup, r.groupKey())
 }
+
+func (d *derived) indexRecord(r PlacementRecord) {
+	tree.Set(&d.historyByEnd, r.Seq, recordKey{r.Dispatcher, r.Epoch})
+	tree.Set(&d.historyByGroup, r.groupKey(), recordKey{r.Dispatcher, r.Epoch})
+}
+
+// groupKey orders the records of each group from the newest to the oldest.
+func (r *PlacementRecord) groupKey() pair { return pair{uint64(r.Group), ^r.Seq} }
 
 // setBarrierRecord moves a barrier from the open set to the ended set.
 func (s *State) setBarrierRecord(b Barrier) {

@@ -114,6 +114,9 @@ type Changefeed struct {
 	Group GroupSpec
 	// LagThresholdMS is zero for the default, and below level 4.
 	LagThresholdMS uint64
+	// MaxPerWorker limits the shards of one worker of a group. It is zero for no limit, and below level 5.
+	MaxPerWorker  uint32
+	WorkerCrashes WorkerCrashes
 }
 
 // Table is a table of a changefeed, or a shard of a group.
@@ -135,6 +138,7 @@ type Table struct {
 	// Difference is zero below level 4.
 	Difference Difference
 	Parked     Parking
+	Crashes    ShardCrashes
 }
 
 // Phase is the state of a dispatcher's placement.
@@ -310,6 +314,10 @@ type PlacementRecord struct {
 	Position Position
 	// Seq orders records by their end.
 	Seq uint64
+	// Group is a shard's group, and RanMS how long the shard had been running, unless it was ordered to stop. Both are zero for
+	// a changefeed's dispatcher, and below level 5.
+	Group ChangefeedID
+	RanMS uint64
 }
 
 // Meta holds the cluster-wide counters and settings.

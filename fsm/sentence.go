@@ -123,6 +123,10 @@ func commonSentences() map[Reason]func(Facts) string {
 			if name == limitPins { // not a part of the policy
 				return fmt.Sprintf("this would make %d %s, and the limit is %d; unpin some, or require labels instead", used, name, limit)
 			}
+			if name == limitShardsPerWorker {
+				return fmt.Sprintf("worker %s has %d shards, and its group allows %d; choose another worker, "+
+					"or raise the limit with: weir group update GROUP --max-shards-per-worker N", f.Node, used, limit)
+			}
 			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; reduce usage, or raise the limit with: weir policy set",
 				name, prefixed(" for node ", string(f.Node)), used, limit)
 		},

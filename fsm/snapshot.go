@@ -134,7 +134,7 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 	case SectionRequests:
 		return decodeRow(s, &s.requests, c, func(r requestRow) { tree.Set(&s.requestsBySeq, r.Seq, r.ID) })
 	case SectionHistory:
-		return decodeRow(s, &s.history, c, func(r PlacementRecord) { tree.Set(&s.historyByEnd, r.Seq, recordKey{r.Dispatcher, r.Epoch}) })
+		return decodeRow(s, &s.history, c, s.indexRecord)
 	case SectionBarriers:
 		return decodeRow(s, &s.barriers, c, s.indexBarrier)
 	case SectionBarrierRecords:

@@ -78,6 +78,8 @@ type derived struct {
 	operatorsByEnd      pairs                             // log index of the end -> finished operators
 	requestsBySeq       tree.Map[uint64, RequestID]
 	historyByEnd        tree.Map[uint64, recordKey]  // PlacementRecord.Seq -> history
+	historyByGroup      tree.Map[pair, recordKey]    // see PlacementRecord.groupKey
+	isolated            pairs                        // group -> tables that are isolated shards
 	barriersByEnd       tree.Map[uint64, BarrierKey] // Barrier.Seq -> ended barriers
 	reserved            int                          // dispatchers that running splits will add
 }
@@ -156,6 +158,8 @@ func newDerived() derived {
 		operatorsByEnd:      newPairs(),
 		requestsBySeq:       tree.New[uint64, RequestID](cmp.Compare[uint64]),
 		historyByEnd:        tree.New[uint64, recordKey](cmp.Compare[uint64]),
+		historyByGroup:      tree.New[pair, recordKey](comparePairs),
+		isolated:            newPairs(),
 		barriersByEnd:       tree.New[uint64, BarrierKey](cmp.Compare[uint64]),
 	}
 }
@@ -192,6 +196,8 @@ func (d *derived) cloneDerived() derived {
 		operatorsByEnd:      d.operatorsByEnd.clone(),
 		requestsBySeq:       tree.Clone(&d.requestsBySeq),
 		historyByEnd:        tree.Clone(&d.historyByEnd),
+		historyByGroup:      tree.Clone(&d.historyByGroup),
+		isolated:            d.isolated.clone(),
 		barriersByEnd:       tree.Clone(&d.barriersByEnd),
 		runningSets:         d.runningSets.clone(),
 		withoutMinimum:      d.withoutMinimum.clone(),

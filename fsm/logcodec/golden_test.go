@@ -113,6 +113,9 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		cmd, _ := fsm.NewCommand(kind)
 		n := uint64(kind) * 100
 		fill(reflect.ValueOf(cmd).Elem(), &n)
+		if limit := reflect.ValueOf(cmd).Elem().FieldByName("MaxPerWorker"); limit.IsValid() { // added by level 5
+			limit.SetZero()
+		}
 		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 3, Level: fsm.Level4, Command: cmd}})
 		require.NoError(t, err)
 		got = append(got, kind.String()+" "+hex.EncodeToString(raw))

@@ -4,7 +4,10 @@ import "github.com/weir-project/weir/fsm"
 
 func buildCreateGroup(a *args) fsm.Command {
 	shards, _ := a.list("shards")
-	return &fsm.CreateGroup{Name: a.word("a group"), Count: uint32(a.number("count", 0, 32)), Shards: shards, Placement: a.placementRules()}
+	return &fsm.CreateGroup{
+		Name: a.word("a group"), Count: uint32(a.number("count", 0, 32)), Shards: shards, Placement: a.placementRules(),
+		MaxPerWorker: uint32(a.number("max-per-worker", 0, 32)),
+	}
 }
 
 func buildChangeShards(a *args) fsm.Command {
@@ -14,7 +17,7 @@ func buildChangeShards(a *args) fsm.Command {
 }
 
 func buildUpdateGroup(a *args) fsm.Command {
-	return &fsm.UpdateGroup{Name: a.word("a group"), Placement: a.placementRules()}
+	return &fsm.UpdateGroup{Name: a.word("a group"), Placement: a.placementRules(), MaxPerWorker: uint32(a.number("max-per-worker", 0, 32))}
 }
 
 func buildPauseGroup(a *args) fsm.Command { return &fsm.PauseGroup{Name: a.word("a group")} }

@@ -66,9 +66,9 @@ func commandVerbs() []verb {
 			"(table=SCHEMA.NAME [split=KEY,...])...", build: buildAddTables},
 		{name: "drop-tables", usage: "CHANGEFEED table=SCHEMA.NAME...", build: buildDropTables},
 		// Shard groups.
-		{name: "create-group", usage: "NAME [count=] [shards=NAME,...] [require=KEY=VALUE,...] [spread-by=KEY]", build: buildCreateGroup},
+		{name: "create-group", usage: "NAME [count=] [shards=NAME,...] [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=]", build: buildCreateGroup},
 		{name: "change-shards", usage: "GROUP [add=NAME,...] [remove=NAME,...]", build: buildChangeShards},
-		{name: "update-group", usage: "GROUP [require=KEY=VALUE,...] [spread-by=KEY]", build: buildUpdateGroup},
+		{name: "update-group", usage: "GROUP [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=]", build: buildUpdateGroup},
 		{name: "pause-group", usage: "GROUP", build: buildPauseGroup},
 		{name: "resume-group", usage: "GROUP [shards=NAME,...]", build: buildResumeGroup},
 		{name: "remove-group", usage: "GROUP", build: buildRemoveGroup},

@@ -45,10 +45,12 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Placement":      constant, // no world has placement rules
 			"Group":          constant,
 			"LagThresholdMS": shown,
+			"MaxPerWorker":   constant, // no world has a limit
+			"WorkerCrashes":  backoff,
 		}},
 		{fsm.Table{}, map[string]string{
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,
-			"Start": taken, "Origin": shown, "Parked": taken,
+			"Start": taken, "Origin": shown, "Parked": taken, "Crashes": backoff,
 			"Difference": constant, // no world verifies its sink
 		}},
 		{fsm.Dispatcher{}, map[string]string{

@@ -1,0 +1,143 @@
+package fsm
+
+import (
+	"iter"
+	"slices"
+)
+
+// A shard can kill the worker that runs it, and a dead worker cannot say which of its shards did. From [Level5] on, the state
+// therefore keeps the evidence: each shard counts the workers that it has been lost with in a row. The guilty shard is in every
+// crash, and the scheduler sends the suspects to different workers, so that shard soon has a higher count than all others.
+//
+// A record ends when the shard has run clearly longer than it did before its crashes. Nothing is written at that moment, because
+// the shard's worker may be dead and not yet expired. The record is updated when the placement ends.
+
+const (
+	// RepeatedCrashes is the number of crashes in a row from which a shard is a suspect. Fewer happen to any shard, for example
+	// when machines are lost one after another.
+	RepeatedCrashes = 3
+	// crashHorizonMS is the longest run of a shard, or life of a worker, that says anything about the cause of its end.
+	crashHorizonMS = 300_000
+	// proofMarginMS covers the error in the time of a crash, which is known only from the worker's last heartbeat.
+	proofMarginMS = 2_000
+	// The run that clears an isolated shard doubles with each crash that it has alone, up to maxDoubledProofMS.
+	maxDoubledProofMS = 30_000
+	maxProofDoublings = 4
+)
+
+// ShardCrashes describes the crashes of workers that a shard has been lost in, without a long run between them. It is zero below
+// [Level5], and for a changefeed's table.
+type ShardCrashes struct {
+	Count uint32
+	// Among is the number of shards in the latest crash that had at least that count, this one included.
+	Among uint32
+	// Alone counts the crashes in which it was a suspect, and no other shard had as high a count.
+	Alone uint32
+	// RanMS is how long it ran before a crash, and ProofMS how long it still has to run to be cleared.
+	RanMS, ProofMS uint64
+}
+
+// Isolated reports whether the shard is taken to kill its workers.
+func (c ShardCrashes) Isolated() bool { return c.Alone > 0 }
+
+// CrashesInDoubt returns a shard's crashes, unless its current placement has cleared it. A placement on a worker that may be dead
+// proves nothing, so the caller says whether the worker is known to be alive.
+func (d *data) CrashesInDoubt(shard *Table, row *Dispatcher, workerAlive bool) ShardCrashes {
+	if workerAlive && d.ranMS(row) >= shard.Crashes.ProofMS {
+		return ShardCrashes{}
+	}
+	return shard.Crashes
+}
+
+// IsolatedShards yields the group's shards whose record says that they are isolated, oldest first. Some may have been cleared
+// since; see CrashesInDoubt.
+func (d *data) IsolatedShards(group ChangefeedID) iter.Seq2[Table, Dispatcher] {
+	return func(yield func(Table, Dispatcher) bool) {
+		for id := range d.isolated.of(uint64(group)) {
+			t, _ := d.Table(TableID(id))
+			for row := range d.DispatchersOfTable(t.ID) {
+				if !yield(t, row) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// recordsShardRuns reports whether the node is a worker whose crashes and runs are recorded. As in lossOf, the recorded level
+// decides, so that scenario files of earlier releases keep their output.
+func (d *data) recordsShardRuns(n *Node) bool { return n.Group != "" && d.meta.Level >= Level5 }
+
+// ranMS returns for how long the placement has been in the phase Running, or zero if it is in another.
+func (d *data) ranMS(row *Dispatcher) uint64 {
+	if row.Phase != Running {
+		return 0
+	}
+	return d.meta.TimeMS - row.PhaseMS
+}
+
+// creditRun is called when a running shard is stopped or fails while its worker lives. Short runs add up, so that a shard that
+// restarts after rare errors is cleared too.
+func (s *State) creditRun(row *Dispatcher) {
+	n, _ := s.NodeOf(row.Incarnation)
+	if row.Phase != Running || !s.recordsShardRuns(&n) || n.Status == NodeStatusExpired || n.Status == NodeStatusExited {
+		return
+	}
+	t, _ := s.Table(row.Table)
+	switch ranMS := s.ranMS(row); {
+	case t.Crashes.Count == 0:
+		return
+	case ranMS >= t.Crashes.ProofMS:
+		t.Crashes = ShardCrashes{}
+	default:
+		t.Crashes.ProofMS -= ranMS
+	}
+	s.setTable(t)
+}
+
+// blameShards records a worker's crash, which happened undetectedMS ago, for each of its shards. It returns true if one of them
+// was isolated already, and so explains the crash.
+func (s *State) blameShards(n Node, undetectedMS uint64) (explained bool) {
+	var shards []Table
+	var counts []uint32
+	for _, row := range slices.Collect(s.DispatchersOn(n.Incarnation)) {
+		if row.Phase == Stopping { // the time for which it ran is no longer known
+			continue
+		}
+		t, _ := s.Table(row.Table)
+		ranMS := s.ranMS(&row)
+		t.Crashes = t.Crashes.after(ranMS - min(ranMS, undetectedMS))
+		explained = explained || t.Crashes.Isolated()
+		shards, counts = append(shards, t), append(counts, t.Crashes.Count)
+	}
+	slices.Sort(counts)
+	for _, t := range shards {
+		c := &t.Crashes
+		fewer, _ := slices.BinarySearch(counts, c.Count)
+		c.Among = uint32(len(counts) - fewer)
+		if c.Count >= RepeatedCrashes && c.Among == 1 {
+			c.Alone++
+		}
+		c.ProofMS = min(2*c.RanMS+proofMarginMS, crashHorizonMS)
+		if c.Alone > 1 {
+			c.ProofMS = max(c.ProofMS, min(c.ProofMS<<min(c.Alone-1, maxProofDoublings), maxDoubledProofMS))
+		}
+		s.setTable(t)
+	}
+	return explained
+}
+
+// after returns the record with one more crash. The run before the first crash says little, because the shard's data may have
+// turned bad at any time during it.
+func (c ShardCrashes) after(ranMS uint64) ShardCrashes {
+	switch {
+	case ranMS >= crashHorizonMS:
+		return ShardCrashes{Count: 1}
+	case ranMS >= c.ProofMS:
+		return ShardCrashes{Count: 1, RanMS: ranMS}
+	case c.Count == 1:
+		return ShardCrashes{Count: 2, RanMS: ranMS}
+	default:
+		return ShardCrashes{Count: c.Count + 1, Alone: c.Alone, RanMS: max(c.RanMS, ranMS)}
+	}
+}
