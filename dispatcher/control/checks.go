@@ -177,7 +177,7 @@ func (c *checkRound) checkTroubled() {
 // instead, so that the changefeed's health can name it.
 func (c *checkRound) checkSuspects() {
 	unchecked := make(map[fsm.ChangefeedID][]scheduler.Suspect)
-	for _, s := range scheduler.Suspects(c.view) {
+	for _, s := range scheduler.SuspectsOf(c.view, 0) {
 		node, _ := c.view.Node(s.Node)
 		route := scheduler.Route{Incarnation: node.Incarnation, Changefeed: s.Changefeed}
 		switch p := c.peer(node.Incarnation); {

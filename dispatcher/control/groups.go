@@ -8,8 +8,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// earlyPlansPerTick limits the plans ahead of the scheduler's period. A shard that cannot be placed stays absent, and would
-// otherwise cause a plan whenever any placement ends.
+// earlyPlansPerTick limits the plans that one group may request ahead of the scheduler's period. Each group has its own count, so
+// that one whose shards keep failing does not delay the handoffs of the others.
 const earlyPlansPerTick = 3
 
 // earlyPlans is the state of planForNewShards.
@@ -17,8 +17,8 @@ type earlyPlans struct {
 	// created and ended are the state's counters, which advance when a dispatcher is created or loses its placement.
 	created fsm.DispatcherID
 	ended   uint64
-	// count is the number of plans that were requested while the log time was timeMS.
-	count  int
+	// counts holds the number of plans that each group has requested while the log time was timeMS.
+	counts map[fsm.ChangefeedID]int
 	timeMS uint64
 }
 
@@ -26,23 +26,32 @@ type earlyPlans struct {
 // waiting for the scheduler's period would be most of a handoff.
 func (r *leaderTerm) planForNewShards(view *fsm.View) {
 	meta, early := view.Meta(), &r.earlyPlans
-	if early.timeMS != meta.TimeMS {
-		early.timeMS, early.count = meta.TimeMS, 0
-	}
-	if early.count == earlyPlansPerTick || (early.created == meta.LastDispatcher && early.ended == meta.LastRecord) {
+	if early.created == meta.LastDispatcher && early.ended == meta.LastRecord {
 		return
 	}
-	early.created, early.ended = meta.LastDispatcher, meta.LastRecord
+	if early.timeMS != meta.TimeMS || early.counts == nil {
+		early.timeMS, early.counts = meta.TimeMS, make(map[fsm.ChangefeedID]int)
+	}
 	for group := range view.Groups() {
-		if group.Status != fsm.ChangefeedRunning {
+		changed := early.created != meta.LastDispatcher || endedAfter(view, group.ID, early.ended)
+		if !changed || group.Status != fsm.ChangefeedRunning || early.counts[group.ID] == earlyPlansPerTick {
 			continue
 		}
 		for range view.AbsentDispatchers(group.ID) {
-			early.count++
+			early.counts[group.ID]++
 			signal(r.planDue)
-			return
+			break
 		}
 	}
+	early.created, early.ended = meta.LastDispatcher, meta.LastRecord
+}
+
+// endedAfter reports whether a placement of the group may have ended after the record with a sequence number.
+func endedAfter(view *fsm.View, group fsm.ChangefeedID, seq uint64) bool {
+	for record := range view.RecentPlacementsOf(group) {
+		return record.Seq > seq
+	}
+	return view.Meta().Level < fsm.Level5 // its records do not name their group
 }
 
 const (

@@ -17,10 +17,11 @@ const nodesPerRead = 4
 // number of dispatchers that it has read.
 func (p *planner) audit() (read int) {
 	p.auditPins()
+	p.auditLimit()
 	budget := max(1, p.in.Limits.Scan/auditShare)
 	p.next.Audit = 0
-	for row := range p.in.View.ChangefeedsAndGroups() {
-		if row.ID < p.in.From.Audit || row.Status != fsm.ChangefeedRunning {
+	for row := range p.work() {
+		if row.ID < p.from.Audit || row.Status != fsm.ChangefeedRunning {
 			continue
 		}
 		if budget <= 0 {
@@ -44,11 +45,39 @@ func (p *planner) audit() (read int) {
 }
 
 func (p *planner) auditPins() {
-	for id, name := range p.in.View.Pins() {
-		row, _ := p.in.View.Dispatcher(id)
+	for _, row := range p.offPin() {
 		from := p.nodeOf[row.Incarnation]
-		if from != nil && from.name != name && p.room() > 0 && p.movable(row) {
+		if p.runsHere(row) && p.room() > 0 && p.movable(row) {
 			p.relocate(row, from, "it is pinned to the destination")
+		}
+	}
+}
+
+// offPin returns the dispatchers of all fleets that run on a usable node other than that of their pin.
+func (r *round) offPin() []fsm.Dispatcher {
+	if r.misplaced != nil {
+		return r.misplaced
+	}
+	r.misplaced = []fsm.Dispatcher{}
+	for id, name := range r.in.View.Pins() {
+		row, _ := r.in.View.Dispatcher(id)
+		if from := r.nodeOf[row.Incarnation]; from != nil && from.name != name {
+			r.misplaced = append(r.misplaced, row)
+		}
+	}
+	return r.misplaced
+}
+
+// runsHere reports whether a dispatcher belongs to the planner's fleet.
+func (p *planner) runsHere(row fsm.Dispatcher) bool {
+	return p.feedOf(row).WorkerGroup() == p.group.Name
+}
+
+// auditLimit moves shards off the workers that have more than their group allows, which they do after the limit was lowered.
+func (p *planner) auditLimit() {
+	for _, n := range p.nodes {
+		if p.group.MaxPerWorker > 0 && uint64(n.dispatchers) > n.capacity {
+			p.vacateTo(n, int(n.capacity), "its worker has more shards than the group allows", func(*feed) bool { return true })
 		}
 	}
 }
@@ -68,7 +97,7 @@ func (p *planner) auditNodes(f *feed) int {
 
 // auditZones moves dispatchers from the fullest zone to the emptiest while they differ by more than one.
 func (p *planner) auditZones(f *feed) {
-	if f.Placement.SpreadBy == "" || f.fleet.paused {
+	if f.Placement.SpreadBy == "" || p.paused {
 		return
 	}
 	pool := p.pool(f)

@@ -42,12 +42,12 @@ type balancer struct {
 
 // balance returns the number of dispatchers that it has read.
 func (p *planner) balance() int {
-	if !p.optimizing() || p.room() == 0 || len(p.nodes) < 2 {
+	if !p.optimizing() || !p.mayBalance() || p.room() == 0 || len(p.nodes) < 2 {
 		return 0
 	}
 	b := &balancer{planner: p, budget: p.in.Limits.Scan, tolerance: float64(p.in.Limits.BalancePercent) / 100}
 	idlest := slices.MinFunc(p.nodes, comparePressure)
-	if !slices.ContainsFunc(p.nodes, func(n *node) bool { return p.mayGive(n) && b.apart(n, idlest) }) {
+	if !slices.ContainsFunc(p.nodes, func(n *node) bool { return b.apart(n, idlest) }) {
 		return 0
 	}
 	b.byLoad = slices.SortedStableFunc(slices.Values(p.nodes), comparePressure)
@@ -69,9 +69,9 @@ func (p *planner) balance() int {
 	return p.in.Limits.Scan - b.budget + p.skipped
 }
 
-// mayGive reports whether balancing may take work from the node now.
-func (p *planner) mayGive(n *node) bool {
-	return !n.fleet.paused && (p.ops.moves < p.in.Limits.BalanceMoves || n.fleet.startingGroup())
+// mayBalance reports whether balancing may add moves now.
+func (p *planner) mayBalance() bool {
+	return !p.paused && (p.ops.moves < p.in.Limits.BalanceMoves || p.startingGroup())
 }
 
 func comparePressure(a, b *node) int { return cmp.Compare(a.pressure(), b.pressure()) }
@@ -89,10 +89,10 @@ func (b *balancer) apart(from, to *node) bool {
 
 // relieve proposes transfers from one node.
 func (b *balancer) relieve(from *node) {
-	if !b.mayGive(from) {
+	if !b.mayBalance() {
 		return
 	}
-	idlest := slices.IndexFunc(b.byLoad, func(n *node) bool { return n.fleet == from.fleet && !b.waiting[n] })
+	idlest := slices.IndexFunc(b.byLoad, func(n *node) bool { return !b.waiting[n] })
 	if b.waiting[from] || !b.apart(from, b.byLoad[idlest]) {
 		return
 	}
@@ -109,7 +109,7 @@ func (b *balancer) relieve(from *node) {
 	for _, u := range stock.units {
 		for _, pair := range partners[u.feed] {
 			earlier, repeated := tried[pair.to]
-			if (repeated && b.covers(earlier, pair.pool)) || len(tried) == 4*idlePartners || b.moveRoom(from.fleet) == 0 {
+			if (repeated && b.covers(earlier, pair.pool)) || len(tried) == 4*idlePartners || b.moveRoom() == 0 {
 				continue
 			}
 			tried[pair.to] = pair
@@ -118,7 +118,7 @@ func (b *balancer) relieve(from *node) {
 				continue
 			}
 			b.execute(t)
-			if !from.fleet.startingGroup() { // the first worker of a group has enough for all its partners
+			if !b.startingGroup() { // the first worker of a group has enough for all its partners
 				return
 			}
 		}
@@ -210,7 +210,7 @@ func (b *balancer) needsTransfer(pair pair) bool {
 
 func (b *balancer) mayReceive(pair pair, urgent bool) bool {
 	to := pair.to
-	if !to.free() || b.waiting[to] {
+	if !to.free() || b.waiting[to] || (b.shardPolicies && b.suspectsOn(to, 2) > 0) {
 		return false
 	}
 	return pair.cold || (b.joined(to) && to.rateKnown && (urgent || !b.restartsNext(to)))

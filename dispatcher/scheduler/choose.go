@@ -13,7 +13,8 @@ import "github.com/weir-project/weir/fsm"
 //     the node that it came from, or else known to work. For one of a packed changefeed, it has the changefeed already and can carry more of it.
 //  5. It has room for a start now. This comes last so that a busy moment does not decide a lasting placement.
 //
-// Among members of equal rank, the one with the lowest pressure wins, and then the first by name.
+// Among members of equal rank, the one with the lowest pressure wins, and then the first by name. For shards, shardPreference
+// replaces the criteria that concern the dispatcher's failures, and winsTie the name.
 type rank uint64
 
 const (
@@ -38,6 +39,13 @@ type choice struct {
 	siblings []uint64 // by node number; nil if they do not matter
 	fewest   int      // dispatchers in the emptiest usable zone
 	mean     float64  // the pool's pressure, during a rolling restart
+	// For a shard, retried is streak.failedOn if it has failed repeatedly, and elsewhere means that this outweighs the load.
+	retried   map[fsm.NodeName]int
+	elsewhere bool
+	// crashes is the number of workers that an absent shard may have killed. If they were so many that it is a likelier cause than
+	// a bad release, probation does not matter for it.
+	crashes        uint32
+	waiveProbation bool
 }
 
 // choose returns the best destination for a dispatcher. It returns nil if there is none, or if the best has no room now. The
@@ -56,10 +64,17 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 		cost: p.rateOf(row) + p.idle, streak: p.streakOf(row), failing: row.Failures > 0 && row.Phase == fsm.Absent,
 		packed: f.packed && !split, fewest: pool.fewestInZone(),
 	}
+	if c.streak.length > 1 {
+		c.retried, c.elsewhere = c.streak.failedOn, triesElsewhere(row)
+	}
+	if row.Phase == fsm.Absent {
+		c.crashes = p.crashesOf(row).Count
+		c.waiveProbation = c.crashes >= fsm.RepeatedCrashes && !p.diesWithoutShards()
+	}
 	if split || (!f.packed && p.isTrigger(row)) {
 		c.siblings = p.spread.of(p.spreadGroupOf(row))
 	}
-	if f.fleet.restarting {
+	if p.restarting {
 		c.mean = pool.estimatedMean()
 	}
 	best := p.best(pool, &c, row)
@@ -73,13 +88,16 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 	var best *member
 	var bestRank rank
 	var lowest float64
-	ordinary := !c.failing && !c.packed && len(pool.zones) == 1
+	ordinary := !c.failing && c.crashes < 2 && !c.packed && len(pool.zones) == 1
 	for i := range pool.members {
 		m := &pool.members[i]
 		if m.placements >= m.capacity || (m.incarnation == row.Incarnation && p.leaves(row)) {
 			continue
 		}
 		r := rank(m.trust) * rankTrust
+		if m.trust == onProbation && c.waiveProbation {
+			r = 0
+		}
 		if m.starts <= 0 {
 			r += rankBusy
 		}
@@ -90,10 +108,11 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 		if c.siblings != nil {
 			load += float64(c.siblings[m.number]) * c.cost
 		}
-		if m.fleet.restarting && (p.restartsNext(m.node) || c.overloads(m)) {
+		if p.restarting && (p.restartsNext(m.node) || c.overloads(m)) {
 			r += rankRestart
 		}
-		if best == nil || r < bestRank || (r == bestRank && load < lowest*m.weight) {
+		tied := best != nil && p.isGroup() && r == bestRank && load/m.weight == lowest
+		if best == nil || r < bestRank || (r == bestRank && load < lowest*m.weight) || (tied && p.winsTie(c, m, best)) {
 			best = m
 			bestRank = r
 			lowest = load / m.weight
@@ -112,10 +131,14 @@ func (p *planner) leaves(row fsm.Dispatcher) bool { return !p.taken[row.ID] }
 
 // preference returns the parts of a member's rank that depend on the dispatcher.
 func (p *planner) preference(pool *pool, c *choice, m *member) rank {
-	r := rank(c.streak.failedOn[m.name]) * rankFailedHere
+	var r rank
 	if len(pool.zones) > 1 && pool.zones[m.zone].held > c.fewest {
-		r += rankZone
+		r = rankZone
 	}
+	if p.shardPolicies {
+		return r + p.shardPreference(c, m)
+	}
+	r += rank(c.streak.failedOn[m.name]) * rankFailedHere
 	switch {
 	case c.streak.killsNodes:
 		r += rank(max(0, m.dispatchers-m.held)) * rankAffinity
@@ -128,6 +151,18 @@ func (p *planner) preference(pool *pool, c *choice, m *member) rank {
 		r += p.packingRank(c, m)
 	}
 	return r
+}
+
+// shardPreference leaves most restarts of a shard to the load, so that errors do not unbalance its group.
+func (p *planner) shardPreference(c *choice, m *member) rank {
+	switch {
+	case c.elsewhere:
+		return rank(c.retried[m.name]) * rankFailedHere
+	case c.crashes > 1:
+		return rank(p.suspectsOn(m.node, c.crashes)) * rankFailedHere
+	default:
+		return 0
+	}
 }
 
 // packingRank ranks a member that lacks a packed changefeed or has enough of it. An idle dispatcher does not justify another

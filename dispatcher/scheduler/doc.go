@@ -5,21 +5,24 @@
 // leases or the log. Time is state-machine time, and past failures are read from the placement history, so a new leader
 // continues where its predecessor stopped.
 //
-// [Make] runs these policies in order, sharing one budget per round:
+// [Make] plans the changefeeds together and each shard group by itself. For each, it runs these policies in order:
 //
 //	repair    cancels stuck operators and fences the nodes they wait for, if the replicated policy enables it
+//	isolate   retries shards that kill their workers, apart from the other shards
 //	place     starts absent dispatchers
 //	evacuate  moves dispatchers off nodes that are draining or cannot reach their source or sink
 //	audit     moves dispatchers that break a pin or a placement rule, and gathers lightly loaded changefeeds
 //	balance   evens out the nodes' loads, relative to their weights
+//	hosts     spreads groups with few shards over the hosts
 //	split     splits busy dispatchers at Input.SplitKeys, if fsm.SpanPolicy or Limits enables it
 //	merge     merges adjacent idle dispatchers, likewise
 //
 // # Invariants
 //
 //   - Plans are deterministic: nothing depends on map order, clocks or randomness.
-//   - The proposals and scans of a plan are bounded regardless of the number of dispatchers. The one exception: to find a
-//     movable dispatcher on a node, a plan skips any number that belong to other changefeeds.
+//   - The proposals and scans of a plan are bounded regardless of the number of dispatchers. The exceptions: to find a
+//     movable dispatcher on a node, a plan skips any number that belong to other changefeeds. It also passes over all running
+//     operators if there are groups, and over the shards of a group whose workers or shards keep failing.
 //   - Every destination is eligible: it supports the changefeed's source and sink, has its required labels, and is the node
 //     of the dispatcher's pin, if there is one.
 //   - Every destination can take work in the view. If only draining nodes remain, running dispatchers stay where they are

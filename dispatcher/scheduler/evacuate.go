@@ -15,7 +15,7 @@ func (p *planner) evacuate() {
 	}
 	for _, check := range p.in.Checks {
 		n := p.nodeOf[check.Incarnation]
-		if running, _ := p.in.View.RunningSet(check.Changefeed, check.Incarnation); check.OK || n == nil || running == 0 {
+		if running, _ := p.in.View.RunningSet(check.Changefeed, check.Incarnation); check.OK || n == nil || running == 0 || p.isGroup() {
 			continue
 		}
 		p.vacate(n, "its node cannot reach the source or the sink", func(f *feed) bool { return f.ID == check.Changefeed })
@@ -25,10 +25,15 @@ func (p *planner) evacuate() {
 // vacate moves the dispatchers of the wanted changefeeds off a node, at most Policy.DrainAtOnce at a time. A dispatcher that
 // no other node can take keeps running where it is.
 func (p *planner) vacate(from *node, why string, wanted func(*feed) bool) {
+	p.vacateTo(from, 0, why, wanted)
+}
+
+// vacateTo is vacate for a node that may keep some dispatchers.
+func (p *planner) vacateTo(from *node, keep int, why string, wanted func(*feed) bool) {
 	budget := p.in.Limits.Scan
 	blocked := make(map[*feed]bool)
 	for row := range p.dispatchersOf(from, func(f *feed) bool { return !blocked[f] && wanted(f) }) {
-		if p.ops.movesFrom[from.name] >= int(p.meta.Policy.DrainAtOnce) || budget == 0 || p.room() == 0 {
+		if p.ops.movesFrom[from.name] >= int(p.meta.Policy.DrainAtOnce) || budget == 0 || p.room() == 0 || from.dispatchers <= keep {
 			return
 		}
 		f := p.feedOf(row)
@@ -40,7 +45,7 @@ func (p *planner) vacate(from *node, why string, wanted func(*feed) bool) {
 			continue
 		}
 		if p.relocate(row, from, why) {
-			p.ops.movesFrom[from.name]++
+			p.ops.countMoveFrom(from.name)
 		} else if !p.pinned(row) {
 			blocked[f] = true // the changefeed's other dispatchers would wait for the same node
 		}

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -28,7 +29,11 @@ func Explain(in Input, id fsm.DispatcherID) (Explanation, bool) {
 	if !ok {
 		return Explanation{}, false
 	}
-	e := explainer{planner: newPlanner(in), row: row}
+	table, _ := in.View.Table(row.Table)
+	owner, _ := in.View.ChangefeedByID(table.Changefeed)
+	r := newRound(in)
+	e := explainer{planner: r.planner(r.fleetOf(owner.Name)), row: row}
+	e.reserveWorkers()
 	e.feed = e.feedOf(row)
 	e.members = e.pool(e.feed)
 	e.own = e.members.member(e.nodeOf[row.Incarnation])
@@ -84,7 +89,7 @@ func (e *explainer) situation() (code, text string) {
 func (e *explainer) whyAbsent() (code, text string) {
 	holder, held := e.in.View.HeldBy(e.row)
 	pin, pinned := e.in.View.Pin(e.row.ID)
-	dueMS := e.row.FailedMS + e.in.Limits.backoff(e.row.Failures)
+	dueMS := e.retryDueMS(e.row)
 	switch {
 	case e.feed.Status != fsm.ChangefeedRunning:
 		return "changefeed-stopped", "its " + e.feed.Noun() + " is not running"
@@ -103,6 +108,25 @@ func (e *explainer) whyAbsent() (code, text string) {
 		return "no-eligible-node", fmt.Sprintf("no usable node is eligible for its %[1]s; start one, or change the %[1]s's required labels",
 			e.feed.Noun())
 	default:
+		return e.whyQueued()
+	}
+}
+
+// whyQueued explains a dispatcher that is due, and has eligible nodes.
+func (e *explainer) whyQueued() (code, text string) {
+	crashes := e.crashesOf(e.row)
+	hasRoom := slices.ContainsFunc(e.members.members, func(m member) bool { return m.placements < m.capacity })
+	switch {
+	case crashes.Isolated():
+		return "isolated", fmt.Sprintf("it was lost with %d workers in a row, and is retried within %v if a worker is empty, or else within %v; "+
+			"start another worker, or fix the cause and run: weir group resume %s", crashes.Count,
+			seconds(e.isolationDelayMS(e.row, crashes, false)+maxHoldMS), seconds(e.isolationDelayMS(e.row, crashes, true)+maxHoldMS), e.feed.Name)
+	case !hasRoom && e.isGroup():
+		return "all-full", "every worker has as many shards as the group allows; start another worker, or raise --max-shards-per-worker"
+	case crashes.Count >= fsm.RepeatedCrashes:
+		return "suspected", fmt.Sprintf("it was lost with %d workers in a row, and waits up to %v while the other suspects are tried",
+			crashes.Count, seconds(maxHoldMS))
+	default:
 		return "queued", "it waits for its turn, because the number of concurrent starts is limited"
 	}
 }
@@ -116,6 +140,8 @@ func (e *explainer) whyHere() (code, text string) {
 		return "pinned", "it is pinned to this node"
 	case pinned:
 		return "cannot-leave", fmt.Sprintf("it is pinned to %s, which cannot take it now", pin)
+	case e.isGroup() && n.Status == fsm.NodeStatusLive && e.nodeOf[n.Incarnation] == nil:
+		return "cannot-leave", "the leader has not heard from its worker recently; it moves when that worker's lease has expired"
 	case e.own == nil || e.own.trust == unreachable:
 		_, text = e.passedOver(&n)
 		return "cannot-leave", "it should leave this node, but no other can take it now: " + text
@@ -179,12 +205,19 @@ func (e *explainer) troubleOf(m *member) (code, text string) {
 		s := e.past.suspects[suspicion{m.name, e.feed.ID}]
 		return "suspect", fmt.Sprintf("the %s has failed there %d times, last %v ago with %s: %s",
 			e.feed.Noun(), s.Failures, seconds(e.nowMS-s.LastMS), s.Reason, s.Detail)
+	case m.trust == onProbation:
+		return "probation", fmt.Sprintf("the group's new workers keep crashing; it registered %v ago, and is trusted after %v",
+			seconds(m.ageMS), seconds(e.probationMS()))
+	case m.trust == reserved && !e.crashesOf(e.row).Isolated():
+		return "reserved", "it is kept free for a shard that kills its workers"
 	case m.trust == waiting && e.feed.IsGroup():
 		return "probe-failed", "a shard has just failed to move there"
 	case m.trust == waiting:
 		return "probe-failed", "a dispatcher of another changefeed has just failed to move there"
 	case e.streakOf(e.row).failedOn[m.name] > 0:
 		return "failed-there", "the dispatcher has just failed there"
+	case m.placements >= m.capacity && m.capacity == uint64(e.group.MaxPerWorker):
+		return "full", "it has as many shards as the group allows"
 	case m.placements >= m.capacity:
 		return "full", "it has reached max_placements_per_node"
 	case m.starts <= 0:
@@ -214,7 +247,7 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 		return "may-restart", "other nodes have just restarted, and it may be next"
 	case !e.cooledDown(e.row):
 		return "cooldown", load + ", but the dispatcher has just started or failed, or is in a long write or at a barrier"
-	case e.moveRoom(e.feed.fleet) == 0:
+	case e.moveRoom() == 0:
 		return "move-budget", load + ", but the budget of moves is used up for now"
 	default:
 		return "no-gain", fmt.Sprintf("%s against %.0f, and moving this dispatcher would gain too little", load, e.own.pressure())

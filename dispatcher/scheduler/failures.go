@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 
@@ -9,7 +10,8 @@ import (
 )
 
 // A node on which nothing can start is always the emptiest, so a scheduler that looks only at load sends it everything. This
-// file finds such nodes in the placement history, which is replicated and so survives a change of leader.
+// file finds such nodes in the placement history, which is replicated and so survives a change of leader. From level 5 on,
+// suspect_workers.go does that for groups.
 //
 // A failure is blamed on its node unless the same dispatcher is failing on other nodes too. The node is then suspect for that
 // changefeed, until a later placement of the changefeed runs there or the failure is older than failureMemoryMS.
@@ -37,9 +39,28 @@ type Suspect struct {
 	lastAt uint64 // log index
 }
 
-// Suspects returns the nodes that the scheduler avoids for a changefeed, sorted by node and changefeed.
+// Suspects returns the nodes that the scheduler avoids for a changefeed or a group, sorted by node and changefeed.
 func Suspects(view *fsm.View) []Suspect {
-	return slices.SortedFunc(maps.Values(readPast(view).suspects), func(a, b Suspect) int {
+	all := SuspectsOf(view, 0)
+	for group := range view.Groups() {
+		all = append(all, SuspectsOf(view, group.ID)...)
+	}
+	return sortedSuspects(slices.Values(all))
+}
+
+// SuspectsOf is Suspects for one group, or for all changefeeds if the id is zero.
+func SuspectsOf(view *fsm.View, id fsm.ChangefeedID) []Suspect {
+	if group, _ := view.ChangefeedByID(id); group.IsGroup() && view.Meta().Level >= fsm.Level5 {
+		return sortedSuspects(maps.Values(readGroupPast(view, &group).suspects))
+	}
+	return slices.DeleteFunc(sortedSuspects(maps.Values(readPast(view).suspects)), func(s Suspect) bool {
+		feed, _ := view.ChangefeedByID(s.Changefeed)
+		return s.Changefeed != id && (id != 0 || feed.IsGroup())
+	})
+}
+
+func sortedSuspects(all iter.Seq[Suspect]) []Suspect {
+	return slices.SortedFunc(all, func(a, b Suspect) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Changefeed, b.Changefeed))
 	})
 }
@@ -56,13 +77,20 @@ type past struct {
 	// interruptedMS is when a dispatcher that had been running elsewhere last failed to start on each node.
 	interruptedMS map[fsm.NodeName]uint64
 	shutdowns     shutdowns
+	// quickFailureMS is when a shard of the group last failed right after its start.
+	quickFailureMS uint64
 }
 
-func readPast(view *fsm.View) past {
-	h := past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), shutdowns: make(shutdowns)}
+func newPast() *past {
+	return &past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), shutdowns: make(shutdowns)}
+}
+
+// readPast reads the history of the changefeeds.
+func readPast(view *fsm.View) *past {
+	h := newPast()
 	nowMS := view.Meta().TimeMS
 	records, failures := 0, 0
-	for r := range view.RecentPlacements() {
+	for r := range view.RecentPlacementsOf(0) {
 		if nowMS-r.EndedMS >= failureMemoryMS || records == recordsPerPlan || failures == failuresPerPlan {
 			break
 		}
@@ -70,23 +98,13 @@ func readPast(view *fsm.View) past {
 		if r.Reason == fsm.EndedByGoodbye {
 			h.shutdowns.record(r.Node, nowMS-r.EndedMS)
 		}
-		if failed(&r) {
+		if r.Failed() {
 			failures++
 			h.judge(view, &r)
 		}
 	}
 	maps.DeleteFunc(h.suspects, func(_ suspicion, s Suspect) bool { return cleared(view, &s) })
 	return h
-}
-
-// failed reports whether a placement ended with an error, rather than by an order or together with its node.
-func failed(r *fsm.PlacementRecord) bool {
-	switch r.Reason {
-	case fsm.EndedByOperator, fsm.EndedByGoodbye, fsm.EndedByExpiry, fsm.EndedByExit, fsm.EndedByGeneration, fsm.EndedByLapse:
-		return false
-	default:
-		return r.Operator == 0
-	}
 }
 
 // judge records a failure. Failures arrive newest first.
@@ -120,7 +138,7 @@ func circumstances(view *fsm.View, row fsm.Dispatcher, failure *fsm.PlacementRec
 		switch {
 		case r.Epoch == failure.Epoch:
 			moved = afterMove
-		case failed(&r):
+		case r.Failed():
 			elsewhere = elsewhere || r.Node != failure.Node
 		case r.HasRun && r.Epoch < failure.Epoch:
 			elsewhere = false // those were earlier troubles
@@ -165,6 +183,8 @@ type streak struct {
 	failedOn map[fsm.NodeName]int
 	// origin is the node from which a move took the dispatcher just before the streak.
 	origin fsm.NodeName
+	// length is the number of failures in the streak, as far as they are retained.
+	length int
 	// killsNodes means that the dispatcher's nodes keep dying.
 	killsNodes bool
 }
@@ -177,11 +197,12 @@ func (p *planner) streakOf(row fsm.Dispatcher) streak {
 	position := 0
 	for r := range p.in.View.History(row.ID) {
 		position++
-		if failed(&r) {
+		if r.Failed() {
 			s.failedOn[r.Node] = position
+			s.length++
 		} else {
 			clear(s.failedOn)
-			s.origin = ""
+			s.origin, s.length = "", 0
 		}
 		if r.OperatorKind == fsm.OpMove {
 			s.origin = r.Node

@@ -24,7 +24,7 @@ type part struct {
 // source. The two must fit into half of the load at which balancing would divide them again. It returns the number of
 // dispatchers that it has read.
 func (p *planner) gather(f *feed) int {
-	if f.fleet.paused || !p.hasTwoLightParts(f) {
+	if p.paused || !p.hasTwoLightParts(f) {
 		return 0
 	}
 	parts, read := p.partsOf(f)
@@ -46,7 +46,7 @@ func (p *planner) gather(f *feed) int {
 		return read
 	}
 	for _, row := range from.rows {
-		if p.moveRoom(f.fleet) == 0 || !p.accepts(f, to.on) {
+		if p.moveRoom() == 0 || !p.accepts(f, to.on) {
 			break
 		}
 		p.move(row, from.on.node, to.on, "the changefeed's load needs fewer nodes, and each node costs its source a replication slot")

@@ -12,7 +12,8 @@ import (
 
 func newGroupWorld(t *testing.T, shards uint32) *world {
 	w := newWorld(t)
-	w.s.SimulateLevel(fsm.Level4)
+	w.must(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level5})
+	w.must(&fsm.SetFeatureLevel{Level: fsm.Level5})
 	w.must(&fsm.CreateGroup{Name: "g", Count: shards})
 	return w
 }
@@ -26,16 +27,20 @@ func (w *world) worker(group, name string) fsm.Incarnation {
 // scheduleFor runs five plans a second. Apply must admit every proposal, and nodes obey at once.
 func (w *world) scheduleFor(ms int) {
 	for ; ms > 0; ms -= 200 {
-		for _, p := range w.place(scheduler.Input{}).Proposals {
-			w.mustPropose(p)
-		}
-		for range 2 { // the stops, and then the starts
-			for n := range w.s.View().Nodes() {
-				w.applyOrders(n.Incarnation)
-			}
-		}
-		w.wait(200)
+		w.scheduleWith(scheduler.Input{})
 	}
+}
+
+func (w *world) scheduleWith(in scheduler.Input) {
+	for _, p := range w.place(in).Proposals {
+		w.mustPropose(p)
+	}
+	for range 2 { // the stops, and then the starts
+		for n := range w.s.View().Nodes() {
+			w.applyOrders(n.Incarnation)
+		}
+	}
+	w.wait(200)
 }
 
 func (w *world) endShard(id fsm.DispatcherID, reason string, fatal bool) {
@@ -53,7 +58,7 @@ func TestShardsAndTablesGoToTheirOwnNodes(t *testing.T) {
 	w.worker("other", "a")
 	require.Equal(t, []string{"3->agent"}, shown(w.place(scheduler.Input{})))
 	w.worker("g", "a")
-	require.Equal(t, []string{"1->g/a", "2->g/a", "3->agent"}, shown(w.place(scheduler.Input{})))
+	require.Equal(t, []string{"3->agent", "1->g/a", "2->g/a"}, shown(w.place(scheduler.Input{})))
 }
 
 func TestAParkedShardWaitsAndALapsedOneDoesNot(t *testing.T) {

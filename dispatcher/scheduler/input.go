@@ -93,6 +93,25 @@ type Cursor struct {
 	Audit fsm.ChangefeedID
 	// RestUntilMS is the state-machine time before which plans do not search for optimizations.
 	RestUntilMS uint64
+
+	// The fields above belong to the changefeeds. The cursors of the groups are behind a pointer so that Cursor stays comparable.
+	groups *groupCursors
+}
+
+// groupCursors is not changed once a plan has returned it.
+type groupCursors map[fsm.ChangefeedID]Cursor
+
+// of returns the cursor of one fleet.
+func (c Cursor) of(f *fleet) Cursor {
+	switch {
+	case !f.isGroup():
+		c.groups = nil
+		return c
+	case c.groups == nil:
+		return Cursor{}
+	default:
+		return (*c.groups)[f.group.ID]
+	}
 }
 
 // TableCursor is a position in a scan ordered by changefeed, table id and key.

@@ -8,7 +8,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Limits bounds the work of one plan and enables policies.
+// Limits bounds the work of one plan and enables policies. Except for Round, each limit applies to the changefeeds together, and
+// to each group separately.
 type Limits struct {
 	// Round is the maximum number of commands per plan.
 	Round int
@@ -23,7 +24,7 @@ type Limits struct {
 	// InFlight is the maximum number of pending starts per node.
 	InFlight int
 	// BackoffMS is the delay after a dispatcher's first failure, in state-machine time. It doubles with each failure, up to
-	// MaxBackoffMS.
+	// MaxBackoffMS. Shards have shorter delays from level 5 on.
 	BackoffMS, MaxBackoffMS uint64
 
 	// CooldownMS is how long a placement must have been running before it is moved for balance, split or merged; JoinMS how

@@ -9,7 +9,7 @@ func (p *planner) merge() {
 	if p.in.Averages == nil || l.MergeAtOnce <= p.ops.merges || p.room() == 0 {
 		return
 	}
-	m := &merger{planner: p, budget: l.Scan, from: p.in.From.Merge}
+	m := &merger{planner: p, budget: l.Scan, from: p.from.Merge}
 	for f := range p.in.View.Changefeeds() {
 		if f.Status != fsm.ChangefeedRunning || f.ID < m.from.Changefeed {
 			continue

@@ -10,19 +10,19 @@ import (
 
 // node is a live node that is reachable or draining.
 type node struct {
-	number       int // index in planner.nodes; -1 for a draining node
+	number       int // index in fleet.nodes; -1 for a draining node
 	name         fsm.NodeName
 	incarnation  fsm.Incarnation
 	labels       fsm.Labels
-	fleet        *fleet
+	host         string // empty unless the node is a group's worker
 	registeredAt uint64 // log index
 	ageMS        uint64
 	// weight is relative to fsm.DefaultWeight, and is lowered for a node that has fallen behind.
 	weight float64
 
 	placements uint64 // current and incoming, including planned ones
-	capacity   uint64 // Policy.MaxPlacementsPerNode
-	starts     int    // remaining budget of starts
+	capacity   uint64
+	starts     int // remaining budget of starts
 
 	// dispatchers, rate and load are what the node will have once the running and the planned operators have finished. The
 	// load is the rate plus the idle cost of each dispatcher.
@@ -30,8 +30,9 @@ type node struct {
 	rate, load  float64
 	rateKnown   bool
 	// probing means that a dispatcher is moving to the node although it runs nothing of that changefeed yet.
-	probing bool
-	busiest map[*feed]float64 // see busiestByFeed
+	probing     bool
+	busiest     map[*feed]float64 // see busiestByFeed
+	crashCounts map[uint32]int    // see planner.crashCounts
 }
 
 // free reports whether the node has room for one more start.
@@ -43,43 +44,52 @@ func anyFree(nodes []*node) bool { return slices.ContainsFunc(nodes, (*node).fre
 // pressure returns the node's load relative to its weight, which is the quantity that the scheduler evens out.
 func (n *node) pressure() float64 { return n.load / n.weight }
 
-func (n *node) adjust(dispatchers int, rate, idle float64) {
-	n.dispatchers = max(0, n.dispatchers+dispatchers)
+func (r *round) adjust(n *node, dispatchers int, rate float64) {
+	had := n.dispatchers
+	n.dispatchers = max(0, had+dispatchers)
 	n.rate = max(0, n.rate+rate)
-	n.load = n.rate + idle*float64(n.dispatchers)
+	n.load = n.rate + r.idle*float64(n.dispatchers)
+	r.countHost(n, had)
 }
 
 // joined reports whether the node has been registered for long enough to get moves that are not urgent.
 func (p *planner) joined(n *node) bool { return n.ageMS >= p.in.Limits.JoinMS }
 
-func (p *planner) readNodes() {
-	p.nodeOf = make(map[fsm.Incarnation]*node)
-	for row := range p.in.View.Nodes() {
-		if row.Status != fsm.NodeStatusLive || (!row.Draining && p.in.Usable != nil && !p.in.Usable(row)) {
+func (r *round) readNodes() {
+	for row := range r.in.View.Nodes() {
+		f := r.agents
+		if row.Group != "" {
+			f = r.byName[row.Group]
+		}
+		if f == nil { // its group has been removed
 			continue
 		}
-		n := p.readNode(&row)
-		p.nodeOf[n.incarnation] = n
+		f.fenced = f.fenced || row.Status == fsm.NodeStatusFenced
+		if row.Status != fsm.NodeStatusLive || (!row.Draining && r.in.Usable != nil && !r.in.Usable(row)) {
+			continue
+		}
+		n := r.readNode(&row, f)
+		r.nodeOf[n.incarnation] = n
 		if row.Draining {
-			p.draining = append(p.draining, n)
+			f.draining = append(f.draining, n)
 			continue
 		}
-		n.fleet.established = n.fleet.established || n.ageMS >= p.in.Limits.ColdStartMS
-		n.number = len(p.nodes)
-		p.nodes = append(p.nodes, n)
-	}
-	for _, m := range p.ops.running {
-		p.anticipate(m)
+		f.established = f.established || n.ageMS >= r.in.Limits.ColdStartMS
+		n.number = len(f.nodes)
+		f.nodes = append(f.nodes, n)
 	}
 }
 
-func (p *planner) readNode(row *fsm.Node) *node {
-	in := &p.in
+func (r *round) readNode(row *fsm.Node, f *fleet) *node {
+	in := &r.in
 	n := &node{
-		number: -1, name: row.Name, incarnation: row.Incarnation, labels: row.Labels, fleet: p.fleetOf(row.Group),
-		registeredAt: row.RegisteredAt, ageMS: p.nowMS - row.RegisteredMS,
+		number: -1, name: row.Name, incarnation: row.Incarnation, labels: row.Labels,
+		registeredAt: row.RegisteredAt, ageMS: r.nowMS - row.RegisteredMS,
 		weight:     float64(cmp.Or(row.Weight, fsm.DefaultWeight)) / fsm.DefaultWeight,
-		placements: in.View.DrainLeft(*row), capacity: uint64(p.meta.Policy.MaxPlacementsPerNode), rateKnown: true,
+		placements: in.View.DrainLeft(*row), capacity: in.View.Capacity(row), rateKnown: true,
+	}
+	if f.isGroup() {
+		n.host = hostOf(row)
 	}
 	incoming := n.placements - uint64(in.View.Load(n.incarnation).Placements)
 	if incoming < uint64(in.Limits.InFlight) {
@@ -92,7 +102,7 @@ func (p *planner) readNode(row *fsm.Node) *node {
 	if in.Speed != nil {
 		n.weight *= min(max(in.Speed(n.incarnation), minSpeed), 1)
 	}
-	n.adjust(int(n.placements)-p.ops.leaving[n.incarnation], float64(rate), p.idle)
+	r.adjust(n, int(n.placements)-f.ops.leaving[n.incarnation], float64(rate))
 	return n
 }
 
@@ -113,9 +123,9 @@ func (p *planner) anticipate(m runningMove) {
 		return
 	}
 	rate := p.rateOf(row)
-	to.adjust(0, rate, p.idle)
+	p.adjust(to, 0, rate)
 	if from := p.nodeOf[m.from]; from != nil {
-		from.adjust(0, -rate, p.idle)
+		p.adjust(from, 0, -rate)
 	}
 }
 
@@ -179,7 +189,7 @@ func (p *planner) mayRunAny(n *node, wanted func(*feed) bool) bool {
 		}
 		break
 	}
-	for f := range p.in.View.ChangefeedsAndGroups() {
+	for f := range p.work() {
 		p.skipped++
 		if running, _ := p.in.View.RunningSet(f.ID, n.incarnation); running > 0 && wanted(p.feedByID(f.ID)) {
 			return true

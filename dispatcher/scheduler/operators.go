@@ -2,9 +2,10 @@ package scheduler
 
 import "github.com/weir-project/weir/fsm"
 
-// operatorStats summarizes the running operators.
+// operatorStats summarizes the running operators of a fleet.
 type operatorStats struct {
-	complete  bool // all operators were scanned
+	count     int
+	overflow  bool // there are more than Limits.Operators, so the other fields are incomplete
 	moves     int
 	splits    int
 	merges    int
@@ -33,24 +34,35 @@ const (
 	minuteMS        = 60_000
 )
 
-func scanOperators(in Input) operatorStats {
-	c := operatorStats{
-		complete: true, movesFrom: make(map[fsm.NodeName]int), leaving: make(map[fsm.Incarnation]int),
-		changes: make(map[string]map[fsm.Incarnation]int),
-	}
-	budget := in.Limits.Operators
-	for op := range in.View.Operators() {
-		if budget == 0 {
-			c.complete = false
-			break
+func (r *round) scanOperators() {
+	name, f := "", r.agents
+	for op := range r.in.View.Operators() {
+		if op.Changefeed != name {
+			name, f = op.Changefeed, r.fleetOf(op.Changefeed)
 		}
-		budget--
-		c.add(&op)
+		if f.ops.count < r.in.Limits.Operators {
+			f.ops.add(&op)
+			continue
+		}
+		f.ops.overflow = true
+		if len(r.groups) == 0 {
+			return
+		}
 	}
-	return c
+}
+
+func (c *operatorStats) countMoveFrom(name fsm.NodeName) {
+	if c.movesFrom == nil {
+		c.movesFrom = make(map[fsm.NodeName]int)
+	}
+	c.movesFrom[name]++
 }
 
 func (c *operatorStats) add(op *fsm.Operator) {
+	if c.count == 0 {
+		c.leaving, c.changes = make(map[fsm.Incarnation]int), make(map[string]map[fsm.Incarnation]int)
+	}
+	c.count++
 	switch op.Kind {
 	case fsm.OpMove:
 		c.addMove(op)
@@ -70,7 +82,7 @@ func (c *operatorStats) add(op *fsm.Operator) {
 
 func (c *operatorStats) addMove(op *fsm.Operator) {
 	c.moves++
-	c.movesFrom[op.From]++
+	c.countMoveFrom(op.From)
 	c.change(op.Changefeed, op.ToIncarnation, 1)
 	if !op.Moved {
 		c.leaving[op.FromIncarnation]++
@@ -95,9 +107,9 @@ func (p *planner) optimizing() bool {
 	return p.in.Limits.BalanceMoves > 0 && (!p.meta.Policy.Scheduling.BalanceOff || p.in.DryRun)
 }
 
-// moveRoom returns how many more such moves the plan may propose within a fleet.
-func (p *planner) moveRoom(in *fleet) int {
-	if in.startingGroup() {
+// moveRoom returns how many more such moves the plan may propose.
+func (p *planner) moveRoom() int {
+	if p.startingGroup() {
 		return max(0, min(p.room(), p.in.Limits.InFlight-p.ops.moves))
 	}
 	room := min(p.room(), p.in.Limits.BalanceMoves-p.ops.moves)
@@ -110,9 +122,12 @@ func (p *planner) moveRoom(in *fleet) int {
 	return max(0, min(room, p.movesLeft-p.ops.moves))
 }
 
-// recentMoves counts the scheduler's moves that have finished within the last minute.
+// recentMoves counts the scheduler's moves within the fleet that have finished within the last minute.
 func (p *planner) recentMoves() int {
-	moves := 0
+	if p.finishedMoves != nil {
+		return p.finishedMoves[p.fleet]
+	}
+	p.finishedMoves = make(map[*fleet]int)
 	budget := finishedPerPlan
 	for op := range p.in.View.FinishedOperators() {
 		if budget == 0 || p.nowMS-op.EndedMS >= minuteMS {
@@ -120,10 +135,10 @@ func (p *planner) recentMoves() int {
 		}
 		budget--
 		if op.Kind == fsm.OpMove && op.By == By {
-			moves++
+			p.finishedMoves[p.fleetOf(op.Changefeed)]++
 		}
 	}
-	return moves
+	return p.finishedMoves[p.fleet]
 }
 
 // movedBy returns who asked for the move that brought a dispatcher to its node. It returns false if there was no such move,

@@ -8,7 +8,7 @@ func (p *planner) placeAbsent() {
 	if p.room() == 0 || !anyFree(p.nodes) {
 		return
 	}
-	from := p.in.From
+	from := p.from
 	done := p.walk(func(at Cursor) bool { return at.after(from) }) && p.walk(func(at Cursor) bool { return !at.after(from) })
 	if done {
 		p.next.Changefeed, p.next.Dispatcher = 0, 0
@@ -17,7 +17,7 @@ func (p *planner) placeAbsent() {
 
 // walk scans the absent dispatchers in the wanted cursor range, and reports whether the scan completed.
 func (p *planner) walk(wanted func(Cursor) bool) bool {
-	for f := range p.in.View.ChangefeedsAndGroups() {
+	for f := range p.work() {
 		if f.Status != fsm.ChangefeedRunning || !reaches(f.ID, wanted) {
 			continue
 		}
@@ -86,13 +86,19 @@ func (p *planner) place(row fsm.Dispatcher) bool {
 	if to == nil {
 		return p.pinned(row) || row.Failures > 0 // these have their own preferences
 	}
-	p.admit(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: to.name, ExpectEpoch: row.Epoch}, "it has no node")
-	p.assign(row, to, p.rateOf(row))
+	if !p.awaitsWave(row, p.crashesOf(row), to) {
+		p.start(row, to, "it has no node")
+	}
 	return true
 }
 
+func (p *planner) start(row fsm.Dispatcher, to *member, why string) {
+	p.admit(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: to.name, ExpectEpoch: row.Epoch}, why)
+	p.assign(row, to, p.rateOf(row))
+}
+
 func (p *planner) placeable(row fsm.Dispatcher) bool {
-	if row.Slot != 0 || p.taken[row.ID] || p.nowMS < row.FailedMS+p.in.Limits.backoff(row.Failures) {
+	if row.Slot != 0 || p.taken[row.ID] || p.nowMS < p.retryDueMS(row) {
 		return false
 	}
 	if p.in.Skip != nil && p.in.Skip(row) {

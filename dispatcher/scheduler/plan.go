@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
@@ -18,21 +19,29 @@ type Plan struct {
 	Next Cursor
 }
 
-// Make runs every policy once, within the limits.
+// Make runs every policy once for each fleet, within the limits.
 func Make(in Input) Plan {
 	if in.View.HoldLeftMS() > 0 { // nothing runs, and nothing may be placed yet
 		return Plan{Next: in.From}
 	}
-	p := newPlanner(in)
+	return newRound(in).plan()
+}
+
+func (p *planner) plan() {
 	p.repair()
+	if p.shardPolicies {
+		p.isolate()
+	}
 	p.placeAbsent()
-	if p.ops.complete {
-		p.evacuate()
-		p.optimize()
+	if p.ops.overflow {
+		return
+	}
+	p.evacuate()
+	p.optimize()
+	if !p.isGroup() {
 		p.split()
 		p.merge()
 	}
-	return Plan{Proposals: p.proposals, Reasons: p.reasons, Checks: p.wanted, Next: p.next}
 }
 
 // The search for optimizations rests for restPerReadMS per dispatcher that it has read in vain, and at most for maxRestMS.
@@ -47,41 +56,40 @@ const busyProposals = 128
 // optimize runs the policies that are not urgent. A cluster is often as balanced as it can be without looking so, for example
 // because one table outweighs all others. Finding that out in every plan would keep the leader busy for nothing.
 func (p *planner) optimize() {
-	if p.nowMS < p.in.From.RestUntilMS && p.in.From.RestUntilMS <= p.nowMS+maxRestMS {
+	if p.nowMS < p.from.RestUntilMS && p.from.RestUntilMS <= p.nowMS+maxRestMS {
 		return
 	}
 	if len(p.proposals) >= busyProposals {
 		return // the loads are about to change too much
 	}
 	read := p.audit() + p.balance()
+	if p.isGroup() {
+		p.spreadHosts()
+	}
 	p.next.RestUntilMS = 0
 	if read > 0 && len(p.proposals)+len(p.wanted)+p.ops.moves == 0 && !p.awaitsProbe {
 		p.next.RestUntilMS = p.nowMS + min(uint64(read)*restPerReadMS, maxRestMS)
 	}
 }
 
-// planner holds the state of one call to Make. It is updated as if each proposal had been admitted.
+// planner plans one fleet. It is updated as if each proposal had been admitted.
 type planner struct {
-	in       Input
-	meta     fsm.Meta
-	nowMS    uint64
-	idle     float64 // Limits.IdleRate
-	left     int     // proposals that still fit into the round
-	slots    int     // operators that may still be admitted
-	ops      operatorStats
-	past     past
-	fleets   map[string]*fleet // by group
-	nodes    []*node           // possible destinations, sorted by name
-	draining []*node
-	nodeOf   map[fsm.Incarnation]*node // both of the above
-	checks   map[Route]Check
-	spread   spread
-	feeds    map[fsm.ChangefeedID]*feed
-	tables   map[fsm.TableID]*feed
-	taken    map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits, merges or places out of turn
-	next     Cursor
-	scanned  int // absent dispatchers scanned
-	skipped  int // dispatchers and changefeeds that dispatchersOf has passed over
+	*round
+	*fleet
+	from    Cursor
+	left    int // proposals that still fit into the round
+	slots   int // operators that may still be admitted
+	past    *past
+	spread  spread
+	feeds   map[fsm.ChangefeedID]*feed
+	tables  map[fsm.TableID]*feed
+	taken   map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits, merges or places out of turn
+	next    Cursor
+	scanned int // absent dispatchers scanned
+	skipped int // dispatchers and changefeeds that dispatchersOf has passed over
+	// shardPolicies is the result of hasShardPolicies, and absent the number of absent shards, or 0 until it is first needed.
+	shardPolicies bool
+	absent        uint64
 	// movesLeft is what remains of Limits.MovesPerMinute, or -1 until it is first needed.
 	movesLeft int
 	// awaitsProbe means that a move is waiting for a shard to prove its worker, so the search for it was not in vain.
@@ -92,30 +100,26 @@ type planner struct {
 	wanted    []Route
 }
 
-func newPlanner(in Input) *planner {
-	meta := in.View.Meta()
-	in.Limits = in.Limits.withPolicy(meta.Policy)
-	if in.Averages == nil {
-		in.Averages = in.Loads
-	}
-	if in.Limits.LoadSlack == 0 {
-		in.Loads = nil
-	}
+func (r *round) planner(f *fleet) *planner {
+	from := r.in.From.of(f)
 	p := &planner{
-		in: in, meta: meta, nowMS: meta.TimeMS, idle: float64(in.Limits.IdleRate), left: in.Limits.Round,
-		slots: max(0, int(meta.Policy.MaxOperators)-in.View.OperatorCount()), next: in.From, movesLeft: -1,
-		feeds: make(map[fsm.ChangefeedID]*feed), tables: make(map[fsm.TableID]*feed),
-		taken: make(map[fsm.DispatcherID]bool), checks: make(map[Route]Check), fleets: make(map[string]*fleet),
+		round: r, fleet: f, from: from, next: from, left: r.in.Limits.Round, slots: r.freeSlots(), movesLeft: -1,
+		past: r.pastOf(f), shardPolicies: r.hasShardPolicies(f), spread: newSpread(r.in, f.nodes),
+		feeds: make(map[fsm.ChangefeedID]*feed), tables: make(map[fsm.TableID]*feed), taken: make(map[fsm.DispatcherID]bool),
 	}
-	for _, c := range in.Checks {
-		p.checks[c.Route] = c
+	for _, m := range f.ops.running {
+		p.anticipate(m)
 	}
-	p.ops = scanOperators(in)
-	p.past = readPast(in.View)
-	p.readNodes()
 	p.inferRestarts()
-	p.spread = newSpread(in, p.nodes)
 	return p
+}
+
+// work yields the fleet's changefeeds, oldest first, or its group.
+func (p *planner) work() iter.Seq[fsm.Changefeed] {
+	if p.isGroup() {
+		return slices.Values([]fsm.Changefeed{p.group})
+	}
+	return p.in.View.Changefeeds()
 }
 
 // room returns how many more operators the plan may request.
@@ -134,10 +138,15 @@ func (p *planner) admit(req *fsm.AdmitOperator, why string) {
 
 // assign accounts for a dispatcher that is about to start on a node.
 func (p *planner) assign(row fsm.Dispatcher, to *member, rate float64) {
-	p.spread.add(p.spreadGroupOf(row), to.node)
+	if !p.isGroup() { // a shard has no siblings
+		p.spread.add(p.spreadGroupOf(row), to.node)
+	}
+	if count := p.crashesOf(row).Count; count > 1 {
+		p.crashCounts(to.node)[count]++
+	}
 	to.placements++
 	to.starts--
-	to.adjust(1, rate, p.idle)
+	p.adjust(to.node, 1, rate)
 	p.pool(p.feedOf(row)).count(to, 1, rate+p.idle)
 }
 
@@ -152,7 +161,7 @@ func (p *planner) move(row fsm.Dispatcher, from *node, to *member, why string) {
 	}
 	rate := p.rateOf(row)
 	p.assign(row, to, rate)
-	from.adjust(-1, -rate, p.idle)
+	p.adjust(from, -1, -rate)
 	pool := p.pool(p.feedOf(row))
 	if origin := pool.member(from); origin != nil {
 		pool.count(origin, -1, -rate-p.idle)
@@ -173,7 +182,7 @@ func (p *planner) movable(row fsm.Dispatcher) bool {
 	if row.Phase != fsm.Running || row.Slot != 0 || row.Leaving || p.taken[row.ID] {
 		return false
 	}
-	if p.in.Skip != nil && p.in.Skip(row) {
+	if (p.in.Skip != nil && p.in.Skip(row)) || p.crashesOf(row).Isolated() {
 		return false
 	}
 	f := p.feedOf(row)
@@ -186,10 +195,13 @@ func (p *planner) pinned(row fsm.Dispatcher) bool {
 }
 
 // undisturbed reports whether a dispatcher is not blocked at a barrier, in the middle of a long write, or recovering from a
-// failure, which lasts for Policy.HealthyMS.
+// failure or a crash. A changefeed's dispatcher recovers in Policy.HealthyMS.
 func (p *planner) undisturbed(row fsm.Dispatcher) bool {
 	if row.Waits || (p.in.InLongWrite != nil && p.in.InLongWrite(row)) {
 		return false
+	}
+	if p.shardPolicies {
+		return p.crashesOf(row).Count < 2 && (row.Failures == 0 || p.nowMS-row.PhaseMS >= provingMS)
 	}
 	return row.Failures == 0 || p.nowMS-row.PhaseMS >= p.meta.Policy.HealthyMS
 }

@@ -12,7 +12,6 @@ type feed struct {
 	// writers are the placements that hold a live write permission: nothing may move, split or merge them.
 	writers []fsm.Pair
 	packed  bool
-	fleet   *fleet
 	pool    *pool // nil until it is needed, because it costs a pass over all nodes
 }
 
@@ -33,7 +32,6 @@ func (p *planner) feedByID(id fsm.ChangefeedID) *feed {
 	}
 	f = &feed{}
 	f.Changefeed, _ = p.in.View.ChangefeedByID(id)
-	f.fleet = p.fleetOf(f.WorkerGroup())
 	f.packed = p.in.Limits.PackRate > 0 && p.in.Packed != nil && p.in.Packed(f.Changefeed)
 	for b := range p.in.View.Barriers(id) {
 		if b.Status == fsm.BarrierInWriting {
@@ -45,7 +43,7 @@ func (p *planner) feedByID(id fsm.ChangefeedID) *feed {
 }
 
 func (p *planner) supports(f *feed, n *node) bool {
-	return n.fleet == f.fleet && (p.in.Supports == nil || p.in.Supports(n.incarnation, f.Changefeed))
+	return p.in.Supports == nil || p.in.Supports(n.incarnation, f.Changefeed)
 }
 
 // eligible reports whether the node may run the changefeed.

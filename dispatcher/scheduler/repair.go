@@ -9,10 +9,10 @@ import (
 const cancelsPerPlan = 16
 
 // repair handles operators past their deadline, if the replicated policy enables it. It cancels each one once, and after a
-// second deadline fences the node that the operator is waiting for. Only one node is fenced at a time, because the cause of
-// the hang may affect all of them.
+// second deadline fences the node that the operator is waiting for. Only one node of a fleet is fenced at a time, because the
+// cause of the hang may affect all of them.
 func (p *planner) repair() {
-	cancels, fenced := 0, p.anyFenced()
+	cancels, fenced := 0, p.fenced
 	for _, op := range p.ops.stuck {
 		if p.left == 0 || (p.in.SkipOperator != nil && p.in.SkipOperator(op)) {
 			continue
@@ -32,18 +32,6 @@ func (p *planner) repair() {
 // cancellable reports whether CancelOperator would have an effect.
 func cancellable(op fsm.Operator) bool {
 	return !op.Aborting && op.Kind != fsm.OpRemove && op.Kind != fsm.OpStop
-}
-
-func (p *planner) anyFenced() bool {
-	if len(p.ops.stuck) == 0 {
-		return false
-	}
-	for n := range p.in.View.Nodes() {
-		if n.Status == fsm.NodeStatusFenced {
-			return true
-		}
-	}
-	return false
 }
 
 // fence proposes to fence the node that the operator waits for.

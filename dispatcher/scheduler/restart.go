@@ -33,25 +33,24 @@ func (s shutdowns) record(name fsm.NodeName, ageMS uint64) {
 	s[name] = ages
 }
 
-// inferRestarts marks the fleets in which a node has recently shut down. Optimizations need not pause if all nodes of the fleet
-// have just started and none is missing, because the restart is then over.
+// inferRestarts marks the fleet if one of its nodes has recently shut down. Optimizations need not pause if all its nodes have just
+// started and none is missing, because the restart is then over.
 func (p *planner) inferRestarts() {
 	for name, ages := range p.past.shutdowns { // flags are only ever set, so the order does not matter
 		n, known := p.in.View.Node(name)
-		if !known {
+		if !known || n.Group != p.group.Name {
 			continue // a node that has been removed is not about to return
 		}
-		f := p.fleetOf(n.Group)
 		if ages.latestMS < p.in.Limits.RestartMS {
-			f.restarting = true
+			p.restarting = true
 		}
-		if ages.firstMS < p.in.Limits.JoinMS && (n.Status != fsm.NodeStatusLive || f.established) {
-			f.paused = true
+		if ages.firstMS < p.in.Limits.JoinMS && (n.Status != fsm.NodeStatusLive || p.established) {
+			p.paused = true
 		}
 	}
 }
 
 // restartsNext reports whether a rolling restart may be under way and has not reached the node yet.
 func (p *planner) restartsNext(n *node) bool {
-	return n.fleet.restarting && n.ageMS >= p.in.Limits.RestartMS
+	return p.restarting && n.ageMS >= p.in.Limits.RestartMS
 }

@@ -14,9 +14,6 @@ func (p *planner) split() {
 	}
 	asked := 0
 	for _, n := range p.nodes {
-		if n.fleet.group != "" {
-			continue // shards cannot be split
-		}
 		for _, b := range p.in.Averages.Busiest(n.incarnation) {
 			if b.Rate < l.SplitRate || asked == keyLookupsPerPlan || p.room() == 0 || p.ops.splits >= l.SplitAtOnce {
 				break

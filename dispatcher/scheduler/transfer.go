@@ -103,7 +103,8 @@ func (b *balancer) returnsOf(pair pair) []unit {
 
 // mayMove reports whether a unit may go from one node of a pair to the other. needed is the load that the pair should transfer.
 func (b *balancer) mayMove(u *unit, pair pair, from, to *node, needed float64) bool {
-	if b.taken[u.rows[0].ID] || (u.cooling && (!pair.cold || u.placedAt > to.registeredAt)) {
+	// A worker is not usable until a moment after its registration, and a group's first worker gets every shard in less than that.
+	if b.taken[u.rows[0].ID] || (u.cooling && (!pair.cold || (u.placedAt > to.registeredAt && !b.isGroup()))) {
 		return false
 	}
 	if u.feed.pool == nil {
@@ -271,7 +272,7 @@ func (b *balancer) execute(t *transfer) {
 // swapCanStart reports whether both directions of a swap can begin in this plan, because half a swap makes the pair worse.
 // A swap that must balance two zones has to be complete.
 func (b *balancer) swapCanStart(t *transfer) bool {
-	ready := b.moveRoom(t.from.fleet) >= min(t.moves(), b.in.Limits.BalanceMoves)
+	ready := b.moveRoom() >= min(t.moves(), b.in.Limits.BalanceMoves)
 	for _, u := range t.out {
 		ready = b.accepts(u.feed, b.pool(u.feed).member(t.to)) && ready
 	}
@@ -287,7 +288,7 @@ func (b *balancer) moveUnits(units []unit, from, to *node, why string) bool {
 	for _, u := range units {
 		m := b.pool(u.feed).member(to)
 		for _, row := range u.rows {
-			if b.moveRoom(from.fleet) == 0 || !b.accepts(u.feed, m) {
+			if b.moveRoom() == 0 || !b.accepts(u.feed, m) {
 				complete = false
 				break
 			}

@@ -12,6 +12,8 @@ type trust uint8
 const (
 	trusted     trust = iota
 	waiting           // a probe of some changefeed has just failed there
+	onProbation       // it is a new worker of a group whose workers keep crashing; see probation.go
+	reserved          // it is kept free for shards that kill their workers; see isolate.go
 	suspect           // placements of this changefeed have failed there
 	unreachable       // its check has failed
 )
@@ -28,7 +30,8 @@ func (p *planner) proven(f *feed, n *node) bool {
 
 // judgeMembers sets the trust of a new pool's members.
 func (p *planner) judgeMembers(f *feed) {
-	if len(p.checks)+len(p.past.suspects)+len(p.past.interruptedMS) == 0 {
+	probationMS := p.probationMS()
+	if len(p.checks)+len(p.past.suspects)+len(p.past.interruptedMS) == 0 && probationMS == 0 {
 		return
 	}
 	for i := range f.pool.members {
@@ -40,6 +43,8 @@ func (p *planner) judgeMembers(f *feed) {
 			m.trust = unreachable
 		case suspected:
 			m.trust = suspect
+		case m.ageMS < probationMS:
+			m.trust = onProbation
 		case !m.proven && p.justInterrupted(m.node):
 			m.trust = waiting
 		}
@@ -53,8 +58,11 @@ func (p *planner) justInterrupted(n *node) bool {
 }
 
 // probeDueMS returns when a suspect may be probed. The interval grows with its failures, and starts above ProbeMS so that a
-// node that is broken for one changefeed gets its turn with the others.
+// node that is broken for one changefeed gets its turn with the others. A worker serves one group, and its probes cost little.
 func (p *planner) probeDueMS(s Suspect) uint64 {
+	if p.shardPolicies {
+		return s.LastMS + p.in.Limits.ProbeMS
+	}
 	return s.LastMS + p.in.Limits.ProbeMS<<min(s.Failures, maxProbeDoublings)
 }
 
@@ -81,7 +89,7 @@ func (p *planner) accepts(f *feed, m *member) bool {
 	if m.proven || p.in.Limits.ProbeMS == 0 || (p.in.DryRun && m.trust == trusted) {
 		return true
 	}
-	if f.IsGroup() && p.hasYoungShard(m.node) {
+	if f.IsGroup() && p.isOnTrial(m.node) {
 		p.awaitsProbe = true
 		return false
 	}

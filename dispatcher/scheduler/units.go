@@ -46,7 +46,7 @@ func (b *balancer) stockOf(n *node, wanted func(*feed) bool) stock {
 		}
 	}
 	limit := len(r.units) + unitsPerNode
-	if n.fleet.startingGroup() {
+	if b.startingGroup() {
 		limit = max(limit, b.in.Limits.InFlight)
 	}
 	for row := range b.dispatchersOf(n, wanted) {

@@ -1,0 +1,197 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// A shard that kills its process takes the worker's other shards with it, for a lease each time. The state counts the crashes of
+// each shard (fsm.ShardCrashes), and this file arranges for those counts to single out the guilty one:
+//
+//  1. After one crash, the shards are placed like any others.
+//  2. After two in a row, they go to different workers.
+//  3. After three, a worker takes only some of them until those have outlived their last run. That works with one worker too.
+//  4. A shard with a higher count than all others in its crash is isolated. It is retried on a worker that is kept free.
+
+// maxHoldMS is the longest that a suspect waits for its turn. It may well be healthy.
+const maxHoldMS = 8_000
+
+// The delays before an isolated shard is retried, by the number of crashes that it had alone. A retry on an empty worker risks only
+// that worker. Any other retry interrupts healthy shards, and may kill a worker that they need. Even the first waits a moment for
+// the crashed worker to return.
+var (
+	emptyWorkerDelaysMS = [...]uint64{0, 5_000, 10_000, 20_000, 28_000}
+	busyWorkerDelaysMS  = [...]uint64{3_000, 30_000, 120_000, 600_000}
+)
+
+// crashesOf returns the crashes of which a shard has not been cleared.
+func (p *planner) crashesOf(row fsm.Dispatcher) fsm.ShardCrashes {
+	if !p.shardPolicies {
+		return fsm.ShardCrashes{}
+	}
+	shard, _ := p.in.View.Table(row.Table)
+	return p.in.View.CrashesInDoubt(&shard, &row, p.nodeOf[row.Incarnation] != nil)
+}
+
+// suspectsOn returns how many shards on a worker have been in at least the given number of crashes, and are not cleared yet.
+func (p *planner) suspectsOn(n *node, crashes uint32) (suspects int) {
+	for count, shards := range p.crashCounts(n) { // the sum does not depend on the order
+		if count >= crashes {
+			suspects += shards
+		}
+	}
+	return suspects
+}
+
+// crashCounts returns the number of a worker's shards by their number of crashes.
+func (p *planner) crashCounts(n *node) map[uint32]int {
+	if n.crashCounts == nil {
+		n.crashCounts = make(map[uint32]int)
+		for row := range p.in.View.DispatchersOn(n.incarnation) {
+			n.crashCounts[p.crashesOf(row).Count]++
+		}
+	}
+	return n.crashCounts
+}
+
+// awaitsWave reports whether an absent shard must let the suspects on its destination run first. The suspects are divided among as
+// many waves as fit into maxHoldMS, which is only one if their crashes come late.
+func (p *planner) awaitsWave(row fsm.Dispatcher, c fsm.ShardCrashes, to *member) bool {
+	if c.Count < fsm.RepeatedCrashes || c.ProofMS == 0 || c.ProofMS > maxHoldMS || p.nowMS-row.PhaseMS >= maxHoldMS {
+		return false
+	}
+	parts := len(p.nodes) * int(maxHoldMS/c.ProofMS+1)
+	return p.suspectsOn(to.node, c.Count) >= (int(c.Among)+parts-1)/parts
+}
+
+// isolation is the state of planner.isolate.
+type isolation struct {
+	*planner
+	workers *pool
+	hosted  map[*node]int // isolated shards
+	absent  []fsm.Dispatcher
+}
+
+// isolate retries the group's isolated shards, and keeps the other shards away from them. It must run before those are placed.
+func (p *planner) isolate() {
+	i := p.reserveWorkers()
+	if i == nil {
+		return
+	}
+	for _, row := range i.absent {
+		if p.room() > 0 && p.placeable(row) {
+			i.retry(row)
+		}
+		p.taken[row.ID] = true
+	}
+	for j := range i.workers.members {
+		if m := &i.workers.members[j]; m.trust == reserved && i.others(m) > 0 {
+			p.vacate(m.node, "its worker is needed for a shard that kills its workers", func(*feed) bool { return true })
+		}
+	}
+}
+
+// reserveWorkers reserves the workers that run isolated shards, or else an empty one. It returns nil if no shard is isolated. A pin
+// overrides the isolation.
+func (p *planner) reserveWorkers() *isolation {
+	var i *isolation
+	for _, row := range p.in.View.IsolatedShards(p.group.ID) {
+		if p.group.Status != fsm.ChangefeedRunning || !p.crashesOf(row).Isolated() || p.pinned(row) || p.parked(row) {
+			continue
+		}
+		if i == nil {
+			i = &isolation{planner: p, workers: p.pool(p.feedByID(p.group.ID)), hosted: make(map[*node]int)}
+		}
+		if m := i.workers.member(p.nodeOf[row.Incarnation]); m != nil {
+			i.hosted[m.node]++
+			i.reserve(m)
+		} else if row.Phase == fsm.Absent {
+			i.absent = append(i.absent, row)
+		}
+	}
+	if i == nil {
+		return nil
+	}
+	if m := i.emptiest(0); m != nil && len(i.hosted) == 0 && i.others(m) == 0 {
+		i.reserve(m)
+	}
+	slices.SortStableFunc(i.absent, func(a, b fsm.Dispatcher) int { return cmp.Compare(a.PhaseMS, b.PhaseMS) })
+	return i
+}
+
+// reserve sets a worker aside, unless the healthy shards have no other.
+func (i *isolation) reserve(m *member) {
+	if slices.ContainsFunc(i.workers.members, func(other member) bool { return other.node != m.node && other.trust == trusted }) {
+		m.trust, m.proven = reserved, false
+	}
+}
+
+// others returns the number of shards on a worker that are not isolated, including those that are still stopping.
+func (i *isolation) others(m *member) int { return int(m.placements) - i.hosted[m.node] }
+
+// emptiest returns the worker of at least a given age on which a crash would do the least harm. It passes over workers that are
+// likely to fail by themselves, because the shard would be blamed for that.
+func (i *isolation) emptiest(minAgeMS uint64) (best *member) {
+	doomedMS := uint64(0)
+	if i.diesWithoutShards() {
+		doomedMS = i.outliveMS()
+	}
+	for j := range i.workers.members {
+		m := &i.workers.members[j]
+		if m.trust >= suspect || m.ageMS < max(minAgeMS, doomedMS) {
+			continue
+		}
+		if best == nil || cmp.Or(
+			cmp.Compare(m.dispatchers-i.hosted[m.node], best.dispatchers-i.hosted[best.node]),
+			cmp.Compare(i.hosted[m.node], i.hosted[best.node]),
+			cmp.Compare(i.busyWorkers[m.host], i.busyWorkers[best.host]),
+			cmp.Compare(best.ageMS, m.ageMS),
+		) < 0 {
+			best = m
+		}
+	}
+	return best
+}
+
+// retry starts an isolated shard if its time has come. It empties a worker first if none is empty, but waits at most maxHoldMS for
+// that, or for another isolated shard there.
+func (i *isolation) retry(row fsm.Dispatcher) {
+	c, waitedMS := i.crashesOf(row), i.nowMS-row.PhaseMS
+	// A worker that has only just started may be about to crash by itself.
+	minAgeMS := min(c.ProofMS, maxHoldMS)
+	to := i.emptiest(0)
+	if to != nil && to.ageMS < minAgeMS && waitedMS >= maxHoldMS {
+		to = i.emptiest(minAgeMS)
+	}
+	if to == nil || to.ageMS < minAgeMS {
+		return
+	}
+	dueMS := i.isolationDelayMS(row, c, i.others(to) > 0)
+	if waitedMS < dueMS {
+		return
+	}
+	i.reserve(to)
+	if to.free() && (to.placements == 0 || waitedMS >= dueMS+maxHoldMS) {
+		i.start(row, to, "it has killed workers, and is retried apart from the other shards")
+		i.hosted[to.node]++
+	}
+}
+
+// isolationDelayMS returns how long an isolated shard waits after its placement has ended. On an empty worker, only a crash causes
+// a delay.
+func (p *planner) isolationDelayMS(row fsm.Dispatcher, c fsm.ShardCrashes, busyWorker bool) uint64 {
+	var last fsm.PlacementRecord
+	for r := range p.in.View.History(row.ID) {
+		last = r
+	}
+	delays := emptyWorkerDelaysMS[:]
+	if busyWorker {
+		delays = busyWorkerDelaysMS[:]
+	}
+	if !last.Lost() && !busyWorker {
+		return 0
+	}
+	return delays[min(int(c.Alone), len(delays))-1]
+}

@@ -1,0 +1,139 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// Work never moves between fleets, so each fleet is planned by itself, with its own budgets, cursor and history. A group that is
+// large, slow or failing therefore cannot use up what another one needs. This file has the little that the fleets share.
+
+// fleet is the workers of one group, or all nodes that run changefeeds.
+type fleet struct {
+	group    fsm.Changefeed // zero for the nodes that run changefeeds
+	nodes    []*node        // possible destinations, sorted by name
+	draining []*node
+	ops      operatorStats
+	// established means that a usable node registered at least Limits.ColdStartMS ago.
+	established bool
+	// fenced means that a node is fenced and has not expired yet.
+	fenced bool
+	// restarting means that a rolling restart may be under way, and paused that optimizations must wait for it; see restart.go.
+	restarting, paused bool
+}
+
+func (f *fleet) isGroup() bool { return f.group.IsGroup() }
+
+// round is what one call to Make reads once for all fleets.
+type round struct {
+	in    Input
+	meta  fsm.Meta
+	nowMS uint64
+	idle  float64 // Limits.IdleRate
+	// agents are the nodes that run changefeeds, and groups the other fleets, oldest first.
+	agents *fleet
+	groups []*fleet
+	byName map[string]*fleet
+	nodeOf map[fsm.Incarnation]*node // the usable and the draining nodes of all fleets
+	checks map[Route]Check
+	// busyWorkers counts the workers of all groups that have work, by host.
+	busyWorkers map[string]int
+	// These are nil until they are needed.
+	finishedMoves map[*fleet]int
+	sharedPast    *past
+	misplaced     []fsm.Dispatcher
+}
+
+func newRound(in Input) *round {
+	meta := in.View.Meta()
+	in.Limits = in.Limits.withPolicy(meta.Policy)
+	if in.Averages == nil {
+		in.Averages = in.Loads
+	}
+	if in.Limits.LoadSlack == 0 {
+		in.Loads = nil
+	}
+	r := &round{
+		in: in, meta: meta, nowMS: meta.TimeMS, idle: float64(in.Limits.IdleRate), agents: &fleet{}, byName: make(map[string]*fleet),
+		nodeOf: make(map[fsm.Incarnation]*node), checks: make(map[Route]Check), busyWorkers: make(map[string]int),
+	}
+	for _, c := range in.Checks {
+		r.checks[c.Route] = c
+	}
+	for group := range in.View.Groups() {
+		r.byName[group.Name] = &fleet{group: group}
+		r.groups = append(r.groups, r.byName[group.Name])
+	}
+	r.scanOperators()
+	r.readNodes()
+	return r
+}
+
+// fleetOf returns the fleet that runs the changefeed or the group with that name.
+func (r *round) fleetOf(name string) *fleet { return cmp.Or(r.byName[name], r.agents) }
+
+// plan plans every fleet.
+func (r *round) plan() Plan {
+	agents := r.planner(r.agents)
+	agents.plan()
+	out, planners := Plan{Next: agents.next}, []*planner{agents}
+	cursors := groupCursors{}
+	for _, f := range r.groups {
+		if len(f.nodes)+len(f.draining)+len(f.ops.stuck) == 0 {
+			continue
+		}
+		p := r.planner(f)
+		p.plan()
+		planners = append(planners, p)
+		if p.next != (Cursor{}) {
+			cursors[f.group.ID] = p.next
+		}
+	}
+	if len(cursors) > 0 {
+		out.Next.groups = &cursors
+	}
+	r.combine(&out, planners)
+	return out
+}
+
+// combine fits the fleets' proposals into one plan. If they are too many, the fleets with the most are cut to equal shares. Those
+// with the fewest come first, so that they do not wait for the commit of the others.
+func (r *round) combine(out *Plan, planners []*planner) {
+	room, operators := r.in.Limits.Round, 0
+	for _, p := range planners {
+		operators += r.freeSlots() - p.slots
+	}
+	if operators > r.freeSlots() {
+		room = min(room, r.freeSlots())
+	}
+	slices.SortStableFunc(planners, func(a, b *planner) int { return len(a.proposals) - len(b.proposals) })
+	for i, p := range planners {
+		share := min(len(p.proposals), room/(len(planners)-i))
+		room -= share
+		out.Proposals = append(out.Proposals, p.proposals[:share]...)
+		out.Reasons = append(out.Reasons, p.reasons[:share]...)
+		out.Checks = append(out.Checks, p.wanted...)
+	}
+}
+
+// freeSlots returns how many more operators the policy admits.
+func (r *round) freeSlots() int {
+	return max(0, int(r.meta.Policy.MaxOperators)-r.in.View.OperatorCount())
+}
+
+// pastOf returns a fleet's history. Below level 5 the records do not name their group, so all fleets share one history.
+func (r *round) pastOf(f *fleet) *past {
+	if r.hasShardPolicies(f) {
+		return readGroupPast(r.in.View, &f.group)
+	}
+	if r.sharedPast == nil {
+		r.sharedPast = readPast(r.in.View)
+	}
+	return r.sharedPast
+}
+
+// hasShardPolicies reports whether the state records what the policies for failing shards need. Otherwise a group's failures are
+// treated like those of a changefeed.
+func (r *round) hasShardPolicies(f *fleet) bool { return f.isGroup() && r.meta.Level >= fsm.Level5 }

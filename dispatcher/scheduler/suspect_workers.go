@@ -1,0 +1,217 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// Shards fail on every worker now and then, so a failure alone says nothing about a worker. This file compares the workers of a
+// group. A worker is suspect if several of its failures count against it, and they are far more than its peers have in the same
+// running time. A failure does not count if one of these holds:
+//
+//   - The shard had run for a long time.
+//   - The shard had failed as quickly on its previous worker, or had just failed on this one. The shard may then be broken.
+//   - A placement that began on the worker afterwards has lasted clearly longer.
+
+const (
+	// longRunMS is the run after which a failure is taken to be a rare error.
+	longRunMS = 30_000
+	// A suspect has at least suspectFailures failures, and suspectFactor times as many as its peers' rate would give it.
+	suspectFailures = 3
+	suspectFactor   = 3
+	// clearlyLonger is the factor by which two runs must differ to count as different.
+	clearlyLonger = 4
+	// startMS is added to the running time of each placement, so that workers on which every start fails have a finite rate.
+	startMS = 100
+)
+
+// shardRun is an ended placement of a shard.
+type shardRun struct {
+	fsm.PlacementRecord
+	// blamed means that it failed, and that the shard's own history does not explain that.
+	blamed bool
+}
+
+// readGroupPast reads the history of one group, from level 5 on.
+func readGroupPast(view *fsm.View, group *fsm.Changefeed) *past {
+	h := newPast()
+	nowMS := view.Meta().TimeMS
+	var runs []shardRun
+	for r := range view.RecentPlacementsOf(group.ID) {
+		if nowMS-r.EndedMS >= failureMemoryMS || len(runs) == recordsPerPlan {
+			break
+		}
+		if r.Reason == fsm.EndedByGoodbye {
+			h.shutdowns.record(r.Node, nowMS-r.EndedMS)
+		}
+		if r.FailedQuickly() {
+			h.quickFailureMS = max(h.quickFailureMS, r.EndedMS)
+		}
+		runs = append(runs, shardRun{PlacementRecord: r})
+	}
+	if slices.ContainsFunc(runs, func(r shardRun) bool { return r.Failed() }) {
+		slices.Reverse(runs)
+		h.blame(runs)
+		newWorkerComparison(view, group, runs).findSuspects(h)
+	}
+	return h
+}
+
+// blame marks the failures that their shard's previous run does not explain, and notes the moves that have ended in one. The runs
+// are in the order of their ends.
+func (h *past) blame(runs []shardRun) {
+	previous := make(map[fsm.DispatcherID]*shardRun)
+	failedMoves := make(map[fsm.DispatcherID]*shardRun)
+	for i := range runs {
+		r := &runs[i]
+		before := cmp.Or(previous[r.Dispatcher], &shardRun{PlacementRecord: fsm.PlacementRecord{Reason: fsm.EndedByGoodbye}})
+		previous[r.Dispatcher] = r
+		if !r.Failed() || r.RanMS >= longRunMS {
+			continue
+		}
+		r.blamed = !before.Failed() || before.RanMS > clearlyLonger*r.RanMS+fsm.QuickFailureMS
+		if before.OperatorKind == fsm.OpMove {
+			failedMoves[r.Dispatcher] = r
+		} else if failedMoves[r.Dispatcher] == before && before.Node != r.Node && !r.blamed {
+			delete(failedMoves, r.Dispatcher) // it did no better after it had gone back
+		}
+	}
+	for _, r := range failedMoves { // the maximum does not depend on the order
+		h.interruptedMS[r.Node] = max(h.interruptedMS[r.Node], r.EndedMS)
+	}
+}
+
+// workerComparison holds a group's recent runs, by worker.
+type workerComparison struct {
+	view  *fsm.View
+	group *fsm.Changefeed
+	nowMS uint64
+	all   []shardRun
+	// live has the live workers by name, and own their runs. left has the runs of all other workers, by host.
+	live    []fsm.Node
+	own     map[fsm.NodeName][]*shardRun
+	left    map[string][]*shardRun
+	running uint64 // shards on the live workers
+}
+
+func newWorkerComparison(view *fsm.View, group *fsm.Changefeed, runs []shardRun) *workerComparison {
+	c := &workerComparison{
+		view: view, group: group, nowMS: view.Meta().TimeMS, all: runs,
+		own: make(map[fsm.NodeName][]*shardRun), left: make(map[string][]*shardRun),
+	}
+	for n := range view.Workers(group.Name) {
+		if n.Status == fsm.NodeStatusLive {
+			c.live = append(c.live, n)
+			c.own[n.Name] = nil
+			c.running += uint64(view.Load(n.Incarnation).Set)
+		}
+	}
+	for i := range runs {
+		r := &runs[i]
+		if _, lives := c.own[r.Node]; lives {
+			c.own[r.Node] = append(c.own[r.Node], r)
+		} else if n, known := view.Node(r.Node); known {
+			c.left[hostOf(&n)] = append(c.left[hostOf(&n)], r)
+		}
+	}
+	return c
+}
+
+func (c *workerComparison) findSuspects(h *past) {
+	if len(c.live) < 2 {
+		return
+	}
+	for i := range c.live {
+		n := &c.live[i]
+		runs := c.runsOf(n)
+		failures := c.unforgiven(n, runs)
+		if len(failures) < suspectFailures {
+			continue
+		}
+		first, last := failures[0], failures[len(failures)-1]
+		if float64(len(failures)-suspectFailures+1) > suspectFactor*c.expectedFailures(n, runs, first.EndedMS-first.RanMS) {
+			h.suspects[suspicion{n.Name, c.group.ID}] = Suspect{
+				Node: n.Name, Changefeed: c.group.ID, Failures: len(failures), LastMS: last.EndedMS, Reason: last.Reason, Detail: last.Detail,
+				lastAt: last.EndedAt,
+			}
+		}
+	}
+}
+
+// runsOf returns a worker's runs, after those of its predecessors on the same host. A restart rarely repairs a configuration, and
+// a worker's default name changes with each start.
+func (c *workerComparison) runsOf(n *fsm.Node) (runs []*shardRun) {
+	for _, r := range c.left[hostOf(n)] {
+		if r.EndedAt < n.RegisteredAt {
+			runs = append(runs, r)
+		}
+	}
+	return append(runs, c.own[n.Name]...)
+}
+
+// unforgiven returns the failures that count against a worker, oldest first. Work from before a failure does not forgive it,
+// because open connections outlive a changed password or firewall rule.
+func (c *workerComparison) unforgiven(n *fsm.Node, runs []*shardRun) (failures []*shardRun) {
+	for _, r := range runs {
+		if r.blamed {
+			failures = append(failures, r)
+		}
+	}
+	if len(failures) < suspectFailures {
+		return nil
+	}
+	forgive := func(placedAt, ranMS uint64) {
+		if ranMS >= provingMS {
+			failures = slices.DeleteFunc(failures, func(f *shardRun) bool {
+				return f.EndedAt < placedAt && ranMS >= min(clearlyLonger*f.RanMS, longRunMS)
+			})
+		}
+	}
+	budget := proofsPerNode
+	for row := range c.view.DispatchersOn(n.Incarnation) {
+		if budget == 0 {
+			return nil // it runs too much to be broken
+		}
+		budget--
+		if row.Phase == fsm.Running {
+			forgive(row.PlacedAt, c.nowMS-row.PhaseMS)
+		}
+	}
+	for _, r := range slices.Backward(runs) {
+		if r.HasRun && r.Operator != 0 { // an ordered stop does not record the length of the run
+			forgive(r.PlacedAt, longRunMS)
+		}
+		forgive(r.PlacedAt, r.RanMS)
+	}
+	return failures
+}
+
+// expectedFailures returns how often the worker's shards would have failed since a time, if they failed as often as its peers' do.
+func (c *workerComparison) expectedFailures(n *fsm.Node, runs []*shardRun, sinceMS uint64) float64 {
+	var own, all exposure
+	for _, r := range runs {
+		own.add(r, sinceMS)
+	}
+	for i := range c.all {
+		all.add(&c.all[i], sinceMS)
+	}
+	running := uint64(c.view.Load(n.Incarnation).Set)
+	ownMS := own.ms + running*(c.nowMS-max(sinceMS, n.RegisteredMS))
+	peersMS := all.ms - own.ms + (c.running-running)*(c.nowMS-sinceMS)
+	return float64(all.failures-own.failures) * float64(ownMS) / float64(max(peersMS, 1))
+}
+
+// exposure sums up runs.
+type exposure struct{ failures, ms uint64 }
+
+func (e *exposure) add(r *shardRun, sinceMS uint64) {
+	if r.EndedMS < sinceMS {
+		return
+	}
+	e.ms += min(r.RanMS, r.EndedMS-sinceMS) + startMS
+	if r.Failed() {
+		e.failures++
+	}
+}
