@@ -43,9 +43,8 @@ func (s *Server) concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern
 		h, _ := s.healthOf(ctx, view, feed)
 		c.addChangefeed(feed, &h)
 	}
-	toProto := s.groupRenderer(view)
 	for group := range view.Groups() {
-		c.all = append(c.all, toProto(group).GetConcerns()...)
+		c.all = append(c.all, s.renderGroup(view, group).GetConcerns()...)
 	}
 	c.checkOperators()
 	c.checkServers(ctx) // last, because the view grows old while a probe waits

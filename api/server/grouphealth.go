@@ -1,6 +1,8 @@
 package server
 
 import (
+	"time"
+
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/scheduler"
@@ -8,40 +10,72 @@ import (
 	"github.com/weir-project/weir/internal/health/grouphealth"
 )
 
-// groupRenderer returns a function that renders the groups of a view with their counts, health and concerns.
-func (s *Server) groupRenderer(view *fsm.View) func(fsm.Changefeed) *weirv1.Group {
-	evaluator := grouphealth.New(view, s.heardAge)
+// contactSource is an optional extension of SoftState.
+type contactSource interface {
+	Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool)
+}
+
+// healthUnknown replaces the health "ok" on a server that is not the leader, and so does not know whether the workers are alive.
+const healthUnknown = "unknown"
+
+// GroupHealth returns the health of a group, as the API reports it. It is meant for the server's metrics.
+func (s *Server) GroupHealth(view *fsm.View, group fsm.Changefeed) grouphealth.Health {
+	return s.groupEvaluator(view, group).Evaluate()
+}
+
+func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *grouphealth.Evaluator {
+	in := grouphealth.Input{View: view}
 	if s.config.Soft != nil {
-		evaluator.UseProgress(s.config.Soft.Progress)
+		in.Progress = s.config.Soft.Progress
 	}
-	for _, n := range scheduler.Suspects(view) {
-		evaluator.AddSuspect(grouphealth.Suspect{
-			Node: n.Node, Group: n.Changefeed, Failures: n.Failures, LastMS: n.LastMS, Reason: n.Reason, Detail: n.Detail,
-		})
+	if source, ok := s.config.Soft.(contactSource); ok {
+		in.Contact = func(n *fsm.Node) grouphealth.Contact {
+			contact, leading := source.Contact(view, n)
+			contact.Heard = contact.Heard || !leading
+			return contact
+		}
+	}
+	in.Suspects = func() (all []grouphealth.Suspect) {
+		for _, n := range scheduler.SuspectsOf(view, group.ID) {
+			all = append(all, grouphealth.Suspect{Node: n.Node, Failures: n.Failures, LastMS: n.LastMS, Reason: n.Reason, Detail: n.Detail})
+		}
+		return all
+	}
+	in.OpenFor = func(reason string) (time.Duration, bool) {
+		sinceMS, open := s.history.ConcernSince(reason, groupSubject(group))
+		return time.Duration(s.config.Wall()-sinceMS) * time.Millisecond, open && sinceMS != 0
+	}
+	return grouphealth.New(in, group)
+}
+
+func groupSubject(group fsm.Changefeed) string { return "group " + group.Name }
+
+// renderGroup renders a group with its counts, health and concerns.
+func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group {
+	h := s.GroupHealth(view, group)
+	out := countedGroup(group, &h)
+	out.Health = string(h.State)
+	if h.State == grouphealth.OK && !s.host.Leadership().Leading {
+		out.Health = healthUnknown
 	}
 	logEpochMS := s.config.Wall() - int64(view.Meta().TimeMS)
-	return func(group fsm.Changefeed) *weirv1.Group {
-		h := evaluator.Evaluate(group)
-		out := countedGroup(group, &h)
-		out.Health = string(h.State)
-		for _, f := range h.Findings {
-			// Tools that predate groups read concerns too. They act on the fields that name a changefeed, node or dispatcher, so
-			// those stay empty.
-			x := &weirv1.Concern{
-				Severity: warning, Reason: f.Reason, Subject: "group " + group.Name, Group: group.Name,
-				Detail: render.ValidText(f.Detail), NextStep: f.NextStep, Command: f.Command,
-				Summary: render.ValidText(f.Summary), Cause: render.ValidText(f.Cause),
-			}
-			if f.NeedsAction {
-				x.Severity = actionRequired
-			}
-			if f.SinceMS != 0 {
-				x.SinceUnixMs = logEpochMS + int64(f.SinceMS)
-			}
-			out.Concerns = append(out.Concerns, x)
+	for _, f := range h.Findings {
+		// Tools that predate groups read concerns too. They act on the fields that name a changefeed, node or dispatcher, so
+		// those stay empty.
+		x := &weirv1.Concern{
+			Severity: warning, Reason: f.Reason, Subject: groupSubject(group), Group: group.Name,
+			Detail: render.ValidText(f.Detail), NextStep: f.NextStep, Command: f.Command,
+			Summary: render.ValidText(f.Summary), Cause: render.ValidText(f.Cause),
 		}
-		return out
+		if f.NeedsAction {
+			x.Severity = actionRequired
+		}
+		if f.SinceMS != 0 {
+			x.SinceUnixMs = logEpochMS + int64(f.SinceMS)
+		}
+		out.Concerns = append(out.Concerns, x)
 	}
+	return out
 }
 
 func countedGroup(group fsm.Changefeed, h *grouphealth.Health) *weirv1.Group {

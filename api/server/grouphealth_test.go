@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -34,6 +35,18 @@ func (f *groupFixture) fail(id fsm.DispatcherID, fatal bool) {
 	f.apply(&fsm.ReportPlacements{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.PlacementReport{{
 		PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: d.Epoch}, What: fsm.ReportStopped, Reason: "BAD", Detail: "row 7", Fatal: fatal,
 	}}})
+}
+
+// retryA lets shard a fail right after its start several times, and starts it again on each worker in turn.
+func (f *groupFixture) retryA(times int) {
+	for i := range times {
+		f.fail(f.a, false)
+		f.Log.Run(f.t, f.a, []fsm.NodeName{"g/w2", "g/w1"}[i%2])
+	}
+}
+
+func (f *groupFixture) register(name fsm.NodeName) {
+	f.apply(&fsm.RegisterNode{Node: name, Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 }
 
 func (f *groupFixture) expire(name fsm.NodeName) {
@@ -73,11 +86,10 @@ func TestGroupHealth(t *testing.T) {
 			require.Contains(f.t, f.requireHealth("degraded SHARD_UNOWNED!").GetConcerns()[0].GetDetail(), "zone=a")
 		},
 		"a retry is not yet a recovery": func(f *groupFixture) {
-			f.fail(f.a, false)
-			f.Log.Run(f.t, f.a, "g/w2")
-			require.Contains(f.t, f.requireHealth("degraded SHARD_FAILING").GetConcerns()[0].GetDetail(), "a: BAD: row 7")
-			f.Log.Pass(f.t, 3000)
-			f.requireHealth("ok")
+			f.retryA(2)
+			group := f.requireHealth("degraded SHARD_FAILING")
+			require.Contains(f.t, group.GetConcerns()[0].GetDetail(), "a: BAD: row 7")
+			require.EqualValues(f.t, 1, group.GetRunning())
 		},
 		"a broken worker is named until it leaves": func(f *groupFixture) {
 			for _, id := range []fsm.DispatcherID{f.a, f.b} {
@@ -102,4 +114,109 @@ func TestGroupHealth(t *testing.T) {
 			test(f)
 		})
 	}
+}
+
+func TestGroupHealthAtLevel5(t *testing.T) {
+	for name, test := range map[string]func(*groupFixture){
+		"a rare error is no concern": func(f *groupFixture) {
+			f.fail(f.a, false)
+			f.requireHealth("ok")
+			f.Log.Run(f.t, f.a, "g/w1")
+			require.EqualValues(f.t, 2, f.requireHealth("ok").GetRunning())
+		},
+		"a shard that is not restarted after an error is one": func(f *groupFixture) {
+			f.fail(f.a, false)
+			f.Log.Pass(f.t, 1000)
+			f.requireHealth("degraded SHARD_FAILING")
+		},
+		"shards that work between their errors are not stalled": func(f *groupFixture) {
+			for range 3 {
+				f.Log.Pass(f.t, 5000)
+				for _, id := range []fsm.DispatcherID{f.a, f.b} {
+					f.fail(id, false)
+					f.Log.Run(f.t, id, "g/w1")
+				}
+			}
+			require.EqualValues(f.t, 2, f.requireHealth("degraded SHARD_RESTARTING").GetRunning())
+			f.Log.Pass(f.t, 15_000)
+			f.requireHealth("ok")
+			f.moveA()
+			f.requireHealth("ok")
+		},
+		"quick failures escalate": func(f *groupFixture) {
+			f.retryA(3)
+			f.requireHealth("degraded SHARD_FAILING")
+			f.retryA(20)
+			f.requireHealth("degraded SHARD_FAILING!")
+		},
+		"shards beyond the limit": func(f *groupFixture) {
+			f.apply(&fsm.UpdateGroup{Name: "g", MaxPerWorker: 2})
+			f.expire("g/w2")
+			f.apply(&fsm.ChangeShards{Group: "g", Add: []string{"c"}})
+			f.requireHealth("degraded SHARD_CAPACITY")
+			f.Log.Pass(f.t, 60_000)
+			f.requireHealth("degraded SHARD_CAPACITY!")
+		},
+		"a shard that kills its workers": func(f *groupFixture) {
+			f.fail(f.a, false)
+			for range 3 {
+				f.Log.Run(f.t, f.a, "g/w2")
+				f.expire("g/w2")
+				f.register("g/w2")
+			}
+			require.Contains(f.t, f.requireHealth("degraded WORKERS_CRASHING SHARD_ISOLATED").GetConcerns()[1].GetCause(), "g/w2")
+			for shard, err := range f.client.Shards(f.t.Context(), &weirv1.ListShardsRequest{Group: "g", NotRunning: true}) {
+				require.NoError(f.t, err)
+				require.Equal(f.t, "a SHARD_ISOLATED", shard.GetName()+" "+shard.GetReason())
+			}
+			f.apply(&fsm.ResumeGroup{Name: "g"})
+			f.Log.Run(f.t, f.a, "g/w2")
+			f.requireHealth("ok")
+		},
+		"standbys in a crash loop": func(f *groupFixture) {
+			for range 3 {
+				f.expire("g/w2")
+				f.register("g/w2")
+				f.Log.Pass(f.t, 3000)
+			}
+			f.requireHealth("degraded WORKERS_CRASHING")
+			f.Log.Pass(f.t, 60_000)
+			f.requireHealth("ok")
+		},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			f := newGroupFixture(t)
+			setLevel(t, f.Cluster, fsm.Level5)
+			f.Log.Pass(t, 5000)
+			test(f)
+		})
+	}
+}
+
+func TestTheLimitOfShardsPerWorker(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newGroupFixture(t)
+		update := func(req *weirv1.UpdateGroupRequest) (*weirv1.Group, error) {
+			req.Name = "g"
+			_, err := weirv1.NewGroupsClient(f.client).UpdateGroup(t.Context(), req)
+			group, _ := f.client.Group(t.Context(), "g", nil)
+			return group, err
+		}
+		before := newest(f.Cluster)
+		_, err := update(&weirv1.UpdateGroupRequest{MaxShardsPerWorker: 5})
+		require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
+		require.Equal(t, before, newest(f.Cluster), "a server of release 0.3.0 could not decode the entry")
+
+		setLevel(t, f.Cluster, fsm.Level5)
+		_, err = update(&weirv1.UpdateGroupRequest{MaxShardsPerWorker: 5})
+		require.NoError(t, err)
+		group, err := update(&weirv1.UpdateGroupRequest{Placement: &weirv1.PlacementRules{SpreadBy: "zone"}})
+		require.NoError(t, err)
+		require.EqualValues(t, 5, group.GetMaxShardsPerWorker(), "a client of release 0.3.0 does not know the limit")
+
+		group, err = update(&weirv1.UpdateGroupRequest{UpdateFields: []string{"max_shards_per_worker"}})
+		require.NoError(t, err)
+		require.Zero(t, group.GetMaxShardsPerWorker())
+		require.Equal(t, "zone", group.GetPlacement().GetSpreadBy())
+	})
 }

@@ -71,7 +71,7 @@ func (s *Server) GetGroup(ctx context.Context, req *weirv1.GetGroupRequest) (*we
 	if !ok {
 		return nil, apierror.UnknownGroup(view, req.GetName())
 	}
-	return &weirv1.GetGroupResponse{Header: header, Group: s.groupRenderer(view)(group)}, nil
+	return &weirv1.GetGroupResponse{Header: header, Group: s.renderGroup(view, group)}, nil
 }
 
 // ListGroups implements weir.v1.
@@ -86,7 +86,6 @@ func (s *Server) ListGroups(ctx context.Context, req *weirv1.ListGroupsRequest) 
 		return nil, err
 	}
 	resp := &weirv1.ListGroupsResponse{Header: header}
-	toProto := s.groupRenderer(view)
 	for group := range view.Groups() {
 		if uint64(group.ID) <= after {
 			continue
@@ -95,7 +94,7 @@ func (s *Server) ListGroups(ctx context.Context, req *weirv1.ListGroupsRequest) 
 			resp.NextPageToken = numberPage(filters, after)
 			break
 		}
-		resp.Groups = append(resp.Groups, toProto(group))
+		resp.Groups = append(resp.Groups, s.renderGroup(view, group))
 		after = uint64(group.ID)
 	}
 	return resp, nil

@@ -102,9 +102,8 @@ func (h historySource) Samples(ctx context.Context, view *fsm.View) (samples []h
 			samples = append(samples, changefeedSample(feed.Name, health))
 		}
 	}
-	toProto := h.server.groupRenderer(view)
 	for group := range view.Groups() {
-		counts, sample := toProto(group), history.Sample{Name: group.Name}
+		counts, sample := h.server.renderGroup(view, group), history.Sample{Name: group.Name}
 		sample.Set(history.Shards, float64(counts.GetShards()))
 		sample.Set(history.RunningShards, float64(counts.GetRunning()))
 		sample.Set(history.Workers, float64(counts.GetWorkers()))

@@ -30,8 +30,10 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 		return nil, apierror.UnknownGroup(view, req.GetGroup())
 	}
 	resp := &weirv1.ListShardsResponse{Header: header}
+	evaluator := s.groupEvaluator(view, group)
 	for t, d := range shardsAfter(view, group.ID, fsm.TableID(after)) {
-		if req.GetNotRunning() && d.Phase == fsm.Running {
+		working := evaluator.Working(d)
+		if req.GetNotRunning() && working {
 			continue
 		}
 		if len(resp.GetShards()) == pageSize(req.GetPageSize()) {
@@ -40,6 +42,10 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 		}
 		shard := render.Shard(view, t, d)
 		s.addProgress(shard, d)
+		shard.Working = working
+		if reason, detail, found := evaluator.Obstacle(t, d); found {
+			shard.Reason, shard.Detail = reason, render.ValidText(detail)
+		}
 		resp.Shards = append(resp.Shards, shard)
 		after = uint64(t.ID)
 	}

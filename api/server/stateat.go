@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"time"
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
@@ -88,9 +87,8 @@ func sumNodes(view *fsm.View, out *weirv1.StateSummary) {
 }
 
 func sumGroups(view *fsm.View, out *weirv1.StateSummary) {
-	evaluator := grouphealth.New(view, func(fsm.Incarnation) (time.Duration, bool) { return 0, false })
 	for group := range view.Groups() {
-		out.Groups = append(out.Groups, countedGroup(group, new(evaluator.Evaluate(group))))
+		out.Groups = append(out.Groups, countedGroup(group, new(grouphealth.New(grouphealth.Input{View: view}, group).Evaluate())))
 	}
 }
 

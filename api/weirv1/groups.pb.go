@@ -89,18 +89,22 @@ type Group struct {
 	Placement *PlacementRules `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
 	// Log index of its creation.
 	CreatedAt uint64 `protobuf:"varint,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Number of shards, of those that are running, and of those that are parked. Not set in watches.
+	// Number of shards, of those that are working, and of those that are parked. A shard works while it runs on a worker that the
+	// leader hears, reports no stall, and is not failing right after each start. Not set in watches.
 	Shards  uint32 `protobuf:"varint,7,opt,name=shards,proto3" json:"shards,omitempty"`
 	Running uint32 `protobuf:"varint,8,opt,name=running,proto3" json:"running,omitempty"`
 	Parked  uint32 `protobuf:"varint,9,opt,name=parked,proto3" json:"parked,omitempty"`
-	// Number of live nodes that have joined the group. Not set in watches.
+	// Number of live nodes that have joined the group and that the leader hears. Not set in watches.
 	Workers uint32 `protobuf:"varint,10,opt,name=workers,proto3" json:"workers,omitempty"`
-	// "ok", "degraded" (some shards or workers have a problem), "stalled" (no shard runs), "paused" or "removing". Not set in watches.
+	// "ok", "degraded" (some shards or workers have a problem), "stalled" (no shard works), "paused" or "removing". A stale read at a
+	// server that is not the leader returns "unknown" instead of "ok". Not set in watches.
 	Health string `protobuf:"bytes,11,opt,name=health,proto3" json:"health,omitempty"`
 	// The causes of that health, at most one for each reason code. Not set in watches.
-	Concerns      []*Concern `protobuf:"bytes,12,rep,name=concerns,proto3" json:"concerns,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Concerns []*Concern `protobuf:"bytes,12,rep,name=concerns,proto3" json:"concerns,omitempty"`
+	// The most shards that one worker may have; 0 for no limit.
+	MaxShardsPerWorker uint32 `protobuf:"varint,13,opt,name=max_shards_per_worker,json=maxShardsPerWorker,proto3" json:"max_shards_per_worker,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -217,6 +221,13 @@ func (x *Group) GetConcerns() []*Concern {
 	return nil
 }
 
+func (x *Group) GetMaxShardsPerWorker() uint32 {
+	if x != nil {
+		return x.MaxShardsPerWorker
+	}
+	return 0
+}
+
 // Owner says where a shard runs. It is a hint for routing: the receiver must check that it still owns the shard.
 type Owner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -315,7 +326,9 @@ type Shard struct {
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	Detail string `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The load that its worker has counted under the token. Only the leader knows it.
-	Load          uint64 `protobuf:"varint,10,opt,name=load,proto3" json:"load,omitempty"`
+	Load uint64 `protobuf:"varint,10,opt,name=load,proto3" json:"load,omitempty"`
+	// The shard counts toward Group.running. One in the phase RUNNING does not, for example, if its worker has fallen silent.
+	Working       bool `protobuf:"varint,11,opt,name=working,proto3" json:"working,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -420,6 +433,13 @@ func (x *Shard) GetLoad() uint64 {
 	return 0
 }
 
+func (x *Shard) GetWorking() bool {
+	if x != nil {
+		return x.Working
+	}
+	return false
+}
+
 // CreateGroupRequest describes a new group.
 type CreateGroupRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -429,10 +449,12 @@ type CreateGroupRequest struct {
 	// The number of shards, at most 10,000. It cannot be changed. 0 creates a group of named shards.
 	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// The first named shards, as in ChangeShardsRequest.add.
-	Shards        []string        `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
-	Placement     *PlacementRules `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Shards    []string        `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
+	Placement *PlacementRules `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
+	// The most shards that one worker may have; 0 for no limit. A limit needs feature level 5.
+	MaxShardsPerWorker uint32 `protobuf:"varint,6,opt,name=max_shards_per_worker,json=maxShardsPerWorker,proto3" json:"max_shards_per_worker,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *CreateGroupRequest) Reset() {
@@ -498,6 +520,13 @@ func (x *CreateGroupRequest) GetPlacement() *PlacementRules {
 		return x.Placement
 	}
 	return nil
+}
+
+func (x *CreateGroupRequest) GetMaxShardsPerWorker() uint32 {
+	if x != nil {
+		return x.MaxShardsPerWorker
+	}
+	return 0
 }
 
 // CreateGroupResponse holds the new group's id.
@@ -791,10 +820,13 @@ type UpdateGroupRequest struct {
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// The new rules. A rule that is not set is removed.
 	Placement *PlacementRules `protobuf:"bytes,3,opt,name=placement,proto3" json:"placement,omitempty"`
-	// The fields of placement to change: "require", "spread_by". The others keep their values. Empty means all.
-	UpdateFields  []string `protobuf:"bytes,4,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The fields to change: "require", "spread_by", "max_shards_per_worker". The others keep their values. Empty means all fields
+	// of placement, and max_shards_per_worker unless it is 0.
+	UpdateFields []string `protobuf:"bytes,4,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
+	// As in CreateGroupRequest. Shards above a lowered limit move if other workers have room, and otherwise keep running.
+	MaxShardsPerWorker uint32 `protobuf:"varint,5,opt,name=max_shards_per_worker,json=maxShardsPerWorker,proto3" json:"max_shards_per_worker,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *UpdateGroupRequest) Reset() {
@@ -853,6 +885,13 @@ func (x *UpdateGroupRequest) GetUpdateFields() []string {
 		return x.UpdateFields
 	}
 	return nil
+}
+
+func (x *UpdateGroupRequest) GetMaxShardsPerWorker() uint32 {
+	if x != nil {
+		return x.MaxShardsPerWorker
+	}
+	return 0
 }
 
 // UpdateGroupResponse confirms the change.
@@ -1129,7 +1168,7 @@ type ResumeGroupRequest struct {
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Resume only these shards, of a group that is not paused. Empty resumes the group and all its shards. A resumed shard is no
-	// longer parked, and its failures are forgotten.
+	// longer parked or isolated, and its failures are forgotten.
 	Shards        []string `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1347,7 +1386,7 @@ type ListShardsRequest struct {
 	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The previous response's next_page_token; empty for the first page.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// List only the shards that are not running.
+	// List only the shards that are not working.
 	NotRunning    bool `protobuf:"varint,5,opt,name=not_running,json=notRunning,proto3" json:"not_running,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1783,7 +1822,7 @@ var File_weir_v1_groups_proto protoreflect.FileDescriptor
 
 const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\xef\x02\n" +
+	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\xa2\x03\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -1798,7 +1837,8 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\aworkers\x18\n" +
 	" \x01(\rR\aworkers\x12\x16\n" +
 	"\x06health\x18\v \x01(\tR\x06health\x12,\n" +
-	"\bconcerns\x18\f \x03(\v2\x10.weir.v1.ConcernR\bconcerns\"\x81\x01\n" +
+	"\bconcerns\x18\f \x03(\v2\x10.weir.v1.ConcernR\bconcerns\x121\n" +
+	"\x15max_shards_per_worker\x18\r \x01(\rR\x12maxShardsPerWorker\"\x81\x01\n" +
 	"\x05Owner\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -1806,7 +1846,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x05 \x01(\x04R\n" +
-	"dispatcher\"\x83\x02\n" +
+	"dispatcher\"\x9d\x02\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -1820,13 +1860,15 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\t \x01(\tR\x06detail\x12\x12\n" +
 	"\x04load\x18\n" +
-	" \x01(\x04R\x04load\"\xbd\x01\n" +
+	" \x01(\x04R\x04load\x12\x18\n" +
+	"\aworking\x18\v \x01(\bR\aworking\"\xf0\x01\n" +
 	"\x12CreateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x16\n" +
 	"\x06shards\x18\x04 \x03(\tR\x06shards\x125\n" +
-	"\tplacement\x18\x05 \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\"V\n" +
+	"\tplacement\x18\x05 \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\x121\n" +
+	"\x15max_shards_per_worker\x18\x06 \x01(\rR\x12maxShardsPerWorker\"V\n" +
 	"\x13CreateGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\"O\n" +
@@ -1844,12 +1886,13 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x12ListGroupsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12&\n" +
 	"\x06groups\x18\x02 \x03(\v2\x0e.weir.v1.GroupR\x06groups\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xb4\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xe7\x01\n" +
 	"\x12UpdateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
 	"\tplacement\x18\x03 \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\x12#\n" +
-	"\rupdate_fields\x18\x04 \x03(\tR\fupdateFields\"F\n" +
+	"\rupdate_fields\x18\x04 \x03(\tR\fupdateFields\x121\n" +
+	"\x15max_shards_per_worker\x18\x05 \x01(\rR\x12maxShardsPerWorker\"F\n" +
 	"\x13UpdateGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x85\x01\n" +
 	"\x13ChangeShardsRequest\x12.\n" +

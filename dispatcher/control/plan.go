@@ -153,7 +153,7 @@ func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 	loads := r.loads(view, r.cfg.Clock.Now())
 	eligible := r.eligibility(view)
 	return scheduler.Input{
-		View: view, Limits: r.cfg.Limits, Usable: r.usable(), Packed: costsSlots,
+		View: view, Limits: r.cfg.Limits, Usable: r.usable(view), Packed: costsSlots,
 		Loads: loads, Speed: loads.speed, InLongWrite: loads.inLongWrite,
 		// A new leader does not know a node's schemes until the node has sent its Hello. The node is not usable before that, so
 		// unknown schemes are never mistaken for a node that supports everything.
@@ -200,7 +200,7 @@ func (r *leaderTerm) skipFence(view *fsm.View, op fsm.Operator, nowMS uint64) bo
 }
 
 // usable returns a filter for reachable nodes. Assigning work to a node that is about to expire would only delay it.
-func (r *leaderTerm) usable() func(fsm.Node) bool {
+func (r *leaderTerm) usable(view *fsm.View) func(fsm.Node) bool {
 	now := r.cfg.Clock.Now()
 	silenced := r.tracker.Silenced(now)
 	return func(n fsm.Node) bool {
@@ -208,7 +208,7 @@ func (r *leaderTerm) usable() func(fsm.Node) bool {
 			return false
 		}
 		c := r.peer(n.Incarnation)
-		return c != nil && c.alive(now, leaseOf(n))
+		return c != nil && c.alive(now, leaseOf(n)) && (n.Group == "" || !r.contact(view, &n, now).Silent)
 	}
 }
 

@@ -380,7 +380,11 @@ var catalog = []section{
 		{"NO_WORKER", "No worker of the group can take its waiting shards.", "Start a worker, or end a drain."},
 		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir dispatcher explain GROUP/SHARD`."},
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
-		{"SHARD_FAILING", "A shard has failed, and is retried with backoff.", "Fix the error that `weir group shards` shows."},
+		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
+		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly.", "Retry transient errors inside the handler, or fix their cause."},
+		{"SHARD_ISOLATED", "A shard kills its workers, and is retried apart from the others.", "Fix the crash, and run `weir group resume`."},
+		{"SHARD_CAPACITY", "A shard has no owner, because every worker is at its limit.", "Start a worker, or raise `--max-shards-per-worker`."},
+		{"WORKERS_CRASHING", "A group's workers keep dying soon after their start.", "Read their logs, and roll back a bad release."},
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operations.md#replace-a-server)."},
 		{
 			"DATA_DIR_LOST",

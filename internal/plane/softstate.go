@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/health/grouphealth"
 	"github.com/weir-project/weir/internal/inspection"
 )
 
@@ -33,6 +34,11 @@ func (s softState) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation,
 // GroupRate lets the API server record the load of groups.
 func (s softState) GroupRate(view *fsm.View, group fsm.ChangefeedID) (uint64, bool) {
 	return s.leader.GroupRate(view, group)
+}
+
+// Contact tells the API server which workers the leader hears.
+func (s softState) Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool) {
+	return s.leader.Contact(view, n)
 }
 
 // DryRun lets the API server show the scheduler's next round.

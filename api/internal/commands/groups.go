@@ -1,6 +1,9 @@
 package commands
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -10,14 +13,12 @@ import (
 func groupCommandOf(view *fsm.View, req Request) (command fsm.Command, err error) {
 	switch r := req.(type) {
 	case *weirv1.CreateGroupRequest:
-		create := &fsm.CreateGroup{Name: r.GetName(), Count: r.GetCount(), Shards: r.GetShards()}
+		create := &fsm.CreateGroup{Name: r.GetName(), Count: r.GetCount(), Shards: r.GetShards(), MaxPerWorker: r.GetMaxShardsPerWorker()}
 		create.Placement, err = placementRules(view, "placement", r.GetPlacement())
+		err = cmp.Or(err, checkMaxPerWorker(view, create.MaxPerWorker))
 		command = create
 	case *weirv1.UpdateGroupRequest:
-		group, _ := view.Group(r.GetName())
-		update := &fsm.UpdateGroup{Name: r.GetName()}
-		update.Placement, err = mergedRules(view, group.Placement, "placement", r.GetPlacement(), r.GetUpdateFields())
-		command = update
+		command, err = updateGroup(view, r)
 	case *weirv1.ChangeShardsRequest:
 		command = &fsm.ChangeShards{Group: r.GetGroup(), Add: r.GetAdd(), Remove: r.GetRemove()}
 	case *weirv1.PauseGroupRequest:
@@ -33,4 +34,27 @@ func groupCommandOf(view *fsm.View, req Request) (command fsm.Command, err error
 		return nil, err
 	}
 	return command, requireLevel4(view)
+}
+
+// updateGroup keeps the settings that a request leaves alone, because the command replaces them all. A client of release 0.3.0
+// does not know the limit of shards per worker, and must not remove it.
+func updateGroup(view *fsm.View, req *weirv1.UpdateGroupRequest) (_ fsm.Command, err error) {
+	group, _ := view.Group(req.GetName())
+	update := &fsm.UpdateGroup{Name: req.GetName(), Placement: group.Placement, MaxPerWorker: group.MaxPerWorker}
+	named := req.GetUpdateFields()
+	rules := slices.DeleteFunc(slices.Clone(named), func(field string) bool { return field == "max_shards_per_worker" })
+	if len(rules) < len(named) || (len(named) == 0 && req.GetMaxShardsPerWorker() != 0) {
+		update.MaxPerWorker = req.GetMaxShardsPerWorker()
+	}
+	if len(rules) > 0 || len(named) == 0 {
+		update.Placement, err = mergedRules(view, group.Placement, "placement", req.GetPlacement(), rules)
+	}
+	return update, cmp.Or(err, checkMaxPerWorker(view, update.MaxPerWorker))
+}
+
+func checkMaxPerWorker(view *fsm.View, limit uint32) error {
+	if limit == 0 {
+		return nil
+	}
+	return requireLevel(view, fsm.Level5)
 }

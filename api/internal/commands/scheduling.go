@@ -40,7 +40,7 @@ func mergedRules(view *fsm.View, rules fsm.PlacementRules, field string, r *weir
 		case "spread_by":
 			rules.SpreadBy = given.SpreadBy
 		default:
-			return rules, apierror.Malformed("update_fields", "may contain only require and spread_by")
+			return rules, apierror.Malformed("update_fields", "may contain only require and spread_by, and for a group max_shards_per_worker")
 		}
 	}
 	return rules, nil

@@ -20,6 +20,7 @@ func Group(g fsm.Changefeed) *weirv1.Group {
 	}
 	return &weirv1.Group{
 		Id: uint64(g.ID), Name: g.Name, Status: status, Count: g.Group.Count, Placement: placementRules(g.Placement), CreatedAt: g.CreatedAt,
+		MaxShardsPerWorker: g.MaxPerWorker,
 	}
 }
 

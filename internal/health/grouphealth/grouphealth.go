@@ -1,5 +1,5 @@
-// Package grouphealth computes whether the shards of a group are running. Groups.GetGroup, the concerns and the metrics all report
-// its result, so they cannot disagree. Like a changefeed's health, it is derived and not stored.
+// Package grouphealth computes whether the shards of a group are working. The API, the concerns, the history and the metrics all
+// report its result, so they cannot disagree. Like a changefeed's health, it is derived and not stored.
 package grouphealth
 
 import (
@@ -30,14 +30,19 @@ const (
 	ReasonShardUnowned = "SHARD_UNOWNED"
 	ReasonShardFailing = "SHARD_FAILING"
 	ReasonShardStalled = "SHARD_STALLED"
+
+	ReasonShardRestarting = "SHARD_RESTARTING"
+	ReasonShardIsolated   = "SHARD_ISOLATED"
+	ReasonShardCapacity   = "SHARD_CAPACITY"
+	ReasonWorkersCrashing = "WORKERS_CRASHING"
 )
 
 // Health is the result for one group.
 type Health struct {
 	State State
-	// Running counts the shards that the replicated state has in that phase, and Workers the live nodes of the group.
+	// Running counts the shards that are working (see Evaluator.Working), and Workers the live nodes that the leader hears.
 	Shards, Running, Workers int
-	// A shard with a problem counts as the first of these that applies.
+	// A shard that is not working counts as the first of these that applies, unless it is in a brief handover.
 	Parked, Failing, Unowned, Stalled int
 	// Findings has at most one element for each reason code, however many shards are affected.
 	Findings []Finding
@@ -53,68 +58,76 @@ type Finding struct {
 	SinceMS uint64
 }
 
-// Evaluator evaluates the groups of one view.
-type Evaluator struct {
-	view *fsm.View
-	// workers holds the live nodes of each group.
-	workers map[string][]fsm.Node
-	// responsive holds those of them that are not known to have fallen silent.
-	responsive map[fsm.Incarnation]bool
-	suspects   []Suspect
-	progress   func(fsm.DispatcherID) (session.Progress, bool)
+// Input is what the health of a group is computed from. Only View is required; without the rest, the result is what the replicated
+// state alone says.
+type Input struct {
+	View *fsm.View
+	// Contact and Progress are known only to the leader.
+	Contact  func(*fsm.Node) Contact
+	Progress func(fsm.DispatcherID) (session.Progress, bool)
+	// Suspects returns the workers that the scheduler avoids. The scheduler is in a higher layer, so the caller asks it.
+	Suspects func() []Suspect
+	// OpenFor returns for how long a concern of the group has been open, if the history has its beginning and not its end.
+	OpenFor func(reason string) (time.Duration, bool)
 }
 
-// New reads what all groups share. heardAge returns the time since a node's last heartbeat, which only the leader knows.
-func New(view *fsm.View, heardAge func(fsm.Incarnation) (time.Duration, bool)) *Evaluator {
-	e := &Evaluator{view: view, workers: map[string][]fsm.Node{}, responsive: map[fsm.Incarnation]bool{}}
-	for n := range view.Nodes() {
-		if n.Group == "" || n.Status != fsm.NodeStatusLive {
-			continue
-		}
-		e.workers[n.Group] = append(e.workers[n.Group], n)
-		age, known := heardAge(n.Incarnation)
-		e.responsive[n.Incarnation] = !known || age.Milliseconds() <= int64(n.LeaseMS)/2
-	}
-	return e
-}
-
-// Suspect is a node that the scheduler avoids for a group. The scheduler is in a higher layer, so the callers ask it.
+// Suspect is a worker that the scheduler avoids.
 type Suspect struct {
 	Node     fsm.NodeName
-	Group    fsm.ChangefeedID
 	Failures int
 	// LastMS, Reason and Detail describe the latest failure.
 	LastMS         uint64
 	Reason, Detail string
 }
 
-// AddSuspect makes later evaluations consider a suspect node.
-func (e *Evaluator) AddSuspect(s Suspect) { e.suspects = append(e.suspects, s) }
+// Evaluator evaluates one group in one view.
+type Evaluator struct {
+	Input
 
-// UseProgress makes later evaluations consider the stalls that workers have reported, which only the leader knows.
-func (e *Evaluator) UseProgress(progress func(fsm.DispatcherID) (session.Progress, bool)) {
-	e.progress = progress
+	meta     fsm.Meta
+	group    fsm.Changefeed
+	workers  []*worker
+	workerOf map[fsm.Incarnation]*worker
+}
+
+// New reads the group's workers.
+func New(in Input, group fsm.Changefeed) *Evaluator {
+	e := &Evaluator{Input: in, meta: in.View.Meta(), group: group, workerOf: map[fsm.Incarnation]*worker{}}
+	e.readWorkers()
+	return e
 }
 
 // Evaluate reads every shard of the group.
-func (e *Evaluator) Evaluate(group fsm.Changefeed) Health {
-	c := e.count(group)
+func (e *Evaluator) Evaluate() Health {
+	c := e.count()
 	h := Health{
-		Shards: c.shards, Running: c.running, Workers: len(e.workers[group.Name]),
-		Parked: c.parked.count, Failing: c.failing.count, Unowned: c.unowned.count, Stalled: c.stalled.count,
-		Findings: e.findings(group, &c),
+		Shards: c.shards, Running: c.working, Workers: e.countWorkers(func(w *worker) bool { return !w.Silent }),
+		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count,
+		Findings: e.findings(&c),
 	}
 	switch {
-	case group.Status == fsm.ChangefeedIsRemoving:
+	case e.group.Status == fsm.ChangefeedIsRemoving:
 		h.State = Removing
-	case group.Status != fsm.ChangefeedRunning:
+	case e.group.Status != fsm.ChangefeedRunning:
 		h.State = Paused
 	case len(h.Findings) == 0:
 		h.State = OK
-	case h.Parked+h.Failing+h.Unowned+h.Stalled == h.Shards:
+	case h.Shards > 0 && h.Parked+h.Failing+h.Unowned+h.Stalled == h.Shards:
 		h.State = Stalled
 	default:
 		h.State = Degraded
 	}
 	return h
+}
+
+func (e *Evaluator) openFor(reason string) (time.Duration, bool) {
+	if e.OpenFor == nil {
+		return 0, false
+	}
+	return e.OpenFor(reason)
+}
+
+// before returns the state-machine time that lies the given duration back.
+func (e *Evaluator) before(d time.Duration) uint64 {
+	return e.meta.TimeMS - min(uint64(max(d.Milliseconds(), 0)), e.meta.TimeMS)
 }

@@ -1,22 +1,32 @@
 package grouphealth
 
 import (
+	"time"
+
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
 const (
-	// handoverMS is how long a planned stop, and then the next start, may take before the shard counts as unowned.
-	handoverMS = 5_000
-	// probationMS is how long a shard must run to count as recovered from a single failure.
+	// handoverMS is how long a planned stop, or the start after it, may take before the shard counts as unowned. restartMS is the
+	// same for the start after an error.
+	handoverMS = 3_000
+	restartMS  = 1_000
+	// probationMS is how long a shard must run for a single failure to be no longer shown.
 	probationMS = 3_000
+	// A shard that has failed repeatedly has recovered once it has run for recoveryMS, and twice as long as its last attempt.
+	recoveryMS = 15_000
 )
 
 // census sorts a group's shards by their condition.
 type census struct {
-	shards, running                   int
-	parked, failing, unowned, stalled tally
-	stall                             session.Progress // the report of the shard that has been stalled longest
+	shards, working int
+	// These shards are not working. The excess ones wait for a worker with room.
+	parked, failing, unowned, excess, stalled tally
+	quarantined                               int              // the isolated shards that are not working
+	stall                                     session.Progress // the report of the shard that has been stalled longest
+	// These may be working at the moment.
+	isolated, restarting tally
 }
 
 // tally counts the shards with one problem, and keeps the one that has had it longest.
@@ -34,37 +44,73 @@ func (t *tally) add(table fsm.Table, row fsm.Dispatcher, sinceMS uint64) {
 	t.count++
 }
 
-func (e *Evaluator) count(group fsm.Changefeed) (c census) {
-	nowMS := e.view.Meta().TimeMS
-	for t, row := range e.view.Shards(group.ID) {
+// Working is the definition of a working shard. Its worker has reported it running, still sends heartbeats, and reports no stall.
+// A shard that keeps failing right after its start does not work just because it has been started again.
+func (e *Evaluator) Working(row fsm.Dispatcher) bool {
+	if row.Phase != fsm.Running || !e.heard(row.Incarnation) {
+		return false
+	}
+	if _, stalled := e.stallOf(row); stalled {
+		return false
+	}
+	return row.Failures < 2 || e.meta.TimeMS-row.PhaseMS >= fsm.QuickFailureMS || e.View.QuickFailures(row) < 2
+}
+
+func (e *Evaluator) stallOf(row fsm.Dispatcher) (session.Progress, bool) {
+	if e.Progress == nil || row.Phase == fsm.Absent {
+		return session.Progress{}, false
+	}
+	p, _ := e.Progress(row.ID)
+	return p, p.Epoch == row.Epoch && p.StallReason != ""
+}
+
+func (e *Evaluator) count() (c census) {
+	full := e.full()
+	for t, row := range e.View.Shards(e.group.ID) {
 		c.shards++
-		if row.Phase == fsm.Running {
-			c.running++
+		working := e.Working(row)
+		if working {
+			c.working++
 		}
 		switch {
 		case t.IsParked():
 			c.parked.add(t, row, row.PhaseMS)
-		case group.Status != fsm.ChangefeedRunning:
-		case isFailing(e.view, row):
-			c.failing.add(t, row, failingSince(e.view, row))
-		case row.Phase != fsm.Absent && !e.responsive[row.Incarnation]:
-			c.unowned.add(t, row, nowMS)
-		case row.Phase != fsm.Running && !e.inHandover(group, row):
-			c.unowned.add(t, row, row.PhaseMS)
-		case e.progress != nil:
-			if p, _ := e.progress(row.ID); p.Epoch == row.Epoch && p.StallReason != "" {
-				c.addStall(t, row, p, nowMS)
+		case e.group.Status != fsm.ChangefeedRunning:
+		case e.View.CrashesInDoubt(&t, &row, e.heard(row.Incarnation)).Isolated():
+			c.isolated.add(t, row, row.PhaseMS)
+			if !working {
+				c.quarantined++
 			}
+		case working || e.inHandover(row):
+			if row.Failures > 1 && row.Phase != fsm.Stopping && isFailing(e.View, row) {
+				c.restarting.add(t, row, failingSince(e.View, row))
+			}
+		default:
+			e.countIdle(&c, t, row, full)
 		}
 	}
 	return c
 }
 
-func (c *census) addStall(table fsm.Table, row fsm.Dispatcher, p session.Progress, nowMS uint64) {
-	ageMS := min(uint64(max(p.StateAgeMS, 0)), nowMS)
-	c.stalled.add(table, row, nowMS-ageMS)
-	if c.stalled.row.ID == row.ID {
-		c.stall = p
+// countIdle finds out why a shard that should work does not.
+func (e *Evaluator) countIdle(c *census, t fsm.Table, row fsm.Dispatcher, full bool) {
+	progress, stalled := e.stallOf(row)
+	switch w := e.workerOf[row.Incarnation]; {
+	case w != nil && w.Silent:
+		c.unowned.add(t, row, e.before(w.Silence))
+	case w == nil && row.Phase != fsm.Absent: // its worker is fenced
+		c.unowned.add(t, row, e.meta.TimeMS)
+	case stalled:
+		c.stalled.add(t, row, e.before(time.Duration(progress.StateAgeMS)*time.Millisecond))
+		if c.stalled.row.ID == row.ID {
+			c.stall = progress
+		}
+	case row.Phase != fsm.Stopping && isFailing(e.View, row):
+		c.failing.add(t, row, failingSince(e.View, row))
+	case row.Phase == fsm.Absent && full:
+		c.excess.add(t, row, row.PhaseMS)
+	default:
+		c.unowned.add(t, row, row.PhaseMS)
 	}
 }
 
@@ -74,20 +120,33 @@ func isFailing(view *fsm.View, row fsm.Dispatcher) bool {
 	if row.Failures == 0 {
 		return false
 	}
-	if row.Phase != fsm.Running {
-		return true
-	}
 	m := view.Meta()
-	if row.Failures == 1 {
-		return m.TimeMS-row.PhaseMS < probationMS
+	ranMS := m.TimeMS - row.PhaseMS
+	switch {
+	case row.Phase != fsm.Running:
+		return lastRun(view, row).EndedMS == row.FailedMS
+	case row.Failures == 1:
+		return ranMS < probationMS
+	case m.Level < fsm.Level5 || ranMS >= m.Policy.HealthyMS: // without recorded runs, any attempt may have been a long one
+		return ranMS < m.Policy.HealthyMS
+	default:
+		last := lastRun(view, row)
+		return last.Failed() && ranMS < max(recoveryMS, 2*last.RanMS)
 	}
-	return m.TimeMS-row.PhaseMS < m.Policy.HealthyMS
 }
 
-// failures returns the retained records of a shard's current run of failures, oldest first.
+func lastRun(view *fsm.View, row fsm.Dispatcher) (last fsm.PlacementRecord) {
+	for r := range view.History(row.ID) {
+		last = r
+	}
+	return last
+}
+
+// failures returns the retained records of a shard's current run of failures, oldest first. Only below level 5, whose records name
+// no group, can the loss of a worker be among them.
 func failures(view *fsm.View, row fsm.Dispatcher) (records []fsm.PlacementRecord) {
 	for r := range view.History(row.ID) {
-		if r.EndedMS <= row.FailedMS && !planned(&r) && r.Reason != fsm.EndedByLapse {
+		if r.EndedMS <= row.FailedMS && (r.Failed() || (r.Lost() && r.Group == 0)) {
 			records = append(records, r)
 		}
 	}
@@ -105,17 +164,36 @@ func planned(r *fsm.PlacementRecord) bool {
 	return r.Reason == fsm.EndedByOperator || r.Reason == fsm.EndedByGoodbye
 }
 
-// inHandover reports whether a shard that is not running was stopped as planned a moment ago, and has a worker to go to.
-func (e *Evaluator) inHandover(group fsm.Changefeed, row fsm.Dispatcher) bool {
-	nowMS := e.view.Meta().TimeMS
-	if row.Phase == fsm.Stopping {
-		return row.HasRun && nowMS-row.PhaseMS < handoverMS
+// inHandover reports whether a shard was stopped as planned a moment ago, or has had a rare error, and is about to run again.
+func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
+	if row.Phase == fsm.Running || (row.Phase != fsm.Absent && !e.heard(row.Incarnation)) {
+		return false
 	}
-	recent := false
-	for r := range e.view.History(row.ID) {
-		recent = r.HasRun && planned(&r) && nowMS-r.EndedMS < handoverMS
+	last := lastRun(e.View, row)
+	switch sinceMS := e.meta.TimeMS - last.EndedMS; {
+	case row.Phase == fsm.Stopping:
+		return row.HasRun && e.meta.TimeMS-row.PhaseMS < handoverMS
+	case !last.HasRun || len(e.workers) == 0:
+		return false
+	case planned(&last):
+		return sinceMS < handoverMS
+	default:
+		return last.Failed() && sinceMS < restartMS && e.View.QuickFailures(row) < 2
 	}
-	return recent && len(e.workers[group.Name]) > 0
+}
+
+// Obstacle returns what matters more than a shard's last error: that it is isolated, or that its worker is silent.
+func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail string, found bool) {
+	switch heard := e.heard(row.Incarnation); {
+	case t.IsParked():
+		return "", "", false
+	case e.View.CrashesInDoubt(&t, &row, heard).Isolated():
+		return ReasonShardIsolated, "it " + isolationDetail(e.View, t, row), true
+	case row.Phase != fsm.Absent && !heard:
+		return ReasonShardUnowned, "its worker is fenced or sends no heartbeats", true
+	default:
+		return "", "", false
+	}
 }
 
 // Failure returns the error that has parked a shard, or the last one of a shard that is failing. It returns "" for any other shard.

@@ -20,10 +20,23 @@ type groupCommands struct {
 	Owner  groupOwner  `cmd:"" help:"Show the worker that owns a key or a shard, and its address."`
 	Add    groupAdd    `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
 	Drop   groupDrop   `cmd:"" help:"Stop and remove named shards."`
-	Update groupUpdate `cmd:"" help:"Change a group's placement rules."`
+	Update groupUpdate `cmd:"" help:"Change a group's placement rules, or its limit of shards per worker."`
 	Pause  groupPause  `cmd:"" help:"Stop every shard of a group."`
-	Resume groupResume `cmd:"" help:"Resume a paused group, or shards that a fatal error has parked."`
+	Resume groupResume `cmd:"" help:"Resume a paused group, or shards that are parked or isolated."`
 	Remove groupRemove `cmd:"" help:"Remove a group and its shards."`
+}
+
+// WorkerLimitFlag holds a group's limit of shards per worker.
+type WorkerLimitFlag struct {
+	MaxShardsPerWorker *uint32 `placeholder:"N" help:"Give no worker more shards than this, even if some then have no owner. 0, the default, means no limit."`
+}
+
+// limit returns the flag's value, and the feature level that a request with it needs.
+func (f *WorkerLimitFlag) limit() (limit, level uint32) {
+	if f.MaxShardsPerWorker == nil {
+		return 0, fsm.Level4
+	}
+	return *f.MaxShardsPerWorker, fsm.Level5
 }
 
 type groupCreate struct {
@@ -34,6 +47,7 @@ type groupCreate struct {
 	Named  bool   `xor:"kind" help:"Create a group whose shards you add and drop by name."`
 
 	PlacementFlags
+	WorkerLimitFlag
 }
 
 // Run creates a group.
@@ -52,8 +66,9 @@ func (c *groupCreate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	req := &weirv1.CreateGroupRequest{Header: header, Name: c.Name, Count: c.Shards, Placement: rules}
-	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	limit, level := c.limit()
+	req := &weirv1.CreateGroupRequest{Header: header, Name: c.Name, Count: c.Shards, Placement: rules, MaxShardsPerWorker: limit}
+	return x.mutateAtLevel(level, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).CreateGroup(ctx, req)
 		if err != nil {
 			return err
@@ -72,12 +87,13 @@ type groupUpdate struct {
 	Group string `arg:"" help:"Name of the group."`
 
 	PlacementFlags
+	WorkerLimitFlag
 }
 
-// Run changes a group's placement rules.
+// Run changes a group's placement rules, or its limit of shards per worker.
 func (c *groupUpdate) Run(x *call) error {
-	if !c.given() {
-		return usage("nothing to update; use --require or --spread-by")
+	if !c.given() && c.MaxShardsPerWorker == nil {
+		return usage("nothing to update; use --require, --spread-by or --max-shards-per-worker")
 	}
 	rules, fields, err := c.rules()
 	if err != nil {
@@ -87,8 +103,12 @@ func (c *groupUpdate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	req := &weirv1.UpdateGroupRequest{Header: header, Name: c.Group, Placement: rules, UpdateFields: fields}
-	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	if c.MaxShardsPerWorker != nil {
+		fields = append(fields, "max_shards_per_worker")
+	}
+	limit, level := c.limit()
+	req := &weirv1.UpdateGroupRequest{Header: header, Name: c.Group, Placement: rules, UpdateFields: fields, MaxShardsPerWorker: limit}
+	return x.mutateAtLevel(level, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).UpdateGroup(ctx, req)
 		if err != nil {
 			return err

@@ -75,6 +75,7 @@ func (x *call) printGroup(row *show.Group) error {
 		{"workers", number(uint64(row.Workers))},
 		{"requires", show.Labels(row.Require)},
 		{"spread by", row.SpreadBy},
+		{"most per worker", unlessZero(uint64(row.MaxShardsPerWorker))},
 		{"created at", show.Entry(row.CreatedAt)},
 	}...)); err != nil {
 		return err
@@ -101,7 +102,7 @@ func (x *call) printGroup(row *show.Group) error {
 
 type groupShards struct {
 	Group      string `arg:"" help:"Name of the group."`
-	NotRunning bool   `help:"List only the shards that are not running."`
+	NotRunning bool   `help:"List only the shards that are not working."`
 	Limit      int    `default:"100" help:"Maximum number of rows; 0 is unlimited."`
 }
 

@@ -33,8 +33,12 @@ func requireLevel(ctx context.Context, api *client.Client, level uint32) error {
 
 // mutateAtLevel4 is mutate for a request that a server below level 4 would misread, or fail without naming the remedy.
 func (x *call) mutateAtLevel4(m Mutation, req proto.Message, do sendFunc) error {
+	return x.mutateAtLevel(fsm.Level4, m, req, do)
+}
+
+func (x *call) mutateAtLevel(level uint32, m Mutation, req proto.Message, do sendFunc) error {
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		if err := requireLevel(ctx, api, fsm.Level4); err != nil {
+		if err := requireLevel(ctx, api, level); err != nil {
 			return err
 		}
 		return x.mutateWith(ctx, api, m, req, do)

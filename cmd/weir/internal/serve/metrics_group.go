@@ -2,13 +2,10 @@ package serve
 
 import (
 	"slices"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weir-project/weir/dispatcher/control"
-	"github.com/weir-project/weir/dispatcher/scheduler"
-	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health/grouphealth"
 	"github.com/weir-project/weir/internal/plane"
 )
@@ -24,22 +21,9 @@ func (s *serverStatus) addGroups(p *plane.Plane) {
 		n, _ := view.Node(l.Node)
 		return n.Group != ""
 	})
-	evaluator := grouphealth.New(view, func(inc fsm.Incarnation) (time.Duration, bool) {
-		lease, known := p.Leader.Lease(inc)
-		if !known || !lease.Heard {
-			return 0, false
-		}
-		return lease.HeardAge, true
-	})
-	evaluator.UseProgress(p.Leader.Progress)
-	for _, n := range scheduler.Suspects(view) {
-		evaluator.AddSuspect(grouphealth.Suspect{
-			Node: n.Node, Group: n.Changefeed, Failures: n.Failures, LastMS: n.LastMS, Reason: n.Reason, Detail: n.Detail,
-		})
-	}
 	s.groups = map[string]grouphealth.Health{}
 	for group := range view.Groups() {
-		s.groups[group.Name] = evaluator.Evaluate(group)
+		s.groups[group.Name] = p.API.GroupHealth(view, group)
 	}
 }
 
@@ -47,13 +31,13 @@ func groupMetrics() []family[serverStatus] {
 	type health = grouphealth.Health
 	return []family[serverStatus]{
 		groupGauge("weir_group_shards", "Shards of the group.", func(h *health) int { return h.Shards }),
-		groupGauge("weir_group_running_shards", "Shards that a worker has reported running.", func(h *health) int { return h.Running }),
+		groupGauge("weir_group_running_shards", "Shards that are working: running on a worker that the leader hears.", func(h *health) int { return h.Running }),
 		groupGauge("weir_group_parked_shards", "Shards that a fatal error has stopped until they are resumed.", func(h *health) int { return h.Parked }),
-		groupGauge("weir_group_failing_shards", "Shards that have failed and not yet recovered.", func(h *health) int { return h.Failing }),
-		groupGauge("weir_group_unowned_shards", "Other shards without a working owner, apart from brief planned moves.",
+		groupGauge("weir_group_failing_shards", "Shards that do not work because they keep failing or killing their workers.", func(h *health) int { return h.Failing }),
+		groupGauge("weir_group_unowned_shards", "Other shards without a working owner, apart from brief handovers.",
 			func(h *health) int { return h.Unowned }),
 		groupGauge("weir_group_stalled_shards", "Other shards whose owner reports that it cannot work.", func(h *health) int { return h.Stalled }),
-		groupGauge("weir_group_workers", "Live workers of the group.", func(h *health) int { return h.Workers }),
+		groupGauge("weir_group_workers", "Live workers of the group that the leader hears.", func(h *health) int { return h.Workers }),
 		labeled(prometheus.GaugeValue, "weir_group_health", "1 for the group's current health state, 0 for the others.",
 			[]string{"group", "health"}, emitGroupHealth),
 		labeled(prometheus.GaugeValue, "weir_group_concern", "Present for each concern of the group: 1 if it requires action, 0 for a warning.",

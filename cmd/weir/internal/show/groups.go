@@ -12,16 +12,17 @@ type Group struct {
 	Name   string `json:"name"`
 	Status string `json:"status"`
 	// Count is 0 for a group of named shards.
-	Count     uint32            `json:"count"`
-	Require   map[string]string `json:"require,omitempty"`
-	SpreadBy  string            `json:"spread_by,omitempty"`
-	CreatedAt uint64            `json:"created_at"`
-	Shards    uint32            `json:"shards"`
-	Running   uint32            `json:"running"`
-	Parked    uint32            `json:"parked"`
-	Workers   uint32            `json:"workers"`
-	Health    string            `json:"health"`
-	Concerns  []Concern         `json:"concerns"`
+	Count              uint32            `json:"count"`
+	Require            map[string]string `json:"require,omitempty"`
+	SpreadBy           string            `json:"spread_by,omitempty"`
+	MaxShardsPerWorker uint32            `json:"max_shards_per_worker,omitempty"`
+	CreatedAt          uint64            `json:"created_at"`
+	Shards             uint32            `json:"shards"`
+	Running            uint32            `json:"running"`
+	Parked             uint32            `json:"parked"`
+	Workers            uint32            `json:"workers"`
+	Health             string            `json:"health"`
+	Concerns           []Concern         `json:"concerns"`
 	// Nodes are the workers that have not ended. They are omitted in lists.
 	Nodes []Node `json:"nodes,omitempty"`
 }
@@ -32,7 +33,7 @@ func GroupRow(g *weirv1.Group) Group {
 		ID: g.GetId(), Name: g.GetName(), Status: Word(g.GetStatus().String(), "GROUP_STATUS_"), Count: g.GetCount(),
 		Require: g.GetPlacement().GetRequire(), SpreadBy: g.GetPlacement().GetSpreadBy(), CreatedAt: g.GetCreatedAt(),
 		Shards: g.GetShards(), Running: g.GetRunning(), Parked: g.GetParked(), Workers: g.GetWorkers(), Health: g.GetHealth(),
-		Concerns: []Concern{},
+		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Concerns: []Concern{},
 	}
 	for _, c := range g.GetConcerns() {
 		row.Concerns = append(row.Concerns, ConcernRow(c))
@@ -53,6 +54,7 @@ type Shard struct {
 	Name       string `json:"name"`
 	Dispatcher uint64 `json:"dispatcher"`
 	Phase      string `json:"phase"`
+	Working    bool   `json:"working"`
 	Node       string `json:"node"`
 	Token      string `json:"token"`
 	Load       uint64 `json:"load"`
@@ -67,6 +69,7 @@ func ShardRow(s *weirv1.Shard) Shard {
 	return Shard{
 		Name: s.GetName(), Dispatcher: s.GetDispatcher(), Phase: Phase(s.GetPhase()), Node: s.GetNode(), Token: FencingToken(s.GetToken()),
 		Load: s.GetLoad(), Failures: s.GetFailures(), Parked: s.GetParked(), Reason: s.GetReason(), Detail: s.GetDetail(),
+		Working: s.GetWorking(),
 	}
 }
 

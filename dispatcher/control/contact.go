@@ -1,0 +1,44 @@
+package control
+
+import (
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health/grouphealth"
+)
+
+// A worker's lease is long, so that its shards outlast an election. The leader cannot reassign them any sooner, but it need not
+// wait that long to doubt the worker. One that has missed a few heartbeats gets no further shards, and its shards do not count as
+// working.
+
+const (
+	// workerHeartbeat is the longest period that package shards chooses by itself.
+	workerHeartbeat  = time.Second
+	missedHeartbeats = 3
+)
+
+// Contact says whether the leader hears a worker. It returns false if this server is not the leader.
+func (l *Leader) Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool) {
+	r := l.current()
+	if r == nil {
+		return grouphealth.Contact{}, false
+	}
+	return r.contact(view, n, r.cfg.Clock.Now()), true
+}
+
+func (r *leaderTerm) contact(view *fsm.View, n *fsm.Node, now clock.Reading) grouphealth.Contact {
+	var info LeaseInfo
+	if c := r.peer(n.Incarnation); c != nil {
+		c.describe(&info, now)
+	}
+	period := max(r.cfg.Timing.Heartbeat, workerHeartbeat)
+	c, limit := grouphealth.Contact{Heard: info.Heard, Silence: info.HeardAge}, missedHeartbeats*period
+	if !info.Heard {
+		// A worker sends a heartbeat as soon as it has found the leader. It may have died long before this term.
+		registered := time.Duration(view.Meta().TimeMS-n.RegisteredMS) * time.Millisecond
+		c.Silence, limit = min(clock.MinElapsed(r.began, now), registered), limit-period
+	}
+	c.Silent = c.Silence > min(limit, leaseOf(*n)/2) || r.tracker.IsSilenced(uint64(n.Incarnation), now)
+	return c
+}

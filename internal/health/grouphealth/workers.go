@@ -1,0 +1,70 @@
+package grouphealth
+
+import (
+	"time"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// Contact is what the leader knows of a worker's heartbeats.
+type Contact struct {
+	// Heard means that a heartbeat has arrived in the leader's term. Silence is the time since then, or else since the worker could
+	// first have sent one. Silent means that this is too long to take the worker for alive.
+	Heard, Silent bool
+	Silence       time.Duration
+}
+
+// worker is a live node of the group.
+type worker struct {
+	fsm.Node
+	Contact
+}
+
+// readWorkers finds the group's live workers.
+func (e *Evaluator) readWorkers() {
+	// A new leader gives the workers a moment to connect. If its predecessor has found shards without an owner, that must not
+	// make the group look healthy meanwhile.
+	_, unowned := e.openFor(ReasonShardUnowned)
+	for n := range e.View.Workers(e.group.Name) {
+		if n.Status != fsm.NodeStatusLive {
+			continue
+		}
+		w := &worker{Node: n}
+		if e.Contact != nil {
+			w.Contact = e.Contact(&n)
+			w.Silent = w.Silent || (unowned && !w.Heard && n.RegisteredAt < e.meta.BeganAt)
+		}
+		e.workers = append(e.workers, w)
+		e.workerOf[n.Incarnation] = w
+	}
+}
+
+// heard reports whether the incarnation is live and sends heartbeats.
+func (e *Evaluator) heard(inc fsm.Incarnation) bool {
+	w := e.workerOf[inc]
+	return w != nil && !w.Silent
+}
+
+func (e *Evaluator) countWorkers(wanted func(*worker) bool) (count int) {
+	for _, w := range e.workers {
+		if wanted(w) {
+			count++
+		}
+	}
+	return count
+}
+
+// full reports whether the workers that could take shards have as many as they may.
+func (e *Evaluator) full() bool {
+	takers, withRoom := 0, 0
+	for _, w := range e.workers {
+		if w.Silent || w.Draining || !w.Labels.Includes(e.group.Placement.Require) {
+			continue
+		}
+		takers++
+		if e.View.DrainLeft(w.Node) < e.View.Capacity(&w.Node) {
+			withRoom++
+		}
+	}
+	return takers > 0 && withRoom == 0
+}
