@@ -118,7 +118,7 @@ func (s *State) blameShards(n Node, undetectedMS uint64) (explained bool) {
 		if c.Count >= RepeatedCrashes && c.Among == 1 {
 			c.Alone++
 		}
-		c.ProofMS = min(2*c.RanMS+proofMarginMS, crashHorizonMS)
+		c.ProofMS = min(c.clearlyLongerMS(), crashHorizonMS)
 		if c.Alone > 1 {
 			c.ProofMS = max(c.ProofMS, min(c.ProofMS<<min(c.Alone-1, maxProofDoublings), maxDoubledProofMS))
 		}
@@ -137,7 +137,11 @@ func (c ShardCrashes) after(ranMS uint64) ShardCrashes {
 		return ShardCrashes{Count: 1, RanMS: ranMS}
 	case c.Count == 1:
 		return ShardCrashes{Count: 2, RanMS: ranMS}
+	case ranMS >= c.clearlyLongerMS(): // it stays a suspect, but this crash is unlike those that it had alone
+		return ShardCrashes{Count: c.Count + 1, RanMS: ranMS}
 	default:
 		return ShardCrashes{Count: c.Count + 1, Alone: c.Alone, RanMS: max(c.RanMS, ranMS)}
 	}
 }
+
+func (c ShardCrashes) clearlyLongerMS() uint64 { return 2*c.RanMS + proofMarginMS }

@@ -4,9 +4,15 @@ package fsm
 // hosts tell its processes from the healthy ones. Their age does: none of them grows old. From [Level5] on, a group therefore
 // records how long its crashed workers have lived, and the scheduler distrusts workers until they are older than that.
 
-// WorkerCrashMemoryMS is how long a run of crashes is remembered after its latest. It exceeds the longest delay with which
-// Kubernetes restarts a container.
-const WorkerCrashMemoryMS = 600_000
+const (
+	// workerCrashMemoryMS is how long a run of crashes is remembered after its latest. It exceeds the longest delay with which
+	// Kubernetes restarts a container.
+	workerCrashMemoryMS = 600_000
+	// outliveMarginMS is added to one and a half times the life of the crashed workers.
+	outliveMarginMS = 5_000
+	// Two crashes of workers that lived for longer than shortLifeMS may be a coincidence, so it then takes three.
+	shortLifeMS = 60_000
+)
 
 // WorkerCrashes describes a group's latest run of workers that were lost soon after they had registered. It is zero below [Level5].
 type WorkerCrashes struct {
@@ -19,6 +25,23 @@ type WorkerCrashes struct {
 	FirstMS, LastMS, IdleMS uint64
 	// Last is the latest one's name.
 	Last NodeName
+}
+
+// OutliveMS returns the age at which a worker has outlived those that keep crashing, or zero if none do.
+func (c *WorkerCrashes) OutliveMS(nowMS uint64) uint64 {
+	if c.Count < 2 || (c.Count == 2 && c.LifeMS > shortLifeMS) || nowMS-c.LastMS > workerCrashMemoryMS {
+		return 0
+	}
+	return c.LifeMS + c.LifeMS/2 + outliveMarginMS
+}
+
+// DoomedMS is OutliveMS if workers have recently crashed even without shards, and otherwise zero. The death of a younger worker
+// then says nothing about its shards.
+func (c *WorkerCrashes) DoomedMS(nowMS uint64) uint64 {
+	if c.IdleMS == 0 || nowMS-c.IdleMS > 2*c.LifeMS+shortLifeMS {
+		return 0
+	}
+	return c.OutliveMS(nowMS)
 }
 
 // undetectedMS estimates how long ago a worker has crashed. An expiry comes one lease after the crash. If the present leader has
@@ -39,16 +62,16 @@ func (s *State) undetectedMS(n *Node, why endCause) uint64 {
 func (s *State) recordCrash(n Node, why endCause) {
 	undetectedMS := s.undetectedMS(&n, why)
 	group, exists := s.Group(n.Group)
-	if !exists || s.blameShards(n, undetectedMS) {
-		return
-	}
 	nowMS := s.meta.TimeMS
 	lifeMS := nowMS - n.RegisteredMS - min(nowMS-n.RegisteredMS, undetectedMS)
 	c := &group.WorkerCrashes
+	if !exists || (lifeMS >= c.DoomedMS(nowMS) && s.blameShards(n, undetectedMS)) {
+		return
+	}
 	switch {
 	case lifeMS >= crashHorizonMS:
 		return
-	case c.Count == 0 || nowMS-c.LastMS > WorkerCrashMemoryMS:
+	case c.Count == 0 || nowMS-c.LastMS > workerCrashMemoryMS:
 		*c = WorkerCrashes{FirstMS: n.RegisteredMS + lifeMS}
 	case n.RegisteredMS+proofMarginMS < c.FirstMS:
 		return

@@ -15,9 +15,6 @@ type contactSource interface {
 	Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool)
 }
 
-// healthUnknown replaces the health "ok" on a server that is not the leader, and so does not know whether the workers are alive.
-const healthUnknown = "unknown"
-
 // GroupHealth returns the health of a group, as the API reports it. It is meant for the server's metrics.
 func (s *Server) GroupHealth(view *fsm.View, group fsm.Changefeed) grouphealth.Health {
 	return s.groupEvaluator(view, group).Evaluate()
@@ -56,7 +53,7 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 	out := countedGroup(group, &h)
 	out.Health = string(h.State)
 	if h.State == grouphealth.OK && !s.host.Leadership().Leading {
-		out.Health = healthUnknown
+		out.Health = string(grouphealth.Unknown)
 	}
 	logEpochMS := s.config.Wall() - int64(view.Meta().TimeMS)
 	for _, f := range h.Findings {

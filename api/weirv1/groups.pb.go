@@ -96,8 +96,8 @@ type Group struct {
 	Parked  uint32 `protobuf:"varint,9,opt,name=parked,proto3" json:"parked,omitempty"`
 	// Number of live nodes that have joined the group and that the leader hears. Not set in watches.
 	Workers uint32 `protobuf:"varint,10,opt,name=workers,proto3" json:"workers,omitempty"`
-	// "ok", "degraded" (some shards or workers have a problem), "stalled" (no shard works), "paused" or "removing". A stale read at a
-	// server that is not the leader returns "unknown" instead of "ok". Not set in watches.
+	// "ok", "degraded" (some shards or workers have a problem), "stalled" (no shard works), "paused" or "removing". A follower, and
+	// a new leader until it has heard the workers, return "unknown" instead of "ok". Not set in watches.
 	Health string `protobuf:"bytes,11,opt,name=health,proto3" json:"health,omitempty"`
 	// The causes of that health, at most one for each reason code. Not set in watches.
 	Concerns []*Concern `protobuf:"bytes,12,rep,name=concerns,proto3" json:"concerns,omitempty"`

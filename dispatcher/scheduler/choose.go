@@ -69,7 +69,7 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 	}
 	if row.Phase == fsm.Absent {
 		c.crashes = p.crashesOf(row).Count
-		c.waiveProbation = c.crashes >= fsm.RepeatedCrashes && !p.diesWithoutShards()
+		c.waiveProbation = c.crashes >= fsm.RepeatedCrashes && p.doomedMS() == 0
 	}
 	if split || (!f.packed && p.isTrigger(row)) {
 		c.siblings = p.spread.of(p.spreadGroupOf(row))

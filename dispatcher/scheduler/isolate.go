@@ -134,13 +134,9 @@ func (i *isolation) others(m *member) int { return int(m.placements) - i.hosted[
 // emptiest returns the worker of at least a given age on which a crash would do the least harm. It passes over workers that are
 // likely to fail by themselves, because the shard would be blamed for that.
 func (i *isolation) emptiest(minAgeMS uint64) (best *member) {
-	doomedMS := uint64(0)
-	if i.diesWithoutShards() {
-		doomedMS = i.outliveMS()
-	}
 	for j := range i.workers.members {
 		m := &i.workers.members[j]
-		if m.trust >= suspect || m.ageMS < max(minAgeMS, doomedMS) {
+		if m.trust >= suspect || m.ageMS < max(minAgeMS, i.doomedMS()) {
 			continue
 		}
 		if best == nil || cmp.Or(

@@ -20,6 +20,8 @@ const (
 	// crashingMS is how long after a crash the next one of a crash loop is expected, besides the life of the worker.
 	crashingMS    = 30_000
 	maxCrashingMS = 50_000
+	// suspicionMS exceeds the interval between the probes of a suspect. A standby gets no probes, and may have been repaired.
+	suspicionMS = 45_000
 )
 
 // findings describes a group's problems. A group's name never needs quoting in a command.
@@ -224,7 +226,7 @@ func (e *Evaluator) suspectWorkers() (Finding, bool) {
 	}
 	count, first := 0, ""
 	for _, s := range e.Suspects() {
-		if n, _ := e.View.Node(s.Node); n.Status != fsm.NodeStatusLive || !e.stillBroken(n, s.Failures) {
+		if n, _ := e.View.Node(s.Node); n.Status != fsm.NodeStatusLive || !e.stillBroken(n, &s) {
 			continue
 		}
 		count++
@@ -238,8 +240,11 @@ func (e *Evaluator) suspectWorkers() (Finding, bool) {
 	return f, count > 0 && count < len(e.workers)
 }
 
-// stillBroken excludes a worker that had one failure and still owns other shards. Below level 5 the scheduler avoids it for a
-// while, but a single error of a handler says little about the worker.
-func (e *Evaluator) stillBroken(n fsm.Node, failures int) bool {
-	return failures > 1 || e.View.Load(n.Incarnation).Placements == 0
+// stillBroken reports whether a suspect deserves a concern. Below level 5 the scheduler also avoids a worker that had one failure
+// and still owns other shards, but a single error says little about the worker.
+func (e *Evaluator) stillBroken(n fsm.Node, s *Suspect) bool {
+	if e.meta.Level >= fsm.Level5 {
+		return e.meta.TimeMS-s.LastMS < suspicionMS
+	}
+	return s.Failures > 1 || e.View.Load(n.Incarnation).Placements == 0
 }

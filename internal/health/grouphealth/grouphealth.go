@@ -19,10 +19,12 @@ const (
 	Stalled  State = "stalled"  // no shard works
 	Paused   State = "paused"
 	Removing State = "removing"
+	// Unknown replaces OK on a server that has not heard the shards' workers: a follower, or a leader that has just been elected.
+	Unknown State = "unknown"
 )
 
 // States lists every state.
-func States() []State { return []State{OK, Degraded, Stalled, Paused, Removing} }
+func States() []State { return []State{OK, Degraded, Stalled, Paused, Removing, Unknown} }
 
 // Reason codes that only groups have.
 const (
@@ -101,7 +103,7 @@ func New(in Input, group fsm.Changefeed) *Evaluator {
 func (e *Evaluator) Evaluate() Health {
 	c := e.count()
 	h := Health{
-		Shards: c.shards, Running: c.working, Workers: e.countWorkers(func(w *worker) bool { return !w.Silent }),
+		Shards: c.shards, Running: c.working, Workers: e.countWorkers((*worker).heard),
 		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count,
 		Findings: e.findings(&c),
 	}
@@ -110,6 +112,8 @@ func (e *Evaluator) Evaluate() Health {
 		h.State = Removing
 	case e.group.Status != fsm.ChangefeedRunning:
 		h.State = Paused
+	case len(h.Findings) == 0 && c.awaited > 0:
+		h.State = Unknown
 	case len(h.Findings) == 0:
 		h.State = OK
 	case h.Shards > 0 && h.Parked+h.Failing+h.Unowned+h.Stalled == h.Shards:

@@ -21,6 +21,7 @@ const (
 // census sorts a group's shards by their condition.
 type census struct {
 	shards, working int
+	awaited         int // on workers that a new leader has not heard yet
 	// These shards are not working. The excess ones wait for a worker with room.
 	parked, failing, unowned, excess, stalled tally
 	quarantined                               int              // the isolated shards that are not working
@@ -76,6 +77,8 @@ func (e *Evaluator) count() (c census) {
 		case t.IsParked():
 			c.parked.add(t, row, row.PhaseMS)
 		case e.group.Status != fsm.ChangefeedRunning:
+		case e.awaited(row.Incarnation):
+			c.awaited++
 		case e.View.CrashesInDoubt(&t, &row, e.heard(row.Incarnation)).Isolated():
 			c.isolated.add(t, row, row.PhaseMS)
 			if !working {
@@ -185,7 +188,7 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 // Obstacle returns what matters more than a shard's last error: that it is isolated, or that its worker is silent.
 func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail string, found bool) {
 	switch heard := e.heard(row.Incarnation); {
-	case t.IsParked():
+	case t.IsParked(), e.awaited(row.Incarnation):
 		return "", "", false
 	case e.View.CrashesInDoubt(&t, &row, heard).Isolated():
 		return ReasonShardIsolated, "it " + isolationDetail(e.View, t, row), true

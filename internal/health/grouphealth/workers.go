@@ -22,14 +22,14 @@ type worker struct {
 
 // readWorkers finds the group's live workers.
 func (e *Evaluator) readWorkers() {
-	// A new leader gives the workers a moment to connect. If its predecessor has found shards without an owner, that must not
-	// make the group look healthy meanwhile.
+	// A new leader gives the workers a moment to connect. If its predecessor has found shards without an owner, that
+	// concern must not disappear meanwhile.
 	_, unowned := e.openFor(ReasonShardUnowned)
 	for n := range e.View.Workers(e.group.Name) {
 		if n.Status != fsm.NodeStatusLive {
 			continue
 		}
-		w := &worker{Node: n}
+		w := &worker{Node: n, Contact: Contact{Heard: true}}
 		if e.Contact != nil {
 			w.Contact = e.Contact(&n)
 			w.Silent = w.Silent || (unowned && !w.Heard && n.RegisteredAt < e.meta.BeganAt)
@@ -39,10 +39,15 @@ func (e *Evaluator) readWorkers() {
 	}
 }
 
+func (w *worker) heard() bool { return w != nil && w.Heard && !w.Silent }
+
 // heard reports whether the incarnation is live and sends heartbeats.
-func (e *Evaluator) heard(inc fsm.Incarnation) bool {
+func (e *Evaluator) heard(inc fsm.Incarnation) bool { return e.workerOf[inc].heard() }
+
+// awaited reports whether a new leader has yet to find out if the incarnation is alive.
+func (e *Evaluator) awaited(inc fsm.Incarnation) bool {
 	w := e.workerOf[inc]
-	return w != nil && !w.Silent
+	return w != nil && !w.Heard && !w.Silent
 }
 
 func (e *Evaluator) countWorkers(wanted func(*worker) bool) (count int) {
@@ -58,7 +63,7 @@ func (e *Evaluator) countWorkers(wanted func(*worker) bool) (count int) {
 func (e *Evaluator) full() bool {
 	takers, withRoom := 0, 0
 	for _, w := range e.workers {
-		if w.Silent || w.Draining || !w.Labels.Includes(e.group.Placement.Require) {
+		if !w.heard() || w.Draining || !w.Labels.Includes(e.group.Placement.Require) {
 			continue
 		}
 		takers++
