@@ -104,6 +104,10 @@ func excuseCases() []excuseCase {
 		}, 124},
 		{"a database outage", handoff, func(r *Run) { r.Shards[0].Broken = []Interval{span(100, 160)} }, 165},
 		{"a repaired poison shard", handoff, func(r *Run) { r.Shards[0].Broken, r.Shards[0].Poison = []Interval{span(100, 160)}, true }, 202},
+		{"a repaired poison shard without a spare worker", handoff, func(r *Run) {
+			r.Shards[0].Broken, r.Shards[0].Poison = []Interval{span(100, 160)}, true
+			r.Workers[0].Ineligible = []Interval{span(150, 220)}
+		}, 252},
 		{"starts on a worker that is known to fail", handoff, func(r *Run) {
 			r.Defects = []Interval{span(0, end)}
 			r.Workers = append(r.Workers, Worker{ID: "c", Alive: span(0, end), Defective: true})

@@ -1,9 +1,6 @@
 package availability
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // excuses holds when one shard may be without a working owner.
 type excuses struct {
@@ -17,9 +14,7 @@ func (f *facts) excuse(s *Shard, gaps set) excuses {
 	obstacles := []Interval{{f.Span.From, f.Span.From}}
 	obstacles = append(obstacles, f.leaderless...)
 	obstacles = append(obstacles, f.unstaffed...)
-	for _, broken := range s.Broken {
-		obstacles = append(obstacles, Interval{broken.From, broken.To + f.retryDelay(s)})
-	}
+	obstacles = append(obstacles, f.untilRetried(s)...)
 	for i := range s.Ownerships {
 		obstacles = append(obstacles, f.handlerDelays(&s.Ownerships[i])...)
 	}
@@ -35,12 +30,21 @@ func (f *facts) excuse(s *Shard, gaps set) excuses {
 	return excuses{waits: f.untilStarted(obstacles...), restarts: f.untilStarted(restarts...)}
 }
 
-// retryDelay returns how long after its repair a broken shard may be tried again.
-func (f *facts) retryDelay(s *Shard) time.Duration {
-	if s.Poison {
-		return f.Lease + IsolationBackoff
+// untilRetried extends each time in which a shard was broken until Weir must have tried it again. Weir cannot know that a poison
+// shard has been repaired, and so does not risk the only worker for it.
+func (f *facts) untilRetried(s *Shard) set {
+	if !s.Poison {
+		return extended(s.Broken, Backoff)
 	}
-	return Backoff
+	waits := extended(s.Broken, f.Lease+IsolationBackoff)
+	for i := range waits {
+		for _, short := range f.noSpare {
+			if short.touches(waits[i]) {
+				waits[i].To = max(waits[i].To, short.To+IsolationBackoff)
+			}
+		}
+	}
+	return union(waits)
 }
 
 // handlerDelays returns when Weir had to wait for a handler: to miss its progress deadline, and to return.

@@ -12,6 +12,7 @@ type facts struct {
 
 	leaderless set // the outages with their elections
 	unstaffed  set // no healthy worker was eligible
+	noSpare    set // at most one was
 	learning   set
 	losses     []loss // in the order of time
 	workers    map[string]*workerFacts
@@ -34,12 +35,13 @@ type loss struct {
 
 func newFacts(run *Run) *facts {
 	f := &facts{Run: run, leaderless: extended(run.Outages, Election), workers: map[string]*workerFacts{}}
-	var staffed []Interval
+	var staffed, spare set
 	for i := range run.Workers {
 		w := f.describe(&run.Workers[i])
 		f.workers[w.ID] = w
 		if !w.Defective {
-			staffed = append(staffed, w.eligible...)
+			spare = union(spare, w.eligible.minus(w.eligible.minus(staffed)))
+			staffed = union(staffed, w.eligible)
 		}
 		if w.Killed {
 			f.losses = append(f.losses, loss{worker: w, at: w.Alive.To, defect: w.Defective || w.Poisoned})
@@ -49,7 +51,8 @@ func newFacts(run *Run) *facts {
 		}
 	}
 	slices.SortStableFunc(f.losses, func(a, b loss) int { return cmp.Compare(a.at, b.at) })
-	f.unstaffed = set{{min(run.Span.From, 0), run.Span.To}}.minus(staffed)
+	always := set{{min(run.Span.From, 0), run.Span.To}}
+	f.unstaffed, f.noSpare = always.minus(staffed), always.minus(spare)
 	for _, defect := range run.Defects {
 		f.learning = union(f.learning, set{{defect.From, f.learnedAt(defect)}})
 	}

@@ -55,7 +55,7 @@ func (f *facts) truth() truth {
 				trouble = append(trouble, Interval{o.Held.To, o.Held.To})
 			}
 		}
-		trouble = append(trouble, extended(s.Broken, f.retryDelay(s))...)
+		trouble = append(trouble, f.untilRetried(s)...)
 		t.shards = append(t.shards, evidence{certain: union(certain).minus(f.leaderless), possible: union(possible)})
 	}
 	for _, w := range f.Workers {

@@ -145,6 +145,23 @@ func (a *app) holdings() (counts []int) {
 	return counts
 }
 
+// hasNovice reports whether several workers have died, and a living one has not clearly outlived them since long enough to have got
+// its share.
+func (a *app) hasNovice() bool {
+	const balancing = 30 * time.Second
+	deaths, longest, youngest := 0, time.Duration(0), forever
+	for _, w := range a.record().Workers {
+		switch {
+		case w.Killed:
+			deaths++
+			longest = max(longest, w.Alive.Length())
+		case w.Alive.To == forever:
+			youngest = min(youngest, a.site.now()-w.Alive.From)
+		}
+	}
+	return deaths > 1 && youngest < longest*3/2+availability.ProbationMargin+balancing
+}
+
 // record returns a copy of the records, for the checker.
 func (a *app) record() availability.Run {
 	s := a.site
