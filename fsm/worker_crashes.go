@@ -20,7 +20,7 @@ type WorkerCrashes struct {
 	Count uint32
 	// LifeMS is about the longest life among the recent ones.
 	LifeMS uint64
-	// FirstMS is when the first one crashed, and LastMS when the latest was found to be lost. IdleMS is the same for the latest
+	// FirstMS is by when the first one had crashed, and LastMS when the latest was found to be lost. IdleMS is the same for the latest
 	// that had no shards, and so cannot have been killed by one; zero if there was none.
 	FirstMS, LastMS, IdleMS uint64
 	// Last is the latest one's name.
@@ -72,7 +72,7 @@ func (s *State) recordCrash(n Node, why endCause) {
 	case lifeMS >= crashHorizonMS:
 		return
 	case c.Count == 0 || nowMS-c.LastMS > workerCrashMemoryMS:
-		*c = WorkerCrashes{FirstMS: n.RegisteredMS + lifeMS}
+		*c = WorkerCrashes{FirstMS: nowMS - min(nowMS, undetectedMS, uint64(n.LeaseMS))}
 	case n.RegisteredMS+proofMarginMS < c.FirstMS:
 		return
 	case c.Count == 1: // the first may have been a healthy worker of any age, which the bad release then replaced

@@ -156,6 +156,8 @@ func (p *planner) preference(pool *pool, c *choice, m *member) rank {
 // shardPreference leaves most restarts of a shard to the load, so that errors do not unbalance its group.
 func (p *planner) shardPreference(c *choice, m *member) rank {
 	switch {
+	case c.streak.length == 1 && c.streak.origin != "" && c.streak.ranMS < longRunMS && m.name != c.streak.origin:
+		return rankFailedHere // the move has failed, and the shard is known to work where it came from
 	case c.elsewhere:
 		return rank(c.retried[m.name]) * rankFailedHere
 	case c.crashes > 1:

@@ -37,6 +37,7 @@ type Suspect struct {
 	Reason, Detail string
 
 	lastAt uint64 // log index
+	ranMS  uint64 // of a shard, before the latest failure
 }
 
 // Suspects returns the nodes that the scheduler avoids for a changefeed or a group, sorted by node and changefeed.
@@ -183,8 +184,9 @@ type streak struct {
 	failedOn map[fsm.NodeName]int
 	// origin is the node from which a move took the dispatcher just before the streak.
 	origin fsm.NodeName
-	// length is the number of failures in the streak, as far as they are retained.
+	// length is the number of failures in the streak, as far as they are retained. ranMS is the run before the latest.
 	length int
+	ranMS  uint64
 	// killsNodes means that the dispatcher's nodes keep dying.
 	killsNodes bool
 }
@@ -199,7 +201,7 @@ func (p *planner) streakOf(row fsm.Dispatcher) streak {
 		position++
 		if r.Failed() {
 			s.failedOn[r.Node] = position
-			s.length++
+			s.length, s.ranMS = s.length+1, r.RanMS
 		} else {
 			clear(s.failedOn)
 			s.origin, s.length = "", 0

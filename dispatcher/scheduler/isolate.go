@@ -132,11 +132,12 @@ func (i *isolation) reserve(m *member) {
 func (i *isolation) others(m *member) int { return int(m.placements) - i.hosted[m.node] }
 
 // emptiest returns the worker of at least a given age on which a crash would do the least harm. It passes over workers that are
-// likely to fail by themselves, because the shard would be blamed for that.
+// likely to fail by themselves, because the shard could not prove itself there.
 func (i *isolation) emptiest(minAgeMS uint64) (best *member) {
+	doomedMS := min(i.doomedMS(), i.probationMS())
 	for j := range i.workers.members {
 		m := &i.workers.members[j]
-		if m.trust >= suspect || m.ageMS < max(minAgeMS, i.doomedMS()) {
+		if m.trust >= suspect || m.ageMS < max(minAgeMS, doomedMS) {
 			continue
 		}
 		if best == nil || cmp.Or(

@@ -8,7 +8,7 @@ import (
 )
 
 // Shards fail on every worker now and then, so a failure alone says nothing about a worker. This file compares the workers of a
-// group. A worker is suspect if several of its failures count against it, and they are far more than its peers have in the same
+// group. A worker is suspect if several of its failures count against it, and they are far more than its best peer has in the same
 // running time. A failure does not count if one of these holds:
 //
 //   - The shard had run for a long time.
@@ -18,13 +18,15 @@ import (
 const (
 	// longRunMS is the run after which a failure is taken to be a rare error.
 	longRunMS = 30_000
-	// A suspect has at least suspectFailures failures, and suspectFactor times as many as its peers' rate would give it.
+	// A suspect has at least suspectFailures failures, and suspectFactor times as many as its best peer's rate would give it.
 	suspectFailures = 3
 	suspectFactor   = 3
 	// clearlyLonger is the factor by which two runs must differ to count as different.
 	clearlyLonger = 4
 	// startMS is added to the running time of each placement, so that workers on which every start fails have a finite rate.
 	startMS = 100
+	// peersCompared limits the peers with which one worker is compared.
+	peersCompared = 32
 )
 
 // shardRun is an ended placement of a shard.
@@ -63,7 +65,7 @@ func readGroupPast(view *fsm.View, group *fsm.Changefeed) *past {
 // are in the order of their ends.
 func (h *past) blame(runs []shardRun) {
 	previous := make(map[fsm.DispatcherID]*shardRun)
-	failedMoves := make(map[fsm.DispatcherID]*shardRun)
+	failedMoves, origins := make(map[fsm.DispatcherID]*shardRun), make(map[fsm.DispatcherID]fsm.NodeName)
 	for i := range runs {
 		r := &runs[i]
 		before := cmp.Or(previous[r.Dispatcher], &shardRun{PlacementRecord: fsm.PlacementRecord{Reason: fsm.EndedByGoodbye}})
@@ -73,8 +75,8 @@ func (h *past) blame(runs []shardRun) {
 		}
 		r.blamed = !before.Failed() || before.RanMS > clearlyLonger*r.RanMS+fsm.QuickFailureMS
 		if before.OperatorKind == fsm.OpMove {
-			failedMoves[r.Dispatcher] = r
-		} else if failedMoves[r.Dispatcher] == before && before.Node != r.Node && !r.blamed {
+			failedMoves[r.Dispatcher], origins[r.Dispatcher] = r, before.Node
+		} else if origins[r.Dispatcher] == r.Node && !r.blamed {
 			delete(failedMoves, r.Dispatcher) // it did no better after it had gone back
 		}
 	}
@@ -88,24 +90,21 @@ type workerComparison struct {
 	view  *fsm.View
 	group *fsm.Changefeed
 	nowMS uint64
-	all   []shardRun
 	// live has the live workers by name, and own their runs. left has the runs of all other workers, by host.
-	live    []fsm.Node
-	own     map[fsm.NodeName][]*shardRun
-	left    map[string][]*shardRun
-	running uint64 // shards on the live workers
+	live []fsm.Node
+	own  map[fsm.NodeName][]*shardRun
+	left map[string][]*shardRun
 }
 
 func newWorkerComparison(view *fsm.View, group *fsm.Changefeed, runs []shardRun) *workerComparison {
 	c := &workerComparison{
-		view: view, group: group, nowMS: view.Meta().TimeMS, all: runs,
+		view: view, group: group, nowMS: view.Meta().TimeMS,
 		own: make(map[fsm.NodeName][]*shardRun), left: make(map[string][]*shardRun),
 	}
 	for n := range view.Workers(group.Name) {
 		if n.Status == fsm.NodeStatusLive {
 			c.live = append(c.live, n)
 			c.own[n.Name] = nil
-			c.running += uint64(view.Load(n.Incarnation).Set)
 		}
 	}
 	for i := range runs {
@@ -131,10 +130,10 @@ func (c *workerComparison) findSuspects(h *past) {
 			continue
 		}
 		first, last := failures[0], failures[len(failures)-1]
-		if float64(len(failures)-suspectFailures+1) > suspectFactor*c.expectedFailures(n, runs, first.EndedMS-first.RanMS) {
+		if c.exceedsAPeer(n, runs, len(failures), first.EndedMS-first.RanMS) {
 			h.suspects[suspicion{n.Name, c.group.ID}] = Suspect{
 				Node: n.Name, Changefeed: c.group.ID, Failures: len(failures), LastMS: last.EndedMS, Reason: last.Reason, Detail: last.Detail,
-				lastAt: last.EndedAt,
+				lastAt: last.EndedAt, ranMS: last.RanMS,
 			}
 		}
 	}
@@ -188,30 +187,41 @@ func (c *workerComparison) unforgiven(n *fsm.Node, runs []*shardRun) (failures [
 	return failures
 }
 
-// expectedFailures returns how often the worker's shards would have failed since a time, if they failed as often as its peers' do.
-func (c *workerComparison) expectedFailures(n *fsm.Node, runs []*shardRun, sinceMS uint64) float64 {
-	var own, all exposure
-	for _, r := range runs {
-		own.add(r, sinceMS)
+// exceedsAPeer reports whether a worker's failures since a time are far more than another worker's rate would give it. The mean of
+// all peers would hide a bad release that has reached most of them.
+func (c *workerComparison) exceedsAPeer(n *fsm.Node, runs []*shardRun, failures int, sinceMS uint64) bool {
+	_, ownMS := c.exposure(n, runs, sinceMS)
+	for i := range c.live[:min(len(c.live), peersCompared)] {
+		peer := &c.live[i]
+		peerFailures, peerMS := c.exposure(peer, c.own[peer.Name], sinceMS)
+		// The peer is charged one more failure, so that it proves nothing by having had little work.
+		if peer != n && uint64(failures-suspectFailures+1)*peerMS > suspectFactor*(peerFailures+1)*ownMS {
+			return true
+		}
 	}
-	for i := range c.all {
-		all.add(&c.all[i], sinceMS)
-	}
-	running := uint64(c.view.Load(n.Incarnation).Set)
-	ownMS := own.ms + running*(c.nowMS-max(sinceMS, n.RegisteredMS))
-	peersMS := all.ms - own.ms + (c.running-running)*(c.nowMS-sinceMS)
-	return float64(all.failures-own.failures) * float64(ownMS) / float64(max(peersMS, 1))
+	return false
 }
 
-// exposure sums up runs.
-type exposure struct{ failures, ms uint64 }
-
-func (e *exposure) add(r *shardRun, sinceMS uint64) {
-	if r.EndedMS < sinceMS {
-		return
+// exposure returns a worker's failures since a time, and how long its shards have run since then.
+func (c *workerComparison) exposure(n *fsm.Node, runs []*shardRun, sinceMS uint64) (failures, ranMS uint64) {
+	for _, r := range runs {
+		if r.EndedMS < sinceMS {
+			continue
+		}
+		ranMS += min(r.RanMS, r.EndedMS-sinceMS) + startMS
+		if r.Failed() {
+			failures++
+		}
 	}
-	e.ms += min(r.RanMS, r.EndedMS-sinceMS) + startMS
-	if r.Failed() {
-		e.failures++
+	budget := proofsPerNode
+	for row := range c.view.DispatchersOn(n.Incarnation) {
+		if row.Phase == fsm.Running {
+			ranMS += c.nowMS - max(sinceMS, row.PhaseMS)
+		}
+		budget--
+		if budget == 0 {
+			break
+		}
 	}
+	return failures, ranMS
 }

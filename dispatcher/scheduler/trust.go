@@ -21,6 +21,9 @@ const (
 // maxProbeDoublings limits the growth of the interval between the probes of a suspect.
 const maxProbeDoublings = 3
 
+// probeCostFactor is the interval between the probes of a suspect worker, as a multiple of the work that one of them loses.
+const probeCostFactor = 20
+
 // proven reports whether the node runs some of the changefeed and is not suspect.
 func (p *planner) proven(f *feed, n *node) bool {
 	running, _ := p.in.View.RunningSet(f.ID, n.incarnation)
@@ -58,10 +61,11 @@ func (p *planner) justInterrupted(n *node) bool {
 }
 
 // probeDueMS returns when a suspect may be probed. The interval grows with its failures, and starts above ProbeMS so that a
-// node that is broken for one changefeed gets its turn with the others. A worker serves one group, and its probes cost little.
+// node that is broken for one changefeed gets its turn with the others. A worker serves one group, and its probe costs as much
+// as the shard then runs in vain.
 func (p *planner) probeDueMS(s Suspect) uint64 {
 	if p.shardPolicies {
-		return s.LastMS + p.in.Limits.ProbeMS
+		return s.LastMS + max(p.in.Limits.ProbeMS, probeCostFactor*s.ranMS)
 	}
 	return s.LastMS + p.in.Limits.ProbeMS<<min(s.Failures, maxProbeDoublings)
 }

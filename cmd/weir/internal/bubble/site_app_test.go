@@ -58,8 +58,9 @@ type symptoms struct {
 type release struct {
 	// life is how long the process runs until it crashes.
 	life time.Duration
-	// failing makes every step fail.
+	// failing makes every step fail, and timeout is how long a handler blocks before that.
 	failing bool
+	timeout time.Duration
 }
 
 // slot is one replica of an application, across the restarts of its process.

@@ -69,6 +69,37 @@ func TestWorld_PoisonShardIsIsolated(t *testing.T) {
 	}
 }
 
+// When every worker crashes, many shards look guilty. None of them may stay isolated after the rollback.
+func TestWorld_RollbackEndsACrashLoopOfAllWorkers(t *testing.T) {
+	for _, life := range []time.Duration{2 * time.Second, 15 * time.Second} {
+		for _, workers := range []int{1, 3} {
+			t.Run(fmt.Sprintf("%d workers that live for %v", workers, life), func(t *testing.T) {
+				onSite(t, testflag.Seed(), func(s *site) {
+					a := s.launch(appConfig{name: "doomed", shards: 9, workers: workers, lease: 4 * time.Second})
+					a.badRelease(seconds(5, 125), workers, release{life: life})
+					s.runUntil(220 * time.Second)
+					s.requireAvailable()
+					s.requireBalanced()
+				})
+			})
+		}
+	}
+}
+
+// A handler that waits for a timeout before it fails looks like one that works, and passes a probe.
+func TestWorld_WorkerWhoseHandlersTimeOutIsAvoided(t *testing.T) {
+	for _, shards := range []int{1, 4, 24} {
+		t.Run(fmt.Sprint(shards, " shards"), func(t *testing.T) {
+			onSite(t, testflag.Seed(), func(s *site) {
+				a := s.launch(appConfig{name: "timeouts", shards: shards, workers: 3})
+				a.badRelease(seconds(5, 200), 2, release{failing: true, timeout: 5 * time.Second})
+				s.runUntil(200 * time.Second)
+				require.GreaterOrEqual(s.t, a.measure(seconds(65, 200)).Share(), 0.9)
+			})
+		})
+	}
+}
+
 func TestWorld_DeadWorkerIsReportedAfterAnElection(t *testing.T) {
 	onSite(t, testflag.Seed(), func(s *site) {
 		a := s.launch(appConfig{name: "lonely", shards: 8, workers: 1})

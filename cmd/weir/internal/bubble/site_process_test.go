@@ -216,7 +216,7 @@ func (p *process) handle(ctx context.Context, shard *shards.Shard) (err error) {
 		h.Failed = err != nil
 		p.endOwnership(h)
 	})
-	steps := time.NewTimer(firstStep)
+	steps := time.NewTimer(firstStep + p.release.timeout)
 	defer steps.Stop()
 	for {
 		select {

@@ -43,9 +43,10 @@ function workers(name) {
 }
 
 /** @type {(shard: api.Shard) => State} */
-function shardState({ parked, phase, reason }) {
+function shardState({ parked, phase, reason, working }) {
   if (parked) return ["critical", "parked"];
   if (leaderless()) return ["muted", "unknown"];
+  if (phase === "PHASE_RUNNING" && !working && reason) return ["warning", "not working"];
   return [phase === "PHASE_RUNNING" && !reason ? "good" : "warning", word(phase)];
 }
 

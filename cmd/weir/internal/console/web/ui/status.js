@@ -54,7 +54,7 @@ export function changefeedState({ status, health }) {
  */
 export function groupState({ status, health, concerns }) {
   if (status !== "GROUP_STATUS_RUNNING") return ["muted", health];
-  if (leaderless()) return ["muted", "unknown"];
+  if (leaderless() || health === "unknown") return ["muted", "unknown"];
   if (concerns.some(({ severity }) => severity === "SEVERITY_ACTION_REQUIRED")) return ["critical", health];
   return [health === "ok" ? "good" : "warning", health];
 }
