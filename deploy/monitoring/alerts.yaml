@@ -171,7 +171,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Shards of group {{ $labels.group }} are not running, because of {{ $labels.reason }}."
+          summary: "Group {{ $labels.group }} needs action, because of {{ $labels.reason }}."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirgroupneedsaction
 
       - alert: WeirGroupDegraded

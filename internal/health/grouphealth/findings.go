@@ -58,7 +58,7 @@ func (e *Evaluator) findings(c *census) []Finding {
 		{&c.isolated, e.isolated, patienceMS},
 		{&c.failing, e.failing, patienceMS},
 		{&c.stalled, e.stalled, patienceMS},
-		{&c.restarting, e.restarting, longPatienceMS},
+		{&c.restarting, e.restarting, restartPatienceMS(&c.restarting)},
 	} {
 		if problem.shards.count > 0 {
 			add(problem.describe(c), problem.escalateAfterMS)
@@ -71,6 +71,14 @@ func (e *Evaluator) findings(c *census) []Finding {
 		add(f, 0)
 	}
 	return all
+}
+
+// restartPatienceMS returns zero unless one shard keeps restarting. In a large group, some shard has always just had two rare errors.
+func restartPatienceMS(t *tally) uint64 {
+	if t.row.Failures < patienceFailures {
+		return 0
+	}
+	return longPatienceMS
 }
 
 func (e *Evaluator) noWorker(c *census, waiting int) Finding {
