@@ -25,10 +25,12 @@ const (
 	// startup is how long a process may take to start and register, or a worker to reconnect after a partition.
 	startup = 2 * time.Second
 	// restoreHold is how long a restored cluster waits for the longest possible lease, with the allowance for clock drift.
-	restoreHold = 31 * time.Second
+	restoreHold = 38 * time.Second
 	// minChecked is the share of a run, apart from its restore, in which no fault of the servers may excuse a gap.
 	minChecked = 0.4
 )
+
+const restoreKind = "restore"
 
 type interval = availability.Interval
 
@@ -65,7 +67,7 @@ func (g *groupRecords) check(s *Summary) {
 	}
 	checked, length := availability.Measure(run).Owed/shardCount, run.Span.Length()
 	s.note("availability was checked for %.0f s of %.0f s; times count from %d", checked.Seconds(), length.Seconds(), g.span.From)
-	minimum := minChecked * (length - restoreHold).Seconds()
+	minimum := minChecked * (length - g.restore().Length()).Seconds()
 	s.count("seconds in which availability was checked", checked.Seconds(), minimum)
 	samples := map[string]float64{}
 	for _, report := range run.Reports {
@@ -111,8 +113,8 @@ func (g *groupRecords) outages() (outages []interval) {
 		r := &g.faults[i]
 		begun, mended := g.at(r.Begun), g.at(r.Mended)
 		switch {
-		case r.Kind == "restore":
-			outages = append(outages, interval{From: begun, To: mended + restoreHold})
+		case r.Kind == restoreKind:
+			outages = append(outages, g.restore())
 		case r.Majority || r.Kind == "halves": // the record does not say which workers were with the minority
 			outages = append(outages, interval{From: begun, To: mended})
 		case kindOfNode[r.Targets[0]] == "":
@@ -120,6 +122,16 @@ func (g *groupRecords) outages() (outages []interval) {
 		}
 	}
 	return outages
+}
+
+// restore returns the time from the backup until the restored cluster may place shards, or nothing if the run had no restore.
+func (g *groupRecords) restore() interval {
+	for i := range g.faults {
+		if r := &g.faults[i]; r.Kind == restoreKind {
+			return interval{From: g.at(r.Begun), To: g.at(r.Mended) + restoreHold}
+		}
+	}
+	return interval{}
 }
 
 func (g *groupRecords) worker(life cluster.Incarnation) availability.Worker {

@@ -39,7 +39,7 @@ func (f *shardFaults) inject(ctx context.Context, faults *fault.Scheduler) error
 	for _, k := range slices.Concat(s.overlapping, s.alone) {
 		f.summary.count(k.Name+" faults that hit a write", float64(fault.Goal{Kind: k}.Reached(s.records)), minimum)
 	}
-	f.summary.count("restores from a backup", float64(fault.Completed(s.records, "restore")), 1)
+	f.summary.count("restores from a backup", float64(fault.Completed(s.records, restoreKind)), 1)
 	f.summary.count("admitted moves", float64(f.moves.Load()), 10*minimum)
 	f.summary.count("rounds after which every shard converged", float64(s.completed), minimum)
 	return nil
@@ -69,7 +69,7 @@ func (s *shardSchedule) rounds(ctx context.Context, until time.Time) bool {
 }
 
 func (s *shardSchedule) restore(ctx context.Context) bool {
-	if !s.once(ctx, []*fault.Kind{fault.Named("restore")}, 1) {
+	if !s.once(ctx, []*fault.Kind{fault.Named(restoreKind)}, 1) {
 		return false
 	}
 	s.options.printf("the restored cluster places no shards until all earlier leases have expired")
