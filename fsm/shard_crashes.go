@@ -16,6 +16,10 @@ const (
 	// RepeatedCrashes is the number of crashes in a row from which a shard is a suspect. Fewer happen to any shard, for example
 	// when machines are lost one after another.
 	RepeatedCrashes = 3
+	// A crash that comes more than promptCrashMS after a shard's start is weak evidence, because unrelated crashes look the same. It
+	// takes lateCrashes of those in a row to isolate the shard.
+	promptCrashMS = 3_000
+	lateCrashes   = 5
 	// crashHorizonMS is the longest run of a shard, or life of a worker, that says anything about the cause of its end.
 	crashHorizonMS = 300_000
 	// proofMarginMS covers the error in the time of a crash, which is known only from the worker's last heartbeat.
@@ -31,14 +35,18 @@ type ShardCrashes struct {
 	Count uint32
 	// Among is the number of shards in the latest crash that had at least that count, this one included.
 	Among uint32
-	// Alone counts the crashes in which it was a suspect, and no other shard had as high a count.
+	// Alone counts the latest crashes in which it was a suspect, and no other shard had as high a count. A crash that comes after a
+	// clearly different run than the earlier ones begins a new count.
 	Alone uint32
 	// RanMS is how long it ran before a crash, and ProofMS how long it still has to run to be cleared.
 	RanMS, ProofMS uint64
 }
 
 // Isolated reports whether the shard is taken to kill its workers.
-func (c ShardCrashes) Isolated() bool { return c.Alone > 0 }
+func (c ShardCrashes) Isolated() bool { return c.Alone > 0 && (c.Prompt() || c.Count >= lateCrashes) }
+
+// Prompt reports whether the crashes came right after the shard's start.
+func (c ShardCrashes) Prompt() bool { return c.RanMS <= promptCrashMS }
 
 // CrashesInDoubt returns a shard's crashes, unless its current placement has cleared it. A placement on a worker that may be dead
 // proves nothing, so the caller says whether the worker is known to be alive.
@@ -106,8 +114,9 @@ func (s *State) blameShards(n Node, undetectedMS uint64) (explained bool) {
 		}
 		t, _ := s.Table(row.Table)
 		ranMS := s.ranMS(&row)
+		wasIsolated := t.Crashes.Isolated()
 		t.Crashes = t.Crashes.after(ranMS - min(ranMS, undetectedMS))
-		explained = explained || t.Crashes.Isolated()
+		explained = explained || (wasIsolated && t.Crashes.Count >= RepeatedCrashes)
 		shards, counts = append(shards, t), append(counts, t.Crashes.Count)
 	}
 	slices.Sort(counts)
@@ -118,7 +127,7 @@ func (s *State) blameShards(n Node, undetectedMS uint64) (explained bool) {
 		if c.Count >= RepeatedCrashes && c.Among == 1 {
 			c.Alone++
 		}
-		c.ProofMS = min(c.clearlyLongerMS(), crashHorizonMS)
+		c.ProofMS = min(2*c.RanMS+proofMarginMS, crashHorizonMS)
 		if c.Alone > 1 {
 			c.ProofMS = max(c.ProofMS, min(c.ProofMS<<min(c.Alone-1, maxProofDoublings), maxDoubledProofMS))
 		}
@@ -137,11 +146,10 @@ func (c ShardCrashes) after(ranMS uint64) ShardCrashes {
 		return ShardCrashes{Count: 1, RanMS: ranMS}
 	case c.Count == 1:
 		return ShardCrashes{Count: 2, RanMS: ranMS}
-	case ranMS >= c.clearlyLongerMS(): // it stays a suspect, but this crash is unlike those that it had alone
-		return ShardCrashes{Count: c.Count + 1, RanMS: ranMS}
-	default:
-		return ShardCrashes{Count: c.Count + 1, Alone: c.Alone, RanMS: max(c.RanMS, ranMS)}
 	}
+	next := ShardCrashes{Count: c.Count + 1, RanMS: max(ranMS, c.RanMS-c.RanMS/4)}
+	if max(ranMS, c.RanMS)-min(ranMS, c.RanMS) <= c.RanMS/4+proofMarginMS {
+		next.Alone = c.Alone
+	}
+	return next
 }
-
-func (c ShardCrashes) clearlyLongerMS() uint64 { return 2*c.RanMS + proofMarginMS }

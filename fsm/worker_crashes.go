@@ -32,8 +32,10 @@ func (c *WorkerCrashes) OutliveMS(nowMS uint64) uint64 {
 	if c.Count < 2 || (c.Count == 2 && c.LifeMS > shortLifeMS) || nowMS-c.LastMS > workerCrashMemoryMS {
 		return 0
 	}
-	return c.LifeMS + c.LifeMS/2 + outliveMarginMS
+	return c.longestLifeMS()
 }
+
+func (c *WorkerCrashes) longestLifeMS() uint64 { return c.LifeMS + c.LifeMS/2 + outliveMarginMS }
 
 // DoomedMS is OutliveMS if workers have recently crashed even without shards, and otherwise zero. The death of a younger worker
 // then says nothing about its shards.
@@ -75,14 +77,22 @@ func (s *State) recordCrash(n Node, why endCause) {
 		*c = WorkerCrashes{FirstMS: nowMS - min(nowMS, undetectedMS, uint64(n.LeaseMS))}
 	case n.RegisteredMS+proofMarginMS < c.FirstMS:
 		return
-	case c.Count == 1: // the first may have been a healthy worker of any age, which the bad release then replaced
-		c.LifeMS = 0
 	}
-	c.Count++
-	c.LifeMS = max(lifeMS, c.LifeMS-c.LifeMS/4)
-	c.LastMS, c.Last = nowMS, n.Name
-	if s.Load(n.Incarnation).Placements == 0 {
+	c.add(n.Name, lifeMS, nowMS, s.Load(n.Incarnation).Placements == 0)
+	s.setChangefeed(group)
+}
+
+// add counts a crash. One that ends a much longer life than the others probably has another cause, such as the loss of a machine. It
+// therefore raises LifeMS only by a step, and is no evidence that the others crash without shards.
+func (c *WorkerCrashes) add(name NodeName, lifeMS, nowMS uint64, idle bool) {
+	if c.Count < 2 { // the first may have been a healthy worker of any age, which the bad release then replaced
+		c.LifeMS = lifeMS
+	}
+	typicalMS := c.longestLifeMS()
+	if idle && c.Count > 0 && lifeMS <= typicalMS {
 		c.IdleMS = nowMS
 	}
-	s.setChangefeed(group)
+	c.Count++
+	c.LifeMS = max(min(lifeMS, typicalMS), c.LifeMS-c.LifeMS/4)
+	c.LastMS, c.Last = nowMS, name
 }

@@ -94,13 +94,7 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 		if m.placements >= m.capacity || (m.incarnation == row.Incarnation && p.leaves(row)) {
 			continue
 		}
-		r := rank(m.trust) * rankTrust
-		if m.trust == onProbation && c.waiveProbation {
-			r = 0
-		}
-		if m.starts <= 0 {
-			r += rankBusy
-		}
+		r := p.standing(c, m)
 		if !ordinary {
 			r += p.preference(pool, c, m)
 		}
@@ -111,14 +105,25 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 		if p.restarting && (p.restartsNext(m.node) || c.overloads(m)) {
 			r += rankRestart
 		}
-		tied := best != nil && p.isGroup() && r == bestRank && load/m.weight == lowest
-		if best == nil || r < bestRank || (r == bestRank && load < lowest*m.weight) || (tied && p.winsTie(c, m, best)) {
+		if best == nil || r < bestRank || (r == bestRank && (load < lowest*m.weight || (load/m.weight == lowest && p.winsTie(c, m, best)))) {
 			best = m
 			bestRank = r
 			lowest = load / m.weight
 		}
 	}
 	return best
+}
+
+// standing returns the parts of a member's rank that come from its own record and its room.
+func (p *planner) standing(c *choice, m *member) (r rank) {
+	// One failed move of a shard may have been a rare error. It delays further moves, but must not keep restarts away.
+	if excused := (m.trust == waiting && p.shardPolicies) || (m.trust == onProbation && c.waiveProbation); !excused {
+		r = rank(m.trust) * rankTrust
+	}
+	if m.starts <= 0 {
+		r += rankBusy
+	}
+	return r
 }
 
 func (c *choice) overloads(m *member) bool {

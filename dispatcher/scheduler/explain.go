@@ -118,9 +118,9 @@ func (e *explainer) whyQueued() (code, text string) {
 	hasRoom := slices.ContainsFunc(e.members.members, func(m member) bool { return m.placements < m.capacity })
 	switch {
 	case crashes.Isolated():
-		return "isolated", fmt.Sprintf("it was lost with %d workers in a row, and is retried within %v if a worker is empty, or else within %v; "+
+		return "isolated", fmt.Sprintf("it was lost with %d workers in a row, and waits for up to %v if a worker is empty, or else for up to %v; "+
 			"start another worker, or fix the cause and run: weir group resume %s", crashes.Count,
-			seconds(e.isolationDelayMS(e.row, crashes, false)+maxHoldMS), seconds(e.isolationDelayMS(e.row, crashes, true)+maxHoldMS), e.feed.Name)
+			seconds(risksEmptyWorker.delayMS(crashes)+maxHoldMS), seconds(risksAllShards.delayMS(crashes)+maxHoldMS), e.feed.Name)
 	case !hasRoom && e.isGroup():
 		return "all-full", "every worker has as many shards as the group allows; start another worker, or raise --max-shards-per-worker"
 	case crashes.Count >= fsm.RepeatedCrashes:

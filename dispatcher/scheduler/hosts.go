@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
-	"hash/fnv"
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
@@ -34,7 +33,7 @@ func (r *round) countHost(n *node, had int) {
 // winsTie reports whether a worker is a better destination for a shard than another of equal rank and pressure. A worker that has
 // just joined may be crash-looping. The hash keeps groups that are placed at the same moment from choosing alike.
 func (p *planner) winsTie(c *choice, m, other *member) bool {
-	return cmp.Or(
+	return p.isGroup() && cmp.Or(
 		cmp.Compare(c.retried[m.name], c.retried[other.name]),
 		cmp.Compare(p.maturity(other.node), p.maturity(m.node)),
 		cmp.Compare(p.busyWorkers[m.host], p.busyWorkers[other.host]),
@@ -53,10 +52,11 @@ func (p *planner) maturity(n *node) uint64 {
 	return 0
 }
 
-func nameHash(name fsm.NodeName) uint64 {
-	h := fnv.New64a()
-	_, _ = h.Write([]byte(name)) // a hash never fails
-	return h.Sum64() * scramble
+func nameHash(name fsm.NodeName) (hash uint64) {
+	for i := range len(name) {
+		hash = (hash>>32 ^ hash ^ uint64(name[i])) * scramble
+	}
+	return hash
 }
 
 // spreadHosts moves a worker's only shard to an idle worker whose host has at least two busy workers fewer. Such a move leaves the
@@ -92,7 +92,7 @@ func (p *planner) spreadHosts() {
 func (p *planner) idlestHost(o *pool, cold bool) (best *member) {
 	for i := range o.members {
 		m := &o.members[i]
-		if m.placements > 0 || m.trust != trusted || !(cold || p.joined(m.node)) || p.restartsNext(m.node) {
+		if m.placements > 0 || m.trust != trusted || (!cold && !p.joined(m.node)) || p.restartsNext(m.node) {
 			continue
 		}
 		if best == nil || p.busyWorkers[m.host] < p.busyWorkers[best.host] {

@@ -18,14 +18,6 @@ import (
 // maxHoldMS is the longest that a suspect waits for its turn. It may well be healthy.
 const maxHoldMS = 8_000
 
-// The delays before an isolated shard is retried, by the number of crashes that it had alone. A retry on an empty worker risks only
-// that worker. Any other retry interrupts healthy shards, and may kill a worker that they need. Even the first waits a moment for
-// the crashed worker to return.
-var (
-	emptyWorkerDelaysMS = [...]uint64{0, 5_000, 10_000, 20_000, 28_000}
-	busyWorkerDelaysMS  = [...]uint64{3_000, 30_000, 120_000, 600_000}
-)
-
 // crashesOf returns the crashes of which a shard has not been cleared.
 func (p *planner) crashesOf(row fsm.Dispatcher) fsm.ShardCrashes {
 	if !p.shardPolicies {
@@ -59,11 +51,19 @@ func (p *planner) crashCounts(n *node) map[uint32]int {
 // awaitsWave reports whether an absent shard must let the suspects on its destination run first. The suspects are divided among as
 // many waves as fit into maxHoldMS, which is only one if their crashes come late.
 func (p *planner) awaitsWave(row fsm.Dispatcher, c fsm.ShardCrashes, to *member) bool {
-	if c.Count < fsm.RepeatedCrashes || c.ProofMS == 0 || c.ProofMS > maxHoldMS || p.nowMS-row.PhaseMS >= maxHoldMS {
+	if c.Count < fsm.RepeatedCrashes || c.ProofMS == 0 || c.ProofMS > maxHoldMS || p.nowMS-row.PhaseMS >= maxHoldMS || !p.wasLost(row) {
 		return false
 	}
 	parts := len(p.nodes) * int(maxHoldMS/c.ProofMS+1)
 	return p.suspectsOn(to.node, c.Count) >= (int(c.Among)+parts-1)/parts
+}
+
+// wasLost reports whether an absent shard's last placement ended with its worker. After any other end, it has no reason to wait.
+func (p *planner) wasLost(row fsm.Dispatcher) (lost bool) {
+	for r := range p.in.View.History(row.ID) {
+		lost = r.Lost()
+	}
+	return lost
 }
 
 // isolation is the state of planner.isolate.
@@ -121,11 +121,25 @@ func (p *planner) reserveWorkers() *isolation {
 	return i
 }
 
-// reserve sets a worker aside, unless the healthy shards have no other.
+// spare reports whether the healthy shards can do without a worker.
+func (i *isolation) spare(m *member) bool {
+	return slices.ContainsFunc(i.workers.members, func(other member) bool { return other.node != m.node && other.trust <= waiting })
+}
+
 func (i *isolation) reserve(m *member) {
-	if slices.ContainsFunc(i.workers.members, func(other member) bool { return other.node != m.node && other.trust == trusted }) {
+	if i.spare(m) {
 		m.trust, m.proven = reserved, false
 	}
+}
+
+// hasHealthyShards reports whether the group has a shard that is not isolated.
+func (i *isolation) hasHealthyShards() bool {
+	for _, row := range i.in.View.Shards(i.group.ID) {
+		if !i.crashesOf(row).Isolated() {
+			return true
+		}
+	}
+	return false
 }
 
 // others returns the number of shards on a worker that are not isolated, including those that are still stopping.
@@ -152,43 +166,64 @@ func (i *isolation) emptiest(minAgeMS uint64) (best *member) {
 	return best
 }
 
-// retry starts an isolated shard if its time has come. It empties a worker first if none is empty, but waits at most maxHoldMS for
-// that, or for another isolated shard there.
+// retry starts an isolated shard if its time has come. It empties a worker first if none is empty.
 func (i *isolation) retry(row fsm.Dispatcher) {
 	c, waitedMS := i.crashesOf(row), i.nowMS-row.PhaseMS
 	// A worker that has only just started may be about to crash by itself.
 	minAgeMS := min(c.ProofMS, maxHoldMS)
 	to := i.emptiest(0)
 	if to != nil && to.ageMS < minAgeMS && waitedMS >= maxHoldMS {
-		to = i.emptiest(minAgeMS)
+		to = cmp.Or(i.emptiest(minAgeMS), to)
 	}
-	if to == nil || to.ageMS < minAgeMS {
+	if to == nil {
 		return
 	}
-	dueMS := i.isolationDelayMS(row, c, i.others(to) > 0)
-	if waitedMS < dueMS {
+	risk := i.riskOn(to)
+	dueMS := risk.delayMS(c)
+	// A shard that is probably healthy waits at most maxHoldMS. If its crash comes late, the worker can be emptied after the start.
+	urgent := !i.wasLost(row) || (dueMS < maxHoldMS && (waitedMS >= maxHoldMS || !c.Prompt()))
+	if !urgent && (waitedMS < dueMS || to.ageMS < minAgeMS) {
 		return
 	}
 	i.reserve(to)
-	if to.free() && (to.placements == 0 || waitedMS >= dueMS+maxHoldMS) {
+	if to.free() && (urgent || (to.placements == 0 && risk != risksAllShards) || waitedMS >= dueMS+maxHoldMS) {
 		i.start(row, to, "it has killed workers, and is retried apart from the other shards")
 		i.hosted[to.node]++
 	}
 }
 
-// isolationDelayMS returns how long an isolated shard waits after its placement has ended. On an empty worker, only a crash causes
-// a delay.
-func (p *planner) isolationDelayMS(row fsm.Dispatcher, c fsm.ShardCrashes, busyWorker bool) uint64 {
-	var last fsm.PlacementRecord
-	for r := range p.in.View.History(row.ID) {
-		last = r
+// risk is what a retry of an isolated shard may cost.
+type risk uint8
+
+const (
+	risksEmptyWorker risk = iota
+	risksBusyWorker       // its shards are interrupted by a move, and may miss the worker afterwards
+	risksAllShards        // the healthy shards have no other worker
+)
+
+func (i *isolation) riskOn(m *member) risk {
+	switch {
+	case !i.spare(m) && i.hasHealthyShards():
+		return risksAllShards
+	case i.others(m) > 0:
+		return risksBusyWorker
+	default:
+		return risksEmptyWorker
 	}
-	delays := emptyWorkerDelaysMS[:]
-	if busyWorker {
-		delays = busyWorkerDelaysMS[:]
+}
+
+// delayMS returns how long an isolated shard waits after a crash. Workers that are lost for other reasons can single out a healthy
+// shard, but hardly several times in the same way, so the long delays begin only then. Even the first retry on a busy worker waits
+// a moment for the crashed one to return.
+func (r risk) delayMS(c fsm.ShardCrashes) uint64 {
+	delays := map[risk][]uint64{
+		risksEmptyWorker: {0, 0, 0, 10_000, 20_000, 28_000},
+		risksBusyWorker:  {3_000, 3_000, 3_000, 30_000, 120_000, 600_000},
+		risksAllShards:   {3_000, 30_000, 120_000, 600_000},
+	}[r]
+	crashes := int(c.Alone)
+	if !c.Prompt() && r != risksAllShards { // late crashes are weaker evidence
+		crashes--
 	}
-	if !last.Lost() && !busyWorker {
-		return 0
-	}
-	return delays[min(int(c.Alone), len(delays))-1]
+	return delays[min(max(crashes, 1), len(delays))-1]
 }

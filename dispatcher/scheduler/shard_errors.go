@@ -13,7 +13,7 @@ import (
 const (
 	// shardBackoffMS is the delay after the second quick failure in a row. It doubles up to maxShardBackoffMS.
 	shardBackoffMS    = 200
-	maxShardBackoffMS = 3_000
+	maxShardBackoffMS = 2_000
 	// When thousands of shards fail, their retries would fill the log. Those that have failed stormFailures times then wait
 	// longer, so that the group retries about one every stormGapMS. That ends once no retry has failed for stormQuietMS.
 	stormFailures = 4

@@ -73,9 +73,9 @@ func TestAnOutageEndsWithinSecondsAndLeavesTheGroupBalanced(t *testing.T) {
 	w := newGroupWorld(t, 30)
 	workers := []fsm.Incarnation{w.worker("g", "a"), w.worker("g", "b"), w.worker("g", "c")}
 	w.scheduleFor(40_000)
-	require.Less(t, w.failOn(120_000, workers...), 30*50, "the retries back off")
+	require.Less(t, w.failOn(120_000, workers...), 30*70, "the retries back off")
 	require.Empty(t, scheduler.Suspects(w.s.View()))
-	w.scheduleFor(3_200)
+	w.scheduleFor(2_200)
 	total := 0
 	for _, inc := range workers {
 		require.InDelta(t, 10, w.s.Load(inc).Set, 2)
@@ -89,7 +89,7 @@ func TestTheRetriesOfALargeGroupAreSpreadOutOnlyDuringItsOutage(t *testing.T) {
 	workers := []fsm.Incarnation{w.worker("g", "a"), w.worker("g", "b"), w.worker("g", "c"), w.worker("g", "d")}
 	w.scheduleFor(2_000)
 	w.failOn(10_000, workers...)
-	require.Less(t, w.failOn(12_000, workers...), 12*400, "without the spread, all 2,000 are retried every 3 s")
+	require.Less(t, w.failOn(12_000, workers...), 12*400, "without the spread, all 2,000 are retried every 2 s")
 	w.scheduleFor(4_000)
 	require.Empty(t, slices.Collect(w.s.AbsentDispatchers(1)))
 }
