@@ -42,10 +42,8 @@ type choice struct {
 	// For a shard, retried is streak.failedOn if it has failed repeatedly, and elsewhere means that this outweighs the load.
 	retried   map[fsm.NodeName]int
 	elsewhere bool
-	// crashes is the number of workers that an absent shard may have killed. If they were so many that it is a likelier cause than
-	// a bad release, probation does not matter for it.
-	crashes        uint32
-	waiveProbation bool
+	// crashes is the number of workers that an absent shard may have killed.
+	crashes uint32
 }
 
 // choose returns the best destination for a dispatcher. It returns nil if there is none, or if the best has no room now. The
@@ -69,7 +67,6 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 	}
 	if row.Phase == fsm.Absent {
 		c.crashes = p.crashesOf(row).Count
-		c.waiveProbation = c.crashes >= fsm.RepeatedCrashes && p.doomedMS() == 0
 	}
 	if split || (!f.packed && p.isTrigger(row)) {
 		c.siblings = p.spread.of(p.spreadGroupOf(row))
@@ -116,14 +113,27 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 
 // standing returns the parts of a member's rank that come from its own record and its room.
 func (p *planner) standing(c *choice, m *member) (r rank) {
-	// One failed move of a shard may have been a rare error. It delays further moves, but must not keep restarts away.
-	if excused := (m.trust == waiting && p.shardPolicies) || (m.trust == onProbation && c.waiveProbation); !excused {
+	if !p.shardPolicies || !p.overlooks(c, m.trust) {
 		r = rank(m.trust) * rankTrust
 	}
 	if m.starts <= 0 {
 		r += rankBusy
 	}
 	return r
+}
+
+// overlooks reports whether a worker's record does not matter for a shard.
+func (p *planner) overlooks(c *choice, t trust) bool {
+	switch t { //nolint:exhaustive // the other records always matter
+	case waiting: // one failed move may have been a rare error, so it delays only further moves
+		return true
+	case onProbation: // unless workers crash without shards, the shard's own trouble is better evidence
+		return (c.elsewhere || c.crashes >= fsm.RepeatedCrashes) && p.doomedMS() == 0
+	case suspect: // it may have been repaired, while the trusted workers have broken
+		return c.elsewhere
+	default:
+		return false
+	}
 }
 
 func (c *choice) overloads(m *member) bool {

@@ -144,6 +144,22 @@ func TestNewWorkersMustOutliveThoseThatKeepCrashing(t *testing.T) {
 	require.Len(t, w.shardsOn(fixed), 4)
 }
 
+func TestShardsThatFailOnTheOldWorkersTryOneOnProbation(t *testing.T) {
+	w := newGroupWorld(t, 4)
+	old := w.worker("g", "old")
+	w.scheduleFor(100_000)
+	for i := range 2 {
+		unlucky := w.worker("g", fmt.Sprint(i))
+		w.scheduleFor(50_000)
+		w.crash(unlucky)
+	}
+	healthy := w.worker("g", "healthy")
+	w.scheduleFor(15_000)
+	require.Empty(t, w.shardsOn(healthy))
+	w.failOn(5_000, old)
+	require.Len(t, w.shardsOn(healthy), 4)
+}
+
 func TestAShardThatKillsItsWorkersIsFoundAndKeptApart(t *testing.T) {
 	for _, workers := range []int{1, 2, 5} {
 		t.Run(fmt.Sprint(workers, " workers"), func(t *testing.T) {
