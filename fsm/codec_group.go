@@ -120,6 +120,7 @@ func (t *changefeedTail5) code(c *wire.Coder) {
 	c.Uint64(&t.crashes.FirstMS)
 	c.Uint64(&t.crashes.LastMS)
 	c.Uint64(&t.crashes.IdleMS)
+	wire.Uint32(c, &t.crashes.Idle)
 	wire.Str(c, &t.crashes.Last)
 }
 

@@ -140,7 +140,7 @@ func TestWorkersCountAsACrashLoopOnlyIfTheyCrashInTurn(t *testing.T) {
 	require.EqualValues(t, 1, c.group().WorkerCrashes.Count)
 
 	c.crash(15)
-	require.Equal(t, fsm.WorkerCrashes{Count: 2, LifeMS: 15_000, FirstMS: 38_000, LastMS: 57_000, IdleMS: 57_000, Last: "jobs/w"},
+	require.Equal(t, fsm.WorkerCrashes{Count: 2, LifeMS: 15_000, FirstMS: 38_000, LastMS: 57_000, IdleMS: 57_000, Idle: 1, Last: "jobs/w"},
 		c.group().WorkerCrashes)
 	c.crash(400)
 	require.EqualValues(t, 2, c.group().WorkerCrashes.Count, "a worker that has grown old is no evidence")
@@ -152,6 +152,34 @@ func TestWorkersCountAsACrashLoopOnlyIfTheyCrashInTurn(t *testing.T) {
 	c.ok(&fsm.FenceNode{Node: "jobs/w"})
 	c.expire("jobs/w")
 	require.EqualValues(t, 1, c.group().WorkerCrashes.Count, "a fenced worker has not crashed")
+}
+
+func TestNoShardIsBlamedForAWorkerThatWouldHaveCrashedWithoutIt(t *testing.T) {
+	c := newCrashCluster(t, fsm.Level5)
+	c.crash(2)
+	c.crash(2)
+	c.crash(2, "a")
+	require.EqualValues(t, 1, c.crashes("a").Count, "one crash without shards may be a coincidence")
+	c.crash(2)
+	c.crash(2, "a")
+	require.EqualValues(t, 1, c.crashes("a").Count)
+
+	c.start("jobs/w")
+	c.pass(20)
+	c.crash(2, "a")
+	require.EqualValues(t, 2, c.crashes("a").Count, "this worker had outlived the others")
+}
+
+func TestLateCrashesAreWeakerEvidence(t *testing.T) {
+	c := newCrashCluster(t, fsm.Level5)
+	for range 5 {
+		require.False(t, c.crashes("a").Isolated())
+		c.crash(20, "a")
+	}
+	require.True(t, c.crashes("a").Isolated())
+	require.EqualValues(t, 3, c.crashes("a").Alone)
+	c.crash(8, "a")
+	require.EqualValues(t, 1, c.crashes("a").Alone, "a crash after another run is unlike the earlier ones")
 }
 
 func TestLevel4RecordsNoCrashesAndHasNoLimit(t *testing.T) {

@@ -23,6 +23,8 @@ type WorkerCrashes struct {
 	// FirstMS is by when the first one had crashed, and LastMS when the latest was found to be lost. IdleMS is the same for the latest
 	// that had no shards, and so cannot have been killed by one; zero if there was none.
 	FirstMS, LastMS, IdleMS uint64
+	// Idle counts the occasions on which workers without shards were lost.
+	Idle uint32
 	// Last is the latest one's name.
 	Last NodeName
 }
@@ -37,10 +39,10 @@ func (c *WorkerCrashes) OutliveMS(nowMS uint64) uint64 {
 
 func (c *WorkerCrashes) longestLifeMS() uint64 { return c.LifeMS + c.LifeMS/2 + outliveMarginMS }
 
-// DoomedMS is OutliveMS if workers have recently crashed even without shards, and otherwise zero. The death of a younger worker
+// DoomedMS is OutliveMS if workers have repeatedly crashed even without shards, and otherwise zero. The death of a younger worker
 // then says nothing about its shards.
 func (c *WorkerCrashes) DoomedMS(nowMS uint64) uint64 {
-	if c.IdleMS == 0 || nowMS-c.IdleMS > 2*c.LifeMS+shortLifeMS {
+	if c.Idle < 2 || nowMS-c.IdleMS > 2*c.LifeMS+shortLifeMS {
 		return 0
 	}
 	return c.OutliveMS(nowMS)
@@ -89,8 +91,8 @@ func (c *WorkerCrashes) add(name NodeName, lifeMS, nowMS uint64, idle bool) {
 		c.LifeMS = lifeMS
 	}
 	typicalMS := c.longestLifeMS()
-	if idle && c.Count > 0 && lifeMS <= typicalMS {
-		c.IdleMS = nowMS
+	if idle && c.Count > 0 && lifeMS <= typicalMS && (c.Idle == 0 || nowMS-c.IdleMS > proofMarginMS) {
+		c.Idle, c.IdleMS = c.Idle+1, nowMS
 	}
 	c.Count++
 	c.LifeMS = max(min(lifeMS, typicalMS), c.LifeMS-c.LifeMS/4)

@@ -113,7 +113,7 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 
 // standing returns the parts of a member's rank that come from its own record and its room.
 func (p *planner) standing(c *choice, m *member) (r rank) {
-	if !p.shardPolicies || !p.overlooks(c, m.trust) {
+	if !p.shardPolicies || !p.overlooks(c, m) {
 		r = rank(m.trust) * rankTrust
 	}
 	if m.starts <= 0 {
@@ -123,14 +123,15 @@ func (p *planner) standing(c *choice, m *member) (r rank) {
 }
 
 // overlooks reports whether a worker's record does not matter for a shard.
-func (p *planner) overlooks(c *choice, t trust) bool {
-	switch t { //nolint:exhaustive // the other records always matter
+func (p *planner) overlooks(c *choice, m *member) bool {
+	stranded := c.elsewhere || (c.streak.length >= elsewhereEvery && c.retried[m.name] == 0)
+	switch m.trust { //nolint:exhaustive // the other records always matter
 	case waiting: // one failed move may have been a rare error, so it delays only further moves
 		return true
 	case onProbation: // unless workers crash without shards, the shard's own trouble is better evidence
-		return (c.elsewhere || c.crashes >= fsm.RepeatedCrashes) && p.doomedMS() == 0
+		return (stranded || c.crashes >= fsm.RepeatedCrashes) && p.doomedMS() == 0
 	case suspect: // it may have been repaired, while the trusted workers have broken
-		return c.elsewhere
+		return stranded
 	default:
 		return false
 	}

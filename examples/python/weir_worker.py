@@ -105,7 +105,9 @@ def _register(config: Config, previous: pb.RegisterResponse, shutdown: threading
                 response: pb.RegisterResponse = NodeSessionStub(channel).Register(request, timeout=CALL_SECONDS)
         except grpc.RpcError as cause:
             error = WeirError(cause)
-            name_taken_since = (name_taken_since or now()) if error.reason == "NODE_LIVE" else None
+            # A silent holder of the name is a crashed predecessor, whose expiry elections can postpone.
+            name_taken = error.reason == "NODE_LIVE" and "holder_silent" not in error.facts
+            name_taken_since = (name_taken_since or now()) if name_taken else None
             if name_taken_since and now() - name_taken_since > NAME_WAIT_SECONDS:
                 raise error from None
             if error.reason in ("NODE_LIVE", "FEATURE_LEVEL", "GENERATION_TOO_OLD"):

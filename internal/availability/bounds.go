@@ -24,6 +24,8 @@ const (
 	MinShare    = 0.9
 	ShareWindow = time.Minute
 
+	// commitTime is how long a report may take to be committed.
+	commitTime = 100 * time.Millisecond
 	// commitsPerStart counts the log writes, of the leader and then of a follower, between the end of one owner and the start of
 	// the next: two commands, each of which may wait for an earlier one.
 	commitsPerStart = 8

@@ -249,3 +249,16 @@ func TestMeasure(t *testing.T) {
 func TestStepsAreJoinedUpToTheLongestPause(t *testing.T) {
 	require.Equal(t, []Interval{span(1, 3), span(7, 8)}, Steps([]time.Duration{sec(2), sec(1), sec(3), sec(5), sec(7), sec(8)}, sec(1)))
 }
+
+func TestAStopThatNoLeaderHasHeardCostsALease(t *testing.T) {
+	stoppedAt := func(stop, resumed float64) []Kind {
+		run := failover(resumed)
+		run.Shards[0].Ownerships[0] = owns("a", 0, stop)
+		run.Workers[0].Ineligible = []Interval{span(90, end)}
+		run.Outages = []Interval{span(95, 105)}
+		return kinds(run, nil)
+	}
+	require.Empty(t, stoppedAt(94.95, 118))
+	require.Equal(t, []Kind{Gap}, stoppedAt(95, 120))
+	require.Equal(t, []Kind{Gap}, stoppedAt(94, 118), "the leader had a second to learn of the stop")
+}

@@ -130,7 +130,7 @@ func (f *facts) mayHaveChosen(l loss) bool {
 // releaseWasLost reports whether a handler of the lost worker had returned, but no leader could be told before the loss.
 func (f *facts) releaseWasLost(s *Shard, l loss) bool {
 	return slices.ContainsFunc(s.Ownerships, func(o Ownership) bool {
-		return o.Worker == l.worker.ID && o.Held.To < l.at && f.leaderless.covers(Interval{o.Held.To, l.at})
+		return o.Worker == l.worker.ID && o.Held.To < l.at && f.leaderless.covers(Interval{min(o.Held.To+commitTime, l.at-1), l.at})
 	})
 }
 
