@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
@@ -64,6 +65,9 @@ func nameHash(name fsm.NodeName) (hash uint64) {
 func (p *planner) spreadHosts() {
 	if !p.optimizing() || p.paused || p.group.Status != fsm.ChangefeedRunning {
 		return
+	}
+	if !slices.ContainsFunc(p.nodes, func(n *node) bool { return n.placements == 0 }) {
+		return // the usual case, which does not need the pool
 	}
 	f := p.feedByID(p.group.ID)
 	pool := p.pool(f)

@@ -74,6 +74,20 @@ func TestRemovingAGroupWarnsOfItsLiveWorkers(t *testing.T) {
 	})
 }
 
+func TestTheLimitOfShardsPerWorkerNeedsLevel5(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
+		r.fails("group create h --shards 4 --max-shards-per-worker 2", ExitRejected, "FEATURE_LEVEL")
+		r.atLevel(fsm.Level5)
+		r.must("group create h --shards 4 --max-shards-per-worker 2 --spread-by zone")
+		require.Regexp(t, `most per worker +2\n`, r.must("group get h").stdout)
+		r.must("group update h --max-shards-per-worker 0")
+		shown := r.must("group get h").stdout
+		require.NotContains(t, shown, "most per worker")
+		require.Regexp(t, `spread by +zone\n`, shown)
+	})
+}
+
 func TestGroupCommandsExplainMistakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
