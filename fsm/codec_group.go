@@ -121,6 +121,8 @@ func (t *changefeedTail5) code(c *wire.Coder) {
 	c.Uint64(&t.crashes.LastMS)
 	c.Uint64(&t.crashes.IdleMS)
 	wire.Uint32(c, &t.crashes.Idle)
+	wire.Uint32(c, &t.crashes.Alike)
+	c.Uint64(&t.crashes.TypicalMS)
 	wire.Str(c, &t.crashes.Last)
 }
 

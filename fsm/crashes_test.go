@@ -62,14 +62,21 @@ func (c crashCluster) crash(seconds int, shards ...string) {
 	c.expire("jobs/w")
 }
 
+// crashOlder is crash for a worker that has outlived its predecessors before it gets the shards.
+func (c crashCluster) crashOlder(seconds int, shards ...string) {
+	c.start("jobs/w")
+	c.pass(20)
+	c.crash(seconds, shards...)
+}
+
 func TestAShardIsIsolatedOnceItHasMoreCrashesThanItsNeighbors(t *testing.T) {
 	c := newCrashCluster(t, fsm.Level5)
 	for range 3 {
 		c.crash(1, "a", "b")
 	}
 	require.Equal(t, fsm.ShardCrashes{Count: 3, Among: 2, RanMS: 1000, ProofMS: 4000}, c.crashes("a"))
-	c.crash(1, "a")
-	c.crash(1, "a", "b")
+	c.crashOlder(1, "a")
+	c.crashOlder(1, "a", "b")
 	require.Equal(t, fsm.ShardCrashes{Count: 5, Among: 1, Alone: 2, RanMS: 1000, ProofMS: 8000}, c.crashes("a"))
 	require.False(t, c.crashes("b").Isolated())
 
@@ -121,6 +128,8 @@ func TestALongerRunClearsAShard(t *testing.T) {
 	})
 	t.Run("not the wait of two leaders", func(t *testing.T) {
 		c := isolate(t)
+		c.start("jobs/w")
+		c.pass(20)
 		c.start("jobs/w", "a")
 		c.pass(3)
 		c.ok(&fsm.BeginTerm{Server: "s1"})
@@ -140,7 +149,7 @@ func TestWorkersCountAsACrashLoopOnlyIfTheyCrashInTurn(t *testing.T) {
 	require.EqualValues(t, 1, c.group().WorkerCrashes.Count)
 
 	c.crash(15)
-	require.Equal(t, fsm.WorkerCrashes{Count: 2, LifeMS: 15_000, FirstMS: 38_000, LastMS: 57_000, IdleMS: 57_000, Idle: 1, Last: "jobs/w"},
+	require.Equal(t, fsm.WorkerCrashes{Count: 2, LifeMS: 15_000, FirstMS: 38_000, LastMS: 57_000, IdleMS: 57_000, Idle: 1, TypicalMS: 15_000, Last: "jobs/w"},
 		c.group().WorkerCrashes)
 	c.crash(400)
 	require.EqualValues(t, 2, c.group().WorkerCrashes.Count, "a worker that has grown old is no evidence")
@@ -164,16 +173,41 @@ func TestNoShardIsBlamedForAWorkerThatWouldHaveCrashedWithoutIt(t *testing.T) {
 	c.crash(2, "a")
 	require.EqualValues(t, 1, c.crashes("a").Count)
 
-	c.start("jobs/w")
-	c.pass(20)
-	c.crash(2, "a")
+	c.crashOlder(2, "a")
 	require.EqualValues(t, 2, c.crashes("a").Count, "this worker had outlived the others")
+}
+
+func TestCrashesAtTheWorkersUsualAgeAreNoFurtherEvidence(t *testing.T) {
+	c := newCrashCluster(t, fsm.Level5)
+	for range 6 {
+		c.crash(1, "a")
+	}
+	require.EqualValues(t, 1, c.crashes("a").Alone)
+	crashes := c.group().WorkerCrashes
+	require.EqualValues(t, 3250, crashes.UsualEndMS(c.s.Meta().TimeMS))
+	c.crashOlder(1, "a")
+	require.EqualValues(t, 2, c.crashes("a").Alone)
+}
+
+func TestCrashesWithoutShardsWeakenTheEvidenceAgainstAnIsolatedOne(t *testing.T) {
+	c := newCrashCluster(t, fsm.Level5)
+	for i := range 5 {
+		c.start("jobs/w")
+		c.pass(i % 2 * 20)
+		c.crash(1, "a")
+	}
+	require.EqualValues(t, 3, c.crashes("a").Alone)
+	c.crash(1)
+	c.crash(1)
+	require.EqualValues(t, 1, c.crashes("a").Alone)
 }
 
 func TestLateCrashesAreWeakerEvidence(t *testing.T) {
 	c := newCrashCluster(t, fsm.Level5)
-	for range 5 {
+	for i := range 5 {
 		require.False(t, c.crashes("a").Isolated())
+		c.start("jobs/w")
+		c.pass(i % 2 * 60)
 		c.crash(20, "a")
 	}
 	require.True(t, c.crashes("a").Isolated())

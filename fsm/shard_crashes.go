@@ -18,7 +18,7 @@ const (
 	RepeatedCrashes = 3
 	// A crash that comes more than promptCrashMS after a shard's start is weak evidence, because unrelated crashes look the same. It
 	// takes lateCrashes of those in a row to isolate the shard.
-	promptCrashMS = 3_000
+	promptCrashMS = 5_000
 	lateCrashes   = 5
 	// crashHorizonMS is the longest run of a shard, or life of a worker, that says anything about the cause of its end.
 	crashHorizonMS = 300_000
@@ -104,8 +104,9 @@ func (s *State) creditRun(row *Dispatcher) {
 }
 
 // blameShards records a worker's crash, which happened undetectedMS ago, for each of its shards. It returns true if one of them
-// was isolated already, and so explains the crash.
-func (s *State) blameShards(n Node, undetectedMS uint64) (explained bool) {
+// was isolated already, and so explains the crash. If the worker has died at the usual age of its group's workers, no shard explains
+// that, and the evidence against an isolated one does not grow.
+func (s *State) blameShards(n Node, undetectedMS, slackMS uint64, usualAge bool) (explained bool) {
 	var shards []Table
 	var counts []uint32
 	for _, row := range slices.Collect(s.DispatchersOn(n.Incarnation)) {
@@ -124,16 +125,26 @@ func (s *State) blameShards(n Node, undetectedMS uint64) (explained bool) {
 		c := &t.Crashes
 		fewer, _ := slices.BinarySearch(counts, c.Count)
 		c.Among = uint32(len(counts) - fewer)
-		if c.Count >= RepeatedCrashes && c.Among == 1 {
+		if c.Count >= RepeatedCrashes && c.Among == 1 && (c.Alone == 0 || !usualAge) {
 			c.Alone++
 		}
-		c.ProofMS = min(2*c.RanMS+proofMarginMS, crashHorizonMS)
+		c.ProofMS = min(2*c.RanMS+slackMS+proofMarginMS, crashHorizonMS)
 		if c.Alone > 1 {
 			c.ProofMS = max(c.ProofMS, min(c.ProofMS<<min(c.Alone-1, maxProofDoublings), maxDoubledProofMS))
 		}
 		s.setTable(t)
 	}
-	return explained
+	return explained && !usualAge
+}
+
+// doubtIsolations is called when the group's workers have turned out to crash without shards. The crashes that its isolated shards
+// had alone may have had the same cause, so they count as one.
+func (s *State) doubtIsolations(group ChangefeedID) {
+	for _, id := range slices.Collect(s.isolated.of(uint64(group))) {
+		t, _ := s.Table(TableID(id))
+		t.Crashes.Alone = 1
+		s.setTable(t)
+	}
 }
 
 // after returns the record with one more crash. The run before the first crash says little, because the shard's data may have
@@ -142,13 +153,14 @@ func (c ShardCrashes) after(ranMS uint64) ShardCrashes {
 	switch {
 	case ranMS >= crashHorizonMS:
 		return ShardCrashes{Count: 1}
-	case ranMS >= c.ProofMS:
+	// A short run in one of the first crashes may be a coincidence, so a prompt crash does not clear the shard yet.
+	case ranMS >= c.ProofMS && (c.Count == 0 || c.Count >= RepeatedCrashes || ranMS > promptCrashMS):
 		return ShardCrashes{Count: 1, RanMS: ranMS}
 	case c.Count == 1:
 		return ShardCrashes{Count: 2, RanMS: ranMS}
 	}
 	next := ShardCrashes{Count: c.Count + 1, RanMS: max(ranMS, c.RanMS-c.RanMS/4)}
-	if max(ranMS, c.RanMS)-min(ranMS, c.RanMS) <= c.RanMS/4+proofMarginMS {
+	if alike(ranMS, c.RanMS) {
 		next.Alone = c.Alone
 	}
 	return next

@@ -12,6 +12,8 @@ const (
 	outliveMarginMS = 5_000
 	// Two crashes of workers that lived for longer than shortLifeMS may be a coincidence, so it then takes three.
 	shortLifeMS = 60_000
+	// maxAlike keeps a long run of similar lives from outweighing several different ones.
+	maxAlike = 4
 )
 
 // WorkerCrashes describes a group's latest run of workers that were lost soon after they had registered. It is zero below [Level5].
@@ -25,6 +27,9 @@ type WorkerCrashes struct {
 	FirstMS, LastMS, IdleMS uint64
 	// Idle counts the occasions on which workers without shards were lost.
 	Idle uint32
+	// Alike grows with each crash that ends a life of about TypicalMS, and is halved by any other.
+	Alike     uint32
+	TypicalMS uint64
 	// Last is the latest one's name.
 	Last NodeName
 }
@@ -48,53 +53,93 @@ func (c *WorkerCrashes) DoomedMS(nowMS uint64) uint64 {
 	return c.OutliveMS(nowMS)
 }
 
-// undetectedMS estimates how long ago a worker has crashed. An expiry comes one lease after the crash. If the present leader has
-// never renewed the worker, its predecessor may have waited for up to another lease. Assuming that it did makes runs look too
-// short rather than too long, so that an election cannot clear a guilty shard.
-func (s *State) undetectedMS(n *Node, why endCause) uint64 {
-	switch {
-	case why.reason != EndedByExpiry:
+// UsualEndMS returns the age by which the workers crash, if they keep doing so at about the same age, and otherwise zero. That
+// suggests a bad release, but does not prove it: a shard that is given to each new worker at the same age has the same effect.
+func (c *WorkerCrashes) UsualEndMS(nowMS uint64) uint64 {
+	if c.Alike < 2 || c.OutliveMS(nowMS) == 0 {
 		return 0
-	case n.LastTick <= s.meta.BeganAt:
-		return 2*uint64(n.LeaseMS) + proofMarginMS
-	default:
-		return uint64(n.LeaseMS)
 	}
+	return c.TypicalMS + toleranceMS(c.TypicalMS)
+}
+
+// toleranceMS returns by how much two measurements of a duration may differ if they have the same cause.
+func toleranceMS(ms uint64) uint64 { return ms/4 + proofMarginMS }
+
+func alike(ms, referenceMS uint64) bool {
+	return max(ms, referenceMS)-min(ms, referenceMS) <= toleranceMS(referenceMS)
+}
+
+// undetectedMS returns how long ago a worker has crashed: at most atMostMS, and perhaps slackMS less. An expiry comes one lease after
+// the crash. If the present leader has never renewed the worker, its predecessor may have waited for up to another lease. Assuming
+// that it did makes runs look too short rather than too long, so that an election cannot clear a guilty shard.
+func (s *State) undetectedMS(n *Node, why endCause) (atMostMS, slackMS uint64) {
+	if why.reason != EndedByExpiry {
+		return 0, 0
+	}
+	if n.LastTick <= s.meta.BeganAt {
+		slackMS = uint64(n.LeaseMS) + proofMarginMS
+	}
+	return uint64(n.LeaseMS) + slackMS, slackMS
 }
 
 // recordCrash is called for a live worker that has expired or exited, before its placements end.
 func (s *State) recordCrash(n Node, why endCause) {
-	undetectedMS := s.undetectedMS(&n, why)
+	undetectedMS, slackMS := s.undetectedMS(&n, why)
 	group, exists := s.Group(n.Group)
 	nowMS := s.meta.TimeMS
 	lifeMS := nowMS - n.RegisteredMS - min(nowMS-n.RegisteredMS, undetectedMS)
 	c := &group.WorkerCrashes
-	if !exists || (lifeMS >= c.DoomedMS(nowMS) && s.blameShards(n, undetectedMS)) {
+	if !exists {
 		return
 	}
+	explained := lifeMS >= c.DoomedMS(nowMS) && s.blameShards(n, undetectedMS, slackMS, lifeMS < c.UsualEndMS(nowMS))
 	switch {
 	case lifeMS >= crashHorizonMS:
 		return
+	case explained: // if the shard is healthy after all, its workers keep dying at one age
+		c.compare(lifeMS, slackMS)
+		s.setChangefeed(group)
+		return
 	case c.Count == 0 || nowMS-c.LastMS > workerCrashMemoryMS:
-		*c = WorkerCrashes{FirstMS: nowMS - min(nowMS, undetectedMS, uint64(n.LeaseMS))}
+		*c = WorkerCrashes{FirstMS: nowMS - min(nowMS, undetectedMS-slackMS)}
 	case n.RegisteredMS+proofMarginMS < c.FirstMS:
 		return
 	}
-	c.add(n.Name, lifeMS, nowMS, s.Load(n.Incarnation).Placements == 0)
+	wasDoomed := c.DoomedMS(nowMS) > 0
+	c.compare(lifeMS, slackMS)
+	c.add(&n, min(max(c.LifeMS, lifeMS), lifeMS+slackMS), nowMS, s.Load(n.Incarnation).Placements == 0)
+	if !wasDoomed && c.DoomedMS(nowMS) > 0 {
+		s.doubtIsolations(group.ID)
+	}
 	s.setChangefeed(group)
+}
+
+// compare notes whether a life, which may have been up to slackMS longer, is like the earlier ones.
+func (c *WorkerCrashes) compare(lifeMS, slackMS uint64) {
+	nearestMS := min(max(c.TypicalMS, lifeMS), lifeMS+slackMS)
+	if c.Count > 0 && alike(nearestMS, c.TypicalMS) {
+		c.Alike = min(c.Alike+1, maxAlike)
+		return
+	}
+	c.Alike /= 2
+	if c.Alike == 0 {
+		c.TypicalMS = lifeMS + slackMS/2
+	}
 }
 
 // add counts a crash. One that ends a much longer life than the others probably has another cause, such as the loss of a machine. It
 // therefore raises LifeMS only by a step, and is no evidence that the others crash without shards.
-func (c *WorkerCrashes) add(name NodeName, lifeMS, nowMS uint64, idle bool) {
-	if c.Count < 2 { // the first may have been a healthy worker of any age, which the bad release then replaced
+func (c *WorkerCrashes) add(n *Node, lifeMS, nowMS uint64, idle bool) {
+	// The first may have been a healthy worker of any age, which the bad release then replaced. A life that is shorter by only a
+	// lease is no sign of that, because a restarted worker waits so long for its name.
+	if c.Count == 0 || (c.Count == 1 && c.LifeMS > lifeMS+uint64(n.LeaseMS)+proofMarginMS) {
 		c.LifeMS = lifeMS
 	}
-	typicalMS := c.longestLifeMS()
-	if idle && c.Count > 0 && lifeMS <= typicalMS && (c.Idle == 0 || nowMS-c.IdleMS > proofMarginMS) {
+	longestMS := c.longestLifeMS()
+	if idle && c.Count > 0 && lifeMS <= longestMS && (c.Idle == 0 || nowMS-c.IdleMS > proofMarginMS) {
 		c.Idle, c.IdleMS = c.Idle+1, nowMS
 	}
 	c.Count++
-	c.LifeMS = max(min(lifeMS, typicalMS), c.LifeMS-c.LifeMS/4)
-	c.LastMS, c.Last = nowMS, name
+	c.LifeMS = max(min(lifeMS, longestMS), c.LifeMS-c.LifeMS/16)
+	c.LastMS, c.Last = nowMS, n.Name
 }

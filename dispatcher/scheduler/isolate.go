@@ -18,6 +18,9 @@ import (
 // maxHoldMS is the longest that a suspect waits for its turn. It may well be healthy.
 const maxHoldMS = 8_000
 
+// registrationMS is how long a worker may take to register once its name is free.
+const registrationMS = 1_000
+
 // crashesOf returns the crashes of which a shard has not been cleared.
 func (p *planner) crashesOf(row fsm.Dispatcher) fsm.ShardCrashes {
 	if !p.shardPolicies {
@@ -49,12 +52,12 @@ func (p *planner) crashCounts(n *node) map[uint32]int {
 }
 
 // awaitsWave reports whether an absent shard must let the suspects on its destination run first. The suspects are divided among as
-// many waves as fit into maxHoldMS, which is only one if their crashes come late.
+// many waves as fit into maxHoldMS. Even two tell them apart, unless the crash would come only after the second has started.
 func (p *planner) awaitsWave(row fsm.Dispatcher, c fsm.ShardCrashes, to *member) bool {
-	if c.Count < fsm.RepeatedCrashes || c.ProofMS == 0 || c.ProofMS > maxHoldMS || p.nowMS-row.PhaseMS >= maxHoldMS || !p.wasLost(row) {
+	if c.Count < fsm.RepeatedCrashes || !c.Prompt() || p.nowMS-row.PhaseMS >= maxHoldMS || !p.wasLost(row) {
 		return false
 	}
-	parts := len(p.nodes) * int(maxHoldMS/c.ProofMS+1)
+	parts := len(p.nodes) * (1 + max(1, int(maxHoldMS/max(c.ProofMS, 1))))
 	return p.suspectsOn(to.node, c.Count) >= (int(c.Among)+parts-1)/parts
 }
 
@@ -146,9 +149,9 @@ func (i *isolation) hasHealthyShards() bool {
 func (i *isolation) others(m *member) int { return int(m.placements) - i.hosted[m.node] }
 
 // emptiest returns the worker of at least a given age on which a crash would do the least harm. It passes over workers that are
-// likely to fail by themselves, because the shard could not prove itself there.
+// known to crash without shards, because the shard could not prove itself there.
 func (i *isolation) emptiest(minAgeMS uint64) (best *member) {
-	doomedMS := min(i.doomedMS(), i.probationMS())
+	doomedMS := min(i.group.WorkerCrashes.DoomedMS(i.nowMS), i.probationMS())
 	for j := range i.workers.members {
 		m := &i.workers.members[j]
 		if m.trust >= suspect || m.ageMS < max(minAgeMS, doomedMS) {
@@ -169,19 +172,19 @@ func (i *isolation) emptiest(minAgeMS uint64) (best *member) {
 // retry starts an isolated shard if its time has come. It empties a worker first if none is empty.
 func (i *isolation) retry(row fsm.Dispatcher) {
 	c, waitedMS := i.crashesOf(row), i.nowMS-row.PhaseMS
-	// A worker that has only just started may be about to crash by itself.
-	minAgeMS := min(c.ProofMS, maxHoldMS)
 	to := i.emptiest(0)
-	if to != nil && to.ageMS < minAgeMS && waitedMS >= maxHoldMS {
-		to = cmp.Or(i.emptiest(minAgeMS), to)
-	}
 	if to == nil {
 		return
+	}
+	minAgeMS := i.minAgeMS(c)
+	// If the empty worker is younger than the wait, its predecessor has crashed without the shard, and so would it.
+	if to.ageMS < minAgeMS && waitedMS >= maxHoldMS && to.ageMS+registrationMS < waitedMS {
+		to = cmp.Or(i.emptiest(minAgeMS), to)
 	}
 	risk := i.riskOn(to)
 	dueMS := risk.delayMS(c)
 	// A shard that is probably healthy waits at most maxHoldMS. If its crash comes late, the worker can be emptied after the start.
-	urgent := !i.wasLost(row) || (dueMS < maxHoldMS && (waitedMS >= maxHoldMS || !c.Prompt()))
+	urgent := !i.wasLost(row) || (dueMS < maxHoldMS && (waitedMS >= maxHoldMS || (!c.Prompt() && to.ageMS >= minAgeMS)))
 	if !urgent && (waitedMS < dueMS || to.ageMS < minAgeMS) {
 		return
 	}
@@ -190,6 +193,18 @@ func (i *isolation) retry(row fsm.Dispatcher) {
 		i.start(row, to, "it has killed workers, and is retried apart from the other shards")
 		i.hosted[to.node]++
 	}
+}
+
+// minAgeMS returns how old a worker must be for its crash to be evidence against the shard. One that has only just started may be
+// about to crash by itself, and so may one that has yet to pass the age at which its predecessors did.
+func (i *isolation) minAgeMS(c fsm.ShardCrashes) (ageMS uint64) {
+	if c.Prompt() {
+		ageMS = min(c.ProofMS, maxHoldMS)
+	}
+	if workers := &i.group.WorkerCrashes; workers.UsualEndMS(i.nowMS) > 0 {
+		ageMS = max(ageMS, workers.TypicalMS+workers.TypicalMS/8+2*registrationMS)
+	}
+	return ageMS
 }
 
 // risk is what a retry of an isolated shard may cost.

@@ -6,7 +6,11 @@ package scheduler
 
 func (p *planner) outliveMS() uint64 { return p.group.WorkerCrashes.OutliveMS(p.nowMS) }
 
-func (p *planner) doomedMS() uint64 { return p.group.WorkerCrashes.DoomedMS(p.nowMS) }
+// doomedMS returns the age below which a worker is likely to crash whatever shards it has, or zero.
+func (p *planner) doomedMS() uint64 {
+	c := &p.group.WorkerCrashes
+	return max(c.DoomedMS(p.nowMS), c.UsualEndMS(p.nowMS))
+}
 
 // probationMS returns the age below which a worker is on probation. Only workers that are much younger than the oldest one are,
 // because otherwise nothing sets them apart.

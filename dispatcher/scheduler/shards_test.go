@@ -179,8 +179,10 @@ func TestAShardThatKillsItsWorkersIsFoundAndKeptApart(t *testing.T) {
 				w.crash(row.Incarnation)
 				w.worker("g", fmt.Sprint("restart", len(victims)))
 			}
-			require.Equal(t, "isolated", w.explain(poison))
+			shard, _ := w.s.Table(poison)
+			require.True(t, shard.Crashes.Isolated())
 			if workers == 1 {
+				require.Equal(t, "isolated", w.explain(poison))
 				require.LessOrEqual(t, len(victims), 10, "with no worker to spare, the retries become rare")
 				return
 			}

@@ -38,6 +38,11 @@ func (f *facts) untilRetried(s *Shard) set {
 	}
 	waits := extended(s.Broken, f.Lease+IsolationBackoff)
 	for i := range waits {
+		for _, outage := range f.leaderless { // the delay counts log time, which pauses without a leader
+			if outage.touches(waits[i]) {
+				waits[i].To += outage.Length()
+			}
+		}
 		for _, short := range f.noSpare {
 			if short.touches(waits[i]) {
 				waits[i].To = max(waits[i].To, short.To+IsolationBackoff)

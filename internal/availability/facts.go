@@ -62,8 +62,10 @@ func newFacts(run *Run) *facts {
 func (f *facts) describe(w *Worker) *workerFacts {
 	registered := w.Alive
 	for i := range f.Workers {
-		// A name stays taken until the lease of its previous holder has expired.
-		if p := &f.Workers[i]; p != w && w.Name != "" && p.Name == w.Name && p.Killed && p.Alive.To <= w.Alive.From {
+		// A name stays taken until the lease of its previous holder has expired. A process that is stopped while it registers cannot
+		// release the name either.
+		p := &f.Workers[i]
+		if p != w && w.Name != "" && p.Name == w.Name && (p.Killed || p.Alive.Length() < commitTime) && p.Alive.To <= w.Alive.From {
 			registered.From = max(registered.From, f.expiry(p.Alive.To))
 		}
 	}
