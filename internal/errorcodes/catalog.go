@@ -460,6 +460,7 @@ var catalog = []section{
 			"A shard's handler failed without making progress, and its successor has made none yet.",
 			"Read the message and the worker's log.",
 		},
+		{"HANDLER_STOPPING", "A handler has lost its shard, and has not returned yet.", "Make it honor its context promptly."},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
 		{
 			"GROUP_HAS_WORKERS",

@@ -8,6 +8,7 @@ const (
 	reasonPanicked = "HANDLER_PANICKED"
 	reasonReturned = "HANDLER_RETURNED"
 	reasonStuck    = "HANDLER_STUCK"
+	reasonStopping = "HANDLER_STOPPING"
 	reasonHung     = "HANDLER_HUNG"
 	reasonRetrying = "HANDLER_RETRYING"
 )

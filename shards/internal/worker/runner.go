@@ -143,10 +143,14 @@ func (r *runner) await(returned <-chan noderuntime.FinalReport) noderuntime.Fina
 	defer grace.Stop()
 	late := r.worker.Timers.NewTimer(r.worker.StopGrace - r.worker.StopGrace/5)
 	defer late.Stop()
+	lingering := r.worker.Timers.NewTimer(lingerAfter)
+	defer lingering.Stop()
 	for {
 		select {
 		case report := <-returned:
 			return report
+		case <-lingering.C():
+			r.reportLingering()
 		case <-late.C():
 			r.endLasting()
 		case <-grace.C():
@@ -157,6 +161,17 @@ func (r *runner) await(returned <-chan noderuntime.FinalReport) noderuntime.Fina
 			}
 			r.worker.Abort(errors.New(reasonHung + ": " + r.hungDetail()))
 		}
+	}
+}
+
+// lingerAfter is how long a handler that has lost its shard may take to return before the leader is told.
+const lingerAfter = 500 * time.Millisecond
+
+// reportLingering reports a stall if the worker itself has ended the ownership, for example after a lapse. The leader has ordered no
+// stop then, so until the handler returns, nothing else would show that the shard does no work.
+func (r *runner) reportLingering() {
+	if lost, ok := errors.AsType[*LostError](r.Check()); ok && lost.Reason != reasonReturned {
+		r.SetStall(&r.lost, reasonStopping, "the handler has not returned since it lost the shard: "+lost.Detail, r.worker.Node.Elapsed())
 	}
 }
 

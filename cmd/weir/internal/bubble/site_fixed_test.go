@@ -110,6 +110,17 @@ func TestWorld_DeadWorkerIsReportedAfterAnElection(t *testing.T) {
 	})
 }
 
+// The lease lapses for lack of a quorum, and is renewed afterwards. The handler has lost its shard, but never returns to say so.
+func TestWorld_HandlerThatHangsAfterALapseIsReported(t *testing.T) {
+	onSite(t, testflag.Seed(), func(s *site) {
+		a := s.launch(appConfig{name: "lapsed", shards: 3, workers: 3, progressDeadline: 8 * time.Second, stopGrace: 20 * time.Second})
+		s.loseQuorum(seconds(10, 23))
+		a.stuckHandler(17*time.Second, 0, true)
+		s.runUntil(60 * time.Second)
+		s.requireAvailable()
+	})
+}
+
 func TestWorld_BusyGroupDoesNotDelayBalancingOfOthers(t *testing.T) {
 	for name, disturb := range map[string]func(*site){
 		"slow drain": func(s *site) {
