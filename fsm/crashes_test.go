@@ -202,6 +202,26 @@ func TestCrashesWithoutShardsWeakenTheEvidenceAgainstAnIsolatedOne(t *testing.T)
 	require.EqualValues(t, 1, c.crashes("a").Alone)
 }
 
+func TestWorkersThatAreLostTogetherWeakenTheEvidenceAgainstAShard(t *testing.T) {
+	for _, order := range [][]fsm.NodeName{{"jobs/w", "jobs/x"}, {"jobs/x", "jobs/w"}} {
+		c := newCrashCluster(t, fsm.Level5)
+		c.start("jobs/x", "b")
+		for i := range 5 {
+			c.start("jobs/w")
+			c.pass(i % 2 * 20)
+			c.crash(1, "a")
+		}
+		require.EqualValues(t, 3, c.crashes("a").Alone)
+		c.start("jobs/w")
+		c.pass(40)
+		c.start("jobs/w", "a")
+		c.pass(3)
+		c.expire(order[0])
+		c.expire(order[1])
+		require.EqualValues(t, 1, c.crashes("a").Alone, "%v", order)
+	}
+}
+
 func TestLateCrashesAreWeakerEvidence(t *testing.T) {
 	c := newCrashCluster(t, fsm.Level5)
 	for i := range 5 {

@@ -103,10 +103,17 @@ func (s *State) creditRun(row *Dispatcher) {
 	s.setTable(t)
 }
 
-// blameShards records a worker's crash, which happened undetectedMS ago, for each of its shards. It returns true if one of them
-// was isolated already, and so explains the crash. If the worker has died at the usual age of its group's workers, no shard explains
-// that, and the evidence against an isolated one does not grow.
-func (s *State) blameShards(n Node, undetectedMS, slackMS uint64, usualAge bool) (explained bool) {
+// workerCrash is what is known of a crash; see undetectedMS.
+type workerCrash struct {
+	undetectedMS, slackMS uint64
+	// usualAge means that the worker has died at the usual age of its group's workers. The evidence against an isolated shard then
+	// does not grow. together means that another worker was lost at the same time, which casts doubt on that evidence.
+	usualAge, together bool
+}
+
+// blameShards records a worker's crash for each of its shards. It returns true if one of them was isolated already, and so
+// explains the crash.
+func (s *State) blameShards(n Node, crash workerCrash) (explained bool) {
 	var shards []Table
 	var counts []uint32
 	for _, row := range slices.Collect(s.DispatchersOn(n.Incarnation)) {
@@ -116,7 +123,7 @@ func (s *State) blameShards(n Node, undetectedMS, slackMS uint64, usualAge bool)
 		t, _ := s.Table(row.Table)
 		ranMS := s.ranMS(&row)
 		wasIsolated := t.Crashes.Isolated()
-		t.Crashes = t.Crashes.after(ranMS - min(ranMS, undetectedMS))
+		t.Crashes = t.Crashes.after(ranMS - min(ranMS, crash.undetectedMS))
 		explained = explained || (wasIsolated && t.Crashes.Count >= RepeatedCrashes)
 		shards, counts = append(shards, t), append(counts, t.Crashes.Count)
 	}
@@ -125,23 +132,30 @@ func (s *State) blameShards(n Node, undetectedMS, slackMS uint64, usualAge bool)
 		c := &t.Crashes
 		fewer, _ := slices.BinarySearch(counts, c.Count)
 		c.Among = uint32(len(counts) - fewer)
-		if c.Count >= RepeatedCrashes && c.Among == 1 && (c.Alone == 0 || !usualAge) {
+		if c.Count >= RepeatedCrashes && c.Among == 1 && (c.Alone == 0 || !crash.usualAge) {
 			c.Alone++
 		}
-		c.ProofMS = min(2*c.RanMS+slackMS+proofMarginMS, crashHorizonMS)
+		c.ProofMS = min(2*c.RanMS+crash.slackMS+proofMarginMS, crashHorizonMS)
+		if crash.together {
+			c.Alone = min(c.Alone, 1)
+		}
 		if c.Alone > 1 {
 			c.ProofMS = max(c.ProofMS, min(c.ProofMS<<min(c.Alone-1, maxProofDoublings), maxDoubledProofMS))
 		}
 		s.setTable(t)
 	}
-	return explained && !usualAge
+	return explained && !crash.usualAge
 }
 
-// doubtIsolations is called when the group's workers have turned out to crash without shards. The crashes that its isolated shards
-// had alone may have had the same cause, so they count as one.
-func (s *State) doubtIsolations(group ChangefeedID) {
-	for _, id := range slices.Collect(s.isolated.of(uint64(group))) {
-		t, _ := s.Table(TableID(id))
+// doubtIsolations is called when some isolated shards may have been blamed wrongly. The crashes that each had alone count as one.
+func (s *State) doubtIsolations(group ChangefeedID, concerned func(*Dispatcher) bool) {
+	var doubted []Table
+	for t, row := range s.IsolatedShards(group) {
+		if t.Crashes.Alone > 1 && concerned(&row) {
+			doubted = append(doubted, t)
+		}
+	}
+	for _, t := range doubted {
 		t.Crashes.Alone = 1
 		s.setTable(t)
 	}

@@ -82,6 +82,14 @@ func (s *State) undetectedMS(n *Node, why endCause) (atMostMS, slackMS uint64) {
 	return uint64(n.LeaseMS) + slackMS, slackMS
 }
 
+// justLostWorker reports whether the group's latest placement to end was lost with its worker a moment ago.
+func (d *data) justLostWorker(group ChangefeedID) bool {
+	for r := range d.RecentPlacementsOf(group) {
+		return r.Lost() && d.meta.TimeMS-r.EndedMS <= proofMarginMS
+	}
+	return false
+}
+
 // recordCrash is called for a live worker that has expired or exited, before its placements end.
 func (s *State) recordCrash(n Node, why endCause) {
 	undetectedMS, slackMS := s.undetectedMS(&n, why)
@@ -92,7 +100,12 @@ func (s *State) recordCrash(n Node, why endCause) {
 	if !exists {
 		return
 	}
-	explained := lifeMS >= c.DoomedMS(nowMS) && s.blameShards(n, undetectedMS, slackMS, lifeMS < c.UsualEndMS(nowMS))
+	// A shard kills only its own worker, so workers that are lost together have another cause.
+	s.doubtIsolations(group.ID, func(row *Dispatcher) bool { return row.Phase == Absent && nowMS-row.PhaseMS <= proofMarginMS })
+	crash := workerCrash{
+		undetectedMS: undetectedMS, slackMS: slackMS, usualAge: lifeMS < c.UsualEndMS(nowMS), together: s.justLostWorker(group.ID),
+	}
+	explained := lifeMS >= c.DoomedMS(nowMS) && s.blameShards(n, crash)
 	switch {
 	case lifeMS >= crashHorizonMS:
 		return
@@ -109,7 +122,7 @@ func (s *State) recordCrash(n Node, why endCause) {
 	c.compare(lifeMS, slackMS)
 	c.add(&n, min(max(c.LifeMS, lifeMS), lifeMS+slackMS), nowMS, s.Load(n.Incarnation).Placements == 0)
 	if !wasDoomed && c.DoomedMS(nowMS) > 0 {
-		s.doubtIsolations(group.ID)
+		s.doubtIsolations(group.ID, func(*Dispatcher) bool { return true }) // their workers may have crashed by themselves too
 	}
 	s.setChangefeed(group)
 }
