@@ -1,3 +1,4 @@
+//nolint:staticcheck // the deprecated names must keep working
 package fence_test
 
 import (
