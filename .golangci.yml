@@ -644,6 +644,9 @@ linters:
       - path: _test\.go$ # tests build short strings
         linters: [modernize]
         text: stringsbuilder
+      - path: deprecated_test\.go$ # deprecated names must keep working
+        linters: [staticcheck]
+        text: SA1019
       - linters: [unparam] # a function literal usually has the signature that its user requires
         text: \$\d
       - path: ^(bench|cmd|jepsen|examples)/

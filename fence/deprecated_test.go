@@ -1,4 +1,3 @@
-//nolint:staticcheck // the deprecated names must keep working
 package fence_test
 
 import (
