@@ -139,7 +139,13 @@ func (f runFault) run(t *testing.T, server singleServer, user *syscall.Credentia
 	if f.watchdog != 0 {
 		require.NoError(t, syscall.Kill(watchdog, f.watchdog))
 	}
-	second.AwaitOutput(t, "started\n")
+	// A wrapper that has only lost its watchdog reports a failure, and may then be its own successor.
+	wait(t, "a successor", func(context.Context) string {
+		if strings.Count(first.Output()+second.Output(), "started\n") < 2 {
+			return "the command has started only once"
+		}
+		return ""
+	})
 	require.NotContains(t, first.Output()+second.Output(), "OVERLAP")
 }
 

@@ -128,8 +128,8 @@ func (p *planner) overlooks(c *choice, m *member) bool {
 	switch m.trust { //nolint:exhaustive // the other records always matter
 	case waiting: // one failed move may have been a rare error, so it delays only further moves
 		return true
-	case onProbation: // unless it is likely to crash by itself, the shard's own trouble is better evidence
-		return (stranded || c.crashes >= fsm.RepeatedCrashes) && m.ageMS >= p.doomedMS()
+	case onProbation: // a stranded shard has nothing to lose, and a suspect's crashes say more unless the worker is likely to crash anyway
+		return stranded || (c.crashes >= fsm.RepeatedCrashes && m.ageMS >= p.doomedMS())
 	case suspect: // it may have been repaired, while the trusted workers have broken
 		return stranded
 	default:
