@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -67,4 +68,30 @@ func outdatedServer(ctx context.Context, api *client.Client, cause error) error 
 		}
 	}
 	return cause
+}
+
+// rejectPartialUpgrade rejects an upgrade that stopped at a level below the one that some server supports. A leader of an
+// earlier release answers with success at its own highest level, which would hide that the rollout is unfinished.
+func rejectPartialUpgrade(ctx context.Context, api *client.Client, reached uint32) error {
+	if reached >= fsm.HighestLevel {
+		return nil
+	}
+	s, err := api.Status(ctx, false, nil)
+	if err != nil {
+		return err
+	}
+	limitedByLeader := slices.ContainsFunc(s.GetMembers(), func(m *weirv1.Member) bool {
+		return m.GetId() == s.GetLeader() && m.GetHighestLevel() <= reached
+	})
+	if !limitedByLeader {
+		return nil
+	}
+	for _, m := range s.GetMembers() {
+		if m.GetVoter() && m.GetHighestLevel() > reached {
+			return &client.Error{Class: client.Rejected, Reason: fsm.FeatureLevel.String(), Message: fmt.Sprintf(
+				"the cluster is at feature level %d, the highest that its leader supports, and server %s supports level %d; "+
+					"upgrade every server first", reached, m.GetId(), m.GetHighestLevel())}
+		}
+	}
+	return nil
 }

@@ -31,6 +31,9 @@ func (c *clusterUpgrade) Run(x *call) error {
 		if err != nil {
 			return err
 		}
+		if err := rejectPartialUpgrade(ctx, x.api, r.GetLevel()); err != nil {
+			return err
+		}
 		return x.printDone(r.GetHeader(), Done{}, "the cluster is at feature level %d", r.GetLevel())
 	})
 }

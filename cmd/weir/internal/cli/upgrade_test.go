@@ -26,3 +26,15 @@ func TestClusterUpgrade(t *testing.T) {
 	require.Contains(t, run(t, f, "cluster", "status").stdout, "level 2 is available: weir cluster upgrade")
 	require.Equal(t, "the cluster is at feature level 2\n", run(t, f, "cluster", "upgrade").stdout)
 }
+
+func TestClusterUpgradeUnderLeaderOfEarlierRelease(t *testing.T) {
+	f := &fakeServer{status: &weirv1.GetStatusResponse{Level: 2, Leader: "s2", Members: []*weirv1.Member{
+		{Id: "s1", Voter: true, HighestLevel: fsm.HighestLevel}, {Id: "s2", Voter: true, HighestLevel: 2},
+	}}}
+	r := run(t, f, "cluster", "upgrade")
+	require.Empty(t, r.stdout)
+	require.Contains(t, r.stderr, "FEATURE_LEVEL: the cluster is at feature level 2")
+
+	f.status.Members[0].HighestLevel = 2
+	require.Equal(t, "the cluster is at feature level 2\n", run(t, f, "cluster", "upgrade").stdout)
+}
