@@ -101,8 +101,8 @@ func (t *shardTail) code(c *wire.Coder) {
 
 func (s *ShardCrashes) code(c *wire.Coder) {
 	wire.Uint32(c, &s.Count)
-	wire.Uint32(c, &s.Among)
-	wire.Uint32(c, &s.Alone)
+	wire.Uint32(c, &s.Suspects)
+	wire.Uint32(c, &s.SingledOut)
 	c.Uint64(&s.RanMS)
 	c.Uint64(&s.ProofMS)
 }

@@ -74,10 +74,10 @@ func TestAShardIsIsolatedOnceItHasMoreCrashesThanItsNeighbors(t *testing.T) {
 	for range 3 {
 		c.crash(1, "a", "b")
 	}
-	require.Equal(t, fsm.ShardCrashes{Count: 3, Among: 2, RanMS: 1000, ProofMS: 4000}, c.crashes("a"))
+	require.Equal(t, fsm.ShardCrashes{Count: 3, Suspects: 2, RanMS: 1000, ProofMS: 4000}, c.crashes("a"))
 	c.crashOlder(1, "a")
 	c.crashOlder(1, "a", "b")
-	require.Equal(t, fsm.ShardCrashes{Count: 5, Among: 1, Alone: 2, RanMS: 1000, ProofMS: 8000}, c.crashes("a"))
+	require.Equal(t, fsm.ShardCrashes{Count: 5, Suspects: 1, SingledOut: 2, RanMS: 1000, ProofMS: 8000}, c.crashes("a"))
 	require.False(t, c.crashes("b").Isolated())
 
 	c.restart()
@@ -105,7 +105,7 @@ func TestALongerRunClearsAShard(t *testing.T) {
 	t.Run("before a crash", func(t *testing.T) {
 		c := isolate(t)
 		c.crash(4, "a")
-		require.Equal(t, fsm.ShardCrashes{Count: 1, Among: 1, RanMS: 4000, ProofMS: 10_000}, c.crashes("a"))
+		require.Equal(t, fsm.ShardCrashes{Count: 1, Suspects: 1, RanMS: 4000, ProofMS: 10_000}, c.crashes("a"))
 	})
 	t.Run("in parts between errors", func(t *testing.T) {
 		c := isolate(t)
@@ -135,7 +135,7 @@ func TestALongerRunClearsAShard(t *testing.T) {
 		c.ok(&fsm.BeginTerm{Server: "s1"})
 		c.pass(3)
 		c.expire("jobs/w")
-		require.EqualValues(t, 2, c.crashes("a").Alone)
+		require.EqualValues(t, 2, c.crashes("a").SingledOut)
 	})
 }
 
@@ -182,11 +182,33 @@ func TestCrashesAtTheWorkersUsualAgeAreNoFurtherEvidence(t *testing.T) {
 	for range 6 {
 		c.crash(1, "a")
 	}
-	require.EqualValues(t, 1, c.crashes("a").Alone)
+	require.EqualValues(t, 1, c.crashes("a").SingledOut)
 	crashes := c.group().WorkerCrashes
 	require.EqualValues(t, 3250, crashes.UsualEndMS(c.s.Meta().TimeMS))
 	c.crashOlder(1, "a")
-	require.EqualValues(t, 2, c.crashes("a").Alone)
+	require.EqualValues(t, 2, c.crashes("a").SingledOut)
+}
+
+func TestACrashLongBeforeTheUsualAgeIsEvidence(t *testing.T) {
+	c := newCrashCluster(t, fsm.Level5)
+	for range 6 {
+		c.crashOlder(1, "a")
+	}
+	require.EqualValues(t, 1, c.crashes("a").SingledOut)
+	c.crash(1, "a")
+	require.EqualValues(t, 2, c.crashes("a").SingledOut)
+}
+
+func TestAShardIsNotBlamedForAWorkerThatWasDeadAlready(t *testing.T) {
+	for seconds, count := range []int{0, 1, 1} {
+		c := newCrashCluster(t, fsm.Level5)
+		c.start("jobs/w")
+		_, row := c.shard("a")
+		c.ok(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: "jobs/w"})
+		c.pass(2 * seconds)
+		c.expire("jobs/w")
+		require.EqualValues(t, count, c.crashes("a").Count, "placed %d s before the expiry", 2*seconds)
+	}
 }
 
 func TestCrashesWithoutShardsWeakenTheEvidenceAgainstAnIsolatedOne(t *testing.T) {
@@ -196,10 +218,10 @@ func TestCrashesWithoutShardsWeakenTheEvidenceAgainstAnIsolatedOne(t *testing.T)
 		c.pass(i % 2 * 20)
 		c.crash(1, "a")
 	}
-	require.EqualValues(t, 3, c.crashes("a").Alone)
+	require.EqualValues(t, 3, c.crashes("a").SingledOut)
 	c.crash(1)
 	c.crash(1)
-	require.EqualValues(t, 1, c.crashes("a").Alone)
+	require.EqualValues(t, 1, c.crashes("a").SingledOut)
 }
 
 func TestWorkersThatAreLostTogetherWeakenTheEvidenceAgainstAShard(t *testing.T) {
@@ -211,14 +233,14 @@ func TestWorkersThatAreLostTogetherWeakenTheEvidenceAgainstAShard(t *testing.T) 
 			c.pass(i % 2 * 20)
 			c.crash(1, "a")
 		}
-		require.EqualValues(t, 3, c.crashes("a").Alone)
+		require.EqualValues(t, 3, c.crashes("a").SingledOut)
 		c.start("jobs/w")
 		c.pass(40)
 		c.start("jobs/w", "a")
 		c.pass(3)
 		c.expire(order[0])
 		c.expire(order[1])
-		require.EqualValues(t, 1, c.crashes("a").Alone, "%v", order)
+		require.EqualValues(t, 1, c.crashes("a").SingledOut, "%v", order)
 	}
 }
 
@@ -231,9 +253,9 @@ func TestLateCrashesAreWeakerEvidence(t *testing.T) {
 		c.crash(20, "a")
 	}
 	require.True(t, c.crashes("a").Isolated())
-	require.EqualValues(t, 3, c.crashes("a").Alone)
+	require.EqualValues(t, 3, c.crashes("a").SingledOut)
 	c.crash(8, "a")
-	require.EqualValues(t, 1, c.crashes("a").Alone, "a crash after another run is unlike the earlier ones")
+	require.EqualValues(t, 1, c.crashes("a").SingledOut, "a crash after another run is unlike the earlier ones")
 }
 
 func TestLevel4RecordsNoCrashesAndHasNoLimit(t *testing.T) {

@@ -33,17 +33,19 @@ const (
 // [Level5], and for a changefeed's table.
 type ShardCrashes struct {
 	Count uint32
-	// Among is the number of shards in the latest crash that had at least that count, this one included.
-	Among uint32
-	// Alone counts the latest crashes in which it was a suspect, and no other shard had as high a count. A crash that comes after a
+	// Suspects is the number of shards in the latest crash that had at least that count, this one included.
+	Suspects uint32
+	// SingledOut counts the latest crashes in which it was a suspect, and no other shard had as high a count. A crash that comes after a
 	// clearly different run than the earlier ones begins a new count.
-	Alone uint32
+	SingledOut uint32
 	// RanMS is how long it ran before a crash, and ProofMS how long it still has to run to be cleared.
 	RanMS, ProofMS uint64
 }
 
 // Isolated reports whether the shard is taken to kill its workers.
-func (c ShardCrashes) Isolated() bool { return c.Alone > 0 && (c.Prompt() || c.Count >= lateCrashes) }
+func (c ShardCrashes) Isolated() bool {
+	return c.SingledOut > 0 && (c.Prompt() || c.Count >= lateCrashes)
+}
 
 // Prompt reports whether the crashes came right after the shard's start.
 func (c ShardCrashes) Prompt() bool { return c.RanMS <= promptCrashMS }
@@ -120,6 +122,10 @@ func (s *State) blameShards(n Node, crash workerCrash) (explained bool) {
 		if row.Phase == Stopping { // the time for which it ran is no longer known
 			continue
 		}
+		// A worker is silent for a whole lease before it expires, and renews that several times in half a lease.
+		if row.Phase == Starting && s.meta.TimeMS-row.PhaseMS < (crash.undetectedMS-crash.slackMS)/2 {
+			continue // it was placed on a worker that was dead already
+		}
 		t, _ := s.Table(row.Table)
 		ranMS := s.ranMS(&row)
 		wasIsolated := t.Crashes.Isolated()
@@ -131,16 +137,16 @@ func (s *State) blameShards(n Node, crash workerCrash) (explained bool) {
 	for _, t := range shards {
 		c := &t.Crashes
 		fewer, _ := slices.BinarySearch(counts, c.Count)
-		c.Among = uint32(len(counts) - fewer)
-		if c.Count >= RepeatedCrashes && c.Among == 1 && (c.Alone == 0 || !crash.usualAge) {
-			c.Alone++
+		c.Suspects = uint32(len(counts) - fewer)
+		if c.Count >= RepeatedCrashes && c.Suspects == 1 && (c.SingledOut == 0 || !crash.usualAge) {
+			c.SingledOut++
 		}
 		c.ProofMS = min(2*c.RanMS+crash.slackMS+proofMarginMS, crashHorizonMS)
 		if crash.together {
-			c.Alone = min(c.Alone, 1)
+			c.SingledOut = min(c.SingledOut, 1)
 		}
-		if c.Alone > 1 {
-			c.ProofMS = max(c.ProofMS, min(c.ProofMS<<min(c.Alone-1, maxProofDoublings), maxDoubledProofMS))
+		if c.SingledOut > 1 {
+			c.ProofMS = max(c.ProofMS, min(c.ProofMS<<min(c.SingledOut-1, maxProofDoublings), maxDoubledProofMS))
 		}
 		s.setTable(t)
 	}
@@ -151,12 +157,12 @@ func (s *State) blameShards(n Node, crash workerCrash) (explained bool) {
 func (s *State) doubtIsolations(group ChangefeedID, concerned func(*Dispatcher) bool) {
 	var doubted []Table
 	for t, row := range s.IsolatedShards(group) {
-		if t.Crashes.Alone > 1 && concerned(&row) {
+		if t.Crashes.SingledOut > 1 && concerned(&row) {
 			doubted = append(doubted, t)
 		}
 	}
 	for _, t := range doubted {
-		t.Crashes.Alone = 1
+		t.Crashes.SingledOut = 1
 		s.setTable(t)
 	}
 }
@@ -175,7 +181,7 @@ func (c ShardCrashes) after(ranMS uint64) ShardCrashes {
 	}
 	next := ShardCrashes{Count: c.Count + 1, RanMS: max(ranMS, c.RanMS-c.RanMS/4)}
 	if alike(ranMS, c.RanMS) {
-		next.Alone = c.Alone
+		next.SingledOut = c.SingledOut
 	}
 	return next
 }

@@ -62,6 +62,11 @@ func (c *WorkerCrashes) UsualEndMS(nowMS uint64) uint64 {
 	return c.TypicalMS + toleranceMS(c.TypicalMS)
 }
 
+// IsEarly reports whether a worker that crashes at the given age has lived clearly less long than is typical.
+func (c *WorkerCrashes) IsEarly(ageMS uint64) bool {
+	return ageMS+toleranceMS(c.TypicalMS) < c.TypicalMS
+}
+
 // toleranceMS returns by how much two measurements of a duration may differ if they have the same cause.
 func toleranceMS(ms uint64) uint64 { return ms/4 + proofMarginMS }
 
@@ -103,7 +108,8 @@ func (s *State) recordCrash(n Node, why endCause) {
 	// A shard kills only its own worker, so workers that are lost together have another cause.
 	s.doubtIsolations(group.ID, func(row *Dispatcher) bool { return row.Phase == Absent && nowMS-row.PhaseMS <= proofMarginMS })
 	crash := workerCrash{
-		undetectedMS: undetectedMS, slackMS: slackMS, usualAge: lifeMS < c.UsualEndMS(nowMS), together: s.justLostWorker(group.ID),
+		undetectedMS: undetectedMS, slackMS: slackMS, together: s.justLostWorker(group.ID),
+		usualAge: lifeMS < c.UsualEndMS(nowMS) && !c.IsEarly(lifeMS+slackMS),
 	}
 	explained := lifeMS >= c.DoomedMS(nowMS) && s.blameShards(n, crash)
 	switch {

@@ -18,6 +18,9 @@ import (
 // maxHoldMS is the longest that a suspect waits for its turn. It may well be healthy.
 const maxHoldMS = 8_000
 
+// vacateMS is how long a shard that fails with errors waits for the other shards to leave its next worker.
+const vacateMS = 1_000
+
 // registrationMS is how long a worker may take to register once its name is free.
 const registrationMS = 1_000
 
@@ -58,7 +61,7 @@ func (p *planner) awaitsWave(row fsm.Dispatcher, c fsm.ShardCrashes, to *member)
 		return false
 	}
 	parts := len(p.nodes) * (1 + max(1, int(maxHoldMS/max(c.ProofMS, 1))))
-	return p.suspectsOn(to.node, c.Count) >= (int(c.Among)+parts-1)/parts
+	return p.suspectsOn(to.node, c.Count) >= (int(c.Suspects)+parts-1)/parts
 }
 
 // wasLost reports whether an absent shard's last placement ended with its worker. After any other end, it has no reason to wait.
@@ -117,7 +120,7 @@ func (p *planner) reserveWorkers() *isolation {
 	if i == nil {
 		return nil
 	}
-	if m := i.emptiest(0); m != nil && len(i.hosted) == 0 && i.others(m) == 0 {
+	if m := i.emptiest(0, nil); m != nil && len(i.hosted) == 0 && i.others(m) == 0 {
 		i.reserve(m)
 	}
 	slices.SortStableFunc(i.absent, func(a, b fsm.Dispatcher) int { return cmp.Compare(a.PhaseMS, b.PhaseMS) })
@@ -131,7 +134,7 @@ func (i *isolation) spare(m *member) bool {
 
 func (i *isolation) reserve(m *member) {
 	if i.spare(m) {
-		m.trust, m.proven = reserved, false
+		m.trust, m.proven = max(m.trust, reserved), false
 	}
 }
 
@@ -148,16 +151,29 @@ func (i *isolation) hasHealthyShards() bool {
 // others returns the number of shards on a worker that are not isolated, including those that are still stopping.
 func (i *isolation) others(m *member) int { return int(m.placements) - i.hosted[m.node] }
 
-// emptiest returns the worker of at least a given age on which a crash would do the least harm. It passes over workers that are
-// known to crash without shards, because the shard could not prove itself there.
-func (i *isolation) emptiest(minAgeMS uint64) (best *member) {
+// emptiest returns the worker of at least a given age on which a crash would do the least harm. Suspects come last, and before them
+// the workers that are known to crash without shards, because the shard could not prove itself there. They are not ruled out: there
+// may be no others. failedOn is streak.failedOn, if the shard's own failures outweigh all that.
+func (i *isolation) emptiest(minAgeMS uint64, failedOn map[fsm.NodeName]int) (best *member) {
 	doomedMS := min(i.group.WorkerCrashes.DoomedMS(i.nowMS), i.probationMS())
+	doubt := func(m *member) trust {
+		switch {
+		case m.trust >= suspect:
+			return m.trust
+		case m.ageMS < doomedMS:
+			return onProbation
+		default:
+			return trusted
+		}
+	}
 	for j := range i.workers.members {
 		m := &i.workers.members[j]
-		if m.trust >= suspect || m.ageMS < max(minAgeMS, doomedMS) {
+		if m.ageMS < minAgeMS {
 			continue
 		}
 		if best == nil || cmp.Or(
+			cmp.Compare(failedOn[m.name], failedOn[best.name]),
+			cmp.Compare(doubt(m), doubt(best)),
 			cmp.Compare(m.dispatchers-i.hosted[m.node], best.dispatchers-i.hosted[best.node]),
 			cmp.Compare(i.hosted[m.node], i.hosted[best.node]),
 			cmp.Compare(i.busyWorkers[m.host], i.busyWorkers[best.host]),
@@ -171,40 +187,69 @@ func (i *isolation) emptiest(minAgeMS uint64) (best *member) {
 
 // retry starts an isolated shard if its time has come. It empties a worker first if none is empty.
 func (i *isolation) retry(row fsm.Dispatcher) {
-	c, waitedMS := i.crashesOf(row), i.nowMS-row.PhaseMS
-	to := i.emptiest(0)
-	if to == nil {
-		return
+	switch to := i.emptiest(0, nil); {
+	case to == nil:
+	case i.wasLost(row):
+		i.retryAfterCrash(row, to)
+	default:
+		i.restart(row, to)
 	}
-	minAgeMS := i.minAgeMS(c)
+}
+
+// restart places an isolated shard whose last worker has survived it. A worker that fails every shard is soon the emptiest, so a
+// shard that keeps failing must try the others, like any shard. It does not during an outage, when no other worker works either.
+func (i *isolation) restart(row fsm.Dispatcher, emptiest *member) {
+	if s := i.streakOf(row); s.length > 1 && triesElsewhere(row) {
+		if to := i.emptiest(0, s.failedOn); to != emptiest && (to.dispatchers == i.hosted[to.node] || i.hasLastingWork(to.node)) {
+			i.startApart(row, to, to.placements == 0 || i.nowMS-row.PhaseMS >= maxShardBackoffMS+vacateMS)
+			return
+		}
+	}
+	i.startApart(row, emptiest, true)
+}
+
+func (i *isolation) retryAfterCrash(row fsm.Dispatcher, to *member) {
+	c, waitedMS := i.crashesOf(row), i.nowMS-row.PhaseMS
+	minAgeMS := i.minAgeMS(c, to)
 	// If the empty worker is younger than the wait, its predecessor has crashed without the shard, and so would it.
 	if to.ageMS < minAgeMS && waitedMS >= maxHoldMS && to.ageMS+registrationMS < waitedMS {
-		to = cmp.Or(i.emptiest(minAgeMS), to)
+		if older := i.emptiest(minAgeMS, nil); older != nil && older.trust < suspect {
+			to = older
+		}
 	}
 	risk := i.riskOn(to)
 	dueMS := risk.delayMS(c)
 	// A shard that is probably healthy waits at most maxHoldMS. If its crash comes late, the worker can be emptied after the start.
-	urgent := !i.wasLost(row) || (dueMS < maxHoldMS && (waitedMS >= maxHoldMS || (!c.Prompt() && to.ageMS >= minAgeMS)))
-	if !urgent && (waitedMS < dueMS || to.ageMS < minAgeMS) {
-		return
+	urgent := dueMS < maxHoldMS && (waitedMS >= maxHoldMS || (!c.Prompt() && to.ageMS >= minAgeMS))
+	if urgent || (waitedMS >= dueMS && to.ageMS >= minAgeMS) {
+		i.startApart(row, to, urgent || (to.placements == 0 && risk != risksAllShards) || waitedMS >= dueMS+maxHoldMS)
 	}
+}
+
+// startApart reserves a worker, which makes its other shards leave. If now is true, it starts the isolated shard there too.
+func (i *isolation) startApart(row fsm.Dispatcher, to *member, now bool) {
 	i.reserve(to)
-	if to.free() && (urgent || (to.placements == 0 && risk != risksAllShards) || waitedMS >= dueMS+maxHoldMS) {
+	if now && to.free() {
 		i.start(row, to, "it has killed workers, and is retried apart from the other shards")
 		i.hosted[to.node]++
 	}
 }
 
 // minAgeMS returns how old a worker must be for its crash to be evidence against the shard. One that has only just started may be
-// about to crash by itself, and so may one that has yet to pass the age at which its predecessors did.
-func (i *isolation) minAgeMS(c fsm.ShardCrashes) (ageMS uint64) {
+// about to crash by itself. If the workers keep crashing at one age, a crash is evidence only if it comes clearly before or after
+// that age. Retries that always began at the same age would produce such crashes, and never tell the shard from a bad release.
+func (i *isolation) minAgeMS(c fsm.ShardCrashes, to *member) (ageMS uint64) {
 	if c.Prompt() {
 		ageMS = min(c.ProofMS, maxHoldMS)
 	}
-	if workers := &i.group.WorkerCrashes; workers.UsualEndMS(i.nowMS) > 0 {
-		ageMS = max(ageMS, workers.TypicalMS+workers.TypicalMS/8+2*registrationMS)
+	switch workers := &i.group.WorkerCrashes; {
+	case workers.UsualEndMS(i.nowMS) == 0:
+		return ageMS
+	case workers.IsEarly(to.ageMS + c.RanMS + registrationMS):
+		return 0
+	default:
+		return max(ageMS, workers.TypicalMS+workers.TypicalMS/8+2*registrationMS)
 	}
-	return ageMS
 }
 
 // risk is what a retry of an isolated shard may cost.
@@ -236,7 +281,7 @@ func (r risk) delayMS(c fsm.ShardCrashes) uint64 {
 		risksBusyWorker:  {3_000, 3_000, 3_000, 30_000, 120_000, 600_000},
 		risksAllShards:   {3_000, 30_000, 120_000, 600_000},
 	}[r]
-	crashes := int(c.Alone)
+	crashes := int(c.SingledOut)
 	if !c.Prompt() && r != risksAllShards { // late crashes are weaker evidence
 		crashes--
 	}

@@ -199,6 +199,36 @@ func TestAShardThatKillsItsWorkersIsFoundAndKeptApart(t *testing.T) {
 	}
 }
 
+// isolate loses a shard with three workers, each of which runs nothing else.
+func (w *world) isolate(id fsm.DispatcherID) {
+	for i := range fsm.RepeatedCrashes {
+		name := fmt.Sprint("victim", i)
+		inc := w.worker("g", name)
+		w.must(&fsm.PinDispatcher{Dispatcher: id, Node: fsm.WorkerName("g", name)})
+		w.scheduleFor(400)
+		require.Contains(w.t, w.shardsOn(inc), id)
+		w.crash(inc)
+	}
+	w.must(&fsm.PinDispatcher{Dispatcher: id})
+	shard, _ := w.s.Table(fsm.TableID(id))
+	require.True(w.t, shard.Crashes.Isolated())
+}
+
+// A worker that fails every shard is soon the emptiest, and the repeated failures of one shard do not make it suspect.
+func TestAnIsolatedShardLeavesAWorkerOnWhichItKeepsFailing(t *testing.T) {
+	const healthy = 1
+	w := newGroupWorld(t, 4)
+	w.worker("g", "a")
+	w.worker("g", "b")
+	w.scheduleFor(100_000)
+	w.isolate(healthy)
+	broken := w.worker("g", "broken")
+	w.failOn(15_000, broken)
+	row, _ := w.s.Dispatcher(healthy)
+	require.Equal(t, fsm.Running, row.Phase)
+	require.NotEqual(t, broken, row.Incarnation)
+}
+
 func TestSurvivorsTakeNoMoreThanTheLimit(t *testing.T) {
 	w := newGroupWorld(t, 8)
 	w.must(&fsm.UpdateGroup{Name: "g", MaxPerWorker: 5})
