@@ -224,7 +224,7 @@ func TestCrashesWithoutShardsWeakenTheEvidenceAgainstAnIsolatedOne(t *testing.T)
 	require.EqualValues(t, 1, c.crashes("a").SingledOut)
 }
 
-func TestWorkersThatAreLostTogetherWeakenTheEvidenceAgainstAShard(t *testing.T) {
+func TestWorkersThatAreLostTogetherAreNoEvidenceAgainstAShard(t *testing.T) {
 	for _, order := range [][]fsm.NodeName{{"jobs/w", "jobs/x"}, {"jobs/x", "jobs/w"}} {
 		c := newCrashCluster(t, fsm.Level5)
 		c.start("jobs/x", "b")
@@ -240,7 +240,7 @@ func TestWorkersThatAreLostTogetherWeakenTheEvidenceAgainstAShard(t *testing.T) 
 		c.pass(3)
 		c.expire(order[0])
 		c.expire(order[1])
-		require.EqualValues(t, 1, c.crashes("a").SingledOut, "%v", order)
+		require.EqualValues(t, 3, c.crashes("a").SingledOut, "%v", order)
 	}
 }
 

@@ -108,8 +108,8 @@ func (s *State) creditRun(row *Dispatcher) {
 // workerCrash is what is known of a crash; see undetectedMS.
 type workerCrash struct {
 	undetectedMS, slackMS uint64
-	// usualAge means that the worker has died at the usual age of its group's workers. The evidence against an isolated shard then
-	// does not grow. together means that another worker was lost at the same time, which casts doubt on that evidence.
+	// usualAge means that the worker has died at the usual age of its group's workers, and together that another worker was lost at
+	// the same time. Both suggest another cause, so the evidence against an isolated shard does not grow.
 	usualAge, together bool
 }
 
@@ -127,9 +127,12 @@ func (s *State) blameShards(n Node, crash workerCrash) (explained bool) {
 			continue // it was placed on a worker that was dead already
 		}
 		t, _ := s.Table(row.Table)
-		ranMS := s.ranMS(&row)
 		wasIsolated := t.Crashes.Isolated()
-		t.Crashes = t.Crashes.after(ranMS - min(ranMS, crash.undetectedMS))
+		ranMS := s.ranMS(&row) - min(s.ranMS(&row), crash.undetectedMS)
+		if wasIsolated && row.Phase == Starting { // it may never have started, so this crash cannot contradict the earlier ones
+			ranMS = t.Crashes.RanMS
+		}
+		t.Crashes = t.Crashes.after(ranMS)
 		explained = explained || (wasIsolated && t.Crashes.Count >= RepeatedCrashes)
 		shards, counts = append(shards, t), append(counts, t.Crashes.Count)
 	}
@@ -138,13 +141,10 @@ func (s *State) blameShards(n Node, crash workerCrash) (explained bool) {
 		c := &t.Crashes
 		fewer, _ := slices.BinarySearch(counts, c.Count)
 		c.Suspects = uint32(len(counts) - fewer)
-		if c.Count >= RepeatedCrashes && c.Suspects == 1 && (c.SingledOut == 0 || !crash.usualAge) {
+		if c.Count >= RepeatedCrashes && c.Suspects == 1 && (c.SingledOut == 0 || !(crash.usualAge || crash.together)) {
 			c.SingledOut++
 		}
 		c.ProofMS = min(2*c.RanMS+crash.slackMS+proofMarginMS, crashHorizonMS)
-		if crash.together {
-			c.SingledOut = min(c.SingledOut, 1)
-		}
 		if c.SingledOut > 1 {
 			c.ProofMS = max(c.ProofMS, min(c.ProofMS<<min(c.SingledOut-1, maxProofDoublings), maxDoubledProofMS))
 		}
@@ -153,16 +153,17 @@ func (s *State) blameShards(n Node, crash workerCrash) (explained bool) {
 	return explained && !crash.usualAge
 }
 
-// doubtIsolations is called when some isolated shards may have been blamed wrongly. The crashes that each had alone count as one.
-func (s *State) doubtIsolations(group ChangefeedID, concerned func(*Dispatcher) bool) {
-	var doubted []Table
+// doubtIsolations is called when some isolated shards may have been blamed wrongly. It takes back as many of the crashes that have
+// singled a shard out as doubted returns, except for the first.
+func (s *State) doubtIsolations(group ChangefeedID, doubted func(*Dispatcher) uint32) {
+	var changed []Table
 	for t, row := range s.IsolatedShards(group) {
-		if t.Crashes.SingledOut > 1 && concerned(&row) {
-			doubted = append(doubted, t)
+		if crashes := min(doubted(&row), t.Crashes.SingledOut-1); crashes > 0 {
+			t.Crashes.SingledOut -= crashes
+			changed = append(changed, t)
 		}
 	}
-	for _, t := range doubted {
-		t.Crashes.SingledOut = 1
+	for _, t := range changed {
 		s.setTable(t)
 	}
 }

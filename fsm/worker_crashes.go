@@ -1,5 +1,7 @@
 package fsm
 
+import "math"
+
 // A bad release crashes some time after each start, and its supervisor starts it again, often under a new name. Neither names nor
 // hosts tell its processes from the healthy ones. Their age does: none of them grows old. From [Level5] on, a group therefore
 // records how long its crashed workers have lived, and the scheduler distrusts workers until they are older than that.
@@ -106,7 +108,12 @@ func (s *State) recordCrash(n Node, why endCause) {
 		return
 	}
 	// A shard kills only its own worker, so workers that are lost together have another cause.
-	s.doubtIsolations(group.ID, func(row *Dispatcher) bool { return row.Phase == Absent && nowMS-row.PhaseMS <= proofMarginMS })
+	s.doubtIsolations(group.ID, func(row *Dispatcher) uint32 {
+		if row.Phase == Absent && nowMS-row.PhaseMS <= proofMarginMS {
+			return 1
+		}
+		return 0
+	})
 	crash := workerCrash{
 		undetectedMS: undetectedMS, slackMS: slackMS, together: s.justLostWorker(group.ID),
 		usualAge: lifeMS < c.UsualEndMS(nowMS) && !c.IsEarly(lifeMS+slackMS),
@@ -128,7 +135,7 @@ func (s *State) recordCrash(n Node, why endCause) {
 	c.compare(lifeMS, slackMS)
 	c.add(&n, min(max(c.LifeMS, lifeMS), lifeMS+slackMS), nowMS, s.Load(n.Incarnation).Placements == 0)
 	if !wasDoomed && c.DoomedMS(nowMS) > 0 {
-		s.doubtIsolations(group.ID, func(*Dispatcher) bool { return true }) // their workers may have crashed by themselves too
+		s.doubtIsolations(group.ID, func(*Dispatcher) uint32 { return math.MaxUint32 }) // their workers may have crashed by themselves too
 	}
 	s.setChangefeed(group)
 }

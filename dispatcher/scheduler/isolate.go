@@ -123,7 +123,9 @@ func (p *planner) reserveWorkers() *isolation {
 	if m := i.emptiest(0, nil); m != nil && len(i.hosted) == 0 && i.others(m) == 0 {
 		i.reserve(m)
 	}
-	slices.SortStableFunc(i.absent, func(a, b fsm.Dispatcher) int { return cmp.Compare(a.PhaseMS, b.PhaseMS) })
+	slices.SortStableFunc(i.absent, func(a, b fsm.Dispatcher) int {
+		return cmp.Or(cmp.Compare(a.PhaseMS, b.PhaseMS), cmp.Compare(p.crashesOf(a).Count, p.crashesOf(b).Count))
+	})
 	return i
 }
 
@@ -211,11 +213,18 @@ func (i *isolation) restart(row fsm.Dispatcher, emptiest *member) {
 func (i *isolation) retryAfterCrash(row fsm.Dispatcher, to *member) {
 	c, waitedMS := i.crashesOf(row), i.nowMS-row.PhaseMS
 	minAgeMS := i.minAgeMS(c, to)
-	// If the empty worker is younger than the wait, its predecessor has crashed without the shard, and so would it.
-	if to.ageMS < minAgeMS && waitedMS >= maxHoldMS && to.ageMS+registrationMS < waitedMS {
+	// If the empty worker is younger than the wait while young workers crash, its predecessor has done so without the shard.
+	if to.ageMS < min(minAgeMS, i.doomedMS()) && waitedMS >= maxHoldMS && to.ageMS+registrationMS < waitedMS {
 		if older := i.emptiest(minAgeMS, nil); older != nil && older.trust < suspect {
 			to = older
 		}
+	}
+	// Isolated shards that must share a worker take turns, so that a healthy one is cleared before the next can kill it.
+	switch {
+	case i.hosted[to.node] > 0 && waitedMS < maxHoldMS:
+		return
+	case i.hosted[to.node] == 0 && len(i.absent) > 1:
+		minAgeMS = 0
 	}
 	risk := i.riskOn(to)
 	dueMS := risk.delayMS(c)

@@ -6,10 +6,21 @@ package scheduler
 
 func (p *planner) outliveMS() uint64 { return p.group.WorkerCrashes.OutliveMS(p.nowMS) }
 
-// doomedMS returns the age below which a worker is likely to crash whatever shards it has, or zero.
+// doomedMS returns the age below which a worker is likely to crash whatever shards it has, or zero. The usual age of the crashes
+// counts only if some worker has passed it, because otherwise none is safer than another.
 func (p *planner) doomedMS() uint64 {
 	c := &p.group.WorkerCrashes
-	return max(c.DoomedMS(p.nowMS), c.UsualEndMS(p.nowMS))
+	if usualEndMS := c.UsualEndMS(p.nowMS); usualEndMS <= p.oldestMS() {
+		return max(c.DoomedMS(p.nowMS), usualEndMS)
+	}
+	return c.DoomedMS(p.nowMS)
+}
+
+func (p *planner) oldestMS() (ageMS uint64) {
+	for _, n := range p.nodes {
+		ageMS = max(ageMS, n.ageMS)
+	}
+	return ageMS
 }
 
 // probationMS returns the age below which a worker is on probation. Only workers that are much younger than the oldest one are,
@@ -18,9 +29,5 @@ func (p *planner) probationMS() uint64 {
 	if p.outliveMS() == 0 {
 		return 0
 	}
-	oldestMS := uint64(0)
-	for _, n := range p.nodes {
-		oldestMS = max(oldestMS, n.ageMS)
-	}
-	return min(p.outliveMS(), oldestMS/2)
+	return min(p.outliveMS(), p.oldestMS()/2)
 }

@@ -73,13 +73,18 @@ func (f *facts) describe(w *Worker) *workerFacts {
 	return &workerFacts{Worker: w, heard: heard, eligible: heard.minus(w.Ineligible)}
 }
 
-// learnedAt returns when Weir has had the time to contain a defect. It can learn nothing without a leader.
+// learnedAt returns when Weir has had the time to contain a defect. It can learn nothing without a leader. A worker that is lost for
+// another reason misleads it, because that loss looks like one of the defect's. The search then needs two more crashes: one that it
+// has missed, and one to clear the shards that it has suspected wrongly.
 func (f *facts) learnedAt(defect Interval) time.Duration {
 	end := defect.From + Learning
 	for _, outage := range f.leaderless {
 		if outage.touches(Interval{defect.From, end}) {
 			end += outage.Length() + f.Lease
 		}
+	}
+	if slices.ContainsFunc(f.losses, func(l loss) bool { return !l.defect && defect.From <= l.at && l.at < end }) {
+		end += 2 * (f.Lease + Slack)
 	}
 	return end
 }

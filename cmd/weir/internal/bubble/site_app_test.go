@@ -32,6 +32,8 @@ type app struct {
 	site  *site
 	began time.Duration
 	slots []*slot
+	// evidence is the latest note of noteEvidence.
+	evidence string
 
 	// The site's mutex guards the rest.
 	processes []*process

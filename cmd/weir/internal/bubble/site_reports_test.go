@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/availability"
 )
 
@@ -18,6 +19,23 @@ func (s *site) sample() {
 	if leader := s.Leader(); leader != nil {
 		collector := serve.ServerMetrics(leader.Plane(), s.timing)
 		s.goroutines.Go(func() { s.scrape(collector) })
+		for _, a := range s.apps {
+			a.noteEvidence(leader.View())
+		}
+	}
+}
+
+// noteEvidence adds the changes of the group's crash records to the timeline, because they explain most placements.
+func (a *app) noteEvidence(view *fsm.View) {
+	group, _ := view.Group(a.name)
+	c := &group.WorkerCrashes
+	text := fmt.Sprintf("evidence: %d workers crashed, %d idle, %d at about %d ms", c.Count, c.Idle, c.Alike, c.TypicalMS)
+	for shard := range view.IsolatedShards(group.ID) {
+		text += fmt.Sprintf("; %s %+v", shard.Name, shard.Crashes)
+	}
+	if c.Count > 0 && text != a.evidence {
+		a.evidence = text
+		a.site.notef(a.name, "%s", text)
 	}
 }
 
