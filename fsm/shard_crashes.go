@@ -137,11 +137,12 @@ func (s *State) blameShards(n Node, crash workerCrash) (explained bool) {
 		shards, counts = append(shards, t), append(counts, t.Crashes.Count)
 	}
 	slices.Sort(counts)
+	doubtful := crash.usualAge || crash.together
 	for _, t := range shards {
 		c := &t.Crashes
 		fewer, _ := slices.BinarySearch(counts, c.Count)
 		c.Suspects = uint32(len(counts) - fewer)
-		if c.Count >= RepeatedCrashes && c.Suspects == 1 && (c.SingledOut == 0 || !(crash.usualAge || crash.together)) {
+		if c.Count >= RepeatedCrashes && c.Suspects == 1 && (c.SingledOut == 0 || !doubtful) {
 			c.SingledOut++
 		}
 		c.ProofMS = min(2*c.RanMS+crash.slackMS+proofMarginMS, crashHorizonMS)
