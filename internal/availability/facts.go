@@ -44,7 +44,7 @@ func newFacts(run *Run) *facts {
 			staffed = union(staffed, w.eligible)
 		}
 		if w.Killed {
-			f.losses = append(f.losses, loss{worker: w, at: w.Alive.To, defect: w.Defective || w.Poisoned})
+			f.losses = append(f.losses, loss{worker: w, at: w.Alive.To, defect: (w.Defective && !w.OnlyFails) || w.Poisoned})
 		}
 		for _, away := range w.Unreachable {
 			f.losses = append(f.losses, loss{worker: w, at: away.From})

@@ -60,6 +60,8 @@ type Worker struct {
 	Killed bool
 	// Defective marks a process of a bad release, and Poisoned one that a shard has killed.
 	Defective, Poisoned bool
+	// OnlyFails says that a defective worker's defect is not to crash. If it dies, that has another cause.
+	OnlyFails bool
 	// Unreachable is when the process was paused, or partitioned from the servers.
 	Unreachable []Interval
 	// Ineligible is when it could not be given shards for another reason, such as a drain or its shutdown.

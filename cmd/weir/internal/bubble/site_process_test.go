@@ -84,6 +84,7 @@ func (a *app) start(sl *slot) *process {
 	}
 	p.record = availability.Worker{
 		ID: p.id, Name: name, Alive: availability.Interval{From: s.now(), To: forever}, Defective: sl.release != release{},
+		OnlyFails: sl.release.life == 0,
 	}
 	a.change(func() { a.processes = append(a.processes, p) })
 	s.notef(a.name, "%s starts as %s on %s, release %+v", p.id, name, host, sl.release)
