@@ -131,7 +131,13 @@ func (p *planner) reserveWorkers() *isolation {
 
 // spare reports whether the healthy shards can do without a worker.
 func (i *isolation) spare(m *member) bool {
-	return slices.ContainsFunc(i.workers.members, func(other member) bool { return other.node != m.node && other.trust <= waiting })
+	safeMS := i.doomedMS()
+	if m.ageMS < safeMS { // it is no safer than the others
+		safeMS = 0
+	}
+	return slices.ContainsFunc(i.workers.members, func(other member) bool {
+		return other.node != m.node && other.trust <= waiting && other.ageMS >= safeMS
+	})
 }
 
 func (i *isolation) reserve(m *member) {
@@ -212,6 +218,10 @@ func (i *isolation) restart(row fsm.Dispatcher, emptiest *member) {
 
 func (i *isolation) retryAfterCrash(row fsm.Dispatcher, to *member) {
 	c, waitedMS := i.crashesOf(row), i.nowMS-row.PhaseMS
+	if older := i.emptiest(i.doomedMS(), nil); i.crashesWithout(row, c) && older != nil && older.trust < suspect {
+		i.startApart(row, older, true)
+		return
+	}
 	minAgeMS := i.minAgeMS(c, to)
 	// If the empty worker is younger than the wait while young workers crash, its predecessor has done so without the shard.
 	if to.ageMS < min(minAgeMS, i.doomedMS()) && waitedMS >= maxHoldMS && to.ageMS+registrationMS < waitedMS {
@@ -233,6 +243,18 @@ func (i *isolation) retryAfterCrash(row fsm.Dispatcher, to *member) {
 	if urgent || (waitedMS >= dueMS && to.ageMS >= minAgeMS) {
 		i.startApart(row, to, urgent || (to.placements == 0 && risk != risksAllShards) || waitedMS >= dueMS+maxHoldMS)
 	}
+}
+
+// crashesWithout reports whether a bad release explains the little evidence against a shard: since its loss, another worker has crashed at
+// the usual age without it. The shard would then die on any young worker, so it needs one that has passed that age.
+func (i *isolation) crashesWithout(row fsm.Dispatcher, c fsm.ShardCrashes) bool {
+	workers := &i.group.WorkerCrashes
+	var lostWith fsm.NodeName
+	for r := range i.in.View.History(row.ID) {
+		lostWith = r.Node
+	}
+	return c.SingledOut == 1 && workers.LastWasUsual(i.nowMS) && workers.LastMS >= row.PhaseMS && workers.Last != lostWith &&
+		i.oldestMS() >= workers.UsualEndMS(i.nowMS)
 }
 
 // startApart reserves a worker, which makes its other shards leave. If now is true, it starts the isolated shard there too.
