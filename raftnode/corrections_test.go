@@ -159,3 +159,15 @@ func TestSnapshot_that_is_older_than_the_followers_is_not_installed(t *testing.T
 		require.EqualValues(t, 100, f.node.AppliedIndex())
 	})
 }
+
+// A repair installs the snapshot before the term, and can be interrupted in between.
+func TestTerm_is_raised_to_that_of_the_snapshot_at_startup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLoneFollower(t)
+		require.True(t, f.installs(5, 10))
+		require.NoError(t, f.node.Close())
+		require.NoError(t, f.logs.SetUint64([]byte("CurrentTerm"), 2))
+		f.restart()
+		require.False(t, f.appends(3, 4, 3, 6, 6), "the entries of a deposed leader")
+	})
+}

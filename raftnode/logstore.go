@@ -26,7 +26,8 @@ type logStore struct {
 	background atomic.Pointer[backgroundWrite]
 
 	last     atomic.Uint64 // the last index that this process has been given to store
-	appended event         // fires after last has changed
+	sizes    logSizes
+	appended event // fires after last has changed
 }
 
 // GetLog reads one entry.
@@ -52,6 +53,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	}
 	first, last := logs[0].Index, logs[len(logs)-1].Index
 	s.last.Store(last)
+	s.sizes.add(logs)
 	s.appended.fire()
 	if s.appends != nil {
 		s.appends.NoteAppends(first, last, s.clock.Now())

@@ -178,10 +178,11 @@ func start(cfg Config, known *identityStore, parts Parts) (*Node, error) {
 		LogStore: parts.Logs, guard: guard, clock: cfg.Clock, appends: cfg.Appends, faults: cfg.Faults, mayOverlap: n.mayOverlap,
 		onDamage: n.stopIfNeeded,
 	}
-	logs, err := raft.NewLogCache(logCacheSize, n.logs)
+	cache, err := raft.NewLogCache(logCacheSize, n.logs)
 	if err != nil {
 		return nil, fmt.Errorf("create the log cache: %w", err)
 	}
+	logs := logCache{cache, n.logs}
 	n.guard = guard
 	n.stable = &stableStore{StableStore: parts.Stable, logs: n.logs, guard: guard, faults: cfg.Faults}
 	n.snaps = &snapshotStore{SnapshotStore: parts.Snapshots, logs: logs}
@@ -198,6 +199,9 @@ func start(cfg Config, known *identityStore, parts Parts) (*Node, error) {
 		return nil, err
 	}
 	if err := n.correctBootstrap(logs); err != nil {
+		return nil, err
+	}
+	if err := n.catchUpTerm(); err != nil {
 		return nil, err
 	}
 	if err := n.learnLog(parts.Logs); err != nil {
@@ -237,6 +241,20 @@ func (n *Node) bootstrap(rc *raft.Config, logs raft.LogStore) error {
 		}
 	}
 	return n.identity.markHasLog()
+}
+
+// catchUpTerm raises the stored term to that of the newest snapshot. A repair installs the leader's snapshot before its term, and may
+// have been interrupted in between. With the lower term, this server would acknowledge the entries of a deposed leader.
+func (n *Node) catchUpTerm() error {
+	snapshots, err := n.snaps.List()
+	if err != nil {
+		return fmt.Errorf("list the snapshots: %w", err)
+	}
+	term, _ := n.stable.GetUint64([]byte(keyCurrentTerm)) // 0 before the first term
+	if len(snapshots) == 0 || snapshots[0].Term <= term {
+		return nil
+	}
+	return n.stable.SetUint64([]byte(keyCurrentTerm), snapshots[0].Term)
 }
 
 // learnLog uses the startup time as the append time of the entries on disk, whose real times are unknown.

@@ -142,6 +142,12 @@ func (n *Node) restorePending() (*fsm.View, bool) {
 	return view, fault == nil && id.Restored != 0 && id.Lineage.pending(view)
 }
 
+// Restoring reports whether this server was restored, and has yet to begin its generation.
+func (n *Node) Restoring() bool {
+	_, pending := n.restorePending()
+	return pending
+}
+
 // beginRestoredGeneration runs before a restored leader serves anything. An earlier restore of the same backup may have used
 // the current minute as its generation, so this one waits for the next.
 func (l *leadership) beginRestoredGeneration(ctx context.Context, term uint64) error {

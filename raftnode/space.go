@@ -84,6 +84,8 @@ func (m *spaceMonitor) check(snapshotBytes int64) {
 	r.low = m.cfg.MinFreeSpace >= 0 && (r.low || r.free < r.required)
 	m.last.Store(&r)
 	switch {
+	case r.low && u.NoInodes:
+		m.log.Warn("disk space is low: the file system has no free inodes; delete some files; no restart is needed", "dir", m.dir)
 	case r.low:
 		m.log.Warn("disk space is low: free some space; no restart is needed", "dir", m.dir,
 			"free", humanize.IBytes(uint64(r.free)), "required", humanize.IBytes(uint64(r.required)))

@@ -32,8 +32,10 @@ func (n *Node) checkSpace(ctx context.Context, proposals []fsm.Proposal) error {
 // scheduler's operators, which have no request id, keep existing work running and are never held back.
 func isNewWork(p fsm.Proposal) bool {
 	switch c := p.Command.(type) {
-	case *fsm.CreateChangefeed, *fsm.ReserveChangefeed, *fsm.AddTables, *fsm.ResumeChangefeed:
+	case *fsm.CreateChangefeed, *fsm.ReserveChangefeed, *fsm.AddTables, *fsm.ResumeChangefeed, *fsm.CreateGroup, *fsm.ResumeGroup:
 		return true
+	case *fsm.ChangeShards:
+		return len(c.Add) > 0
 	case *fsm.AdmitOperator:
 		return p.Request != "" && rebalances(*c)
 	case *fsm.AdmitMany:

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/dialer"
 	mtls "github.com/weir-project/weir/internal/identity"
@@ -343,6 +344,38 @@ type trackedConn struct {
 	net.Conn
 	from *stream
 	peer fsm.ServerID // guarded by from.mu; empty until the handshake has named it
+
+	deadlineMu sync.Mutex
+	deadline   time.Time // of the RPC in progress, or zero
+}
+
+const (
+	// slowestLink is the speed, in bytes per second, at which a request of maxAppendBytes still ends in time.
+	slowestLink  = 16 << 10
+	maxExtension = time.Minute
+)
+
+// SetDeadline is called by the library before each RPC, with a timeout that ignores its size.
+func (c *trackedConn) SetDeadline(t time.Time) error {
+	c.deadlineMu.Lock()
+	defer c.deadlineMu.Unlock()
+	c.deadline = t
+	return c.Conn.SetDeadline(t)
+}
+
+// Write extends the deadline of an RPC by the time that its bytes may take. A write returns when they are in the kernel's buffer, so
+// its progress says nothing about the link. The deadline is never more than maxExtension away, which bounds the wait for
+// a peer that is gone.
+func (c *trackedConn) Write(p []byte) (int, error) {
+	const small = 1 << 10
+	c.deadlineMu.Lock()
+	if len(p) > small && !c.deadline.IsZero() {
+		room := max(0, maxExtension-c.deadline.Sub(clock.Wall()))
+		c.deadline = c.deadline.Add(min(room, time.Duration(len(p))*time.Second/slowestLink))
+		_ = c.Conn.SetDeadline(c.deadline) // fails only on a closed connection, as the write then does
+	}
+	c.deadlineMu.Unlock()
+	return c.Conn.Write(p)
 }
 
 func (c *trackedConn) Close() error {

@@ -67,11 +67,16 @@ func (t *transport) sendAppend(id raft.ServerID, to raft.ServerAddress, q *raft.
 	if q.Term <= t.silent.Load() {
 		return errSteppedDown
 	}
-	send := func() error { return t.wire.AppendEntries(id, to, q, a) }
 	if isHeartbeat(q) {
-		return t.call(id, RPCHeartbeat, send)
+		return t.call(id, RPCHeartbeat, func() error { return t.wire.AppendEntries(id, to, q, a) })
 	}
-	if err := t.call(id, RPCAppendEntries, send); err != nil {
+	err := appendInParts(q, a, func(part *raft.AppendEntriesRequest) error {
+		if q.Term <= t.silent.Load() {
+			return errSteppedDown
+		}
+		return t.call(id, RPCAppendEntries, func() error { return t.wire.AppendEntries(id, to, part, a) })
+	})
+	if err != nil {
 		return t.holdFailure(id, q.Term, err)
 	}
 	return t.logs.awaitDurable(q.PrevLogEntry + uint64(len(q.Entries))) // see overlap.go

@@ -99,6 +99,7 @@ func (w *watchdog) run(ctx context.Context) {
 	}
 	w.every(ctx, func() {
 		w.checkSnapshots()
+		w.limitLogBytes()
 		term, leads := w.n.lead.leading()
 		if term != w.term {
 			w.term = term

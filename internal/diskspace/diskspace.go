@@ -16,16 +16,20 @@ const (
 	reserveFile = "reserve"
 	// Minimum is enough space to create a data directory or to rewrite its small files.
 	Minimum = 256 << 10
+	// minInodes is more than one, or else releasing the reserve file would look like a recovery.
+	minInodes = 8
 )
 
 // Usage describes a file system.
 type Usage struct {
-	// Free is the number of bytes available to unprivileged users, or 0 if no inode is left.
+	// Free is the number of bytes available to unprivileged users, or 0 if NoInodes is set.
 	Free int64
 	// Total is 0 if the file system reports no size.
 	Total int64
 	// InMemory is set for tmpfs.
 	InMemory bool
+	// NoInodes means that hardly any file can be created.
+	NoInodes bool
 }
 
 // Measure returns the usage of the file system that holds dir, or would hold it.
@@ -39,8 +43,8 @@ func Measure(dir string) (Usage, error) {
 		return Usage{}, fmt.Errorf("measure the free space of %s: %w", dir, err)
 	}
 	u := usage(&s)
-	if s.Files > 0 && s.Ffree == 0 {
-		u.Free = 0
+	if s.Files > 0 && s.Ffree < minInodes {
+		u.Free, u.NoInodes = 0, true
 	}
 	return u, nil
 }
