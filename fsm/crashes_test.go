@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -277,4 +278,30 @@ func TestAWorkerTakesNoShardBeyondItsGroupsLimit(t *testing.T) {
 	require.Contains(t, v.Sentence(), "--max-shards-per-worker")
 	c.ok(&fsm.UpdateGroup{Name: "jobs"})
 	c.start("jobs/w", "b")
+}
+
+func TestOneGroupCannotTakeAllNodeNames(t *testing.T) {
+	const maxNodes = 20
+	for _, level := range []uint32{fsm.Level4, fsm.Level5} {
+		c := newCrashCluster(t, level)
+		policy := c.s.Meta().Policy
+		policy.MaxNodes = maxNodes
+		c.ok(&fsm.SetPolicy{Policy: policy})
+		register := func(name fsm.NodeName, group string) fsm.Reason {
+			return c.do(&fsm.RegisterNode{Node: name, Group: group, LeaseMS: 2000, ClockClass: 1, Protocol: 1}).Reason
+		}
+		register("agent", "")
+		c.expire("agent")
+		for i := range maxNodes / 2 {
+			c.start(fsm.NodeName(fmt.Sprint("jobs/", i)))
+		}
+		require.Equal(t, level == fsm.Level5, register("jobs/more", "jobs") == fsm.LimitReached)
+		for i := range 2 * maxNodes {
+			name := fsm.NodeName(fmt.Sprint("other/", i))
+			require.Equal(t, fsm.Accepted, register(name, "other"))
+			c.expire(name)
+		}
+		_, kept := c.s.Node("agent")
+		require.Equal(t, level == fsm.Level5, kept, "the agent that is down keeps its labels and pins")
+	}
 }

@@ -115,7 +115,10 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 			return v
 		}
 	}
-	if !known && !s.roomForNode() {
+	if limit := s.maxWorkers(); (!known || old.ended()) && s.hasLiveWorkers(m.Group, limit) {
+		return rejected(LimitReached, limitFacts(limitWorkers, uint64(limit), uint64(limit)))
+	}
+	if !known && !s.roomForNode(m.Group != "") {
 		return rejected(LimitReached, limitFacts("nodes", uint64(s.nodes.len()), uint64(s.meta.Policy.MaxNodes)))
 	}
 	s.meta.LastIncarnation++
@@ -145,10 +148,39 @@ func (m *RegisterNode) check() Verdict {
 	}
 }
 
-// roomForNode reports whether a new name can register. At the limit it evicts the ended node with the lowest incarnation.
-func (s *State) roomForNode() bool {
+// limitWorkers names maxWorkers in a verdict.
+const limitWorkers = "live workers of one group (half of max_nodes)"
+
+// maxWorkers keeps one group from shutting out the nodes of all others.
+func (s *State) maxWorkers() int { return (int(s.meta.Policy.MaxNodes) + 1) / 2 }
+
+// hasLiveWorkers reports whether a group has at least that many workers that have not ended. It is false below [Level5].
+func (s *State) hasLiveWorkers(group string, count int) bool {
+	if group == "" || s.meta.Level < Level5 || s.nodes.len()-tree.Len(&s.endedNodes) < count {
+		return false
+	}
+	for n := range s.Workers(group) {
+		if !n.ended() {
+			count--
+		}
+	}
+	return count <= 0
+}
+
+// roomForNode reports whether a new name can register. At the limit it evicts the ended node with the lowest incarnation. From
+// [Level5] on, ended workers go first, and a worker evicts no agent, which may only be down and would lose its labels and pins.
+func (s *State) roomForNode(worker bool) bool {
 	if s.nodes.len() < int(s.meta.Policy.MaxNodes) {
 		return true
+	}
+	if s.meta.Level >= Level5 {
+		if n, ok := s.oldestEndedWorker(); ok {
+			s.evictNode(n)
+			return true
+		}
+		if worker {
+			return false
+		}
 	}
 	_, name, ok := tree.Min(&s.endedNodes)
 	if ok {
@@ -156,6 +188,15 @@ func (s *State) roomForNode() bool {
 		s.evictNode(n)
 	}
 	return ok
+}
+
+func (s *State) oldestEndedWorker() (Node, bool) {
+	for _, name := range tree.All(&s.endedNodes) {
+		if n, _ := s.Node(name); n.Group != "" {
+			return n, true
+		}
+	}
+	return Node{}, false
 }
 
 // ended reports whether the node's newest incarnation has expired, shut down or exited.
