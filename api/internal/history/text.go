@@ -2,12 +2,12 @@ package history
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/redact"
 )
 
 // Size limits of an event's fields, in bytes.
@@ -16,18 +16,8 @@ const (
 	maxName = 300
 )
 
-// Stored URIs have no passwords, but the errors of custom workers and the statements of schema changes can hold anything.
-var (
-	uriPassword   = regexp.MustCompile(`(://[^\s:/@]*:)\S+@`)
-	namedPassword = regexp.MustCompile(`(?i)((?:password|passwd|pwd|secret)\s*=\s*|password\s+E?(?:'|\$\w*\$))(?s:.*)`)
-)
-
-// clean makes text fit for storage. There is no telling where a password ends, so the rest of the text goes with it.
-func clean(text string) string {
-	text = uriPassword.ReplaceAllString(text, "${1}[redacted]@")
-	text = namedPassword.ReplaceAllString(text, "${1}[redacted]")
-	return truncate(text, maxText)
-}
+// clean makes text fit for storage. The statements of schema changes, and the errors that earlier releases have logged, can hold anything.
+func clean(text string) string { return redact.Truncated(text, maxText) }
 
 // truncate also removes invalid UTF-8, which protobuf cannot encode.
 func truncate(text string, limit int) string {

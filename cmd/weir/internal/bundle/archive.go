@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
+	"github.com/weir-project/weir/internal/connector/redact"
 )
 
 // MaxFile bounds each file that is read into a bundle.
@@ -36,9 +37,9 @@ func New(w io.Writer, created time.Time) *Archive {
 // Add writes a text file without its secrets. Close reports a failure.
 func (a *Archive) Add(name, text string) {
 	if strings.Contains(text, "PRIVATE KEY-----") {
-		text = redacted + ": the file holds a private key\n"
+		text = redact.Placeholder + ": the file holds a private key\n"
 	}
-	text = redact(text)
+	text = redactFile(text)
 	if strings.HasPrefix(text, "{") {
 		text = terminal.EscapeJSON(text)
 	} else {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/cmd/weir/internal/configfile"
+	"github.com/weir-project/weir/internal/connector/redact"
 )
 
 // Tail returns the last whole lines of a log, up to MaxFile bytes.
@@ -53,7 +54,7 @@ func Settings(path string, known func(name string) bool) (string, error) {
 		if known(e.Name) {
 			fmt.Fprintf(&out, "%s: %q\n", e.Name, strings.Join(e.Values, ", "))
 		} else {
-			fmt.Fprintf(&out, "# line %d: %s\n", e.Line, redacted)
+			fmt.Fprintf(&out, "# line %d: %s\n", e.Line, redact.Placeholder)
 		}
 	}
 	return out.String(), nil
@@ -76,7 +77,7 @@ func variables(path string, known func(name string) bool) (string, error) {
 		case assigns && known(name):
 			fmt.Fprintln(&out, line)
 		case strings.TrimSpace(line) != "":
-			fmt.Fprintf(&out, "# line %d: %s\n", i+1, redacted)
+			fmt.Fprintf(&out, "# line %d: %s\n", i+1, redact.Placeholder)
 		}
 	}
 	return out.String(), nil

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/connector/redact"
 )
 
 func TestSecretsAreRemovedFromTextAndJSON(t *testing.T) {
@@ -15,17 +17,17 @@ func TestSecretsAreRemovedFromTextAndJSON(t *testing.T) {
 		"postgres://u:hunter2 password=x@h/d", "mysql://u@h/d?pwd=hunter2", "postgres://h/d?pass%77ord=hunter2", "app:hunter2@tcp(h:3306)/d",
 		"host=h password = 'a hunter2'", "PGPASSWORD=hunter2", "MYSQL_PWD=hunter2", "AWS_SECRET_ACCESS_KEY=hunter2", "password: hunter2",
 		"--password hunter2", "CREATE ROLE r PASSWORD 'hunter2'", "CREATE USER u IDENTIFIED BY 'hunter2'", `{\"password\": \"hunter2\"}`,
-		"Authorization: Bearer hunter2", strings.Repeat("x", maxLine-30) + " postgres://u:hunter2hunter2hunter2@h/d",
+		"Authorization: Bearer hunter2", strings.Repeat("x", redact.MaxLine-30) + " postgres://u:hunter2hunter2hunter2@h/d",
 	} {
 		record, err := json.Marshal(map[string]any{"@message": "failed", "errors": []string{"cannot use " + secret}})
 		require.NoError(t, err)
 		for _, line := range []string{"cannot use " + secret, string(record), "host weir[7]: " + string(record)} {
-			got := redact(line + "\nnext\n")
+			got := redactFile(line + "\nnext\n")
 			assert.NotContains(t, got, "hunter2")
 			assert.True(t, strings.HasSuffix(got, "\nnext\n"), "other lines stay: %q", got)
 		}
 	}
-	require.JSONEq(t, `{"db_password": "[redacted]"}`, redact(`{"db_password": "hunter2"}`))
+	require.JSONEq(t, `{"db_password": "[redacted]"}`, redactFile(`{"db_password": "hunter2"}`))
 }
 
 func TestOrdinaryRecordsAreKept(t *testing.T) {
@@ -36,7 +38,7 @@ func TestOrdinaryRecordsAreKept(t *testing.T) {
 		"#\t0x4a1c2d\tgoogle.golang.org/grpc.(*Server).Serve+0x4d\tgoogle.golang.org/grpc@v1.80.0/server.go:890\n",
 		"#\t0x4a1c2d\tgoogle.golang.org/grpc.(*Server).Serve+0x4d\t/go/pkg/mod/google.golang.org/grpc@v1.80.0/server.go:890\n",
 	} {
-		assert.Equal(t, text, redact(text))
+		assert.Equal(t, text, redactFile(text))
 	}
 }
 

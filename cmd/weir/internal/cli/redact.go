@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/internal/connector/redact"
 )
 
 // withoutPasswords redacts the arguments that an error quotes. A URI in the wrong place is quoted by code that does not
@@ -16,7 +16,7 @@ func withoutPasswords(e *client.Error, args []string) *client.Error {
 		if strings.HasPrefix(arg, "-") {
 			_, arg, _ = strings.Cut(arg, "=")
 		}
-		if shown := address.WithoutPassword(arg); shown != arg {
+		if shown := redact.Argument(arg); shown != arg {
 			replacements = append(replacements, strconv.Quote(arg), strconv.Quote(shown), arg, shown)
 		}
 	}

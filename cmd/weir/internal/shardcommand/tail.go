@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/weir-project/weir/cmd/weir/internal/bundle"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
+	"github.com/weir-project/weir/internal/connector/redact"
 )
 
 const (
@@ -71,7 +71,7 @@ func printable(raw []byte) string {
 		raw = append(slices.Clip(raw[:bytes.LastIndexByte(raw, ' ')+1]), "..."...)
 	}
 	line := strings.TrimSpace(colorSequence.ReplaceAllString(string(raw), ""))
-	line = terminal.Escape(bundle.RedactText(line))
+	line = terminal.Escape(redact.Text(line))
 	if len(line) > maxShown {
 		line = strings.ToValidUTF8(line[:maxShown-len("...")], "") + "..."
 	}
