@@ -71,7 +71,11 @@ func permanent(err error) bool {
 	case "PERMISSION_DENIED", "WRONG_CLUSTER", reasonFeatureLevel, fsm.ChangefeedExists.String():
 		return true
 	}
-	_, certificate := errors.AsType[*identity.Error](err)
 	oldServer := e.Class == client.Fault && status.Code(e.Err) == codes.Unimplemented
-	return e.Class == client.Invalid || certificate && e.Class == client.Rejected || oldServer
+	return e.Class == client.Invalid || isCertificateError(err) && e.Class == client.Rejected || oldServer
+}
+
+func isCertificateError(err error) bool {
+	_, ok := errors.AsType[*identity.Error](err)
+	return ok
 }

@@ -24,7 +24,8 @@ const (
 )
 
 // groupDialer adds the rules of a group to a node's connection. The runtime retries nearly every error, which suits an agent. An
-// application should learn that it can never get work, so groupDialer ends the worker after a permanent error.
+// application should learn that it can never get work, so groupDialer ends the worker after a permanent error. A worker that
+// has joined once waits for a rejected certificate to be renewed, because it reloads its files.
 type groupDialer struct {
 	noderuntime.Dialer
 
@@ -42,7 +43,7 @@ type groupDialer struct {
 // Register implements noderuntime.Dialer.
 func (d *groupDialer) Register(ctx context.Context, r session.Registration) (session.Registered, error) {
 	registered, err := d.join(ctx, r)
-	if permanent(err) && !d.levelMayRise(err) {
+	if permanent(err) && !d.levelMayRise(err) && (d.generation == 0 || !isCertificateError(err)) {
 		d.fail(err)
 	}
 	return registered, err
@@ -98,7 +99,7 @@ func (d *groupDialer) join(ctx context.Context, r session.Registration) (session
 // Open implements noderuntime.Dialer. While the lease lasts, no error is permanent: it may come from one misconfigured server.
 func (d *groupDialer) Open(ctx context.Context, hello session.Hello) (session.NodeStream, error) {
 	stream, err := d.Dialer.Open(ctx, hello)
-	if permanent(err) && d.node.Current().Gate.Allow(0) != nil {
+	if permanent(err) && !isCertificateError(err) && d.node.Current().Gate.Allow(0) != nil {
 		d.fail(err)
 	}
 	return stream, err

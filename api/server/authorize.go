@@ -136,10 +136,13 @@ func (s *Server) authorizeUnary(ctx context.Context, method string, req any) (co
 		return ctx, nil
 	}
 	caller, err := s.authorize(ctx, peer, method)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = s.bindRequest(caller, method, req)
 	}
-	return context.WithValue(ctx, callerKey{}, caller), s.bindRequest(caller, method, req)
+	if err != nil {
+		return nil, s.explainDenial(caller, method, req, err)
+	}
+	return context.WithValue(ctx, callerKey{}, caller), nil
 }
 
 // authorize returns the caller of a call or stream, if it may use the method.

@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/internal/apierror"
@@ -123,7 +125,10 @@ func (s *Server) eachMember(
 	var wg sync.WaitGroup
 	for _, m := range members {
 		wg.Go(func() {
-			if err := request(ctx, m); err != nil {
+			switch err := request(ctx, m); {
+			case status.Code(err) == codes.DeadlineExceeded:
+				m.Error = fmt.Sprintf("no response within %v, so it may be paused, overloaded or cut off", probeTimeout)
+			case err != nil:
 				m.Error = status.Convert(err).Message()
 			}
 		})

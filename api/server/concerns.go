@@ -47,6 +47,8 @@ func (s *Server) concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern
 		c.all = append(c.all, s.renderGroup(view, group).GetConcerns()...)
 	}
 	c.checkOperators()
+	c.checkCertificates()
+	c.checkFileLimit()
 	c.checkServers(ctx) // last, because the view grows old while a probe waits
 	return c.sorted()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/connector/taskreason"
 	"github.com/weir-project/weir/internal/health"
 	"github.com/weir-project/weir/internal/shellword"
 )
@@ -38,6 +39,13 @@ func (c *concernList) checkNodes() {
 		}
 	}
 	c.dateLosses(lost)
+	for _, n := range c.server.tasks.Outdated(c.view) {
+		x := nodeConcern(n, taskreason.NodeOutdated, "runs an older release than the other agents")
+		x.Cause = "Agents of release 0.2.0 do not detect a sink that has lost commits. While they run beside newer ones, " +
+			"no table can be copied again."
+		x.NextStep = "Upgrade the agent, or stop it."
+		c.add(x)
+	}
 }
 
 func nodeConcern(n fsm.Node, reason, predicate string) *weirv1.Concern {

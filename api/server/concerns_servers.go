@@ -2,10 +2,13 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
@@ -17,6 +20,7 @@ const (
 	reasonServerUnreachable = "SERVER_UNREACHABLE"
 	reasonServerLagging     = "SERVER_LAGGING"
 	reasonDiskSlow          = "SERVER_DISK_SLOW"
+	reasonOutOfFiles        = "SERVER_OUT_OF_FILES"
 	reasonDataRepaired      = "SERVER_DATA_REPAIRED"
 )
 
@@ -58,6 +62,10 @@ func (c *concernList) checkLeader(members []*weirv1.Member) {
 	}
 	led := slices.IndexFunc(members, func(m *weirv1.Member) bool { return m.GetInContact() && m.GetId() != self })
 	switch reached, majority := len(voters)-len(missing), len(voters)/2+1; {
+	case c.server.isRestoring():
+		x.Summary = "The cluster is completing its restore, and serves no request yet."
+		x.Cause = fmt.Sprintf("Server %s waits %d s for the next minute, which becomes the new generation of tokens.", self, 60-c.nowMS/1000%60)
+		x.NextStep = fmt.Sprintf("Wait. Work resumes %d s after that, when every lease from before the restore has ended.", fsm.HoldMS/1000)
 	case led >= 0:
 		x.Summary = "Server " + self + " is cut off from the leader, so what it shows may be out of date."
 		x.Cause = "Server " + members[led].GetId() + " still has a leader."
@@ -85,6 +93,9 @@ func (c *concernList) checkMember(m *weirv1.Member) {
 		x.Severity, x.Reason, predicate = actionRequired, outcome.ReasonDiskSpaceLow, "is running out of disk space"
 		x.Cause = fmt.Sprintf("It has %d MiB free, and needs %d MiB.", disk.GetFreeBytes()>>20, disk.GetRequiredBytes()>>20)
 		x.NextStep = "Free space on the file system of its data directory."
+		if disk.GetFreeBytes() == 0 {
+			x.NextStep = "Free space or inodes on the file system of its data directory; df and df -i show which it lacks."
+		}
 	case disk.GetRepairs() > 0:
 		x.Reason, predicate = reasonDataRepaired, "had damaged data, and has repaired it"
 		x.Cause = "Its disk or memory may be failing. Its log names the damaged file or entry."
@@ -104,4 +115,40 @@ func (c *concernList) checkMember(m *weirv1.Member) {
 	}
 	x.Summary = "Server " + m.GetId() + " " + predicate + "."
 	c.add(x)
+}
+
+// isRestoring reports whether this server leads a restored cluster that has yet to begin its generation.
+func (s *Server) isRestoring() bool {
+	r, ok := s.replica.(interface{ Restoring() bool })
+	return ok && r.Restoring()
+}
+
+// watchedListener notes when connections cannot be accepted for lack of file descriptors. gRPC only retries, and the nodes that are
+// connected already keep working, so nothing else would show it.
+type watchedListener struct {
+	net.Listener
+
+	server *Server
+}
+
+func (l watchedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		l.server.outOfFilesMS.Store(l.server.config.Wall())
+	}
+	return conn, err
+}
+
+func (c *concernList) checkFileLimit() {
+	const memoryMS = 60_000
+	if atMS := c.server.outOfFilesMS.Load(); atMS == 0 || c.nowMS-atMS > memoryMS {
+		return
+	}
+	self := string(c.server.config.ID)
+	c.add(&weirv1.Concern{
+		Severity: actionRequired, Reason: reasonOutOfFiles, Subject: "server " + self, Server: self,
+		Summary:  "Server " + self + " cannot accept connections, so new nodes cannot join.",
+		Cause:    "It has run out of file descriptors within the last minute.",
+		NextStep: "Raise its limit of open files (LimitNOFILE or ulimit -n) above the number of nodes and clients, and restart it.",
+	})
 }

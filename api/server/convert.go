@@ -42,6 +42,10 @@ func (s *Server) nodeToProto(view *fsm.View, n fsm.Node) *weirv1.Node {
 	if schemes := s.host.Schemes(n.Incarnation); schemes != nil {
 		out.SourceSchemes, out.SinkSchemes = schemes.Sources, schemes.Sinks
 	}
+	if s.host.Leadership().Leading {
+		declared := s.tasks.DeclarationOf(n.Incarnation)
+		out.Version, out.Capabilities = declared.Version, declared.Capabilities
+	}
 	if s.config.Soft == nil {
 		return out
 	}

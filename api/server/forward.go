@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/outcome"
@@ -32,6 +33,8 @@ func (e *relayedError) GRPCStatus() *status.Status { return e.status }
 
 // forward passes a call on to the leader, with its deadline and request id, and returns the leader's response.
 func (s *Server) forward(ctx context.Context, req any, method string, lead host.Leadership) (any, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	cc, out, err := s.dialLeader(ctx, lead)
 	if err != nil {
 		return nil, err
@@ -45,7 +48,7 @@ func (s *Server) forward(ctx context.Context, req any, method string, lead host.
 
 // dialLeader returns the connection to the leader, and the context in which to pass on the call of ctx. A call that has
 // already been forwarded gets a leader hint instead, which prevents a loop between two servers that each consider the other
-// the leader.
+// the leader. The caller must cancel ctx when the call has ended.
 func (s *Server) dialLeader(ctx context.Context, lead host.Leadership) (*conns.Conn, context.Context, error) {
 	address := s.host.AddressOf(lead.Leader)
 	if forwarded(ctx) {
@@ -62,7 +65,11 @@ func (s *Server) dialLeader(ctx context.Context, lead host.Leadership) (*conns.C
 	}
 	ready, cancel := context.WithTimeout(ctx, connectWait)
 	defer cancel()
-	cc, err := s.peers.Get(address)
+	route := s.lanes
+	if _, worker := workerOf(ctx); worker {
+		route = s.workerLanes
+	}
+	cc, err := route.get(ctx, address)
 	if err == nil {
 		err = conns.Ready(ready, cc)
 	}
@@ -95,30 +102,32 @@ func forwardingError(err error, req any, lead host.Leadership, address string) e
 	return &apierror.Error{Kind: apierror.LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err}
 }
 
-// responseTypes maps full method names to response message types.
-func responseTypes() (map[string]protoreflect.MessageType, error) {
-	types := map[string]protoreflect.MessageType{}
-	for _, file := range []protoreflect.FileDescriptor{
-		weirv1.File_weir_v1_history_proto, weirv1.File_weir_v1_monitoring_proto,
-		weirv1.File_weir_v1_changefeeds_proto, weirv1.File_weir_v1_tables_proto, weirv1.File_weir_v1_dispatchers_proto,
-		weirv1.File_weir_v1_operators_proto, weirv1.File_weir_v1_nodes_proto, weirv1.File_weir_v1_cluster_proto,
-		weirv1.File_weir_v1_session_proto, weirv1.File_weir_v1_barriers_proto, weirv1.File_weir_v1_explain_proto,
-		weirv1.File_weir_v1_members_proto, weirv1.File_weir_v1_backups_proto, weirv1.File_weir_v1_sources_proto,
-		weirv1.File_weir_v1_tasks_proto, weirv1.File_weir_v1_sinks_proto, weirv1.File_weir_v1_changes_proto,
-		weirv1.File_weir_v1_overview_proto, weirv1.File_weir_v1_verifications_proto, weirv1.File_weir_v1_revocations_proto,
-		weirv1.File_weir_v1_scheduling_proto, weirv1.File_weir_v1_groups_proto,
-	} {
+// describeMethods derives the tables of permissions, response types and request limits.
+func (s *Server) describeMethods() (err error) {
+	s.permissions, s.responseTypes = permissions(), map[string]protoreflect.MessageType{}
+	var requests []protoreflect.MessageDescriptor
+	for _, method := range methods() {
+		output, err := protoregistry.GlobalTypes.FindMessageByName(method.Output().FullName())
+		if err != nil {
+			return fmt.Errorf("find the response type of %s: %w", method.FullName(), err)
+		}
+		s.responseTypes["/"+string(method.Parent().FullName())+"/"+string(method.Name())] = output
+		requests = append(requests, method.Input())
+	}
+	s.bounds, err = bounds.New(requests...)
+	return err
+}
+
+// methods returns all methods of weir.v1.
+func methods() (all []protoreflect.MethodDescriptor) {
+	protoregistry.GlobalFiles.RangeFilesByPackage(weirv1.File_weir_v1_common_proto.Package(), func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)
 			for j := range service.Methods().Len() {
-				method := service.Methods().Get(j)
-				output, err := protoregistry.GlobalTypes.FindMessageByName(method.Output().FullName())
-				if err != nil {
-					return nil, fmt.Errorf("find the response type of %s: %w", method.FullName(), err)
-				}
-				types["/"+string(service.FullName())+"/"+string(method.Name())] = output
+				all = append(all, service.Methods().Get(j))
 			}
 		}
-	}
-	return types, nil
+		return true
+	})
+	return all
 }

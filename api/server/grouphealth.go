@@ -1,6 +1,7 @@
 package server
 
 import (
+	"strings"
 	"time"
 
 	"github.com/weir-project/weir/api/internal/render"
@@ -63,6 +64,11 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 			Severity: warning, Reason: f.Reason, Subject: groupSubject(group), Group: group.Name,
 			Detail: render.ValidText(f.Detail), NextStep: f.NextStep, Command: f.Command,
 			Summary: render.ValidText(f.Summary), Cause: render.ValidText(f.Cause),
+		}
+		unowned := f.Reason == grouphealth.ReasonNoWorker || (f.Reason == grouphealth.ReasonShardUnowned && h.Workers == 0)
+		if rejection := s.rejectionOf(group.Name); unowned && rejection != "" {
+			x.Cause, x.Detail = strings.TrimSpace(x.GetCause()+" "+rejection), x.GetDetail()+". "+rejection
+			x.NextStep, x.Command = "Remove the cause of that rejection, or start a worker.", ""
 		}
 		if f.NeedsAction {
 			x.Severity = actionRequired

@@ -63,10 +63,11 @@ func (s *Server) RemoveGroup(ctx context.Context, req *weirv1.RemoveGroupRequest
 
 // GetGroup implements weir.v1.
 func (s *Server) GetGroup(ctx context.Context, req *weirv1.GetGroupRequest) (*weirv1.GetGroupResponse, error) {
-	view, header, err := s.view(ctx, req)
+	view, header, done, err := s.viewInTurn(ctx, req)
 	if err != nil {
 		return nil, err
 	}
+	defer done()
 	group, ok := view.Group(req.GetName())
 	if !ok {
 		return nil, apierror.UnknownGroup(view, req.GetName())

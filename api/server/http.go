@@ -20,15 +20,17 @@ type HTTPConfig struct {
 	RateLimit int
 }
 
-// recordingServer is a gRPC server that records its services, so that the same ones are served over HTTP.
+// recordingServer is a gRPC server that guards its services and records them, so that the same ones are served over HTTP.
 type recordingServer struct {
 	*grpc.Server
 
+	guard    func(*grpc.ServiceDesc) *grpc.ServiceDesc
 	services []gateway.Service
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
 func (r *recordingServer) RegisterService(desc *grpc.ServiceDesc, impl any) {
+	desc = r.guard(desc)
 	r.Server.RegisterService(desc, impl)
 	r.services = append(r.services, gateway.Service{Desc: desc, Impl: impl})
 }
@@ -43,7 +45,7 @@ func (s *Server) newGateway() (*gateway.Gateway, error) {
 		creds = grpctls.New(nil, log)
 	}
 	return gateway.New(gateway.Config{
-		ServerID: string(s.config.ID), Services: s.grpc.services, Credentials: creds, Unary: s.interceptUnary, Stream: s.authorizeStream,
+		ServerID: string(s.config.ID), Services: s.grpc.services, Credentials: creds, Unary: s.interceptUnary, Stream: s.interceptStream,
 		Fallback: s.config.HTTP.Handler, Rate: s.config.HTTP.RateLimit, Logger: log,
 	})
 }

@@ -40,7 +40,8 @@ func (s *Server) interceptUnary(
 	if s.responseTypes[info.FullMethod] == nil {
 		return handler(ctx, req) // health and reflection
 	}
-	if _, bounded := ctx.Deadline(); !bounded {
+	_, bounded := ctx.Deadline()
+	if _, worker := workerOf(ctx); worker || !bounded { // a worker may not hold a call open by asking for a future index
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, s.limits.Call)
 		defer cancel()
@@ -105,7 +106,11 @@ func (s *Server) route(ctx context.Context, req any, method string, handler grpc
 }
 
 func (s *Server) handleAsLeader(ctx context.Context, req any, handler grpc.UnaryHandler) (any, error) {
-	scopeRequestID(ctx, req)
+	done, err := s.admitWorkerChange(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	resp, err := handler(ctx, req)
 	if err == nil {
 		s.recordCall(req, resp)

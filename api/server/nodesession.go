@@ -20,6 +20,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // Register implements weir.v1.
@@ -49,6 +50,7 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 	if now, _, ok := s.replica.Local(); ok { // the earlier view may predate the cluster id
 		view = now
 	}
+	s.certificates.ForgetRejection(identity.Identity{Name: req.GetGroup(), Role: identity.Worker})
 	return &weirv1.RegisterResponse{
 		Header: s.verdictHeader(v), Cluster: view.Meta().Cluster, Incarnation: uint64(v.Facts.Incarnation),
 		LeaseMs: v.Facts.LeaseMS, TickMs: uint32(s.config.Tick.Milliseconds()),
@@ -154,6 +156,7 @@ func (s *Server) Session(
 			Reason: outcome.ReasonSessionDuplicate, Text: "the leader has already accepted this session over another connection",
 		}})
 	}
+	s.tasks.Declare(&hello)
 	if err := stream.SendHeader(metadata.Pairs(outcome.MetaSession, outcome.MetaSessionAccepted)); err != nil {
 		return err
 	}

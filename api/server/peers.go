@@ -15,5 +15,8 @@ func (s *Server) connectToMembers() {
 			addresses = append(addresses, address)
 		}
 	}
-	s.peers.KeepConnected(addresses)
+	s.lanes.keepConnected(addresses)
+	if s.certificates != nil { // only a certificate marks a worker
+		s.workerLanes.keepConnected(addresses)
+	}
 }

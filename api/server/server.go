@@ -15,23 +15,27 @@ import (
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/gateway"
 	"github.com/weir-project/weir/api/internal/history"
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/inspector"
 	"github.com/weir-project/weir/api/internal/jobs"
+	"github.com/weir-project/weir/api/internal/quota"
 	"github.com/weir-project/weir/api/internal/taskboard"
 	"github.com/weir-project/weir/api/internal/verification"
 	"github.com/weir-project/weir/api/internal/watch"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
 const (
-	maxReceive = 8 << 20
+	maxReceive = bounds.MaxBytes
 	maxSend    = conns.MaxMessage
+	maxHeader  = 64 << 10 // as over HTTP
 	// streamWorkers goroutines are reused for calls, which saves growing a new stack each time. Further calls get their own.
 	streamWorkers = 256
 )
@@ -61,18 +65,23 @@ type Server struct {
 	weirv1.UnimplementedNodeTasksServer
 	weirv1.UnimplementedVerificationsServer
 
-	config        Config
-	replica       Backend
-	log           Log // nil if the backend cannot read its log
-	limits        Limits
-	peers         *conns.Pool
-	responseTypes map[string]protoreflect.MessageType // by full method name
-	health        *health.Server
-	grpc          *recordingServer
-	gateway       *gateway.Gateway // nil without HTTP
+	config  Config
+	replica Backend
+	log     Log // nil if the backend cannot read its log
+	limits  Limits
+	peers   *conns.Pool
+	// lanes carry forwarded calls, and workerLanes those of workers.
+	lanes, workerLanes *lanes
+	responseTypes      map[string]protoreflect.MessageType // by full method name
+	health             *health.Server
+	grpc               *recordingServer
+	gateway            *gateway.Gateway // nil without HTTP
 
-	permissions map[string]permission
-	streams     openStreams
+	permissions  map[string]permission
+	streams      openStreams
+	bounds       *bounds.Checker
+	quotas       *quota.Table
+	certificates *identity.Store // nil without TLS
 
 	host      *host.Host
 	tasks     *taskboard.Board
@@ -85,6 +94,8 @@ type Server struct {
 	calls atomic.Int64 // unary calls and backups in flight
 	// lastContactMS is the Unix time at which this process last had a leader, or 0.
 	lastContactMS atomic.Int64
+	// outOfFilesMS is the Unix time at which a connection could last not be accepted for lack of file descriptors, or 0.
+	outOfFilesMS atomic.Int64
 	// watchedAtStop says that watches were being served when the shutdown began. It is set before the host stops.
 	watchedAtStop bool
 
@@ -100,19 +111,21 @@ func New(config Config) (*Server, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
 	}
+	dialing := conns.Config{Credentials: config.PeerCredentials, Dial: config.PeerDial}
 	s := &Server{
 		config: config, replica: config.backend(), limits: config.Limits.withDefaults(),
-		health:   health.NewServer(),
-		peers:    conns.New(conns.Config{Credentials: config.PeerCredentials, Dial: config.PeerDial}),
+		health: health.NewServer(),
+		peers:  conns.New(dialing),
+		quotas: quota.NewTable(), certificates: grpctls.StoreOf(config.Credentials),
 		sessions: map[*sessionHandle]struct{}{},
 	}
+	s.lanes, s.workerLanes = newLanes(s.peers, dialing, s.limits.Streams), newLanes(conns.New(dialing), dialing, s.limits.Streams)
 	s.assemble()
-	types, err := responseTypes()
+	err := s.describeMethods()
 	if err != nil {
 		return nil, err
 	}
-	s.responseTypes, s.permissions = types, permissions()
-	s.grpc = &recordingServer{Server: grpc.NewServer(s.options()...)}
+	s.grpc = &recordingServer{Server: grpc.NewServer(s.options()...), guard: s.withIntake}
 	weirv1.RegisterChangefeedsServer(s.grpc, s)
 	weirv1.RegisterGroupsServer(s.grpc, s)
 	weirv1.RegisterTablesServer(s.grpc, s)
@@ -177,9 +190,12 @@ func (s *Server) options() []grpc.ServerOption {
 		creds = grpctls.New(nil, s.config.Logger)
 	}
 	return []grpc.ServerOption{
-		grpc.Creds(creds),
+		grpc.Creds(s.quotas.Throttle(creds, s.certificates.NoteRejection)),
+		grpc.ForceServerCodecV2(bounds.Codec()),
+		grpc.InTapHandle(makeAbortable),
 		grpc.MaxRecvMsgSize(maxReceive),
 		grpc.MaxSendMsgSize(maxSend),
+		grpc.MaxHeaderListSize(maxHeader),
 		grpc.MaxConcurrentStreams(s.limits.Streams),
 		grpc.NumStreamWorkers(streamWorkers),
 		// With dynamic windows, gRPC would estimate the bandwidth with a ping and its response for every heartbeat.
@@ -189,21 +205,22 @@ func (s *Server) options() []grpc.ServerOption {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.UnaryInterceptor(s.interceptUnary),
-		grpc.StreamInterceptor(s.authorizeStream),
+		grpc.StreamInterceptor(s.interceptStream),
 		grpc.WaitForHandlers(true),
 	}
 }
 
 // Run serves until the context is done, and returns after all the server's goroutines have exited. Call it only once.
 func (s *Server) Run(ctx context.Context) error {
-	defer s.peers.Close()
+	defer s.lanes.close()
+	defer s.workerLanes.close()
 	defer s.watches.Wait()
 	defer s.host.Wait()
 	s.host.Detach(ctx, s.sweep)
 	s.host.Detach(ctx, s.history.Run)
 	defer s.startHTTP()()
 	served := make(chan error, 1)
-	go func() { served <- s.grpc.Serve(s.config.Listener) }()
+	go func() { served <- s.grpc.Serve(watchedListener{s.config.Listener, s}) }()
 	monitored := make(chan struct{})
 	go func() {
 		defer close(monitored)

@@ -21,10 +21,11 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 	if err != nil {
 		return nil, err
 	}
-	view, header, err := s.view(ctx, req)
+	view, header, done, err := s.viewInTurn(ctx, req)
 	if err != nil {
 		return nil, err
 	}
+	defer done()
 	group, ok := view.Group(req.GetGroup())
 	if !ok {
 		return nil, apierror.UnknownGroup(view, req.GetGroup())
@@ -111,7 +112,7 @@ func (s *Server) GetOwner(ctx context.Context, req *weirv1.GetOwnerRequest) (*we
 func (s *Server) WatchOwners(req *weirv1.WatchOwnersRequest, stream grpc.ServerStreamingServer[weirv1.WatchOwnersResponse]) error {
 	err := s.requireLog()
 	if err == nil {
-		err = s.watches.ServeOwners(stream.Context(), req.GetGroup(), stream.Send)
+		err = s.watches.ServeOwners(stream.Context(), req.GetGroup(), s.accountOf(stream.Context()).Query, stream.Send)
 	}
 	return s.toStatus(err, false).Err()
 }

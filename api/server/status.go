@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -111,6 +112,10 @@ func verdictToWireError(e *apierror.RejectedError) wireError {
 
 // status builds the gRPC status and its error details.
 func (r wireError) status() *status.Status {
+	r.message = shortened(r.message)
+	for name, value := range r.facts {
+		r.facts[name] = shortened(value)
+	}
 	r.facts[outcome.FactClass] = r.class.String()
 	outcome.AddExplanation(r.facts, r.reason, r.message)
 	details := []protoadapt.MessageV1{
@@ -130,6 +135,15 @@ func (r wireError) status() *status.Status {
 		return detailed
 	}
 	return st // fall back to the code and message
+}
+
+// shortened bounds an error's text, which may quote a field of the request. It keeps the end, which says what to do.
+func shortened(text string) string {
+	const half = 2 << 10
+	if len(text) <= 2*half {
+		return text
+	}
+	return strings.ToValidUTF8(text[:half]+"..."+text[len(text)-half:], "")
 }
 
 // hasWeirErrorInfo reports whether a status came from a Weir server rather than from the transport.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/quota"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
@@ -78,13 +80,96 @@ func (s *Server) checkOwnWorker(caller identity.Identity, node string, incarnati
 	return nil
 }
 
-// scopeRequestID moves the id of a worker's mutation into a namespace of its group. Request ids are otherwise shared by all callers,
-// so a worker could read the verdict of another caller's request, or take an id that a script is about to use. Only the leader
-// calls it, so that a forwarded attempt gets the same id as a direct one.
-func scopeRequestID(ctx context.Context, req any) {
+// admitWorkerChange applies a group's quotas to its mutation, which counts until done is called. Only the leader calls it.
+func (s *Server) admitWorkerChange(ctx context.Context, req any) (done func(), err error) {
 	m, mutates := req.(mutation)
-	if group, ok := workerOf(ctx); ok && mutates {
-		sum := sha256.Sum256([]byte(group + "/" + m.GetHeader().GetRequestId()))
-		m.GetHeader().RequestId = fmt.Sprintf("worker-%x", sum[:16])
+	group, worker := workerOf(ctx)
+	if !worker || !mutates {
+		return func() {}, nil
 	}
+	view, err := s.host.LocalView()
+	if err != nil {
+		return nil, err
+	}
+	id := identity.Identity{Name: group, Role: identity.Worker}
+	account := s.quotas.Of(id)
+	scopeRequestID(view, account, group, m.GetHeader())
+	if goodbye, ok := req.(*weirv1.GoodbyeRequest); ok {
+		goodbye.Stopped = nil // shards have no positions
+		if n, _ := view.NodeOf(fsm.Incarnation(goodbye.GetIncarnation())); n.Status == fsm.NodeStatusLive && string(n.Name) == goodbye.GetNode() {
+			return func() {}, nil // it frees shards, and its registration has been counted
+		}
+	}
+	done, err = account.Change()
+	if err != nil {
+		s.certificates.NoteRejection(id, err)
+	}
+	return done, err
+}
+
+// scopeRequestID moves the id of a worker's mutation into a namespace of its group. Request ids are otherwise shared by all callers,
+// so a worker could read the verdict of another caller's request, or take an id that a script is about to use.
+//
+// Beyond the group's share of the request cache, the id is dropped, and the verdict is not cached. Rejecting the request instead would
+// keep a repaired group from registering for an hour. A worker's requests cannot take effect twice anyway: a repeated one is rejected,
+// which at worst costs the worker a lease.
+func scopeRequestID(view *fsm.View, account *quota.Account, group string, h *weirv1.RequestHeader) {
+	sum := sha256.Sum256([]byte(group + "/" + h.GetRequestId()))
+	h.RequestId = fmt.Sprintf("worker-%x", sum[:16])
+	policy := view.Meta().Policy
+	if _, cached := view.Request(fsm.RequestID(h.GetRequestId())); !cached && !account.MayCacheVerdict(&policy) {
+		h.RequestId, h.Fingerprint = "", ""
+	}
+}
+
+// groupNamedBy returns the group for which a request would need a worker's certificate, or "" if no worker sends such a request.
+func groupNamedBy(req any) string {
+	switch r := req.(type) {
+	case *weirv1.GetGroupRequest:
+		return r.GetName()
+	case *weirv1.CreateGroupRequest:
+		return r.GetName()
+	case *weirv1.RegisterRequest:
+		return r.GetGroup()
+	case *weirv1.ListShardsRequest:
+		return r.GetGroup()
+	case *weirv1.GetOwnerRequest:
+		return r.GetGroup()
+	default:
+		return ""
+	}
+}
+
+// explainDenial adds the certificate that a group's workers need to a denial, and remembers it for that group's health.
+func (s *Server) explainDenial(caller identity.Identity, method string, req any, err error) error {
+	group := groupNamedBy(req)
+	if fsm.CheckGroupName(group) != nil {
+		return err
+	}
+	if p := s.permissions[method]; apierror.Is(err, apierror.PermissionDenied) && !slices.Contains(p.roles, caller.Role) {
+		others := ""
+		if p.actsAs == nil {
+			others = fmt.Sprintf(", or for any other purpose from: weir tls issue %s NAME", p.roles[0])
+		}
+		err = denied("certificate %s has the role %s, which may not call %s; use a certificate from: weir tls issue worker %s%s",
+			caller, caller.Role, method, group, others)
+	}
+	s.certificates.NoteRejection(identity.Identity{Name: group, Role: identity.Worker}, err)
+	return err
+}
+
+// viewInTurn is view for a query whose cost grows with a group; see quota.Account.Query.
+func (s *Server) viewInTurn(ctx context.Context, q query) (view *fsm.View, header *weirv1.ResponseHeader, done func(), err error) {
+	view, header, err = s.view(ctx, q)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	done, err = s.accountOf(ctx).Query(ctx)
+	return view, header, done, err
+}
+
+// accountOf returns the quotas of an authorized caller.
+func (s *Server) accountOf(ctx context.Context) *quota.Account {
+	caller, _ := ctx.Value(callerKey{}).(identity.Identity)
+	return s.quotas.Of(caller)
 }

@@ -125,7 +125,11 @@ type Node struct {
 	// The node's capacity relative to the others; 100 unless it was set.
 	Weight uint32 `protobuf:"varint,22,opt,name=weight,proto3" json:"weight,omitempty"`
 	// The shard group that the node has joined; empty for a node that runs changefeeds.
-	Group         string `protobuf:"bytes,23,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,23,opt,name=group,proto3" json:"group,omitempty"`
+	// What a live node has declared to the leader. Both are empty if the server is not the leader, and the version also for nodes of
+	// releases up to 0.3.0.
+	Version       string   `protobuf:"bytes,24,opt,name=version,proto3" json:"version,omitempty"`
+	Capabilities  []string `protobuf:"bytes,25,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -319,6 +323,20 @@ func (x *Node) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *Node) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *Node) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
 }
 
 // Drain is the progress of a node's drain.
@@ -1083,7 +1101,7 @@ var File_weir_v1_nodes_proto protoreflect.FileDescriptor
 
 const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xaa\x06\n" +
+	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xe8\x06\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12+\n" +
@@ -1111,7 +1129,9 @@ const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\x10incarnation_text\x18\x14 \x01(\tR\x0fincarnationText\x121\n" +
 	"\x06labels\x18\x15 \x03(\v2\x19.weir.v1.Node.LabelsEntryR\x06labels\x12\x16\n" +
 	"\x06weight\x18\x16 \x01(\rR\x06weight\x12\x14\n" +
-	"\x05group\x18\x17 \x01(\tR\x05group\x1a9\n" +
+	"\x05group\x18\x17 \x01(\tR\x05group\x12\x18\n" +
+	"\aversion\x18\x18 \x01(\tR\aversion\x12\"\n" +
+	"\fcapabilities\x18\x19 \x03(\tR\fcapabilities\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x95\x01\n" +

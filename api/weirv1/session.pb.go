@@ -910,6 +910,10 @@ type Hello struct {
 	// with two empty lists gets only changefeeds that no node with a list supports.
 	SourceSchemes []string `protobuf:"bytes,5,rep,name=source_schemes,json=sourceSchemes,proto3" json:"source_schemes,omitempty"`
 	SinkSchemes   []string `protobuf:"bytes,6,rep,name=sink_schemes,json=sinkSchemes,proto3" json:"sink_schemes,omitempty"`
+	// The version of the node's program or library, for display. Nodes of releases up to 0.3.0 send none.
+	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
+	// What the node can do beyond the first version of this protocol; see docs/protocol.md. Unknown names are only displayed.
+	Capabilities  []string `protobuf:"bytes,8,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -982,6 +986,20 @@ func (x *Hello) GetSourceSchemes() []string {
 func (x *Hello) GetSinkSchemes() []string {
 	if x != nil {
 		return x.SinkSchemes
+	}
+	return nil
+}
+
+func (x *Hello) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *Hello) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
 	}
 	return nil
 }
@@ -2930,14 +2948,16 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x17\n" +
 	"\aboot_id\x18\x04 \x01(\tR\x06bootId\"E\n" +
 	"\x12ReportExitResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xbd\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xfb\x01\n" +
 	"\x05Hello\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x1a\n" +
 	"\bprotocol\x18\x04 \x01(\rR\bprotocol\x12%\n" +
 	"\x0esource_schemes\x18\x05 \x03(\tR\rsourceSchemes\x12!\n" +
-	"\fsink_schemes\x18\x06 \x03(\tR\vsinkSchemes\"s\n" +
+	"\fsink_schemes\x18\x06 \x03(\tR\vsinkSchemes\x12\x18\n" +
+	"\aversion\x18\a \x01(\tR\aversion\x12\"\n" +
+	"\fcapabilities\x18\b \x03(\tR\fcapabilities\"s\n" +
 	"\x04Crew\x12#\n" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x19\n" +
 	"\bset_hash\x18\x02 \x01(\x06R\asetHash\x12+\n" +

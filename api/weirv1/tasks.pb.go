@@ -1254,7 +1254,9 @@ type PollTasksRequest struct {
 	// The node knows TASK_KIND_INSPECT_SOURCE.
 	InspectsSources bool `protobuf:"varint,30,opt,name=inspects_sources,json=inspectsSources,proto3" json:"inspects_sources,omitempty"`
 	// The node knows TASK_KIND_CHECK_ACCESS.
-	ChecksAccess  bool `protobuf:"varint,50,opt,name=checks_access,json=checksAccess,proto3" json:"checks_access,omitempty"`
+	ChecksAccess bool `protobuf:"varint,50,opt,name=checks_access,json=checksAccess,proto3" json:"checks_access,omitempty"`
+	// The capabilities that concern tasks, as in Hello. They include those that the two flags above stand for.
+	Capabilities  []string `protobuf:"bytes,51,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1322,6 +1324,13 @@ func (x *PollTasksRequest) GetChecksAccess() bool {
 		return x.ChecksAccess
 	}
 	return false
+}
+
+func (x *PollTasksRequest) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
 }
 
 // PollTasksResponse holds the difference between the node's tasks and the leader's.
@@ -1673,13 +1682,14 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\bwarnings\x18\t \x03(\v2\x10.weir.v1.ProblemR\bwarnings\x12/\n" +
 	"\asources\x18\x1e \x03(\v2\x15.weir.v1.SourceStatusR\asources\x12*\n" +
 	"\x05slice\x18( \x01(\v2\x14.weir.v1.SliceResultR\x05slice\x12\"\n" +
-	"\rhas_sink_file\x182 \x01(\bR\vhasSinkFile\"\xb2\x01\n" +
+	"\rhas_sink_file\x182 \x01(\bR\vhasSinkFile\"\xd6\x01\n" +
 	"\x10PollTasksRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\arunning\x18\x03 \x03(\tR\arunning\x12)\n" +
 	"\x10inspects_sources\x18\x1e \x01(\bR\x0finspectsSources\x12#\n" +
-	"\rchecks_access\x182 \x01(\bR\fchecksAccess\"P\n" +
+	"\rchecks_access\x182 \x01(\bR\fchecksAccess\x12\"\n" +
+	"\fcapabilities\x183 \x03(\tR\fcapabilities\"P\n" +
 	"\x11PollTasksResponse\x12#\n" +
 	"\x05start\x18\x01 \x03(\v2\r.weir.v1.TaskR\x05start\x12\x16\n" +
 	"\x06cancel\x18\x02 \x03(\tR\x06cancel\"<\n" +

@@ -15,7 +15,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No server of {{ $labels.job }} has a leader, so replication has stopped."
+          summary: "No server of {{ $labels.job }} has a leader, so all shards and changefeeds have stopped."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirnoleader
 
       - alert: WeirServerOutOfContact
@@ -263,6 +263,13 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }}, or its CA, expires within 30 days."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weircertificateexpiring
+
+      - alert: WeirPeerCertificateExpiring
+        expr: min by (job, certificate) (weir_tls_peer_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "Certificate {{ $labels.certificate }} is in use, and it or its CA expires within 30 days."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirpeercertificateexpiring
 
       - alert: WeirCertificateReloadFailed
         expr: weir_tls_reload_failed == 1

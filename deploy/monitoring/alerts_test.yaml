@@ -50,6 +50,8 @@ tests:
       - {series: 'weir_node_writes_late_total{job="weir", instance="n1", sink="unfenced"}', values: 0x9 1x110}
       - {series: 'weir_node_fenced_total{job="weir", instance="n1", reason="CLOCK_STALLED"}', values: _x10 1x110}
       - {series: 'weir_tls_certificate_expiry_timestamp_seconds{job="weir", instance="n1"}', values: 2592600x39 31536000x80}
+      - series: weir_tls_peer_certificate_expiry_timestamp_seconds{job="weir", instance="s1", certificate="g.worker.weir"}
+        values: 2592600x39 31536000x80
       - {series: 'weir_tls_reload_failed{job="weir", instance="n1"}', values: 0x9 1x29 0x80}
     promql_expr_test:
       - {eval_time: 9m, expr: 'count_over_time(ALERTS[10m])', exp_samples: []}
@@ -88,6 +90,7 @@ tests:
           - {value: 1, labels: '{alertname="WeirWritersMayOverlap", instance="n1", sink="unfenced"}'}
           - {value: 1, labels: '{alertname="WeirNodeClockFault", instance="n1", reason="CLOCK_STALLED"}'}
           - {value: 1, labels: '{alertname="WeirCertificateExpiring", instance="n1"}'}
+          - {value: 1, labels: '{alertname="WeirPeerCertificateExpiring", certificate="g.worker.weir"}'}
           - {value: 1, labels: '{alertname="WeirCertificateReloadFailed", instance="n1"}'}
     alert_rule_test:
       - eval_time: 39m

@@ -30,6 +30,10 @@ type Hello struct {
 	Protocol    uint32
 	// Schemes is nil if the node advertises none.
 	Schemes *Schemes
+	// Version is that of the node's program or library, for display.
+	Version string
+	// Capabilities names what the node can do beyond the first version of the protocol, separated by spaces.
+	Capabilities string
 }
 
 // Heartbeat requests a lease renewal and carries the node's status. One heartbeat covers all of the node's dispatchers.

@@ -14,7 +14,7 @@ var catalog = []section{
 		{"LEADER_UNREACHABLE", "A follower could not forward the request to the leader.", "Check the API ports between servers."},
 		{"NOT_READY NOT_BOOTSTRAPPED SHUTTING_DOWN", "The server is starting or stopping.", "Wait, or use another server."},
 		{"TRANSFERRING TRANSFER_IN_PROGRESS STALE_TERM", "Leadership is changing.", "Retry."},
-		{"OVERLOADED", "Too many requests are queued.", "Back off."},
+		{"OVERLOADED", "Too many requests are queued, or a certificate has reached the named [quota](security.md#quotas).", "Back off."},
 		{"INDEX_NOT_REACHED DEADLINE", "The call timed out.", "Raise `--timeout`, and check the leader's disk and load."},
 	}},
 	{"Retries and waits", "", []entry{
@@ -101,7 +101,7 @@ var catalog = []section{
 	}},
 	{"Invalid input and failed checks", "", []entry{
 		{"MALFORMED", "The named field is invalid.", "Correct that value, and send the request again."},
-		{"COMMAND_TOO_LARGE TOO_LARGE", "The request exceeds one log entry.", "Send fewer tables or spans."},
+		{"COMMAND_TOO_LARGE TOO_LARGE", "The request exceeds one log entry, or the named [limit](api.md#limits).", "Send fewer tables or spans."},
 		{"UNKNOWN_TABLE", "The changefeed or source lacks the table.", "Correct the name, or pass `--unseen` and create the table later."},
 		{"TABLE_NOT_PUBLISHED", "The table was not published at the start position.", "Omit `--start`, or use `--start now`."},
 		{"TOO_FEW_KEYS", "The table has too few keys to split.", "Lower `split=`, or use `at=`."},
@@ -347,6 +347,10 @@ var catalog = []section{
 		{"DISPATCHER_NOT_RUNNING", "A dispatcher is unplaced, starting or stopping.", "If this lasts, run `weir dispatcher explain`."},
 		{"NO_LIVE_NODE", "Every node is down, fenced or draining.", "Start an agent, or clear a drain."},
 		{"NO_CAPABLE_NODE", "No node runs tasks, or supports both URI schemes.", "Start `weir agent`, or a suitable worker."},
+		{"NODE_OUTDATED", "The named agents run an older release than the others.", "Upgrade or stop them."},
+		{"TLS_CERT_EXPIRING", "A certificate that is in use expires soon.", "[Renew it](operations.md#renew-certificates)."},
+		{"TLS_CA_EXPIRING", "The CA expires soon.", "[Rotate it](operations.md#rotate-the-ca)."},
+		{"SERVER_OUT_OF_FILES", "The leader has no file descriptors for new connections.", "Raise its limit of open files, and restart it."},
 		{"NODE_UNREACHABLE", "A node that owns dispatchers sends no heartbeats.", "Wait for it to expire."},
 		{
 			"CRASH_LOOP", "Nodes keep dying soon after they start a dispatcher, which backs off and counts toward `fail_after`.",

@@ -20,9 +20,10 @@ type Conn struct {
 	// Peer is the verified identity of the other end.
 	Peer Identity
 
-	store *Store
-	own   *credentials        // as presented in the handshake
-	chain []*x509.Certificate // the peer's
+	store    *Store
+	accepted bool                // this end is the server
+	own      *credentials        // as presented in the handshake
+	chain    []*x509.Certificate // the peer's
 
 	// checked is the credentials against which chain was last verified, and expiry is when that result ends. denied is set
 	// if the last poll found the peer revoked. After the handshake, only the store's poll uses these fields.
@@ -33,7 +34,7 @@ type Conn struct {
 
 // Accept performs the server's side of a handshake. The caller closes raw on failure.
 func (s *Store) Accept(ctx context.Context, raw net.Conn, protocols ...string) (*Conn, error) {
-	c := &Conn{store: s, own: s.current.Load()}
+	c := &Conn{store: s, own: s.current.Load(), accepted: true}
 	c.Conn = tls.Server(raw, &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: protocols, Certificates: []tls.Certificate{c.own.pair}, Time: s.now,
 		// VerifyConnection alone would be enough to reject a client. But only crypto/tls's own checks send an alert that
@@ -52,6 +53,9 @@ func (s *Store) Accept(ctx context.Context, raw net.Conn, protocols ...string) (
 	}
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		if err := c.verifyPeer(e.UnverifiedCertificates); err != nil {
+			if ids := identities(e.UnverifiedCertificates[0]); len(ids) == 1 {
+				s.NoteRejection(ids[0], err)
+			}
 			return nil, err
 		}
 	}
@@ -93,8 +97,24 @@ func (s *Store) Connect(ctx context.Context, raw net.Conn, protocols ...string) 
 func (s *Store) track(c *Conn) *Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.conns[c] = struct{}{}
+	s.conns[c] = c.peerExpiry()
 	return c
+}
+
+// noteExpiry is called when a connection's peer has been verified against other credentials.
+func (s *Store) noteExpiry(c *Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, open := s.conns[c]; open {
+		s.conns[c] = c.peerExpiry()
+	}
+}
+
+func (c *Conn) peerExpiry() Expiry {
+	if !c.accepted {
+		return Expiry{}
+	}
+	return expiryOf(verified{c.Peer, c.expiry}, c.chain[0].NotBefore, c.chain[0].NotAfter)
 }
 
 func (c *Conn) verifyPeer(chain []*x509.Certificate) error {

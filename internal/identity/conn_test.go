@@ -244,3 +244,26 @@ openssl pkcs12 -export -in client.crt -inkey ec.key -passout pass:test -out p12.
 	requireReason(t, loadError(files("client", "legacy")), ReasonFileInvalid, "openssl pkey")
 	requireReason(t, loadError(files("p12", "ec")), ReasonFileInvalid, "openssl pkcs12")
 }
+
+func TestAServerKnowsWhenItsClientsExpireAndWhyItRejectedOne(t *testing.T) {
+	ca := newCA(t)
+	files := issue(t, ca, ann, -8*day)
+	client, server := start(t, files, 0), start(t, issue(t, ca, s1, 0), 0)
+	l := connect(t, client, server)
+	expiries := server.Expiries()
+	require.Equal(t, []Identity{ann, s1}, []Identity{expiries[0].Of, expiries[1].Of})
+	require.True(t, expiries[0].WarnFrom.Before(server.now()))
+	require.True(t, expiries[1].WarnFrom.After(server.now()))
+
+	server.skew = 3 * day
+	connect(t, client, server)
+	why, rejected := server.Rejection(ann)
+	require.True(t, rejected)
+	require.Contains(t, why, ReasonExpired)
+
+	renewed := issue(t, ca, ann, 0)
+	write(t, files.Cert, read(t, renewed.Cert))
+	write(t, files.Key, read(t, renewed.Key))
+	client.settle()
+	require.False(t, l.works(), "the server would keep warning of the old certificate")
+}

@@ -167,3 +167,14 @@ func start(t *testing.T, f Files, skew time.Duration) *process {
 	require.NoError(t, err)
 	return p
 }
+
+func TestNoErrorQuotesAKeyThatWasGivenAsAPath(t *testing.T) {
+	files := issue(t, newCA(t), ann, 0)
+	key := read(t, files.Key)
+	body := strings.Split(key, "\n")[1]
+	for _, files.Key = range []string{key, strings.ReplaceAll(key, "\n", " "), body} {
+		err := loadError(files)
+		requireReason(t, err, ReasonFileInvalid, "--tls-key")
+		require.NotContains(t, err.Error(), body[20:40])
+	}
+}

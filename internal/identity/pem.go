@@ -2,6 +2,7 @@ package identity
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/x509"
 	"encoding/base64"
@@ -21,6 +22,9 @@ type file struct {
 	data string
 }
 
+// keyMaterial matches PEM and Base64. An environment variable often gets a key itself instead of its path, and no error may quote that.
+var keyMaterial = regexp.MustCompile(`-----|^[A-Za-z0-9+][A-Za-z0-9+/]{59}`)
+
 func readFile(flag, path string) (file, error) {
 	f := file{name: strings.TrimSpace(flag + " " + path)}
 	var data []byte
@@ -28,6 +32,9 @@ func readFile(flag, path string) (file, error) {
 	if err == nil {
 		data, err = io.ReadAll(io.LimitReader(r, maxFileSize))
 		_ = r.Close()
+	}
+	if err != nil && keyMaterial.MatchString(path) {
+		return file{name: flag}, file{name: cmp.Or(flag, "the file name")}.invalid("holds the contents of a file; give the file's path instead")
 	}
 	if err != nil {
 		return f, f.invalid("cannot be read (" + err.Error() + "); check the path and its permissions, or create it with `weir " +

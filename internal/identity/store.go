@@ -100,8 +100,10 @@ type Store struct {
 	deny    atomic.Pointer[func(Identity) error]
 	stop    func()
 
-	mu    sync.Mutex
-	conns map[*Conn]struct{}
+	mu sync.Mutex
+	// conns has the expiry of the peer for each connection that was accepted, and the zero value for those that were dialed.
+	conns      map[*Conn]Expiry
+	rejections map[Identity]rejection
 
 	// Only poll uses these.
 	seen   contents
@@ -144,7 +146,7 @@ func load(files Files, log hclog.Logger, now func() time.Time) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{files: files, log: log, now: now, seen: c, conns: map[*Conn]struct{}{}}
+	s := &Store{files: files, log: log, now: now, seen: c, conns: map[*Conn]Expiry{}, rejections: map[Identity]rejection{}}
 	s.current.Store(set)
 	s.warnOfExpiry()
 	return s, nil
@@ -172,11 +174,13 @@ type Status struct {
 	Expiry time.Time
 	// ReloadFailed reports that the files have changed and are unusable.
 	ReloadFailed bool
+	// Peers is the result of [Store.Expiries].
+	Peers []Expiry
 }
 
 // Status returns the current status.
 func (s *Store) Status() Status {
-	return Status{Expiry: s.current.Load().expiry, ReloadFailed: s.failure.Load() != nil}
+	return Status{Expiry: s.current.Load().expiry, ReloadFailed: s.failure.Load() != nil, Peers: s.Expiries()}
 }
 
 func (s *Store) poll() {
@@ -224,7 +228,7 @@ func (s *Store) install(c *contents) error {
 func (s *Store) warnOfExpiry() {
 	set, now := s.current.Load(), s.now()
 	leaf := set.chain[0]
-	if !now.After(s.warnAt) || set.expiry.Sub(now) > min(warnBefore, set.expiry.Sub(leaf.NotBefore)/3) {
+	if !now.After(s.warnAt) || now.Before(set.ownExpiry().WarnFrom) {
 		return
 	}
 	s.warnAt = now.Add(warnInterval)
@@ -244,18 +248,26 @@ func (s *Store) warnOfExpiry() {
 }
 
 // closeUntrusted closes the connections whose peer's certificate has expired, or is no longer trusted by the current CA
-// bundle.
+// bundle. It also closes those on which this client has presented a certificate that was renewed just before its expiry.
 func (s *Store) closeUntrusted() {
 	set, now := s.current.Load(), s.now()
 	for _, c := range s.connections() {
+		if !c.accepted && set.expiry.After(c.own.expiry) && now.After(c.own.ownExpiry().WarnFrom) {
+			// The server is warning of the old certificate, and would close the connection at its expiry anyway.
+			s.log.Info("reconnecting to present the renewed certificate", "peer", c.RemoteAddr().String())
+			_ = c.Close()
+			continue
+		}
 		if c.checked == set && !now.After(c.expiry) {
 			continue
 		}
 		v, err := set.trust.verify(c.chain, now)
 		if err != nil {
 			s.log.Warn("closing a connection; the peer reconnects if it has a newer certificate", "peer", c.RemoteAddr().String(), "error", err)
+			s.NoteRejection(c.Peer, err)
 			_ = c.Close()
 		}
 		c.checked, c.expiry = set, v.expiry
+		s.noteExpiry(c)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/noderuntime/placement"
+	"github.com/weir-project/weir/internal/version"
 )
 
 // A session is one stream to the leader. It can break at any time, and a leader that has been partitioned or deposed can keep
@@ -77,6 +78,7 @@ func (inc *Incarnation) runSession(ctx context.Context, openTimeout time.Duratio
 	call, cancel := context.WithTimeout(ctx, openTimeout)
 	stream, err := inc.node.cfg.Dialer.Open(call, session.Hello{
 		Cluster: inc.Cluster, Node: inc.node.cfg.Node, Incarnation: inc.ID, Protocol: session.Protocol, Schemes: inc.node.cfg.Schemes,
+		Version: version.OfLibrary(),
 	})
 	cancel()
 	if err != nil {

@@ -6,12 +6,15 @@ import (
 	"regexp"
 	"runtime/debug"
 	"strings"
+	"sync"
 )
 
 // number is the version of this source tree. It is in a file so that deploy/packages/version can read it too.
 //
 //go:embed VERSION
 var number string
+
+const modulePath = "github.com/weir-project/weir"
 
 // release is set by the linker for packages and images, which may be built without Git.
 var release string //nolint:gochecknoglobals // the linker can set only a variable
@@ -28,6 +31,23 @@ func String() string {
 	}
 	return choose(release, module, "v"+strings.TrimSpace(number))
 }
+
+// OfLibrary returns the version of Weir's code in the running binary, which may be an application that only imports it.
+func OfLibrary() string { return ofLibrary() }
+
+var ofLibrary = sync.OnceValue(func() string { //nolint:gochecknoglobals // a constant
+	info, ok := debug.ReadBuildInfo()
+	if !ok || info.Main.Path == modulePath {
+		return String()
+	}
+	imported := ""
+	for _, dep := range info.Deps {
+		if dep.Path == modulePath && dep.Replace == nil {
+			imported = dep.Version
+		}
+	}
+	return choose("", imported, "v"+strings.TrimSpace(number))
+})
 
 func choose(linked, module, tree string) string {
 	commit := pseudoVersion.FindStringSubmatch(module)

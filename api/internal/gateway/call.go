@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/internal/bounds"
 )
 
 // call runs one method. It returns an error only if it has not begun the response.
@@ -45,8 +47,8 @@ func (g *Gateway) invoke(w http.ResponseWriter, r *http.Request, method string, 
 		return err
 	}
 	defer done()
-	memory := reservation{budget: &g.memory}
-	defer memory.release()
+	memory := bounds.Reservation{Budget: &g.memory}
+	defer memory.Release()
 	body, err := readBody(w, r, &memory)
 	if err != nil {
 		return err
@@ -60,6 +62,10 @@ func (g *Gateway) invoke(w http.ResponseWriter, r *http.Request, method string, 
 	}
 	ctx = runtime.NewServerMetadataContext(ctx, runtime.ServerMetadata{})
 	return c(quietWriter{w}, r.WithContext(ctx), func(into any) error {
+		if incoming, ok := into.(*bounds.Incoming); ok {
+			incoming.Decoded = true
+			into = incoming.Message
+		}
 		return decode(body, into.(proto.Message))
 	})
 }

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 
+	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
@@ -59,7 +60,7 @@ type Gateway struct {
 	json    marshaler
 	origins http.CrossOriginProtection
 	clients *clientTable
-	memory  memoryBudget
+	memory  bounds.Budget
 }
 
 // Serves reports whether a method, such as /weir.v1.Nodes/GetNode, is available over HTTP. Only agents and servers call

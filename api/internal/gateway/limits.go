@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc/peer"
 
+	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
@@ -17,10 +18,10 @@ import (
 // Limits of one request. docs/http.md lists all limits.
 const (
 	maxHeader = 64 << 10
-	maxBody   = 8 << 20 // as for a gRPC message
+	maxBody   = bounds.MaxBytes
 	maxDepth  = 32
 	// maxValues bounds the decoded size: the three bytes "{}," become a message of over a hundred.
-	maxValues = 250_000
+	maxValues = bounds.MaxValues
 )
 
 // Limits of one connection.
@@ -41,18 +42,8 @@ const (
 	maxCalls     = 1024 // as for a gRPC connection
 )
 
-// Limits of the server.
-const (
-	// maxConnections leaves file descriptors for Raft. Further connections wait in the listen queue.
-	maxConnections = 4096
-	// maxMemory bounds the estimated memory of the requests in flight, and holds at least one of the largest.
-	maxMemory = 128 << 20
-	// freeMemory of each request is not counted, so that large requests cannot starve small ones.
-	freeMemory = 64 << 10
-	// A byte of a body is held in a growing buffer and in the decoded message. A value may become a message.
-	memoryPerByte  = 3
-	memoryPerValue = 256
-)
+// maxConnections leaves file descriptors for Raft. Further connections wait in the listen queue.
+const maxConnections = 4096
 
 // busyRetryDelay is the retry delay suggested when a limit on concurrent use is reached.
 const busyRetryDelay = time.Second
@@ -104,30 +95,11 @@ func clientName(ctx context.Context) string {
 	return "client " + host
 }
 
-// memoryBudget is the estimated memory of all requests in flight.
-type memoryBudget struct{ used atomic.Int64 }
-
-// reservation is one request's part of a memoryBudget. It grows as the body arrives, so announcing a large body reserves nothing.
-type reservation struct {
-	budget *memoryBudget
-	size   int64
-}
-
-func (r *reservation) counted() int64 { return max(0, r.size-freeMemory) }
-
-// grow fails instead of waiting, because requests that wait for each other's memory would deadlock.
-func (r *reservation) grow(n int) error {
-	before := r.counted()
-	r.size += int64(n)
-	if more := r.counted() - before; more > 0 && r.budget.used.Add(more) > maxMemory {
-		r.release()
-		return exhausted(outcome.ReasonOverloaded, limit{"request_memory_bytes", maxMemory}, busyRetryDelay,
-			"the large requests in flight exceed this server's memory limit of %d MiB; retry, or send smaller requests", maxMemory>>20)
+// reserve grows a request's reservation as its body arrives, so that announcing a large body reserves nothing.
+func reserve(memory *bounds.Reservation, bytes int) error {
+	if memory.Grow(bytes) {
+		return nil
 	}
-	return nil
-}
-
-func (r *reservation) release() {
-	r.budget.used.Add(-r.counted())
-	r.size = 0
+	return exhausted(outcome.ReasonOverloaded, limit{"request_memory_bytes", bounds.MaxMemory}, busyRetryDelay,
+		"the large requests in flight exceed this server's memory limit of %d MiB; retry, or send smaller requests", bounds.MaxMemory>>20)
 }

@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/internal/bounds"
 )
 
 const jsonType = "application/json"
@@ -32,7 +34,7 @@ func checkContent(h http.Header) error {
 }
 
 // readBody returns a body that is safe to decode, and reserves the memory for that.
-func readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]byte, error) {
+func readBody(w http.ResponseWriter, r *http.Request, memory *bounds.Reservation) ([]byte, error) {
 	if err := checkContent(r.Header); err != nil {
 		return nil, err
 	}
@@ -48,18 +50,18 @@ func readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]by
 	if err != nil {
 		return nil, err
 	}
-	return body, memory.grow(values * memoryPerValue)
+	return body, reserve(memory, values*bounds.MemoryPerValue)
 }
 
 type reservingReader struct {
 	io.Reader
 
-	memory *reservation
+	memory *bounds.Reservation
 }
 
 func (r reservingReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	if err := r.memory.grow(n * memoryPerByte); err != nil {
+	if err := reserve(r.memory, n*bounds.MemoryPerByte); err != nil {
 		return n, err
 	}
 	return n, err

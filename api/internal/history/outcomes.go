@@ -82,6 +82,9 @@ func describeFailure(view *fsm.View, id fsm.TableID, p *fsm.PlacementRecord) *ev
 		subject = "Table " + e.GetTable() + " of changefeed " + feed.Name
 	}
 	e.Summary = subject + " failed on node " + e.GetNode() + "."
+	if p.Reason == "STOPPED" && p.Detail == "" { // agents of releases up to 0.2.0 report their shutdown like this
+		e.Summary = subject + " was stopped by node " + e.GetNode() + ", which gave no reason."
+	}
 	return e
 }
 

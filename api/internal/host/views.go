@@ -46,15 +46,15 @@ func (h *Host) StaleView(ctx context.Context, minIndex uint64) (*fsm.View, time.
 	}
 }
 
-// LinearizableView repeats a linearizable read until the state has reached minIndex.
+// LinearizableView performs a linearizable read of a state that has reached minIndex.
 func (h *Host) LinearizableView(ctx context.Context, minIndex uint64) (*fsm.View, error) {
 	for {
 		view, err := h.Replica.Read(ctx)
 		if err != nil || view.Meta().Index >= minIndex {
 			return view, err
 		}
-		if err := h.Sleep(ctx, PollPeriod); err != nil {
-			return nil, notReached(err, view, minIndex)
+		if _, _, err := h.StaleView(ctx, minIndex); err != nil { // unlike a read, this wait costs no round trip
+			return nil, err
 		}
 	}
 }

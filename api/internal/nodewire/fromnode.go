@@ -2,6 +2,7 @@ package nodewire
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
@@ -53,6 +54,7 @@ func ToNode(m *weirv1.SessionRequest) (session.FromNode, error) {
 func fromHello(h *session.Hello) *weirv1.Hello {
 	out := &weirv1.Hello{
 		Cluster: h.Cluster, Node: string(h.Node), Incarnation: uint64(h.Incarnation), Protocol: h.Protocol,
+		Version: h.Version, Capabilities: strings.Fields(h.Capabilities),
 	}
 	if h.Schemes != nil {
 		out.SourceSchemes, out.SinkSchemes = h.Schemes.Sources, h.Schemes.Sinks
@@ -64,6 +66,7 @@ func toHello(h *weirv1.Hello) *session.Hello {
 	return &session.Hello{
 		Cluster: h.GetCluster(), Node: fsm.NodeName(h.GetNode()), Incarnation: fsm.Incarnation(h.GetIncarnation()),
 		Protocol: h.GetProtocol(), Schemes: session.NewSchemes(h.GetSourceSchemes(), h.GetSinkSchemes()),
+		Version: h.GetVersion(), Capabilities: strings.Join(h.GetCapabilities(), " "),
 	}
 }
 

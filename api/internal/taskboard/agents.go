@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/capability"
 )
 
 // Poll serves PollTasks. It waits up to [PollHold] until the agent has a task to start or to cancel.
@@ -43,8 +44,10 @@ func (b *Board) poll(req *weirv1.PollTasksRequest) (*weirv1.PollTasksResponse, <
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	inc, resp := fsm.Incarnation(req.GetIncarnation()), &weirv1.PollTasksResponse{}
-	b.polls[inc], b.inspects[inc] = true, req.GetInspectsSources()
-	b.checks[inc] = req.GetChecksAccess()
+	if !b.polls[inc] {
+		b.polls[inc] = true
+		b.declare(inc, "", capabilitiesOf(req))
+	}
 	for id, a := range b.attempts {
 		if a.node.Incarnation == inc && !slices.Contains(req.GetRunning(), id) {
 			resp.Start = append(resp.Start, a.task)
@@ -92,20 +95,16 @@ func (b *Board) HasPolled(inc fsm.Incarnation) bool {
 func (b *Board) ChecksAccess(inc fsm.Incarnation) (checks, known bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	checks, known = b.checks[inc]
-	return checks, known
+	return b.can(inc, capability.CheckAccess), b.polls[inc]
 }
 
 // ForgetEnded drops the incarnations that are no longer live.
 func (b *Board) ForgetEnded(view *fsm.View) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	ended := func(inc fsm.Incarnation, _ bool) bool {
-		return inc <= view.Meta().LastIncarnation && !isLive(view, inc)
-	}
-	maps.DeleteFunc(b.polls, ended)
-	maps.DeleteFunc(b.inspects, ended)
-	maps.DeleteFunc(b.checks, ended)
+	ended := func(inc fsm.Incarnation) bool { return inc <= view.Meta().LastIncarnation && !isLive(view, inc) }
+	maps.DeleteFunc(b.polls, func(inc fsm.Incarnation, _ bool) bool { return ended(inc) })
+	maps.DeleteFunc(b.declared, func(inc fsm.Incarnation, _ Declaration) bool { return ended(inc) })
 }
 
 func isLive(view *fsm.View, inc fsm.Incarnation) bool {

@@ -52,18 +52,16 @@ type Board struct {
 	mu       sync.Mutex          // guards the fields below
 	attempts map[string]*attempt // by task id
 	// polls is true for incarnations that run tasks, and false for those that did not poll within firstPollWait.
-	polls map[fsm.Incarnation]bool
-	// inspects and checks are true for incarnations that know the tasks INSPECT_SOURCE and CHECK_ACCESS. Agents of release
-	// 0.2.0 know neither, and would log a failure for each attempt.
-	inspects, checks map[fsm.Incarnation]bool
-	changed          chan struct{} // closed and replaced when attempts changes
+	polls    map[fsm.Incarnation]bool
+	declared map[fsm.Incarnation]Declaration
+	changed  chan struct{} // closed and replaced when attempts changes
 }
 
 // New returns an empty board.
 func New(h *host.Host) *Board {
 	return &Board{
-		host: h, attempts: map[string]*attempt{}, polls: map[fsm.Incarnation]bool{}, inspects: map[fsm.Incarnation]bool{},
-		checks: map[fsm.Incarnation]bool{}, changed: make(chan struct{}),
+		host: h, attempts: map[string]*attempt{}, polls: map[fsm.Incarnation]bool{}, declared: map[fsm.Incarnation]Declaration{},
+		changed: make(chan struct{}),
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/capability"
 	"github.com/weir-project/weir/internal/connector/taskreason"
 	"github.com/weir-project/weir/internal/shellword"
 )
@@ -59,7 +60,7 @@ func (b *Board) nextAgent(ctx context.Context, kind weirv1.TaskKind, tried map[f
 			return fsm.Node{}, err
 		}
 		if node, pending := b.pick(view, kind, tried, waited >= firstPollWait); !pending {
-			return node, nil
+			return node, b.checkEqualAgents(view, kind)
 		}
 		if err := b.host.Sleep(ctx, host.PollPeriod); err != nil {
 			return fsm.Node{}, err
@@ -68,7 +69,7 @@ func (b *Board) nextAgent(ctx context.Context, kind weirv1.TaskKind, tried map[f
 }
 
 // pick returns the least busy agent that has not been tried. If there is none, pending says that a node has yet to poll for
-// the first time, and may be worth waiting for. With stopWaiting, such nodes count as running no tasks from now on.
+// the first time, and may be worth waiting for. A task that needs equal agents always waits. With stopWaiting, such nodes count as running no tasks from now on.
 func (b *Board) pick(view *fsm.View, kind weirv1.TaskKind, tried map[fsm.Incarnation]bool, stopWaiting bool) (best fsm.Node, pending bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -83,12 +84,12 @@ func (b *Board) pick(view *fsm.View, kind weirv1.TaskKind, tried map[fsm.Incarna
 			b.polls[n.Incarnation] = false
 		case !known:
 			pending = true
-		case kind == weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE && !b.inspects[n.Incarnation]:
+		case kind == weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE && !b.can(n.Incarnation, capability.InspectSource):
 		case polls && (best.Name == "" || load[n.Incarnation] < load[best.Incarnation]):
 			best = n
 		}
 	}
-	return best, pending && best.Name == ""
+	return best, pending && (best.Name == "" || needsEqualAgents(kind))
 }
 
 // takesTasks excludes a group's worker and a drained or fenced node, because a task reveals URIs and its result is trusted. A task

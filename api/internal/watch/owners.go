@@ -18,8 +18,14 @@ import (
 // nor the buffer. It keeps the view that it last sent, and compares that with the server's current one. The views share their
 // storage, so this costs as much as the changes between them. A slow client gets fewer, larger updates, and never expires.
 
+// ownersPerResponse is the size of one fragment, in bytes. A watcher that has stopped reading keeps one in memory.
+const ownersPerResponse = 16 << 10
+
+// Turn waits until a watcher may use the CPU, which it does until it calls done.
+type Turn func(context.Context) (done func(), err error)
+
 // ServeOwners sends the owners of a group's shards and then their changes. It always returns an error.
-func (e *Engine) ServeOwners(ctx context.Context, name string, send func(*weirv1.WatchOwnersResponse) error) error {
+func (e *Engine) ServeOwners(ctx context.Context, name string, turn Turn, send func(*weirv1.WatchOwnersResponse) error) error {
 	view, err := e.viewInContact()
 	if err != nil {
 		return err
@@ -34,7 +40,8 @@ func (e *Engine) ServeOwners(ctx context.Context, name string, send func(*weirv1
 	}
 	defer e.routers.remove(name)
 	w := &ownerWatcher{engine: e, group: group, send: send, view: view}
-	if err := w.sendSnapshot(); err != nil {
+	w.turn = func() (func(), error) { return turn(ctx) }
+	if err := w.inTurn(w.sendSnapshot); err != nil {
 		return err
 	}
 	return w.run(ctx)
@@ -53,11 +60,31 @@ type ownerWatcher struct {
 	engine *Engine
 	group  fsm.Changefeed
 	send   func(*weirv1.WatchOwnersResponse) error
+	turn   func() (done func(), err error)
+	// endTurn is nil while the watcher does not have its turn.
+	endTurn func()
 
 	// view is the state that the client has once the pending response is sent.
 	view        *fsm.View
 	pending     *weirv1.WatchOwnersResponse
 	pendingSize int
+}
+
+// inTurn runs a step whose cost grows with the group.
+func (w *ownerWatcher) inTurn(step func() error) (err error) {
+	w.endTurn, err = w.turn()
+	if err != nil {
+		return err
+	}
+	defer w.yield()
+	return step()
+}
+
+func (w *ownerWatcher) yield() {
+	if w.endTurn != nil {
+		w.endTurn()
+		w.endTurn = nil
+	}
 }
 
 func (w *ownerWatcher) sendSnapshot() error {
@@ -76,7 +103,7 @@ func (w *ownerWatcher) run(ctx context.Context) error {
 	defer progress.Stop()
 	for due := false; ; {
 		changed := w.engine.log.Changed()
-		if err := w.sendChanges(due); err != nil {
+		if err := w.inTurn(func() error { return w.sendChanges(due) }); err != nil {
 			return err
 		}
 		if err := h.Sleep(ctx, feedPause); err != nil {
@@ -138,7 +165,7 @@ func (w *ownerWatcher) ownerIn(view *fsm.View, shard string) *weirv1.Owner {
 
 // add queues a shard's owner, or its removal if owner is nil.
 func (w *ownerWatcher) add(shard string, owner *weirv1.Owner) error {
-	if w.pendingSize >= watchResponseSize {
+	if w.pendingSize >= ownersPerResponse {
 		if err := w.flush(true); err != nil {
 			return err
 		}
@@ -152,11 +179,17 @@ func (w *ownerWatcher) add(shard string, owner *weirv1.Owner) error {
 	return nil
 }
 
-func (w *ownerWatcher) flush(fragment bool) error {
+// flush ends the watcher's turn, because a send can block. It waits for the next turn if more fragments follow.
+func (w *ownerWatcher) flush(fragment bool) (err error) {
 	resp, m := w.pending, w.view.Meta()
 	resp.Generation, resp.Index, resp.Count, resp.Fragment = uint64(m.Generation), m.Index, w.group.Group.Count, fragment
 	w.pending, w.pendingSize = &weirv1.WatchOwnersResponse{Snapshot: fragment && resp.GetSnapshot()}, 0
-	return w.send(resp)
+	w.yield()
+	if err := w.send(resp); err != nil || !fragment {
+		return err
+	}
+	w.endTurn, err = w.turn()
+	return err
 }
 
 // routerCounts counts the watchers of each group's owners. Each group has its own limit, so that the holders of one group's

@@ -35,6 +35,12 @@ func ForHTTP(creds credentials.TransportCredentials) credentials.TransportCreden
 	return creds
 }
 
+// StoreOf returns the store of the credentials, or nil if they have none.
+func StoreOf(creds credentials.TransportCredentials) *identity.Store {
+	m, _ := creds.(mutual)
+	return m.store
+}
+
 // Deny calls [identity.Store.Deny] on the store of the credentials, if they have one.
 func Deny(creds credentials.TransportCredentials, check func(identity.Identity) error) {
 	if m, ok := creds.(mutual); ok {

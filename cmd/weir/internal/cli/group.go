@@ -55,7 +55,10 @@ func (c *groupCreate) Run(x *call) error {
 	if err := fsm.CheckGroupName(c.Name); err != nil {
 		return usage("group %q: %v", c.Name, err)
 	}
-	if !c.Named && (c.Shards == 0 || c.Shards > fsm.MaxShardsPerCommand) {
+	if c.Shards > fsm.MaxShardsPerCommand {
+		return usage("--shards is %d, but a group can be created with at most %d shards; choose fewer", c.Shards, fsm.MaxShardsPerCommand)
+	}
+	if !c.Named && c.Shards == 0 {
 		return usage("the group needs one kind of shards; pass either --shards with a number from 1 to %d, or --named", fsm.MaxShardsPerCommand)
 	}
 	rules, _, err := c.rules()

@@ -93,6 +93,7 @@ func (x *call) printGroup(row *show.Group) error {
 		n := &row.Nodes[i]
 		g.Add(n.Name, statusOf(n), n.LeaseSummary(), number(uint64(n.Placements)), n.Address)
 	}
+	g.AddColumnIfUsed("VERSION", func(i int) string { return row.Nodes[i].Version })
 	g.AddColumnIfUsed("LABELS", func(i int) string { return show.Labels(row.Nodes[i].Labels) })
 	if err := x.printLine(""); err != nil {
 		return err

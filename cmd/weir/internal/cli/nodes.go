@@ -60,6 +60,7 @@ func (c *nodeList) Run(x *call) error {
 		if slices.ContainsFunc(rows, func(n show.Node) bool { return n.Weight != fsm.DefaultWeight }) {
 			g.AddColumnIfUsed("WEIGHT", func(i int) string { return unlessZero(uint64(rows[i].Weight)) })
 		}
+		g.AddColumnIfUsed("VERSION", func(i int) string { return rows[i].Version })
 		g.AddColumnIfUsed("LABELS", func(i int) string { return show.Labels(rows[i].Labels) })
 		if c.Group != "" {
 			return x.table(g, "no worker has joined group "+c.Group)
@@ -112,6 +113,7 @@ func (c *nodeGet) Run(x *call) error {
 			{"ended at", show.Entry(row.EndedAt)},
 		}
 		pairs = append(pairs, presentFacts([2]string{"weight", unlessZero(uint64(row.Weight))}, [2]string{"labels", show.Labels(row.Labels)})...)
+		pairs = append(pairs, presentFacts([2]string{"version", row.Version}, [2]string{"capabilities", strings.Join(row.Capabilities, ", ")})...)
 		if row.Drain != nil {
 			pairs = append(pairs, [2]string{"drain", row.Drain.Summary()},
 				[2]string{

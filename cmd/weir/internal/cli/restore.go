@@ -49,6 +49,10 @@ func (c *serverRestore) restore(x *call, id, dir string) error {
 			"  take a new backup afterwards; to restore an older one later, pass the cluster's generation as --after-generation",
 			cfg.Now.UTC().Format(time.RFC3339))
 	}
+	if level := backup.State.Meta().Level; level < fsm.HighestLevel {
+		x.note("weir: the restored cluster raises its feature level from %d to %d, after which no earlier release can run it;\n"+
+			"  to keep the option to roll back, restore with the release that you may return to", level, fsm.HighestLevel)
+	}
 	if err := x.printBackup(c.File+c.From, backup); err != nil || c.DryRun || x.asJSON() {
 		return err
 	}

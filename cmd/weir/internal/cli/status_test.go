@@ -17,6 +17,7 @@ func healthy() *fakeServer {
 	f := shop()
 	f.concerns, f.feeds = []*weirv1.Concern{}, f.feeds[:1]
 	f.feeds[0].Health = &weirv1.ChangefeedHealth{State: weirv1.HealthState_HEALTH_STATE_OK, LagMs: 500, RowsPerSecond: new(uint64(42))}
+	f.status.Members[1].Version = "v0.3.0"
 	return f
 }
 
@@ -25,6 +26,7 @@ func TestStatusIsOKOnlyIfALeaderSaysSo(t *testing.T) {
 		`^Nothing needs attention\.\n.*shop +running +ok +500ms +42\n`: func(*fakeServer) {},
 		`^Health is unknown: the servers' release`:                     func(f *fakeServer) { f.concerns = nil },
 		`^Health is unknown. This is a stale read`:                     func(f *fakeServer) { f.status.Header.Stale = true },
+		`^Action is required.*Server s3 does not respond`:              func(f *fakeServer) { f.status.Members[1].Version = "" },
 		`^The cluster has 1 warning.*5m0s behind`:                      func(f *fakeServer) { f.feeds[0].Health.LagMs = 300_000 },
 		`^Nothing needs attention. The sinks are incomplete.*big +shop +250 rows so far\nWait: `: func(f *fakeServer) {
 			f.feeds[0].Health.CopyCount = 1

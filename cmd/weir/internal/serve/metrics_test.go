@@ -82,7 +82,7 @@ func gathered(t *testing.T) map[string][]string {
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(newCollector(nodeMetrics(), func() dispatcher.Status { return node }))
 	registry.MustRegister(serverCollector(func() serverStatus { return server }))
-	registry.MustRegister(newCollector(tlsMetrics(), func() identity.Status { return identity.Status{} }))
+	registry.MustRegister(newCollector(tlsMetrics(), func() identity.Status { return identity.Status{Peers: []identity.Expiry{{}}} }))
 	registry.MustRegister(newCollector(logMetrics(), func() uint64 { return 0 }))
 	families, err := registry.Gather()
 	require.NoError(t, err)

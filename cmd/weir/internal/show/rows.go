@@ -336,6 +336,9 @@ type Node struct {
 	// SourceSchemes and SinkSchemes are empty if the node advertised none.
 	SourceSchemes []string `json:"source_schemes,omitempty"`
 	SinkSchemes   []string `json:"sink_schemes,omitempty"`
+	// Version and Capabilities are omitted unless a live node has declared them.
+	Version      string   `json:"version,omitempty"`
+	Capabilities []string `json:"capabilities,omitempty"`
 	// Labels is omitted if the node has none. Weight is omitted by servers of releases up to 0.2.0.
 	Labels map[string]string `json:"labels,omitempty"`
 	Weight uint32            `json:"weight,omitempty"`
@@ -385,6 +388,7 @@ func NodeRow(n *weirv1.Node) Node {
 		BootID: n.GetBootId(), LastTick: n.GetLastTick(), RegisteredAt: n.GetRegisteredAt(), RegisteredMS: n.GetRegisteredMs(),
 		FenceWhy: n.GetFenceWhy(), Placements: n.GetPlacements(), Pending: n.GetPending(), EndedAt: n.GetEndedAt(),
 		SourceSchemes: n.GetSourceSchemes(), SinkSchemes: n.GetSinkSchemes(), Labels: n.GetLabels(), Weight: n.GetWeight(), Group: n.GetGroup(),
+		Version: n.GetVersion(), Capabilities: n.GetCapabilities(),
 	}
 	if l := n.GetLease(); l != nil {
 		row.Lease = &Lease{

@@ -77,6 +77,7 @@ func (s *Status) addOldServerConcerns() {
 			NextStep: "Start or reconnect servers until a majority is running, and keep their data directories.",
 		})
 	}
+	s.addUnreachableServers()
 	for i := range s.Changefeeds {
 		f := &s.Changefeeds[i]
 		if f.LagThresholdMS == 0 && f.Health == "ok" && f.LagMS > assumedLagThresholdMS {
@@ -84,6 +85,23 @@ func (s *Status) addOldServerConcerns() {
 				Severity: "warning", Reason: "CHANGEFEED_LAGGING", Subject: "changefeed " + f.Name, Changefeed: f.Name,
 				Summary:  "Changefeed " + f.Name + " is " + Ago(f.LagMS) + " behind its source.",
 				NextStep: "Find the slowest table, and check the sink's load.", Command: "weir dispatcher list --changefeed " + shellword.Quote(f.Name),
+			})
+		}
+	}
+}
+
+// addUnreachableServers applies only to a leader that reports no version. A newer one probes twice before it lists a server.
+func (s *Status) addUnreachableServers() {
+	members := s.Cluster.Members
+	if !slices.ContainsFunc(members, func(m Member) bool { return m.ID == s.Cluster.Leader && m.Reachable && m.Version == "" }) {
+		return
+	}
+	for i := range members {
+		subject := "server " + members[i].ID
+		if !members[i].Reachable && !slices.ContainsFunc(s.Concerns, func(c Concern) bool { return c.Subject == subject }) {
+			s.Concerns = append(s.Concerns, Concern{
+				Severity: "action_required", Reason: "SERVER_UNREACHABLE", Subject: subject,
+				Summary: "Server " + members[i].ID + " does not respond.", NextStep: "Start the server again.", Command: "weir cluster status",
 			})
 		}
 	}

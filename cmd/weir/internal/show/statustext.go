@@ -114,5 +114,6 @@ func (s *Status) serverText() string {
 	all := len(s.Cluster.Members)
 	return fmt.Sprintf("%d of %d reachable", all-len(down), all) +
 		textIf(!s.leaderless && s.Cluster.Leader != "", "; the leader is "+s.Cluster.Leader) +
-		textIf(len(down) > 0, "; no response from "+strings.Join(down, ", "))
+		textIf(len(down) > 0, "; no response from "+strings.Join(down, ", ")) +
+		textIf(s.Cluster.AvailableLevel != 0, fmt.Sprintf("; feature level %d is available: weir cluster upgrade", s.Cluster.AvailableLevel))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/capability"
 	"github.com/weir-project/weir/internal/connector/taskreason"
 )
 
@@ -68,6 +69,7 @@ func (w *Worker) Serve(ctx context.Context) {
 		}
 		resp, err := w.Leader.PollTasks(ctx, &weirv1.PollTasksRequest{
 			Node: string(name), Incarnation: uint64(inc), Running: w.ids(), InspectsSources: true, ChecksAccess: true,
+			Capabilities: capability.OfAgent(),
 		})
 		if err != nil {
 			w.Logger.Trace("polling for tasks failed", "error", err)

@@ -35,6 +35,7 @@ function agents() {
             cell: (node) => [ownerLink(node.name), caption(labels(node.labels))],
           },
           { label: "Status", order: (node) => urgency(nodeState(node)), cell: nodeStatus },
+          { label: "Version", order: ({ version }) => version, cell: ({ version }) => version || "–" },
           { label: "Heartbeat", cell: ({ lease }) => (lease ? `${duration(lease.heardAgeMs)} ago` : "–"), numeric: true },
           {
             label: "Dispatchers",

@@ -35,6 +35,7 @@ function workers(name) {
       columns: [
         { label: "Worker", wide: true, cell: (node) => ownerLink(node.name) },
         { label: "Status", cell: nodeStatus },
+        { label: "Version", cell: (node) => node.version || "–" },
         { label: "Shards", cell: (node) => count(node.placements), numeric: true },
       ],
     });

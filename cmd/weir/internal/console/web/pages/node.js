@@ -24,6 +24,8 @@ function state({ node }) {
     Group: node.group && groupLink(node.group),
     "Fenced because": node.fenceWhy,
     Incarnation: node.incarnationText,
+    Version: node.version,
+    Capabilities: node.capabilities.join(", "),
     Address: node.address,
     Labels: labels(node.labels),
     Weight: count(node.weight),

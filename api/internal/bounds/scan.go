@@ -1,0 +1,85 @@
+package bounds
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/weir-project/weir/api/internal/apierror"
+)
+
+// maxFields is the number of fields that a message may declare.
+const maxFields = 64
+
+// commandBytes is the size limit of a command. A field that alone exceeds it has that limit's reason code, as in earlier releases.
+const commandBytes = 256 << 10
+
+// scan reads one encoded request.
+type scan struct {
+	worker    bool
+	maxValues int
+	size      Size
+}
+
+// message skips unknown fields. They decode to no more than their own size, and nothing stores them.
+func (s *scan) message(m *message, data []byte) error {
+	var counts [maxFields]int32
+	for len(data) > 0 {
+		number, kind, n := protowire.ConsumeField(data)
+		if n < 0 {
+			return apierror.Malformed("request", "is not a valid protobuf message")
+		}
+		if f := m.fields[number]; f != nil && (kind == protowire.BytesType || f.desc.IsList()) {
+			var content []byte
+			if kind == protowire.BytesType {
+				_, _, tag := protowire.ConsumeTag(data)
+				content, _ = protowire.ConsumeBytes(data[tag:])
+			}
+			if err := s.field(f, content, &counts[f.desc.Index()]); err != nil {
+				return err
+			}
+		}
+		data = data[n:]
+	}
+	return nil
+}
+
+// field checks one occurrence of a field. count is the number of its values so far.
+func (s *scan) field(f *field, content []byte, count *int32) error {
+	limit, name, values := f.limitFor(s.worker), string(f.desc.Name()), valuesIn(f.desc, content)
+	*count += int32(values)
+	s.size.Values += values
+	switch repeated := f.desc.IsList() || f.desc.IsMap(); {
+	case repeated && int(*count) > limit.Count:
+		return tooLarge(int(*count), limit.Count, "%s has more than %d elements; split the request", name, limit.Count)
+	case s.size.Values > s.maxValues:
+		return tooLarge(s.size.Values, s.maxValues, "the request has more than %d values; split it", s.maxValues)
+	case f.nested != nil && !repeated && *count > 1: // the decoder would join the lists of all occurrences
+		return apierror.Malformed(name, "occurs more than once; encode each field once")
+	case f.nested != nil:
+		return s.message(f.nested, content)
+	case limit.Text:
+		s.size.TextBytes += min(len(content), 2*limit.Bytes)
+	case len(content) <= limit.Bytes || (!isString(f.desc) && !f.desc.IsMap()):
+	case len(content) > commandBytes:
+		return tooLarge(len(content), limit.Bytes, "%s is longer than %d bytes; shorten it", name, limit.Bytes)
+	default:
+		return apierror.Malformed(name, fmt.Sprintf("is longer than %d bytes", limit.Bytes))
+	}
+	return nil
+}
+
+// valuesIn returns the number of values in one occurrence of a field. Only a packed list of numbers has several, and the last byte of
+// each is the only one without the high bit.
+func valuesIn(f protoreflect.FieldDescriptor, content []byte) (values int) {
+	if f.Message() != nil || isString(f) {
+		return 1
+	}
+	for _, b := range content {
+		if b < 0x80 {
+			values++
+		}
+	}
+	return max(values, 1)
+}
