@@ -17,6 +17,7 @@ var (
 	_ script = (*fenceFaults)(nil)
 	_ script = (*lockout)(nil)
 	_ script = (*shardFaults)(nil)
+	_ script = (*badWorkerRun)(nil)
 )
 
 // liveFile holds the summary of a scripted workload from before its Checks ran. Those results needed the live cluster or its

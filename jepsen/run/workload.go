@@ -70,7 +70,10 @@ func Workloads() []*Workload {
 
 // scriptedWorkloads returns the workloads that have their own fault schedule.
 func scriptedWorkloads() []*Workload {
-	return []*Workload{killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload(), shardWorkload(false)}
+	return []*Workload{
+		killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload(), shardWorkload(false),
+		badWorkerWorkload(),
+	}
 }
 
 // Scripted reports whether the named workload has its own fault schedule. It then also has a command of that name.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -72,6 +73,9 @@ type program struct {
 	ShardFaults struct {
 		Time time.Duration `help:"Duration of fault injection. Default: 30m, or one round of faults with --short."`
 	} `cmd:"" help:"Run Go workers, Python workers and weir run in one shard group, under faults and a restore (as root)."`
+	BadWorker struct {
+		Time time.Duration `help:"Duration of the misbehavior. Default: 10m, or 30s with --short."`
+	} `cmd:"" help:"Run a worker that floods the servers beside a healthy group and an administrator (as root)."`
 }
 
 // caseCommand is the command `case NAME`.
@@ -98,7 +102,7 @@ func start(args []string) int {
 	if r := &p.Run; command == "run" && run.Scripted(r.Workload) && len(r.Faults)+len(r.Require) == 0 && !r.Aged {
 		command = r.Workload
 	}
-	if command == "run" || command == "list" || command == caseCommand || command == "shard-faults" {
+	if slices.Contains([]string{"run", "list", caseCommand, "shard-faults", "bad-worker"}, command) {
 		if code, done := isolate(); done {
 			return code
 		}
@@ -108,7 +112,7 @@ func start(args []string) int {
 	options := &run.Options{
 		Seed: p.Seed, Short: p.Short, Binary: p.Binary, Dir: p.Dir, Keep: p.Keep, Out: os.Stdout,
 		Trials: p.Failover.Trials, Postgres: p.PgE2e.Postgres, Kept: page, Plaintext: p.Plaintext,
-		Time: max(p.PgE2e.Time, p.ShardFaults.Time),
+		Time: max(p.PgE2e.Time, p.ShardFaults.Time, p.BadWorker.Time),
 	}
 	err = p.perform(ctx, command, options)
 	switch {
@@ -157,7 +161,7 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 	}
 	named := map[string]func(context.Context, *run.Options) error{
 		"kills": run.Kills, "admit-race": run.AdmitRace, "failover": run.Failover, "pg-e2e": run.Postgres, "replay": run.Replay,
-		"fence-faults": run.FenceFaults, "lockout": run.Lockout, "shard-faults": run.ShardFaults,
+		"fence-faults": run.FenceFaults, "lockout": run.Lockout, "shard-faults": run.ShardFaults, "bad-worker": run.BadWorker,
 	}
 	execute, known := named[command]
 	switch {
