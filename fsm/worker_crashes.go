@@ -65,7 +65,9 @@ func (c *WorkerCrashes) UsualEndMS(nowMS uint64) uint64 {
 }
 
 // LastWasUsual reports whether the latest crash came at the usual age. Any other would have halved Alike.
-func (c *WorkerCrashes) LastWasUsual(nowMS uint64) bool { return c.Alike > maxAlike/2 && c.UsualEndMS(nowMS) > 0 }
+func (c *WorkerCrashes) LastWasUsual(nowMS uint64) bool {
+	return c.Alike > maxAlike/2 && c.UsualEndMS(nowMS) > 0
+}
 
 // IsEarly reports whether a worker that crashes at the given age has lived clearly less long than is typical.
 func (c *WorkerCrashes) IsEarly(ageMS uint64) bool {

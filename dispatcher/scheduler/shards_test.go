@@ -229,6 +229,20 @@ func TestAnIsolatedShardLeavesAWorkerOnWhichItKeepsFailing(t *testing.T) {
 	require.NotEqual(t, broken, row.Incarnation)
 }
 
+func TestASuspectGoesToAnOldWorkerWhenYoungOnesCrashWithoutIt(t *testing.T) {
+	const healthy = 1
+	w := newGroupWorld(t, 4)
+	old := w.worker("g", "old")
+	w.scheduleFor(100_000)
+	w.isolate(healthy)
+	idle := w.worker("g", "idle")
+	w.scheduleFor(400)
+	w.crash(idle)
+	w.worker("g", "young")
+	w.scheduleFor(400)
+	require.Len(t, w.shardsOn(old), 4)
+}
+
 func TestSurvivorsTakeNoMoreThanTheLimit(t *testing.T) {
 	w := newGroupWorld(t, 8)
 	w.must(&fsm.UpdateGroup{Name: "g", MaxPerWorker: 5})

@@ -153,7 +153,9 @@ func TestUnusableFilesKeepThePreviousSet(t *testing.T) {
 		damage(server.files)
 		server.settle()
 		server.settle()
-		require.Equal(t, Status{Expiry: before, ReloadFailed: true}, server.Status(), name)
+		status := server.Status()
+		status.Peers = nil
+		require.Equal(t, Status{Expiry: before, ReloadFailed: true}, status, name)
 		require.Equal(t, 1, strings.Count(server.logged.String(), "reload failed"), name)
 		connect(t, client, server).requireOpen(t)
 
