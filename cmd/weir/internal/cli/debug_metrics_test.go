@@ -52,7 +52,7 @@ func TestBundleHoldsNoSecrets(t *testing.T) {
 	for name, kept := range map[string]string{
 		"cluster/status.json": `"leader": "s1"`, "cluster/changefeed-1.json": `"name": "app"`, "process-1/metrics.txt": "weir_server_leading 1",
 		"config/1-a.yaml": `node: "n1"`, "config/2-a.env": "WEIR_LOG_LEVEL=debug", "environment.txt": `WEIR_NODE="n1"`,
-		"logs/1-stdin.log": "agent: running\n[WARN] failed: [redacted]\n", "errors.txt": "broken.yaml",
+		"logs/1-stdin.log": "agent: running\n[WARN] failed: uri=postgres://u:[redacted]@db/app\n", "errors.txt": "broken.yaml",
 	} {
 		require.Contains(t, files[name], kept, "%s; %s", name, files["errors.txt"])
 	}
