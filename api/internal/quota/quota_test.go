@@ -19,6 +19,7 @@ import (
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/grpctls"
 	"github.com/weir-project/weir/internal/identity/identitytest"
+	_ "github.com/weir-project/weir/internal/oneprocessor"
 )
 
 func worker(group string) identity.Identity {
