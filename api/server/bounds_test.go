@@ -230,7 +230,7 @@ func (b *boundsTrial) send(m protoreflect.MethodDescriptor, path fieldPath, coun
 	limit := cost{State: 16 << 10, Entries: 512 << 10, Response: 2 << 20, Allocated: 2 * bounds.MaxMemory}
 	switch {
 	case beyond:
-		require.Contains(b, []codes.Code{codes.InvalidArgument, codes.PermissionDenied}, status.Code(err), "%s: %.300v", what, err)
+		require.Equal(b, codes.InvalidArgument, status.Code(err), "%s: %.300v", what, err)
 		limit = cost{Response: 2 << 10, Allocated: 1<<20 + 8*len(data)}
 	case b.worker:
 		limit = cost{State: 4 << 10, Entries: 256 << 10, Response: 16 << 10, Allocated: 32<<20 + 8*len(data)}

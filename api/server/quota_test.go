@@ -22,6 +22,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/capability"
+	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
 // reportsTo makes a server pass on the first report of each session.
@@ -89,6 +90,34 @@ func TestAnUnfinishedRequestIsDropped(t *testing.T) {
 			require.Equal(t, codes.Canceled, status.Code(stream.RecvMsg(&weirv1.GetGroupResponse{})))
 			require.Equal(t, 10*time.Second, time.Since(began))
 		}
+	})
+}
+
+func TestAWorkersGroupIsBoundedAndItsUnreadWatchIsDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := newLevel4Cluster(t)
+		groups := weirv1.NewGroupsClient(c.connAs(t, "g.worker", "s1"))
+		_, err := groups.CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Header: header("a"), Name: "g", Count: fsm.MaxShardsPerCommand + 1})
+		require.ErrorContains(t, err, "10000")
+		var names []string
+		for i := range 5000 {
+			names = append(names, fmt.Sprintf("%0100d", i))
+		}
+		c.Log.MustApply(t, &fsm.CreateGroup{Name: "g", Shards: names})
+
+		// The small, fixed window makes the server's send block before the snapshot is complete.
+		cc, err := grpc.NewClient("passthrough:///"+apitest.Address("s1"), grpc.WithContextDialer(c.Dial),
+			grpc.WithTransportCredentials(grpctls.New(c.ca.Store("g.worker"), nil)), grpc.WithStaticStreamWindowSize(64<<10))
+		require.NoError(t, err)
+		defer func() { _ = cc.Close() }()
+		watch, err := weirv1.NewGroupsClient(cc).WatchOwners(within(t, time.Hour), &weirv1.WatchOwnersRequest{Group: "g"})
+		require.NoError(t, err)
+		time.Sleep(31 * time.Second)
+		began := time.Now()
+		for err == nil {
+			_, err = watch.Recv()
+		}
+		require.Less(t, time.Since(began), time.Minute, "the watch has lasted until its deadline: %v", err)
 	})
 }
 

@@ -45,6 +45,21 @@ func TestEachKindOfCallHasItsOwnLimit(t *testing.T) {
 	}
 }
 
+func TestAllGroupsTogetherFillLittleOfTheQueueOfProposals(t *testing.T) {
+	table := quota.NewTable()
+	var done func()
+	var err error
+	for i := range 1024 {
+		done, err = table.Of(worker(fmt.Sprint("g", i%4))).Change()
+		require.NoError(t, err)
+	}
+	_, err = table.Of(worker("h")).Change()
+	require.ErrorContains(t, err, "limit of 1024 changes")
+	done()
+	_, err = table.Of(worker("h")).Change()
+	require.NoError(t, err)
+}
+
 func TestEachGroupQueriesInTurn(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	synctest.Test(t, func(t *testing.T) {
