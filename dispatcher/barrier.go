@@ -100,9 +100,10 @@ func (w *worker) waitAtBarrier(hard, soft context.Context) *exitStatus {
 			}
 		case state == WaitStatePast:
 			w.inc.leaveBarrier(bw)
-			schemaChange := w.barrier.event != nil
+			event := w.barrier.event
 			w.passBarrier(bw.key)
-			if schemaChange {
+			if event != nil {
+				w.followName(&event.Spec)
 				w.lastChange = bw.key.At
 				return w.refreshGaps(soft)
 			}
@@ -234,13 +235,28 @@ func (w *worker) ddl(p permission) DDL {
 	if w.barrier.event == nil {
 		return ddl
 	}
-	ddl.Change = w.barrier.event.Change.Without(p.spared)
-	ddl.Statement, ddl.Spec = w.barrier.event.Statement, w.barrier.event.Spec
-	ddl.CommitTimeMS = w.barrier.commitTimeMS
-	if len(p.tables) == 0 && len(w.barrier.event.Spec.Add) == 0 && !ddl.Change.Creates {
+	event := w.barrier.event
+	ddl.Statement, ddl.Spec, ddl.CommitTimeMS = event.Statement, event.Spec, w.barrier.commitTimeMS
+	switch {
+	case p.traced && len(p.moves) > 0:
+		ddl.Change = event.Change.Among(p.moves)
+	case p.traced || (len(p.tables) == 0 && len(event.Spec.Add) == 0 && !event.Change.Creates):
 		ddl.Change = schema.Change{Kind: schema.KindNothing}
+	default:
+		ddl.Change = event.Change.Without(p.spared)
 	}
 	return ddl
+}
+
+// followName is called when the worker passes a schema change. If the change has given the table's name to another table, the
+// dispatcher is still running only because the barrier was applied by name. It then replicates that other table.
+func (w *worker) followName(spec *fsm.BarrierSpec) {
+	name := fsm.TableRef{Schema: w.work.Schema, Name: w.work.Table}
+	for _, t := range spec.Traces {
+		if !t.Observed && t.From != t.To && t.ID != w.sourceID && spec.TracedName(t.To) == name {
+			w.sourceID = 0
+		}
+	}
 }
 
 // recordBarrier adds a step to the ledger, if there is one.

@@ -166,6 +166,8 @@ func (r *barrierTracker) newReport(g reportGroup, first *pendingReport) fsm.Barr
 		report.Spec = bw.spec
 		if bw.trigger {
 			report.Earlier = bw.earlier
+		} else {
+			report.Spec.Traces = nil // only the trigger's count
 		}
 	}
 	return report

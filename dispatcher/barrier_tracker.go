@@ -65,6 +65,9 @@ type permission struct {
 	number uint64
 	tables []fsm.TableRef // the affected tables that the changefeed replicates
 	spared []fsm.TableRef // the tables that the barrier names but must leave alone
+	// If traced is set, moves takes the place of spared.
+	traced bool
+	moves  []fsm.TableMove
 }
 
 // barrierTracker records which barrier each local dispatcher is blocked at, and retransmits its reports until the leader
@@ -276,7 +279,7 @@ func (r *barrierTracker) permit(p session.Pair, o *fsm.BarrierOrder, placements 
 		rep.due, r.next = min(rep.due, now), min(r.next, now)
 	case atBarrier && bw.state == WaitStateWaiting && !bw.closed && bw.permission.number <= o.Permission:
 		bw.state, bw.begun = WaitStateWriting, false
-		bw.permission = permission{o.Permission, o.Tables, o.Spared}
+		bw.permission = permission{o.Permission, o.Tables, o.Spared, o.Traced, o.Moves}
 		r.remove(reportKey{p, o.Key, false}) // the permission implies that "waiting" was received
 		signal(bw.changed)
 	case atBarrier && (!bw.closed || bw.permission.number >= o.Permission), placements.Ended(p):

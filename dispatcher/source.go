@@ -17,6 +17,9 @@ type SourceSpec struct {
 	// schema changes that concern the table, under its old or its new name.
 	Table TableName
 	Span  fsm.Span
+	// SourceID is the table's id at the source, or zero if the cluster does not know it. The reader must read no other table, even if
+	// that has the name.
+	SourceID fsm.SourceID
 	// Trigger requests the schema changes of all tables, and no rows. Table and Span are then unused.
 	Trigger bool
 	// Start is the exclusive start position. Any position is valid, including one between the rows and the schema change of

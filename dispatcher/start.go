@@ -256,7 +256,7 @@ func (w *worker) sourceSpec() SourceSpec {
 	spec := SourceSpec{
 		URI: work.Source, Cluster: w.inc.Cluster, Changefeed: work.Changefeed, Lease: w.inc.Gate,
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: w.Position(), Written: w.sinkPos,
-		Replay: w.replaying(), Timeline: w.timeline,
+		SourceID: w.sourceID, Replay: w.replaying(), Timeline: w.timeline,
 	}
 	if w.tracker != nil {
 		spec.Tracked = &Tracked{Gaps: w.gaps}

@@ -54,6 +54,7 @@ type worker struct {
 	barrier      *barrier       // reached and not yet passed
 	sinkPos      fsm.Position   // the sink's resume position
 	lastBarrier  fsm.Position   // the last barrier passed, initially the ordered start; barriers up to it are skipped
+	sourceID     fsm.SourceID   // that of the order, unless another table has taken its place
 	lastChange   fsm.Position   // the last schema change passed
 	rows, bytes  int            // in pending
 	claimed      uint64         // number of the latest claim
@@ -90,7 +91,7 @@ type worker struct {
 func newWorker(inc *workload, p *noderuntime.Placement) *worker {
 	work := &p.Work
 	w := &worker{
-		node: inc.node, inc: inc, placement: p, pair: p.Pair, work: work, log: p.Log,
+		node: inc.node, inc: inc, placement: p, pair: p.Pair, work: work, log: p.Log, sourceID: work.SourceID,
 		closed: make(chan struct{}), idle: make(chan struct{}), done: make(chan struct{}), released: make(chan fsm.Position, 1),
 		state: WorkerStatus{
 			Dispatcher: p.Pair.Dispatcher, Epoch: p.Pair.Epoch, Changefeed: work.Changefeed,

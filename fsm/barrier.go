@@ -35,8 +35,10 @@ func (s *State) openBarrier(row Dispatcher, r *BarrierReport, x entryContext) Ba
 	if void.Seq != 0 {
 		s.dropBarrierRecord(void.Key, void.Seq)
 	}
+	spec := r.Spec
+	spec.Traces = nil // only the trigger's count
 	return Barrier{
-		Key: r.Key, Spec: r.Spec, Status: BarrierCollecting, OpenedAt: x.index, OpenedMS: s.meta.TimeMS, OpenedBy: row.ID,
+		Key: r.Key, Spec: spec, Status: BarrierCollecting, OpenedAt: x.index, OpenedMS: s.meta.TimeMS, OpenedBy: row.ID,
 		DeadlineMS: s.deadlineAfter(s.meta.Policy.BarrierDeadlineMS), Permission: void.Permission,
 	}
 }
@@ -80,6 +82,7 @@ func (s *State) markWritten(b Barrier, result BarrierResult, x entryContext) {
 	if result == BarrierWritten {
 		b.Notes = s.applyEffects(b, x)
 	}
+	b.Spec.Traces = nil // the record does not need them
 	s.setBarrier(b)
 }
 

@@ -3,8 +3,6 @@ package fsm
 import (
 	"slices"
 	"strings"
-
-	"github.com/weir-project/weir/fsm/internal/tree"
 )
 
 // Concerns reports whether the table is within the barrier's influence. Its dispatchers then participate, unless the table
@@ -41,6 +39,11 @@ func checkSpec(r *BarrierReport) string {
 	for _, r := range spec.Rename {
 		leaving = append(leaving, r.From)
 	}
+	for _, t := range spec.Traces {
+		if int(max(t.From, t.To)) > len(spec.Tables) {
+			return "a trace names a table that is not in the influence"
+		}
+	}
 	influence := influenceSet{spec: spec}
 	for _, ref := range leaving {
 		if !influence.concerns(Table{Schema: ref.Schema, Name: ref.Name}) {
@@ -67,9 +70,29 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 		return "the changefeed is being removed: nothing was changed"
 	}
 	var notes []string
+	if len(b.Spec.Traces) > 0 {
+		notes = s.applyMoves(b, x)
+	} else {
+		notes = s.applyByName(feed, b, x)
+	}
+	// A table that the source has created is added even beyond max_dispatchers, because leaving it out would lose its rows.
+	if s.atLevel(Level2) && len(b.Spec.Add) > 0 && uint64(s.DispatchersReserved()) > s.meta.Policy.MaxDispatchers {
+		notes = append(notes, "the cluster now exceeds max_dispatchers: raise the limit, merge spans or drop tables")
+	}
+	return strings.Join(notes, "; ")
+}
+
+// applyByName is applyEffects for a barrier without traces. That is every barrier below [Level5], and those of wal2json, of custom
+// sources and of agents of release 0.3.0.
+func (s *State) applyByName(feed Changefeed, b Barrier, x entryContext) (notes []string) {
 	var adds []tableLayout
 	outside, entering := setOf(s.outOfScope(b)), s.entering(feed, b)
-	differing := s.renamedDifferences(feed, b)
+	renamed := s.renamedTables(feed, b)
+	for _, ref := range b.Spec.Tables { // the name may have passed to another table, so it has to be bound again
+		if t, ok := s.tableAt(feed, ref, b.Key); ok {
+			s.setIdentity(t.ID, Identity{Named: t.Identity.Named, Stamp: t.Identity.Stamp})
+		}
+	}
 	for _, ref := range b.Spec.Drop {
 		if t, ok := s.tableAt(feed, ref, b.Key); ok {
 			s.startDrop(t, x)
@@ -86,7 +109,7 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 	}
 	for _, spec := range adds {
 		if outside[spec.TableRef] {
-			notes = append(notes, "table "+spec.String()+" is not replicated: it is outside the changefeed's patterns")
+			notes = append(notes, outsidePatterns(spec.TableRef))
 			continue
 		}
 		notes = append(notes, s.addIfFree(feed, spec, b.Key.At, x)...)
@@ -96,24 +119,34 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 	for _, ref := range entering {
 		notes = append(notes, s.addIfFree(feed, tableLayout{ref, []Span{WholeTable()}}, Position{TS: b.Key.At.TS + 1}, x)...)
 	}
-	s.keepDifferences(feed, differing, x)
-	// A table that the source has created is added even beyond max_dispatchers, because leaving it out would lose its rows.
-	if s.atLevel(Level2) && len(b.Spec.Add) > 0 && uint64(s.DispatchersReserved()) > s.meta.Policy.MaxDispatchers {
-		notes = append(notes, "the cluster now exceeds max_dispatchers: raise the limit, merge spans or drop tables")
+	// A rename changes neither the contents of a replica nor how its table was selected.
+	for _, old := range renamed {
+		if t, ok := s.TableNamed(feed, old.Schema, old.Name); ok && t.CreatedAt == x.index {
+			s.setDifference(t, old.Difference)
+			s.setIdentity(t.ID, Identity{Named: old.Identity.Named, Stamp: old.Identity.Stamp})
+		}
 	}
-	return strings.Join(notes, "; ")
+	return notes
+}
+
+// renamedTables returns the tables that a barrier renames and that have something to keep, with their new names.
+func (s *State) renamedTables(feed Changefeed, b Barrier) (renamed []Table) {
+	for _, r := range b.Spec.Rename {
+		if t, ok := s.tableAt(feed, r.From, b.Key); ok && (t.Difference.At != 0 || t.Identity != Identity{}) {
+			t.Schema, t.Name = r.To.Schema, r.To.Name
+			renamed = append(renamed, t)
+		}
+	}
+	return renamed
 }
 
 // addIfFree adds a table unless a changefeed already replicates into it. It returns a note if that is another changefeed.
 func (s *State) addIfFree(feed Changefeed, spec tableLayout, start Position, x entryContext) (notes []string) {
-	id, taken := tree.Get(&s.tableByTarget, target{feed.Sink, spec.Schema, spec.Name})
-	if !taken {
-		s.addTable(feed, spec, start, x)
-		return nil
+	if note, taken := s.otherWriter(feed, spec.TableRef); taken {
+		return []string{note}
 	}
-	if t, _ := s.Table(id); t.Changefeed != feed.ID {
-		other, _ := s.ChangefeedByID(t.Changefeed)
-		return []string{"table " + spec.String() + " was not added: changefeed " + other.Name + " replicates into it"}
+	if _, exists := s.TableNamed(feed, spec.Schema, spec.Name); !exists {
+		s.addTable(feed, spec, start, x)
 	}
 	return nil
 }

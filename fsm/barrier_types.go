@@ -47,6 +47,9 @@ type BarrierSpec struct {
 	// Statement is the DDL text. The state machine interprets only the prefix "TRUNCATE ", which marks a barrier that a
 	// rewind may cross.
 	Statement string
+	// Traces say what has happened to each table, by its id. From [Level5] on they replace Drop, Add and Rename. Only the trigger's
+	// report counts, and Equal ignores them, because nodes of release 0.3.0 send none. They must not be proposed below level 5.
+	Traces []TableTrace
 }
 
 // HasEffects reports whether the barrier changes the set of replicated tables.
@@ -57,7 +60,7 @@ func (s *BarrierSpec) TriggerTakesPart() bool {
 	return s.Trigger || s.HasEffects() || s.Influence != InfluenceTables
 }
 
-// Equal reports whether two specs are identical.
+// Equal reports whether two specs are identical, apart from their traces.
 func (s *BarrierSpec) Equal(o *BarrierSpec) bool {
 	return s.Influence == o.Influence && s.Schema == o.Schema && s.Trigger == o.Trigger && s.Statement == o.Statement &&
 		slices.Equal(s.Tables, o.Tables) && slices.Equal(s.Drop, o.Drop) && slices.Equal(s.Rename, o.Rename) &&
@@ -156,6 +159,9 @@ type BarrierOrder struct {
 	// Spared lists, for ActionWrite, the tables that the barrier names but that the write must leave alone: they start after
 	// the barrier, or are outside the changefeed's scope.
 	Spared []TableRef
+	// Traced is set if the barrier has traces. Moves then lists the tables that the write changes, and it must leave all others alone.
+	Traced bool
+	Moves  []TableMove
 }
 
 // BarrierDecision is an administrator's resolution of a barrier.

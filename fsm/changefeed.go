@@ -47,9 +47,7 @@ func (m *CreateChangefeed) create(s *State, id ChangefeedID, x entryContext) Ver
 	}
 	feed.Scope = s.extendedScope(feed, m.Scope, m.Tables)
 	s.setChangefeed(feed)
-	for i := range m.Tables {
-		s.addTable(feed, m.Tables[i].layout(), m.Start, x)
-	}
+	s.addSelectedTables(feed, m.Tables, m.Scope, m.Start, x)
 	feed.Trigger = s.addTrigger(feed, x)
 	s.setChangefeed(feed)
 	return accepted(feedFacts(feed))
@@ -273,6 +271,8 @@ func (m *UpdateChangefeed) update(s *State, feed Changefeed, x entryContext) {
 		if s.atLevel(Level3) {
 			feed.rememberSource(m.Source)
 		}
+		// The URI's options may now admit old tables that they used to keep out.
+		feed.Catalog.Surveyed = feed.Catalog.Surveyed && m.Source == feed.Source
 		feed.Source = m.Source
 	}
 	if m.HasSyncPoints && m.SyncPointEvery != feed.SyncPointEvery {

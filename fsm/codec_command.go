@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/weir-project/weir/fsm/internal/wire"
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm/internal/wire"
+)
 
 // The order of the fields in this file is the log format, which the golden files of fsm/logcodec pin. A new field needs a new
 // feature level. Append it with wire.Trailing, which encodes a zero value as no bytes, so that earlier entries keep their
@@ -202,6 +206,14 @@ func (m *ReportBarrier) Code(c *wire.Coder) {
 		r.Earlier.code(c)
 		r.Spec.code(c)
 	})
+	hasTraces := func() bool {
+		return slices.ContainsFunc(m.Reports, func(r BarrierReport) bool { return len(r.Spec.Traces) > 0 })
+	}
+	wire.TrailingFields(c, hasTraces, func() {
+		for i := range m.Reports {
+			wire.Slice(c, &m.Reports[i].Spec.Traces, codeTableTrace)
+		}
+	})
 }
 
 // Code implements [Command].
@@ -329,7 +341,11 @@ func codeTableRef(c *wire.Coder, t *TableRef) {
 	wire.Str(c, &t.Name)
 }
 
+// code leaves out the traces, which level 5 appends to the enclosing row or command.
 func (s *BarrierSpec) code(c *wire.Coder) {
+	if c.Decoding() {
+		s.Traces = nil
+	}
 	wire.Uint8(c, &s.Influence)
 	wire.Slice(c, &s.Tables, codeTableRef)
 	wire.Str(c, &s.Schema)

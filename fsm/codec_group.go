@@ -90,13 +90,24 @@ func codeNodeTail(c *wire.Coder, settings *NodeSettings, group *string) {
 
 // shardTail holds the fields of a table's row that only a shard uses.
 type shardTail struct {
-	parked  Parking
-	crashes ShardCrashes
+	parked Parking
+	rest   tableTail5
 }
 
 func (t *shardTail) code(c *wire.Coder) {
 	t.parked.code(c)
-	wire.Trailing(c, &t.crashes, (*ShardCrashes).code)
+	wire.Trailing(c, &t.rest, (*tableTail5).code)
+}
+
+// tableTail5 holds the fields that level 5 appends to a table's row.
+type tableTail5 struct {
+	crashes  ShardCrashes
+	identity Identity
+}
+
+func (t *tableTail5) code(c *wire.Coder) {
+	t.crashes.code(c)
+	wire.Trailing(c, &t.identity, (*Identity).code)
 }
 
 func (s *ShardCrashes) code(c *wire.Coder) {
@@ -111,6 +122,7 @@ func (s *ShardCrashes) code(c *wire.Coder) {
 type changefeedTail5 struct {
 	maxPerWorker uint32
 	crashes      WorkerCrashes
+	catalog      Catalog
 }
 
 func (t *changefeedTail5) code(c *wire.Coder) {
@@ -124,6 +136,7 @@ func (t *changefeedTail5) code(c *wire.Coder) {
 	wire.Uint32(c, &t.crashes.Alike)
 	c.Uint64(&t.crashes.TypicalMS)
 	wire.Str(c, &t.crashes.Last)
+	wire.Trailing(c, &t.catalog, (*Catalog).code)
 }
 
 // codeShardRun codes the fields that level 5 appends to the record of a shard's placement.

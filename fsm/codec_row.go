@@ -64,7 +64,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	level5 := changefeedLagTail{f.LagThresholdMS, changefeedTail5{f.MaxPerWorker, f.WorkerCrashes}}
+	level5 := changefeedLagTail{f.LagThresholdMS, changefeedTail5{f.MaxPerWorker, f.WorkerCrashes, f.Catalog}}
 	last := changefeedTail4Last{f.Placement, changefeedGroupTail{f.Group, level5}}
 	level4 := changefeedTail4{f.Scope, changefeedTail4Rest{f.Verification, last}}
 	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, level4}}
@@ -75,6 +75,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 	last = level4.rest.last
 	f.Placement, f.Group, level5 = last.placement, last.rest.group, last.rest.rest
 	f.LagThresholdMS, f.MaxPerWorker, f.WorkerCrashes = level5.lagThresholdMS, level5.rest.maxPerWorker, level5.rest.crashes
+	f.Catalog = level5.rest.catalog
 }
 
 func (t *Table) code(c *wire.Coder) {
@@ -85,10 +86,12 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
-	tail := tableTail{t.Start, tableTailRest{t.Origin, tableTailLast{t.Difference, shardTail{t.Parked, t.Crashes}}}}
+	shard := shardTail{t.Parked, tableTail5{t.Crashes, t.Identity}}
+	tail := tableTail{t.Start, tableTailRest{t.Origin, tableTailLast{t.Difference, shard}}}
 	wire.Trailing(c, &tail, (*tableTail).code)
 	t.Start, t.Origin = tail.start, tail.rest.origin
-	t.Difference, t.Parked, t.Crashes = tail.rest.last.difference, tail.rest.last.shard.parked, tail.rest.last.shard.crashes
+	t.Difference, shard = tail.rest.last.difference, tail.rest.last.shard
+	t.Parked, t.Crashes, t.Identity = shard.parked, shard.rest.crashes, shard.rest.identity
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {
@@ -167,6 +170,7 @@ func (b *Barrier) code(c *wire.Coder) {
 	c.Uint64(&b.StuckAt)
 	wire.Str(c, &b.Notes)
 	c.Uint64(&b.Seq)
+	wire.TrailingFields(c, func() bool { return len(b.Spec.Traces) > 0 }, func() { wire.Slice(c, &b.Spec.Traces, codeTableTrace) })
 }
 
 func (r *Request) code(c *wire.Coder) {

@@ -58,6 +58,8 @@ const (
 	KindResumeGroup
 	KindRemoveGroup
 	KindSetLagThreshold
+	KindReconcileTables
+	KindRecordStamps
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -128,6 +130,8 @@ func (k CommandKind) info() kindInfo {
 		KindResumeGroup:          {"resume-group", func() Command { return &ResumeGroup{} }},
 		KindRemoveGroup:          {"remove-group", func() Command { return &RemoveGroup{} }},
 		KindSetLagThreshold:      {"set-lag-threshold", func() Command { return &SetLagThreshold{} }},
+		KindReconcileTables:      {"reconcile-tables", func() Command { return &ReconcileTables{} }},
+		KindRecordStamps:         {"record-stamps", func() Command { return &RecordStamps{} }},
 	}[k]
 }
 

@@ -42,8 +42,10 @@ type Work struct {
 	SinkMaxWriteMS uint32
 	Schema, Table  string
 	TableID        TableID
-	Span           Span
-	Start          Position
+	// SourceID is zero if the table is not bound.
+	SourceID SourceID
+	Span     Span
+	Start    Position
 	// Written is set if earlier placements have written the span from Origin up to Start, so a sink that lacks this has lost
 	// commits. Otherwise Origin is zero.
 	Written bool
@@ -86,7 +88,7 @@ func (d *data) order(row Dispatcher) Order {
 		Changefeed: feed.Name, ChangefeedID: feed.ID, Trigger: table.Trigger, SyncPointEvery: feed.SyncPointEvery,
 		SyncPointAfter: feed.SyncPointAfter, Run: feed.Run, Source: feed.Source, Sink: feed.Sink, SinkFenced: feed.SinkFenced,
 		SinkMaxWriteMS: feed.SinkMaxWriteMS, Schema: table.Schema, Table: table.Name, TableID: table.ID,
-		Span: row.Span, Start: row.Position,
+		SourceID: table.Identity.ID, Span: row.Span, Start: row.Position,
 	}
 	if origin, known := d.originOf(feed, table); known && origin.Less(row.Position) {
 		o.Work.Written, o.Work.Origin = true, origin
@@ -117,10 +119,15 @@ func (d *data) BarrierOrders(inc Incarnation) iter.Seq[BarrierOrder] {
 }
 
 func (d *data) writeOrder(b Barrier) BarrierOrder {
-	return BarrierOrder{
-		Key: b.Key, Action: ActionWrite, Permission: b.Permission, Pairs: []Pair{{b.Writer, b.WriterEpoch}},
-		Tables: d.affectedTables(b), Spared: slices.Concat(d.laterTables(b), d.outOfScope(b)),
+	o := BarrierOrder{
+		Key: b.Key, Action: ActionWrite, Permission: b.Permission, Pairs: []Pair{{b.Writer, b.WriterEpoch}}, Tables: d.affectedTables(b),
 	}
+	if len(b.Spec.Traces) > 0 {
+		o.Traced, o.Moves = true, d.planMoves(&b).orderedMoves()
+	} else {
+		o.Spared = slices.Concat(d.laterTables(b), d.outOfScope(b))
+	}
+	return o
 }
 
 // affectedTables lists the live tables within the barrier's influence, oldest first.

@@ -84,7 +84,7 @@ func (s *State) rewind(feed Changefeed, from Position, x entryContext) Changefee
 	}
 	feed.Run = s.nextRun()
 	feed.Watermark, feed.WatermarkAt, feed.Chain, feed.Granted = from, x.index, Position{}, Position{}
-	feed.SyncPointAfter = from
+	feed.SyncPointAfter, feed.Catalog.RepairedAt = from, Position{}
 	s.resetOrigins(feed)
 	return feed
 }

@@ -117,6 +117,7 @@ type Changefeed struct {
 	// MaxPerWorker limits the shards of one worker of a group. It is zero for no limit, and below level 5.
 	MaxPerWorker  uint32
 	WorkerCrashes WorkerCrashes
+	Catalog       Catalog
 }
 
 // Table is a table of a changefeed, or a shard of a group.
@@ -139,6 +140,7 @@ type Table struct {
 	Difference Difference
 	Parked     Parking
 	Crashes    ShardCrashes
+	Identity   Identity
 }
 
 // Phase is the state of a dispatcher's placement.

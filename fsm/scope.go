@@ -27,9 +27,28 @@ type Scope struct {
 func (f *Changefeed) Joins(ref TableRef) bool { return f.selector().joins(ref) }
 
 // Follows reports whether a table that the changefeed replicates would stay replicated after a rename.
+//
+// Deprecated: from [Level5] on, that depends on [Identity.Named], and not only on the names.
 func (f *Changefeed) Follows(from, to TableRef) bool {
 	scope := f.selector()
 	return f.Scope == (Scope{}) || !scope.selectsByPattern(from) || scope.selects(to)
+}
+
+// Selection says how a changefeed's scope selects a name.
+type Selection struct {
+	// InScope is set if the name is within the scope, and ByPattern if that is not because the user gave that very name.
+	InScope, ByPattern bool
+	// Joins is set if a new table of that name joins.
+	Joins bool
+}
+
+// Selector returns a function that classifies names. It is not safe for concurrent use.
+func (f *Changefeed) Selector() func(TableRef) Selection {
+	scope := f.selector()
+	return func(ref TableRef) Selection {
+		selects := !strings.HasPrefix(ref.Name, reservedPrefix) && scope.selects(ref)
+		return Selection{InScope: selects, ByPattern: selects && !scope.names(ref), Joins: selects && !scope.ignoresNew}
+	}
 }
 
 // selector is a changefeed's scope, parsed once for any number of tables.
@@ -165,7 +184,7 @@ func (d *data) outOfScope(b Barrier) (refs []TableRef) {
 		refs = append(refs, TableRef{b.Spec.Add[i].Schema, b.Spec.Add[i].Name})
 	}
 	for _, r := range b.Spec.Rename {
-		if scope.selectsByPattern(r.From) {
+		if t, _ := d.tableAt(feed, r.From, b.Key); scope.selectsByPattern(r.From) && !t.Identity.Named {
 			refs = append(refs, r.To)
 		}
 	}
@@ -187,7 +206,7 @@ func (d *data) entering(feed Changefeed, b Barrier) (refs []TableRef) {
 		// If the table with the old name starts after the barrier, it is a later table that reuses the name. The table that this
 		// barrier renames is then an earlier one, which the changefeed has not replicated.
 		wasOutside := (!exists && !scope.selects(r.From)) || (exists && from.startsAfter(b.Key))
-		if wasOutside && scope.joins(r.To) && !strings.HasPrefix(r.To.Name, "weir_") {
+		if wasOutside && scope.joins(r.To) && !strings.HasPrefix(r.To.Name, reservedPrefix) {
 			refs = append(refs, r.To)
 		}
 	}

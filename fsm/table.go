@@ -29,12 +29,19 @@ func (m *AddTables) apply(s *State, x entryContext) Verdict {
 	if v := s.checkNoWriteInFlight(feed, m); !v.OK() {
 		return v
 	}
+	before := feed.Scope
 	feed.Scope = s.extendedScope(feed, m.Scope, m.Tables)
+	if m.Scope != (Scope{}) && feed.Scope != before { // the new patterns may match old tables that the command has left out
+		feed.Catalog.Surveyed = false
+	}
 	s.setChangefeed(feed)
 	v.Facts.At = earliest.Max(m.Start)
+	v.Facts.TableID = s.addSelectedTables(feed, m.Tables, m.Scope, v.Facts.At, x)
+	outsiders := feed.Catalog.Outsiders.set()
 	for i := range m.Tables {
-		v.Facts.TableID = s.addTable(feed, m.Tables[i].layout(), v.Facts.At, x)
+		outsiders.remove(0, TableRef{m.Tables[i].Schema, m.Tables[i].Name})
 	}
+	s.setOutsiders(feed.ID, outsiders)
 	return v
 }
 
@@ -131,14 +138,19 @@ func (m *DropTables) apply(s *State, x entryContext) Verdict {
 	if !v.OK() {
 		return v
 	}
-	tables := make([]Table, len(m.Tables))
-	for i, ref := range m.Tables {
-		t, ok := s.TableNamed(feed, ref.Schema, ref.Name)
-		if !ok {
+	tables, outsiders := make([]Table, 0, len(m.Tables)), feed.Catalog.Outsiders.set()
+	for _, ref := range m.Tables {
+		t, replicated := s.TableNamed(feed, ref.Schema, ref.Name)
+		id, undecided := outsiders.awaitingUser(ref)
+		switch {
+		case replicated:
+			tables, id = append(tables, t), t.Identity.ID
+		case !undecided:
 			return rejected(UnknownTable, Facts{Changefeed: feed.Name, Table: ref.String()})
 		}
-		tables[i] = t
+		outsiders.put(Outsider{id, LeftOut, ref})
 	}
+	s.setOutsiders(feed.ID, outsiders)
 	// The watermark will advance without these tables, so report the position up to which they are complete.
 	v.Facts.At = feed.Watermark
 	for _, t := range tables {

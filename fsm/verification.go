@@ -98,27 +98,6 @@ func (s *State) setDifference(t Table, d Difference) {
 	}
 }
 
-// renamedDifferences returns the tables that differ and that a barrier renames, with their new names.
-func (s *State) renamedDifferences(feed Changefeed, b Barrier) (renamed []Table) {
-	for _, r := range b.Spec.Rename {
-		if t, ok := s.tableAt(feed, r.From, b.Key); ok && t.Difference.At != 0 {
-			t.Schema, t.Name = r.To.Schema, r.To.Name
-			renamed = append(renamed, t)
-		}
-	}
-	return renamed
-}
-
-// keepDifferences copies the recorded differences to the tables that a rename has just created. A rename does not change the
-// contents of a replica, so the differences remain.
-func (s *State) keepDifferences(feed Changefeed, renamed []Table, x entryContext) {
-	for _, old := range renamed {
-		if t, ok := s.TableNamed(feed, old.Schema, old.Name); ok && t.CreatedAt == x.index {
-			s.setDifference(t, old.Difference)
-		}
-	}
-}
-
 // FinishVerification records the end of a verification of all tables.
 type FinishVerification struct {
 	ID          ChangefeedID

@@ -23,6 +23,7 @@ import (
 	"github.com/weir-project/weir/api/internal/inspector"
 	"github.com/weir-project/weir/api/internal/jobs"
 	"github.com/weir-project/weir/api/internal/quota"
+	"github.com/weir-project/weir/api/internal/reconciler"
 	"github.com/weir-project/weir/api/internal/taskboard"
 	"github.com/weir-project/weir/api/internal/verification"
 	"github.com/weir-project/weir/api/internal/watch"
@@ -83,13 +84,14 @@ type Server struct {
 	quotas       *quota.Table
 	certificates *identity.Store // nil without TLS
 
-	host      *host.Host
-	tasks     *taskboard.Board
-	jobs      *jobs.Manager
-	inspector *inspector.Inspector
-	verifier  *verification.Verifier
-	watches   *watch.Engine
-	history   *history.Recorder
+	host       *host.Host
+	tasks      *taskboard.Board
+	jobs       *jobs.Manager
+	inspector  *inspector.Inspector
+	reconciler *reconciler.Reconciler
+	verifier   *verification.Verifier
+	watches    *watch.Engine
+	history    *history.Recorder
 
 	calls atomic.Int64 // unary calls and backups in flight
 	// lastContactMS is the Unix time at which this process last had a leader, or 0.
@@ -171,7 +173,8 @@ func (s *Server) assemble() {
 	s.tasks = taskboard.New(s.host)
 	s.jobs = jobs.New(jobs.Config{Host: s.host, Tasks: s.tasks, MaxCommand: s.limits.Command, HeardAge: s.heardAge})
 	s.inspector = inspector.New(s.host, s.tasks)
-	s.verifier = verification.New(s.host, s.tasks)
+	s.reconciler = reconciler.New(s.host, s.tasks)
+	s.verifier = verification.New(s.host, s.tasks, s.reconciler)
 	s.watches = watch.New(s.host, s.log, s.limits.Watchers, s.limits.WatchBuffer)
 	s.history = history.New(s.host, historySource{s}, c.HistoryDir)
 }
@@ -327,6 +330,7 @@ func (s *Server) sweep(ctx context.Context) {
 		}
 		s.tasks.ForgetEnded(view)
 		s.inspector.Sweep(ctx, view)
+		s.reconciler.Sweep(ctx, view)
 		s.verifier.StartDue(ctx, view)
 		s.jobs.Sweep(ctx, view)
 	}

@@ -9,10 +9,13 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/api/internal/reconciler"
+	"github.com/weir-project/weir/api/internal/taskboard"
 	"github.com/weir-project/weir/api/internal/verification"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/connector/feeduri"
+	"github.com/weir-project/weir/internal/connector/verify"
 	"github.com/weir-project/weir/internal/health"
 )
 
@@ -74,19 +77,20 @@ func (s *Server) WaitChangefeed(ctx context.Context, req *weirv1.WaitChangefeedR
 // lacking says what keeps the sink from having everything up to a position, and when to look again. It returns "" once the
 // sink has everything.
 //
-// Two conditions must hold. The watermark must have reached the position, which shows that the state knows every table that
-// was created before it. That is not enough, because the watermark ignores skipped tables, and a sink can lose what it has
-// acknowledged. So an agent must also find each table's resume position at the sink.
+// Three conditions must hold. The watermark must have reached the position, which shows that the state knows every table whose
+// creation was logged before it. That is not enough, because the watermark ignores skipped tables, and a sink can lose what it has
+// acknowledged. So an agent must also find each table's resume position at the sink. Finally, the tables must agree with the catalogs.
 func (s *Server) lacking(ctx context.Context, view *fsm.View, name string, at fsm.Position) (lacks string, pause time.Duration, err error) {
 	feed, err := verification.ComparableFeed(view, name)
 	if err != nil {
 		return "", 0, err
 	}
+	at = at.Max(feed.Catalog.RepairedAt) // the changes that a repair brings may be older than the position
 	if feed.Watermark.Less(at) {
 		return s.describeLag(ctx, view, feed), host.PollPeriod, verification.CheckRunning(view, feed)
 	}
 	if !feeduri.BuiltInSink(feed.Sink) { // only built-in sinks skip tables
-		return "", 0, nil
+		return s.differing(ctx, view, feed)
 	}
 	task := verification.ReadBackTask(view, feed, weirv1.TaskKind_TASK_KIND_CHECK_POSITION)
 	task.Start = nodewire.FromPosition(at)
@@ -99,15 +103,48 @@ func (s *Server) lacking(ctx context.Context, view *fsm.View, name string, at fs
 	if failure, failed := errors.AsType[*apierror.TaskError](err); failed {
 		return "the sink cannot be read: " + failure.Error(), time.Second, verification.CheckRunning(view, feed)
 	}
-	if err != nil || result.GetSlice() == nil {
+	if err != nil {
 		return "", 0, err
+	}
+	if result.GetSlice() == nil {
+		return s.differing(ctx, view, feed)
 	}
 	found := result.GetSlice().GetFound()
 	lacks = fmt.Sprintf("table %s.%s: %s", found.GetTable().GetSchema(), found.GetTable().GetName(), found.GetDetail())
-	if !result.GetSlice().GetTemporary() {
+	if !result.GetSlice().GetTemporary() && !s.reconciler.MayRepair(ctx, feed.ID, found.GetTable()) {
 		return "", 0, apierror.TaskFailure(health.ReasonTableSkipped, "%s (%s)", lacks, found.GetReason())
 	}
+	if h := s.healthToProto(ctx, view, feed); h.GetReason() != "" && found.GetReason() == verify.ReasonBehind {
+		lacks += "; " + h.GetReason() + ": " + h.GetDetail()
+	}
 	return lacks, sinkPollPeriod, verification.CheckRunning(view, feed)
+}
+
+// differing is the part of lacking that compares the changefeed's tables with the catalogs.
+func (s *Server) differing(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (lacks string, pause time.Duration, err error) {
+	outcome, err := s.reconciler.Round(ctx, feed.ID)
+	if _, failed := errors.AsType[*apierror.TaskError](err); failed || errors.Is(err, taskboard.ErrObsolete) {
+		return "the catalogs cannot be compared: " + err.Error(), time.Second, verification.CheckRunning(view, feed)
+	}
+	if err != nil {
+		return "", 0, err
+	}
+	describe := func(d *weirv1.CatalogDifference) string {
+		return fmt.Sprintf("table %s.%s: %s", d.GetTable().GetSchema(), d.GetTable().GetName(), reconciler.Describe(d))
+	}
+	for _, d := range outcome.Reported {
+		if !d.GetUnselected() {
+			return "", 0, apierror.TaskFailure(d.GetReason(), "%s", describe(d))
+		}
+	}
+	if len(outcome.Unsettled) > 0 {
+		return describe(outcome.Unsettled[0]), sinkPollPeriod, verification.CheckRunning(view, feed)
+	}
+	// A round in the background may have repaired a table since the sink's positions were read.
+	if outcome.Changed(feed) {
+		return "a table is being repaired", sinkPollPeriod, nil
+	}
+	return "", 0, nil
 }
 
 func (s *Server) describeLag(ctx context.Context, view *fsm.View, feed fsm.Changefeed) string {

@@ -1459,7 +1459,10 @@ type BarrierReport struct {
 	// For the trigger dispatcher's WAITING: the position of its previous barrier, or else its start position.
 	Earlier *Position `protobuf:"bytes,8,opt,name=earlier,proto3" json:"earlier,omitempty"`
 	// Set for WAITING.
-	Spec          *BarrierSpec `protobuf:"bytes,9,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec *BarrierSpec `protobuf:"bytes,9,opt,name=spec,proto3" json:"spec,omitempty"`
+	// For the trigger dispatcher's WAITING, if its source identifies tables by id. From feature level 5 on, they replace the spec's
+	// drop, add and rename.
+	Traces        []*TableTrace `protobuf:"bytes,10,rep,name=traces,proto3" json:"traces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1553,6 +1556,13 @@ func (x *BarrierReport) GetEarlier() *Position {
 func (x *BarrierReport) GetSpec() *BarrierSpec {
 	if x != nil {
 		return x.Spec
+	}
+	return nil
+}
+
+func (x *BarrierReport) GetTraces() []*TableTrace {
+	if x != nil {
+		return x.Traces
 	}
 	return nil
 }
@@ -1889,7 +1899,9 @@ type Work struct {
 	Group string `protobuf:"bytes,17,opt,name=group,proto3" json:"group,omitempty"`
 	Shard string `protobuf:"bytes,18,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The group's count; 0 for named shards.
-	ShardCount    uint32 `protobuf:"varint,19,opt,name=shard_count,json=shardCount,proto3" json:"shard_count,omitempty"`
+	ShardCount uint32 `protobuf:"varint,19,opt,name=shard_count,json=shardCount,proto3" json:"shard_count,omitempty"`
+	// The table's id at the source, which at PostgreSQL is its oid; 0 if the cluster does not know it.
+	SourceId      uint32 `protobuf:"varint,20,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2057,6 +2069,13 @@ func (x *Work) GetShardCount() uint32 {
 	return 0
 }
 
+func (x *Work) GetSourceId() uint32 {
+	if x != nil {
+		return x.SourceId
+	}
+	return 0
+}
+
 // Order tells a node to start or stop one placement. The leader retransmits it until the state changes.
 type Order struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -2151,7 +2170,10 @@ type BarrierOrder struct {
 	Tables []*TableRef `protobuf:"bytes,7,rep,name=tables,proto3" json:"tables,omitempty"`
 	// For a write: the tables that the barrier names but that start after it, or are outside the changefeed's patterns.
 	// The write must leave them alone.
-	Spared        []*TableRef `protobuf:"bytes,8,rep,name=spared,proto3" json:"spared,omitempty"`
+	Spared []*TableRef `protobuf:"bytes,8,rep,name=spared,proto3" json:"spared,omitempty"`
+	// For a write: the trigger has reported traces. The write must then change the tables in moves, and no others.
+	Traced        bool         `protobuf:"varint,9,opt,name=traced,proto3" json:"traced,omitempty"`
+	Moves         []*TableMove `protobuf:"bytes,10,rep,name=moves,proto3" json:"moves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2242,6 +2264,156 @@ func (x *BarrierOrder) GetSpared() []*TableRef {
 	return nil
 }
 
+func (x *BarrierOrder) GetTraced() bool {
+	if x != nil {
+		return x.Traced
+	}
+	return false
+}
+
+func (x *BarrierOrder) GetMoves() []*TableMove {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
+// TableMove gives the names under which the changefeed replicates a table before and after a barrier.
+type TableMove struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	SourceId uint32                 `protobuf:"varint,1,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
+	// Empty if the table joins the changefeed.
+	From *TableRef `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	// Empty if the table leaves the changefeed.
+	To            *TableRef `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TableMove) Reset() {
+	*x = TableMove{}
+	mi := &file_weir_v1_session_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableMove) ProtoMessage() {}
+
+func (x *TableMove) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_session_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableMove.ProtoReflect.Descriptor instead.
+func (*TableMove) Descriptor() ([]byte, []int) {
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *TableMove) GetSourceId() uint32 {
+	if x != nil {
+		return x.SourceId
+	}
+	return 0
+}
+
+func (x *TableMove) GetFrom() *TableRef {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *TableMove) GetTo() *TableRef {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+// TableTrace says what a barrier's transaction has done to one table of the source.
+type TableTrace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0 if the transaction has only found that no table has the name.
+	SourceId uint32 `protobuf:"varint,1,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
+	// The names before and after, as places in the spec's tables, counted from 1. from is 0 for a created table, and to for a
+	// dropped one.
+	From uint32 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	To   uint32 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
+	// The transaction has only truncated the table, or requested its copy.
+	Observed      bool `protobuf:"varint,4,opt,name=observed,proto3" json:"observed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TableTrace) Reset() {
+	*x = TableTrace{}
+	mi := &file_weir_v1_session_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableTrace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableTrace) ProtoMessage() {}
+
+func (x *TableTrace) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_session_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableTrace.ProtoReflect.Descriptor instead.
+func (*TableTrace) Descriptor() ([]byte, []int) {
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *TableTrace) GetSourceId() uint32 {
+	if x != nil {
+		return x.SourceId
+	}
+	return 0
+}
+
+func (x *TableTrace) GetFrom() uint32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *TableTrace) GetTo() uint32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *TableTrace) GetObserved() bool {
+	if x != nil {
+		return x.Observed
+	}
+	return false
+}
+
 // Orders carries a node's pending orders, derived from the state at (term, index).
 type Orders struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2258,7 +2430,7 @@ type Orders struct {
 
 func (x *Orders) Reset() {
 	*x = Orders{}
-	mi := &file_weir_v1_session_proto_msgTypes[22]
+	mi := &file_weir_v1_session_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2270,7 +2442,7 @@ func (x *Orders) String() string {
 func (*Orders) ProtoMessage() {}
 
 func (x *Orders) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[22]
+	mi := &file_weir_v1_session_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,7 +2455,7 @@ func (x *Orders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Orders.ProtoReflect.Descriptor instead.
 func (*Orders) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Orders) GetTerm() uint64 {
@@ -2332,7 +2504,7 @@ type ReportedPair struct {
 
 func (x *ReportedPair) Reset() {
 	*x = ReportedPair{}
-	mi := &file_weir_v1_session_proto_msgTypes[23]
+	mi := &file_weir_v1_session_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2516,7 @@ func (x *ReportedPair) String() string {
 func (*ReportedPair) ProtoMessage() {}
 
 func (x *ReportedPair) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[23]
+	mi := &file_weir_v1_session_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2529,7 @@ func (x *ReportedPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportedPair.ProtoReflect.Descriptor instead.
 func (*ReportedPair) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReportedPair) GetPair() *Pair {
@@ -2386,7 +2558,7 @@ type ReportAck struct {
 
 func (x *ReportAck) Reset() {
 	*x = ReportAck{}
-	mi := &file_weir_v1_session_proto_msgTypes[24]
+	mi := &file_weir_v1_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2570,7 @@ func (x *ReportAck) String() string {
 func (*ReportAck) ProtoMessage() {}
 
 func (x *ReportAck) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[24]
+	mi := &file_weir_v1_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2411,7 +2583,7 @@ func (x *ReportAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAck.ProtoReflect.Descriptor instead.
 func (*ReportAck) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReportAck) GetTerm() uint64 {
@@ -2450,7 +2622,7 @@ type BarrierAnswer struct {
 
 func (x *BarrierAnswer) Reset() {
 	*x = BarrierAnswer{}
-	mi := &file_weir_v1_session_proto_msgTypes[25]
+	mi := &file_weir_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2634,7 @@ func (x *BarrierAnswer) String() string {
 func (*BarrierAnswer) ProtoMessage() {}
 
 func (x *BarrierAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[25]
+	mi := &file_weir_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2647,7 @@ func (x *BarrierAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierAnswer.ProtoReflect.Descriptor instead.
 func (*BarrierAnswer) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *BarrierAnswer) GetTerm() uint64 {
@@ -2516,7 +2688,7 @@ type AskBarriers struct {
 
 func (x *AskBarriers) Reset() {
 	*x = AskBarriers{}
-	mi := &file_weir_v1_session_proto_msgTypes[26]
+	mi := &file_weir_v1_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2528,7 +2700,7 @@ func (x *AskBarriers) String() string {
 func (*AskBarriers) ProtoMessage() {}
 
 func (x *AskBarriers) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[26]
+	mi := &file_weir_v1_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2541,7 +2713,7 @@ func (x *AskBarriers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskBarriers.ProtoReflect.Descriptor instead.
 func (*AskBarriers) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AskBarriers) GetKey() *BarrierKey {
@@ -2560,7 +2732,7 @@ type AskList struct {
 
 func (x *AskList) Reset() {
 	*x = AskList{}
-	mi := &file_weir_v1_session_proto_msgTypes[27]
+	mi := &file_weir_v1_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2744,7 @@ func (x *AskList) String() string {
 func (*AskList) ProtoMessage() {}
 
 func (x *AskList) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[27]
+	mi := &file_weir_v1_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2757,7 @@ func (x *AskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskList.ProtoReflect.Descriptor instead.
 func (*AskList) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{29}
 }
 
 // Release sends a changefeed's watermark to the node that runs its trigger dispatcher, so that the source can discard older
@@ -2601,7 +2773,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_weir_v1_session_proto_msgTypes[28]
+	mi := &file_weir_v1_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2613,7 +2785,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[28]
+	mi := &file_weir_v1_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2626,7 +2798,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Release) GetChangefeed() uint64 {
@@ -2665,7 +2837,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_weir_v1_session_proto_msgTypes[29]
+	mi := &file_weir_v1_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2849,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[29]
+	mi := &file_weir_v1_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2862,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Close) GetReason() string {
@@ -2734,7 +2906,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_weir_v1_session_proto_msgTypes[30]
+	mi := &file_weir_v1_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2918,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[30]
+	mi := &file_weir_v1_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2931,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SessionResponse) GetMessage() isSessionResponse_Message {
@@ -2995,7 +3167,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"BarrierKey\x12#\n" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\x04R\x03run\x12!\n" +
-	"\x02at\x18\x03 \x01(\v2\x11.weir.v1.PositionR\x02at\"\xc1\x02\n" +
+	"\x02at\x18\x03 \x01(\v2\x11.weir.v1.PositionR\x02at\"\xee\x02\n" +
 	"\rBarrierReport\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12(\n" +
 	"\x04what\x18\x02 \x01(\x0e2\x14.weir.v1.BarrierSaidR\x04what\x12#\n" +
@@ -3007,7 +3179,9 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"permission\x18\a \x01(\x04R\n" +
 	"permission\x12+\n" +
 	"\aearlier\x18\b \x01(\v2\x11.weir.v1.PositionR\aearlier\x12(\n" +
-	"\x04spec\x18\t \x01(\v2\x14.weir.v1.BarrierSpecR\x04spec\"T\n" +
+	"\x04spec\x18\t \x01(\v2\x14.weir.v1.BarrierSpecR\x04spec\x12+\n" +
+	"\x06traces\x18\n" +
+	" \x03(\v2\x13.weir.v1.TableTraceR\x06traces\"T\n" +
 	"\x0eBarrierReports\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x120\n" +
 	"\areports\x18\x02 \x03(\v2\x16.weir.v1.BarrierReportR\areports\"/\n" +
@@ -3025,7 +3199,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
-	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\"\xe3\x04\n" +
+	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\"\x80\x05\n" +
 	"\x04Work\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +
@@ -3050,7 +3224,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05group\x18\x11 \x01(\tR\x05group\x12\x14\n" +
 	"\x05shard\x18\x12 \x01(\tR\x05shard\x12\x1f\n" +
 	"\vshard_count\x18\x13 \x01(\rR\n" +
-	"shardCount\"\xa4\x01\n" +
+	"shardCount\x12\x1b\n" +
+	"\tsource_id\x18\x14 \x01(\rR\bsourceId\"\xa4\x01\n" +
 	"\x05Order\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.weir.v1.OrderKindR\x04kind\x12\x1e\n" +
 	"\n" +
@@ -3058,7 +3233,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"dispatcher\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\boperator\x18\x04 \x01(\x04R\boperator\x12!\n" +
-	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\"\xad\x02\n" +
+	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\"\xef\x02\n" +
 	"\fBarrierOrder\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.weir.v1.BarrierActionR\x06action\x12\x1e\n" +
@@ -3069,7 +3244,20 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x03all\x18\x05 \x01(\bR\x03all\x12\x19\n" +
 	"\bset_hash\x18\x06 \x01(\x06R\asetHash\x12)\n" +
 	"\x06tables\x18\a \x03(\v2\x11.weir.v1.TableRefR\x06tables\x12)\n" +
-	"\x06spared\x18\b \x03(\v2\x11.weir.v1.TableRefR\x06spared\"\xa1\x01\n" +
+	"\x06spared\x18\b \x03(\v2\x11.weir.v1.TableRefR\x06spared\x12\x16\n" +
+	"\x06traced\x18\t \x01(\bR\x06traced\x12(\n" +
+	"\x05moves\x18\n" +
+	" \x03(\v2\x12.weir.v1.TableMoveR\x05moves\"r\n" +
+	"\tTableMove\x12\x1b\n" +
+	"\tsource_id\x18\x01 \x01(\rR\bsourceId\x12%\n" +
+	"\x04from\x18\x02 \x01(\v2\x11.weir.v1.TableRefR\x04from\x12!\n" +
+	"\x02to\x18\x03 \x01(\v2\x11.weir.v1.TableRefR\x02to\"i\n" +
+	"\n" +
+	"TableTrace\x12\x1b\n" +
+	"\tsource_id\x18\x01 \x01(\rR\bsourceId\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\rR\x04from\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\rR\x02to\x12\x1a\n" +
+	"\bobserved\x18\x04 \x01(\bR\bobserved\"\xa1\x01\n" +
 	"\x06Orders\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12&\n" +
@@ -3168,7 +3356,7 @@ func file_weir_v1_session_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_weir_v1_session_proto_goTypes = []any{
 	(ReportKind)(0),            // 0: weir.v1.ReportKind
 	(BarrierSaid)(0),           // 1: weir.v1.BarrierSaid
@@ -3197,93 +3385,99 @@ var file_weir_v1_session_proto_goTypes = []any{
 	(*Work)(nil),               // 24: weir.v1.Work
 	(*Order)(nil),              // 25: weir.v1.Order
 	(*BarrierOrder)(nil),       // 26: weir.v1.BarrierOrder
-	(*Orders)(nil),             // 27: weir.v1.Orders
-	(*ReportedPair)(nil),       // 28: weir.v1.ReportedPair
-	(*ReportAck)(nil),          // 29: weir.v1.ReportAck
-	(*BarrierAnswer)(nil),      // 30: weir.v1.BarrierAnswer
-	(*AskBarriers)(nil),        // 31: weir.v1.AskBarriers
-	(*AskList)(nil),            // 32: weir.v1.AskList
-	(*Release)(nil),            // 33: weir.v1.Release
-	(*Close)(nil),              // 34: weir.v1.Close
-	(*SessionResponse)(nil),    // 35: weir.v1.SessionResponse
-	nil,                        // 36: weir.v1.RegisterRequest.LabelsEntry
-	(*RequestHeader)(nil),      // 37: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),     // 38: weir.v1.ResponseHeader
-	(*Position)(nil),           // 39: weir.v1.Position
-	(*Progress)(nil),           // 40: weir.v1.Progress
-	(*BarrierSpec)(nil),        // 41: weir.v1.BarrierSpec
-	(*Span)(nil),               // 42: weir.v1.Span
-	(*TableRef)(nil),           // 43: weir.v1.TableRef
+	(*TableMove)(nil),          // 27: weir.v1.TableMove
+	(*TableTrace)(nil),         // 28: weir.v1.TableTrace
+	(*Orders)(nil),             // 29: weir.v1.Orders
+	(*ReportedPair)(nil),       // 30: weir.v1.ReportedPair
+	(*ReportAck)(nil),          // 31: weir.v1.ReportAck
+	(*BarrierAnswer)(nil),      // 32: weir.v1.BarrierAnswer
+	(*AskBarriers)(nil),        // 33: weir.v1.AskBarriers
+	(*AskList)(nil),            // 34: weir.v1.AskList
+	(*Release)(nil),            // 35: weir.v1.Release
+	(*Close)(nil),              // 36: weir.v1.Close
+	(*SessionResponse)(nil),    // 37: weir.v1.SessionResponse
+	nil,                        // 38: weir.v1.RegisterRequest.LabelsEntry
+	(*RequestHeader)(nil),      // 39: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),     // 40: weir.v1.ResponseHeader
+	(*Position)(nil),           // 41: weir.v1.Position
+	(*Progress)(nil),           // 42: weir.v1.Progress
+	(*BarrierSpec)(nil),        // 43: weir.v1.BarrierSpec
+	(*Span)(nil),               // 44: weir.v1.Span
+	(*TableRef)(nil),           // 45: weir.v1.TableRef
 }
 var file_weir_v1_session_proto_depIdxs = []int32{
-	37, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
-	38, // 2: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
-	39, // 3: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
-	37, // 4: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
+	38, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
+	40, // 2: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 3: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
+	39, // 4: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
 	7,  // 5: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
-	38, // 6: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
-	37, // 7: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
-	38, // 8: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
-	39, // 9: weir.v1.Crew.minimum:type_name -> weir.v1.Position
-	40, // 10: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
+	40, // 6: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
+	39, // 7: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
+	40, // 8: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 9: weir.v1.Crew.minimum:type_name -> weir.v1.Position
+	42, // 10: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
 	13, // 11: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
 	7,  // 12: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
 	0,  // 13: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
 	15, // 14: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
-	39, // 15: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
+	41, // 15: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
 	18, // 16: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
 	1,  // 17: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
 	17, // 18: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
-	39, // 19: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
-	41, // 20: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
-	19, // 21: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
-	17, // 22: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
-	12, // 23: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
-	14, // 24: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
-	16, // 25: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
-	21, // 26: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
-	20, // 27: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
-	42, // 28: weir.v1.Work.span:type_name -> weir.v1.Span
-	39, // 29: weir.v1.Work.start:type_name -> weir.v1.Position
-	39, // 30: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
-	39, // 31: weir.v1.Work.origin:type_name -> weir.v1.Position
-	2,  // 32: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
-	24, // 33: weir.v1.Order.work:type_name -> weir.v1.Work
-	18, // 34: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
-	3,  // 35: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
-	17, // 36: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
-	43, // 37: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	43, // 38: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
-	25, // 39: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	26, // 40: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	17, // 41: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	0,  // 42: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	28, // 43: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	4,  // 44: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	18, // 45: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	39, // 46: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	23, // 47: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	27, // 48: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	29, // 49: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	32, // 50: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	34, // 51: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	30, // 52: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	31, // 53: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	33, // 54: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	5,  // 55: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	8,  // 56: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	10, // 57: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	22, // 58: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	6,  // 59: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	9,  // 60: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	11, // 61: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	35, // 62: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	59, // [59:63] is the sub-list for method output_type
-	55, // [55:59] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	41, // 19: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
+	43, // 20: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
+	28, // 21: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
+	19, // 22: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
+	17, // 23: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
+	12, // 24: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
+	14, // 25: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
+	16, // 26: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
+	21, // 27: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
+	20, // 28: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
+	44, // 29: weir.v1.Work.span:type_name -> weir.v1.Span
+	41, // 30: weir.v1.Work.start:type_name -> weir.v1.Position
+	41, // 31: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
+	41, // 32: weir.v1.Work.origin:type_name -> weir.v1.Position
+	2,  // 33: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
+	24, // 34: weir.v1.Order.work:type_name -> weir.v1.Work
+	18, // 35: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
+	3,  // 36: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
+	17, // 37: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
+	45, // 38: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
+	45, // 39: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
+	27, // 40: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
+	45, // 41: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
+	45, // 42: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
+	25, // 43: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	26, // 44: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	17, // 45: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	0,  // 46: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	30, // 47: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	4,  // 48: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	18, // 49: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	41, // 50: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	23, // 51: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	29, // 52: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	31, // 53: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	34, // 54: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	36, // 55: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	32, // 56: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	33, // 57: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	35, // 58: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	5,  // 59: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	8,  // 60: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	10, // 61: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	22, // 62: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	6,  // 63: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	9,  // 64: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	11, // 65: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	37, // 66: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	63, // [63:67] is the sub-list for method output_type
+	59, // [59:63] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }
@@ -3302,7 +3496,7 @@ func file_weir_v1_session_proto_init() {
 		(*SessionRequest_List)(nil),
 		(*SessionRequest_BarrierReports)(nil),
 	}
-	file_weir_v1_session_proto_msgTypes[30].OneofWrappers = []any{
+	file_weir_v1_session_proto_msgTypes[32].OneofWrappers = []any{
 		(*SessionResponse_Ack)(nil),
 		(*SessionResponse_Orders)(nil),
 		(*SessionResponse_ReportAck)(nil),
@@ -3318,7 +3512,7 @@ func file_weir_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_session_proto_rawDesc), len(file_weir_v1_session_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -69,6 +69,11 @@ const (
 	TaskKind_TASK_KIND_COMPARE_TABLE TaskKind = 42
 	// Check that this node can connect to the source and the sink. It changes neither.
 	TaskKind_TASK_KIND_CHECK_ACCESS TaskKind = 50
+	// Compare a changefeed's tables with the catalogs of its source and sink. If they differ, return a position after the source's
+	// snapshot too. start is the changefeed's start.
+	TaskKind_TASK_KIND_RECONCILE_TABLES TaskKind = 60
+	// Request the barriers that repair differences, and return a position after them.
+	TaskKind_TASK_KIND_REPAIR_TABLES TaskKind = 61
 )
 
 // Enum value maps for TaskKind.
@@ -96,6 +101,8 @@ var (
 		41: "TASK_KIND_CHECK_POSITION",
 		42: "TASK_KIND_COMPARE_TABLE",
 		50: "TASK_KIND_CHECK_ACCESS",
+		60: "TASK_KIND_RECONCILE_TABLES",
+		61: "TASK_KIND_REPAIR_TABLES",
 	}
 	TaskKind_value = map[string]int32{
 		"TASK_KIND_UNSPECIFIED":        0,
@@ -120,6 +127,8 @@ var (
 		"TASK_KIND_CHECK_POSITION":     41,
 		"TASK_KIND_COMPARE_TABLE":      42,
 		"TASK_KIND_CHECK_ACCESS":       50,
+		"TASK_KIND_RECONCILE_TABLES":   60,
+		"TASK_KIND_REPAIR_TABLES":      61,
 	}
 )
 
@@ -245,10 +254,13 @@ type Task struct {
 	Joined      []*JoinedTable `protobuf:"bytes,17,rep,name=joined,proto3" json:"joined,omitempty"`
 	Inspections []*Inspection  `protobuf:"bytes,30,rep,name=inspections,proto3" json:"inspections,omitempty"`
 	// The changefeed's run, for a task that reads the sink's positions.
-	Run           uint64 `protobuf:"varint,40,opt,name=run,proto3" json:"run,omitempty"`
-	Slice         *Slice `protobuf:"bytes,41,opt,name=slice,proto3" json:"slice,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Run   uint64 `protobuf:"varint,40,opt,name=run,proto3" json:"run,omitempty"`
+	Slice *Slice `protobuf:"bytes,41,opt,name=slice,proto3" json:"slice,omitempty"`
+	// Also set for TASK_KIND_FIND_MISSED_TABLES, unless the leader is of release 0.3.0.
+	Reconciliation *Reconciliation      `protobuf:"bytes,60,opt,name=reconciliation,proto3" json:"reconciliation,omitempty"`
+	Repairs        []*CatalogDifference `protobuf:"bytes,61,rep,name=repairs,proto3" json:"repairs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -417,6 +429,20 @@ func (x *Task) GetRun() uint64 {
 func (x *Task) GetSlice() *Slice {
 	if x != nil {
 		return x.Slice
+	}
+	return nil
+}
+
+func (x *Task) GetReconciliation() *Reconciliation {
+	if x != nil {
+		return x.Reconciliation
+	}
+	return nil
+}
+
+func (x *Task) GetRepairs() []*CatalogDifference {
+	if x != nil {
+		return x.Repairs
 	}
 	return nil
 }
@@ -1126,9 +1152,10 @@ type TaskResult struct {
 	// For TASK_KIND_CHECK_POSITION it has a table and a reason, or is not set if the sink has all tables.
 	Slice *SliceResult `protobuf:"bytes,40,opt,name=slice,proto3" json:"slice,omitempty"`
 	// For TASK_KIND_CHECK_ACCESS: the sink is a file, and this node has one at that path that the changefeed has written.
-	HasSinkFile   bool `protobuf:"varint,50,opt,name=has_sink_file,json=hasSinkFile,proto3" json:"has_sink_file,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HasSinkFile    bool                  `protobuf:"varint,50,opt,name=has_sink_file,json=hasSinkFile,proto3" json:"has_sink_file,omitempty"`
+	Reconciliation *ReconciliationResult `protobuf:"bytes,60,opt,name=reconciliation,proto3" json:"reconciliation,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TaskResult) Reset() {
@@ -1243,6 +1270,13 @@ func (x *TaskResult) GetHasSinkFile() bool {
 		return x.HasSinkFile
 	}
 	return false
+}
+
+func (x *TaskResult) GetReconciliation() *ReconciliationResult {
+	if x != nil {
+		return x.Reconciliation
+	}
+	return nil
 }
 
 // PollTasksRequest says which tasks a node is running.
@@ -1586,7 +1620,7 @@ var File_weir_v1_tasks_proto protoreflect.FileDescriptor
 
 const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"\xe4\x05\n" +
+	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x1cweir/v1/reconciliation.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"\xdb\x06\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x11.weir.v1.TaskKindR\x04kind\x12\x16\n" +
@@ -1613,7 +1647,9 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x06joined\x18\x11 \x03(\v2\x14.weir.v1.JoinedTableR\x06joined\x125\n" +
 	"\vinspections\x18\x1e \x03(\v2\x13.weir.v1.InspectionR\vinspections\x12\x10\n" +
 	"\x03run\x18( \x01(\x04R\x03run\x12$\n" +
-	"\x05slice\x18) \x01(\v2\x0e.weir.v1.SliceR\x05slice\"_\n" +
+	"\x05slice\x18) \x01(\v2\x0e.weir.v1.SliceR\x05slice\x12?\n" +
+	"\x0ereconciliation\x18< \x01(\v2\x17.weir.v1.ReconciliationR\x0ereconciliation\x124\n" +
+	"\arepairs\x18= \x03(\v2\x1a.weir.v1.CatalogDifferenceR\arepairs\"_\n" +
 	"\vJoinedTable\x12'\n" +
 	"\x05table\x18\x01 \x01(\v2\x11.weir.v1.TableRefR\x05table\x12'\n" +
 	"\x05start\x18\x02 \x01(\v2\x11.weir.v1.PositionR\x05start\"q\n" +
@@ -1668,7 +1704,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x16\n" +
 	"\x06denied\x18\x04 \x01(\bR\x06denied\x12,\n" +
-	"\bproblems\x18\x05 \x03(\v2\x10.weir.v1.ProblemR\bproblems\"\x86\x04\n" +
+	"\bproblems\x18\x05 \x03(\v2\x10.weir.v1.ProblemR\bproblems\"\xcd\x04\n" +
 	"\n" +
 	"TaskResult\x12.\n" +
 	"\afailure\x18\x01 \x01(\v2\x14.weir.v1.TaskFailureR\afailure\x12*\n" +
@@ -1682,7 +1718,8 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\bwarnings\x18\t \x03(\v2\x10.weir.v1.ProblemR\bwarnings\x12/\n" +
 	"\asources\x18\x1e \x03(\v2\x15.weir.v1.SourceStatusR\asources\x12*\n" +
 	"\x05slice\x18( \x01(\v2\x14.weir.v1.SliceResultR\x05slice\x12\"\n" +
-	"\rhas_sink_file\x182 \x01(\bR\vhasSinkFile\"\xd6\x01\n" +
+	"\rhas_sink_file\x182 \x01(\bR\vhasSinkFile\x12E\n" +
+	"\x0ereconciliation\x18< \x01(\v2\x1d.weir.v1.ReconciliationResultR\x0ereconciliation\"\xd6\x01\n" +
 	"\x10PollTasksRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -1702,7 +1739,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12+\n" +
 	"\x06result\x18\x03 \x01(\v2\x13.weir.v1.TaskResultR\x06result\"\x14\n" +
-	"\x12FinishTaskResponse*\xfe\x04\n" +
+	"\x12FinishTaskResponse*\xbb\x05\n" +
 	"\bTaskKind\x12\x19\n" +
 	"\x15TASK_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16TASK_KIND_CHECK_SOURCE\x10\x01\x12\x19\n" +
@@ -1726,7 +1763,9 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x19TASK_KIND_SOURCE_POSITION\x10(\x12\x1c\n" +
 	"\x18TASK_KIND_CHECK_POSITION\x10)\x12\x1b\n" +
 	"\x17TASK_KIND_COMPARE_TABLE\x10*\x12\x1a\n" +
-	"\x16TASK_KIND_CHECK_ACCESS\x102*\xd5\x01\n" +
+	"\x16TASK_KIND_CHECK_ACCESS\x102\x12\x1e\n" +
+	"\x1aTASK_KIND_RECONCILE_TABLES\x10<\x12\x1b\n" +
+	"\x17TASK_KIND_REPAIR_TABLES\x10=*\xd5\x01\n" +
 	"\x10PreflightPurpose\x12!\n" +
 	"\x1dPREFLIGHT_PURPOSE_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18PREFLIGHT_PURPOSE_CREATE\x10\x01\x12\x1c\n" +
@@ -1755,38 +1794,41 @@ func file_weir_v1_tasks_proto_rawDescGZIP() []byte {
 var file_weir_v1_tasks_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_weir_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_weir_v1_tasks_proto_goTypes = []any{
-	(TaskKind)(0),               // 0: weir.v1.TaskKind
-	(PreflightPurpose)(0),       // 1: weir.v1.PreflightPurpose
-	(*Task)(nil),                // 2: weir.v1.Task
-	(*JoinedTable)(nil),         // 3: weir.v1.JoinedTable
-	(*Slice)(nil),               // 4: weir.v1.Slice
-	(*SliceResult)(nil),         // 5: weir.v1.SliceResult
-	(*Inspection)(nil),          // 6: weir.v1.Inspection
-	(*Preflight)(nil),           // 7: weir.v1.Preflight
-	(*OtherChangefeed)(nil),     // 8: weir.v1.OtherChangefeed
-	(*WrittenSpan)(nil),         // 9: weir.v1.WrittenSpan
-	(*TaskFailure)(nil),         // 10: weir.v1.TaskFailure
-	(*TaskResult)(nil),          // 11: weir.v1.TaskResult
-	(*PollTasksRequest)(nil),    // 12: weir.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),   // 13: weir.v1.PollTasksResponse
-	(*ConfirmTaskRequest)(nil),  // 14: weir.v1.ConfirmTaskRequest
-	(*ConfirmTaskResponse)(nil), // 15: weir.v1.ConfirmTaskResponse
-	(*FinishTaskRequest)(nil),   // 16: weir.v1.FinishTaskRequest
-	(*FinishTaskResponse)(nil),  // 17: weir.v1.FinishTaskResponse
-	(*TableSpec)(nil),           // 18: weir.v1.TableSpec
-	(*TableRef)(nil),            // 19: weir.v1.TableRef
-	(Validation)(0),             // 20: weir.v1.Validation
-	(*Position)(nil),            // 21: weir.v1.Position
-	(StartMode)(0),              // 22: weir.v1.StartMode
-	(ExistingRows)(0),           // 23: weir.v1.ExistingRows
-	(*TableVerification)(nil),   // 24: weir.v1.TableVerification
-	(*TablePatterns)(nil),       // 25: weir.v1.TablePatterns
-	(*Span)(nil),                // 26: weir.v1.Span
-	(*Problem)(nil),             // 27: weir.v1.Problem
-	(*SourceTable)(nil),         // 28: weir.v1.SourceTable
-	(*Slot)(nil),                // 29: weir.v1.Slot
-	(*Leftovers)(nil),           // 30: weir.v1.Leftovers
-	(*SourceStatus)(nil),        // 31: weir.v1.SourceStatus
+	(TaskKind)(0),                // 0: weir.v1.TaskKind
+	(PreflightPurpose)(0),        // 1: weir.v1.PreflightPurpose
+	(*Task)(nil),                 // 2: weir.v1.Task
+	(*JoinedTable)(nil),          // 3: weir.v1.JoinedTable
+	(*Slice)(nil),                // 4: weir.v1.Slice
+	(*SliceResult)(nil),          // 5: weir.v1.SliceResult
+	(*Inspection)(nil),           // 6: weir.v1.Inspection
+	(*Preflight)(nil),            // 7: weir.v1.Preflight
+	(*OtherChangefeed)(nil),      // 8: weir.v1.OtherChangefeed
+	(*WrittenSpan)(nil),          // 9: weir.v1.WrittenSpan
+	(*TaskFailure)(nil),          // 10: weir.v1.TaskFailure
+	(*TaskResult)(nil),           // 11: weir.v1.TaskResult
+	(*PollTasksRequest)(nil),     // 12: weir.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),    // 13: weir.v1.PollTasksResponse
+	(*ConfirmTaskRequest)(nil),   // 14: weir.v1.ConfirmTaskRequest
+	(*ConfirmTaskResponse)(nil),  // 15: weir.v1.ConfirmTaskResponse
+	(*FinishTaskRequest)(nil),    // 16: weir.v1.FinishTaskRequest
+	(*FinishTaskResponse)(nil),   // 17: weir.v1.FinishTaskResponse
+	(*TableSpec)(nil),            // 18: weir.v1.TableSpec
+	(*TableRef)(nil),             // 19: weir.v1.TableRef
+	(Validation)(0),              // 20: weir.v1.Validation
+	(*Position)(nil),             // 21: weir.v1.Position
+	(StartMode)(0),               // 22: weir.v1.StartMode
+	(ExistingRows)(0),            // 23: weir.v1.ExistingRows
+	(*Reconciliation)(nil),       // 24: weir.v1.Reconciliation
+	(*CatalogDifference)(nil),    // 25: weir.v1.CatalogDifference
+	(*TableVerification)(nil),    // 26: weir.v1.TableVerification
+	(*TablePatterns)(nil),        // 27: weir.v1.TablePatterns
+	(*Span)(nil),                 // 28: weir.v1.Span
+	(*Problem)(nil),              // 29: weir.v1.Problem
+	(*SourceTable)(nil),          // 30: weir.v1.SourceTable
+	(*Slot)(nil),                 // 31: weir.v1.Slot
+	(*Leftovers)(nil),            // 32: weir.v1.Leftovers
+	(*SourceStatus)(nil),         // 33: weir.v1.SourceStatus
+	(*ReconciliationResult)(nil), // 34: weir.v1.ReconciliationResult
 }
 var file_weir_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Task.kind:type_name -> weir.v1.TaskKind
@@ -1800,43 +1842,46 @@ var file_weir_v1_tasks_proto_depIdxs = []int32{
 	3,  // 8: weir.v1.Task.joined:type_name -> weir.v1.JoinedTable
 	6,  // 9: weir.v1.Task.inspections:type_name -> weir.v1.Inspection
 	4,  // 10: weir.v1.Task.slice:type_name -> weir.v1.Slice
-	19, // 11: weir.v1.JoinedTable.table:type_name -> weir.v1.TableRef
-	21, // 12: weir.v1.JoinedTable.start:type_name -> weir.v1.Position
-	24, // 13: weir.v1.SliceResult.found:type_name -> weir.v1.TableVerification
-	21, // 14: weir.v1.Inspection.watermark:type_name -> weir.v1.Position
-	19, // 15: weir.v1.Inspection.streaming:type_name -> weir.v1.TableRef
-	1,  // 16: weir.v1.Preflight.purpose:type_name -> weir.v1.PreflightPurpose
-	8,  // 17: weir.v1.Preflight.others:type_name -> weir.v1.OtherChangefeed
-	9,  // 18: weir.v1.Preflight.written:type_name -> weir.v1.WrittenSpan
-	25, // 19: weir.v1.Preflight.patterns:type_name -> weir.v1.TablePatterns
-	19, // 20: weir.v1.OtherChangefeed.tables:type_name -> weir.v1.TableRef
-	25, // 21: weir.v1.OtherChangefeed.patterns:type_name -> weir.v1.TablePatterns
-	19, // 22: weir.v1.WrittenSpan.table:type_name -> weir.v1.TableRef
-	26, // 23: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
-	21, // 24: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
-	27, // 25: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
-	10, // 26: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
-	18, // 27: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
-	21, // 28: weir.v1.TaskResult.start:type_name -> weir.v1.Position
-	28, // 29: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
-	29, // 30: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
-	30, // 31: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
-	27, // 32: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
-	31, // 33: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
-	5,  // 34: weir.v1.TaskResult.slice:type_name -> weir.v1.SliceResult
-	2,  // 35: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
-	11, // 36: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
-	12, // 37: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
-	14, // 38: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
-	16, // 39: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
-	13, // 40: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
-	15, // 41: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
-	17, // 42: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
-	40, // [40:43] is the sub-list for method output_type
-	37, // [37:40] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	24, // 11: weir.v1.Task.reconciliation:type_name -> weir.v1.Reconciliation
+	25, // 12: weir.v1.Task.repairs:type_name -> weir.v1.CatalogDifference
+	19, // 13: weir.v1.JoinedTable.table:type_name -> weir.v1.TableRef
+	21, // 14: weir.v1.JoinedTable.start:type_name -> weir.v1.Position
+	26, // 15: weir.v1.SliceResult.found:type_name -> weir.v1.TableVerification
+	21, // 16: weir.v1.Inspection.watermark:type_name -> weir.v1.Position
+	19, // 17: weir.v1.Inspection.streaming:type_name -> weir.v1.TableRef
+	1,  // 18: weir.v1.Preflight.purpose:type_name -> weir.v1.PreflightPurpose
+	8,  // 19: weir.v1.Preflight.others:type_name -> weir.v1.OtherChangefeed
+	9,  // 20: weir.v1.Preflight.written:type_name -> weir.v1.WrittenSpan
+	27, // 21: weir.v1.Preflight.patterns:type_name -> weir.v1.TablePatterns
+	19, // 22: weir.v1.OtherChangefeed.tables:type_name -> weir.v1.TableRef
+	27, // 23: weir.v1.OtherChangefeed.patterns:type_name -> weir.v1.TablePatterns
+	19, // 24: weir.v1.WrittenSpan.table:type_name -> weir.v1.TableRef
+	28, // 25: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
+	21, // 26: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
+	29, // 27: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
+	10, // 28: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
+	18, // 29: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
+	21, // 30: weir.v1.TaskResult.start:type_name -> weir.v1.Position
+	30, // 31: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
+	31, // 32: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
+	32, // 33: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
+	29, // 34: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
+	33, // 35: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
+	5,  // 36: weir.v1.TaskResult.slice:type_name -> weir.v1.SliceResult
+	34, // 37: weir.v1.TaskResult.reconciliation:type_name -> weir.v1.ReconciliationResult
+	2,  // 38: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
+	11, // 39: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
+	12, // 40: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
+	14, // 41: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
+	16, // 42: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
+	13, // 43: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
+	15, // 44: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
+	17, // 45: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
+	43, // [43:46] is the sub-list for method output_type
+	40, // [40:43] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tasks_proto_init() }
@@ -1846,6 +1891,7 @@ func file_weir_v1_tasks_proto_init() {
 	}
 	file_weir_v1_changefeeds_proto_init()
 	file_weir_v1_common_proto_init()
+	file_weir_v1_reconciliation_proto_init()
 	file_weir_v1_sinks_proto_init()
 	file_weir_v1_sources_proto_init()
 	file_weir_v1_tables_proto_init()

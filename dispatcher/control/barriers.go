@@ -58,12 +58,12 @@ func pairsIn(m *session.BarrierReport) (n int) {
 	return n
 }
 
-// pairSize is an upper bound on the encoded size of a pair, in bytes.
-const pairSize = 20
+// pairSize and traceSize are upper bounds on the encoded sizes of a pair and of a table's trace, in bytes.
+const pairSize, traceSize = 20, 12
 
 // sizeOf returns an upper bound on the encoded size of a report without its pairs, in bytes.
 func sizeOf(rep *fsm.BarrierReport) int {
-	n := 2*reportOverhead + len(rep.Spec.Schema) + len(rep.Spec.Statement) + len(rep.Except)*pairSize/2
+	n := 2*reportOverhead + len(rep.Spec.Schema) + len(rep.Spec.Statement) + len(rep.Except)*pairSize/2 + len(rep.Spec.Traces)*traceSize
 	for _, refs := range [][]fsm.TableRef{rep.Spec.Tables, rep.Spec.Drop} {
 		for _, t := range refs {
 			n += len(t.Schema) + len(t.Name) + 4
@@ -95,7 +95,8 @@ func (r *leaderTerm) processBarrierReports(ctx context.Context, k *nodeSession, 
 		return
 	}
 	responses := make([]*pendingResponse, len(batch))
-	proposal := &barrierProposal{node: k.hello.Node, inc: k.inc}
+	level := view.RequireLevel(fsm.Level5)
+	proposal := &barrierProposal{node: k.hello.Node, inc: k.inc, traces: level.OK()}
 	var orphans []fsm.Pair
 	known := 0
 	for i := range batch {
@@ -182,6 +183,7 @@ func (resp *pendingResponse) stale(m *session.BarrierReport) (pairs []fsm.Pair) 
 type barrierProposal struct {
 	node     fsm.NodeName
 	inc      fsm.Incarnation
+	traces   bool // all servers can decode them
 	commands []*fsm.ReportBarrier
 	slots    []resultSlot       // in the order of the commands' results
 	last     *fsm.BarrierReport // the report whose pairs are being added
@@ -235,6 +237,9 @@ func (a *barrierProposal) begin(rep *fsm.BarrierReport) {
 	c := a.commands[len(a.commands)-1]
 	part := *rep
 	part.Pairs = nil
+	if !a.traces {
+		part.Spec.Traces = nil
+	}
 	c.Reports = append(c.Reports, part)
 	a.last, a.size = rep, a.size+size
 }

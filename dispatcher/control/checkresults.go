@@ -23,9 +23,11 @@ const (
 	passRefresh = 20 * time.Second
 	// passTrusted is how long a pass allows moves to its node, which may have broken since.
 	passTrusted = 5 * time.Second
-	// A failed check is repeated after firstRetry, doubling up to maxRetry.
-	firstRetry = time.Second
-	maxRetry   = 15 * time.Second
+	// A failed check is repeated after firstRetry, doubling up to maxRetry. While no node passes, the database is probably
+	// down, and the checks are what ends the dispatchers' backoff. They are then repeated every outageRetry.
+	outageRetry = 1500 * time.Millisecond
+	firstRetry  = time.Second
+	maxRetry    = 15 * time.Second
 	// Whether a node has a sink's file is checked every fileRefresh, or every fileSearch while no node is known to have it.
 	fileRefresh = time.Minute
 	fileSearch  = 5 * time.Second
@@ -53,6 +55,9 @@ type feedChecks struct {
 	// up. Likewise, firstFound is the highest number at the time when the sink's file was first seen, and a check up to it does
 	// not show that a node lacks the file.
 	lastFailure, firstFound uint64
+	// isDown is set from a node's first failure until the next pass. recoveredMS is when that pass began, in the state machine's time.
+	isDown      bool
+	recoveredMS uint64
 }
 
 // accessResult is the result of a node's latest check. Its state is zero if that check ended without a result.
@@ -241,14 +246,20 @@ func (s *checkResults) finish(c *runningCheck, result CheckResult, now clock.Rea
 		return false
 	case result.Failure == "":
 		next.state = checkPassed
+		if f.isDown {
+			f.isDown, f.recoveredMS = false, c.logMS
+		}
 	case previous.failed():
 		next.sinceMS, next.retry = previous.sinceMS, min(2*previous.retry, maxRetry)
+		if !f.anyPassed() {
+			next.retry = outageRetry
+		}
 		if c.compared && f.anyPassed() {
 			next.state = checkFailedAlone
 		}
 	default:
 		next.sinceMS, next.retry = wallMS, firstRetry
-		f.lastFailure = s.started
+		f.lastFailure, f.isDown = s.started, true
 		maps.DeleteFunc(f.access, func(_ fsm.Incarnation, a *accessResult) bool { return a.state == checkPassed })
 	}
 	f.access[inc] = next
@@ -350,7 +361,7 @@ func (s *checkResults) forScheduler(view *fsm.View, now clock.Reading) (checks [
 			trusted := a.state == checkPassed && clock.MaxElapsed(a.at, now) < passTrusted
 			if trusted || a.state == checkFailedAlone || (a.state == checkFailed && !passed) {
 				route := scheduler.Route{Incarnation: inc, Changefeed: id}
-				checks = append(checks, scheduler.Check{Route: route, OK: trusted, Detail: a.failure})
+				checks = append(checks, scheduler.Check{Route: route, OK: trusted, Detail: a.failure, RecoveredMS: f.recoveredMS})
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,6 +39,8 @@ type healthResults struct {
 	feeds map[fsm.ChangefeedID]healthResult
 	// sources is nil until the first inspection.
 	sources map[fsm.ChangefeedID]*health.Source
+	// differences has the findings of reconciliations. It lacks the changefeeds without any.
+	differences map[fsm.ChangefeedID][]inspection.Finding
 }
 
 type healthResult struct {
@@ -176,6 +179,31 @@ func (l *Leader) ObserveSource(feed fsm.Changefeed, report *inspection.Report, f
 	}
 }
 
+// ObserveTables replaces the findings of a changefeed's reconciliations. It does nothing if this server does not lead.
+func (l *Leader) ObserveTables(feed fsm.Changefeed, findings []inspection.Finding) {
+	r := l.current()
+	if r == nil {
+		return
+	}
+	r.health.mu.Lock()
+	defer r.health.mu.Unlock()
+	known := r.health.differences[feed.ID]
+	if slices.Equal(known, findings) {
+		return
+	}
+	if r.health.differences == nil {
+		r.health.differences = make(map[fsm.ChangefeedID][]inspection.Finding)
+	}
+	r.health.differences[feed.ID] = findings
+	r.health.troubles.Add(1)
+	for _, f := range findings {
+		if !slices.Contains(known, f) {
+			r.log.Warn("a changefeed's tables do not agree with the catalogs", "changefeed", hclog.Quote(feed.Name),
+				"table", hclog.Quote(f.Table.String()), "reason", hclog.Quote(f.Reason), "detail", hclog.Quote(f.Detail))
+		}
+	}
+}
+
 // monitorHealth evaluates health periodically, so that changes are logged and dated even if no client asks.
 func (r *leaderTerm) monitorHealth(ctx context.Context) error {
 	return r.every(ctx, healthEvery, func(context.Context) error {
@@ -211,6 +239,10 @@ func (r *leaderTerm) allHealth(onlyChanges bool) map[string]health.Health {
 	maps.DeleteFunc(r.health.sources, func(id fsm.ChangefeedID, _ *health.Source) bool {
 		_, exists := view.ChangefeedByID(id)
 		return !exists && id <= view.Meta().LastChangefeed
+	})
+	maps.DeleteFunc(r.health.differences, func(id fsm.ChangefeedID, findings []inspection.Finding) bool {
+		_, exists := view.ChangefeedByID(id)
+		return len(findings) == 0 || (!exists && id <= view.Meta().LastChangefeed)
 	})
 	return all
 }
@@ -276,7 +308,7 @@ func (r *leaderTerm) healthInput(view *fsm.View, feed fsm.Changefeed, now clock.
 	eligible := r.eligibility(view)
 	return health.Input{
 		View: view, NowMS: r.cfg.WallMS(), Nodes: r.nodeStates(view, now), Source: r.health.sources[feed.ID],
-		Suspects: r.suspectNodes(eligible, feed), Ineligible: eligible.whyNot,
+		Differences: r.health.differences[feed.ID], Suspects: r.suspectNodes(eligible, feed), Ineligible: eligible.whyNot,
 		Progress: func(row fsm.Dispatcher) (session.Progress, bool) {
 			read(r.rateOf(row, now))
 			return r.progressAt(row, now)

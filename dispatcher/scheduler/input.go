@@ -55,6 +55,8 @@ type Route struct {
 type Check struct {
 	Route
 	OK bool
+	// RecoveredMS is the state-machine time at which a check of the changefeed last passed after one had failed, or 0.
+	RecoveredMS uint64
 	// Detail is the error if the check failed.
 	Detail string
 }

@@ -33,11 +33,12 @@ type round struct {
 	nowMS uint64
 	idle  float64 // Limits.IdleRate
 	// agents are the nodes that run changefeeds, and groups the other fleets, oldest first.
-	agents *fleet
-	groups []*fleet
-	byName map[string]*fleet
-	nodeOf map[fsm.Incarnation]*node // the usable and the draining nodes of all fleets
-	checks map[Route]Check
+	agents      *fleet
+	groups      []*fleet
+	byName      map[string]*fleet
+	nodeOf      map[fsm.Incarnation]*node // the usable and the draining nodes of all fleets
+	checks      map[Route]Check
+	recoveredMS map[fsm.ChangefeedID]uint64 // see Check
 	// busyWorkers counts the workers of all groups that have work, by host.
 	busyWorkers map[string]int
 	// These are nil until they are needed.
@@ -58,9 +59,11 @@ func newRound(in Input) *round {
 	r := &round{
 		in: in, meta: meta, nowMS: meta.TimeMS, idle: float64(in.Limits.IdleRate), agents: &fleet{}, byName: make(map[string]*fleet),
 		nodeOf: make(map[fsm.Incarnation]*node), checks: make(map[Route]Check), busyWorkers: make(map[string]int),
+		recoveredMS: make(map[fsm.ChangefeedID]uint64),
 	}
 	for _, c := range in.Checks {
 		r.checks[c.Route] = c
+		r.recoveredMS[c.Changefeed] = c.RecoveredMS
 	}
 	for group := range in.View.Groups() {
 		r.byName[group.Name] = &fleet{group: group}

@@ -27,7 +27,7 @@ const (
 // retryDueMS returns when an absent dispatcher may start again after its failures.
 func (p *planner) retryDueMS(row fsm.Dispatcher) uint64 {
 	if !p.shardPolicies || row.Failures == 0 {
-		return row.FailedMS + p.in.Limits.backoff(row.Failures)
+		return row.FailedMS + p.in.Limits.backoff(p.failuresThatCount(row))
 	}
 	if dueMS := row.FailedMS + p.stormDelayMS(row); p.nowMS < dueMS || p.nowMS-row.FailedMS >= maxShardBackoffMS {
 		return dueMS // the history need not be read

@@ -75,6 +75,10 @@ type Change struct {
 	SchemaAssumed bool
 	// Steps has one entry for each table of a migration.
 	Steps []Step
+	// Effects describes the same migration by the tables' ids, if the source has those.
+	Effects []Effect
+	// Selected is set if the changefeed replicates the table of every step, before or after it.
+	Selected bool
 }
 
 // Column is a column of a created or altered table.
@@ -165,6 +169,7 @@ func (c *Change) Spec(statement string) fsm.BarrierSpec {
 		}
 	case KindMigration:
 		addEffects(&spec, c.Steps)
+		spec.Traces = c.traces()
 	case KindNothing, KindAlter, KindTruncate:
 	}
 	return spec

@@ -14,6 +14,8 @@ type Table struct {
 	Key []string
 	// Partitioning is nil if the source does not log changes to trees of partitions.
 	Partitioning *Partitioning
+	// Inherits is nil unless the definition was read from the catalog, because changes to it are not logged.
+	Inherits *Inheritance
 }
 
 // CopyMode says whether a table must be copied again, and what happens to the rows at the sink.

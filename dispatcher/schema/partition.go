@@ -20,3 +20,6 @@ type Parent struct {
 	Strategy string
 	Key      []string
 }
+
+// Inheritance lists the ordinary tables from which a table inherits.
+type Inheritance struct{ Parents []fsm.TableRef }

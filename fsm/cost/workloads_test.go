@@ -48,6 +48,23 @@ func tableWorkloads() []workload {
 			w.apply(withNames(n))
 			return &fsm.AddTables{Changefeed: "f", Tables: specs("u", n)}
 		}},
+		{"reconcile-tables", 11_000, func(w *world, n int) fsm.Command {
+			w.apply(creation(n))
+			command := &fsm.ReconcileTables{ID: w.feed().ID, Run: w.feed().Run, AsOf: fsm.At(11), Surveyed: true, Source: w.feed().Source}
+			w.apply(command)
+			for i, ref := range refs("u", n) {
+				command.Bind = append(command.Bind, fsm.TableBinding{Table: fsm.TableID(i + 1), ID: fsm.SourceID(i + 1)})
+				command.Join = append(command.Join, fsm.TableMove{ID: fsm.SourceID(n + i + 1), To: ref})
+				command.Outsiders = append(command.Outsiders, fsm.Outsider{ID: fsm.SourceID(3*n - i), Standing: fsm.LeftOut})
+			}
+			return command
+		}},
+		{"record-stamps", 46_000, func(w *world, n int) fsm.Command {
+			w.apply(creation(n))
+			return &fsm.RecordStamps{ID: w.feed().ID, Run: w.feed().Run, Stamps: times(n, func(i int) fsm.TableStamp {
+				return fsm.TableStamp{Table: fsm.TableID(i + 1), Stamp: fsm.Stamp{File: 1}}
+			})}
+		}},
 		{"drop-named-tables", 46_000, func(w *world, n int) fsm.Command {
 			w.apply(withNames(n))
 			return &fsm.DropTables{Changefeed: "f", Tables: refs("t", n)}
@@ -209,6 +226,15 @@ func barrierWorkloads() []workload {
 		}},
 		{"write-a-migration", 11_000, func(w *world, n int) fsm.Command {
 			reached(w, n, migration(n))
+			return w.barrierReports(w.byTrigger(fsm.BarrierReportWritten))
+		}},
+		{"write-a-migration-with-traces", 11_000, func(w *world, n int) fsm.Command {
+			spec := fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: slices.Concat(refs("t", n), refs("r", n), refs("u", n)), Trigger: true}
+			for i := range uint32(n) { // each table is renamed, and one that was not selected takes its name
+				spec.Traces = append(spec.Traces, fsm.TableTrace{ID: fsm.SourceID(2*i + 1), From: i + 1, To: uint32(n) + i + 1},
+					fsm.TableTrace{ID: fsm.SourceID(2*i + 2), From: 2*uint32(n) + i + 1, To: i + 1})
+			}
+			reached(w, n, spec)
 			return w.barrierReports(w.byTrigger(fsm.BarrierReportWritten))
 		}},
 		{"repeat-a-report", 11_000, func(w *world, n int) fsm.Command {

@@ -19,10 +19,10 @@ import (
 
 // Every golden file in this package holds what a release has written, so no flag rewrites one.
 
-// fill sets every field of v to a value derived from n. It leaves out the fields that level 4 appends to released commands.
+// fill sets every field of v to a value derived from n. It leaves out the fields that levels 4 and 5 append to released commands.
 func fill(v reflect.Value, n *uint64) {
 	switch v.Interface().(type) {
-	case fsm.Scope, fsm.PlacementRules, fsm.NodeSettings, fsm.SchedulingPolicy:
+	case fsm.Scope, fsm.PlacementRules, fsm.NodeSettings, fsm.SchedulingPolicy, []fsm.TableTrace:
 		return
 	}
 	*n++

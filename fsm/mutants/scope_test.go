@@ -26,7 +26,7 @@ func scopeMutants() []mutant {
 		},
 		{
 			id: "scope-drops-a-named-table", breaks: "a table that was added by name is lost when it is renamed",
-			file: file, old: "if scope.selectsByPattern(r.From) {", new: "if scope.selects(r.From) {",
+			file: file, old: "scope.selectsByPattern(r.From) && !t.Identity.Named {", new: "scope.selects(r.From) && !t.Identity.Named {",
 		},
 		{
 			id: "scope-narrows-a-changefeed", breaks: "adding a pattern keeps other new tables from joining",

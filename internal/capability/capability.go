@@ -9,7 +9,9 @@ const (
 	CheckAccess   = "check-access"
 	// RecordedCopies means that the agent records its requests for a copy at the source, and honors only recorded ones.
 	RecordedCopies = "recorded-copies"
+	// Reconcile means that the agent compares and repairs tables, and that its triggers report tables by their ids.
+	Reconcile = "reconcile"
 )
 
 // OfAgent returns the capabilities of this release's agent.
-func OfAgent() []string { return []string{CheckAccess, InspectSource, RecordedCopies} }
+func OfAgent() []string { return []string{CheckAccess, InspectSource, Reconcile, RecordedCopies} }

@@ -340,6 +340,21 @@ var catalog = []section{
 		{"RESTORE_HOLD", "A restored cluster starts nothing until the leases of its former nodes have ended.", "Wait."},
 		{"TABLE_SKIPPED", "A table's changes are discarded.", "Follow its remedy in `weir changefeed get`."},
 		{
+			"TABLE_NOT_REPLICATED",
+			"A source table has a selected name, but [has not joined the changefeed](databases.md#reconciliation).",
+			"Run the command that `weir changefeed get` shows.",
+		},
+		{
+			"REPLICA_LEFT_OVER",
+			"The sink keeps the replica of a table that the source no longer has.",
+			"Remove what depends on the replica, or drop it at the sink.",
+		},
+		{
+			"TABLES_NOT_RECONCILED",
+			"The catalogs of the source and the sink cannot be read and compared.",
+			"Run `weir changefeed check`.",
+		},
+		{
 			"CHANGEFEED_CREATING",
 			"An agent is creating the replication slot.",
 			"End long transactions at the source, or remove the changefeed.",

@@ -40,6 +40,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"SyncPointAfter": taken, "Trigger": taken, "Watermark": taken, "WatermarkAt": when, "Chain": taken, "Granted": taken,
 			"StatusAt": when, "StatusBy": shown, "Reason": shown, "Detail": shown, "FailedBy": shown, "RewindFloor": constant,
 			"Cleanup":        constant, // no world has a source with a replication slot
+			"Catalog":        constant, // likewise
 			"Scope":          constant, // no world has patterns
 			"Verification":   constant, // no world verifies its sink
 			"Placement":      constant, // no world has placement rules
@@ -52,6 +53,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,
 			"Start": taken, "Origin": shown, "Parked": taken, "Crashes": backoff,
 			"Difference": constant, // no world verifies its sink
+			"Identity":   constant, // no world has a source with ids
 		}},
 		{fsm.Dispatcher{}, map[string]string{
 			"ID": number, "Table": taken, "Span": taken, "Position": taken, "Phase": taken, "HasRun": taken, "Waits": taken,

@@ -116,6 +116,7 @@ func Evaluate(in Input, feed fsm.Changefeed) Health {
 		}
 	}
 	e.checkSource()
+	e.checkCatalogs(nil)
 	e.checkSchedule()
 	return e.result()
 }

@@ -8,6 +8,7 @@ package health
 import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/inspection"
 )
 
 // State has the numbers of weir.v1.HealthState.
@@ -101,6 +102,8 @@ type Input struct {
 	Ineligible func(fsm.Incarnation, fsm.Changefeed) string
 	// Source is the result of [Source.Record], or nil.
 	Source *Source
+	// Differences are the findings of the last reconciliation.
+	Differences []inspection.Finding
 	// Previous is the last result for the changefeed, if any. It keeps the start time fixed when the cause changes or
 	// its first record has left the history.
 	Previous Health

@@ -86,6 +86,7 @@ func (e *evaluation) tableStatus(table fsm.Table) TableStatus {
 		return TableStatus{State: tableStopped, Cause: "The changefeed is " + e.feed.Status.String() + ".", LagMS: -1}
 	}
 	e.checkReplica(table)
+	e.checkCatalogs(&table)
 	e.checkTable(table)
 	f := e.worst
 	status := TableStatus{State: e.stateOf(&f), LagMS: e.lagMS}

@@ -4,10 +4,11 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/taskreason"
 )
 
 // ReasonDiffers means that a verification has found a table's replica to differ from its source.
-const ReasonDiffers = "REPLICA_DIFFERS"
+const ReasonDiffers = taskreason.Differs
 
 const (
 	reasonIncomplete = "VERIFICATION_INCOMPLETE"

@@ -25,6 +25,8 @@ const (
 	ReasonWALRetained = "WAL_RETAINED"
 	// ReasonNotInspected means that no agent has inspected the source recently.
 	ReasonNotInspected = "SOURCE_NOT_INSPECTED"
+	// ReasonNotReconciled means that the changefeed's tables could not be compared with the catalogs for some time.
+	ReasonNotReconciled = "TABLES_NOT_RECONCILED"
 )
 
 // NeedsNewCopy reports whether a reason code means that the changefeed has missed changes, so that resuming cannot help.
@@ -69,13 +71,16 @@ type Report struct {
 	Findings []Finding
 }
 
-// Finding is one problem at the source.
+// Finding is one problem at the source, or one that a reconciliation has found with a table.
 type Finding struct {
 	Reason string
 	// NeedsAction keeps the changefeed's health from being ok. Any other finding is a warning, and leaves health as it is.
 	NeedsAction bool
 	// Detail says what is wrong. NextStep is a sentence that says what to do, and Command a shell command for it, if any.
 	Detail, NextStep, Command string
+	// Table and Statement are set only by a reconciliation. Statement is SQL to run at the sink, if any.
+	Table     fsm.TableRef
+	Statement string
 	// SinceMS is when the leader first saw the finding, in Unix milliseconds. Agents leave it 0.
 	SinceMS int64
 }

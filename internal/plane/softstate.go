@@ -26,6 +26,11 @@ func (s softState) ObserveSource(feed fsm.Changefeed, report *inspection.Report,
 	s.leader.ObserveSource(feed, report, failure)
 }
 
+// ObserveTables lets the API server report the findings of reconciliations.
+func (s softState) ObserveTables(feed fsm.Changefeed, findings []inspection.Finding) {
+	s.leader.ObserveTables(feed, findings)
+}
+
 // ExplainPlacement lets the API server explain the scheduler's decisions.
 func (s softState) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool) {
 	return s.leader.ExplainPlacement(id)

@@ -44,15 +44,16 @@ func limits() map[string]Limit {
 	}
 	set(Limit{Bytes: nameBytes}, `.name .node .group .changefeed .server .address .cluster .id .task .slot .boot_id .request_id .fingerprint
 		.wal_status .version JoinRequest.raft_address JoinRequest.directory OperatorSpec.from OperatorSpec.to PlacementRules.spread_by
-		PullHistoryRequest.process TaskResult.plugin GetOwnerRequest.shard`)
+		PullHistoryRequest.process TaskResult.plugin GetOwnerRequest.shard ReconciliationResult.origin`)
 	set(Limit{Bytes: lineBytes}, `.source .sink .page_token .why .by .schema .table TableRef.name TableSpec.name SourceTable.name`)
-	set(Limit{Bytes: keyBytes}, `Span.start Span.end Span.start_text Span.end_text Key.text GetOwnerRequest.key Progress.split_key`)
+	set(Limit{Bytes: keyBytes}, `Span.start Span.end Span.start_text Span.end_text Key.text GetOwnerRequest.key Progress.split_key
+		ReconciliationResult.cursor`)
 	// These come from a source. Rejecting them would end the agent's session or task, and no report would say why.
 	set(Limit{Bytes: MaxBytes}, `BarrierSpec.statement RowDifference.key SliceResult.cursor`)
 
 	set(Limit{Bytes: 128, Text: true}, `.reason Progress.stall_reason Progress.skip_reason Heartbeat.gate_reason`)
 	set(Limit{Bytes: 2 * lineBytes, Text: true}, `.detail Progress.stall_detail Progress.skip_detail Problem.remedy SourceFinding.next_step
-		SourceFinding.command`)
+		SourceFinding.command CatalogDifference.next_step CatalogDifference.command CatalogDifference.statement`)
 	set(Limit{Bytes: lineBytes, Text: true, Count: tableList}, `TaskResult.blockers`)
 
 	set(Limit{Bytes: 64, Count: 64}, `Hello.source_schemes Hello.sink_schemes .capabilities`)
@@ -63,10 +64,10 @@ func limits() map[string]Limit {
 	set(Limit{Bytes: keyBytes, Count: tableList}, `TableSpec.split_keys TableSpec.split_at`)
 	set(Limit{Bytes: nameBytes, Count: shardList}, `.shards ChangeShardsRequest.add ChangeShardsRequest.remove PollTasksRequest.running
 		.operators Heartbeat.progress Report.reports BarrierReports.reports`)
-	set(Limit{Bytes: lineBytes, Count: tableList}, `.tables .exclude TablePatterns.include BarrierSpec.drop BarrierSpec.add BarrierSpec.rename
+	set(Limit{Bytes: lineBytes, Count: tableList}, `.tables .exclude TablePatterns.include BarrierReport.traces BarrierSpec.drop BarrierSpec.add BarrierSpec.rename
 		Leftovers.replicas Leftovers.metadata SourceStatus.findings SourceTable.columns SourceTable.key_columns SourceTable.key_types
 		SourceTable.children TableVerification.differences TaskFailure.problems TaskResult.source_tables TaskResult.slots TaskResult.warnings
-		TaskResult.sources Heartbeat.crews`)
+		TaskResult.sources Heartbeat.crews ReconciliationResult.differences ReconciliationResult.updates`)
 	set(Limit{Count: longList}, `GoodbyeRequest.stopped PairList.pairs BarrierReport.pairs BarrierReport.except`)
 	return table
 }

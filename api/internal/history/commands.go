@@ -24,8 +24,10 @@ func describeCommand(p *fsm.Proposal, f *fsm.Facts, previousMS int64) routedEven
 	case *fsm.AdmitOperator, *fsm.AdmitMany, *fsm.ReportPlacements, *fsm.ReportBarrier:
 		return routedEvent{} // see outcomes.go
 	case *fsm.Tick, *fsm.AdvanceCheckpoint, *fsm.AnnounceServer, *fsm.ReserveChangefeed, *fsm.AdvanceCleanup, *fsm.RecordVerdict,
-		*fsm.RecordComparison:
+		*fsm.RecordComparison, *fsm.RecordStamps:
 		return routedEvent{} // routine, or one step of a request
+	case *fsm.ReconcileTables:
+		return routedEvent{describeReconciliation(c, f), requestLane}
 	case *fsm.BeginTerm:
 		return routedEvent{describeTerm(c, p, previousMS), leaderLane}
 	case *fsm.BeginGeneration:
@@ -49,6 +51,21 @@ func describeCommand(p *fsm.Proposal, f *fsm.Facts, previousMS int64) routedEven
 		e.Kind, e.By = kindRequest, p.By
 	}
 	return routedEvent{e, requestLane}
+}
+
+// describeReconciliation returns nil for a reconciliation that has only kept its books.
+func describeReconciliation(c *fsm.ReconcileTables, f *fsm.Facts) *event {
+	var e *event
+	switch {
+	case len(c.Join) > 0:
+		e = aboutChangefeed(f.Changefeed, "had missed and now adds "+tableList(c.Join, func(m fsm.TableMove) string { return m.To.String() }))
+	case len(c.Displace) > 0:
+		e = aboutChangefeed(f.Changefeed, "found tables that were renamed or dropped without a logged schema change")
+	default:
+		return nil
+	}
+	e.Kind, e.By = kindRequest, "reconciliation"
+	return e
 }
 
 func describeTerm(c *fsm.BeginTerm, p *fsm.Proposal, previousMS int64) *event {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/api/internal/reconciler"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/connector/feeduri"
@@ -20,10 +21,12 @@ func (m *Manager) findMissedTables(ctx context.Context, view *fsm.View, feed fsm
 	if !feeduri.AnnouncesTables(feed.Source) {
 		return &weirv1.TaskResult{}, nil
 	}
-	task := &weirv1.Task{
-		Kind: weirv1.TaskKind_TASK_KIND_FIND_MISSED_TABLES, Source: feed.Source, Sink: feed.Sink, Start: nodewire.FromPosition(feed.Start),
-		Cluster: view.Meta().Cluster, Changefeed: feed.Name, Preflight: &weirv1.Preflight{Patterns: nodewire.FromScope(feed.Scope)},
+	task := reconciler.Task(view, feed, weirv1.TaskKind_TASK_KIND_FIND_MISSED_TABLES)
+	if feed.Catalog.Origin == "" { // nothing says that the ids are from this database
+		task.Reconciliation.StoresIds = false
 	}
+	// Agents of release 0.3.0 read the patterns and the tables from these fields.
+	task.Preflight = &weirv1.Preflight{Patterns: nodewire.FromScope(feed.Scope)}
 	for t := range view.Tables(feed.ID) {
 		if t.Trigger || t.Dropping {
 			continue
@@ -47,9 +50,20 @@ func (m *Manager) resumeWithTables(
 	}
 	name, warnings := req.GetName(), missed.GetWarnings()
 	requester := &weirv1.RequestHeader{By: req.GetHeader().GetBy()} // without an id, because an addition is not the request's verdict
+	feed, _ := view.Changefeed(name)
+	// The source may have been restored from a dump, which gives each table another id. No dispatcher may start with the old ones.
+	var scope fsm.Scope
+	if level, origin := view.RequireLevel(fsm.Level5), missed.GetReconciliation().GetOrigin(); level.OK() {
+		scope = feed.Scope // the user has not named the tables
+		if origin == "" || origin != feed.Catalog.Origin {
+			if _, err := m.host.Propose(ctx, requester, &fsm.ReconcileTables{ID: feed.ID, Run: feed.Run, Origin: origin, Forget: true}); err != nil {
+				return fsm.Verdict{}, err
+			}
+		}
+	}
 	var free, blocked []fsm.TableSpec
 	for _, t := range nodewire.ToTableSpecs(missed.GetTables()) {
-		v := m.host.DryRun(view, m.host.Proposal(nil, "", &fsm.AddTables{Changefeed: name, Tables: []fsm.TableSpec{t}}))
+		v := m.host.DryRun(view, m.host.Proposal(nil, "", &fsm.AddTables{Changefeed: name, Scope: scope, Tables: []fsm.TableSpec{t}}))
 		if v.Reason == fsm.BarrierWriting {
 			blocked = append(blocked, t)
 			continue
@@ -60,13 +74,13 @@ func (m *Manager) resumeWithTables(
 		}
 	}
 	for tables := range slices.Chunk(free, tablesPerCommand) {
-		if _, err := m.host.Propose(ctx, requester, &fsm.AddTables{Changefeed: name, Tables: tables}); err != nil {
+		if _, err := m.host.Propose(ctx, requester, &fsm.AddTables{Changefeed: name, Scope: scope, Tables: tables}); err != nil {
 			return fsm.Verdict{}, err
 		}
 	}
 	proposals := []fsm.Proposal{m.host.DerivedProposal(req, resume)}
 	if len(blocked) > 0 { // the changefeed stopped while it wrote a barrier for these tables, and only the recopy voids that
-		proposals = append(proposals, m.host.Proposal(requester, "", &fsm.AddTables{Changefeed: name, Start: resume.From, Tables: blocked}))
+		proposals = append(proposals, m.host.Proposal(requester, "", &fsm.AddTables{Changefeed: name, Scope: scope, Start: resume.From, Tables: blocked}))
 	}
 	verdicts, err := m.host.ProposeAll(ctx, proposals...)
 	if err != nil {

@@ -84,7 +84,7 @@ func fromBarrierReport(r fsm.BarrierReport) *weirv1.BarrierReport {
 		Permission: r.Permission, Earlier: FromPosition(r.Earlier),
 	}
 	if r.What == fsm.BarrierReportWaiting {
-		out.Spec = FromSpec(&r.Spec)
+		out.Spec, out.Traces = FromSpec(&r.Spec), mapSlice(r.Spec.Traces, fromTrace)
 	}
 	return out
 }
@@ -102,6 +102,7 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 		return fsm.BarrierReport{}, err
 	}
 	spec, err := ToSpec(r.GetSpec())
+	spec.Traces = mapSlice(r.GetTraces(), toTrace)
 	return fsm.BarrierReport{
 		Key: key, What: fsm.BarrierReportKind(r.GetWhat()), Pairs: mapSlice(r.GetPairs(), toPair), All: r.GetAll(), SetHash: r.GetSetHash(),
 		Except:     mapSlice(r.GetExcept(), func(id uint64) fsm.DispatcherID { return fsm.DispatcherID(id) }),
@@ -113,6 +114,7 @@ func fromBarrierOrder(o fsm.BarrierOrder) *weirv1.BarrierOrder {
 	return &weirv1.BarrierOrder{
 		Key: fromKey(o.Key), Action: weirv1.BarrierAction(o.Action), Permission: o.Permission, Pairs: mapSlice(o.Pairs, fromPair),
 		All: o.All, SetHash: o.SetHash, Tables: mapSlice(o.Tables, fromTableRef), Spared: mapSlice(o.Spared, fromTableRef),
+		Traced: o.Traced, Moves: mapSlice(o.Moves, fromMove),
 	}
 }
 
@@ -127,6 +129,7 @@ func toBarrierOrder(o *weirv1.BarrierOrder) (fsm.BarrierOrder, error) {
 	return fsm.BarrierOrder{
 		Key: key, Action: fsm.BarrierAction(o.GetAction()), Permission: o.GetPermission(), Pairs: mapSlice(o.GetPairs(), toPair),
 		All: o.GetAll(), SetHash: o.GetSetHash(), Tables: mapSlice(o.GetTables(), toTableRef), Spared: mapSlice(o.GetSpared(), toTableRef),
+		Traced: o.GetTraced(), Moves: mapSlice(o.GetMoves(), toMove),
 	}, nil
 }
 
@@ -149,6 +152,22 @@ func ToSpec(s *weirv1.BarrierSpec) (fsm.BarrierSpec, error) {
 		Drop: mapSlice(s.GetDrop(), toTableRef), Add: ToTableSpecs(s.GetAdd()), Rename: mapSlice(s.GetRename(), toRename),
 		Trigger: s.GetTrigger(), Statement: s.GetStatement(),
 	}, nil
+}
+
+func fromTrace(t fsm.TableTrace) *weirv1.TableTrace {
+	return &weirv1.TableTrace{SourceId: uint32(t.ID), From: t.From, To: t.To, Observed: t.Observed}
+}
+
+func toTrace(t *weirv1.TableTrace) fsm.TableTrace {
+	return fsm.TableTrace{ID: fsm.SourceID(t.GetSourceId()), From: t.GetFrom(), To: t.GetTo(), Observed: t.GetObserved()}
+}
+
+func fromMove(m fsm.TableMove) *weirv1.TableMove {
+	return &weirv1.TableMove{SourceId: uint32(m.ID), From: fromTableRef(m.From), To: fromTableRef(m.To)}
+}
+
+func toMove(m *weirv1.TableMove) fsm.TableMove {
+	return fsm.TableMove{ID: fsm.SourceID(m.GetSourceId()), From: toTableRef(m.GetFrom()), To: toTableRef(m.GetTo())}
 }
 
 func fromTableRef(t fsm.TableRef) *weirv1.TableRef {

@@ -1,8 +1,11 @@
 package planning
 
 import (
+	"cmp"
+
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/connector/feeduri"
 	"github.com/weir-project/weir/internal/connector/tablepattern"
 )
@@ -14,6 +17,13 @@ func patternsOf(given *weirv1.TablePatterns, task *weirv1.Task, result *weirv1.T
 	if patterns := tablepattern.Among(task.GetTables(), result.GetTables()); len(patterns) > 0 {
 		scope.Include = scope.Include.With(patterns...)
 		scope.Exclude = scope.Exclude.With(task.GetExclude()...)
+		// A table that the request also names would otherwise count as selected by the pattern, and leave when it is renamed.
+		for _, t := range task.GetTables() {
+			name := fsm.TableRef{Schema: cmp.Or(t.GetSchema(), "public"), Name: t.GetName()}
+			if !tablepattern.IsPattern(name.String()) && tablepattern.MatchAny(patterns, name) {
+				scope.Include = scope.Include.With(name.String())
+			}
+		}
 	}
 	return nodewire.FromScope(scope)
 }

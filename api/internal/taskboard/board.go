@@ -34,6 +34,8 @@ const (
 	dropTimeout = 15 * time.Second
 	// inspectTimeout leaves time to try a second agent before the last inspection becomes stale.
 	inspectTimeout = 10 * time.Second
+	// reconcileTimeout allows for a first round, which compares every table.
+	reconcileTimeout = 2 * time.Minute
 )
 
 var (

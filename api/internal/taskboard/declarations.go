@@ -66,6 +66,18 @@ func (b *Board) DeclarationOf(inc fsm.Incarnation) Declaration {
 	return b.declared[inc]
 }
 
+// AnyCan reports whether an agent that polls for tasks has declared a capability.
+func (b *Board) AnyCan(name string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for inc, polls := range b.polls {
+		if polls && b.can(inc, name) {
+			return true
+		}
+	}
+	return false
+}
+
 // can requires b.mu.
 func (b *Board) can(inc fsm.Incarnation, name string) bool {
 	return slices.Contains(b.declared[inc].Capabilities, name)

@@ -25,10 +25,14 @@ func (b *Board) Run(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult,
 
 // RunIf tries one agent after another until one succeeds or a failure is final. A failure is returned as an
 // *[apierror.TaskError], which has the reason NO_CAPABLE_NODE if no agent ran the task. RunIf returns [ErrObsolete] as soon
-// as the precondition is false.
-func (b *Board) RunIf(ctx context.Context, task *weirv1.Task, allowed Precondition) (*weirv1.TaskResult, error) {
+// as the precondition is false. It does not try the excluded incarnations.
+func (b *Board) RunIf(ctx context.Context, task *weirv1.Task, allowed Precondition, excluded ...fsm.Incarnation) (*weirv1.TaskResult, error) {
+	tried := map[fsm.Incarnation]bool{}
+	for _, inc := range excluded {
+		tried[inc] = true
+	}
 	last := &apierror.TaskError{Failure: &weirv1.TaskFailure{Reason: taskreason.NoAgent}}
-	for tried := map[fsm.Incarnation]bool{}; !last.Failure.GetFinal(); {
+	for !last.Failure.GetFinal() {
 		node, err := b.nextAgent(ctx, task.GetKind(), tried)
 		if err != nil {
 			return nil, err
@@ -84,12 +88,24 @@ func (b *Board) pick(view *fsm.View, kind weirv1.TaskKind, tried map[fsm.Incarna
 			b.polls[n.Incarnation] = false
 		case !known:
 			pending = true
-		case kind == weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE && !b.can(n.Incarnation, capability.InspectSource):
+		case capabilityFor(kind) != "" && !b.can(n.Incarnation, capabilityFor(kind)):
 		case polls && (best.Name == "" || load[n.Incarnation] < load[best.Incarnation]):
 			best = n
 		}
 	}
 	return best, pending && (best.Name == "" || needsEqualAgents(kind))
+}
+
+// capabilityFor returns "" for a kind of task that every agent knows.
+func capabilityFor(kind weirv1.TaskKind) string {
+	switch kind { //nolint:exhaustive // see above
+	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE:
+		return capability.InspectSource
+	case weirv1.TaskKind_TASK_KIND_RECONCILE_TABLES, weirv1.TaskKind_TASK_KIND_REPAIR_TABLES:
+		return capability.Reconcile
+	default:
+		return ""
+	}
 }
 
 // takesTasks excludes a group's worker and a drained or fenced node, because a task reveals URIs and its result is trusted. A task
@@ -147,7 +163,9 @@ func (b *Board) attempt(ctx context.Context, a *attempt) (*weirv1.TaskResult, er
 
 func timeoutOf(kind weirv1.TaskKind) time.Duration {
 	switch kind { //nolint:exhaustive // the other kinds share one limit
-	case weirv1.TaskKind_TASK_KIND_DROP_SLOT:
+	case weirv1.TaskKind_TASK_KIND_RECONCILE_TABLES:
+		return reconcileTimeout
+	case weirv1.TaskKind_TASK_KIND_DROP_SLOT, weirv1.TaskKind_TASK_KIND_REPAIR_TABLES:
 		return dropTimeout
 	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE:
 		return inspectTimeout

@@ -76,6 +76,9 @@ func (v *verification) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := v.repairFirst(ctx); err != nil {
+		return err
+	}
 	// The state learns of a new table only when the changefeed reaches its creation. The other tables need not wait for that.
 	if v.checkPatterns() == nil {
 		if err := v.compareNewTables(ctx); err != nil {
@@ -85,14 +88,14 @@ func (v *verification) run(ctx context.Context) error {
 	if err := v.awaitWatermark(ctx, start); err != nil {
 		return err
 	}
-	if err := v.checkPatterns(); err != nil {
-		return err
-	}
 	if err := v.compareRemainingTables(ctx); err != nil {
 		return err
 	}
+	if err := v.compareCatalogs(ctx, start); err != nil {
+		return err
+	}
 	if len(v.patterns) > 0 {
-		return v.checkPatterns() // a named table may have left meanwhile
+		return v.checkPatterns()
 	}
 	return v.record(ctx, &fsm.FinishVerification{ID: v.feed.ID, NotCompared: v.report(false).GetNotCompared()})
 }

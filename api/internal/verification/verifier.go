@@ -2,7 +2,7 @@
 //
 // A comparison can take hours, and agents and leaders fail meanwhile. The leader therefore splits the work into short tasks:
 //
-//  1. It reads the source's current position, and waits until the changefeed knows every table that was created before it.
+//  1. It reads the source's current position, and has the changefeed's tables reconciled with the catalogs (catalogs.go).
 //  2. It compares each table in slices. A slice is one task, in which an agent compares rows for about two seconds and returns its
 //     findings and a cursor. An agent that is lost costs one slice.
 //  3. If the request asks for a repair, the agents request it with each slice, and the table is then compared again.
@@ -19,6 +19,7 @@ import (
 	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/api/internal/reconciler"
 	"github.com/weir-project/weir/api/internal/taskboard"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -27,8 +28,9 @@ import (
 
 // Verifier runs the verifications of one server. Its methods are safe for concurrent use.
 type Verifier struct {
-	host  *host.Host
-	tasks *taskboard.Board
+	host       *host.Host
+	tasks      *taskboard.Board
+	reconciler *reconciler.Reconciler
 	// verifying has the changefeeds whose scheduled verification is running.
 	verifying sync.Map
 
@@ -37,8 +39,8 @@ type Verifier struct {
 }
 
 // New returns a verifier without verifications.
-func New(h *host.Host, tasks *taskboard.Board) *Verifier {
-	return &Verifier{host: h, tasks: tasks, byID: map[verificationID]*requestedVerification{}}
+func New(h *host.Host, tasks *taskboard.Board, r *reconciler.Reconciler) *Verifier {
+	return &Verifier{host: h, tasks: tasks, reconciler: r, byID: map[verificationID]*requestedVerification{}}
 }
 
 // ComparableFeed returns a changefeed whose source an agent can query.

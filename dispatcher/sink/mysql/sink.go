@@ -34,7 +34,7 @@ func resolve(uri string) (*replica.Server, error) {
 	s := &server{config: loc.config}
 	return &replica.Server{
 		Description: loc.describe(), Ledger: loc.ledger, CheckPrivileges: loc.checkPrivileges,
-		CheckDurability: loc.checkDurability, ExplainRefusal: loc.explainRefusal,
+		CheckSettings: loc.checkDurability, ExplainRefusal: loc.explainRefusal,
 		TranslateError: translateError, Database: s.dialect(), Dialect: sqltoken.MySQL(),
 		Install:     func(ctx context.Context, conn *sql.Conn) error { return s.install(ctx, conn, loc.ledger) },
 		InstallGaps: s.installGaps,

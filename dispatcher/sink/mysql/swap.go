@@ -7,11 +7,16 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// InsertFrom implements [replica.Rows].
-func (r rows) InsertFrom(tbl *replica.Layout, staging string, columns []replica.Column) string {
-	list := r.db.ListColumns(columns)
-	return noTimeout + "INSERT INTO " + quote(tbl.Name) + " (" + list + ") SELECT " + list + " FROM " + quote(staging)
+// InsertSelected implements [replica.Rows].
+func (r rows) InsertSelected(tbl *replica.Layout, columns []string, selection string) string {
+	return noTimeout + "INSERT INTO " + quote(tbl.Name) + " (" + r.db.List(columns) + ") SELECT " + selection
 }
+
+// StagedValue implements [replica.Rows].
+func (rows) StagedValue(_ *replica.Layout, _ *replica.Column, value string) string { return value }
+
+// SameKey implements [replica.Rows].
+func (rows) SameKey(a, b string) string { return a + " = " + b }
 
 // rebuilder implements [replica.Rebuilder].
 type rebuilder struct{}

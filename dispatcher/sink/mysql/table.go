@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -19,6 +20,17 @@ type tables struct {
 
 // typeCommentPrefix starts the column comment that records the source type.
 const typeCommentPrefix = "source type: "
+
+// Outlines implements [replica.Tables].
+func (tables) Outlines(ctx context.Context, tx sqltoken.Tx) (map[string]*replica.Outline, error) {
+	all := map[string]*replica.Outline{}
+	const query = `SELECT table_name AS name, concat_ws(' ', column_name, column_type, column_key, extra, collation_name) AS definition
+		FROM information_schema.columns WHERE table_schema = DATABASE() ORDER BY ordinal_position`
+	return all, eachRow(ctx, tx, query, func(row map[string]string) {
+		all[row["name"]] = cmp.Or(all[row["name"]], &replica.Outline{})
+		all[row["name"]].Version += row["definition"] + ","
+	})
+}
 
 // Layout implements [replica.Tables].
 func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*replica.Layout, error) {

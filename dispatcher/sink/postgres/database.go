@@ -24,7 +24,7 @@ func dialect() *replica.Database {
 		IsTableFailure: isTableFailure, IsDenied: isDenied, DropForeignKeys: dropForeignKeys,
 		MetadataExists: metadataExists(), DropExpression: dropExpression, Expressions: expressions, HasExactKeys: hasExactKeys,
 		Partitions: partitions{}, Enums: enums{}, IsTimeout: isTimeout, Lock: "LOCK TABLE",
-		IsConflict: isConflict, DeferConstraints: "SET CONSTRAINTS ALL DEFERRED",
+		StagingApart: stagingApart, IsConflict: isConflict, DeferConstraints: "SET CONSTRAINTS ALL DEFERRED",
 		// While a statement's large parameters arrive, the session counts as idle in its transaction, so that timeout must
 		// be raised too. A newer owner's claim can still terminate the session.
 		LargeRows: noTimeouts + ", set_config('idle_in_transaction_session_timeout', '10min', true)",

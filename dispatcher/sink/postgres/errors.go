@@ -27,12 +27,13 @@ func isBroken(err error) bool {
 
 // translateErrorAt returns a function like translateError whose advice for denied access names the URI's user, or says where
 // its password came from.
-func translateErrorAt(uri string, config *pgconn.Config) func(string, error) error {
+func translateErrorAt(uri string, loc *location) func(string, error) error {
 	return func(dbName string, err error) error {
 		e, ok := errors.AsType[*pgconn.PgError](err)
 		if !ok {
 			return translateError(dbName, err)
 		}
+		config := loc.refusedConfig(err)
 		problem := "denied access: " + replica.Excerpt(e.Message)
 		switch e.Code {
 		case "28P01": // invalid_password

@@ -135,7 +135,7 @@ func execGenerated(ctx context.Context, tx sqltoken.Tx, query string, args ...an
 
 // conformQuery returns the statements that make the table $1 attachable to the parent $2, whose root is $3. PostgreSQL
 // requires both to have the same columns. A parent from pg_dump has types, constraints and generated columns that a table
-// which Weir has created lacks, so the table gets those. Columns that only the table has are added to the root.
+// which Weir has created lacks, so the table gets those. Columns that only the table has are added to the root, if one is given.
 //
 // The casts cannot truncate a value, because the caller has checked that the parent's types store the source's values
 // unchanged.
@@ -153,7 +153,8 @@ const conformQuery = `WITH described AS (
 		FULL JOIN (SELECT * FROM described WHERE attrelid = $1::text::regclass) AS c USING (attname)
 )
 SELECT string_agg(format('ALTER TABLE %s %s', target, action), '; ' ORDER BY phase, place) FROM (
-	SELECT 1, (c).attnum, $3::text, format('ADD COLUMN %I %s%s', attname, (c).type, (c).collate_clause) FROM pairs WHERE (p).attnum IS NULL
+	SELECT 1, (c).attnum, $3::text, format('ADD COLUMN %I %s%s', attname, (c).type, (c).collate_clause) FROM pairs
+		WHERE (p).attnum IS NULL AND $3 <> ''
 	UNION ALL SELECT 2, (p).attnum, $1, format('DROP COLUMN %I', attname) FROM pairs WHERE regenerate
 	UNION ALL SELECT 3, (p).attnum, $1, format('ALTER COLUMN %1$I TYPE %2$s%3$s USING %1$I::text::%2$s', attname, (p).type, (p).collate_clause)
 		FROM pairs WHERE NOT regenerate AND ((p).atttypid <> (c).atttypid OR (p).atttypmod <> (c).atttypmod OR (p).attcollation <> (c).attcollation)
@@ -195,6 +196,39 @@ func (p partitions) Detach(ctx context.Context, tx sqltoken.Tx, child, parent st
 		return replica.Exec(ctx, tx, "ALTER TABLE "+quoteTable(child)+" NO INHERIT "+quoteTable(parent))
 	}
 	return replica.Exec(ctx, tx, "ALTER TABLE "+quoteTable(parent)+" DETACH PARTITION "+quoteTable(child))
+}
+
+// Inheritances implements [replica.Partitions].
+func (partitions) Inheritances(ctx context.Context, tx sqltoken.Tx, table string) (links []replica.Inheritance, err error) {
+	var text string
+	schema, name := splitTable(table)
+	err = tx.QueryRowContext(ctx, `SELECT coalesce(json_agg(json_build_array(cn.nspname, below.relname, pn.nspname, above.relname)), '[]')::text
+FROM pg_inherits JOIN pg_class below ON below.oid = inhrelid JOIN pg_namespace cn ON cn.oid = below.relnamespace
+	JOIN pg_class above ON above.oid = inhparent JOIN pg_namespace pn ON pn.oid = above.relnamespace
+WHERE (inhrelid = `+oid+` OR inhparent = `+oid+`) AND above.relkind = 'r' AND NOT `+isMarked("above.oid"), schema, name).Scan(&text)
+	var names [][4]string
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &names)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list the tables that are linked to %s by inheritance: %w", table, err)
+	}
+	for _, n := range names {
+		links = append(links, replica.Inheritance{Child: joinTable(n[0], n[1]), Parent: joinTable(n[2], n[3])})
+	}
+	return links, nil
+}
+
+// SetInheritance implements [replica.Partitions].
+func (partitions) SetInheritance(ctx context.Context, tx sqltoken.Tx, link replica.Inheritance, linked bool) error {
+	child, parent := quoteTable(link.Child), quoteTable(link.Parent)
+	if !linked {
+		return replica.Exec(ctx, tx, "ALTER TABLE "+child+" NO INHERIT "+parent)
+	}
+	if err := execGenerated(ctx, tx, conformQuery, child, parent, ""); err != nil {
+		return err
+	}
+	return replica.Exec(ctx, tx, "ALTER TABLE "+child+" INHERIT "+parent)
 }
 
 // Beside implements [replica.Partitions].

@@ -29,7 +29,7 @@ func (l *location) explainRefusal(uri string, err error) (preflight.Problem, boo
 	case "3D000": // invalid_catalog_name
 		p.Reason, p.Remedy = replica.ReasonInvalidSink, fmt.Sprintf("correct the sink URI, or run CREATE DATABASE %s OWNER %s", database, user)
 	case "28P01": // invalid_password
-		p.Remedy = libpq.PasswordRemedy(uri, &l.config.Config)
+		p.Remedy = libpq.PasswordRemedy(uri, l.refusedConfig(err))
 	case "28000": // invalid_authorization_specification
 		p.Remedy = "check that role " + user + " exists, may log in, and is allowed in the server's pg_hba.conf"
 	case "42501": // insufficient_privilege
@@ -86,12 +86,23 @@ func (l *location) checkPrivileges(ctx context.Context, conn *sql.Conn, tables [
 }
 
 // checkDurability warns of a server that acknowledges commits before they are on disk.
-func (l *location) checkDurability(ctx context.Context, conn *sql.Conn) ([]preflight.Problem, error) {
+func (l *location) checkSettings(ctx context.Context, conn *sql.Conn) (warnings []preflight.Problem, err error) {
 	var fsync bool
-	if err := conn.QueryRowContext(ctx, "SELECT pg_catalog.current_setting('fsync')::bool").Scan(&fsync); err != nil || fsync {
-		return nil, err
+	var publication sql.NullString
+	err = conn.QueryRowContext(ctx, "SELECT pg_catalog.current_setting('fsync')::bool, (SELECT min(pubname::text) FROM pg_publication WHERE puballtables)").
+		Scan(&fsync, &publication)
+	if err == nil && !fsync {
+		warnings = append(warnings, libpq.WithoutFsync("the server of the sink, "+l.describe()+","))
 	}
-	return []preflight.Problem{libpq.WithoutFsync("the server of the sink, " + l.describe() + ",")}, nil
+	if publication.Valid {
+		warnings = append(warnings, preflight.Problem{
+			Reason: replica.ReasonSideEffect, Warning: true,
+			Detail: fmt.Sprintf("publication %s at the sink is FOR ALL TABLES, so Weir's own tables and staging tables would stop its subscribers",
+				publication.String),
+			Remedy: "publish the replicas or their schemas instead",
+		})
+	}
+	return warnings, err
 }
 
 // privilegeCheck collects the privileges that a user lacks.

@@ -4,13 +4,15 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"sync/atomic"
+	"sync"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/connector/libpq"
 	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
@@ -35,14 +37,16 @@ func New(cfg Config) (*Sink, error) {
 		}
 		// A cancelled call sends a cancel request and waits for the response, so its transaction has ended when it returns.
 		// The connection is dropped only if the server does not respond.
-		loc.config.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
-			return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: cmp.Or(cfg.Patience, replica.DefaultPatience)}
+		for _, config := range loc.hosts.Configs {
+			config.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
+				return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: cmp.Or(cfg.Patience, replica.DefaultPatience)}
+			}
 		}
-		var direct atomic.Bool
+		var direct sync.Map // the hosts that have no pooler in front
 		return &replica.Server{
-			Description: loc.describe(), Ledger: loc.ledger, CheckPrivileges: loc.checkPrivileges, CheckDurability: loc.checkDurability,
+			Description: loc.describe(), Ledger: loc.ledger, CheckPrivileges: loc.checkPrivileges, CheckSettings: loc.checkSettings,
 			ExplainRefusal: func(err error) (preflight.Problem, bool) { return loc.explainRefusal(uri, err) },
-			TranslateError: translateErrorAt(uri, &loc.config.Config), Database: dialect(), Dialect: sqltoken.PostgreSQL(),
+			TranslateError: translateErrorAt(uri, &loc), Database: dialect(), Dialect: sqltoken.PostgreSQL(),
 			GaveUp:  isDeadlock,
 			Install: func(ctx context.Context, conn *sql.Conn) error { return install(ctx, conn, loc.ledger) },
 			InstallGaps: func(ctx context.Context, conn *sql.Conn) error {
@@ -50,13 +54,15 @@ func New(cfg Config) (*Sink, error) {
 			},
 			CheckNew: checkEncoding, CheckNotSource: checkNotSource,
 			Dial: func(ctx context.Context) (replica.Session, error) {
-				if !direct.Load() {
-					if err := checkDirect(ctx, &loc.config.Config); err != nil {
-						return nil, err
+				return libpq.Connect(ctx, loc.hosts, func(config *pgx.ConnConfig) (replica.Session, error) {
+					if _, checked := direct.Load(config); !checked {
+						if err := checkDirect(ctx, &config.Config); err != nil {
+							return nil, err
+						}
+						direct.Store(config, true)
 					}
-					direct.Store(true)
-				}
-				return connect(ctx, loc.config)
+					return connect(ctx, config)
+				})
 			},
 		}, nil
 	})

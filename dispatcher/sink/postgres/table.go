@@ -122,7 +122,7 @@ func readLayout(ctx context.Context, tx sqltoken.Tx, table, structureQuery strin
 	coalesce(k.operators, ''), coalesce(k.operand, ''),
 	coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum) - 1, -1),
 	(a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = '',
-	a.attgenerated <> '', a.attidentity = 'a', a.attnotnull, r.relkind = 'r',
+	a.attgenerated <> '', a.attidentity = 'a', a.attnotnull, r.relkind = 'r', r.relpersistence = 'u',
 	NOT (has_schema_privilege(r.relnamespace, 'USAGE') AND has_any_column_privilege(r.oid, 'SELECT')) OR row_security_active(r.oid),
 	(SELECT min(u.indexrelid::regclass::text) FROM pg_index u WHERE u.indrelid = r.oid AND (u.indisexclusion
 		OR u.indisunique AND NOT (u.indkey::int2[])[0:u.indnkeyatts - 1] @> (i.indkey::int2[])[0:i.indnkeyatts - 1]))
@@ -142,7 +142,7 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 		var plain bool
 		var structure, unique sql.NullString
 		err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &structure, &col.Nondeterministic, &col.Operators, &col.Operand, &place,
-			&col.Required, &col.Generated, &col.Identity, &col.NotNull, &plain, &found.Unreadable, &unique)
+			&col.Required, &col.Generated, &col.Identity, &col.NotNull, &plain, &found.Unlogged, &found.Unreadable, &unique)
 		if err != nil {
 			return nil, err
 		}

@@ -1,7 +1,10 @@
 package postgres
 
 import (
+	"errors"
+
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
@@ -14,6 +17,8 @@ const Scheme = "postgres"
 // location is a parsed URI.
 type location struct {
 	address.Database
+	hosts libpq.Hosts
+	// config is that of the first host.
 	config *pgx.ConnConfig
 	ledger bool
 }
@@ -29,10 +34,28 @@ func parseURI(uri string) (location, error) {
 	if err != nil {
 		return location{}, err
 	}
-	config, err := libpq.Parse(uri, d, *replica.Dialer(), "search_path")
+	hosts, err := libpq.Parse(uri, d, *replica.Dialer(), "search_path")
 	if err != nil {
 		return location{}, replica.Invalid(uri, err.Error(), address.Form(Scheme))
 	}
-	config.RuntimeParams["client_encoding"] = "UTF8" // the default is the database's encoding
-	return location{d, config, ledger}, nil
+	for _, config := range hosts.Configs {
+		config.RuntimeParams["client_encoding"] = "UTF8" // the default is the database's encoding
+	}
+	return location{d, hosts, hosts.Configs[0], ledger}, nil
+}
+
+// refusedConfig returns the configuration of the host at which a password was refused, or else the first.
+func (l *location) refusedConfig(err error) *pgconn.Config {
+	failures := []error{err}
+	var joined interface{ Unwrap() []error }
+	if errors.As(err, &joined) {
+		failures = joined.Unwrap()
+	}
+	for _, failure := range failures {
+		attempt, connecting := errors.AsType[*pgconn.ConnectError](failure)
+		if _, refused := errors.AsType[*pgconn.PgError](failure); refused && connecting {
+			return attempt.Config
+		}
+	}
+	return &l.config.Config
 }

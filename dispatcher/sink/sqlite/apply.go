@@ -127,8 +127,13 @@ func (r rows) Keys(
 	return replica.ReadKeys(found, key, unbind)
 }
 
-// InsertFrom implements [replica.Rows].
-func (r rows) InsertFrom(tbl *replica.Layout, staging string, columns []replica.Column) string {
-	list := r.db.ListColumns(columns)
-	return "INSERT OR ABORT INTO " + quote(tbl.Name) + " (" + list + ") SELECT " + list + " FROM " + quote(staging)
+// InsertSelected implements [replica.Rows].
+func (r rows) InsertSelected(tbl *replica.Layout, columns []string, selection string) string {
+	return "INSERT OR ABORT INTO " + quote(tbl.Name) + " (" + r.db.List(columns) + ") SELECT " + selection
 }
+
+// StagedValue implements [replica.Rows].
+func (rows) StagedValue(_ *replica.Layout, _ *replica.Column, value string) string { return value }
+
+// SameKey implements [replica.Rows].
+func (rows) SameKey(a, b string) string { return a + " = " + b }

@@ -25,6 +25,12 @@ import (
 // requestCopy commits one transaction that has a request for each table, with the table's current definition. It can fail
 // with a lock conflict; see retryLocks.
 func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables []dispatcher.TableName, mode schema.CopyMode) error {
+	return logRequests(ctx, conn, tables, tableChange{Slot: slot, Mode: mode})
+}
+
+// logRequests is requestCopy for any kind of request.
+func logRequests(ctx context.Context, conn *pgconn.PgConn, tables []dispatcher.TableName, request tableChange) error {
+	slot := request.Slot
 	installed, err := readInstallation(ctx, conn)
 	if err != nil {
 		return err
@@ -33,9 +39,10 @@ func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables [
 		return err
 	}
 	description := "-- copy "
-	if mode == 0 {
+	if request.Mode == 0 {
 		description = "-- swap in the copy of "
 	}
+	description = cmp.Or(request.SQL, description)
 	var positions []uint64
 	for _, name := range tables {
 		t, err := lockAndRead(ctx, conn, name.Ref())
@@ -43,9 +50,8 @@ func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables [
 			return err
 		}
 		t = cmp.Or(t, &table{Schema: name.Ref().Schema, Name: name.Name})
-		lsn, err := logRequest(ctx, conn, &installed, slot, t.OID, &tableChange{
-			Format: messageFormat, Slot: slot, Mode: mode, After: t, SQL: description + name.String(),
-		})
+		request.Format, request.After, request.SQL = messageFormat, t, description+name.String()
+		lsn, err := logRequest(ctx, conn, &installed, slot, t.OID, &request)
 		if err != nil {
 			return err
 		}

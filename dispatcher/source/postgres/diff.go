@@ -49,17 +49,6 @@ func drops(before, after *table) []schema.Action {
 	return append(generated, ordinary...)
 }
 
-// dropsByName returns actions that drop the columns which a table has and its successor of the same name lacks. Without
-// them, the sink would keep those columns, because it takes unknown columns for ones that the user has added.
-func dropsByName(old, successor *table) (actions []schema.Action) {
-	for i := range old.Columns {
-		if name := old.Columns[i].Name; !slices.ContainsFunc(successor.Columns, func(c column) bool { return c.Name == name }) {
-			actions = append(actions, schema.Action{Kind: schema.ActionDropColumn, Name: name})
-		}
-	}
-	return actions
-}
-
 func addColumn(c *column, fill map[int]string) schema.Action {
 	add := schema.Action{Kind: schema.ActionAddColumn, Column: c.forSink()}
 	if value, ok := fill[c.Number]; ok {

@@ -84,8 +84,8 @@ func TestEachHostHasItsOwnPassword(t *testing.T) {
 	loc, err := parseURI(uri)
 	require.NoError(t, err)
 	for i, want := range []string{"first", "second", ""} {
-		require.Equal(t, want, loc.configs[i].Password)
-		require.NotNil(t, loc.configs[i].ValidateConnect, "a standby is passed over")
+		require.Equal(t, want, loc.hosts.Configs[i].Password)
+		require.NotNil(t, loc.hosts.Configs[i].ValidateConnect, "a standby is passed over")
 	}
 	endpoints, err := Endpoints(uri)
 	require.NoError(t, err)

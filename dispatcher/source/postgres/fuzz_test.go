@@ -16,8 +16,8 @@ func FuzzTableChangesNeverPanic(f *testing.F) {
 				m.add(c)
 			}
 		}
-		steps, _ := m.steps(scope{})
-		for _, name := range m.event(steps).Spec.Tables {
+		change := m.change(scope{})
+		for _, name := range m.event(&change).Spec.Tables {
 			require.NotEmpty(t, name.Name)
 		}
 	})

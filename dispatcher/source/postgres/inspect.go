@@ -182,8 +182,8 @@ func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 	}
 	in.add(inspection.Finding{
 		Reason: stop.Reason, NeedsAction: true, Detail: preflight.FromStop(stop).Detail,
-		NextStep: "Install the event triggers again as an administrator. Then copy the tables that were altered without them " +
-			"(weir table copy), and add those that were created (weir table add).",
+		NextStep: "Install the event triggers again as an administrator. Below feature level 5, then copy the tables that were altered " +
+			"without them (weir table copy), and add those that were created (weir table add).",
 		Command: "weir source install " + shellword.Quote(in.Source),
 	})
 	return nil
@@ -230,13 +230,18 @@ func (in *inspector) checkPublication(ctx context.Context) error {
 
 // membersQuery lists a publication's tables, and whether it withholds some of their changes: by a row filter, by a column list,
 // or by publishing them under the name of a partitioned table. Row filters and column lists exist from version 15 on.
-const membersQuery = `SELECT nspname, relname,
-		to_jsonb(r)->>'prqual' IS NOT NULL OR to_jsonb(r)->>'prattrs' IS NOT NULL OR (pubviaroot AND relispartition)
-	FROM pg_publication p JOIN pg_publication_rel r ON prpubid = p.oid JOIN pg_class c ON c.oid = prrelid
-	JOIN pg_namespace n ON n.oid = relnamespace WHERE pubname::text = $1 ORDER BY 1, 2`
+func membersQuery(version int) string {
+	filtered := "false"
+	if version >= 15 {
+		filtered = "prqual IS NOT NULL OR prattrs IS NOT NULL"
+	}
+	return `SELECT nspname, relname, ` + filtered + ` OR (pubviaroot AND relispartition)
+		FROM pg_publication p JOIN pg_publication_rel r ON prpubid = p.oid JOIN pg_class c ON c.oid = prrelid
+		JOIN pg_namespace n ON n.oid = relnamespace WHERE pubname::text = $1 ORDER BY 1, 2`
+}
 
 func (in *inspector) checkMembers(ctx context.Context) error {
-	rows, err := queryParams(ctx, in.conn, membersQuery, in.Slot)
+	rows, err := queryParams(ctx, in.conn, membersQuery(serverVersion(in.conn)), in.Slot)
 	if err != nil {
 		return err
 	}

@@ -125,3 +125,19 @@ func recordedDefinition(ctx context.Context, conn *pgconn.PgConn, oid uint32, ts
 	}
 	return t, err
 }
+
+// recordedHolder returns the oid of the last table that the event triggers have recorded under a name up to ts, or 0.
+func recordedHolder(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef, ts uint64) (uint32, error) {
+	installed, err := readInstallation(ctx, conn)
+	if err != nil || !installed.recordsMessages || installed.broken {
+		return 0, err
+	}
+	rows, err := queryParams(ctx, conn, `SELECT table_id FROM weir_source.changes WHERE lsn <= $3::pg_lsn AND definition->>'schema' = $1
+		AND definition->>'name' = $2 AND origin = (SELECT weir_source.origin()) ORDER BY lsn DESC LIMIT 1`,
+		name.Schema, name.Name, pglogrepl.LSN(ts).String())
+	if err != nil || len(rows) == 0 {
+		return 0, err
+	}
+	oid, err := strconv.ParseUint(rows[0].at(0), 10, 32)
+	return uint32(oid), err
+}

@@ -2,7 +2,9 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -67,7 +69,8 @@ func readLiveTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef, 
 type tableAccess struct {
 	upstream *upstream
 	name     fsm.TableRef
-	catalog  bool // the event triggers are installed
+	oid      uint32 // if it is not zero, no other table may be read
+	catalog  bool   // the event triggers are installed
 
 	key atomic.Pointer[cachedKey] // see keyOrder
 
@@ -104,7 +107,7 @@ func (a *tableAccess) queryAs(ctx context.Context, name fsm.TableRef, action str
 		if t.unflushed != "" && conn.IsClosed() {
 			unconfirmed = err
 		}
-		return a.classify(err)
+		return a.classifyRead(err)
 	})
 	if err != nil {
 		return err
@@ -126,7 +129,7 @@ func (a *tableAccess) lock(ctx context.Context, conn *pgconn.PgConn, name fsm.Ta
 		return nil, err
 	case t == nil && !a.catalog:
 		return nil, skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf("the source has no table %v; create it", name)})
-	case t == nil || t.changedAt > ts:
+	case t == nil || t.changedAt > ts || (a.oid != 0 && t.OID != a.oid):
 		return nil, copyDeferred(name)
 	default:
 		return t, nil
@@ -147,6 +150,21 @@ func (a *tableAccess) classify(err error) error {
 		return err
 	}
 	return skipAt(&changelog.Problem{Reason: reason, Text: fmt.Sprintf("table %v at the source: %v; %s", a.name, err, remedy)})
+}
+
+// classifyRead is classify for an error of a query that has read the locked table. Its values, its types or its generated columns are
+// then the cause of any error that a retry would repeat.
+func (a *tableAccess) classifyRead(err error) error {
+	err = a.classify(err)
+	pg, fromServer := errors.AsType[*pgconn.PgError](err)
+	// These are the classes of bad data, unsupported features, invalid statements, exceeded limits and failed functions, and the codes
+	// of corruption. A table can go missing in spite of its lock, because its schema can be renamed.
+	lasting := []string{"22", "0A", "42", "54", "2F", "38", "39", "P0", "XX001", "XX002"}
+	if !fromServer || isMissing(err) || !slices.ContainsFunc(lasting, func(class string) bool { return strings.HasPrefix(pg.Code, class) }) {
+		return err
+	}
+	return skipAt(&changelog.Problem{Reason: ReasonTable, Text: fmt.Sprintf(
+		"table %v cannot be read at the source: %s (SQLSTATE %s); correct the table or its rows", a.name, pg.Message, pg.Code)})
 }
 
 // copyDeferred returns the error that skips a table until a barrier that is already in the WAL.

@@ -22,9 +22,9 @@ import (
 //
 //  1. migration.add folds the messages into one netChange per table, which keeps the first "before" and the last "after".
 //     Tables are identified by oid, which survives a rename.
-//  2. At the commit, migration.steps turns each netChange into a [schema.Step]. The sink knows replicas by name, so this is
-//     where drops, creations and renames are told apart. diff.go supplies the changes of columns.
-//  3. migration.event wraps the steps in the barrier's event.
+//  2. At the commit, migration.change turns each netChange into a [schema.Effect]. diff.go supplies the changes of columns. The
+//     state machine later decides which of these tables the changefeed has.
+//  3. migration.event wraps the change in the barrier's event.
 //
 // Every reader of a changefeed does this for all tables, and not only for its own, so that all of them report the same
 // barrier.
@@ -93,7 +93,7 @@ func parseTableChange(content []byte, slot string, proof *messageProof) (*tableC
 		if c.Slot == "" || c.After == nil {
 			return nil, nil
 		}
-		c = tableChange{Slot: c.Slot, Mode: c.Mode, After: c.After, SQL: c.SQL}
+		c = tableChange{Slot: c.Slot, Mode: c.Mode, After: c.After, SQL: c.SQL, Relabeled: c.Relabeled}
 	}
 	c.complete(slot, proof.before)
 	return &c, nil
@@ -132,6 +132,7 @@ type netChange struct {
 	mode          schema.CopyMode
 	truncated     bool
 	altered       bool
+	logged        bool // an event trigger has written one of the changes
 	hasRows       bool // since the first change
 	respelled     bool // see respell.go
 }
@@ -177,7 +178,7 @@ func (n *netChange) add(c *tableChange) (outdates bool) {
 		n.before = nil
 	}
 	n.after = c.After
-	n.altered = true
+	n.altered, n.logged = true, n.logged || c.Slot == ""
 	n.mode = max(n.mode, c.Mode)
 	maps.Copy(n.fill, c.Fill)
 	outdates = c.Copy || c.Sibling || c.Before == nil || c.After == nil || !sameRows(c.Before, c.After)
@@ -200,6 +201,16 @@ func (m *migration) row(oid uint32) (changed bool) {
 	return net != nil
 }
 
+// holder returns the change of the table that has a name after the transaction, or nil.
+func (m *migration) holder(name fsm.TableRef) *netChange {
+	for _, n := range slices.Backward(m.order) {
+		if n.after != nil && n.after.ref() == name {
+			return n
+		}
+	}
+	return nil
+}
+
 // sameRows reports whether rows that were logged under one definition can be written under the other.
 func sameRows(a, b *table) bool {
 	actions, exact := diff(a, b, nil)
@@ -217,59 +228,32 @@ func (s scope) joins(name fsm.TableRef) bool {
 	return !s.ignoreNew && !strings.HasPrefix(name.Name, "weir_") && !tablepattern.MatchAny(s.exclude, name)
 }
 
-// steps returns the migration's steps, and the resulting definition of each changed table by name.
-func (m *migration) steps(s scope) (steps []schema.Step, results map[fsm.TableRef]*table) {
-	if len(m.order) == 0 {
-		return nil, nil
-	}
-	previous, results := make(map[fsm.TableRef]*table), make(map[fsm.TableRef]*table)
+// change returns the migration's effects on all tables.
+func (m *migration) change(s scope) schema.Change {
+	var effects []schema.Effect
 	for _, n := range m.order {
-		if n.before != nil {
-			previous[n.before.ref()] = n.before
-		}
-		if n.after != nil {
-			results[n.after.ref()] = n.after
+		if n.before != nil || n.after != nil { // otherwise the transaction has created the table and dropped it again
+			effects = append(effects, n.effect())
 		}
 	}
-	for _, n := range m.order {
-		steps = append(steps, n.steps(s, previous, results)...)
-	}
-	return steps, results
+	return schema.MigrationOf(effects, s.joins)
 }
 
-// steps returns the steps for one table. previous and results have all changed tables by name, as of the start and the end
-// of the transaction.
-//
-// A table keeps its replica if it keeps its name, or if no other table is involved in its rename. If a name passes from one
-// table to another, as when two tables are swapped, the replica stays with the name and is copied again. A replica whose
-// name is left unused is dropped.
-func (n *netChange) steps(s scope, previous, results map[fsm.TableRef]*table) (steps []schema.Step) {
-	vacates := n.before != nil && results[n.before.ref()] == nil
-	var replaced *table
-	if n.after != nil {
-		replaced = previous[n.after.ref()]
-		if n.before != nil && (replaced == n.before || (vacates && replaced == nil)) {
-			return []schema.Step{n.step()}
-		}
+func (n *netChange) effect() schema.Effect {
+	e := schema.Effect{ID: fsm.SourceID(cmp.Or(n.after, n.before).OID), Observed: !n.logged}
+	switch {
+	case n.before == nil:
+		e.Step = newStep(fsm.TableRef{}, n.after, schema.CopyOwn)
+		return e
+	case n.after == nil:
+		e.Step = schema.Step{From: n.before.ref(), Before: n.before.partitioning()}
+	default:
+		e.Step = n.step()
 	}
-	if vacates {
-		steps = append(steps, schema.Step{From: n.before.ref(), Before: n.before.partitioning()})
+	for i := range n.before.Columns {
+		e.FormerColumns = append(e.FormerColumns, n.before.Columns[i].Name)
 	}
-	if n.after == nil {
-		return steps
-	}
-	// The step starts as a new copy into the replica of this name, which has no effect if the changefeed has none. Clearing
-	// From below turns it into the creation of a table that joins the changefeed.
-	step := newStep(n.after.ref(), n.after, schema.CopyOwn)
-	if replaced != nil {
-		step.Actions, step.Before = dropsByName(replaced, n.after), replaced.partitioning()
-	}
-	// The name may have belonged to a partitioned table, for which the triggers log no columns. Such a table has no
-	// replica, so the table that takes its name is new too.
-	if (replaced == nil || replaced.Columns == nil) && s.joins(step.To) {
-		step.From = fsm.TableRef{}
-	}
-	return append(steps, step)
+	return e
 }
 
 func newStep(from fsm.TableRef, t *table, mode schema.CopyMode) schema.Step {
@@ -282,7 +266,7 @@ func newStep(from fsm.TableRef, t *table, mode schema.CopyMode) schema.Step {
 	return step
 }
 
-// step describes a table that keeps its replica.
+// step describes a table that exists before and after the transaction.
 func (n *netChange) step() schema.Step {
 	step := newStep(n.before.ref(), n.after, n.mode)
 	step.Truncate, step.Before = n.truncated, n.before.partitioning()
@@ -300,9 +284,9 @@ func (n *netChange) step() schema.Step {
 	return step
 }
 
-// event returns the barrier of the steps.
-func (m *migration) event(steps []schema.Step) *dispatcher.Event {
-	change, statement := schema.Migration(steps), strings.Join(m.statements, "; ")
+// event returns the barrier of the migration's change.
+func (m *migration) event(change *schema.Change) *dispatcher.Event {
+	statement := strings.Join(m.statements, "; ")
 	if !slices.ContainsFunc(m.order, func(n *netChange) bool { return n.altered }) {
 		names := make([]string, len(change.Tables))
 		for i, t := range change.Tables {
@@ -313,5 +297,5 @@ func (m *migration) event(steps []schema.Step) *dispatcher.Event {
 	} else if strings.HasPrefix(statement, "TRUNCATE ") {
 		statement = "BEGIN; " + statement
 	}
-	return &dispatcher.Event{Statement: statement, Change: change, Spec: change.Spec(statement)}
+	return &dispatcher.Event{Statement: statement, Change: *change, Spec: change.Spec(statement)}
 }

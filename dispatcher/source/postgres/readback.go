@@ -30,9 +30,14 @@ func ReadBack(uri string, use func(verify.Source) error) error {
 type comparedSource struct{ loc *location }
 
 func (s comparedSource) Session(ctx context.Context, fn func(verify.Conn) error) error {
-	return s.loc.asSlowWork(ctx, func() error {
+	err := s.loc.asSlowWork(ctx, func() error {
 		return s.loc.queryOnce(ctx, func(conn *pgconn.PgConn) error { return fn(libpq.TextConn{Conn: conn}) })
 	})
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == codeNoPrivilege {
+		return &verify.ObstacleError{Reason: ReasonNoRight, Detail: "the source's user cannot read the table: " + pg.Message +
+			"; grant it SELECT, or BYPASSRLS if the table has row-level security"}
+	}
+	return verify.AtSource(err)
 }
 
 // positionQuery returns the end of the WAL, and makes sure that streams will reach it. They see only flushed WAL, and an
@@ -51,11 +56,12 @@ func (s comparedSource) Position(ctx context.Context) (at fsm.Position, err erro
 		at = changelog.RowsAt(uint64(end))
 		return err
 	})
-	return at, err
+	return at, verify.AtSource(err)
 }
 
 func (s comparedSource) AwaitCommits(ctx context.Context, table fsm.TableRef) (bool, error) {
-	return s.loc.awaitCommits(ctx, table)
+	visible, err := s.loc.awaitCommits(ctx, table)
+	return visible, verify.AtSource(err)
 }
 
 // commitGrace is far longer than a server takes from flushing a commit to making it visible, unless it waits for a standby.

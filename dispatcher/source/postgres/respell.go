@@ -19,6 +19,10 @@ import (
 // table's dispatcher discards rows from then on. The dispatcher waits for the table's open writers, and then requests the
 // copy, whose barrier comes after their commits. No later row has the old spelling: once the statement has committed, new
 // rows are decoded with the new spelling, however old their transaction is.
+//
+// The statement's barrier cannot cover a table that joins the changefeed just after it, or one that a concurrent transaction gives
+// a column of the type. Reconciliations therefore keep a version of each type's spelling (spellings.go), and request the same
+// barrier for such tables.
 
 // respells reports whether the message describes a change that respells the table's values, or might do so.
 func (c *tableChange) respells() bool {
@@ -35,12 +39,10 @@ func (c *tableChange) respells() bool {
 	})
 }
 
-// postponeCopy changes the step of a respelled table so that it skips the table instead of starting its copy. That is
-// unnecessary if the transaction has also altered the table itself. It then held the table's lock until its commit, so no
-// other writer was open.
+// postponeCopy changes the step of a respelled table so that it skips the table instead of starting its copy. It does so even if
+// the transaction has also altered the table, because not every change of a definition proves that the table was locked.
 func (n *netChange) postponeCopy(step *schema.Step) {
-	locked := len(step.Actions) > 0 || n.truncated || n.before.Name != n.after.Name || !sameBounds(n.before, n.after)
-	if !n.respelled || locked || step.Reason != "" {
+	if !n.respelled || step.Reason != "" {
 		return
 	}
 	step.Reason = dispatcher.ReasonCopyNeeded

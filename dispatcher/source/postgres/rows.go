@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -231,7 +232,7 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 			p = d.complete(wanted, result.Values(), byKey)
 		}
 		switch _, err := result.Close(); {
-		case hasCode(err, "42703"): // undefined_column
+		case isOutdatedLookup(err):
 			return copyNeeded(d.shape.table, "has changed at the source")
 		case err == nil && p != nil:
 			return skipAt(p)
@@ -239,6 +240,13 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 			return err
 		}
 	})
+}
+
+// isOutdatedLookup reports whether a lookup may have failed because it has a column or a key from before a schema change, such as an enum
+// label that has been renamed since. A copy does not depend on those. If the cause is another, the copy's own error names it.
+func isOutdatedLookup(err error) bool {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (pg.Code == "42703" || strings.HasPrefix(pg.Code, "22")) // undefined_column, and the class data_exception
 }
 
 // prepareLookUp returns the query for the named columns of the rows with the keys. The names begin with those of the key.

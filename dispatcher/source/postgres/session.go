@@ -9,6 +9,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -36,6 +37,16 @@ func settings() map[string]string {
 // names include their schema, and existing replicas hold them without "public.". Other roles may create objects in public,
 // so a statement that runs under this path must qualify every name, including operators.
 const printPath = "search_path = pg_catalog, public, pg_temp"
+
+// connect opens a session at the first host that accepts it. With replication set, the session can also stream the WAL. Ordinary
+// sessions must be opened only by the pool, which limits their number.
+func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
+	return libpq.Connect(ctx, l.hosts, func(config *pgx.ConnConfig) (*pgconn.PgConn, error) {
+		host := *l
+		host.config = &config.Config
+		return host.connectHost(ctx, replication)
+	})
+}
 
 // connectHost is connect for the host of l.config.
 func (l *location) connectHost(ctx context.Context, replication bool) (*pgconn.PgConn, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	_ "embed" // the query
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,6 +59,8 @@ type table struct {
 	Unique *uniqueIndex `json:"unique,omitempty"`
 	// Parents are the partitioned tables above the table, nearest first. It is nil unless event triggers log changes to them.
 	Parents []parent `json:"parents"`
+	// Inherits lists the ordinary tables from which the table inherits. The event triggers leave it nil.
+	Inherits []fsm.TableRef `json:"inherits"`
 	// Failure is the error that kept the event trigger from describing the table.
 	Failure string `json:"failure,omitempty"`
 	// Outdated means that the event trigger failed because its transaction's snapshot hid another transaction's change to
@@ -115,6 +118,9 @@ func (t *table) indexKey() []column {
 // forSink returns the definition that a sink needs.
 func (t *table) forSink() schema.Table {
 	out := schema.Table{Partitioning: t.partitioning()}
+	if t.Inherits != nil {
+		out.Inherits = &schema.Inheritance{Parents: t.Inherits}
+	}
 	for i := range t.Columns {
 		out.Columns = append(out.Columns, t.Columns[i].forSink())
 	}
@@ -132,19 +138,32 @@ func (c *column) forSink() schema.Column {
 const tableOID = `(SELECT c.oid AS table_oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 	WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p', 'v', 'm', 'f')) AS found`
 
+// inheritsQuery selects the names of the ordinary tables from which the table table_oid inherits.
+const inheritsQuery = `SELECT coalesce(jsonb_agg(jsonb_build_object('Schema', nspname, 'Name', p.relname) ORDER BY inhseqno), '[]')
+	FROM pg_inherits JOIN pg_class p ON p.oid = inhparent JOIN pg_namespace n ON n.oid = p.relnamespace
+	WHERE inhrelid = table_oid AND p.relkind = 'r'`
+
+// tableColumns returns what parseTable needs to know of the table table_oid, as a select list.
+func tableColumns() string {
+	return "(" + definitionQuery() + "), row_security_active(table_oid), " + logsPartitions + ", " + ignoresIndexKeys + ", (" + inheritsQuery + ")"
+}
+
 // readTable loads a table from the catalog. It returns nil if the table does not exist.
 func readTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*table, error) {
-	rows, err := queryPrepared(ctx, conn, "SELECT ("+definitionQuery()+"), row_security_active(table_oid), "+logsPartitions+", "+
-		ignoresIndexKeys+" FROM "+tableOID, name.Schema, name.Name)
+	rows, err := queryPrepared(ctx, conn, "SELECT "+tableColumns()+" FROM "+tableOID, name.Schema, name.Name)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
-	t := &table{rowSecurity: rows[0].at(1) == "t"}
-	err = json.Unmarshal(rows[0][0], t)
-	if rows[0].at(2) != "t" {
+	return parseTable(rows[0])
+}
+
+func parseTable(row textRow) (*table, error) {
+	t := &table{rowSecurity: row.at(1) == "t"}
+	err := errors.Join(json.Unmarshal(row[0], t), json.Unmarshal(row[4], &t.Inherits))
+	if row.at(2) != "t" {
 		t.Parents = nil
 	}
-	if t.Unique != nil && rows[0].at(3) == "t" {
+	if t.Unique != nil && row.at(3) == "t" {
 		t.Key = nil
 	}
 	return t, err

@@ -62,6 +62,8 @@ type trackedReader struct {
 	// mustSendDefinition is set if the first delivery must be the table's definition; see queueDefinition.
 	mustSendDefinition bool
 
+	// oid is that of the reader's table, whatever names it has in the stream. It is zero until a table has had the reader's name.
+	oid uint32
 	// table is the table's definition, or nil if it is unknown. If tableIsExact is set, it is the definition at the
 	// reader's position. Otherwise it comes from the catalog, and a schema change between the reader's position and the
 	// catalog is still ahead.
@@ -106,17 +108,21 @@ func (s *Source) openTracked(
 		return nil, err
 	}
 	installed, err := readTriggers(ctx, conn)
+	if !installed.catalog { // nothing would tell the cluster that another table has taken the name
+		spec.SourceID = 0
+	}
 	var now *liveTable
+	var oid uint32
 	if err == nil && !spec.Trigger {
-		now, err = readLiveTable(ctx, conn, spec.Table.Ref(), slot.Name, installed.catalog)
+		now, oid, err = identifyTable(ctx, conn, &spec, slot.Name, installed.catalog)
 	}
 	if err != nil {
 		return nil, err
 	}
 	u := s.acquireUpstream(*loc, slot.Name, pgoutput)
 	r := &trackedReader{
-		readerBase: readerBase{source: s, upstream: u}, spec: spec,
-		access: &tableAccess{upstream: u, name: spec.Table.Ref(), catalog: installed.catalog},
+		readerBase: readerBase{source: s, upstream: u}, spec: spec, oid: oid,
+		access: &tableAccess{upstream: u, name: spec.Table.Ref(), oid: uint32(spec.SourceID), catalog: installed.catalog},
 		read:   spec.Start, delivered: spec.Start, before: spool{dir: s.cfg.SpoolDir}, after: spool{dir: s.cfg.SpoolDir},
 	}
 	r.access.timeline, _ = spec.Timeline.(*placementTimeline)
@@ -136,11 +142,29 @@ func (s *Source) openTracked(
 	return r, nil
 }
 
+// identifyTable returns the oid of a reader's table, and its current state unless it has lost the reader's name. If the cluster does not
+// know the oid, the table is the one that had the name at the reader's start.
+func identifyTable(
+	ctx context.Context, conn *pgconn.PgConn, spec *dispatcher.SourceSpec, publication string, catalog bool,
+) (now *liveTable, oid uint32, err error) {
+	now, err = readLiveTable(ctx, conn, spec.Table.Ref(), publication, catalog)
+	oid = uint32(spec.SourceID)
+	if err == nil && oid == 0 && catalog && (now == nil || now.changedAt > spec.Start.TS) {
+		oid, err = recordedHolder(ctx, conn, spec.Table.Ref(), spec.Start.TS)
+	}
+	switch {
+	case err != nil || now == nil || (oid != 0 && oid != now.OID):
+		return nil, oid, err
+	default:
+		return now, now.OID, nil
+	}
+}
+
 // begin decides whether the span is skipped, copied or streamed. now is the table's current state, or nil if it does not
 // exist. base is for [pageCursor].
 func (r *trackedReader) begin(now *liveTable, base uint64) {
 	at := max(r.read.TS, r.spec.Written.TS)
-	r.missing.Store(now == nil)
+	r.missing.Store(now == nil && r.spec.SourceID == 0) // one that has existed is renamed or dropped by a barrier
 	if now != nil {
 		r.table, r.tableIsExact = &now.table, now.changedAt <= r.read.TS
 	}
@@ -239,10 +263,10 @@ func (r *trackedReader) neededTable() uint32 {
 	switch {
 	case !r.wantsRows:
 		return noTable
-	case r.table == nil || r.table.OID == 0:
+	case r.oid == 0:
 		return unknownTable
 	default:
-		return r.table.OID
+		return r.oid
 	}
 }
 
@@ -294,60 +318,52 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 	}
 	for _, c := range m.changes {
 		r.sawOwn = true
-		if r.migration.add(c) && cmp.Or(c.Before, c.After).ref() == r.access.name {
+		if t := cmp.Or(c.Before, c.After); r.migration.add(c) && r.isOwn(t.OID, t.ref()) {
 			r.after.discard()
 		}
 	}
 	return nil
 }
 
-// addRow spools a row of the transaction at ts if it belongs to the reader's table. Rows are matched by the table's name. A
-// row that has the table's oid under another name, with no schema change to explain that, must not be dropped silently, and
-// fails the table.
+// isOwn reports whether a table in the stream is the reader's.
+func (r *trackedReader) isOwn(oid uint32, name fsm.TableRef) bool {
+	return oid == r.oid || (r.oid == 0 && name == r.access.name)
+}
+
+// addRow spools a row of the transaction at ts if it belongs to the reader's table.
 func (r *trackedReader) addRow(ts uint64, m *message) error {
 	changed, name := r.migration.row(m.relation.RelationID), relationName(m.relation)
-	oldSchema := !changed && r.read.TS < ts-1 && r.hasOldSchemaName(m.relation)
-	if oldSchema && r.tableIsExact {
-		name = r.access.name
-	}
-	r.sawOwn = r.sawOwn || name == r.access.name
+	own := r.isOwn(m.relation.RelationID, name)
+	r.sawOwn = r.sawOwn || own
 	switch {
-	case !r.wantsRows || !r.spec.Written.Less(changelog.RowsAt(ts)):
+	case !own || !r.wantsRows || !r.spec.Written.Less(changelog.RowsAt(ts)):
 		return nil
-	case name == r.access.name && changed:
-		return r.after.add(m)
-	case name == r.access.name:
-		return r.before.add(m)
-	// The reader's definition is from a later position. The row may be from before a rename of the schema that the reader
-	// has passed, or from a table that gets the reader's name only later. A new copy is correct in both cases.
-	case oldSchema:
-		return copyNeeded(r.access.name, "has rows in the log under another name of its schema")
-	case r.tableIsExact && !changed && r.table.OID == m.relation.RelationID && r.read.TS < ts-1:
+	case !r.access.catalog && name != r.access.name:
 		return skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf(
 			"table %v was renamed to %v without an event trigger; replace it with weir table drop and weir table add, or rename it back",
 			r.access.name, name)})
+	case changed:
+		return r.after.add(m)
 	default:
-		return nil
+		return r.before.add(m)
 	}
-}
-
-// hasOldSchemaName reports whether a Relation message has the oid and the unqualified name of the reader's table, whatever
-// its schema. Renaming a schema locks no table, so a transaction can write rows before the rename and commit after its
-// barrier. Those rows arrive with the schema's old name.
-func (r *trackedReader) hasOldSchemaName(relation *pglogrepl.RelationMessage) bool {
-	return r.access.catalog && r.table != nil && r.table.OID == relation.RelationID && r.table.Name == relation.RelationName
 }
 
 // commit queues the deliveries for the open transaction. If it has schema changes, its barrier is at ts-1.
 func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error {
-	steps, results := r.migration.steps(r.upstream.loc.scope)
-	name := r.access.name
-	own := slices.IndexFunc(steps, func(s schema.Step) bool { return s.From == name || s.To == name })
 	tx := dispatcher.Transaction{Position: changelog.RowsAt(ts), CommitTimeMS: m.timeMS}
-	if len(steps) > 0 {
+	if len(r.migration.order) == 0 {
+		return r.queueRows(ctx, tx, &r.before, m.xid, ts)
+	}
+	change, own := r.migration.change(r.upstream.loc.scope), r.ownChange()
+	if len(change.Steps) > 0 {
 		tx.FirstTS = ts - 1
 	}
-	if len(steps) == 0 || (own < 0 && !r.spec.Trigger) {
+	// The state machine knows the participants by their names.
+	if len(change.Steps) == 0 || (!r.spec.Trigger && !slices.Contains(change.Tables, r.access.name)) {
+		if own != nil {
+			return r.lostName(tx.Position)
+		}
 		return r.queueRows(ctx, tx, &r.before, m.xid, ts)
 	}
 	if err := r.releaseHeld(ctx); err != nil {
@@ -356,7 +372,7 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 	early, barrier := tx, tx
 	early.Position = changelog.RowsAt(ts - 1)
 	barrier.Position = changelog.EventAt(ts - 1)
-	barrier.Event = r.migration.event(steps)
+	barrier.Event = r.migration.event(&change)
 	if r.spec.Trigger {
 		// The trigger's barrier resets tables and so starts their copies, which query the source. Wait until queries see
 		// the change.
@@ -370,28 +386,48 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 	// These rows precede the table's schema change, so the source's table may no longer have their definition. With 0 as
 	// lookupAt, any logged change makes a lookup late. If the transaction truncates the table, the rows need not be written
 	// at all.
-	if !steps[own].Truncate {
+	if own == nil || !own.truncated {
 		if err := r.queueRows(ctx, early, &r.before, m.xid, 0); err != nil {
 			return err
 		}
 	}
-	return r.queueBarrier(ctx, barrier, tx, &steps[own], results[name], m.xid)
+	r.queue(barrier)
+	return r.queueAfterBarrier(ctx, tx, own, m.xid)
 }
 
-// queueBarrier queues the barrier of the reader's table, adopts the resulting definition, and queues the rows after the
-// barrier. result is nil if no table has the reader's name any more.
-func (r *trackedReader) queueBarrier(
-	ctx context.Context, barrier, tx dispatcher.Transaction, step *schema.Step, result *table, xid uint32,
-) error {
-	r.queue(barrier)
-	if result == nil || result.Columns != nil { // a mere TRUNCATE carries no definition, so the old one stays
-		r.table, r.tableIsExact, r.shapes = result, result != nil, nil
-		r.missing.Store(result == nil)
+// ownChange returns what the open transaction has done to the reader's table, or nil.
+func (r *trackedReader) ownChange() *netChange {
+	if r.oid != 0 || r.spec.Trigger {
+		return r.migration.tables[r.oid]
 	}
-	if step.Copy != 0 || step.Reason != "" || result == nil {
-		return nil // the table is copied, skipped or gone, so its rows are not needed
+	return r.migration.holder(r.access.name)
+}
+
+// queueAfterBarrier adopts the table's definition after its barrier, and queues the transaction's later rows.
+func (r *trackedReader) queueAfterBarrier(ctx context.Context, tx dispatcher.Transaction, own *netChange, xid uint32) error {
+	if r.migration.holder(r.access.name) != own {
+		return r.lostName(tx.Position)
+	}
+	if own == nil {
+		return nil
+	}
+	if own.after.Columns != nil { // a mere TRUNCATE carries no definition, so the old one stays
+		r.oid, r.table, r.tableIsExact, r.shapes = own.after.OID, own.after, true, nil
+		r.missing.Store(false)
+	}
+	if effect := own.effect(); effect.Copy != 0 || effect.Reason != "" {
+		return nil // the table is copied or skipped, so its rows are not needed
 	}
 	return r.queueRows(ctx, tx, &r.after, xid, tx.Position.TS)
+}
+
+// lostName is called if the reader's table does not have the reader's name after a transaction. Normally the barrier then ends the
+// dispatcher, or starts a copy with a new reader. Otherwise a rename was not logged, and the replica cannot follow the stream.
+func (r *trackedReader) lostName(at fsm.Position) error {
+	if !r.wantsRows || !r.read.Max(r.spec.Written).Less(at) {
+		return nil
+	}
+	return copyNeeded(r.access.name, "has another name at the source")
 }
 
 // queue appends a delivery, unless the reader's position is already at or after it. That happens when the reader starts
@@ -452,7 +488,7 @@ func (r *trackedReader) shapeOf(ctx context.Context, relation *pglogrepl.Relatio
 	shape, err := r.upstream.shapeOfRelation(ctx, relation, cmp.Or(definition, r.table))
 	if err == nil {
 		shape.definition = definition
-		shape.table = r.access.name // see hasOldSchemaName
+		shape.table = r.access.name // the row may be from before a rename of the schema, which locks no table
 		r.shapes = map[*pglogrepl.RelationMessage]*rowShape{relation: shape}
 	}
 	return shape, err

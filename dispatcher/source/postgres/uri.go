@@ -27,9 +27,9 @@ type location struct {
 	plugin string // required for a new changefeed; empty if either will do
 	scope  scope
 
-	// configs has one entry for each host. config is the first, or the one to which a connection is being made.
-	configs []*pgconn.Config
-	config  *pgconn.Config
+	// config is that of the first host, or of the one to which a connection is being made.
+	hosts  libpq.Hosts
+	config *pgconn.Config
 
 	// These are set only for a dispatcher. If its sink stores marks, it is bound to a server, and otherwise it is unmarked; see
 	// failover.go.
@@ -124,14 +124,14 @@ func parseURI(uri string) (location, error) {
 		return location{}, invalid(uri, err.Error())
 	}
 	loc.Database = d
-	loc.configs, err = libpq.ParseEach(uri, d, net.Dialer{
+	loc.hosts, err = libpq.Parse(uri, d, net.Dialer{
 		Timeout:         dialTimeout,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5},
 	})
 	if err != nil {
 		return location{}, invalid(uri, err.Error())
 	}
-	loc.config = loc.configs[0]
+	loc.config = &loc.hosts.Configs[0].Config
 	return loc, nil
 }
 

@@ -28,6 +28,11 @@ func AnnouncesTables(source string) bool {
 	return usesTriggers || !fsm.HasSlot(source)
 }
 
+// AltersSinkByHand reports whether the user applies the schema changes of a PostgreSQL source to the sink.
+func AltersSinkByHand(source string) bool {
+	return !AnnouncesTables(source) && optionsOf(source).Get("ddl") != "recopy"
+}
+
 // ExcludesTables reports whether a source URI has patterns of tables to leave out.
 func ExcludesTables(source string) bool { return optionsOf(source).Has(optionExclude) }
 
@@ -36,9 +41,9 @@ func WouldJoin(source string, patterns Patterns, table fsm.TableRef) bool {
 	return changefeedWith(source, patterns).Joins(table)
 }
 
-// WouldFollow reports whether a replicated table stays in its changefeed when it is renamed.
-func WouldFollow(source string, patterns Patterns, from, to fsm.TableRef) bool {
-	return changefeedWith(source, patterns).Follows(from, to)
+// Selector returns a function that says how a changefeed's scope selects a name.
+func Selector(source string, patterns Patterns) func(fsm.TableRef) fsm.Selection {
+	return changefeedWith(source, patterns).Selector()
 }
 
 func changefeedWith(source string, patterns Patterns) *fsm.Changefeed {

@@ -15,31 +15,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/internal/connector/tcptimeout"
 )
-
-// Parse returns the driver's configuration for a URI, which [address.Parse] has parsed as d. It reads the URI's files. The
-// URI's TCP options override those of dialer. settings names further options, which are sent to the server.
-func Parse(uri string, d address.Database, dialer net.Dialer, settings ...string) (*pgx.ConnConfig, error) {
-	return parse(optionsFor(uri, d), d, dialer, settings...)
-}
-
-// ParseEach is [Parse] with one configuration for each host. Each has that host's password from the password file.
-func ParseEach(uri string, d address.Database, dialer net.Dialer) (configs []*pgconn.Config, err error) {
-	options := optionsFor(uri, d)
-	for host := range strings.SplitSeq(d.Hosts, ",") {
-		d.Hosts = host
-		config, err := parse(options, d, dialer)
-		if err != nil {
-			return nil, err
-		}
-		configs = append(configs, &config.Config)
-	}
-	return configs, nil
-}
 
 // optionsFor returns a URI's options. With several hosts it adds two defaults, because Weir can use only the primary, and a
 // server that hangs must not keep it from trying the next.

@@ -19,7 +19,11 @@ func parse(t *testing.T, uri string) (*pgx.ConnConfig, error) {
 	t.Helper()
 	d, err := address.Parse(uri, "postgres", libpq.Options()...)
 	require.NoError(t, err, uri)
-	return libpq.Parse(uri, d, net.Dialer{})
+	hosts, err := libpq.Parse(uri, d, net.Dialer{})
+	if err != nil {
+		return nil, err
+	}
+	return hosts.Configs[len(hosts.Configs)-1], nil
 }
 
 func TestOptionsTakeEffect(t *testing.T) {
@@ -27,12 +31,11 @@ func TestOptionsTakeEffect(t *testing.T) {
 		"&ssl_min_protocol_version=TLSv1.3&options=-c%20a%3Db+c&fallback_application_name=mine"+
 		"&gssencmode=disable&sslcompression=0&client_encoding=UTF8&keepalives_idle=30&tcp_user_timeout=1000&load_balance_hosts=disable")
 	require.NoError(t, err)
-	assert.Equal(t, []string{"u@x", "a", "d e"}, []string{config.User, config.Host, config.Database})
+	assert.Equal(t, []string{"u@x", "b", "d e"}, []string{config.User, config.Host, config.Database})
 	assert.Equal(t, []string{"require", "scram-sha-256", "direct"}, []string{config.ChannelBinding, config.RequireAuth, config.SSLNegotiation})
 	assert.Equal(t, map[string]string{"application_name": "mine", "options": "-c a=b+c"}, config.RuntimeParams, "the server gets nothing else")
-	require.Len(t, config.Fallbacks, 1, "there is no attempt in plaintext")
+	require.Empty(t, config.Fallbacks, "there is no attempt in plaintext")
 	assert.EqualValues(t, tls.VersionTLS13, config.TLSConfig.MinVersion)
-	assert.EqualValues(t, tls.VersionTLS13, config.Fallbacks[0].TLSConfig.MinVersion)
 }
 
 func TestOptionsThatCannotBeHonoredAreRejected(t *testing.T) {

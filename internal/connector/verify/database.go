@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/catalog"
 )
 
 // Conn is a database session.
@@ -53,7 +54,26 @@ type Sink interface {
 	// Layout describes a table's replica at MySQL or SQLite. It returns nil if there is none.
 	Layout(ctx context.Context, table fsm.TableRef) (*Layout, error)
 	State(ctx context.Context, table fsm.TableRef) (State, error)
+	// Catalog describes all replicas. It must be called outside a transaction.
+	Catalog(ctx context.Context) (catalog.Sink, error)
 }
+
+// SourceError is an error of the source, and not of the sink.
+type SourceError struct{ Err error }
+
+// AtSource marks an error, which may be nil, as the source's.
+func AtSource(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &SourceError{err}
+}
+
+// Error returns the text of Err.
+func (e *SourceError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *SourceError) Unwrap() error { return e.Err }
 
 // State is what a sink has recorded about a table, in the same transactions as its rows.
 type State struct {

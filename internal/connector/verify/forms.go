@@ -72,6 +72,25 @@ func formOf(source, sink *Column, product Product) form {
 	}
 }
 
+// storageClasses lists the classes in which SQLite stores a column's values, or is empty if that depends on the value. A column
+// without a type stores a domain as text, whatever its base type is.
+func (f form) storageClasses(stored *Column) string {
+	switch {
+	case f == formVerbatim || f == formDecimal || f == formInstant:
+		return "'text'"
+	case stored.Type == "":
+		return ""
+	case f == formBytes:
+		return "'blob'"
+	case strings.Contains(strings.ToLower(stored.Type), "blob"):
+		return ""
+	case f == formFloat:
+		return "'real'"
+	default:
+		return "'integer'"
+	}
+}
+
 // canonical returns a value's canonical text. The result may use the memory of scratch. A value that does not have the
 // expected spelling is returned unchanged, and so compares as different.
 func (f form) canonical(value []byte, atSink bool, scratch *[]byte) []byte {

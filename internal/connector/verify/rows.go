@@ -84,6 +84,9 @@ func (e *end) read(ctx context.Context, conn Conn, rows []row, sql string, args 
 				keyText = appendValue(keyText, value)
 			}
 		}
+		if e.product == SQLite && string(values[len(e.columns)]) != "0" { // see hasWrongClass
+			_ = hash.WriteByte(0)
+		}
 		r.key, r.digest = key(keyText), hash.Sum64()|1
 		if !e.atSink {
 			r.version = maphash.Bytes(e.seed, values[len(e.columns)])

@@ -30,7 +30,26 @@ func (e *end) selectList() string {
 	if !e.atSink {
 		names = append(names, "t.xmin")
 	}
+	if e.product == SQLite {
+		names = append(names, e.hasWrongClass())
+	}
 	return "SELECT " + strings.Join(names, ", ")
+}
+
+// hasWrongClass returns the condition that a value at SQLite has another storage class than Weir writes. SQLite lets any column hold any
+// class, and a blob never equals the text with the same bytes.
+func (e *end) hasWrongClass() string {
+	tests := []string{"0"}
+	for i := range e.columns {
+		name := e.name(&e.columns[i])
+		if classes := e.forms[i].storageClasses(&e.columns[i]); classes != "" {
+			tests = append(tests, "WHEN typeof("+name+") NOT IN ('null', "+classes+") AND "+name+" IS NOT 'NaN' THEN 1")
+		}
+	}
+	if len(tests) == 1 {
+		return tests[0]
+	}
+	return "CASE " + strings.Join(tests[1:], " ") + " ELSE 0 END" // a chain of OR would exceed the limit on an expression's depth
 }
 
 // operand returns the expression for a key column in a comparison. At PostgreSQL, operands are cast to the column's base

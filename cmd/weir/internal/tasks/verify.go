@@ -37,7 +37,18 @@ func withReplica(ctx context.Context, task *weirv1.Task, use func(verify.Sink) e
 		return err
 	}
 	owner := verify.Owner{Cluster: task.GetCluster(), Changefeed: task.GetChangefeed(), Run: task.GetRun()}
-	return sink.ReadBack(ctx, task.GetSink(), owner, use)
+	// The sink would explain an error of the source as one of its own.
+	var ofSource *verify.SourceError
+	err = sink.ReadBack(ctx, task.GetSink(), owner, func(replica verify.Sink) error {
+		if err := use(replica); !errors.As(err, &ofSource) {
+			return err
+		}
+		return nil
+	})
+	if ofSource != nil {
+		return ofSource.Err
+	}
+	return err
 }
 
 // checkPosition returns a table of which the sink lacks changes up to the task's start, or nil. It prefers a skipped table, for

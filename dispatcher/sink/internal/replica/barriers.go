@@ -36,6 +36,14 @@ type storedBarrier struct {
 	Trigger    bool             `json:"trigger"`
 	Statement  string           `json:"statement"`
 	Replicated []storedTable    `json:"replicated,omitempty"`
+	Traces     []storedTrace    `json:"traces,omitempty"`
+}
+
+type storedTrace struct {
+	ID       fsm.SourceID `json:"id"`
+	From     uint32       `json:"from,omitempty"`
+	To       uint32       `json:"to,omitempty"`
+	Observed bool         `json:"observed,omitempty"`
 }
 
 type storedTable struct {
@@ -65,6 +73,7 @@ func encodeBarrier(ddl *dispatcher.DDL) ([]byte, error) {
 		}),
 		Rename:     convert(s.Rename, func(r fsm.TableRename) [2]storedTable { return [2]storedTable{table(r.From), table(r.To)} }),
 		Replicated: convert(ddl.Tables, func(t dispatcher.TableName) storedTable { return table(t.Ref()) }),
+		Traces:     convert(s.Traces, func(t fsm.TableTrace) storedTrace { return storedTrace(t) }),
 	})
 }
 
@@ -84,6 +93,7 @@ func decodeBarrier(ts uint64, document []byte) dispatcher.RecordedBarrier {
 			return fsm.TableSpec{Schema: t.Schema, Name: t.Name, SplitKeys: convert(t.SplitKeys, func(k []byte) string { return string(k) })}
 		}),
 		Rename: convert(s.Rename, func(r [2]storedTable) fsm.TableRename { return fsm.TableRename{From: table(r[0]), To: table(r[1])} }),
+		Traces: convert(s.Traces, func(t storedTrace) fsm.TableTrace { return fsm.TableTrace(t) }),
 	}
 	return b
 }

@@ -122,7 +122,7 @@ func (w *Writer) prepareBatch(ctx context.Context, tx sqltoken.Tx, batch *dispat
 	case table != nil && w.staged:
 		return w.checkStaleReplica(ctx, tx, table)
 	case table != nil:
-		return d.prepareCopy(ctx, tx, w.table, table, w.cfg.Exclusive == nil)
+		return w.prepareCopy(ctx, tx, table)
 	case w.inOrder && d.DeferConstraints != "": // a constraint that the source defers need not hold after each row
 		return Exec(ctx, tx, d.DeferConstraints)
 	default:
@@ -199,29 +199,39 @@ func (w *Writer) checkRows(ctx context.Context, tx sqltoken.Tx, changes []dispat
 	return tbl, uniform, w.checkSplit(tbl, changes[0].PK)
 }
 
-// prepareCopy makes a table ready for a page of a copy. If create is set, it creates a missing table. It compares the table
-// with the source's definition, and attaches it if it is a partition. Finally it records the table's key, which marks the
+// prepareCopy makes the table ready for a page of a copy. It creates a missing table, if that can be done in a transaction. It compares
+// the table with the source's definition, and attaches it if it is a partition. Finally it records the table's key, which marks the
 // table as this changefeed's replica.
-func (d *Database) prepareCopy(ctx context.Context, tx sqltoken.Tx, name string, table *schema.Table, create bool) error {
-	if create {
-		if err := d.createMissing(ctx, tx, name, table); err != nil {
-			return err
-		}
+func (w *Writer) prepareCopy(ctx context.Context, tx sqltoken.Tx, table *schema.Table) error {
+	d := w.cfg.Database
+	tbl, err := d.layout(ctx, tx, w.table)
+	if tbl == nil && err == nil {
+		err = w.checkNeverWritten(ctx, tx)
 	}
-	if err := d.adoptDefinition(ctx, tx, name, table); err != nil {
+	if tbl == nil && err == nil && w.cfg.Exclusive == nil {
+		err = d.createFrom(ctx, tx, w.table, table)
+	}
+	if err != nil {
 		return err
 	}
-	have, err := d.registered(ctx, tx, name)
+	if err := d.adoptDefinition(ctx, tx, w.table, table); err != nil {
+		return err
+	}
+	have, err := d.registered(ctx, tx, w.table)
 	if err != nil || len(have.key) > 0 {
 		return err
 	}
-	return d.storeKey(ctx, tx, name, keyOf(table))
+	return d.storeRegistration(ctx, tx, w.table, registration{key: keyOf(table), record: d.recordOf(table, nil)})
 }
 
 func (d *Database) createMissing(ctx context.Context, tx sqltoken.Tx, name string, table *schema.Table) error {
 	if have, err := d.layout(ctx, tx, name); err != nil || have != nil {
 		return err
 	}
+	return d.createFrom(ctx, tx, name, table)
+}
+
+func (d *Database) createFrom(ctx context.Context, tx sqltoken.Tx, name string, table *schema.Table) error {
 	want, err := d.layoutOf(name, table)
 	if err != nil {
 		return err
@@ -253,6 +263,9 @@ func (w *Writer) ensureTable(ctx context.Context, batch *dispatcher.Batch, allow
 		return err
 	}
 	if err := w.checkToken(ctx); err != nil {
+		return err
+	}
+	if err := w.checkNeverWritten(ctx, conn); err != nil {
 		return err
 	}
 	tx := leasedTx{Tx: conn, allow: allow}

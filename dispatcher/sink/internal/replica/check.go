@@ -54,11 +54,14 @@ func (d *Database) checkTable(
 	return []error{d.checkColumns(name, columns), err, d.checkSideEffects(ctx, tx, name), d.checkExisting(ctx, tx, name, columns)}
 }
 
-// checkExisting rejects a table at the sink in which one of the source's columns is not writable.
+// checkExisting rejects a table at the sink that is unlogged, or in which one of the source's columns is not writable.
 func (d *Database) checkExisting(ctx context.Context, tx sqltoken.Tx, table string, columns []string) error {
 	tbl, err := d.layout(ctx, tx, table)
 	if tbl == nil {
 		return err
+	}
+	if tbl.Unlogged {
+		return tbl.mismatch("it is unlogged, so a crash of the sink would empty it; run at the sink: ALTER TABLE %s SET LOGGED", d.QuoteTable(table))
 	}
 	for _, name := range columns {
 		if col := tbl.Find(name); col != nil {

@@ -78,6 +78,10 @@ type Database struct {
 	// Enums is nil if the database has no enum types.
 	Enums Enums
 
+	// StagingApart, if set, returns the name for a staging table in a schema of Weir's, or "" if that schema is unsafe. published says
+	// that the database publishes every table in the replica's schema to subscribers.
+	StagingApart func(ctx context.Context, tx sqltoken.Tx, replica, name string) (apart string, published bool, err error)
+
 	// Partitions is nil if the database keeps each partition as an unrelated table.
 	Partitions Partitions
 	// Rebuilder is set for a database without transactional DDL.
@@ -92,6 +96,8 @@ type Database struct {
 type Tables interface {
 	// Layout returns the current layout of a table, or nil if the table does not exist.
 	Layout(ctx context.Context, tx sqltoken.Tx, table string) (*Layout, error)
+	// Outlines describes all tables with one query, by name.
+	Outlines(ctx context.Context, tx sqltoken.Tx) (map[string]*Outline, error)
 	// SideEffect names a trigger or similar object that would act on writes to a table, and how to remove it. It returns
 	// sql.ErrNoRows if there is none.
 	SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (object, remedy string, err error)
@@ -123,8 +129,12 @@ type Columns interface {
 type Rows interface {
 	// Write applies changes in order. The table must exist and be compatible with them.
 	Write(ctx context.Context, tx sqltoken.Tx, tbl *Layout, changes []dispatcher.Change) error
-	// InsertFrom returns the statement that inserts all rows of a staging table, whose columns are given.
-	InsertFrom(tbl *Layout, staging string, columns []Column) string
+	// InsertSelected returns the statement that inserts the result of SELECT selection into the named columns.
+	InsertSelected(tbl *Layout, columns []string, selection string) string
+	// StagedValue converts value, which is an expression for a column of a staging table, to the type of tbl's column.
+	StagedValue(tbl *Layout, staged *Column, value string) string
+	// SameKey returns the condition that a key column of a replica and that of its staging table are equal. Their types may differ.
+	SameKey(a, b string) string
 	// Keys returns up to limit primary keys that follow after, in the table's sort order. A nil after starts at the first
 	// row.
 	Keys(

@@ -132,7 +132,7 @@ type leftovers struct {
 	db                             *Database
 	spec                           *dispatcher.SinkSpec
 	registered, replicas, metadata []string
-	staging                        []string // which may not exist
+	sources                        []fsm.TableRef // of registered
 }
 
 func (l *leftovers) find(ctx context.Context, tx sqltoken.Tx, has map[string]bool) error {
@@ -192,10 +192,9 @@ func (l *leftovers) findReplicas(ctx context.Context, tx sqltoken.Tx, tracked bo
 			return err
 		}
 		l.registered = append(l.registered, name)
-		staging := l.db.gaps(tx, l.spec, reg.source).stagingTable(name)
-		l.staging = append(l.staging, staging)
+		l.sources = append(l.sources, reg.source)
 		if isStaged(found.gaps) {
-			l.metadata = append(l.metadata, "the staging table "+staging)
+			l.metadata = append(l.metadata, "the staging table "+l.db.gaps(tx, l.spec, reg.source).stagingName())
 		}
 		if found.own {
 			l.replicas = append(l.replicas, name)
@@ -205,8 +204,8 @@ func (l *leftovers) findReplicas(ctx context.Context, tx sqltoken.Tx, tracked bo
 }
 
 func (l *leftovers) remove(ctx context.Context, tx sqltoken.Tx, has map[string]bool) error {
-	for _, name := range l.staging {
-		if err := l.db.dropStaging(ctx, tx, name); err != nil {
+	for i, name := range l.registered {
+		if err := l.db.gaps(tx, l.spec, l.sources[i]).dropStaging(ctx, name); err != nil {
 			return err
 		}
 	}

@@ -25,6 +25,8 @@ type Layout struct {
 	Only string
 	// Unreadable is set if the sink's user may not query the table. It is then assumed to have rows.
 	Unreadable bool
+	// Unlogged is set if a crash of the server empties the table.
+	Unlogged bool
 
 	db *Database
 }

@@ -67,11 +67,14 @@ func (e *Event) migrate(ctx context.Context) error {
 	e.updates = nil
 	var drops, renames, others []schema.Step
 	for _, s := range e.DDL.Change.Steps {
-		if !e.replicates(s.From) {
+		if !e.DDL.Change.Selected && !e.replicates(s.From) {
 			if !e.replicates(s.To) {
 				continue
 			}
 			s.From = fsm.TableRef{} // the table enters the changefeed here
+		}
+		if err := e.completeStep(ctx, &s); err != nil {
+			return err
 		}
 		switch {
 		case s.To == fsm.TableRef{}:
@@ -148,9 +151,10 @@ func (e *Event) applyStep(ctx context.Context, s *schema.Step) error {
 	// After an earlier attempt or run, the table can be in any state between the barrier and the end of the log.
 	reset := s.Copy != 0 || s.From == fsm.TableRef{} || e.resumed || e.Replayed
 	var moved bool
-	var staleSinceMS int64
+	var from *target
 	if s.From != s.To && s.From != (fsm.TableRef{}) {
-		from, err := e.resolve(ctx, s.From, true)
+		var err error
+		from, err = e.resolve(ctx, s.From, true)
 		if err != nil {
 			return err
 		}
@@ -158,17 +162,17 @@ func (e *Event) applyStep(ctx context.Context, s *schema.Step) error {
 		if err != nil || s.To == (fsm.TableRef{}) {
 			return err
 		}
-		reset = reset || !moved || len(from.gaps) > 0
-		staleSinceMS = from.staleSinceMS
+		reset = reset || !moved || len(from.gaps) > 0 || from.wasDropped()
 	}
 	to, err := e.resolve(ctx, s.To, s.From == s.To)
 	if err != nil {
 		return err
 	}
 	if moved {
-		to.protected, to.gaps, to.staleSinceMS = false, nil, staleSinceMS
+		to.protected, to.gaps, to.staleSinceMS = false, nil, from.staleSinceMS
+		to.registration.record = from.registration.record
 	}
-	gap, err := e.update(ctx, to, s, reset || len(to.gaps) > 0)
+	gap, err := e.update(ctx, to, s, reset || len(to.gaps) > 0 || to.wasDropped())
 	e.updates = append(e.updates, gapUpdate{source: s.To, name: to.name, gap: gap})
 	return err
 }
@@ -200,10 +204,10 @@ func (e *Event) vacate(ctx context.Context, from *target, s *schema.Step) (moved
 			return false, err
 		}
 		// The table could not be dropped. Mark it as an outdated replica, so that a later table of the same name may
-		// replace its rows.
+		// replace its rows, and record the failure, which a reconciliation reports.
 		if failure != nil {
 			update.gap = new(outdatedGap(e.Spec.Changefeed, from.name, from.source))
-			return false, nil
+			return false, e.recordUndropped(ctx, from, failure)
 		}
 	}
 	return moved, e.unregister(ctx, from.name)
@@ -236,6 +240,9 @@ func (e *Event) move(ctx context.Context, from *target, source fsm.TableRef) (mo
 }
 
 func (e *Event) dropReplica(ctx context.Context, name string) error {
+	if err := e.unlinkChildren(ctx, name); err != nil {
+		return err
+	}
 	if err := e.dropForeignKeys(ctx, name); err != nil {
 		return err
 	}
@@ -278,10 +285,7 @@ func (e *Event) update(ctx context.Context, t *target, s *schema.Step, reset boo
 		hasRows.Detail += "; the last attempt failed: " + gap.Detail
 		return &hasRows, nil
 	}
-	if (gap == nil || gap.Reason == "") && len(s.Table.Key) > 0 {
-		return gap, e.db.storeKey(ctx, e.Tx, t.name, keyOf(&s.Table))
-	}
-	return gap, nil
+	return gap, e.recordDefinition(ctx, t, s, isSkipped(gap))
 }
 
 // adopt records the key of a renamed or preloaded table, so that the table counts as a replica even if the step fails.

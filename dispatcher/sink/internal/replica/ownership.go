@@ -33,6 +33,9 @@ type occupant struct {
 // foreign reports whether the table has rows that the changefeed did not write.
 func (o *occupant) foreign() bool { return o.rows && !o.own }
 
+// wasDropped reports whether the table is missing although it has been written. Creating it again would leave its old rows out.
+func (o *occupant) wasDropped() bool { return !o.exists && len(o.registration.key) > 0 }
+
 // occupant inspects the sink's table name, which would be the replica of source. tracked says whether [GapTable] exists.
 func (d *Database) occupant(
 	ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec, name string, source fsm.TableRef, tracked bool,

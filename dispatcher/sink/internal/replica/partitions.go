@@ -29,6 +29,10 @@ type Partitions interface {
 	// Attach gives the child the parent's columns and constraints, and attaches it. The root gets the columns that it lacks.
 	Attach(ctx context.Context, tx sqltoken.Tx, child, parent, root, bound string) error
 	Detach(ctx context.Context, tx sqltoken.Tx, child, parent string) error
+	// Inheritances lists the links between a table and the ordinary tables above and below it.
+	Inheritances(ctx context.Context, tx sqltoken.Tx, table string) ([]Inheritance, error)
+	// SetInheritance adds or removes a link. A new child first gets the parent's types and constraints.
+	SetInheritance(ctx context.Context, tx sqltoken.Tx, link Inheritance, linked bool) error
 	// Beside returns the sink's name for a relation in the same schema as table.
 	Beside(table, name string) string
 	// SameBound reports whether two bounds have the same constants.

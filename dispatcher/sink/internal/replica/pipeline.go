@@ -59,7 +59,7 @@ func (w *Writer) checkTable(ctx context.Context, tx sqltoken.Tx, changes []dispa
 	d, create := w.cfg.Database, w.cfg.Exclusive == nil
 	p, ok := d.Rows.(Pipeliner)
 	if !ok {
-		return d.prepareWrite(ctx, tx, w.table, changes, create)
+		return w.prepareWrite(ctx, tx, changes, create)
 	}
 	before, err := p.Version(ctx, tx, w.table)
 	if err != nil {
@@ -69,7 +69,7 @@ func (w *Writer) checkTable(ctx context.Context, tx sqltoken.Tx, changes []dispa
 		return w.checked.layout, nil
 	}
 	w.checked = nil
-	tbl, err := d.prepareWrite(ctx, tx, w.table, changes, create)
+	tbl, err := w.prepareWrite(ctx, tx, changes, create)
 	if err != nil || tbl == nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (s *Sink) Preflight(
 			Remedy: "look for locks or load at the sink, and run weir changefeed check",
 		})
 	}
-	relaxed, _ := server.CheckDurability(ctx, conn) // if this fails, CheckPrivileges has failed too and added a warning
+	relaxed, _ := server.CheckSettings(ctx, conn) // if this fails, CheckPrivileges has failed too and added a warning
 	return slices.Concat(problems, server.Database.CheckTables(ctx, conn, added, existing), denied, relaxed), nil
 }
 

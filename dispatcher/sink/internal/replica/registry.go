@@ -24,6 +24,32 @@ type KeyColumn struct {
 type registration struct {
 	source fsm.TableRef
 	key    []KeyColumn
+	record *record
+}
+
+// storedKeyColumn is an element of the column key_columns. The first one carries the record, which earlier releases ignore. A column of
+// its own would need the privilege to alter the table.
+type storedKeyColumn struct {
+	KeyColumn
+	Record *record `json:"replica,omitempty"`
+}
+
+func (r *registration) decodeKey(text string) error {
+	var stored []storedKeyColumn
+	if err := json.Unmarshal([]byte(text), &stored); err != nil || len(stored) == 0 {
+		return err
+	}
+	r.key, r.record = convert(stored, func(c storedKeyColumn) KeyColumn { return c.KeyColumn }), stored[0].Record
+	return nil
+}
+
+// nameOf returns the name of a source table's replica, or "" if the sink cannot use one.
+func (d *Database) nameOf(source fsm.TableRef) string {
+	name, err := d.Table(dispatcher.TableName(source))
+	if err != nil {
+		return ""
+	}
+	return name
 }
 
 // registered returns the zero registration if there is no replica of that name.
@@ -36,7 +62,7 @@ func (d *Database) registered(ctx context.Context, tx sqltoken.Tx, table string)
 		return registration{}, nil
 	}
 	if err == nil {
-		err = json.Unmarshal([]byte(text), &e.key)
+		err = e.decodeKey(text)
 	}
 	if err != nil {
 		return registration{}, fmt.Errorf("read registration of table %s: %w", table, err)
@@ -69,7 +95,8 @@ func (d *Database) recordKey(ctx context.Context, tx sqltoken.Tx, table string, 
 		return err
 	}
 	if key := keyColumns(pk); !slices.Equal(have.key, key) {
-		return d.storeKey(ctx, tx, table, key)
+		have.key = key
+		return d.storeRegistration(ctx, tx, table, have)
 	}
 	return nil
 }
@@ -82,8 +109,21 @@ func keyColumns(pk []dispatcher.Column) []KeyColumn {
 	return key
 }
 
+// storeKey replaces a replica's key, and forgets its record.
 func (d *Database) storeKey(ctx context.Context, tx sqltoken.Tx, table string, key []KeyColumn) error {
-	text, err := json.Marshal(key)
+	return d.storeRegistration(ctx, tx, table, registration{key: key})
+}
+
+// storeRegistration stores the key and the record. A replica without a key has not been written, and needs no record.
+func (d *Database) storeRegistration(ctx context.Context, tx sqltoken.Tx, table string, r registration) error {
+	stored := make([]storedKeyColumn, len(r.key))
+	for i := range r.key {
+		stored[i].KeyColumn = r.key[i]
+	}
+	if len(stored) > 0 {
+		stored[0].Record = r.record
+	}
+	text, err := json.Marshal(stored)
 	if err != nil {
 		return fmt.Errorf("record key of table %s: %w", table, err)
 	}

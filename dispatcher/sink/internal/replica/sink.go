@@ -54,8 +54,8 @@ type Server struct {
 	CheckNew func(context.Context, *sql.Conn) error
 	// CheckPrivileges returns the privileges that the user lacks to write the metadata tables and the given replicas.
 	CheckPrivileges func(context.Context, *sql.Conn, []dispatcher.TableName) ([]preflight.Problem, error)
-	// CheckDurability returns warnings about server-wide settings with which the server can lose commits.
-	CheckDurability func(context.Context, *sql.Conn) ([]preflight.Problem, error)
+	// CheckSettings returns warnings about the server's settings, such as those with which it can lose commits.
+	CheckSettings func(context.Context, *sql.Conn) ([]preflight.Problem, error)
 	// ExplainRefusal explains an error of Dial, if the server has refused the connection for a lasting cause.
 	ExplainRefusal func(error) (preflight.Problem, bool)
 	// CheckNotSource, if set, returns a [dispatcher.StopError] if a connection leads to the source of the writer's changefeed.

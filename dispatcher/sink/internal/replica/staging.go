@@ -32,13 +32,49 @@ import (
 
 var _ dispatcher.CopyStager = (*Writer)(nil)
 
-// stagingTable returns the name of the staging table for the replica of these gaps.
-func (s gapStore) stagingTable(replica string) string {
-	name := ReservedPrefix + "copy_" + s.id()[:16]
+// stagingName returns the unqualified name of the staging table for the replica of these gaps.
+func (s gapStore) stagingName() string { return ReservedPrefix + "copy_" + s.id()[:16] }
+
+// stagingBeside returns the usual name of that table, which is in the replica's schema.
+func (s gapStore) stagingBeside(replica string) string {
 	if s.db.Partitions != nil {
-		return s.db.Partitions.Beside(replica, name)
+		return s.db.Partitions.Beside(replica, s.stagingName())
 	}
-	return name
+	return s.stagingName()
+}
+
+// newStagingName returns the name for a new staging table. In a published schema, its rows would stop the sink's subscribers, which
+// lack the table. It is put elsewhere only then, because that needs another privilege, and agents of release 0.3.0 do not find it there.
+func (s gapStore) newStagingName(ctx context.Context, replica string) (string, error) {
+	if s.db.StagingApart == nil {
+		return s.stagingBeside(replica), nil
+	}
+	switch apart, published, err := s.db.StagingApart(ctx, s.tx, replica, s.stagingName()); {
+	case err != nil || !published:
+		return s.stagingBeside(replica), err
+	case apart == "":
+		return "", &dispatcher.StopError{Reason: ReasonDenied, Text: fmt.Sprintf(
+			"table %s is in a published schema at the sink, so its new copy needs the schema %s; "+
+				"create that schema, and let the agents' user own it", replica, StagingSchema)}
+	default:
+		return apart, nil
+	}
+}
+
+// StagingSchema holds the staging tables of replicas in published schemas.
+const StagingSchema = ReservedPrefix + "staging"
+
+// staging returns the layout of the staging table, or nil if there is none.
+func (s gapStore) staging(ctx context.Context, replica string) (*Layout, error) {
+	tbl, err := s.db.layout(ctx, s.tx, s.stagingBeside(replica))
+	if tbl != nil || err != nil || s.db.StagingApart == nil {
+		return tbl, err
+	}
+	apart, _, err := s.db.StagingApart(ctx, s.tx, replica, s.stagingName())
+	if apart == "" {
+		return nil, err
+	}
+	return s.db.layout(ctx, s.tx, apart)
 }
 
 func isStaged(gaps []dispatcher.Gap) bool {
@@ -149,8 +185,12 @@ func (e *Event) createStaging(ctx context.Context, t *target, want *Layout) erro
 	}
 	staging := *want
 	staging.Columns = e.db.stagingColumns(replica, want)
-	staging.Name = e.db.gaps(e.Tx, e.Spec, t.source).stagingTable(t.name)
-	if err := e.db.dropStaging(ctx, e.Tx, staging.Name); err != nil {
+	store := e.db.gaps(e.Tx, e.Spec, t.source)
+	if err := store.dropStaging(ctx, t.name); err != nil {
+		return err
+	}
+	staging.Name, err = store.newStagingName(ctx, t.name)
+	if err != nil {
 		return err
 	}
 	if err := e.db.Tables.Create(ctx, e.Tx, &staging); err != nil {
@@ -172,26 +212,25 @@ func (e *Event) abandonStaging(ctx context.Context, t *target) error {
 			return err
 		}
 	}
-	_, err := e.attempt(ctx, func() error {
-		return e.db.dropStaging(ctx, e.Tx, e.db.gaps(e.Tx, e.Spec, t.source).stagingTable(t.name))
-	})
+	_, err := e.attempt(ctx, func() error { return e.db.gaps(e.Tx, e.Spec, t.source).dropStaging(ctx, t.name) })
 	return err
 }
 
-// dropStaging drops a staging table, and what an interrupted rebuild has left. If there is nothing, it needs no privilege.
-func (d *Database) dropStaging(ctx context.Context, tx sqltoken.Tx, staging string) error {
-	if tbl, err := d.layout(ctx, tx, staging); tbl == nil {
-		if d.IsDenied(err) { // MySQL does not say whether such a table exists
+// dropStaging drops the staging table, and what its swap has left. If there is nothing, it needs no privilege.
+func (s gapStore) dropStaging(ctx context.Context, replica string) error {
+	tbl, err := s.staging(ctx, replica)
+	if tbl == nil {
+		if s.db.IsDenied(err) { // MySQL does not say whether such a table exists
 			return nil
 		}
 		return err
 	}
-	names := []string{staging}
-	if d.Rebuilder != nil {
-		names = []string{staging + rebuiltSuffix, staging + replacedSuffix, staging}
+	suffixes := []string{savedSuffix, ""}
+	if s.db.Rebuilder != nil {
+		suffixes = []string{rebuiltSuffix, replacedSuffix, savedSuffix, ""}
 	}
-	for _, name := range names {
-		if err := d.Tables.Drop(ctx, tx, name); err != nil {
+	for _, suffix := range suffixes {
+		if err := s.db.Tables.Drop(ctx, s.tx, tbl.Name+suffix); err != nil {
 			return err
 		}
 	}
@@ -215,14 +254,14 @@ func (w *Writer) ReadyToSwap(ctx context.Context) (tables []dispatcher.TableName
 
 // checkStaging returns the layout of the staging table for a write. Both it and the replica have to allow a split.
 func (w *Writer) checkStaging(ctx context.Context, tx sqltoken.Tx, key []dispatcher.Column) (*Layout, error) {
-	d, name := w.cfg.Database, w.gaps(tx).stagingTable(w.table)
-	staging, err := d.layout(ctx, tx, name)
+	d := w.cfg.Database
+	staging, err := w.gaps(tx).staging(ctx, w.table)
 	if err != nil {
 		return nil, err
 	}
 	if staging == nil {
 		return nil, &dispatcher.StopError{Reason: dispatcher.ReasonCopyNeeded, Text: fmt.Sprintf(
-			"table %s: its staging table %s has been dropped at the sink", w.table, name)}
+			"table %s: its staging table %s has been dropped at the sink", w.table, w.gaps(tx).stagingName())}
 	}
 	if err := w.checkSplit(staging, key); err != nil {
 		return nil, err
@@ -234,7 +273,7 @@ func (w *Writer) checkStaging(ctx context.Context, tx sqltoken.Tx, key []dispatc
 	if err != nil {
 		return nil, err
 	}
-	return staging, d.checkSideEffects(ctx, tx, name)
+	return staging, d.checkSideEffects(ctx, tx, staging.Name)
 }
 
 // checkStaleReplica compares the expressions of generated columns, whose text only the pages of a copy have.

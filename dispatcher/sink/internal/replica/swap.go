@@ -39,18 +39,19 @@ const rebuiltSuffix, replacedSuffix = "_new", "_old"
 
 // stagedCopy is a table with a staging table.
 type stagedCopy struct {
-	source        fsm.TableRef
-	name, staging string
-	gaps          []dispatcher.Gap
-	// step and want are set once a barrier can swap the table.
-	step *schema.Step
-	want *Layout
+	source fsm.TableRef
+	name   string
+	gaps   []dispatcher.Gap
+	// The remaining fields are set once a barrier can swap the table.
+	staging string
+	saved   savedColumns
+	step    *schema.Step
+	want    *Layout
 }
 
 func (d *Database) stagedCopy(ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec, name string, source fsm.TableRef) (*stagedCopy, error) {
-	store := d.gaps(tx, spec, source)
-	gaps, err := store.overlapping(ctx, fsm.WholeTable())
-	return &stagedCopy{source: source, name: name, staging: store.stagingTable(name), gaps: gaps}, err
+	gaps, err := d.gaps(tx, spec, source).overlapping(ctx, fsm.WholeTable())
+	return &stagedCopy{source: source, name: name, gaps: gaps}, err
 }
 
 func (c *stagedCopy) alters() bool {
@@ -83,7 +84,7 @@ func (d *Database) stagedAmong(ctx context.Context, tx sqltoken.Tx, spec *dispat
 		if !isStaged(c.gaps) {
 			continue
 		}
-		staging, err := d.layout(ctx, tx, c.staging)
+		staging, err := d.gaps(tx, spec, c.source).staging(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -165,11 +166,11 @@ func (e *Event) filledCopy(ctx context.Context, s *schema.Step) (*stagedCopy, er
 	if err != nil || t.protected || !isFilled(t.gaps) {
 		return nil, err
 	}
-	c := &stagedCopy{source: s.To, name: t.name, staging: e.db.gaps(e.Tx, e.Spec, s.To).stagingTable(t.name), gaps: t.gaps, step: s}
-	staging, err := e.db.layout(ctx, e.Tx, c.staging)
+	staging, err := e.db.gaps(e.Tx, e.Spec, s.To).staging(ctx, t.name)
 	if staging == nil {
 		return nil, err
 	}
+	c := &stagedCopy{source: s.To, name: t.name, staging: staging.Name, gaps: t.gaps, step: s}
 	c.want, _ = e.db.layoutOf(t.name, &s.Table) // applyStep reports an error
 	if c.want == nil || staging.incompatibility(c.want) != "" {
 		return nil, nil
@@ -202,7 +203,7 @@ func (e *Event) swapGroup(ctx context.Context, group []*stagedCopy) error {
 			update.gap.StaleSinceMS = dispatcher.StaleSince(c.gaps)
 		}
 		e.updates = append(e.updates, update)
-		if _, err := e.attempt(ctx, func() error { return e.db.dropStaging(ctx, e.Tx, c.staging) }); err != nil {
+		if _, err := e.attempt(ctx, func() error { return e.db.gaps(e.Tx, e.Spec, c.source).dropStaging(ctx, c.name) }); err != nil {
 			return err
 		}
 	}
@@ -210,7 +211,8 @@ func (e *Event) swapGroup(ctx context.Context, group []*stagedCopy) error {
 }
 
 func (e *Event) replaceRows(ctx context.Context, group []*stagedCopy) error {
-	for _, phase := range []func(context.Context, *stagedCopy) error{e.prepareReplica, e.deleteOldRows, e.alterReplica, e.insertNewRows} {
+	phases := []func(context.Context, *stagedCopy) error{e.prepareReplica, e.saveOwnColumns, e.deleteOldRows, e.alterReplica, e.insertNewRows}
+	for _, phase := range phases {
 		for _, c := range group {
 			if err := phase(ctx, c); err != nil {
 				return err
@@ -267,7 +269,12 @@ func (e *Event) insertNewRows(ctx context.Context, c *stagedCopy) error {
 			columns = append(columns, col)
 		}
 	}
-	return Exec(ctx, e.Tx, e.db.Rows.InsertFrom(tbl, c.staging, columns))
+	for _, statement := range e.db.insertStatements(tbl, c, columns) {
+		if err := Exec(ctx, e.Tx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (e *Event) replaceWithoutTransactionalDDL(ctx context.Context, c *stagedCopy) error {
@@ -285,6 +292,9 @@ func (e *Event) replaceWithoutTransactionalDDL(ctx context.Context, c *stagedCop
 		if err := e.convertOldRows(ctx, c); err != nil {
 			return err
 		}
+	}
+	if err := e.saveOwnColumns(ctx, c); err != nil {
+		return err
 	}
 	if err := e.alterReplica(ctx, c); err != nil {
 		return err
@@ -316,6 +326,9 @@ func (e *Event) convertOldRows(ctx context.Context, c *stagedCopy) error {
 
 // rebuild fills a new table that is like the replica, and exchanges the two.
 func (e *Event) rebuild(ctx context.Context, c stagedCopy) error {
+	if err := e.findOwnColumns(ctx, &c); err != nil {
+		return err
+	}
 	rebuilt := *c.want
 	rebuilt.Name = c.staging + rebuiltSuffix
 	c.want = &rebuilt

@@ -71,7 +71,7 @@ func (w *Writer) Gaps(ctx context.Context) (gaps []dispatcher.Gap, err error) {
 // openCopy sets w.opening if this is the first claim of a copy. It runs before the claim changes any fence row.
 func (w *Writer) openCopy(ctx context.Context, tx sqltoken.Tx) error {
 	if w.start.Stage != fsm.StageNone {
-		return nil
+		return w.forgetEarlierReplica(ctx, tx)
 	}
 	d, spec, source := w.cfg.Database, &w.cfg.Spec, w.cfg.Spec.Table.Ref()
 	rows, err := w.fenceRows(ctx, tx, "table_name = ?", w.table)
@@ -101,6 +101,19 @@ func (w *Writer) openCopy(ctx context.Context, tx sqltoken.Tx) error {
 		w.opening = &dispatcher.Gap{}
 	}
 	return nil
+}
+
+// forgetEarlierReplica clears the registration of a missing table that this changefeed has never claimed. The table begins without a
+// copy, which the key that an earlier changefeed has recorded would otherwise cause.
+func (w *Writer) forgetEarlierReplica(ctx context.Context, tx sqltoken.Tx) error {
+	d := w.cfg.Database
+	if rows, err := w.fenceRows(ctx, tx, "table_name = ?", w.table); err != nil || len(rows) > 0 || w.start.Stage != fsm.StageRows {
+		return err
+	}
+	if tbl, err := d.layout(ctx, tx, w.table); err != nil || tbl != nil {
+		return err
+	}
+	return d.storeKey(ctx, tx, w.table, nil)
 }
 
 // claimGaps stores the gap that openCopy has chosen, or else aligns the existing gaps with the span. It runs at the end of

@@ -23,6 +23,8 @@ type treeChange struct {
 	*Event
 	steps []schema.Step
 	moved []movedParent
+	// unlinked has the links of inheritance that are lifted while the steps are applied.
+	unlinked []Inheritance
 }
 
 // movedParent is a parent under a temporary name. to is empty if the source has dropped it.
@@ -35,6 +37,11 @@ func (e *Event) prepareTrees(ctx context.Context, steps []schema.Step) (*treeCha
 		return c, nil
 	}
 	c.steps = steps
+	var err error
+	c.unlinked, err = e.unlinkAltered(ctx, steps)
+	if err != nil {
+		return nil, err
+	}
 	newNames := map[string]string{} // the new names of parents, by their old names
 	for i := range steps {
 		if err := c.detach(ctx, &steps[i]); err != nil {
@@ -146,8 +153,18 @@ func (c *treeChange) finish(ctx context.Context) error {
 			return err
 		}
 	}
+	return c.linkSteps(ctx)
+}
+
+func (c *treeChange) linkSteps(ctx context.Context) error {
+	if err := c.changeLinks(ctx, c.unlinked, true); err != nil {
+		return err
+	}
 	for i := range c.steps {
 		if err := c.attachStep(ctx, &c.steps[i]); err != nil {
+			return err
+		}
+		if err := c.linkInherited(ctx, &c.steps[i]); err != nil {
 			return err
 		}
 	}

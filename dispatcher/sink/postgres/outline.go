@@ -1,0 +1,45 @@
+package postgres
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+	"github.com/weir-project/weir/fence/sqltoken"
+)
+
+// outlinesQuery gives each table a version, which consists of the ids of the transactions that have written its catalog rows.
+const outlinesQuery = `SELECT nspname::text, relname::text, c.oid::bigint, relfilenode::bigint, relkind = 'p', concat_ws('/', c.oid, c.xmin,
+		ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 ORDER BY attnum),
+		ARRAY(SELECT xmin FROM pg_index WHERE indrelid = c.oid AND indisunique ORDER BY indexrelid)),
+	(SELECT coalesce(json_agg(json_build_array(s.nspname, p.relname) ORDER BY inhseqno), '[]')::text
+		FROM pg_inherits JOIN pg_class p ON p.oid = inhparent JOIN pg_namespace s ON s.oid = p.relnamespace WHERE inhrelid = c.oid)
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind IN ('r', 'p', 'f', 'v') AND relpersistence <> 't' AND c.oid >= 16384`
+
+// Outlines implements [replica.Tables].
+func (tables) Outlines(ctx context.Context, tx sqltoken.Tx) (all map[string]*replica.Outline, err error) {
+	rows, err := tx.QueryContext(ctx, outlinesQuery)
+	if err != nil {
+		return nil, fmt.Errorf("list the tables: %w", err)
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	all = map[string]*replica.Outline{}
+	for rows.Next() {
+		var o replica.Outline
+		var text string
+		var parents [][2]string
+		if err := rows.Scan(&o.Table.Schema, &o.Table.Name, &o.ID, &o.File, &o.Partitioned, &o.Version, &text); err != nil {
+			return nil, err
+		}
+		if err := json.Unmarshal([]byte(text), &parents); err != nil {
+			return nil, err
+		}
+		for _, parent := range parents {
+			o.Parents = append(o.Parents, joinTable(parent[0], parent[1]))
+		}
+		all[joinTable(o.Table.Schema, o.Table.Name)] = &o
+	}
+	return all, rows.Err()
+}
