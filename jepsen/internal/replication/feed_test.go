@@ -196,15 +196,20 @@ func (f *feed) follow(t *testing.T, message string) {
 	require.NoError(t, err, "%s\n%s\nwas advised by: %s", command, out, message)
 }
 
+type concern struct{ Changefeed, Table, Reason, Severity, Cause, Command, Statement string }
+
+func (f *feed) concerns(t *testing.T) []concern {
+	t.Helper()
+	var list struct{ Concerns []concern }
+	f.read(t, &list, "cluster", "concerns", "--limit", "5000")
+	return slices.DeleteFunc(list.Concerns, func(c concern) bool { return c.Changefeed != f.name })
+}
+
 // commandFor returns the command of a skipped table's concern.
 func (f *feed) commandFor(t *testing.T, skip skipped) string {
 	t.Helper()
-	var list struct {
-		Concerns []struct{ Changefeed, Table, Command string }
-	}
-	f.read(t, &list, "cluster", "concerns", "--limit", "5000")
-	for _, c := range list.Concerns {
-		if c.Changefeed == f.name && c.Table == skip.Table {
+	for _, c := range f.concerns(t) {
+		if c.Table == skip.Table {
 			return c.Command
 		}
 	}
