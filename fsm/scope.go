@@ -26,9 +26,8 @@ type Scope struct {
 // Joins reports whether a new table of this name would join the changefeed.
 func (f *Changefeed) Joins(ref TableRef) bool { return f.selector().joins(ref) }
 
-// Follows reports whether a table that the changefeed replicates would stay replicated after a rename.
-//
-// Deprecated: from [Level5] on, that depends on [Identity.Named], and not only on the names.
+// Follows reports whether a table that the changefeed replicates would stay replicated after a rename. It goes by the names alone, and
+// ignores [Identity.Named].
 func (f *Changefeed) Follows(from, to TableRef) bool {
 	scope := f.selector()
 	return f.Scope == (Scope{}) || !scope.selectsByPattern(from) || scope.selects(to)

@@ -101,6 +101,7 @@ func (c *checkRound) run(requested []scheduler.Route, thorough bool) {
 		c.declarations.forgetRemoved(c.cfg.Viewer)
 		c.checkTroubled()
 		c.checkSuspects()
+		c.checkOutages()
 	}
 	for _, route := range requested {
 		c.check(route, passTrusted)
@@ -189,6 +190,23 @@ func (c *checkRound) checkSuspects() {
 		}
 	}
 	c.checks.setSuspects(unchecked)
+}
+
+// checkOutages checks one node for each changefeed whose trigger is backing off. If a database is down, every node fails and none
+// becomes a suspect, but only a check that has failed can notice when the database is back.
+func (c *checkRound) checkOutages() {
+	for feed := range c.view.Changefeeds() {
+		trigger, _ := c.view.Dispatcher(feed.Trigger)
+		if feed.Status != fsm.ChangefeedRunning || trigger.Phase != fsm.Absent || trigger.Failures < 2 {
+			continue
+		}
+		for n := range c.view.Nodes() {
+			if c.checksNow(n) && c.eligible.couldRun(n.Incarnation, feed) {
+				c.check(scheduler.Route{Incarnation: n.Incarnation, Changefeed: feed.ID}, troubleRecheck)
+				break
+			}
+		}
+	}
 }
 
 // checkFailing repeats the failed checks of a changefeed, and keeps one other node's check current for comparison. A node that

@@ -21,9 +21,11 @@ func (e *evaluation) checkCatalogs(only *fsm.Table) {
 			continue
 		}
 		c := e.differenceConcern(&f)
-		if f.NeedsAction {
-			e.add(finding{severity: damaged, sinceMS: f.SinceMS, reason: f.Reason, detail: fmt.Sprintf("table %s: %s", f.Table, f.Detail)})
+		detail := f.Detail
+		if f.Reason != inspection.ReasonNotReconciled {
+			detail = fmt.Sprintf("table %s: %s", f.Table, f.Detail)
 		}
+		e.add(finding{severity: damaged, sinceMS: f.SinceMS, reason: f.Reason, detail: detail})
 		// The table's dispatcher may have found the same.
 		if !slices.ContainsFunc(e.concerns, func(other Concern) bool { return other.Reason == c.Reason && other.Subject == c.Subject }) {
 			e.list(c)

@@ -52,7 +52,7 @@ func (r *round) run(ctx context.Context) error {
 		return taskboard.ErrObsolete
 	}
 	r.outcome.Position = r.asOf
-	due := r.judge()
+	due := r.judge(r.host.Wall())
 	if r.feed.Status != fsm.ChangefeedRunning {
 		return nil
 	}
@@ -80,8 +80,8 @@ func isBookkeeping(d *weirv1.CatalogDifference) bool {
 }
 
 // judge sorts the differences into the outcome, and returns those that are to be repaired now.
-func (r *round) judge() (due []*suspect) {
-	nowMS, watermark := r.host.Wall(), r.feed.Watermark
+func (r *round) judge(nowMS int64) (due []*suspect) {
+	watermark := r.feed.Watermark
 	for _, s := range r.state.observe(r.result.GetDifferences(), r.asOf) {
 		pending := !s.GetCertain() && s.GetChangedAt() > watermark.TS
 		confirmed := s.GetCertain() || (!pending && !watermark.Less(s.foundAt))

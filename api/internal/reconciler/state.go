@@ -16,8 +16,8 @@ const (
 	// because each repair may copy a whole table.
 	repairPatienceMS = 25_000
 	maxRepairs       = 3
-	// failurePatienceMS is how long rounds may fail before that is a concern. An outage of a database has its own.
-	failurePatienceMS = 60_000
+	// failurePatienceMS is how long rounds may fail before health is degraded, because differences would go unnoticed.
+	failurePatienceMS = 30_000
 	// maxFindings bounds a changefeed's concerns.
 	maxFindings = 100
 )
@@ -115,7 +115,7 @@ func (s *feedState) findings(nowMS int64, err error) (findings []inspection.Find
 		return findings
 	}
 	return append(findings, inspection.Finding{
-		Reason: inspection.ReasonNotReconciled, SinceMS: s.failingSinceMS, Detail: failure.Error(),
+		Reason: inspection.ReasonNotReconciled, NeedsAction: true, SinceMS: s.failingSinceMS, Detail: failure.Error(),
 		NextStep: "Check that the agents can read the catalogs of the source and the sink.",
 	})
 }

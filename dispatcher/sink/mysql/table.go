@@ -42,6 +42,7 @@ func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*repl
 		// column.
 		if row["Key"] == "PRI" && row["Collation"] != "" && row["Collation"] != exact {
 			col.Declared += " collate " + row["Collation"]
+			col.NeededCollation = exact
 		}
 		col.Generated = strings.Contains(row["Extra"], " GENERATED") // VIRTUAL or STORED, but not DEFAULT_GENERATED
 		_, hasDefault := row["Default"]

@@ -1,6 +1,8 @@
 package postgres
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,4 +29,14 @@ func TestURIs(t *testing.T) {
 	require.NoError(t, CheckURI("postgres://we%40ir@db1:5432,db2/shop?target_session_attrs=read-write&ledger=true&passfile=/etc/weir/pgpass"))
 	_, err := New(Config{Connections: -1})
 	require.Error(t, err)
+}
+
+func TestEachHostHasItsOwnPassword(t *testing.T) {
+	t.Setenv("PGPASSWORD", "")
+	file := filepath.Join(t.TempDir(), "pgpass")
+	require.NoError(t, os.WriteFile(file, []byte("a:1:*:*:first\nb:2:*:*:second\n"), 0o600))
+	loc, err := parseURI("postgres://u@a:1,b:2/d?sslmode=disable&passfile=" + file)
+	require.NoError(t, err)
+	require.Equal(t, "first", loc.hosts.Configs[0].Password)
+	require.Equal(t, "second", loc.hosts.Configs[1].Password)
 }

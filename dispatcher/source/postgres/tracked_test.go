@@ -253,9 +253,9 @@ func TestRowsFollowTheRenameOfTheirSchema(t *testing.T) {
 	s.open(spec).until("upsert 2")
 }
 
-// With a later change ahead of it, a reader does not know what its table was called at its position. A row of that table under
-// another schema's name may then be its own, from a transaction that was open across the rename, and must not be dropped silently.
-func TestARowUnderAnOldSchemaNameRequestsACopy(t *testing.T) {
+// With a later change ahead of it, a reader does not know what its table was called at its position. It must still recognize the row of
+// a transaction that was open across a rename of the schema.
+func TestARowUnderAnOldSchemaNameIsDelivered(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
 	s.beginTracked("t")
@@ -273,7 +273,7 @@ func TestARowUnderAnOldSchemaNameRequestsACopy(t *testing.T) {
 
 	spec := s.spec("t", fsm.At(afterRename.TS))
 	spec.Tracked, spec.Table.Schema = &dispatcher.Tracked{}, "other"
-	s.open(spec).requireSkip(dispatcher.ReasonCopyNeeded)
+	s.open(spec).until("upsert 1")
 }
 
 func TestRowsOfOtherSpansYieldEmptyChunks(t *testing.T) {

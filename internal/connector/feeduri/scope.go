@@ -41,6 +41,11 @@ func WouldJoin(source string, patterns Patterns, table fsm.TableRef) bool {
 	return changefeedWith(source, patterns).Joins(table)
 }
 
+// WouldFollow reports whether a replicated table whose id is unknown stays in its changefeed when it is renamed.
+func WouldFollow(source string, patterns Patterns, from, to fsm.TableRef) bool {
+	return changefeedWith(source, patterns).Follows(from, to)
+}
+
 // Selector returns a function that says how a changefeed's scope selects a name.
 func Selector(source string, patterns Patterns) func(fsm.TableRef) fsm.Selection {
 	return changefeedWith(source, patterns).Selector()

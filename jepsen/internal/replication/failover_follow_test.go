@@ -69,9 +69,10 @@ func (p *serverPair) awaitAnchor(t *testing.T) {
 	})
 }
 
-// failOver stops the primary in one of pg_ctl's modes, and promotes the standby.
-func (p *serverPair) failOver(t *testing.T, mode string) {
+// failOver stops the primary in one of pg_ctl's modes, and promotes the standby after the outage.
+func (p *serverPair) failOver(t *testing.T, mode string, outage time.Duration) {
 	p.tools.run(t, p.tools.program(t, "pg_ctl"), "stop", "-D", p.primary.dir, "-m", mode)
+	time.Sleep(outage)
 	p.standby.exec(t, "SELECT pg_promote()")
 	p.primary, p.standby = p.standby, p.primary
 }
@@ -113,7 +114,7 @@ func TestFailoverIsFollowed(t *testing.T) {
 			f.awaitHealthReason(t, "retrying", "STANDBY_BEHIND")
 		}
 		mode, began := []string{"immediate", "fast"}[round%2], time.Now()
-		p.failOver(t, mode)
+		p.failOver(t, mode, 0)
 		stop()
 		stop, f.source = load(), p.primary.db
 		p.attachStandby(t)
@@ -127,6 +128,33 @@ func TestFailoverIsFollowed(t *testing.T) {
 	require.NotEqual(t, "0", f.sink.value(t, "SELECT count(*) FROM pgbench_history"))
 	f.awaitEqual(t)
 	f.awaitHealthReason(t, "ok", "")
+}
+
+// TestTimeToResumeAfterAFailover prints how long the first row of the new primary takes to reach the sink.
+func TestTimeToResumeAfterAFailover(t *testing.T) {
+	c, p := ownCluster(t, process.Weir(t), "WEIR_REPLAY_WINDOW=1s"), newServerPair(t)
+	c.install(t, p.primary.db).exec(t, orders)
+	p.attachStandby(t)
+	both := *p.primary.db
+	both.uri = fmt.Sprintf("postgres://%s@%s,%s/app?sslmode=disable", both.at.User, p.standby.at.Address(), p.primary.at.Address())
+	f := c.create(t, &both, newDB(t, postgres), "--table", "orders")
+	f.awaitWatermark(t)
+	for round, outage := range []time.Duration{40 * time.Second, 5 * time.Second, 0} {
+		p.awaitAnchor(t)
+		p.failOver(t, "immediate", outage)
+		began := time.Now()
+		f.source = p.primary.db
+		f.source.exec(t, "SET synchronous_commit = local", fmt.Sprintf("INSERT INTO orders VALUES (%d)", 10+round),
+			"ALTER SYSTEM RESET synchronized_standby_slots", "SELECT pg_reload_conf()")
+		for f.sink.value(t, "SELECT count(*) FROM orders") != strconv.Itoa(3+round) {
+			require.Less(t, time.Since(began), waitLimit)
+			time.Sleep(20 * time.Millisecond)
+		}
+		t.Logf("after an outage of %v, replication resumed in %v", outage, time.Since(began).Round(10*time.Millisecond))
+		p.attachStandby(t)
+		f.awaitWatermark(t)
+	}
+	f.requireEqualAfterWait(t)
 }
 
 // TestFailoverWithACopiedSlotIsFollowed promotes a standby of PostgreSQL 15 that has the slot and all that is at the sink.

@@ -310,11 +310,7 @@ func (c *schemaChange) withoutTriggers(statements []string) []string {
 	if c.source.product == postgres18 && c.random.IntN(2) == 0 {
 		return slices.Concat([]string{"BEGIN", "SET LOCAL event_triggers = off"}, statements, []string{"COMMIT"})
 	}
-	set := func(state string) string {
-		return "DO $$ DECLARE t name; BEGIN FOR t IN SELECT evtname FROM pg_event_trigger LOOP EXECUTE format('ALTER EVENT TRIGGER %I " +
-			state + "', t); END LOOP; END $$"
-	}
-	return slices.Concat([]string{"BEGIN", set("DISABLE")}, statements, []string{set("ENABLE ALWAYS"), "COMMIT"})
+	return slices.Concat([]string{"BEGIN", setTriggers("DISABLE")}, statements, []string{setTriggers("ENABLE ALWAYS"), "COMMIT"})
 }
 
 func (r *randomRun) changeSchema(random *rand.Rand) {

@@ -120,3 +120,35 @@ func TestReleasedSetupCommands(t *testing.T) {
 		})
 	}
 }
+
+func TestAChangefeedOfRelease030LearnsItsTablesOIDs(t *testing.T) {
+	t.Parallel()
+	old, err := release.Find("0.3.0")
+	require.NoError(t, err)
+	binary, err := old.Build(t.Context())
+	require.NoError(t, err)
+	c := ownCluster(t, binary)
+	source := c.install(t, newDB(t, postgres15))
+	source.exec(t, ordersAs("y"), ordersAs("x"), ordersAs("p_kept"), ordersAs("p_dropped"))
+	f := c.create(t, source, newDB(t, postgres), tableFlags("y", "p_*")...)
+	f.wait(t)
+	c.run(t, "table", "drop", f.name, "--table", "p_dropped")
+
+	c.cli = process.Weir(t)
+	for _, p := range c.Processes() {
+		p.Stop(waitLimit)
+		p.SetBinary(c.cli)
+		require.NoError(t, p.Start())
+	}
+	c.awaitAgents(t)
+	f.requireEqualAfterWait(t, "y", "p_kept")
+	c.run(t, "cluster", "upgrade")
+	f.requireEqualAfterWait(t, "y", "p_kept")
+	f.awaitHealth(t, "ok")
+
+	source.exec(t, "ALTER TABLE x RENAME TO z; ALTER TABLE y RENAME TO x", "INSERT INTO x VALUES (3); INSERT INTO p_dropped VALUES (3)",
+		unlogged("ALTER TABLE p_kept RENAME TO p_renamed; "+ordersAs("p_missed")))
+	f.requireEqualAfterWait(t, "x", "p_renamed", "p_missed")
+	f.sink.requireTables(t, "x", "p_renamed", "p_missed", "p_dropped")
+	require.Equal(t, "2", f.sink.value(t, "SELECT count(*) FROM p_dropped"))
+}

@@ -110,12 +110,16 @@ func findMissedTables(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResul
 		task = proto.CloneOf(task)
 		task.Reconciliation = &weirv1.Reconciliation{Patterns: task.GetPreflight().GetPatterns()}
 		for _, t := range task.GetJoined() {
-			task.Reconciliation.Known = append(task.Reconciliation.Known, &weirv1.KnownTable{Table: t.GetTable()})
+			task.Reconciliation.Known = append(task.Reconciliation.Known, &weirv1.KnownTable{Table: t.GetTable(), Start: t.GetStart()})
 		}
 	}
+	followed, err := renamedUnbound(ctx, task)
+	if err != nil {
+		return nil, err
+	}
 	var missed *reconcile.Missed
-	err := withDatabases(ctx, task, func(databases reconcile.Databases) (err error) {
-		missed, err = reconcile.FindMissed(ctx, task, databases)
+	err = withDatabases(ctx, task, func(databases reconcile.Databases) (err error) {
+		missed, err = reconcile.FindMissed(ctx, task, databases, followed)
 		return err
 	})
 	if err != nil {
@@ -128,6 +132,26 @@ func findMissedTables(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResul
 		result.Tables = append(result.Tables, &weirv1.TableSpec{Schema: name.Schema, Name: name.Name})
 	}
 	return result, nil
+}
+
+// renamedUnbound returns the new names of the tables that were renamed in lost WAL, and whose oids the cluster does not know, as below
+// feature level 5. A changefeed that reads a rename drops the old name, so it has missed any that is later than the table's start.
+func renamedUnbound(ctx context.Context, task *weirv1.Task) (map[fsm.TableRef]bool, error) {
+	request, starts := task.GetReconciliation(), map[fsm.TableRef]fsm.Position{}
+	for _, t := range request.GetKnown() {
+		if t.GetSourceId() == 0 || !request.GetStoresIds() {
+			starts[nameOf(t.GetTable()).Ref()] = fsm.At(max(t.GetStart().GetTs(), task.GetStart().GetTs()))
+		}
+	}
+	formerNames, err := postgres.FormerNames(ctx, task.GetSource())
+	followed := map[fsm.TableRef]bool{}
+	for _, former := range formerNames {
+		from, to := former.Name.Ref(), former.Current.Ref()
+		if start, unbound := starts[from]; unbound && start.Less(former.Until) && feeduri.WouldFollow(task.GetSource(), request.GetPatterns(), from, to) {
+			followed[to] = true
+		}
+	}
+	return followed, err
 }
 
 func notAdded(task *weirv1.Task, tables []fsm.TableRef, why string) []*weirv1.Problem {

@@ -156,8 +156,8 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 	log := w.Logger.With("kind", task.GetKind().String(), "source", hclog.Quote(task.GetSource()), "slot", hclog.Quote(task.GetSlot()))
 	routine, failed := hclog.Info, hclog.Warn
 	switch task.GetKind() { //nolint:exhaustive // the other kinds are rare
-	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE, weirv1.TaskKind_TASK_KIND_CHECK_ACCESS: // they repeat, and the leader logs what changes
-		routine, failed = hclog.Trace, hclog.Debug
+	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE, weirv1.TaskKind_TASK_KIND_CHECK_ACCESS, weirv1.TaskKind_TASK_KIND_RECONCILE_TABLES:
+		routine, failed = hclog.Trace, hclog.Debug // they repeat, and the leader logs what changes
 	case weirv1.TaskKind_TASK_KIND_CHECK_POSITION, weirv1.TaskKind_TASK_KIND_COMPARE_TABLE: // one request takes many of them
 		routine = hclog.Debug
 	}

@@ -48,6 +48,8 @@ type Column struct {
 	Identity bool
 	// Nondeterministic marks a column whose collation treats different strings as equal.
 	Nondeterministic bool
+	// NeededCollation is set for a key column at MySQL that has another collation.
+	NeededCollation string
 }
 
 // From returns the recorded source type, or else the inferred one.
@@ -272,6 +274,10 @@ func (l *Layout) incompatibility(want *Layout) string {
 		have := l.Find(col.Name)
 		if have == nil {
 			return "it has no column " + col.Name
+		}
+		if have.NeededCollation != "" {
+			return fmt.Sprintf("its key column %s is declared %s, which can treat distinct keys as equal; it needs the collation %s",
+				col.Name, have.Declared, have.NeededCollation)
 		}
 		if !l.db.IsLossless(have.Declared, col.Source) {
 			return fmt.Sprintf("its column %s is declared %s, not %s", col.Name, have.Declared, col.Declared)

@@ -2,6 +2,7 @@ package sinktest
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"strconv"
 	"strings"
@@ -184,7 +185,9 @@ func emptyCopy(t *testing.T, p *Fixture) {
 	w := f.Add("t")
 	require.NoError(t, f.Write(w, dispatcher.Batch{Copy: &dispatcher.CopyProgress{Done: true, Table: &table}}))
 	require.Equal(t, "a key, b key, v", p.columns(t, "t"))
-	require.Equal(t, []string{`[{"name":"b","type":"bigint"},{"name":"a","type":"bigint"}]`}, p.Query(t, "SELECT key_columns FROM weir_tables"))
+	var key []struct{ Name, Type string } // what earlier releases read
+	require.NoError(t, json.Unmarshal([]byte(p.Query(t, "SELECT key_columns FROM weir_tables")[0]), &key))
+	require.Equal(t, []struct{ Name, Type string }{{"b", "bigint"}, {"a", "bigint"}}, key)
 	require.Equal(t, Complete, State(t, w))
 	require.NoError(t, f.Write(w, progress(At(0), dispatcher.Gap{})))
 

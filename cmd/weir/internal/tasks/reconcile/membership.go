@@ -3,6 +3,7 @@ package reconcile
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -184,9 +185,9 @@ type Missed struct {
 	Tables, Dropped, Unselected []fsm.TableRef
 }
 
-// FindMissed compares only the first two lists, for a changefeed that is stopped. A table that the changefeed knows under another name is
-// not missed, because a later reconciliation renames it.
-func FindMissed(ctx context.Context, task *weirv1.Task, databases Databases) (*Missed, error) {
+// FindMissed compares only the first two lists, for a changefeed that is stopped. A table that is bound under another name is
+// not missed, because a later reconciliation renames it. followed has the new names of the renamed tables that are not bound.
+func FindMissed(ctx context.Context, task *weirv1.Task, databases Databases, followed map[fsm.TableRef]bool) (*Missed, error) {
 	c, err := read(ctx, task, databases, false)
 	if err != nil {
 		return nil, err
@@ -195,11 +196,14 @@ func FindMissed(ctx context.Context, task *weirv1.Task, databases Databases) (*M
 	for _, o := range c.request.GetOutsiders() {
 		outsiders[c.outsiderOf(o)] = c.byID() && fsm.Standing(o.GetStanding()) != fsm.Undecided
 	}
-	for _, t := range c.source.Tables {
-		if c.known[t] != nil || t.Partitioned || c.names[t.Name] || !c.selection(t.Name).Joins {
+	byName := func(a, b *catalog.Table) int { return strings.Compare(a.Name.String(), b.Name.String()) }
+	for _, t := range slices.SortedFunc(slices.Values(c.source.Tables), byName) {
+		if c.known[t] != nil || t.Partitioned || c.names[t.Name] || (!c.selection(t.Name).Joins && !followed[t.Name]) {
 			continue
 		}
 		switch why := c.explain(t); {
+		case followed[t.Name] && !c.replicaOf(t.Name).Claimed:
+			found.Tables = append(found.Tables, t.Name)
 		case why == dropped || (outsiders[t] && c.replicaOf(t.Name).Claimed):
 			found.Dropped = append(found.Dropped, t.Name)
 		case why == unselected || outsiders[t]:

@@ -33,8 +33,6 @@ func CreatedSince(ctx context.Context, uri string, since fsm.Position) (map[disp
 }
 
 // FormerName is a name that a table had before it was renamed or moved to another schema.
-//
-// Deprecated: Weir identifies a table by its oid.
 type FormerName struct {
 	Name, Current dispatcher.TableName
 	// Until is the position of the statement with which the table gave up the name.
@@ -52,8 +50,6 @@ const formerNamesQuery = `WITH logged AS (
 
 // FormerNames returns the earlier names of the existing tables, as far as the records of the event triggers show them. Once no slot
 // needs a table's records, only the newest two are kept, so a rename is certain to be found only if it is the table's last change.
-//
-// Deprecated: Weir identifies a table by its oid.
 func FormerNames(ctx context.Context, uri string) ([]FormerName, error) {
 	rows, err := queryRecords(ctx, uri, "list the renamed tables", formerNamesQuery)
 	if err != nil {
