@@ -200,6 +200,31 @@ func TestAnOutageBlamesNoNodeAndMovesNothing(t *testing.T) {
 	})
 }
 
+func TestDispatchersStartSoonAfterALongOutage(t *testing.T) {
+	withChecker(t, func(h *harness, c *fakeChecker) {
+		nodes := []*fakeNode{h.join("n1"), h.join("n2")}
+		setOutage := func(down bool) {
+			c.with(func() { c.outage = down })
+			for _, n := range nodes {
+				n.with(func() { n.startsFail = down })
+			}
+		}
+		h.feed("f", 1)
+		h.pass(time.Minute + 100*time.Millisecond) // both nodes fail before the next search for suspects, which then finds none
+		setOutage(true)
+		for _, n := range nodes {
+			for row := range h.log.View().DispatchersOn(n.inc) {
+				n.with(func() { delete(n.held, session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}) })
+				n.sendReport(fsm.ReportStopped, session.Pair{Dispatcher: row.ID, Epoch: row.Epoch})
+			}
+		}
+		h.pass(time.Minute)
+		setOutage(false)
+		h.pass(3 * time.Second)
+		require.Equal(t, 2, nodes[0].holds()+nodes[1].holds(), "the table and the trigger")
+	})
+}
+
 func TestANodeWithoutChecksGetsWorkAndIsNamedWhenThatFails(t *testing.T) {
 	withChecker(t, func(h *harness, c *fakeChecker) {
 		c.with(func() { c.unable = true })

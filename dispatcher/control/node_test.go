@@ -74,6 +74,7 @@ type fakeNode struct {
 	noHeartbeats bool
 	ignoreOrders bool // orders have no effect
 	startsHang   bool // start orders get no report
+	startsFail   bool
 	hung         bool // the order index does not advance either
 	gateClosed   bool // the gate stays closed
 	stuck        bool // nothing is received
@@ -284,6 +285,8 @@ func (n *fakeNode) applyOrders(orders []fsm.Order) *session.Report {
 		switch {
 		case o.Kind == fsm.OrderStart && n.startsHang:
 			continue
+		case o.Kind == fsm.OrderStart && n.startsFail:
+			rep.What = fsm.ReportStartFailed
 		case o.Kind == fsm.OrderStart:
 			n.held[p], n.feeds[p], n.at[p] = true, o.Work.ChangefeedID, o.Work.Start
 		case n.held[p]:

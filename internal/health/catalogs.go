@@ -7,7 +7,6 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/connector/taskreason"
 	"github.com/weir-project/weir/internal/inspection"
 )
 
@@ -37,7 +36,7 @@ func (e *evaluation) differenceConcern(f *inspection.Finding) Concern {
 	c := Concern{Command: e.command("changefeed check")}
 	c.Summary = e.summary("cannot be compared with the catalogs of its source and sink")
 	if f.Reason != inspection.ReasonNotReconciled {
-		predicates := map[string]string{taskreason.NotReplicated: "is not replicated", taskreason.LeftOver: "is left over at the sink"}
+		predicates := map[string]string{inspection.ReasonNotReplicated: "is not replicated", inspection.ReasonLeftOver: "is left over at the sink"}
 		c = e.tableConcern(fsm.Table{Schema: f.Table.Schema, Name: f.Table.Name}, cmp.Or(predicates[f.Reason], "differs from its source"), "")
 		c.Command, c.Statement = f.Command, f.Statement
 	}

@@ -4,11 +4,11 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/taskreason"
+	"github.com/weir-project/weir/internal/inspection"
 )
 
 // ReasonDiffers means that a verification has found a table's replica to differ from its source.
-const ReasonDiffers = taskreason.Differs
+const ReasonDiffers = inspection.ReasonDiffers
 
 const (
 	reasonIncomplete = "VERIFICATION_INCOMPLETE"

@@ -25,6 +25,18 @@ const (
 	ReasonWALRetained = "WAL_RETAINED"
 	// ReasonNotInspected means that no agent has inspected the source recently.
 	ReasonNotInspected = "SOURCE_NOT_INSPECTED"
+)
+
+// Reason codes of reconciliations.
+const (
+	// ReasonNotReplicated means that a table is or may be selected, and is not in the changefeed.
+	ReasonNotReplicated = "TABLE_NOT_REPLICATED"
+	// ReasonUnknownTable means that the source no longer has a table of the changefeed.
+	ReasonUnknownTable = "UNKNOWN_TABLE"
+	// ReasonLeftOver means that the sink shows rows of a table that the source no longer has there.
+	ReasonLeftOver = "REPLICA_LEFT_OVER"
+	// ReasonDiffers means that a replica has wrong rows.
+	ReasonDiffers = "REPLICA_DIFFERS"
 	// ReasonNotReconciled means that the changefeed's tables could not be compared with the catalogs for some time.
 	ReasonNotReconciled = "TABLES_NOT_RECONCILED"
 )

@@ -79,8 +79,11 @@ func (o *Outcome) Changed(feed fsm.Changefeed) bool {
 	return now.Catalog.RepairedAt != feed.Catalog.RepairedAt
 }
 
-// wasAnswered reports whether the user may have decided on a reported table, by adding or dropping it.
-func (o *Outcome) wasAnswered(feed fsm.Changefeed) bool {
+// isOutdated reports whether the watermark has passed the unsettled differences, or the user has added or dropped a reported table.
+func (o *Outcome) isOutdated(feed fsm.Changefeed) bool {
+	if len(o.Unsettled) > 0 && !feed.Watermark.Less(o.Position) {
+		return true
+	}
 	if len(o.Reported) == 0 {
 		return false
 	}
@@ -123,30 +126,30 @@ func (r *Reconciler) watch(ctx context.Context, id fsm.ChangefeedID, state *feed
 		state.watched = false
 	}()
 	for {
-		var next fsm.Position // the watermark at which another round is worthwhile
 		outcome, err := r.Round(ctx, id)
 		_, failed := errors.AsType[*apierror.TaskError](err)
-		hurry := (err != nil && !failed) || len(outcome.Unsettled) > 0 || !r.tasks.AnyCan(capability.Reconcile)
-		if len(outcome.Unsettled) > 0 {
-			next = outcome.Position
-		}
-		for waited := time.Duration(0); waited < roundEvery; waited += shortestPause {
-			if r.host.Sleep(ctx, shortestPause) != nil {
-				return
-			}
-			view, err := r.host.LeaderView()
-			if err != nil {
-				return
-			}
-			feed, _ := view.ChangefeedByID(id)
-			if feed.Status != fsm.ChangefeedRunning {
-				return
-			}
-			if (hurry && !feed.Watermark.Less(next)) || outcome.wasAnswered(feed) {
-				break
-			}
+		soon := (err != nil && !failed) || !r.tasks.AnyCan(capability.Reconcile)
+		if !r.pause(ctx, id, func(feed fsm.Changefeed) bool { return soon || outcome.isOutdated(feed) }) {
+			return
 		}
 	}
+}
+
+// pause waits until the next round is due, or worthwhile. It returns false if there is to be none.
+func (r *Reconciler) pause(ctx context.Context, id fsm.ChangefeedID, worthwhile func(fsm.Changefeed) bool) bool {
+	for waited := time.Duration(0); waited < roundEvery; waited += shortestPause {
+		if r.host.Sleep(ctx, shortestPause) != nil {
+			return false
+		}
+		view, err := r.host.LeaderView()
+		if err != nil {
+			return false
+		}
+		if feed, _ := view.ChangefeedByID(id); feed.Status != fsm.ChangefeedRunning || worthwhile(feed) {
+			return feed.Status == fsm.ChangefeedRunning
+		}
+	}
+	return true
 }
 
 // Round compares a changefeed's three lists now. If the changefeed is running, it also repairs the differences that have outlasted

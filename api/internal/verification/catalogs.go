@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/connector/tablepattern"
-	"github.com/weir-project/weir/internal/connector/taskreason"
+	"github.com/weir-project/weir/internal/inspection"
 )
 
 // Equal rows prove nothing about a table that the changefeed has missed, or about a parent that lacks a partition. A verification
@@ -103,7 +103,7 @@ func (v *verification) addDifference(d *weirv1.CatalogDifference, verdict weirv1
 		return
 	}
 	found := v.tables[id].found
-	found.Verdict, found.Reason, found.Detail = verdict, cmp.Or(d.GetReason(), taskreason.NotReplicated), reconciler.Describe(d)
+	found.Verdict, found.Reason, found.Detail = verdict, cmp.Or(d.GetReason(), inspection.ReasonNotReplicated), reconciler.Describe(d)
 	if verdict == weirv1.TableVerdict_TABLE_VERDICT_NOT_COMPARED {
 		found.Detail = "it does not agree with the source's catalog, but lag may explain that"
 	}

@@ -29,15 +29,3 @@ const (
 	// RowsChanging means that some rows changed at the source whenever they were compared.
 	RowsChanging = "ROWS_CHANGING"
 )
-
-// Reason codes of reconciliations, besides Mismatch.
-const (
-	// NotReplicated means that a table is or may be selected, and is not in the changefeed.
-	NotReplicated = "TABLE_NOT_REPLICATED"
-	// UnknownTable means that the source no longer has a table of the changefeed.
-	UnknownTable = "UNKNOWN_TABLE"
-	// LeftOver means that the sink shows rows of a table that the source no longer has there.
-	LeftOver = "REPLICA_LEFT_OVER"
-	// Differs means that a replica has wrong rows.
-	Differs = "REPLICA_DIFFERS"
-)

@@ -67,7 +67,7 @@ func initialSchema(r *rand.Rand) []string {
 		"CREATE TABLE b.bytext (" + randomColumns + ", PRIMARY KEY (id, k)) PARTITION BY RANGE (k)",
 		"CREATE TABLE b.pd PARTITION OF b.bytext DEFAULT",
 	}
-	for _, name := range strings.Fields("a.t0 a.t1 a.t2 a.x0 b.t0 b.t1 b.t2 b.x0 n.t0 n.t1 n.t2 n.t3") {
+	for name := range strings.FieldsSeq("a.t0 a.t1 a.t2 a.x0 b.t0 b.t1 b.t2 b.x0 n.t0 n.t1 n.t2 n.t3") {
 		statements = append(statements, createRandomTable(r, name), insertRandomRows(r, name, 0, 300))
 	}
 	for _, parent := range []string{"a.byid", "b.bytext"} {
@@ -77,7 +77,7 @@ func initialSchema(r *rand.Rand) []string {
 		}
 		statements = append(statements, insertRandomRows(r, parent, 0, 299))
 	}
-	for _, name := range strings.Fields("a.byid b.bytext a.t0 a.t1 b.t0 b.t1 n.t0") {
+	for name := range strings.FieldsSeq("a.byid b.bytext a.t0 a.t1 b.t0 b.t1 n.t0") {
 		statements = append(statements, "ALTER TABLE "+name+" ADD c0 int DEFAULT 0, ADD c1 text")
 	}
 	return append(statements, "ALTER TABLE n.t2 ADD secret int DEFAULT 1", "ALTER TABLE n.t3 ADD secret int DEFAULT 1")

@@ -25,6 +25,18 @@ import (
 // probeBudget bounds the time that one reconciliation spends on rows, and probePatience how long each table waits for the sink.
 const probeBudget, probePatience = 10 * time.Second, 3 * time.Second
 
+func runCatalogTask(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*weirv1.TaskResult, error) {
+	switch task.GetKind() { //nolint:exhaustive // see Run
+	case weirv1.TaskKind_TASK_KIND_FIND_MISSED_TABLES:
+		return findMissedTables(ctx, task)
+	case weirv1.TaskKind_TASK_KIND_RECONCILE_TABLES:
+		return reconcileTables(ctx, task)
+	default:
+		end, err := repairTables(ctx, task, confirm)
+		return &weirv1.TaskResult{Start: end}, err
+	}
+}
+
 // withDatabases calls use with read access to the catalogs of the task's source and sink.
 func withDatabases(ctx context.Context, task *weirv1.Task, use func(reconcile.Databases) error) error {
 	databases := reconcile.Databases{Source: func(ctx context.Context, q *catalog.Query) (*catalog.Source, error) {

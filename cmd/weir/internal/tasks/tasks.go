@@ -31,12 +31,8 @@ func Run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*wei
 		result, err = runCheck(ctx, task, confirm != nil)
 	case weirv1.TaskKind_TASK_KIND_LIST_TABLES:
 		result.SourceTables, err = listTables(ctx, source)
-	case weirv1.TaskKind_TASK_KIND_FIND_MISSED_TABLES:
-		result, err = findMissedTables(ctx, task)
-	case weirv1.TaskKind_TASK_KIND_RECONCILE_TABLES:
-		result, err = reconcileTables(ctx, task)
-	case weirv1.TaskKind_TASK_KIND_REPAIR_TABLES:
-		result.Start, err = repairTables(ctx, task, confirm)
+	case weirv1.TaskKind_TASK_KIND_FIND_MISSED_TABLES, weirv1.TaskKind_TASK_KIND_RECONCILE_TABLES, weirv1.TaskKind_TASK_KIND_REPAIR_TABLES:
+		result, err = runCatalogTask(ctx, task, confirm)
 	case weirv1.TaskKind_TASK_KIND_CREATE_SLOT:
 		result, err = runCreateSlot(ctx, task, confirm)
 	case weirv1.TaskKind_TASK_KIND_PREPARE_TABLES:

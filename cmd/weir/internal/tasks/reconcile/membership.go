@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/connector/catalog"
 	"github.com/weir-project/weir/internal/connector/feeduri"
-	"github.com/weir-project/weir/internal/connector/taskreason"
+	"github.com/weir-project/weir/internal/inspection"
 )
 
 // compareMembership compares the changefeed's tables and outsiders with the source's tables.
@@ -41,7 +41,7 @@ func (c *comparison) canRestructure() bool {
 func (c *comparison) checkKnown(k *weirv1.KnownTable, t *catalog.Table) {
 	name, id := refOf(k.GetTable()), fsm.SourceID(k.GetSourceId())
 	d := &weirv1.CatalogDifference{
-		Action: weirv1.CatalogAction_CATALOG_ACTION_REPORT, TableId: k.GetId(), Table: k.GetTable(), Reason: taskreason.UnknownTable,
+		Action: weirv1.CatalogAction_CATALOG_ACTION_REPORT, TableId: k.GetId(), Table: k.GetTable(), Reason: inspection.ReasonUnknownTable,
 		Detail: "the source no longer has the table, and its replica still has its rows", Command: c.command("drop", name),
 		NextStep: "Drop the table from the changefeed with the command below, and then drop its replica. " +
 			"If it has another name now, add it under that name.",
@@ -115,7 +115,7 @@ func (c *comparison) record(id fsm.SourceID, name fsm.TableRef, standing fsm.Sta
 
 func (c *comparison) join(t *catalog.Table) {
 	c.add(&weirv1.CatalogDifference{
-		Action: weirv1.CatalogAction_CATALOG_ACTION_JOIN, Table: protoOf(t.Name), Reason: taskreason.NotReplicated,
+		Action: weirv1.CatalogAction_CATALOG_ACTION_JOIN, Table: protoOf(t.Name), Reason: inspection.ReasonNotReplicated,
 		Detail:   "the table is selected, but the changefeed has missed its creation or its new name",
 		NextStep: "Add it with the command below.", Command: c.command("add", t.Name),
 	}, t.ID)
@@ -123,7 +123,7 @@ func (c *comparison) join(t *catalog.Table) {
 
 func (c *comparison) askUser(t *catalog.Table, standing fsm.Standing) {
 	d := &weirv1.CatalogDifference{
-		Action: weirv1.CatalogAction_CATALOG_ACTION_REPORT, Table: protoOf(t.Name), Reason: taskreason.NotReplicated,
+		Action: weirv1.CatalogAction_CATALOG_ACTION_REPORT, Table: protoOf(t.Name), Reason: inspection.ReasonNotReplicated,
 		Detail:   "the table is within the changefeed's scope, and nothing shows whether it was missed or left out",
 		NextStep: "Add it with the command below, or leave it out with: " + c.command("drop", t.Name), Command: c.command("add", t.Name),
 	}

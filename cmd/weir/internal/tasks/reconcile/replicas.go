@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/internal/connector/catalog"
 	"github.com/weir-project/weir/internal/connector/feeduri"
 	"github.com/weir-project/weir/internal/connector/taskreason"
+	"github.com/weir-project/weir/internal/inspection"
 )
 
 // Comparing a table with its replica takes several queries, so it is done only when one of them has changed. The leader keeps a digest of
@@ -45,7 +46,7 @@ func (c *comparison) compareReplicas(ctx context.Context) error {
 	leftovers, err := c.Sink.Leftovers(ctx, c.source, c.names)
 	for _, l := range leftovers {
 		c.add(&weirv1.CatalogDifference{
-			Action: weirv1.CatalogAction_CATALOG_ACTION_REPORT, Table: protoOf(l.Table), Reason: taskreason.LeftOver, Detail: l.Detail,
+			Action: weirv1.CatalogAction_CATALOG_ACTION_REPORT, Table: protoOf(l.Table), Reason: inspection.ReasonLeftOver, Detail: l.Detail,
 			NextStep: "Run the statement below at the sink, after removing what depends on the table.", Statement: l.Statement,
 		}, 0)
 	}
@@ -119,7 +120,7 @@ func (t *tableCheck) evidence(ctx context.Context, action weirv1.CatalogAction, 
 		}
 		action = weirv1.CatalogAction_CATALOG_ACTION_MARK
 	}
-	t.difference(action, taskreason.Differs, detail).Certain = true
+	t.difference(action, inspection.ReasonDiffers, detail).Certain = true
 }
 
 // checkSpelling finds a respelled type whose barrier has not covered the table.
@@ -223,7 +224,7 @@ func (t *tableCheck) checkReplicaFile(ctx context.Context) {
 			if t.canCopy() {
 				action = weirv1.CatalogAction_CATALOG_ACTION_COPY
 			}
-			t.difference(action, taskreason.Differs, "its replica was emptied or rewritten at the sink").Certain = true
+			t.difference(action, inspection.ReasonDiffers, "its replica was emptied or rewritten at the sink").Certain = true
 		}
 	}
 	t.stamp.ReplicaFile = file
