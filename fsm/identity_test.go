@@ -137,6 +137,7 @@ func TestTracesDecideWhichTablesAChangefeedHas(t *testing.T) {
 		"two tables are swapped":                                {[][]string{{"1 y p1", "2 p1 y"}}, "y>p1 p1>y", "p1=1* y=2"},
 		"a named table is dropped and created":                  {[][]string{{"1 y -", "9 - y"}}, "y> >y", "p1=2 y=9*"},
 		"a table is created outside the patterns":               {[][]string{{"9 - z"}}, "", "p1=2 y=1*"},
+		"a missed table has taken a name without a barrier":     {[][]string{{"2 p1 p2", "9 p1 p1"}}, "p1>p2 >p1", "p1=9 p2=2 y=1*"},
 		"a request cannot put another table under a name":       {[][]string{{"9 y y seen"}}, "", "p1=2 y=1*"},
 		"a request cannot rename a table":                       {[][]string{{"1 z z seen", "0 y y seen"}}, "", "p1=2 y=1*"},
 	} {

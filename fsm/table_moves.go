@@ -232,13 +232,17 @@ func (p *movePlan) considerJoining(trace TableTrace) {
 // mayJoin reports whether the user has selected a table that the changefeed does not replicate yet.
 func (p *movePlan) mayJoin(trace TableTrace, standing Standing, from, to TableRef) bool {
 	byPattern := p.scope.joins(to) && p.scope.selectsByPattern(to)
+	// After the survey, a table that matches a pattern and has no standing must have been missed.
+	missed := standing == 0 && byPattern && p.feed.Catalog.Surveyed
 	switch {
 	case strings.HasPrefix(to.Name, reservedPrefix):
 		return false
 	case trace.From == 0: // a table that is dropped and created again stays, even if new tables do not join
 		return p.scope.joins(to) || p.vacated[to]
+	case p.vacated[to] && (missed || p.scope.rejoins(standing, to)):
+		return true
 	case trace.Observed:
-		return p.vacated[to] && (p.scope.rejoins(standing, to) || (standing == 0 && byPattern && p.feed.Catalog.Surveyed))
+		return false
 	default: // a name that the user gave stands for the table that had it then
 		return p.scope.rejoins(standing, to) || (standing == 0 && byPattern && !p.scope.selects(from) && p.feed.Scope != Scope{})
 	}

@@ -203,23 +203,22 @@ func TestAnOutageBlamesNoNodeAndMovesNothing(t *testing.T) {
 func TestDispatchersStartSoonAfterALongOutage(t *testing.T) {
 	withChecker(t, func(h *harness, c *fakeChecker) {
 		nodes := []*fakeNode{h.join("n1"), h.join("n2")}
-		setOutage := func(down bool) {
-			c.with(func() { c.outage = down })
-			for _, n := range nodes {
-				n.with(func() { n.startsFail = down })
-			}
-		}
 		h.feed("f", 1)
-		h.pass(time.Minute + 100*time.Millisecond) // both nodes fail before the next search for suspects, which then finds none
-		setOutage(true)
+		h.pass(time.Minute)
 		for _, n := range nodes {
+			n.with(func() { n.startsFail = true })
 			for row := range h.log.View().DispatchersOn(n.inc) {
 				n.with(func() { delete(n.held, session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}) })
 				n.sendReport(fsm.ReportStopped, session.Pair{Dispatcher: row.ID, Epoch: row.Epoch})
 			}
 		}
-		h.pass(time.Minute)
-		setOutage(false)
+		h.pass(5 * time.Second) // by then both nodes have failed, so neither is a suspect, and no check has failed yet
+		c.with(func() { c.outage = true })
+		h.pass(55 * time.Second)
+		c.with(func() { c.outage = false })
+		for _, n := range nodes {
+			n.with(func() { n.startsFail = false })
+		}
 		h.pass(3 * time.Second)
 		require.Equal(t, 2, nodes[0].holds()+nodes[1].holds(), "the table and the trigger")
 	})

@@ -103,7 +103,7 @@ func TestAMissedTableJoinsWithoutACommand(t *testing.T) {
 
 func TestParentsReturnTheSourcesRows(t *testing.T) {
 	c, source, _ := pair(t, ordersAs("base"), "CREATE TABLE old_child (PRIMARY KEY (id)) INHERITS (base); INSERT INTO old_child VALUES (3)",
-		`CREATE TABLE tree (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF tree FOR VALUES FROM (0) TO (5);
+		`CREATE TABLE tree (id int PRIMARY KEY, v int) PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF tree FOR VALUES FROM (0) TO (5);
 		CREATE TABLE high PARTITION OF tree FOR VALUES FROM (5) TO (9); INSERT INTO tree VALUES (1), (7)`)
 	f := c.create(t, source, dumpedSink(t, source), "--table", "public.*")
 	requireEqualParents := func() {
@@ -118,7 +118,7 @@ func TestParentsReturnTheSourcesRows(t *testing.T) {
 	requireEqualParents()
 
 	f.pause(t)
-	source.exec(t, "DROP TABLE high", "ALTER TABLE base ADD n int DEFAULT 1")
+	source.exec(t, "DROP TABLE high", "ALTER TABLE tree ALTER v TYPE text USING 'x'", "ALTER TABLE base ADD n int DEFAULT 1")
 	c.run(t, "changefeed", "resume", f.name, "--recopy")
 	requireEqualParents()
 }

@@ -76,7 +76,9 @@ func (c *treeChange) detach(ctx context.Context, s *schema.Step) error {
 	for kept < min(len(before), len(after)) && before[kept].ID == after[kept].ID && before[kept].Bound == after[kept].Bound {
 		kept++
 	}
-	if kept == len(before) || s.From == (fsm.TableRef{}) || (s.To != fsm.TableRef{} && s.Table.Partitioning == nil) {
+	// A partition that the source has dropped in lost WAL would keep its siblings from getting the parent's new columns.
+	gone := s.To == fsm.TableRef{} || s.Reason == dispatcher.ReasonUnknownTable
+	if kept == len(before) || s.From == (fsm.TableRef{}) || (!gone && s.Table.Partitioning == nil) {
 		return nil
 	}
 	from, err := c.resolve(ctx, s.From, true)
