@@ -214,7 +214,7 @@ func TestDispatchersStartSoonAfterALongOutage(t *testing.T) {
 		}
 		h.pass(5 * time.Second) // by then both nodes have failed, so neither is a suspect, and no check has failed yet
 		c.with(func() { c.outage = true })
-		h.pass(55 * time.Second)
+		h.pass(40 * time.Second)
 		c.with(func() { c.outage = false })
 		for _, n := range nodes {
 			n.with(func() { n.startsFail = false })
