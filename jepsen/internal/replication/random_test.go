@@ -207,7 +207,8 @@ func (r *randomRun) followConcerns(f *randomFeed) (acted bool) {
 		if c.Statement != "" {
 			_, err := f.sink.pool.Exec(c.Statement)
 			r.record("%v", err)
-		} else {
+		}
+		if c.Command != "" {
 			out, _ := f.command("bash", "-c", c.Command).CombinedOutput()
 			r.record("%s", out)
 		}
