@@ -63,7 +63,8 @@ func (r *randomRun) pauseAndResume(f *randomFeed, random *rand.Rand, flags ...st
 	r.record("pause %s: %v", f.name, err)
 	time.Sleep(time.Duration(random.IntN(3000)) * time.Millisecond)
 	for range 60 { // a recopy is rejected until the last dispatcher has stopped
-		if _, err = f.try(r.t, append([]string{"changefeed", "resume", f.name}, flags...)...); err == nil {
+		_, err = f.try(r.t, append([]string{"changefeed", "resume", f.name}, flags...)...)
+		if err == nil {
 			return
 		}
 		time.Sleep(500 * time.Millisecond)

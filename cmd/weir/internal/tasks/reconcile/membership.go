@@ -99,7 +99,8 @@ func (c *comparison) checkOutsiders() map[*catalog.Table]fsm.Standing {
 		case standing.IsEvicted():
 			c.join(t)
 		}
-		if standings[t] = standing; standing.AwaitsUser() {
+		standings[t] = standing
+		if standing.AwaitsUser() {
 			c.askUser(t, standing)
 		}
 	}

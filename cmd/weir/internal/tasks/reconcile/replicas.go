@@ -216,7 +216,8 @@ func (t *tableCheck) checkReplicaFile(ctx context.Context) {
 	copied := t.task.GetStart().GetStage() != weirv1.Stage_STAGE_ROWS && t.known.GetStart().GetStage() != weirv1.Stage_STAGE_ROWS
 	if copied && (old != 0 || file != t.replica.ID) {
 		differs, known := t.Probe(ctx, t.name)
-		if t.unfinished = !known; t.unfinished {
+		if !known {
+			t.unfinished = true
 			return
 		}
 		if differs {
