@@ -339,6 +339,7 @@ linters:
             - "${base-path}/internal/*.go"
             - "${base-path}/internal/**/*.go"
             - "!${base-path}/internal/plane/*.go"
+            - "!${base-path}/internal/replication/tasks/**"
             - "!${base-path}/internal/testing/**"
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: api imports internal and never the reverse}
@@ -350,8 +351,7 @@ linters:
             - "${base-path}/dispatcher/address/*.go"
             - "${base-path}/internal/*.go"
             - "${base-path}/internal/**/*.go"
-            - "!${base-path}/internal/connector/*.go"
-            - "!${base-path}/internal/connector/**/*.go"
+            - "!${base-path}/internal/replication/**"
             - "!${base-path}/internal/noderuntime/*.go"
             - "!${base-path}/internal/noderuntime/**/*.go"
             - "!${base-path}/internal/plane/*.go"
@@ -363,7 +363,7 @@ linters:
             - github.com/weir-project/weir/dispatcher/session$
           deny:
             - {pkg: github.com/weir-project/weir/dispatcher, desc: every layer above the core imports these packages}
-            - {pkg: github.com/weir-project/weir/internal/connector, desc: every layer above the core imports these packages}
+            - {pkg: github.com/weir-project/weir/internal/replication, desc: every layer above the core imports these packages}
             - {pkg: github.com/weir-project/weir/internal/noderuntime, desc: every layer above the core imports these packages}
             - {pkg: github.com/weir-project/weir/raftnode, desc: every layer above the core imports these packages}
         noderuntime-knows-no-workload:
@@ -377,7 +377,7 @@ linters:
           deny:
             - {pkg: database/sql, desc: the runtime runs any kind of work through its Runner interface}
             - {pkg: github.com/weir-project/weir/dispatcher, desc: the runtime runs any kind of work through its Runner interface}
-            - {pkg: github.com/weir-project/weir/internal/connector, desc: the runtime runs any kind of work through its Runner interface}
+            - {pkg: github.com/weir-project/weir/internal/replication, desc: the runtime runs any kind of work through its Runner interface}
             - {pkg: github.com/weir-project/weir/raftnode, desc: the runtime runs any kind of work through its Runner interface}
         control-knows-no-node-side:
           list-mode: lax
@@ -386,9 +386,6 @@ linters:
             - "${base-path}/dispatcher/control/**/*.go"
             - "!$test"
           deny:
-            - {pkg: github.com/weir-project/weir/dispatcher$, desc: the leader and the nodes share only dispatcher/session}
-            - {pkg: github.com/weir-project/weir/dispatcher/keycode, desc: the leader and the nodes share only dispatcher/session}
-            - {pkg: github.com/weir-project/weir/internal/connector, desc: the leader and the nodes share only dispatcher/session}
             - {pkg: github.com/weir-project/weir/internal/noderuntime, desc: the leader and the nodes share only dispatcher/session}
         replication-knows-no-leader-side:
           list-mode: lax
@@ -399,11 +396,13 @@ linters:
             - "${base-path}/dispatcher/schema/cast/*.go"
             - "${base-path}/dispatcher/schema/cast/**/*.go"
             - "!$test"
+          allow:
+            - github.com/weir-project/weir/internal/replication/keyformat$
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: replication imports only the node runtime and shared values}
             - {pkg: github.com/weir-project/weir/dispatcher/control, desc: replication imports only the node runtime and shared values}
             - {pkg: github.com/weir-project/weir/dispatcher/scheduler, desc: replication imports only the node runtime and shared values}
-            - {pkg: github.com/weir-project/weir/internal/connector, desc: replication imports only the node runtime and shared values}
+            - {pkg: github.com/weir-project/weir/internal/replication, desc: replication imports only the node runtime and shared values}
         connectors-know-no-other-adapter:
           list-mode: lax
           files:
@@ -411,8 +410,8 @@ linters:
             - "${base-path}/dispatcher/sink/**/*.go"
             - "${base-path}/dispatcher/source/*.go"
             - "${base-path}/dispatcher/source/**/*.go"
-            - "${base-path}/internal/connector/*.go"
-            - "${base-path}/internal/connector/**/*.go"
+            - "${base-path}/internal/replication/**/*.go"
+            - "!${base-path}/internal/replication/tasks/**"
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: cmd/weir connects the adapters}
@@ -454,19 +453,19 @@ linters:
             - "${base-path}/api/internal/render/**/*.go"
             - "!$test"
           deny:
-            - {pkg: github.com/weir-project/weir/api/internal/jobs, desc: a request that needs no agent touches no planning code}
-            - {pkg: github.com/weir-project/weir/api/internal/planning, desc: a request that needs no agent touches no planning code}
-            - {pkg: github.com/weir-project/weir/api/internal/taskboard, desc: a request that needs no agent touches no planning code}
+            - {pkg: github.com/weir-project/weir/api/internal/replication/jobs, desc: a request that needs no agent touches no planning code}
+            - {pkg: github.com/weir-project/weir/api/internal/replication/planning, desc: a request that needs no agent touches no planning code}
+            - {pkg: github.com/weir-project/weir/api/internal/replication/taskboard, desc: a request that needs no agent touches no planning code}
         planning-knows-no-runner:
           list-mode: lax
           files:
-            - "${base-path}/api/internal/planning/*.go"
-            - "${base-path}/api/internal/planning/**/*.go"
+            - "${base-path}/api/internal/replication/planning/*.go"
+            - "${base-path}/api/internal/replication/planning/**/*.go"
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/api/internal/host, desc: the local and the remote runner share the sequence}
-            - {pkg: github.com/weir-project/weir/api/internal/jobs, desc: the local and the remote runner share the sequence}
-            - {pkg: github.com/weir-project/weir/api/internal/taskboard, desc: the local and the remote runner share the sequence}
+            - {pkg: github.com/weir-project/weir/api/internal/replication/jobs, desc: the local and the remote runner share the sequence}
+            - {pkg: github.com/weir-project/weir/api/internal/replication/taskboard, desc: the local and the remote runner share the sequence}
         handlers-plan-through-jobs:
           list-mode: lax
           files:
@@ -474,7 +473,65 @@ linters:
             - "${base-path}/api/server/**/*.go"
             - "!$test"
           deny:
-            - {pkg: github.com/weir-project/weir/api/internal/planning, desc: package jobs runs the planning sequence}
+            - {pkg: github.com/weir-project/weir/api/internal/replication/planning, desc: package jobs runs the planning sequence}
+        # The released API serves changefeeds too, so a server needs the few packages of replication that only describe it. The
+        # rule also covers those packages, which makes it hold for indirect imports.
+        core-links-no-replication-runtime:
+          list-mode: lax
+          files:
+            - "${base-path}/api/**"
+            - "${base-path}/dispatcher/control/**"
+            - "${base-path}/internal/plane/**"
+            - "${base-path}/internal/replication/feeduri/**"
+            - "${base-path}/internal/replication/health/**"
+            - "${base-path}/internal/replication/inspection/**"
+            - "${base-path}/internal/replication/keyformat/**"
+            - "${base-path}/internal/replication/slotname/**"
+            - "${base-path}/internal/replication/tablepattern/**"
+            - "${base-path}/internal/replication/taskreason/**"
+            - "!${base-path}/api/internal/apitest/*.go"
+            - "!$test"
+          allow:
+            - github.com/weir-project/weir/internal/replication/feeduri$
+            - github.com/weir-project/weir/internal/replication/health$
+            - github.com/weir-project/weir/internal/replication/inspection$
+            - github.com/weir-project/weir/internal/replication/keyformat$
+            - github.com/weir-project/weir/internal/replication/slotname$
+            - github.com/weir-project/weir/internal/replication/tablepattern$
+            - github.com/weir-project/weir/internal/replication/taskreason$
+          deny:
+            - {pkg: github.com/weir-project/weir/dispatcher$, desc: only agents link the replication runtime}
+            - {pkg: github.com/weir-project/weir/dispatcher/keycode, desc: only agents link the replication runtime}
+            - {pkg: github.com/weir-project/weir/dispatcher/schema, desc: only agents link the replication runtime}
+            - {pkg: github.com/weir-project/weir/dispatcher/sink, desc: only agents link the replication runtime}
+            - {pkg: github.com/weir-project/weir/dispatcher/source, desc: only agents link the replication runtime}
+            - {pkg: github.com/weir-project/weir/internal/replication, desc: only agents link the replication runtime}
+        client-links-no-changefeed-health: # the client and all packages of api/internal that it needs
+          list-mode: lax
+          files:
+            - "${base-path}/api/client/**"
+            - "${base-path}/api/internal/apierror/**"
+            - "${base-path}/api/internal/commands/**"
+            - "${base-path}/api/internal/conns/**"
+            - "${base-path}/api/internal/nodewire/**"
+            - "${base-path}/api/internal/outcome/**"
+            - "${base-path}/api/internal/replication/planning/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/internal/replication/health, desc: every worker links the client}
+            - {pkg: github.com/weir-project/weir/internal/replication/inspection, desc: every worker links the client}
+            - {pkg: github.com/weir-project/weir/internal/replication/keyformat, desc: every worker links the client}
+        shards-import-no-replication:
+          list-mode: lax
+          files:
+            - "${base-path}/shards/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/dispatcher$, desc: groups and replication share only the core}
+            - {pkg: github.com/weir-project/weir/dispatcher/address, desc: groups and replication share only the core}
+            - {pkg: github.com/weir-project/weir/dispatcher/keycode, desc: groups and replication share only the core}
+            - {pkg: github.com/weir-project/weir/dispatcher/schema, desc: groups and replication share only the core}
+            - {pkg: github.com/weir-project/weir/internal/replication, desc: groups and replication share only the core}
         shards-link-no-raft-or-driver:
           list-mode: lax
           files:
@@ -537,7 +594,7 @@ linters:
           files:
             - "!${base-path}/internal/testing/**"
             - "!${base-path}/api/internal/apitest/*.go"
-            - "!${base-path}/dispatcher/sink/internal/sinktest/*.go"
+            - "!${base-path}/internal/replication/sinktest/*.go"
             - "!${base-path}/raftnode/raftnodetest/*.go"
             - "!${base-path}/shards/shardstest/*.go"
             - "!${base-path}/jepsen/**"
@@ -639,7 +696,7 @@ linters:
   exclusions:
     generated: strict
     rules:
-      - path: (_test\.go$|^dispatcher/sink/internal/sinktest/|^internal/testing/(cluster|process)/)
+      - path: (_test\.go$|^internal/replication/sinktest/|^internal/testing/(cluster|process)/)
         linters: [exhaustive, funlen, gocognit, gochecknoglobals, gosec, forbidigo, noctx]
       - path: _test\.go$ # tests build short strings
         linters: [modernize]

@@ -9,10 +9,10 @@ import (
 
 	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/outcome"
-	"github.com/weir-project/weir/api/internal/planning"
+	"github.com/weir-project/weir/api/internal/replication/planning"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/slotname"
+	"github.com/weir-project/weir/internal/replication/slotname"
 )
 
 // LocalPlanning configures [Client.PlanLocally].

@@ -21,7 +21,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/slotname"
+	"github.com/weir-project/weir/internal/replication/slotname"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/replication/health"
 )
 
 func TestOnlyTheNamedAgentChecksItsAccess(t *testing.T) {

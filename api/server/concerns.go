@@ -12,10 +12,10 @@ import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/replication/health"
 )
 
-// The rules for changefeeds and groups are in internal/health, because their health has the same source as their concerns. Servers,
+// The rules for changefeeds and groups are in internal/replication/health, because their health has the same source as their concerns. Servers,
 // nodes and operators have only concerns, and their rules are in this package. The metric weir_concerns exports the whole list.
 
 const (

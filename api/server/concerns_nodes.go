@@ -9,8 +9,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/connector/taskreason"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

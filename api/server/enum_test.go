@@ -9,7 +9,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/slotname"
+	"github.com/weir-project/weir/internal/replication/slotname"
 )
 
 // The server converts enums by value, so both sides must define exactly the same values.

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health/grouphealth"
+	"github.com/weir-project/weir/internal/grouphealth"
 )
 
 // contactSource is an optional extension of SoftState.

@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health"
-	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // inspectedState stands in for the leader's loop: it records inspections, and derives health from them.

@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/replication/health"
 )
 
 // These keep responses within the size limit of a message.

@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/jobs"
+	"github.com/weir-project/weir/api/internal/replication/jobs"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )

@@ -9,14 +9,14 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/nodewire"
-	"github.com/weir-project/weir/api/internal/reconciler"
-	"github.com/weir-project/weir/api/internal/taskboard"
-	"github.com/weir-project/weir/api/internal/verification"
+	"github.com/weir-project/weir/api/internal/replication/reconciler"
+	"github.com/weir-project/weir/api/internal/replication/taskboard"
+	"github.com/weir-project/weir/api/internal/replication/verification"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/feeduri"
-	"github.com/weir-project/weir/internal/connector/verify"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/replication/feeduri"
+	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 const (
@@ -114,7 +114,7 @@ func (s *Server) lacking(ctx context.Context, view *fsm.View, name string, at fs
 	if !result.GetSlice().GetTemporary() && !s.reconciler.MayRepair(ctx, feed.ID, found.GetTable()) {
 		return "", 0, apierror.TaskFailure(health.ReasonTableSkipped, "%s (%s)", lacks, found.GetReason())
 	}
-	if h := s.healthToProto(ctx, view, feed); h.GetReason() != "" && found.GetReason() == verify.ReasonBehind {
+	if h := s.healthToProto(ctx, view, feed); h.GetReason() != "" && found.GetReason() == taskreason.SinkBehind {
 		lacks += "; " + h.GetReason() + ": " + h.GetDetail()
 	}
 	return lacks, sinkPollPeriod, verification.CheckRunning(view, feed)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/replication/health"
 )
 
 // fakeChecker answers for the nodes. A check finds the conditions at its start, and takes a time that differs between nodes.

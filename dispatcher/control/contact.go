@@ -5,7 +5,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health/grouphealth"
+	"github.com/weir-project/weir/internal/grouphealth"
 )
 
 // A worker's lease is long, so that its shards outlast an election. The leader cannot reassign them any sooner, but it need not

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/replication/health"
 )
 
 type countingViewer struct {

@@ -11,8 +11,8 @@
 //	05   NULL                       none
 //	10   boolean                    00 or 01
 //	20   integer types              8 bytes, big endian, sign bit flipped
-//	28   numeric, decimal           class, then exponent and digits (see decimal.go)
-//	30   real, double precision     8 bytes, IEEE order (see float.go)
+//	28   numeric, decimal           class, then exponent and digits
+//	30   real, double precision     8 bytes, IEEE order
 //	40   text and any other type    the text, 00 as 00 FF, then 00 01
 //	48   bytea and other binary     the bytes, 00 as 00 FF, then 00 01
 //

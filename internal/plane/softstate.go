@@ -8,9 +8,9 @@ import (
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health"
-	"github.com/weir-project/weir/internal/health/grouphealth"
-	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/internal/grouphealth"
+	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // softState exposes the leader's unreplicated state to the API.

@@ -8,8 +8,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/taskreason"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 // RejectedError wraps the verdict of a rejected request, which changed nothing.
@@ -49,7 +48,7 @@ func RejectedAt(reason fsm.Reason, facts fsm.Facts, index uint64) error {
 // Classify returns a verdict's status code and class. Most failures at a source or sink mean an invalid request.
 func Classify(v fsm.Verdict) (codes.Code, outcome.Class) {
 	switch v.Code() {
-	case taskreason.NoAgent, taskreason.SlotInUse, taskreason.NotComparable, health.ReasonTableSkipped:
+	case taskreason.NoAgent, taskreason.SlotInUse, taskreason.NotComparable, taskreason.TableSkipped:
 		return codes.FailedPrecondition, outcome.Rejected
 	case taskreason.SourceError, taskreason.Incomplete:
 		return codes.FailedPrecondition, outcome.Fault

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/taskreason"
+	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 // Agent plays a node's part in the task protocol: it polls the leader, runs each task, and reports the result.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/internal/connector/redact"
+	"github.com/weir-project/weir/internal/redact"
 )
 
 // Limits of a whole message. A value is a string, a nested message or an element of a list.

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/feeduri"
+	"github.com/weir-project/weir/internal/replication/feeduri"
 )
 
 // NeedsAgent reports whether an agent takes part in deciding a request. That is so for three kinds of request:

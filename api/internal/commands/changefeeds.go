@@ -5,8 +5,8 @@ import (
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/feeduri"
-	"github.com/weir-project/weir/internal/connector/taskreason"
+	"github.com/weir-project/weir/internal/replication/feeduri"
+	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 // ChangefeedNamed returns a changefeed, or an UNKNOWN_CHANGEFEED rejection.

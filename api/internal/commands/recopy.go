@@ -4,8 +4,8 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/feeduri"
-	"github.com/weir-project/weir/internal/connector/taskreason"
+	"github.com/weir-project/weir/internal/replication/feeduri"
+	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 // Recopy returns the command of a resume that copies all tables again. It still lacks its position, which comes from a new slot.

@@ -7,8 +7,8 @@ import (
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/internal/labels"
+	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // Changefeed renders a changefeed without its health.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/replication/keyformat"
 )
 
 // Notation prints a changefeed's keys as tuples and, if its source is PostgreSQL, its positions with their LSN.
@@ -31,7 +31,7 @@ func KeyText(key string) string {
 	if key == "" {
 		return ""
 	}
-	return keycode.Describe(key)
+	return keyformat.Describe(key)
 }
 
 // Span renders a span, with its bounds also as text.

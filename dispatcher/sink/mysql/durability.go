@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/weir-project/weir/internal/connector/preflight"
+	"github.com/weir-project/weir/internal/replication/preflight"
 )
 
 // checkDurability warns of global settings with which the server can lose an acknowledged commit in a crash. That includes

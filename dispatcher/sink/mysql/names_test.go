@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/sink/internal/sinktest"
+	"github.com/weir-project/weir/internal/replication/sinktest"
 )
 
 func TestKeysOfManyColumns(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/connector/preflight"
+	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

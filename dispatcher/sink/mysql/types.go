@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher/keycode"
-	"github.com/weir-project/weir/internal/connector/pgtype"
+	"github.com/weir-project/weir/internal/replication/pgtype"
 )
 
 // kind is the storage class of a source type.

@@ -9,7 +9,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/weir-project/weir/dispatcher/address"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // Scheme is the URI scheme of this sink.

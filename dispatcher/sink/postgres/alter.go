@@ -10,7 +10,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/schema/cast"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // columns implements [replica.Columns].

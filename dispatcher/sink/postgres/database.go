@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 const noTimeouts = "SELECT set_config('statement_timeout', '0', true), set_config('lock_timeout', '0', true)"

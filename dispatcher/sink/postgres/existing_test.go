@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
-	"github.com/weir-project/weir/dispatcher/sink/internal/sinktest"
+	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/internal/replication/sinktest"
 )
 
 func TestGeneratedColumnsAreLeftToTheSink(t *testing.T) { sinktest.GeneratedColumns(t, newFixture(t)) }

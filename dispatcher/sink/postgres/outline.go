@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // outlinesQuery gives each table a version, which consists of the ids of the transactions that have written its catalog rows.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // partitions implements [replica.Partitions].

@@ -1,8 +1,8 @@
 package postgres
 
 import (
-	"github.com/weir-project/weir/internal/connector/libpq"
-	"github.com/weir-project/weir/internal/connector/verify"
+	"github.com/weir-project/weir/internal/replication/libpq"
+	"github.com/weir-project/weir/internal/replication/verify"
 )
 
 // Text implements [replica.TextSession].

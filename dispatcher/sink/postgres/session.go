@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
-	"github.com/weir-project/weir/internal/connector/libpq"
+	"github.com/weir-project/weir/internal/replication/libpq"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // session implements [replica.Session].

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/connector/slotname"
+	"github.com/weir-project/weir/internal/replication/slotname"
 )
 
 // A changefeed that wrote to its own source would overwrite the application's rows with older ones, or empty its tables for

@@ -8,10 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/connector/pgkey"
-	"github.com/weir-project/weir/internal/connector/pgtype"
+	"github.com/weir-project/weir/internal/replication/pgkey"
+	"github.com/weir-project/weir/internal/replication/pgtype"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // tables implements [replica.Tables].

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher/keycode"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
-	"github.com/weir-project/weir/internal/connector/pgtype"
+	"github.com/weir-project/weir/internal/replication/pgtype"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // sourceType is a parsed catalog type name.

@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher/address"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
-	"github.com/weir-project/weir/internal/connector/libpq"
+	"github.com/weir-project/weir/internal/replication/libpq"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // Scheme is the URI scheme of this sink.

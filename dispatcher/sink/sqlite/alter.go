@@ -8,8 +8,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/schema/cast"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
-	"github.com/weir-project/weir/internal/connector/pgtype"
+	"github.com/weir-project/weir/internal/replication/pgtype"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // columns implements [replica.Columns].

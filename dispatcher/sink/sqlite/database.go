@@ -8,9 +8,9 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/keycode"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/connector/pgtype"
+	"github.com/weir-project/weir/internal/replication/pgtype"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 const defaultSchema = "public"

@@ -9,8 +9,8 @@ import (
 	codes "modernc.org/sqlite/lib"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // Reason codes of this sink, used in [Error] and [dispatcher.StopError].

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/sink/internal/sinktest"
 	_ "github.com/weir-project/weir/internal/oneprocessor"
+	"github.com/weir-project/weir/internal/replication/sinktest"
 )
 
 // roleHold is a process that holds the write lock until it is killed.

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/connector/preflight"
+	"github.com/weir-project/weir/internal/replication/preflight"
+	"github.com/weir-project/weir/internal/replication/replica"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

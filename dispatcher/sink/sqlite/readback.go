@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/connector/verify"
+	"github.com/weir-project/weir/internal/replication/verify"
 )
 
 // ReadBack calls use with read access to the file, for a comparison with the source. It writes nothing, and fails if this

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/connector/libpq"
+	"github.com/weir-project/weir/internal/replication/libpq"
 )
 
 // Callers borrow a connection of the pool through one of these methods, all of which translate the error that they return:

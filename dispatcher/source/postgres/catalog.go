@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/catalog"
+	"github.com/weir-project/weir/internal/replication/catalog"
 )
 
 // The event triggers say what happens to the tables, but they can be switched off, and the WAL with their messages can be lost. A

@@ -12,7 +12,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/connector/neterror"
+	"github.com/weir-project/weir/internal/replication/neterror"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/preflight"
-	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/internal/replication/inspection"
+	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/internal/replication/inspection"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

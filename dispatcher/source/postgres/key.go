@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // A table's key is its primary key. A table without one can use the index of REPLICA IDENTITY USING INDEX instead, if package

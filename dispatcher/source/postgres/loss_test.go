@@ -12,9 +12,9 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // untilStop reads until the reader fails.

@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/connector/libpq"
-	"github.com/weir-project/weir/internal/connector/preflight"
+	"github.com/weir-project/weir/internal/replication/libpq"
+	"github.com/weir-project/weir/internal/replication/preflight"
 )
 
 // Needs is what a changefeed needs from its source.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weir-project/weir/internal/connector/preflight"
+	"github.com/weir-project/weir/internal/replication/preflight"
 )
 
 // checkPlugin checks what the changefeed's output plug-in needs.

@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/preflight"
+	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

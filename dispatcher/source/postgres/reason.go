@@ -12,10 +12,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/connector/libpq"
-	"github.com/weir-project/weir/internal/connector/neterror"
+	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/internal/replication/libpq"
+	"github.com/weir-project/weir/internal/replication/neterror"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

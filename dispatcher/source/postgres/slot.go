@@ -13,7 +13,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/slotname"
+	"github.com/weir-project/weir/internal/replication/slotname"
 )
 
 // A changefeed's dispatchers run on several agents, each at its own position, and a new placement may have to start

@@ -14,10 +14,10 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/pgkey"
-	"github.com/weir-project/weir/internal/connector/pgtype"
+	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/internal/replication/pgkey"
+	"github.com/weir-project/weir/internal/replication/pgtype"
 )
 
 var (

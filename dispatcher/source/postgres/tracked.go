@@ -12,8 +12,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // pgoutput sends one sequence of messages for all tables of a changefeed. A dispatcher needs the transactions of just one

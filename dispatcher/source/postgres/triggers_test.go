@@ -15,7 +15,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/internal/replication/inspection"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

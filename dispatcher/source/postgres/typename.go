@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher/keycode"
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
-	"github.com/weir-project/weir/internal/connector/pgtype"
+	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/internal/replication/pgtype"
 )
 
 // firstUserOID is the lowest oid of an object that initdb did not create.

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/weir-project/weir/internal/connector/catalog"
+	"github.com/weir-project/weir/internal/replication/catalog"
 )
 
 // A schema change that bypasses the event triggers leaves two kinds of evidence in the catalog.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/address"
-	"github.com/weir-project/weir/internal/connector/libpq"
+	"github.com/weir-project/weir/internal/replication/libpq"
 )
 
 // Scheme is the URI scheme of this source.

@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // maxRenames bounds the chain of renames that columnsBefore follows.

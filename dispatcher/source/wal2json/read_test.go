@@ -12,8 +12,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/keycode"
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 func TestTransactionsOfOneTableInOrder(t *testing.T) {

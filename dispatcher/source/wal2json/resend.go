@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // resendFilter drops the lines that the server sends again after pg_recvlogical has reconnected. The server restarts at its

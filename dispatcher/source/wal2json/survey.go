@@ -10,8 +10,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // KeyColumn is a column of a primary key as the log declares it.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/keycode"
-	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // TestSurveyOfTheShopLog compares with the counts that the log was published with.

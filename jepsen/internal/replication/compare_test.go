@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/connector/pgkey"
+	"github.com/weir-project/weir/internal/replication/pgkey"
 )
 
 // layout describes a table, which is named "table" in schema public and "schema.table" elsewhere.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/cmd/weir/internal/configfile"
-	"github.com/weir-project/weir/internal/connector/redact"
+	"github.com/weir-project/weir/internal/redact"
 )
 
 // Tail returns the last whole lines of a log, up to MaxFile bytes.

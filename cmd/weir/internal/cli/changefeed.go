@@ -11,10 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/position"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/feeduri"
+	"github.com/weir-project/weir/internal/replication/feeduri"
+	"github.com/weir-project/weir/internal/replication/position"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

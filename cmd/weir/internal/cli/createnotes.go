@@ -10,16 +10,16 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/position"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/cmd/weir/internal/tasks"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/connector/preflight"
-	"github.com/weir-project/weir/internal/connector/tablepattern"
 	"github.com/weir-project/weir/internal/errorcodes"
+	"github.com/weir-project/weir/internal/replication/position"
+	"github.com/weir-project/weir/internal/replication/preflight"
+	"github.com/weir-project/weir/internal/replication/tablepattern"
+	"github.com/weir-project/weir/internal/replication/tasks"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

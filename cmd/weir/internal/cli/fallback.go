@@ -9,13 +9,13 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/tasks"
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/connector/slotname"
-	"github.com/weir-project/weir/internal/connector/taskreason"
 	"github.com/weir-project/weir/internal/errorcodes"
+	"github.com/weir-project/weir/internal/replication/slotname"
+	"github.com/weir-project/weir/internal/replication/taskreason"
+	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
 // Agents normally do all work at sources and sinks. If the cluster has no agent that runs tasks, or is below feature level

@@ -7,9 +7,9 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/tasks"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/feeduri"
+	"github.com/weir-project/weir/internal/replication/feeduri"
+	"github.com/weir-project/weir/internal/replication/tasks"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/internal/connector/redact"
+	"github.com/weir-project/weir/internal/redact"
 )
 
 // withoutPasswords redacts the arguments that an error quotes. A URI in the wrong place is quoted by code that does not

@@ -10,8 +10,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/taskreason"
-	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 const cleanupPoll = 50 * time.Millisecond

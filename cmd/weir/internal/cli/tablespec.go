@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/position"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/connector/tablepattern"
+	"github.com/weir-project/weir/internal/replication/position"
+	"github.com/weir-project/weir/internal/replication/tablepattern"
 )
 
 // startNow is the --start value that skips the initial copy.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/weir-project/weir/internal/health"
-	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // sourceMetrics export the last inspection of each changefeed's PostgreSQL source.

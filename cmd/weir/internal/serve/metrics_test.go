@@ -19,10 +19,10 @@ import (
 	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/health"
-	"github.com/weir-project/weir/internal/health/grouphealth"
+	"github.com/weir-project/weir/internal/grouphealth"
 	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/replication/inspection"
 	"github.com/weir-project/weir/raftnode"
 )
 

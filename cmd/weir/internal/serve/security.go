@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/weir-project/weir/internal/connector/allowlist"
 	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/replication/allowlist"
 )
 
 // security is a process's identity and, if it uses TLS, its credentials.
