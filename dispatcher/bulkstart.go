@@ -41,14 +41,14 @@ func (s *startCounts) of(changefeed string) int {
 
 // yieldsToStarts reports whether the worker should postpone a probe, or a write without rows. The write that ends a copy is not
 // postponed, because the table is reported as copying until then.
-func (w *worker) yieldsToStarts() bool {
-	n := w.node
+func (a *assignment) yieldsToStarts() bool {
+	n := a.node
 	now := n.elapsed()
-	_, copying := w.activity.copyTime(now)
-	w.yielding.start(now)
-	if !copying && n.starting.of(w.work.Changefeed) > n.cfg.Limits.ConcurrentStarts && w.yielding.elapsed(now) < maxYield {
+	_, copying := a.activity.copyTime(now)
+	a.yielding.start(now)
+	if !copying && n.starting.of(a.work.Changefeed) > n.cfg.Limits.ConcurrentStarts && a.yielding.elapsed(now) < maxYield {
 		return true
 	}
-	w.yielding = stopwatch{}
+	a.yielding = stopwatch{}
 	return false
 }

@@ -4,13 +4,15 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime"
 )
 
-// Every change to a sink goes through worker.call. The difficulty is that a call can be delayed for any length of time, in this
+// Every change to a sink goes through sinkConn.call. The difficulty is that a call can be delayed for any length of time, in this
 // process, in the network or in the database, and must not take effect once a later owner or a later call has written the span.
 //
 //  1. A claim stores a token (epoch, claim number) over the span at the sink, and returns the position up to which the sink has
@@ -42,9 +44,9 @@ var errWorkerStopped = errors.New("the dispatcher has stopped")
 
 // attempt is the state of one sink call, shared with its allow callback.
 type attempt struct {
-	gate   *fence.Gate
-	clock  clock.Clock
-	worker *worker
+	gate  *fence.Gate
+	clock clock.Clock
+	sink  *sinkConn
 
 	mu       sync.Mutex
 	returned bool // the call has returned, so allow fails from now on
@@ -55,15 +57,15 @@ type attempt struct {
 // allow is called by the sink immediately before each side effect. The lease check comes last, to keep it as close to the
 // effect as possible.
 func (a *attempt) allow() error {
-	a.worker.activity.proceed(a.worker.node.elapsed())
+	a.sink.activity.proceed(a.sink.node.elapsed())
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.returned || a.worker.writesDisabled.Load() {
+	if a.returned || a.sink.writesDisabled.Load() {
 		a.denied = errWorkerStopped
 		return errWorkerStopped
 	}
 	at := a.clock.Now()
-	if err := a.gate.AllowIn(a.call.Opening, a.worker.margin); err != nil {
+	if err := a.gate.AllowIn(a.call.Opening, a.sink.margin); err != nil {
 		a.denied = err
 		return err
 	}
@@ -109,40 +111,40 @@ type callResult struct {
 
 // call makes one sink call, records it in the ledger, and classifies its result. It does not reach the sink while the gate is
 // closed, or if the call is a write and the gate has reopened since the last claim.
-func (w *worker) call(hard context.Context, c SinkCall, do func(ctx context.Context, a *attempt) error) callResult {
-	n := w.node
-	ctx, opening, release, err := w.inc.Gate.Bind(hard)
+func (k *sinkConn) call(hard context.Context, c SinkCall, do func(ctx context.Context, a *attempt) error) callResult {
+	n := k.node
+	ctx, opening, release, err := k.inc.Gate.Bind(hard)
 	if err != nil {
 		return callResult{resultPaused, CallRefused, err}
 	}
 	defer release()
-	if c.Kind != CallClaim && opening != w.opening {
+	if c.Kind != CallClaim && opening != k.opening {
 		return callResult{resultPaused, CallRefused, fence.ErrReopened}
 	}
-	c.Node, c.Incarnation, c.Dispatcher = n.cfg.Node, w.inc.ID, w.pair.Dispatcher
-	c.Sink, c.Table, c.Span = w.work.Sink, w.table().table, w.work.Span
-	c.Token, c.Opening, c.Begun = Token{w.pair.Epoch, w.claimed}, opening, n.cfg.Clock.Now()
+	c.Node, c.Incarnation, c.Dispatcher = n.cfg.Node, k.inc.ID, k.pair.Dispatcher
+	c.Sink, c.Table, c.Span = k.work.Sink, k.table().table, k.work.Span
+	c.Token, c.Opening, c.Begun = Token{k.pair.Epoch, k.claimed}, opening, n.cfg.Clock.Now()
 	if n.cfg.Ledger != nil {
 		n.cfg.Ledger.Attempt(c)
 	}
-	a := &attempt{gate: w.inc.Gate, clock: n.cfg.Clock, worker: w, call: c}
-	unguard := w.guardCall(ctx)
+	a := &attempt{gate: k.inc.Gate, clock: n.cfg.Clock, sink: k, call: c}
+	unguard := k.guardCall(ctx)
 	err = do(ctx, a)
 	unguard()
 	c, denied := a.close(err)
 	if c.Kind == CallClaim && err == nil {
-		w.opening = opening
+		k.opening = opening
 	}
 	if n.cfg.Ledger != nil {
 		n.cfg.Ledger.Outcome(c)
 	}
-	w.countCall(c)
-	return callResult{w.classify(hard, ctx, err, denied), c.Outcome, err}
+	k.countCall(c)
+	return callResult{k.classify(hard, ctx, err, denied), c.Outcome, err}
 }
 
 // guardCall aborts the process if a call is still running Limits.CloseBound after the lease lapsed.
-func (w *worker) guardCall(ctx context.Context) (unguard func()) {
-	n := w.node
+func (k *sinkConn) guardCall(ctx context.Context) (unguard func()) {
+	n := k.node
 	returned, watched := make(chan struct{}), make(chan struct{})
 	cancel := context.AfterFunc(ctx, func() {
 		defer close(watched)
@@ -154,7 +156,7 @@ func (w *worker) guardCall(ctx context.Context) (unguard func()) {
 		select {
 		case <-returned:
 		case <-timer.C():
-			n.runtime.Abort(w.overdueMessage("the closing of the gate"))
+			n.runtime.Abort(k.overdueMessage("the closing of the gate"))
 			<-returned
 		}
 	})
@@ -167,20 +169,20 @@ func (w *worker) guardCall(ctx context.Context) (unguard func()) {
 }
 
 // countCall updates the counters, and records whether the call may still take effect after it has returned.
-func (w *worker) countCall(c SinkCall) {
-	w.node.count(func(s *Counters) { s.add(c) })
-	w.recordSlack(&c)
+func (k *sinkConn) countCall(c SinkCall) {
+	k.node.count(func(s *Counters) { s.add(c) })
+	k.recordSlack(&c)
 	if fenced, ok := errors.AsType[*FencedError](c.Err); ok {
-		w.node.runtime.ObserveGeneration(fenced.Found.Epoch.Generation())
+		k.node.runtime.ObserveGeneration(fenced.Found.Epoch.Generation())
 	}
-	if c.Outcome == CallUnknown && w.margin > 0 {
-		w.inDoubtSince = &c.Returned
+	if c.Outcome == CallUnknown && k.margin > 0 {
+		k.inDoubtSince = &c.Returned
 	}
 }
 
 // classify maps the errors of a call to the next action. bound is the context that the call had, and denied the last error of
 // its allow function. Both are consulted because a sink may wrap or replace the error that made it give up.
-func (w *worker) classify(hard, bound context.Context, err, denied error) result {
+func (k *sinkConn) classify(hard, bound context.Context, err, denied error) result {
 	var (
 		stop    *StopError
 		fenced  *FencedError
@@ -191,7 +193,7 @@ func (w *worker) classify(hard, bound context.Context, err, denied error) result
 		return resultDone
 	case errors.As(err, &fenced), errors.As(err, &claimed), errors.As(err, &stop):
 		return resultEnd
-	case hard.Err() != nil, w.writesDisabled.Load():
+	case hard.Err() != nil, k.writesDisabled.Load():
 		return resultHalted
 	case errors.Is(denied, fence.ErrMargin):
 		return resultMargin
@@ -225,50 +227,21 @@ func (c *Counters) add(call SinkCall) {
 	}
 }
 
-// claim waits for the gate, writes the next fencing token over the span, and resumes from the position that the sink
-// returns.
-func (w *worker) claim(hard, soft context.Context) *exitStatus {
-	for {
-		if _, err := w.inc.Gate.WaitOpen(soft); err != nil {
-			return stopped()
-		}
-		if err := w.awaitEffect(soft); err != nil {
-			return stopped()
-		}
-		w.claimed++
-		w.opening = 0
-		w.updateStatus(func(s *WorkerStatus) { s.Claim = w.claimed })
-		var resumed Resumed
-		c := w.call(hard, SinkCall{Kind: CallClaim}, func(ctx context.Context, a *attempt) error {
-			var err error
-			resumed, err = w.claimAtSink(ctx, Token{w.pair.Epoch, w.claimed}, a.allow)
-			a.setResume(resumed.Position)
-			return err
-		})
-		if c.result == resultDone {
-			return w.resumeAt(soft, resumed)
-		}
-		if end := w.handleFailure(soft, CallClaim, c); end != nil {
-			return end
-		}
-	}
-}
-
 // handleFailure reacts to a failed call: it waits for the gate, a renewal or a backoff, and notes whether a new claim is
 // needed. It returns nil if the caller should retry.
-func (w *worker) handleFailure(soft context.Context, kind CallKind, c callResult) *exitStatus {
+func (k *sinkConn) handleFailure(soft context.Context, kind CallKind, c callResult) *exitStatus {
 	switch c.result {
 	case resultPaused:
-		w.opening = 0
-		if _, err := w.inc.Gate.WaitOpen(soft); err != nil {
+		k.opening = 0
+		if _, err := k.inc.Gate.WaitOpen(soft); err != nil {
 			return stopped()
 		}
 		return nil
 	case resultMargin:
-		return w.awaitRenewal(soft)
+		return k.awaitRenewal(soft)
 	case resultRetry:
-		w.opening = 0
-		return w.backOff(soft, kind, c.err)
+		k.opening = 0
+		return k.backOff(soft, kind, c.err)
 	case resultEnd:
 		return exitStatusOf(c.err, ReasonSink)
 	case resultDone:
@@ -278,4 +251,43 @@ func (w *worker) handleFailure(soft context.Context, kind CallKind, c callResult
 	default:
 		return stopped()
 	}
+}
+
+// hasClaim reports whether the latest claim has succeeded, and the gate has been open ever since.
+func (k *sinkConn) hasClaim() bool { return k.opening != 0 && k.opening == k.inc.Gate.State().Opening }
+
+// nextToken gives up the latest claim, and returns the token for a new one.
+func (k *sinkConn) nextToken() Token {
+	k.claimed++
+	k.opening = 0
+	k.updateStatus(func(s *WorkerStatus) { s.Claim = k.claimed })
+	return Token{k.pair.Epoch, k.claimed}
+}
+
+// backOff sleeps before a retry, or fails the placement if Limits.Retries is exceeded.
+func (k *sinkConn) backOff(soft context.Context, kind CallKind, err error) *exitStatus {
+	limits := &k.node.cfg.Limits
+	reason, text := explain(err, ReasonSink)
+	k.activity.fail(k.node.elapsed(), reason, noderuntime.TruncateDetail(text))
+	k.updateStatus(func(s *WorkerStatus) { s.LastError = noderuntime.TruncateDetail(err.Error()) })
+	switch {
+	case k.failures < limits.Retries:
+		k.failures++
+		k.log.Warn("sink call failed; retrying", "call", kind.String(), "failures", k.failures, "error", err)
+	case !errors.Is(err, ErrSinkLocked):
+		return failed(reason, text)
+	}
+	key := k.pair.Epoch.String()
+	if clock.Sleep(soft, k.node.cfg.Timers, noderuntime.Backoff(key, k.failures, limits.BackoffMin, limits.BackoffMax)) != nil {
+		return stopped()
+	}
+	return nil
+}
+
+// awaitRenewal sleeps briefly when too little of the lease remains for a write to an unfenced sink.
+func (k *sinkConn) awaitRenewal(soft context.Context) *exitStatus {
+	if clock.Sleep(soft, k.node.cfg.Timers, max(k.inc.Timing.Heartbeat/4, time.Millisecond)) != nil {
+		return stopped()
+	}
+	return nil
 }

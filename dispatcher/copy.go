@@ -2,42 +2,93 @@ package dispatcher
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/noderuntime"
 )
 
-// startCopy records and logs the start of the span's initial copy, unless it is in progress.
-func (w *worker) startCopy() {
-	if w.activity.startCopy(w.node.elapsed()) {
-		w.logCopy("copy started")
+// spanCopy knows whether the span is being copied or skipped, from the gaps that the sink has recorded for it.
+type spanCopy struct {
+	*assignment
+	sink *sinkConn
+
+	tracker  CopyTracker // the writer, if copies are tracked
+	gaps     []Gap       // the span's gaps as of the time when the source was opened
+	gapTimer clock.Timer // see gapCheckDue
+	copied   int         // rows read by the copy
+	staging  stagedCopy
+}
+
+// start records and logs the start of the span's initial copy, unless it is in progress.
+func (c *spanCopy) start() {
+	if c.activity.startCopy(c.node.elapsed()) {
+		c.logCopy("copy started")
 	}
 }
 
-// finishCopy ends the copy, if one is in progress. Call it once the sink has a transaction that follows the copy.
-func (w *worker) finishCopy() {
-	now := w.node.elapsed()
-	if took, copying := w.activity.copyTime(now); copying {
-		w.activity.finishCopy(now)
-		w.logCopy("copy finished", "rows", w.copied, "duration", took.Round(time.Millisecond))
-		w.copied = 0
-		w.updateStatus(func(s *WorkerStatus) { s.CopiedRows, s.CopyTotal = 0, 0 })
+// finish ends the copy, if one is in progress. Call it once the sink has a transaction that follows the copy.
+func (c *spanCopy) finish() {
+	now := c.node.elapsed()
+	if took, copying := c.activity.copyTime(now); copying {
+		c.activity.finishCopy(now)
+		c.logCopy("copy finished", "rows", c.copied, "duration", took.Round(time.Millisecond))
+		c.copied = 0
+		c.updateStatus(func(s *WorkerStatus) { s.CopiedRows, s.CopyTotal = 0, 0 })
 	}
 }
 
-// logInterruptedCopy logs a copy that ends with its placement.
-func (w *worker) logInterruptedCopy(end *exitStatus) {
-	if took, copying := w.activity.copyTime(w.node.elapsed()); copying {
+// logInterrupted logs a copy that ends with its placement.
+func (c *spanCopy) logInterrupted(end *exitStatus) {
+	if took, copying := c.activity.copyTime(c.node.elapsed()); copying {
 		next := "restarts from the first row"
-		if w.tracker != nil {
+		if c.tracker != nil {
 			next = "resumes after the last row written"
 		}
-		w.logCopy("copy interrupted; it moves with the dispatcher and "+next,
-			"rows", w.copied, "duration", took.Round(time.Millisecond), "reason", cmp.Or(end.reason, "stopped"))
+		c.logCopy("copy interrupted; it moves with the dispatcher and "+next,
+			"rows", c.copied, "duration", took.Round(time.Millisecond), "reason", cmp.Or(end.reason, "stopped"))
 	}
 }
 
-func (w *worker) logCopy(message string, fields ...any) {
-	work := w.work
-	w.log.With("changefeed", hclog.Quote(work.Changefeed), "table", hclog.Quote(w.table().table.String())).Info(message, fields...)
+func (c *spanCopy) logCopy(message string, fields ...any) {
+	work := c.work
+	c.log.With("changefeed", hclog.Quote(work.Changefeed), "table", hclog.Quote(c.table().table.String())).Info(message, fields...)
+}
+
+func (c *spanCopy) readGaps(ctx context.Context) ([]Gap, *exitStatus) {
+	if c.tracker == nil || c.work.Trigger {
+		return nil, nil
+	}
+	for {
+		gaps, err := c.tracker.Gaps(ctx)
+		if err == nil {
+			return c.noteStaging(gaps), nil
+		}
+		if ctx.Err() != nil {
+			return nil, stopped()
+		}
+		if end := c.sink.backOff(ctx, CallClaim, fmt.Errorf("read the sink's gaps: %w", err)); end != nil {
+			return nil, end
+		}
+	}
+}
+
+// reportGaps publishes the gaps with which the source was opened.
+func (c *spanCopy) reportGaps() {
+	if c.tracker == nil {
+		return
+	}
+	skip := SkipOf(c.gaps)
+	c.updateStatus(func(s *WorkerStatus) {
+		s.SkipReason, s.SkipDetail = "", ""
+		if skip != nil {
+			s.SkipReason, s.SkipDetail = skip.Reason, noderuntime.TruncateDetail(skip.Detail)
+		} else if len(c.gaps) > 0 {
+			s.CopiedRows = c.gaps[0].Rows
+		}
+	})
 }

@@ -10,8 +10,8 @@ type EnumReader interface {
 }
 
 // enumLabels binds the reader's EnumLabels to a sink call. It returns nil if the reader has none.
-func (w *worker) enumLabels(ctx context.Context) func() (map[string][]string, error) {
-	r, ok := w.prefetch.reader.(EnumReader)
+func (b *batcher) enumLabels(ctx context.Context) func() (map[string][]string, error) {
+	r, ok := b.prefetch.reader.(EnumReader)
 	if !ok {
 		return nil
 	}

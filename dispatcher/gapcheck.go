@@ -14,34 +14,34 @@ import (
 const gapCheckPeriod = 15 * time.Second
 
 // gapCheckDue returns a channel that fires when checkForGaps should run. It is nil for a worker that cannot have gaps.
-func (w *worker) gapCheckDue() <-chan time.Time {
-	if w.tracker == nil || w.work.Trigger {
+func (c *spanCopy) gapCheckDue() <-chan time.Time {
+	if c.tracker == nil || c.work.Trigger {
 		return nil
 	}
-	if w.gapTimer == nil {
-		w.gapTimer = w.node.cfg.Timers.NewTimer(gapCheckPeriod)
+	if c.gapTimer == nil {
+		c.gapTimer = c.node.cfg.Timers.NewTimer(gapCheckPeriod)
 	}
-	return w.gapTimer.C()
+	return c.gapTimer.C()
 }
 
 // checkForGaps reopens the source if the span has a gap although the worker is neither copying nor skipping it.
-func (w *worker) checkForGaps(soft context.Context) *exitStatus {
-	w.gapTimer.Reset(gapCheckPeriod)
-	w.staging.due = true
-	if _, copying := w.activity.copyTime(w.node.elapsed()); copying || SkipOf(w.gaps) != nil {
+func (r *replicator) checkForGaps(soft context.Context) *exitStatus {
+	r.copy.gapTimer.Reset(gapCheckPeriod)
+	r.copy.staging.due = true
+	if _, copying := r.activity.copyTime(r.node.elapsed()); copying || SkipOf(r.copy.gaps) != nil {
 		return nil
 	}
 	// A failure must not hold up the rows or count against the placement: the next check repeats this one.
 	ctx, cancel := context.WithTimeout(soft, gapCheckPeriod)
 	defer cancel()
-	gaps, err := w.tracker.Gaps(ctx)
+	gaps, err := r.copy.tracker.Gaps(ctx)
 	if err != nil {
-		w.log.Debug("cannot read the sink's gaps", "error", err)
+		r.log.Debug("cannot read the sink's gaps", "error", err)
 		return nil
 	}
-	if len(w.noteStaging(gaps)) == 0 {
+	if len(r.copy.noteStaging(gaps)) == 0 {
 		return nil
 	}
-	w.log.Warn("the sink has a gap that this dispatcher did not know of", "table", w.table().table.String())
-	return w.reopenSource(soft)
+	r.log.Warn("the sink has a gap that this dispatcher did not know of", "table", r.table().table.String())
+	return r.source.reopen(soft)
 }

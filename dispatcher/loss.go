@@ -2,13 +2,10 @@ package dispatcher
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/noderuntime"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -84,8 +81,13 @@ func refillRemedy(changefeed string) string {
 // probeEvery is how often a dispatcher that has nothing to write checks its sink.
 const probeEvery = 3 * time.Second
 
-// lossWatch is a worker's state for a [LossDetector]. It is zero for other sinks.
+// lossWatch tells a claim what the sink must have, and knows whether the worker is replaying. Without a [LossDetector] it only compares
+// the results of claims.
 type lossWatch struct {
+	*assignment
+	sink  *sinkConn
+	batch *batcher
+
 	detector   LossDetector
 	timer      clock.Timer
 	wrote      bool // since the timer last fired
@@ -102,122 +104,29 @@ func (l *lossWatch) due() <-chan time.Time {
 	return l.timer.C()
 }
 
-func (w *worker) replaying() bool { return w.Position().Less(w.loss.reached) }
+func (l *lossWatch) replaying() bool { return l.Position().Less(l.reached) }
 
 // trustIfReplayed stops reporting the sink as incomplete once it has all that it had lost.
-func (w *worker) trustIfReplayed() {
-	if !w.replaying() {
-		w.activity.trust(w.node.elapsed())
+func (l *lossWatch) trustIfReplayed() {
+	if !l.replaying() {
+		l.activity.trust(l.node.elapsed())
 	}
 }
 
-// claimAtSink makes the sink call of a claim.
-func (w *worker) claimAtSink(ctx context.Context, token Token, allow func() error) (Resumed, error) {
-	work := w.work
-	if w.loss.detector == nil {
-		resume, err := w.writer.Claim(ctx, token, work.Start, allow)
+// claim makes the sink call of a claim.
+func (l *lossWatch) claim(ctx context.Context, token Token, allow func() error) (Resumed, error) {
+	work := l.work
+	if l.detector == nil {
+		resume, err := l.sink.writer.Claim(ctx, token, work.Start, allow)
 		// Without a detector, a loss shows only if a later claim of this worker returns less than the sink had confirmed. A
 		// position below the worker's is not enough, because the sink learns of a passed barrier only with the next write.
-		lost := w.prefetch != nil && resume.Less(w.Position()) && resume.Less(w.sinkPos)
+		lost := l.batch.prefetch != nil && resume.Less(l.Position()) && resume.Less(l.batch.sinkPos)
 		return Resumed{Position: resume, Lost: lost}, err
 	}
-	w.loss.reached = w.loss.reached.Max(w.Position())
-	want := Acknowledged{Origin: work.Start, Position: w.loss.reached}
+	l.reached = l.reached.Max(l.Position())
+	want := Acknowledged{Origin: work.Start, Position: l.reached}
 	if work.Written {
 		want.Origin = work.Origin
 	}
-	return w.loss.detector.Resume(ctx, token, want, allow)
-}
-
-// replayFrom continues from the position of a sink that has lost writes.
-func (w *worker) replayFrom(soft context.Context, resume fsm.Position) *exitStatus {
-	w.log.Warn("the sink has lost writes; rereading the source", "sink has", resume.String(), "written", w.Position().String())
-	w.updateStatus(func(s *WorkerStatus) {
-		s.Positioned = true
-		if resume.Less(s.Position) {
-			s.Position = resume
-		}
-	})
-	if w.replaying() {
-		cause := fmt.Sprintf("the sink has gone back from position %v to %v, as after a failover or a restore", w.loss.reached, resume)
-		w.activity.suspect(w.node.elapsed(), ReasonSinkWentBack, advice.With(cause, "Wait: the lost changes are being written again."))
-	}
-	if w.prefetch == nil { // the worker is starting
-		return nil
-	}
-	return w.reopenSource(soft)
-}
-
-// checkReplayable rejects a schema change that the worker has passed and the sink has lost since.
-func (w *worker) checkReplayable(tx *Transaction) error {
-	if w.loss.detector == nil || tx.Event == nil || w.lastBarrier.Less(tx.Position) || !w.sinkPos.Less(tx.Position) {
-		return nil
-	}
-	return SinkLostCommits(w.work.Changefeed, fmt.Sprintf("the schema change at %v cannot be replayed", tx.Position))
-}
-
-// probeIfIdle checks the sink unless a write has done so recently.
-func (w *worker) probeIfIdle(hard, soft context.Context) *exitStatus {
-	w.loss.timer.Reset(probeEvery)
-	wrote := w.loss.wrote
-	w.loss.wrote = false
-	if wrote || w.yieldsToStarts() {
-		return nil
-	}
-	return w.probe(hard, soft)
-}
-
-// probe checks the sink. After any error it claims again, which finds out what the sink has and may reopen the source.
-func (w *worker) probe(hard, soft context.Context) *exitStatus {
-	n := w.node
-	w.activity.write(n.elapsed(), n.cfg.Wall(), nil)
-	identified, err := w.loss.detector.Probe(soft)
-	switch {
-	case soft.Err() != nil:
-		return stopped()
-	case err == nil:
-		w.loss.identified = identified
-		w.failures = 0
-		w.clearLastError()
-	default:
-		if end := w.backOff(soft, CallClaim, fmt.Errorf("check the sink: %w", err)); end != nil {
-			return end
-		}
-		if end := w.claim(hard, soft); end != nil {
-			return end
-		}
-	}
-	w.activity.done(n.elapsed())
-	return nil
-}
-
-func (w *worker) clearLastError() {
-	if w.status().LastError != "" {
-		w.updateStatus(func(s *WorkerStatus) { s.LastError = "" })
-	}
-}
-
-// awaitIdentity keeps a new span from writing until the trigger has claimed in the same sink. One URI can name different
-// databases on different hosts, and two agents would otherwise each fill their own SQLite file.
-//
-// The worker has been reported as running before this wait. The scheduler limits concurrent starts and may place the trigger
-// last, so spans that waited while starting could keep the trigger from ever starting.
-func (w *worker) awaitIdentity(hard, soft context.Context) *exitStatus {
-	n := w.node
-	began := n.elapsed()
-	for attempt := 1; w.loss.detector != nil && !w.loss.identified; attempt++ {
-		delay := noderuntime.Backoff(w.pair.Epoch.String(), attempt, 5*time.Millisecond, time.Second)
-		if clock.Sleep(soft, n.cfg.Timers, delay) != nil {
-			return stopped()
-		}
-		if end := w.probe(hard, soft); end != nil {
-			return end
-		}
-		if n.elapsed()-began >= stallAfter {
-			w.activity.suspect(n.elapsed(), ReasonSinkReplaced, advice.With(
-				"the sink that node "+string(n.cfg.Node)+" sees has no record of the changefeed, which the trigger dispatcher writes when it starts",
-				"If the trigger is running, give every agent the same sink: a SQLite file must be on one host."))
-		}
-	}
-	return nil
+	return l.detector.Resume(ctx, token, want, allow)
 }

@@ -37,9 +37,9 @@ func (p *RawPage) rowCount() int {
 }
 
 // negotiateRawPages allows raw pages if both ends support them.
-func (w *worker) negotiateRawPages(reader Reader) {
+func (c *spanCopy) negotiateRawPages(reader Reader) {
 	from, reads := reader.(RawPageReader)
-	to, writes := w.tracker.(RawPageWriter)
+	to, writes := c.tracker.(RawPageWriter)
 	if reads && writes && to.AcceptsRawPages() {
 		from.AllowRawPages()
 	}

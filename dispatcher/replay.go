@@ -46,8 +46,8 @@ func tableBehind(work *fsm.Work, written fsm.Position, cause string) error {
 }
 
 // readHistory returns an empty history for a sink that keeps none.
-func (w *worker) readHistory(ctx context.Context, after fsm.Position) (History, *exitStatus) {
-	sink, ok := w.writer.(HistoryReader)
+func (k *sinkConn) readHistory(ctx context.Context, after fsm.Position) (History, *exitStatus) {
+	sink, ok := k.writer.(HistoryReader)
 	if !ok {
 		return History{}, nil
 	}
@@ -59,7 +59,7 @@ func (w *worker) readHistory(ctx context.Context, after fsm.Position) (History, 
 		if ctx.Err() != nil {
 			return History{}, stopped()
 		}
-		if end := w.backOff(ctx, CallClaim, fmt.Errorf("read the sink's history: %w", err)); end != nil {
+		if end := k.backOff(ctx, CallClaim, fmt.Errorf("read the sink's history: %w", err)); end != nil {
 			return History{}, end
 		}
 	}
@@ -67,8 +67,8 @@ func (w *worker) readHistory(ctx context.Context, after fsm.Position) (History, 
 
 // openReader opens the source. If the source has discarded the start position, it also returns the barriers that precede
 // the reader's first transaction.
-func (w *worker) openReader(ctx context.Context, source Source, spec SourceSpec, history *History) (Reader, []Transaction, error) {
-	work := w.work
+func (s *sourceConn) openReader(ctx context.Context, source Source, spec SourceSpec, history *History) (Reader, []Transaction, error) {
+	work := s.work
 	if err := history.checkSpan(work, spec.Written); err != nil {
 		if spec.Replay {
 			err = SinkLostCommits(work.Changefeed, fmt.Sprintf("a schema change of table %v was applied without them", tableOf(work)))
@@ -88,7 +88,7 @@ func (w *worker) openReader(ctx context.Context, source Source, spec SourceSpec,
 	if err != nil {
 		return nil, nil, err
 	}
-	w.log.Info("the source has discarded the start position; replaying barriers from the sink",
+	s.log.Info("the source has discarded the start position; replaying barriers from the sink",
 		"start", spec.Start.String(), "until", gap.Earliest.String(), "barriers", len(replay))
 	if removed {
 		return emptyReader{}, replay, nil
@@ -156,12 +156,12 @@ func (emptyReader) Close() error                              { return nil }
 // the restored changefeed, so it would silently go stale. Such a table shows as one that no dispatcher has claimed since the
 // restore, although the watermark has passed its position. checkUnclaimed then fails the changefeed. That happens only once,
 // because after a resume the trigger starts beyond the table's position.
-func (w *worker) checkUnclaimed(ctx context.Context, watermark fsm.Position) *exitStatus {
-	if !allBefore(w.prefetch.unclaimed, watermark) {
+func (r *replicator) checkUnclaimed(ctx context.Context, watermark fsm.Position) *exitStatus {
+	if !allBefore(r.batch.prefetch.unclaimed, watermark) {
 		return nil
 	}
-	history, end := w.readHistory(ctx, w.work.Start)
-	w.prefetch.unclaimed = history.Unclaimed
+	history, end := r.sink.readHistory(ctx, r.work.Start)
+	r.batch.prefetch.unclaimed = history.Unclaimed
 	if !allBefore(history.Unclaimed, watermark) {
 		return end
 	}

@@ -17,18 +17,18 @@ type Slack struct {
 type WriteSlack struct{ Fenced, Unfenced Slack }
 
 // recordSlack records the remaining lease time of a call that took effect or may have.
-func (w *worker) recordSlack(c *SinkCall) {
+func (k *sinkConn) recordSlack(c *SinkCall) {
 	if c.Outcome != CallAccepted && c.Outcome != CallUnknown {
 		return
 	}
-	left := w.inc.Gate.Left(c.Returned)
+	left := k.inc.Gate.Left(c.Returned)
 	// If the lease has lapsed and been renewed during the call, the call was late, but left refers to the new deadline.
-	renewed := w.inc.Gate.State().Opening != c.Opening
-	n := w.node
+	renewed := k.inc.Gate.State().Opening != c.Opening
+	n := k.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	s := &n.slack.Fenced
-	if w.margin > 0 {
+	if k.margin > 0 {
 		s = &n.slack.Unfenced
 	}
 	if renewed || left < 0 {

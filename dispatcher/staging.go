@@ -53,20 +53,20 @@ type stagedCopy struct {
 }
 
 // negotiateStaging enables staged copies if both ends support them.
-func (w *worker) negotiateStaging(source Source) {
+func (c *spanCopy) negotiateStaging(source Source) {
 	from, requests := source.(SwapRequester)
-	to, stages := w.tracker.(CopyStager)
+	to, stages := c.tracker.(CopyStager)
 	if requests && stages {
 		to.StageCopies()
-		w.staging = stagedCopy{sink: to, source: from}
+		c.staging = stagedCopy{sink: to, source: from}
 	}
 }
 
 // noteStaging publishes what the span's gaps say about a staged copy, and returns those that are not filled.
-func (w *worker) noteStaging(gaps []Gap) []Gap {
+func (c *spanCopy) noteStaging(gaps []Gap) []Gap {
 	active := SkipOf(gaps) == nil && slices.ContainsFunc(gaps, func(g Gap) bool { return g.Staging.Active })
-	w.staging.active = active
-	w.updateStatus(func(s *WorkerStatus) { s.Staged, s.StaleSinceMS = active, StaleSince(gaps) })
+	c.staging.active = active
+	c.updateStatus(func(s *WorkerStatus) { s.Staged, s.StaleSinceMS = active, StaleSince(gaps) })
 	return slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.Staging.Filled })
 }
 
@@ -81,8 +81,8 @@ func StaleSince(gaps []Gap) (unixMS int64) {
 }
 
 // requestSwap does steps 2 and 3 if they are due.
-func (w *worker) requestSwap(hard, soft context.Context) *exitStatus {
-	s := &w.staging
+func (r *replicator) requestSwap(hard, soft context.Context) *exitStatus {
+	s := &r.copy.staging
 	if s.sink == nil || !s.active || !s.due || s.requested {
 		return nil
 	}
@@ -91,16 +91,16 @@ func (w *worker) requestSwap(hard, soft context.Context) *exitStatus {
 		return stopped()
 	}
 	if err != nil {
-		return w.backOff(soft, CallClaim, fmt.Errorf("read the sink's gaps: %w", err))
+		return r.sink.backOff(soft, CallClaim, fmt.Errorf("read the sink's gaps: %w", err))
 	}
 	s.due = false
 	if len(tables) == 0 {
 		return nil
 	}
-	if err := s.source.RequestSwap(soft, w.sourceSpec(), tables); err != nil {
-		return w.sourceEnded(hard, soft, err)
+	if err := s.source.RequestSwap(soft, r.source.spec(), tables); err != nil {
+		return r.sourceEnded(hard, soft, err)
 	}
 	s.requested = true
-	w.logCopy("the new copy is complete, and replaces the replica's rows once it has caught up")
+	r.copy.logCopy("the new copy is complete, and replaces the replica's rows once it has caught up")
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/noderuntime"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // Reasons why a running dispatcher is stalled although no call has failed.
@@ -91,13 +90,8 @@ func (a *activity) sourceStall(now time.Duration) stallCause {
 }
 
 // missingTableStep is the next step for [ReasonUnknownTable].
-func (w *worker) missingTableStep() string {
-	return "Create the table at the source. If its name is misspelled, add the right table, and run: weir table drop " + w.tableArguments()
-}
-
-// tableArguments names the worker's table for a weir table command.
-func (w *worker) tableArguments() string {
-	return shellword.Quote(w.work.Changefeed) + " --table " + shellword.Quote(w.table().table.String())
+func (a *assignment) missingTableStep() string {
+	return "Create the table at the source. If its name is misspelled, add the right table, and run: weir table drop " + a.tableArguments()
 }
 
 // logStall logs the beginning and the end of a stall. The heartbeat calls it, because a worker that is blocked in a call cannot

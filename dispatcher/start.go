@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
@@ -59,10 +58,10 @@ func (w *worker) start(hard, soft context.Context) *exitStatus {
 	defer cancelHard()
 	end := w.openSink(timed)
 	if end == nil {
-		end = w.claim(timedHard, timed)
+		end = w.claims.claim(timedHard, timed)
 	}
 	if end == nil {
-		end = w.openSource(timed, soft)
+		end = w.source.open(timed, soft)
 	}
 	switch {
 	case end == nil:
@@ -78,7 +77,7 @@ func (w *worker) start(hard, soft context.Context) *exitStatus {
 
 // startTimedOut prefers the error of an earlier claim, because the last call has only been interrupted by the timeout.
 func (w *worker) startTimedOut(end *exitStatus) *exitStatus {
-	if p := w.activity.report(w.node.elapsed()); w.opening == 0 && p.StallReason != "" && p.StallReason != ReasonSink {
+	if p := w.activity.report(w.node.elapsed()); w.sink.opening == 0 && p.StallReason != "" && p.StallReason != ReasonSink {
 		return failed(p.StallReason, p.StallDetail)
 	}
 	cause := fmt.Sprintf("the source and the sink were not ready within %v", w.node.cfg.Limits.StartTimeout)
@@ -143,11 +142,11 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	if err != nil {
 		return exitStatusOf(err, ReasonSink)
 	}
-	if end := w.checkSinkProperties(sink.Properties()); end != nil {
+	if end := w.sink.checkProperties(sink.Properties()); end != nil {
 		return end
 	}
-	w.resumesBarriers = sink.Properties().ResumesBarriers
-	track, end := w.tracksCopies(ctx, sink.Properties())
+	w.sink.resumesBarriers = sink.Properties().ResumesBarriers
+	track, end := w.source.tracksCopies(ctx, sink.Properties())
 	if end != nil {
 		return end
 	}
@@ -167,101 +166,17 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	if sw == nil {
 		return failed(ReasonSink, "sink "+work.Sink+" returned a nil writer and a nil error from Open; this is a bug in the sink")
 	}
-	if !w.setWriter(sw) {
+	if !w.sink.setWriter(sw) {
 		return stopped()
 	}
 	w.activity.openedSink(sw)
 	if tracker, ok := sw.(CopyTracker); track && ok {
-		w.tracker = tracker
+		w.copy.tracker = tracker
 	}
-	w.negotiateStaging(source)
+	w.copy.negotiateStaging(source)
 	w.loss.detector, _ = sw.(LossDetector)
-	return w.openTimeline(ctx, source, sw)
-}
-
-// checkSinkProperties verifies that the sink is at least as safe as the changefeed records. The servers rely on that record to
-// decide how long to wait before they reassign a span, but each node has its own implementation of the sink.
-func (w *worker) checkSinkProperties(p SinkProperties) *exitStatus {
-	if p.Fenced {
-		return nil
-	}
-	if w.work.SinkFenced {
-		return failed(ReasonNotFenced, "the changefeed records that sink "+w.work.Sink+
-			" checks tokens, and on this node it does not; use the same build everywhere, or recreate the changefeed")
-	}
-	if p.MaxWriteMS > w.work.SinkMaxWriteMS {
-		return failed(ReasonWriteTime, fmt.Sprintf("the changefeed records that a write to sink %s takes at most %d ms, and on this "+
-			"node it may take %d ms; use the same build everywhere, or recreate the changefeed",
-			w.work.Sink, w.work.SinkMaxWriteMS, p.MaxWriteMS))
-	}
-	if err := w.inc.Timing.CheckWriteTime(w.margin); err != nil {
-		if setting, ok := errors.AsType[*fence.SettingError](err); ok {
-			return failed(ReasonWriteTime, setting.Text)
-		}
-		return failed(ReasonWriteTime, err.Error())
-	}
-	return nil
-}
-
-// openSource starts reading at the worker's position. That may precede the sink's resume position, because the barriers in
-// between must still be reported. The context timed limits the opening, and soft the reading.
-func (w *worker) openSource(timed, soft context.Context) *exitStatus {
-	work := w.work
-	source, err := w.node.cfg.Sources(work.Source)
-	if err != nil {
-		return exitStatusOf(err, ReasonSource)
-	}
-	start := w.Position()
-	history, end := w.readHistory(timed, start.Max(w.lastBarrier))
-	if end != nil {
-		return end
-	}
-	w.gaps, end = w.readGaps(timed)
-	if end != nil {
-		return end
-	}
-	reader, replay, err := w.openReader(timed, source, w.sourceSpec(), &history)
-	if err != nil {
-		return exitStatusOf(fmt.Errorf("open source %s at %v: %w", work.Source, start, err), ReasonSource)
-	}
-	if reader == nil {
-		return failed(ReasonSource, "source "+work.Source+" returned a nil reader and a nil error from Open; this is a bug in the source")
-	}
-	w.negotiateRawPages(reader)
-	w.activity.opened(w.node.elapsed(), reader)
-	if c, ok := reader.(Copier); ok && c.Copying() {
-		w.startCopy()
-	}
-	w.reportGaps()
-	w.staging.due = len(w.gaps) == 0
-	queue := newReadQueue(w.node.cfg.Limits.BatchRows, &w.node.readAhead)
-	w.prefetch = startPrefetcher(soft, replay, reader, queue, w.released, w.log)
-	w.prefetch.unclaimed = history.Unclaimed
-	return nil
-}
-
-// reopenSource discards what has been read but not written, and reads it again.
-func (w *worker) reopenSource(soft context.Context) *exitStatus {
-	w.prefetch.close()
-	w.prefetch, w.pending, w.rows, w.bytes, w.lookahead, w.barrier = nil, nil, 0, 0, nil, nil
-	end := w.openSource(soft, soft)
-	if end != nil && soft.Err() != nil {
-		return stopped()
-	}
-	return end
-}
-
-func (w *worker) sourceSpec() SourceSpec {
-	work := w.work
-	spec := SourceSpec{
-		URI: work.Source, Cluster: w.inc.Cluster, Changefeed: work.Changefeed, Lease: w.inc.Gate,
-		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: w.Position(), Written: w.sinkPos,
-		SourceID: w.sourceID, Replay: w.replaying(), Timeline: w.timeline,
-	}
-	if w.tracker != nil {
-		spec.Tracked = &Tracked{Gaps: w.gaps}
-	}
-	return spec
+	w.batch.checksReplays = w.loss.detector != nil
+	return w.source.openTimeline(ctx, source, sw)
 }
 
 // exitStatusOf maps an error to an exit status. reason is the default for errors without their own code.

@@ -44,18 +44,18 @@ type HoldReporter interface {
 }
 
 // openTimeline binds the placement to the source's current timeline, if both the source and the sink support that.
-func (w *worker) openTimeline(ctx context.Context, source Source, writer SpanWriter) *exitStatus {
+func (s *sourceConn) openTimeline(ctx context.Context, source Source, writer SpanWriter) *exitStatus {
 	forking, forks := source.(TimelineSource)
 	keeper, keeps := writer.(TimelineKeeper)
 	if !forks || !keeps {
 		return nil
 	}
-	timeline, err := forking.Timeline(ctx, w.sourceSpec())
+	timeline, err := forking.Timeline(ctx, s.spec())
 	if err != nil {
-		return exitStatusOf(fmt.Errorf("open source %s: %w", w.work.Source, err), ReasonSource)
+		return exitStatusOf(fmt.Errorf("open source %s: %w", s.work.Source, err), ReasonSource)
 	}
 	if timeline != nil {
-		w.timeline = timeline
+		s.timeline = timeline
 		keeper.KeepTimeline(timeline)
 	}
 	return nil

@@ -68,9 +68,9 @@ func (l *workload) release(m *session.Release) {
 			continue
 		}
 		select {
-		case <-w.released:
+		case <-w.source.released:
 		default:
 		}
-		w.released <- m.Watermark // cannot block: the channel is empty and has no other sender
+		w.source.released <- m.Watermark // cannot block: the channel is empty and has no other sender
 	}
 }

@@ -11,10 +11,10 @@ import (
 // The barrier tracker has no lock of its own. The methods in this file let the workers and the session use it under the
 // incarnation's lock, which also guards the placement table that the tracker reads.
 
-// enterBarrier registers a worker as blocked at its barrier.
-func (l *workload) enterBarrier(w *worker) *barrierWait {
+// enterBarrier registers a worker as blocked at a barrier. earlier is the last one that it has passed.
+func (l *workload) enterBarrier(a *assignment, at *barrier, earlier fsm.Position) *barrierWait {
 	bw := &barrierWait{
-		pair: w.pair, key: w.barrier.key, spec: w.barrier.spec(), trigger: w.work.Trigger, earlier: w.lastBarrier,
+		pair: a.pair, key: at.key, spec: at.spec(), trigger: a.work.Trigger, earlier: earlier,
 		changed: make(chan struct{}, 1),
 	}
 	l.Lock()

@@ -270,34 +270,34 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "position-before-the-write", breaks: "a dispatcher reports its read position as written",
-				file: "dispatcher/write.go",
-				old:  "w.pending = append(w.pending, tx)\n",
-				new:  "w.pending = append(w.pending, tx)\n\tw.advancePosition(tx.Position)\n",
+				file: "dispatcher/batcher.go",
+				old:  "b.pending = append(b.pending, tx)\n",
+				new:  "b.pending = append(b.pending, tx)\n\tb.advancePosition(tx.Position)\n",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("delivery"),
 		},
 		{
 			mutant: mutant{
 				id: "resume-point-ignored", breaks: "a dispatcher ignores the sink's resume position",
-				file: "dispatcher/call.go",
-				old:  "return w.resumeAt(soft, resumed)",
-				new:  "return w.resumeAt(soft, Resumed{Position: w.work.Start})",
+				file: "dispatcher/claim.go",
+				old:  "return m.resumeAt(soft, resumed)",
+				new:  "return m.resumeAt(soft, Resumed{Position: m.work.Start})",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("delivery"),
 		},
 		{
 			mutant: mutant{
 				id: "events-in-passing", breaks: "a dispatcher does not block at schema changes",
-				file: "dispatcher/barrier.go",
-				old:  "if tx.Event == nil || !w.lastBarrier.Less(tx.Position) {",
-				new:  "if tx.Event == nil || !w.lastBarrier.Less(tx.Position) || !work.Trigger {",
+				file: "dispatcher/batcher.go",
+				old:  "if tx.Event == nil || !b.lastBarrier.Less(tx.Position) {",
+				new:  "if tx.Event == nil || !b.lastBarrier.Less(tx.Position) || !work.Trigger {",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("downstream", "events"),
 		},
 		{
 			mutant: mutant{
 				id: "sync-points-without-rows-skipped", breaks: "a dispatcher that has nothing to write skips sync points",
-				file: "dispatcher/barrier.go",
+				file: "dispatcher/batcher.go",
 				old:  "ok && at.Less(tx.Position) {",
 				new:  "ok && at.Less(tx.Position) && len(tx.Changes) > 0 {",
 			},
@@ -306,9 +306,9 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "events-behind-the-sink-missed", breaks: "a dispatcher resumes from the sink's position, skipping barriers that it has not passed",
-				file: "dispatcher/start.go",
-				old:  "Start: w.Position(), Written",
-				new:  "Start: w.Position().Max(w.sinkPos), Written",
+				file: "dispatcher/sourceconn.go",
+				old:  "Start: s.Position(), Written",
+				new:  "Start: s.Position().Max(s.batch.sinkPos), Written",
 			},
 			// The writer must be lost between its write and its report, which random schedules rarely hit.
 			workload: "a stream with a barrier", fault: "the writer is fenced before its report is recorded",
@@ -327,9 +327,9 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "late-sink-stays", breaks: "a sink that opens after the dispatcher has been dropped is never closed",
-				file: "dispatcher/worker.go",
-				old:  "late := w.closing\n",
-				new:  "late := w.closing && w.writesDisabled.Load() && w.writer != nil\n",
+				file: "dispatcher/sinkconn.go",
+				old:  "late := k.closing\n",
+				new:  "late := k.closing && k.writesDisabled.Load() && k.writer != nil\n",
 			},
 			workload: "starts", fault: "the lease ends in every stage of a start",
 			show: byCluster(nodes, "TestFenceAtEveryStageLeavesNothingBehind"),

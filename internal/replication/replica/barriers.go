@@ -131,8 +131,8 @@ func (e *Event) recordSpec(ctx context.Context) error {
 }
 
 // barriers lists the run's schema changes after a position, in order.
-func (w *Writer) barriers(ctx context.Context, tx sqltoken.Tx, after fsm.Position) (list []dispatcher.RecordedBarrier, err error) {
-	d, spec := w.cfg.Database, &w.cfg.Spec
+func (ft *fencedTable) barriers(ctx context.Context, tx sqltoken.Tx, after fsm.Position) (list []dispatcher.RecordedBarrier, err error) {
+	d, spec := ft.cfg.Database, &ft.cfg.Spec
 	usable, err := d.barriersUsable(ctx, tx)
 	if err != nil {
 		return nil, err

@@ -16,11 +16,11 @@ const (
 )
 
 // writeChunks applies changes in order, and checks the lease between chunks.
-func (w *Writer) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout, changes []dispatcher.Change, allow func() error) error {
-	d := w.cfg.Database
+func (bw *batchWriter) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout, changes []dispatcher.Change, allow func() error) error {
+	d := bw.cfg.Database
 	for {
-		limit := w.pace.limit
-		if w.inOrder {
+		limit := bw.pace.limit
+		if bw.inOrder {
 			limit = 1
 		}
 		rows, size := nextChunk(changes, limit)
@@ -29,7 +29,7 @@ func (w *Writer) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout, c
 				return err
 			}
 		}
-		err := w.pace.measure(rows, func() error { return d.Rows.Write(ctx, tx, tbl, tbl.withoutGenerated(changes[:rows])) })
+		err := bw.pace.measure(rows, func() error { return d.Rows.Write(ctx, tx, tbl, tbl.withoutGenerated(changes[:rows])) })
 		if err != nil {
 			return err
 		}

@@ -28,42 +28,42 @@ type Enums interface {
 }
 
 // writeWithLabels writes a batch, and adds the enum labels that its rows need.
-func (w *Writer) writeWithLabels(ctx context.Context, batch *dispatcher.Batch, event *WriteEvent, allow func() error) error {
+func (bw *batchWriter) writeWithLabels(ctx context.Context, batch *dispatcher.Batch, event *WriteEvent, allow func() error) error {
 	hasRows := len(batch.Changes) > 0 || batch.More != nil || batch.Raw != nil
-	if w.cfg.Database.Enums == nil || batch.EnumLabels == nil || !hasRows {
-		return w.writePaced(ctx, batch, event, allow)
+	if bw.cfg.Database.Enums == nil || batch.EnumLabels == nil || !hasRows {
+		return bw.writePaced(ctx, batch, event, allow)
 	}
-	if w.staged { // a staging table accepts any label, and the swap cannot add one
-		if _, err := w.addLabels(ctx, batch, allow); err != nil {
+	if bw.staged { // a staging table accepts any label, and the swap cannot add one
+		if _, err := bw.addLabels(ctx, batch, allow); err != nil {
 			return err
 		}
-		return w.writePaced(ctx, batch, event, allow)
+		return bw.writePaced(ctx, batch, event, allow)
 	}
-	failure := w.writePaced(ctx, batch, event, allow)
+	failure := bw.writePaced(ctx, batch, event, allow)
 	if failure == nil {
 		return nil
 	}
-	if stop, ok := errors.AsType[*dispatcher.StopError](w.translateError(ctx, failure)); !ok || stop.Reason != ReasonValue {
+	if stop, ok := errors.AsType[*dispatcher.StopError](bw.translateError(ctx, failure)); !ok || stop.Reason != ReasonValue {
 		return failure
 	}
-	switch hasEnums, err := w.addLabels(ctx, batch, allow); {
+	switch hasEnums, err := bw.addLabels(ctx, batch, allow); {
 	case err != nil:
 		return err
 	case hasEnums: // even if no label was missing, because another writer may have just added it
-		return w.writePaced(ctx, batch, event, allow)
+		return bw.writePaced(ctx, batch, event, allow)
 	default:
 		return failure
 	}
 }
 
 // addLabels commits each label on its own, because PostgreSQL does not let a transaction use a label that it has added.
-func (w *Writer) addLabels(ctx context.Context, batch *dispatcher.Batch, allow func() error) (hasEnums bool, err error) {
-	d := w.cfg.Database
-	conn, err := w.cfg.Connector.Conn(ctx)
+func (bw *batchWriter) addLabels(ctx context.Context, batch *dispatcher.Batch, allow func() error) (hasEnums bool, err error) {
+	d := bw.cfg.Database
+	conn, err := bw.cfg.Connector.Conn(ctx)
 	if err != nil {
 		return false, fmt.Errorf("connect: %w", err)
 	}
-	columns, err := d.Enums.Columns(ctx, conn, w.table)
+	columns, err := d.Enums.Columns(ctx, conn, bw.table)
 	_ = conn.Close() // nothing was written
 	if err != nil || len(columns) == 0 {
 		return false, err
@@ -74,7 +74,7 @@ func (w *Writer) addLabels(ctx context.Context, batch *dispatcher.Batch, allow f
 	}
 	for i := range columns {
 		for _, statement := range d.Enums.Additions(&columns[i], labels[columns[i].Name]) {
-			err := w.guard.Guarded(ctx, allow, func(ctx context.Context, tx sqltoken.Tx) (sqltoken.Effect, error) {
+			err := bw.guard.Guarded(ctx, allow, func(ctx context.Context, tx sqltoken.Tx) (sqltoken.Effect, error) {
 				return sqltoken.Effect{}, Exec(ctx, tx, statement)
 			})
 			// The sink's user may not own the enum. That matters only once a row has the label, and that row's error names it.

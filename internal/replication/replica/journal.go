@@ -139,8 +139,8 @@ func (w *Writer) applyJournaled(ctx context.Context, e *Event, event *WriteEvent
 }
 
 // checkToken returns an error unless the writer's fencing token is still the newest.
-func (w *Writer) checkToken(ctx context.Context) error {
-	return w.guard.Guarded(ctx, func() error { return nil }, func(context.Context, sqltoken.Tx) (sqltoken.Effect, error) {
+func (ft *fencedTable) checkToken(ctx context.Context) error {
+	return ft.guard.Guarded(ctx, func() error { return nil }, func(context.Context, sqltoken.Tx) (sqltoken.Effect, error) {
 		return sqltoken.Effect{}, nil
 	})
 }

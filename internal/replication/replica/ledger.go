@@ -67,18 +67,18 @@ type WriteEvent struct {
 }
 
 // appendLedger adds an entry to the ledger, if it is enabled.
-func (w *Writer) appendLedger(ctx context.Context, tx sqltoken.Tx, e *WriteEvent) error {
-	if !w.cfg.Ledger {
+func (ft *fencedTable) appendLedger(ctx context.Context, tx sqltoken.Tx, e *WriteEvent) error {
+	if !ft.cfg.Ledger {
 		return nil
 	}
 	var end any
-	if w.cfg.Spec.Span.End != "" {
-		end = []byte(w.cfg.Spec.Span.End)
+	if ft.cfg.Spec.Span.End != "" {
+		end = []byte(ft.cfg.Spec.Span.End)
 	}
-	token := w.guard.Token()
-	return w.cfg.Database.exec(ctx, tx, "INSERT INTO "+LedgerTable+
+	token := ft.guard.Token()
+	return ft.cfg.Database.exec(ctx, tx, "INSERT INTO "+LedgerTable+
 		" (op, table_name, start_key, end_key, epoch, claim, resume_ts, resume_stage, row_count, session, boot_ns) "+
 		"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-		e.Op.String(), w.table, []byte(w.cfg.Spec.Span.Start), end, int64(token.Epoch), int64(token.Claim),
-		strconv.FormatUint(e.Resume.TS, 10), int64(e.Resume.Stage), int64(e.Rows), w.cfg.Spec.Session, w.cfg.Clock())
+		e.Op.String(), ft.table, []byte(ft.cfg.Spec.Span.Start), end, int64(token.Epoch), int64(token.Claim),
+		strconv.FormatUint(e.Resume.TS, 10), int64(e.Resume.Stage), int64(e.Rows), ft.cfg.Spec.Session, ft.cfg.Clock())
 }

@@ -31,82 +31,90 @@ import (
 
 var _ dispatcher.LossDetector = (*Writer)(nil)
 
+// lossCheck compares what the database has with what the span is known to have written.
+type lossCheck struct {
+	*fencedTable
+	written      bool   // the control plane says that the span has been written up to the start of the claim
+	identified   bool   // a claim or probe has found the fence row of the run's trigger
+	lastRecorded uint64 // ts of the last schema change that WriteDDL has recorded
+}
+
 // Resume implements [dispatcher.LossDetector].
 func (w *Writer) Resume(
 	ctx context.Context, token dispatcher.Token, want dispatcher.Acknowledged, allow func() error,
 ) (r dispatcher.Resumed, err error) {
-	w.written = want.Origin.Less(want.Position)
-	r.Position, err = w.claim(ctx, token, want.Position, allow, func(ctx context.Context, tx sqltoken.Tx, found sqltoken.Found) (
+	w.loss.written = want.Origin.Less(want.Position)
+	r.Position, err = w.claims.claim(ctx, token, want.Position, allow, func(ctx context.Context, tx sqltoken.Tx, found sqltoken.Found) (
 		sqltoken.Position, error,
 	) {
-		resume, err := w.chooseResume(ctx, tx, found, want)
+		resume, err := w.loss.chooseResume(ctx, tx, found, want)
 		r.Lost = found.Lost || resume.Less(want.Position)
 		return toGuard(resume), err
 	})
 	if err != nil {
 		return dispatcher.Resumed{}, err
 	}
-	w.identified = w.identified || w.cfg.Spec.Trigger
-	r.Identified = w.identified
+	w.loss.identified = w.loss.identified || w.cfg.Spec.Trigger
+	r.Identified = w.loss.identified
 	return r, nil
 }
 
 // Probe implements [dispatcher.LossDetector].
 func (w *Writer) Probe(ctx context.Context) (identified bool, err error) {
-	err = w.read(ctx, func(ctx context.Context, tx sqltoken.Tx) (err error) {
+	err = w.calls.read(ctx, func(ctx context.Context, tx sqltoken.Tx) (err error) {
 		err = w.guard.Check(ctx, tx)
-		if err == nil && !w.identified {
-			w.identified, err = w.hasIdentity(ctx, tx)
+		if err == nil && !w.loss.identified {
+			w.loss.identified, err = w.loss.hasIdentity(ctx, tx)
 		}
 		return err
 	})
-	return w.identified, err
+	return w.loss.identified, err
 }
 
 // hasIdentity reports whether the run's trigger has claimed its range in this database. Every release writes that fence
 // row, so the check also works for sinks that releases 0.1.0 and 0.2.0 have written.
-func (w *Writer) hasIdentity(ctx context.Context, tx sqltoken.Tx) (bool, error) {
-	rows, err := w.fenceRows(ctx, tx, "run = ? AND table_name = ?", int64(w.cfg.Spec.Run), triggerName(&w.cfg.Spec))
+func (l *lossCheck) hasIdentity(ctx context.Context, tx sqltoken.Tx) (bool, error) {
+	rows, err := l.fenceRows(ctx, tx, "run = ? AND table_name = ?", int64(l.cfg.Spec.Run), triggerName(&l.cfg.Spec))
 	return len(rows) > 0, err
 }
 
 // checkIdentity rejects a claim in another database than the one that the span has been written to.
-func (w *Writer) checkIdentity(ctx context.Context, tx sqltoken.Tx) error {
-	has, err := w.hasIdentity(ctx, tx)
+func (l *lossCheck) checkIdentity(ctx context.Context, tx sqltoken.Tx) error {
+	has, err := l.hasIdentity(ctx, tx)
 	if err != nil {
 		return err
 	}
-	if has || (!w.written && !w.identified) {
-		w.identified = has
+	if has || (!l.written && !l.identified) {
+		l.identified = has
 		return nil
 	}
-	replaced := dispatcher.SinkReplaced(w.cfg.Spec.Changefeed)
-	replaced.MayHeal = !w.identified // the URI may lead to the right database on another host
+	replaced := dispatcher.SinkReplaced(l.cfg.Spec.Changefeed)
+	replaced.MayHeal = !l.identified // the URI may lead to the right database on another host
 	return replaced
 }
 
 // chooseResume returns the position from which the span continues. That is the position that the sink has, even if the
 // control plane has a later one. Only a span that has never been written starts at a position that the sink lacks.
-func (w *Writer) chooseResume(
+func (l *lossCheck) chooseResume(
 	ctx context.Context, tx sqltoken.Tx, found sqltoken.Found, want dispatcher.Acknowledged,
 ) (fsm.Position, error) {
 	stored := fromGuard(found.Resume)
-	if !w.written || (found.Covered && !stored.Less(want.Position)) {
+	if !l.written || (found.Covered && !stored.Less(want.Position)) {
 		return fromGuard(found.LaterOf(toGuard(want.Position))), nil
 	}
-	if skipped, err := w.isSkippedForName(ctx, tx); err != nil || skipped {
+	if skipped, err := l.isSkippedForName(ctx, tx); err != nil || skipped {
 		return want.Position, err
 	}
 	// A row from before the origin belongs to an earlier table of this name.
 	if !found.Covered || stored.Less(want.Origin) {
-		return stored, dispatcher.SinkLostCommits(w.cfg.Spec.Changefeed, fmt.Sprintf(
-			"is from before position %v, from which on the changefeed can account for %s", want.Origin, w.describeSpan()))
+		return stored, dispatcher.SinkLostCommits(l.cfg.Spec.Changefeed, fmt.Sprintf(
+			"is from before position %v, from which on the changefeed can account for %s", want.Origin, l.describeSpan()))
 	}
 	// A dispatcher stores the position just before a barrier, and stores nothing when it passes the barrier. The control
 	// plane can therefore be ahead by one or two stages without any loss: by a schema change if that is recorded, and by a
 	// sync point, which changes no rows.
 	if stored.Stage == fsm.StageRows {
-		applied, err := w.hasSchemaChange(ctx, tx, stored.TS)
+		applied, err := l.hasSchemaChange(ctx, tx, stored.TS)
 		if err != nil {
 			return stored, err
 		}
@@ -120,21 +128,21 @@ func (w *Writer) chooseResume(
 	return stored, nil
 }
 
-func (w *Writer) describeSpan() string {
-	if w.cfg.Spec.Trigger {
+func (ft *fencedTable) describeSpan() string {
+	if ft.cfg.Spec.Trigger {
 		return "its schema changes"
 	}
-	return "table " + w.cfg.Spec.Table.String()
+	return "table " + ft.cfg.Spec.Table.String()
 }
 
 // isSkippedForName reports whether the span is skipped because the sink cannot use the table's name. Such a span stores its
 // position under a pseudo-table (see unusableName), so the replica's fence rows prove no loss. The table needs a new copy
 // in any case.
-func (w *Writer) isSkippedForName(ctx context.Context, tx sqltoken.Tx) (bool, error) {
-	if w.unusable != nil || !w.tracksGaps() {
-		return w.unusable != nil, nil
+func (l *lossCheck) isSkippedForName(ctx context.Context, tx sqltoken.Tx) (bool, error) {
+	if l.unusable != nil || !l.tracksGaps() {
+		return l.unusable != nil, nil
 	}
-	gaps, err := w.gaps(tx).overlapping(ctx, w.cfg.Spec.Span)
+	gaps, err := l.gaps(tx).overlapping(ctx, l.cfg.Spec.Span)
 	return hasReason(gaps, ReasonTableName), err
 }
 
@@ -144,14 +152,14 @@ func (w *Writer) isSkippedForName(ctx context.Context, tx sqltoken.Tx) (bool, er
 // written. The change then has a journal entry but no record, so the entry counts too. The exception is a writer that has
 // written the record itself. If it finds only the entry, the sink has lost the commit that replaced the entry with the
 // record.
-func (w *Writer) hasSchemaChange(ctx context.Context, tx sqltoken.Tx, ts uint64) (bool, error) {
-	spec, tables := &w.cfg.Spec, []string{DDLTable}
-	if w.cfg.Exclusive != nil && w.lastRecorded != ts {
+func (l *lossCheck) hasSchemaChange(ctx context.Context, tx sqltoken.Tx, ts uint64) (bool, error) {
+	spec, tables := &l.cfg.Spec, []string{DDLTable}
+	if l.cfg.Exclusive != nil && l.lastRecorded != ts {
 		tables = append(tables, BegunTable)
 	}
 	for _, table := range tables {
 		var records int
-		err := tx.QueryRowContext(ctx, w.cfg.Database.sql("SELECT count(*) FROM "+table+whereEvent),
+		err := tx.QueryRowContext(ctx, l.cfg.Database.sql("SELECT count(*) FROM "+table+whereEvent),
 			spec.Cluster, spec.Changefeed, int64(spec.Run), strconv.FormatUint(ts, 10)).Scan(&records)
 		if err != nil {
 			return false, fmt.Errorf("look for the schema change at %d: %w", ts, err)
@@ -165,11 +173,11 @@ func (w *Writer) hasSchemaChange(ctx context.Context, tx sqltoken.Tx, ts uint64)
 
 // requireSchemaChange fails a write if the database lacks the schema change that precedes it. Another dispatcher may have
 // written the change, so the writer's own fence row does not show its loss.
-func (w *Writer) requireSchemaChange(ctx context.Context, tx sqltoken.Tx, at fsm.Position) error {
+func (l *lossCheck) requireSchemaChange(ctx context.Context, tx sqltoken.Tx, at fsm.Position) error {
 	if at == (fsm.Position{}) {
 		return nil
 	}
-	applied, err := w.hasSchemaChange(ctx, tx, at.TS)
+	applied, err := l.hasSchemaChange(ctx, tx, at.TS)
 	if err != nil || applied {
 		return err
 	}

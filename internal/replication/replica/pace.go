@@ -81,12 +81,12 @@ func (p *pace) retry(attempt func() error, timedOut func(error) bool) error {
 }
 
 // writePaced writes a batch in one transaction, with chunks that are small enough for the statement timeout.
-func (w *Writer) writePaced(ctx context.Context, batch *dispatcher.Batch, event *WriteEvent, allow func() error) error {
-	return w.pace.retry(func() error { return w.write(ctx, batch, event, allow) }, func(err error) bool { return w.timedOut(ctx, err) })
+func (bw *batchWriter) writePaced(ctx context.Context, batch *dispatcher.Batch, event *WriteEvent, allow func() error) error {
+	return bw.pace.retry(func() error { return bw.write(ctx, batch, event, allow) }, func(err error) bool { return bw.timedOut(ctx, err) })
 }
 
 // timedOut reports whether err is the server's statement timeout. The server returns the same error if the call was
 // cancelled, so that case is excluded first.
-func (w *Writer) timedOut(ctx context.Context, err error) bool {
-	return ctx.Err() == nil && w.cfg.Database.IsTimeout != nil && w.cfg.Database.IsTimeout(err)
+func (bw *batchWriter) timedOut(ctx context.Context, err error) bool {
+	return ctx.Err() == nil && bw.cfg.Database.IsTimeout != nil && bw.cfg.Database.IsTimeout(err)
 }

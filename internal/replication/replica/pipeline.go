@@ -55,29 +55,29 @@ func (c *checkedTable) covers(changes []dispatcher.Change) bool {
 
 // checkTable returns the table's checked layout. It calls prepareWrite, unless the table's version shows that the cached
 // result still holds.
-func (w *Writer) checkTable(ctx context.Context, tx sqltoken.Tx, changes []dispatcher.Change) (*Layout, error) {
-	d, create := w.cfg.Database, w.cfg.Exclusive == nil
+func (tc *tableCheck) checkTable(ctx context.Context, tx sqltoken.Tx, changes []dispatcher.Change) (*Layout, error) {
+	d, create := tc.cfg.Database, tc.cfg.Exclusive == nil
 	p, ok := d.Rows.(Pipeliner)
 	if !ok {
-		return w.prepareWrite(ctx, tx, changes, create)
+		return tc.prepareWrite(ctx, tx, changes, create)
 	}
-	before, err := p.Version(ctx, tx, w.table)
+	before, err := p.Version(ctx, tx, tc.table)
 	if err != nil {
-		return nil, fmt.Errorf("read layout of table %s: %w", w.table, err)
+		return nil, fmt.Errorf("read layout of table %s: %w", tc.table, err)
 	}
-	if w.checked.covers(changes) && w.checked.version == before {
-		return w.checked.layout, nil
+	if tc.checked.covers(changes) && tc.checked.version == before {
+		return tc.checked.layout, nil
 	}
-	w.checked = nil
-	tbl, err := w.prepareWrite(ctx, tx, changes, create)
+	tc.checked = nil
+	tbl, err := tc.prepareWrite(ctx, tx, changes, create)
 	if err != nil || tbl == nil {
 		return nil, err
 	}
 	// Cache the layout only if prepareWrite has changed nothing. Its changes, such as creating the table, can still be
 	// rolled back with this transaction.
-	after, err := p.Version(ctx, tx, w.table)
+	after, err := p.Version(ctx, tx, tc.table)
 	if before != "" && after == before {
-		w.checked = &checkedTable{tbl, before, keyColumns(changes[0].PK)}
+		tc.checked = &checkedTable{tbl, before, keyColumns(changes[0].PK)}
 	}
 	return tbl, err
 }
@@ -95,44 +95,44 @@ func (r *recorder) ExecContext(_ context.Context, query string, args ...any) (sq
 }
 
 // record returns the statements that write a batch, and false if it cannot be pipelined.
-func (w *Writer) record(ctx context.Context, p Pipeliner, batch *dispatcher.Batch) ([]sqltoken.Statement, bool) {
-	rows, size := nextChunk(batch.Changes, w.pace.limit)
+func (bw *batchWriter) record(ctx context.Context, p Pipeliner, batch *dispatcher.Batch) ([]sqltoken.Statement, bool) {
+	rows, size := nextChunk(batch.Changes, bw.pace.limit)
 	if batch.More != nil || batch.Copy != nil || rows < len(batch.Changes) || size > chunkBytes {
 		return nil, false
 	}
 	if len(batch.Changes) == 0 {
 		return nil, true
 	}
-	if w.staged || !w.checked.covers(batch.Changes) {
+	if bw.staged || !bw.checks.checked.covers(batch.Changes) {
 		return nil, false
 	}
-	tbl, r := w.checked.layout, &recorder{statements: []sqltoken.Statement{p.RequireVersion(w.table, w.checked.version)}}
+	tbl, r := bw.checks.checked.layout, &recorder{statements: []sqltoken.Statement{p.RequireVersion(bw.table, bw.checks.checked.version)}}
 	if _, err := tbl.checkChanges(batch.Changes); err != nil {
 		return nil, false // the layout may be outdated
 	}
-	err := w.cfg.Database.Rows.Write(ctx, r, tbl, tbl.withoutGenerated(batch.Changes))
+	err := bw.cfg.Database.Rows.Write(ctx, r, tbl, tbl.withoutGenerated(batch.Changes))
 	return r.statements, err == nil
 }
 
 // pipeline writes a batch, or reports false if it must be written with ordinary statements.
-func (w *Writer) pipeline(ctx context.Context, batch *dispatcher.Batch, event *WriteEvent, allow func() error) (done bool, err error) {
-	p, ok := w.cfg.Database.Rows.(Pipeliner)
+func (bw *batchWriter) pipeline(ctx context.Context, batch *dispatcher.Batch, event *WriteEvent, allow func() error) (done bool, err error) {
+	p, ok := bw.cfg.Database.Rows.(Pipeliner)
 	if !ok || batch.SchemaChange != (fsm.Position{}) {
 		return false, nil
 	}
-	statements, ok := w.record(ctx, p, batch)
+	statements, ok := bw.record(ctx, p, batch)
 	if !ok {
 		return false, nil
 	}
-	err = w.guard.Pipelined(ctx, allow, toGuard(batch.Resume), func(ctx context.Context, conn *sql.Conn, first []sqltoken.Statement) error {
+	err = bw.guard.Pipelined(ctx, allow, toGuard(batch.Resume), func(ctx context.Context, conn *sql.Conn, first []sqltoken.Statement) error {
 		send := func(s Session) error { return p.Send(ctx, s, append(first, statements...)) }
-		if err := w.pace.measure(len(batch.Changes), func() error { return withSession(conn, send) }); err != nil {
+		if err := bw.pace.measure(len(batch.Changes), func() error { return withSession(conn, send) }); err != nil {
 			return err
 		}
-		return w.appendLedger(ctx, conn, event)
+		return bw.appendLedger(ctx, conn, event)
 	})
 	if errors.Is(err, ErrFallBack) {
-		w.checked = nil
+		bw.checks.checked = nil
 		return false, nil
 	}
 	return true, err

@@ -22,21 +22,21 @@ func (w *Writer) AcceptsRawPages() bool {
 
 // writeRaw loads a page as it is if the decoded rows would be loaded with all of their columns. Otherwise it decodes them. The
 // checks of the table depend only on the names and types of columns, so the sample stands for all rows.
-func (w *Writer) writeRaw(ctx context.Context, tx sqltoken.Tx, page *dispatcher.RawPage, allow func() error) error {
-	d := w.cfg.Database
-	tbl, _, err := w.checkRows(ctx, tx, []dispatcher.Change{page.Sample})
+func (bw *batchWriter) writeRaw(ctx context.Context, tx sqltoken.Tx, page *dispatcher.RawPage, allow func() error) error {
+	d := bw.cfg.Database
+	tbl, _, err := bw.checks.checkRows(ctx, tx, []dispatcher.Change{page.Sample})
 	if err != nil {
 		return err
 	}
 	loader, ok := d.Rows.(RawLoader)
-	if ok && tbl != nil && !w.pace.isReduced() && !slices.ContainsFunc(tbl.Columns, func(c Column) bool { return c.Generated }) {
+	if ok && tbl != nil && !bw.pace.isReduced() && !slices.ContainsFunc(tbl.Columns, func(c Column) bool { return c.Generated }) {
 		// A slow table takes many seconds for a page, and the dispatcher counts a write without lease checks as stalled.
 		proceed := func() error {
-			w.pace.noteProgress()
+			bw.pace.noteProgress()
 			return allow()
 		}
 		var loaded bool
-		err := w.pace.measure(page.Rows, func() (err error) {
+		err := bw.pace.measure(page.Rows, func() (err error) {
 			loaded, err = d.tryLoad(tx, tbl, &page.Sample, func(_ Loader, s Session) error { return loader.LoadRaw(ctx, s, tbl, page, proceed) })
 			return err
 		})
@@ -48,5 +48,5 @@ func (w *Writer) writeRaw(ctx context.Context, tx sqltoken.Tx, page *dispatcher.
 	if err != nil {
 		return err
 	}
-	return w.writeChanges(ctx, tx, changes, true, allow)
+	return bw.writeChanges(ctx, tx, changes, true, allow)
 }

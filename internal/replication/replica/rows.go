@@ -14,14 +14,14 @@ import (
 
 // prepareWrite checks a table for side effects, records its key and returns its layout, or nil if there is nothing to write. If
 // create is set, it creates a missing table in the same transaction.
-func (w *Writer) prepareWrite(ctx context.Context, tx sqltoken.Tx, changes []dispatcher.Change, create bool) (*Layout, error) {
-	d, table := w.cfg.Database, w.table
+func (tc *tableCheck) prepareWrite(ctx context.Context, tx sqltoken.Tx, changes []dispatcher.Change, create bool) (*Layout, error) {
+	d, table := tc.cfg.Database, tc.table
 	tbl, err := d.layout(ctx, tx, table)
 	if err != nil {
 		return nil, err
 	}
 	if tbl == nil {
-		if err := w.checkNeverWritten(ctx, tx); err != nil {
+		if err := tc.checkNeverWritten(ctx, tx); err != nil {
 			return nil, err
 		}
 		if !hasUpsert(changes) {
@@ -45,15 +45,15 @@ func (w *Writer) prepareWrite(ctx context.Context, tx sqltoken.Tx, changes []dis
 }
 
 // checkNeverWritten is called before a missing replica is created. If someone has dropped it, it needs a new copy instead.
-func (w *Writer) checkNeverWritten(ctx context.Context, tx sqltoken.Tx) error {
-	if !w.tracksGaps() {
+func (tc *tableCheck) checkNeverWritten(ctx context.Context, tx sqltoken.Tx) error {
+	if !tc.tracksGaps() {
 		return nil
 	}
-	have, err := w.cfg.Database.registered(ctx, tx, w.table)
+	have, err := tc.cfg.Database.registered(ctx, tx, tc.table)
 	if err != nil || len(have.key) == 0 {
 		return err
 	}
-	return &dispatcher.StopError{Reason: dispatcher.ReasonCopyNeeded, Text: "table " + w.table + " has been dropped at the sink"}
+	return &dispatcher.StopError{Reason: dispatcher.ReasonCopyNeeded, Text: "table " + tc.table + " has been dropped at the sink"}
 }
 
 // checkChanges rejects changes that are incompatible with the table, and reports whether all have the same shape.

@@ -40,17 +40,17 @@ func (l *Layout) splitProblem(key []KeyColumn) string {
 }
 
 // checkSplit rejects a write to a part of a table that cannot be split. The table's key may have changed since the split.
-func (w *Writer) checkSplit(tbl *Layout, key []dispatcher.Column) error {
+func (tc *tableCheck) checkSplit(tbl *Layout, key []dispatcher.Column) error {
 	problem := tbl.splitProblem(keyColumns(key))
-	w.unsplittable.Store(problem != "" || tbl.Unique != "")
-	if problem == "" || w.cfg.Spec.Span == fsm.WholeTable() {
+	tc.unsplittable.Store(problem != "" || tbl.Unique != "")
+	if problem == "" || tc.cfg.Spec.Span == fsm.WholeTable() {
 		return nil
 	}
 	return &dispatcher.StopError{Reason: ReasonSplitKey, Text: problem + "; merge its dispatchers with weir operator merge"}
 }
 
 // CanSplit implements [dispatcher.SplitChecker].
-func (w *Writer) CanSplit() bool { return !w.unsplittable.Load() }
+func (w *Writer) CanSplit() bool { return !w.checks.unsplittable.Load() }
 
 // CheckSplit returns a [dispatcher.StopError] if the table's replica, as it exists or would be created, cannot have several
 // spans. The key is given by its columns and their types at the source. A database that cannot be queried is no error, because

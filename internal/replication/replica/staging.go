@@ -242,7 +242,7 @@ func (w *Writer) StageCopies() { w.stages = true }
 
 // ReadyToSwap implements [dispatcher.CopyStager].
 func (w *Writer) ReadyToSwap(ctx context.Context) (tables []dispatcher.TableName, err error) {
-	err = w.read(ctx, func(ctx context.Context, tx sqltoken.Tx) error {
+	err = w.calls.read(ctx, func(ctx context.Context, tx sqltoken.Tx) error {
 		group, err := w.cfg.Database.filledGroup(ctx, tx, &w.cfg.Spec, w.table, w.cfg.Spec.Table.Ref())
 		for _, c := range group {
 			tables = append(tables, dispatcher.TableName(c.source))
@@ -253,22 +253,22 @@ func (w *Writer) ReadyToSwap(ctx context.Context) (tables []dispatcher.TableName
 }
 
 // checkStaging returns the layout of the staging table for a write. Both it and the replica have to allow a split.
-func (w *Writer) checkStaging(ctx context.Context, tx sqltoken.Tx, key []dispatcher.Column) (*Layout, error) {
-	d := w.cfg.Database
-	staging, err := w.gaps(tx).staging(ctx, w.table)
+func (tc *tableCheck) checkStaging(ctx context.Context, tx sqltoken.Tx, key []dispatcher.Column) (*Layout, error) {
+	d := tc.cfg.Database
+	staging, err := tc.gaps(tx).staging(ctx, tc.table)
 	if err != nil {
 		return nil, err
 	}
 	if staging == nil {
 		return nil, &dispatcher.StopError{Reason: dispatcher.ReasonCopyNeeded, Text: fmt.Sprintf(
-			"table %s: its staging table %s has been dropped at the sink", w.table, w.gaps(tx).stagingName())}
+			"table %s: its staging table %s has been dropped at the sink", tc.table, tc.gaps(tx).stagingName())}
 	}
-	if err := w.checkSplit(staging, key); err != nil {
+	if err := tc.checkSplit(staging, key); err != nil {
 		return nil, err
 	}
-	replica, err := d.layout(ctx, tx, w.table)
-	if replica != nil && w.CanSplit() {
-		err = w.checkSplit(replica, key)
+	replica, err := d.layout(ctx, tx, tc.table)
+	if replica != nil && !tc.unsplittable.Load() {
+		err = tc.checkSplit(replica, key)
 	}
 	if err != nil {
 		return nil, err
@@ -277,16 +277,16 @@ func (w *Writer) checkStaging(ctx context.Context, tx sqltoken.Tx, key []dispatc
 }
 
 // checkStaleReplica compares the expressions of generated columns, whose text only the pages of a copy have.
-func (w *Writer) checkStaleReplica(ctx context.Context, tx sqltoken.Tx, source *schema.Table) error {
-	tbl, err := w.cfg.Database.layout(ctx, tx, w.table)
+func (tc *tableCheck) checkStaleReplica(ctx context.Context, tx sqltoken.Tx, source *schema.Table) error {
+	tbl, err := tc.cfg.Database.layout(ctx, tx, tc.table)
 	if tbl == nil {
 		return err
 	}
-	return w.cfg.Database.checkExpressions(ctx, tx, tbl, source)
+	return tc.cfg.Database.checkExpressions(ctx, tx, tbl, source)
 }
 
 // progressGaps returns what replaces the stored gaps old after a page or a skip.
-func (w *Writer) progressGaps(old []dispatcher.Gap, p *dispatcher.CopyProgress) ([]dispatcher.Gap, error) {
+func (bw *batchWriter) progressGaps(old []dispatcher.Gap, p *dispatcher.CopyProgress) ([]dispatcher.Gap, error) {
 	gap := p.Gap
 	gap.Staging = dispatcher.Staging{}
 	for i := range old {
@@ -298,9 +298,9 @@ func (w *Writer) progressGaps(old []dispatcher.Gap, p *dispatcher.CopyProgress) 
 		gap.StaleSinceMS = since
 	}
 	switch {
-	case gap.Reason == "" && gap.Staging.Active != w.staged:
-		return nil, fmt.Errorf("the copy of table %s has been restarted since its gaps were read", w.table)
-	case p.Done && !w.staged:
+	case gap.Reason == "" && gap.Staging.Active != bw.staged:
+		return nil, fmt.Errorf("the copy of table %s has been restarted since its gaps were read", bw.table)
+	case p.Done && !bw.staged:
 		return nil, nil
 	case p.Done:
 		gap.After = ""

@@ -79,12 +79,12 @@ const copyEndPrefix = ReservedPrefix + "copied/"
 // The record is a released fence row of a pseudo-table. That needs no further table or privilege, and all other code
 // ignores released rows, also in releases 0.1.0 and 0.2.0. Its key is the span's start, which no other live writer of
 // the table has.
-func (w *Writer) storeCopyEnd(ctx context.Context, tx sqltoken.Tx, ts uint64) error {
-	if ts == 0 || !w.cfg.Spec.SyncPoints {
+func (bw *batchWriter) storeCopyEnd(ctx context.Context, tx sqltoken.Tx, ts uint64) error {
+	if ts == 0 || !bw.cfg.Spec.SyncPoints {
 		return nil
 	}
-	d, spec, token := w.cfg.Database, &w.cfg.Spec, w.guard.Token()
-	name, start := copyEndPrefix+w.gaps(tx).id(), []byte(spec.Span.Start)
+	d, spec, token := bw.cfg.Database, &bw.cfg.Spec, bw.guard.Token()
+	name, start := copyEndPrefix+bw.gaps(tx).id(), []byte(spec.Span.Start)
 	if err := d.exec(ctx, tx, "DELETE FROM "+sqltoken.FenceTable+" WHERE table_name = ? AND start_key = ?", name, start); err != nil {
 		return err
 	}

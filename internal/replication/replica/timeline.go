@@ -25,7 +25,7 @@ type timelineMarker struct {
 func (m timelineMarker) Inherit(mark string, resume sqltoken.Position) error {
 	// Fence rows outlive their tables. One that release 0.2.0 or 0.1.0 has left behind never gets a mark, and must not stop
 	// a new table of the same name after a failover.
-	if mark == "" && !m.writer.written && resume.TS < m.writer.start.TS {
+	if mark == "" && !m.writer.loss.written && resume.TS < m.writer.claims.start.TS {
 		return nil
 	}
 	return m.Timeline.Inherit(mark, fromGuard(resume))
@@ -33,16 +33,16 @@ func (m timelineMarker) Inherit(mark string, resume sqltoken.Position) error {
 
 // inheritAcrossRename gives the first claim of a renamed table the marks of its former name. The table has kept its rows, and
 // values that were looked up for them can be newer than the rename.
-func (w *Writer) inheritAcrossRename(ctx context.Context, tx sqltoken.Tx) error {
-	if w.marker == nil || w.written || w.start.Stage != fsm.StageDDL {
+func (m *claimer) inheritAcrossRename(ctx context.Context, tx sqltoken.Tx) error {
+	if m.marker == nil || m.loss.written || m.start.Stage != fsm.StageDDL {
 		return nil
 	}
-	names, err := w.formerNames(ctx, tx)
+	names, err := m.formerNames(ctx, tx)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if err := w.guard.InheritFrom(ctx, tx, name); err != nil {
+		if err := m.guard.InheritFrom(ctx, tx, name); err != nil {
 			return err
 		}
 	}
@@ -50,21 +50,21 @@ func (w *Writer) inheritAcrossRename(ctx context.Context, tx sqltoken.Tx) error 
 }
 
 // formerNames returns the names that the replica may have had before the barrier at which it starts.
-func (w *Writer) formerNames(ctx context.Context, tx sqltoken.Tx) (names []string, err error) {
-	barriers, err := w.barriers(ctx, tx, fsm.Position{TS: w.start.TS, Stage: fsm.StageRows})
-	if err != nil || len(barriers) == 0 || barriers[0].Position != w.start {
+func (m *claimer) formerNames(ctx context.Context, tx sqltoken.Tx) (names []string, err error) {
+	barriers, err := m.barriers(ctx, tx, fsm.Position{TS: m.start.TS, Stage: fsm.StageRows})
+	if err != nil || len(barriers) == 0 || barriers[0].Position != m.start {
 		return nil, err
 	}
 	if barriers[0].Spec == nil { // the sink has no BarrierTable, so consider every table, through its first span
-		rows, err := w.fenceRows(ctx, tx, "run = ? AND length(start_key) = 0", int64(w.cfg.Spec.Run))
+		rows, err := m.fenceRows(ctx, tx, "run = ? AND length(start_key) = 0", int64(m.cfg.Spec.Run))
 		return convert(rows, func(r fenceRow) string { return r.table }), err
 	}
 	for _, rename := range barriers[0].Spec.Rename {
-		if rename.To != w.cfg.Spec.Table.Ref() {
+		if rename.To != m.cfg.Spec.Table.Ref() {
 			continue
 		}
 		// A name that the sink cannot use has had no replica.
-		if name, unusable := w.cfg.Database.Table(dispatcher.TableName(rename.From)); unusable == nil {
+		if name, unusable := m.cfg.Database.Table(dispatcher.TableName(rename.From)); unusable == nil {
 			names = append(names, name)
 		}
 	}

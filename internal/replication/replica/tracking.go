@@ -44,10 +44,10 @@ func nameGap(err error) *dispatcher.Gap {
 	return nil
 }
 
-func (w *Writer) tracksGaps() bool { return w.cfg.Spec.TrackCopies && !w.cfg.Spec.Trigger }
+func (ft *fencedTable) tracksGaps() bool { return ft.cfg.Spec.TrackCopies && !ft.cfg.Spec.Trigger }
 
-func (w *Writer) gaps(tx sqltoken.Tx) gapStore {
-	return w.cfg.Database.gaps(tx, &w.cfg.Spec, w.cfg.Spec.Table.Ref())
+func (ft *fencedTable) gaps(tx sqltoken.Tx) gapStore {
+	return ft.cfg.Database.gaps(tx, &ft.cfg.Spec, ft.cfg.Spec.Table.Ref())
 }
 
 // Gaps implements [dispatcher.CopyTracker].
@@ -58,7 +58,7 @@ func (w *Writer) Gaps(ctx context.Context) (gaps []dispatcher.Gap, err error) {
 	case w.unusable != nil:
 		return []dispatcher.Gap{{Span: w.cfg.Spec.Span, Reason: w.unusable.Reason, Detail: w.unusable.Detail}}, nil
 	}
-	err = w.read(ctx, func(ctx context.Context, tx sqltoken.Tx) (err error) {
+	err = w.calls.read(ctx, func(ctx context.Context, tx sqltoken.Tx) (err error) {
 		gaps, err = w.gaps(tx).within(ctx, w.cfg.Spec.Span)
 		return err
 	})
@@ -68,87 +68,87 @@ func (w *Writer) Gaps(ctx context.Context) (gaps []dispatcher.Gap, err error) {
 	return gaps, err
 }
 
-// openCopy sets w.opening if this is the first claim of a copy. It runs before the claim changes any fence row.
-func (w *Writer) openCopy(ctx context.Context, tx sqltoken.Tx) error {
-	if w.start.Stage != fsm.StageNone {
-		return w.forgetEarlierReplica(ctx, tx)
+// openCopy sets m.opening if this is the first claim of a copy. It runs before the claim changes any fence row.
+func (m *claimer) openCopy(ctx context.Context, tx sqltoken.Tx) error {
+	if m.start.Stage != fsm.StageNone {
+		return m.forgetEarlierReplica(ctx, tx)
 	}
-	d, spec, source := w.cfg.Database, &w.cfg.Spec, w.cfg.Spec.Table.Ref()
-	rows, err := w.fenceRows(ctx, tx, "table_name = ?", w.table)
+	d, spec, source := m.cfg.Database, &m.cfg.Spec, m.cfg.Spec.Table.Ref()
+	rows, err := m.fenceRows(ctx, tx, "table_name = ?", m.table)
 	if err != nil {
 		return err
 	}
-	older := slices.DeleteFunc(slices.Clone(rows), func(r fenceRow) bool { return r.run == spec.Run && !r.resume.Less(w.start) })
+	older := slices.DeleteFunc(slices.Clone(rows), func(r fenceRow) bool { return r.run == spec.Run && !r.resume.Less(m.start) })
 	if len(rows) > 0 && len(older) == 0 {
 		return nil
 	}
 	for _, r := range older {
-		if r.epoch > w.epoch { // a newer dispatcher has claimed the table, so this one is stale
-			return &sqltoken.StaleError{Table: w.table, Own: sqltoken.Token{Epoch: uint64(w.epoch)}, Found: sqltoken.Token{Epoch: uint64(r.epoch)}}
+		if r.epoch > m.epoch { // a newer dispatcher has claimed the table, so this one is stale
+			return &sqltoken.StaleError{Table: m.table, Own: sqltoken.Token{Epoch: uint64(m.epoch)}, Found: sqltoken.Token{Epoch: uint64(r.epoch)}}
 		}
 	}
-	found, err := d.occupant(ctx, tx, spec, w.table, source, true)
+	found, err := d.occupant(ctx, tx, spec, m.table, source, true)
 	switch {
 	case err != nil:
 		return err
 	case found.own:
-		w.opening = new(outdatedGap(spec.Changefeed, w.table, source))
+		m.opening = new(outdatedGap(spec.Changefeed, m.table, source))
 	case found.rows:
-		w.opening = new(hasRowsGap(spec.Changefeed, w.table, source))
-	case found.unique && w.stages:
-		w.opening = firstStagedGap(w.table)
+		m.opening = new(hasRowsGap(spec.Changefeed, m.table, source))
+	case found.unique && m.stages:
+		m.opening = firstStagedGap(m.table)
 	default:
-		w.opening = &dispatcher.Gap{}
+		m.opening = &dispatcher.Gap{}
 	}
 	return nil
 }
 
 // forgetEarlierReplica clears the registration of a missing table that this changefeed has never claimed. The table begins without a
 // copy, which the key that an earlier changefeed has recorded would otherwise cause.
-func (w *Writer) forgetEarlierReplica(ctx context.Context, tx sqltoken.Tx) error {
-	d := w.cfg.Database
-	if rows, err := w.fenceRows(ctx, tx, "table_name = ?", w.table); err != nil || len(rows) > 0 || w.start.Stage != fsm.StageRows {
+func (m *claimer) forgetEarlierReplica(ctx context.Context, tx sqltoken.Tx) error {
+	d := m.cfg.Database
+	if rows, err := m.fenceRows(ctx, tx, "table_name = ?", m.table); err != nil || len(rows) > 0 || m.start.Stage != fsm.StageRows {
 		return err
 	}
-	if tbl, err := d.layout(ctx, tx, w.table); err != nil || tbl != nil {
+	if tbl, err := d.layout(ctx, tx, m.table); err != nil || tbl != nil {
 		return err
 	}
-	return d.storeKey(ctx, tx, w.table, nil)
+	return d.storeKey(ctx, tx, m.table, nil)
 }
 
 // claimGaps stores the gap that openCopy has chosen, or else aligns the existing gaps with the span. It runs at the end of
 // a claim, when no earlier owner of the span can write any more.
-func (w *Writer) claimGaps(ctx context.Context, tx sqltoken.Tx) error {
+func (m *claimer) claimGaps(ctx context.Context, tx sqltoken.Tx) error {
 	switch {
-	case !w.tracksGaps():
+	case !m.tracksGaps():
 		return nil
-	case w.unusable != nil:
+	case m.unusable != nil:
 		// The span's rows are discarded from now on. Store that, for a later claim that finds the name usable again.
-		return w.gaps(tx).replace(ctx, fsm.WholeTable(), *w.unusable)
-	case w.opening == nil:
-		return w.gaps(tx).splitAt(ctx, w.cfg.Spec.Span)
+		return m.gaps(tx).replace(ctx, fsm.WholeTable(), *m.unusable)
+	case m.opening == nil:
+		return m.gaps(tx).splitAt(ctx, m.cfg.Spec.Span)
 	}
-	if err := w.fenceOthers(ctx, tx); err != nil {
+	if err := m.fenceOthers(ctx, tx); err != nil {
 		return err
 	}
-	if w.opening.Reason != dispatcher.ReasonCopyNeeded {
+	if m.opening.Reason != dispatcher.ReasonCopyNeeded {
 		// A key that an earlier owner recorded would make the table look like this changefeed's replica.
-		if err := w.cfg.Database.storeKey(ctx, tx, w.table, []KeyColumn{}); err != nil {
+		if err := m.cfg.Database.storeKey(ctx, tx, m.table, []KeyColumn{}); err != nil {
 			return err
 		}
 	}
-	return w.gaps(tx).reopen(ctx, w.table, *w.opening)
+	return m.gaps(tx).reopen(ctx, m.table, *m.opening)
 }
 
 // fenceOthers releases the changefeed's other fence rows of the table. They are from before the new copy, and their
 // dispatchers may still be stopping. Each row gets the highest claim number, so that its dispatcher cannot claim again in
 // its epoch. A row of the writer's own epoch keeps its number.
-func (w *Writer) fenceOthers(ctx context.Context, tx sqltoken.Tx) error {
-	d, spec := w.cfg.Database, &w.cfg.Spec
+func (m *claimer) fenceOthers(ctx context.Context, tx sqltoken.Tx) error {
+	d, spec := m.cfg.Database, &m.cfg.Spec
 	var starts [][]byte
 	err := d.eachRow(ctx, tx, "SELECT start_key FROM "+sqltoken.FenceTable+
 		" WHERE table_name = ? AND cluster = ? AND changefeed = ? AND released = 0 AND start_key <> ?",
-		[]any{w.table, spec.Cluster, spec.Changefeed, []byte(spec.Span.Start)}, func(rows *sql.Rows) error {
+		[]any{m.table, spec.Cluster, spec.Changefeed, []byte(spec.Span.Start)}, func(rows *sql.Rows) error {
 			start := []byte{}
 			err := rows.Scan(&start)
 			starts = append(starts, append([]byte{}, start...)) // nil would be NULL
@@ -158,36 +158,36 @@ func (w *Writer) fenceOthers(ctx context.Context, tx sqltoken.Tx) error {
 		if err == nil {
 			err = d.exec(ctx, tx, "UPDATE "+sqltoken.FenceTable+" SET released = 1, resume_ts = '0', resume_stage = 0, "+
 				"claim = CASE WHEN epoch = ? THEN claim ELSE ? END WHERE table_name = ? AND start_key = ?",
-				int64(w.epoch), int64(math.MaxInt64), w.table, start)
+				int64(m.epoch), int64(math.MaxInt64), m.table, start)
 		}
 	}
 	return err
 }
 
 // storeProgress stores a batch's copy progress.
-func (w *Writer) storeProgress(ctx context.Context, tx sqltoken.Tx, p *dispatcher.CopyProgress) error {
-	own, span := w.cfg.Spec.Span, p.Gap.Span
+func (bw *batchWriter) storeProgress(ctx context.Context, tx sqltoken.Tx, p *dispatcher.CopyProgress) error {
+	own, span := bw.cfg.Spec.Span, p.Gap.Span
 	switch {
-	case !w.tracksGaps():
+	case !bw.tracksGaps():
 		return errors.New("copy progress needs a table's writer with SinkSpec.TrackCopies")
 	case !span.Valid() || span.Start < own.Start || (own.End != "" && (span.End == "" || span.End > own.End)):
 		return fmt.Errorf("gap %s is not within span %s", span, own)
-	case w.unusable != nil:
+	case bw.unusable != nil:
 		return nil
 	case p.Done:
-		if err := w.storeCopyEnd(ctx, tx, p.ReadUpTo); err != nil {
+		if err := bw.storeCopyEnd(ctx, tx, p.ReadUpTo); err != nil {
 			return err
 		}
 	}
-	old, err := w.gaps(tx).overlapping(ctx, span)
+	old, err := bw.gaps(tx).overlapping(ctx, span)
 	if err != nil {
 		return err
 	}
-	next, err := w.progressGaps(old, p)
+	next, err := bw.progressGaps(old, p)
 	if err != nil {
 		return err
 	}
-	return w.gaps(tx).replaceKnown(ctx, old, span, next)
+	return bw.gaps(tx).replaceKnown(ctx, old, span, next)
 }
 
 // deleteSpan removes the span's rows and gaps. If the table has rows that the changefeed did not write, it removes nothing.
