@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // idleAfter is how long a source must deliver no new commit before the dispatcher counts as caught up.
@@ -48,14 +49,16 @@ type activity struct {
 	waiting   stopwatch // at a barrier
 	altering  stopwatch // the current sink call that applies a schema change
 
-	failing                stopwatch // since the first of the consecutive sink errors
-	failureReason, failure string    // of the latest of those errors
+	failing       stopwatch // since the first of the consecutive sink errors
+	failureReason string    // of the latest of those errors
+	failure       advice.Message
 	// pageFailed keeps the failure until a write succeeds. A page of a copy is not retried as it is: the worker reopens the
 	// source and reads the page again, which is no sign that the sink has recovered.
 	pageFailed bool
 
-	suspected               stopwatch // the sink is incomplete, or may be the wrong one
-	suspicion, suspicionWhy string
+	suspected    stopwatch // the sink is incomplete, or may be the wrong one
+	suspicion    string
+	suspicionWhy advice.Message
 
 	quiet     stopwatch     // since the last new commit was written
 	commitMS  int64         // source time of the newest commit that was read
@@ -161,20 +164,20 @@ func (a *activity) waitTime(now time.Duration) time.Duration {
 }
 
 // fail records a sink error that will be retried.
-func (a *activity) fail(now time.Duration, reason, text string) {
+func (a *activity) fail(now time.Duration, reason string, parts advice.Message) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.failing.start(now)
-	a.failureReason, a.failure = reason, text
+	a.failureReason, a.failure = reason, parts
 	a.pageFailed = a.pageFailed || (a.copying.running && a.unwritten)
 }
 
 // suspect records that the sink cannot be relied on although calls succeed.
-func (a *activity) suspect(now time.Duration, reason, detail string) {
+func (a *activity) suspect(now time.Duration, reason string, parts advice.Message) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.suspected.start(now)
-	a.suspicion, a.suspicionWhy = reason, detail
+	a.suspicion, a.suspicionWhy = reason, parts
 }
 
 // trust ends the suspicion, if there is one.
@@ -232,7 +235,7 @@ func (a *activity) report(now time.Duration) session.Progress {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s := a.stall(now)
-	p := session.Progress{Copying: a.copying.running, LagMS: a.lagMS(now), StallReason: s.reason, StallDetail: s.detail}
+	p := session.Progress{Copying: a.copying.running, LagMS: a.lagMS(now), StallReason: s.reason, Stall: s.parts}
 	age := s.age
 	switch {
 	case s.reason != "":

@@ -17,7 +17,9 @@ func (c *Config) authorize(uris ...string) *StopError {
 		}
 		err := c.Authorize(uri)
 		if stop, ok := errors.AsType[*StopError](err); ok {
-			return &StopError{Reason: stop.Reason, Text: stop.Text, MayHeal: true}
+			denied := *stop
+			denied.MayHeal = true
+			return &denied
 		}
 		if err != nil {
 			return &StopError{Reason: ReasonNotAllowed, Text: fmt.Sprintf("node %s: %v", c.Node, err), MayHeal: true}

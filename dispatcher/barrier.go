@@ -3,10 +3,10 @@ package dispatcher
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // A schema change must reach the sink after every row that precedes it in the source's log, and before every row that follows
@@ -86,8 +86,8 @@ func (bp *barrierPassage) waitAtBarrier(hard, soft context.Context) *exitStatus 
 			}
 			return nil
 		case state == WaitStateForgotten:
-			return failed(ReasonForgotten, "the state machine has no barrier at "+bw.key.At.String()+" of changefeed "+
-				bp.work.Changefeed+" in this run; the dispatcher will restart from its current position")
+			return failed(ReasonForgotten, advice.Sayf("the state machine has no barrier at %v of changefeed %s in this run; "+
+				"the dispatcher will restart from its current position", bw.key.At, bp.work.Changefeed))
 		}
 	}
 }
@@ -202,11 +202,12 @@ func (a *assignment) recordBarrier(kind BarrierStepKind, key fsm.BarrierKey, per
 	})
 }
 
-// rejectionText explains a rejected barrier report to the user.
-func rejectionText(bw *barrierWait) string {
-	problem := "is invalid for the changefeed: check the sync point interval and the DDL event in the source"
+// explainRejection describes a barrier report that the leader has rejected.
+func explainRejection(bw *barrierWait) advice.Message {
 	if bw.rejection == fsm.SpecMismatch {
-		problem = "differs from the one that other dispatchers report: use the same build and the same source log on every node"
+		return advice.Sayf("%v: the barrier at %v differs from the one that other dispatchers report", bw.rejection, bw.key.At).
+			Next("use the same build and the same source log on every node")
 	}
-	return fmt.Sprintf("%v: the barrier at %v %s", bw.rejection, bw.key.At, problem)
+	return advice.Sayf("%v: the barrier at %v is invalid for the changefeed", bw.rejection, bw.key.At).
+		Next("check the sync point interval and the DDL event in the source")
 }

@@ -267,15 +267,15 @@ func (k *sinkConn) nextToken() Token {
 // backOff sleeps before a retry, or fails the placement if Limits.Retries is exceeded.
 func (k *sinkConn) backOff(soft context.Context, kind CallKind, err error) *exitStatus {
 	limits := &k.node.cfg.Limits
-	reason, text := explain(err, ReasonSink)
-	k.activity.fail(k.node.elapsed(), reason, noderuntime.TruncateDetail(text))
+	reason, parts := explain(err, ReasonSink)
+	k.activity.fail(k.node.elapsed(), reason, parts.Fit())
 	k.updateStatus(func(s *WorkerStatus) { s.LastError = noderuntime.TruncateDetail(err.Error()) })
 	switch {
 	case k.failures < limits.Retries:
 		k.failures++
 		k.log.Warn("sink call failed; retrying", "call", kind.String(), "failures", k.failures, "error", err)
 	case !errors.Is(err, ErrSinkLocked):
-		return failed(reason, text)
+		return failed(reason, parts)
 	}
 	key := k.pair.Epoch.String()
 	if clock.Sleep(soft, k.node.cfg.Timers, noderuntime.Backoff(key, k.failures, limits.BackoffMin, limits.BackoffMax)) != nil {

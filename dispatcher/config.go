@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 	"unicode/utf8"
@@ -15,6 +14,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
@@ -211,7 +211,8 @@ func (c *Config) validate() error {
 	}
 	for _, scheme := range slices.Concat(c.SourceSchemes, c.SinkSchemes) {
 		if scheme == "" || scheme != session.SchemeOf(scheme) || !utf8.ValidString(scheme) {
-			return fmt.Errorf("configure node %s: %q is not a URI scheme; use the part of the URI before the colon", c.Node, scheme)
+			return advice.Errorf("configure node %s: %q is not a URI scheme", c.Node, scheme).
+				Next("use the part of the URI before the colon")
 		}
 	}
 	return cmp.Or(

@@ -1,13 +1,18 @@
 package dispatcher
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/weir-project/weir/internal/advice"
+)
 
 // ExplainedError is a transient error of a source or sink that has its own reason code and a text for users. The dispatcher
 // reports both as they are, without the context that callers have wrapped around the error. Any other transient error is
 // reported as [ReasonSink] or [ReasonSource].
 type ExplainedError interface {
 	error
-	// Explain returns a stable code, and a text that names the database and gives the cause and the remedy.
+	// Explain returns a stable code, and a text that names the database and gives the cause and the remedy. If the error also has the
+	// method Parts of a [StopError], those parts are reported instead of the text.
 	Explain() (reason, text string)
 }
 
@@ -16,9 +21,14 @@ type ExplainedError interface {
 var ErrSinkLocked = errors.New("timed out waiting for a lock at the sink")
 
 // explain returns what to report of a transient error. fallback is the reason code of an error that has none.
-func explain(err error, fallback string) (reason, text string) {
-	if e, ok := errors.AsType[ExplainedError](err); ok {
-		return e.Explain()
+func explain(err error, fallback string) (reason string, parts advice.Message) {
+	e, ok := errors.AsType[ExplainedError](err)
+	if !ok {
+		return fallback, advice.Of(err)
 	}
-	return fallback, err.Error()
+	reason, text := e.Explain()
+	if inParts, ok := e.(advice.Explained); ok {
+		return reason, inParts.Parts()
+	}
+	return reason, advice.Message{Summary: text}
 }

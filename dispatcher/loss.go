@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
@@ -62,15 +63,21 @@ type Resumed struct {
 
 // SinkLostCommits returns the [ReasonSinkDiverged] error for a sink that has gone back too far for a replay.
 func SinkLostCommits(changefeed, cause string) *StopError {
-	return &StopError{Reason: ReasonSinkDiverged, Text: "the sink has lost commits, as after a failover or a restore, and " + cause +
-		"; " + refillRemedy(changefeed)}
+	return &StopError{
+		Reason:   ReasonSinkDiverged,
+		Text:     fmt.Sprintf("the sink has lost commits, as after a failover or a restore, and %s", cause),
+		NextStep: refillRemedy(changefeed),
+	}
 }
 
 // SinkReplaced returns a [ReasonSinkReplaced] error with its remedy.
 func SinkReplaced(changefeed string) *StopError {
-	return &StopError{Reason: ReasonSinkReplaced, Text: "the sink lacks the changefeed's record in weir_fence, so it has been emptied " +
-		"or is another database, such as a SQLite file on another host; give every agent the same, original sink, or " +
-		refillRemedy(changefeed)}
+	return &StopError{
+		Reason: ReasonSinkReplaced,
+		Text: "the sink lacks the changefeed's record in weir_fence, so it has been emptied or is another database, " +
+			"such as a SQLite file on another host",
+		NextStep: fmt.Sprintf("give every agent the same, original sink, or %s", refillRemedy(changefeed)),
+	}
 }
 
 func refillRemedy(changefeed string) string {

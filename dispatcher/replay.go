@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // After the cluster has been restored from a backup, it starts dispatchers at the positions of that backup. The source may have
@@ -34,15 +35,22 @@ const (
 
 // SinkDiverged returns a [ReasonSinkDiverged] error with its remedy.
 func SinkDiverged(changefeed, cause string) *StopError {
-	return &StopError{Reason: ReasonSinkDiverged, Text: fmt.Sprintf(
-		"%s; copy the tables again: run weir changefeed remove %s, drop its tables at the sink, and create it again", cause, changefeed)}
+	return &StopError{
+		Reason: ReasonSinkDiverged,
+		Text:   cause,
+		NextStep: fmt.Sprintf("copy the tables again: run weir changefeed remove %s, drop its tables at the sink, and create it again",
+			changefeed),
+	}
 }
 
 func tableBehind(work *fsm.Work, written fsm.Position, cause string) error {
-	return &StopError{Reason: ReasonTableBehind, Text: fmt.Sprintf(
-		"the sink has table %v up to position %v, but %s, as happens when a table is dropped from a changefeed after the backup; "+
-			"run weir table drop and weir changefeed resume; to replicate the table again, wait until the changefeed has caught up, "+
-			"drop the table at the sink and run weir table add", tableOf(work), written, cause)}
+	return &StopError{
+		Reason: ReasonTableBehind,
+		Text: fmt.Sprintf("the sink has table %v up to position %v, but %s, as happens when a table is dropped from a changefeed after "+
+			"the backup", tableOf(work), written, cause),
+		NextStep: "run weir table drop and weir changefeed resume; to replicate the table again, " +
+			"wait until the changefeed has caught up, drop the table at the sink and run weir table add",
+	}
 }
 
 // readHistory returns an empty history for a sink that keeps none.
@@ -170,9 +178,9 @@ func (r *replicator) checkUnclaimed(ctx context.Context, watermark fsm.Position)
 		names = append(names, table.String())
 	}
 	slices.Sort(names)
-	return &exitStatus{reason: ReasonTableNotInBackup, fatal: true, detail: "the restored changefeed lacks tables that it replicated " +
-		"before the restore; run weir changefeed resume, and for each table that you still need, drop it at the sink and run " +
-		"weir table add: " + strings.Join(names, ", ")}
+	parts := advice.Sayf("the restored changefeed lacks tables that it replicated before the restore").Because("%s", strings.Join(names, ", ")).
+		Next("run weir changefeed resume, and for each table that you still need, drop it at the sink and run weir table add")
+	return &exitStatus{reason: ReasonTableNotInBackup, fatal: true, parts: parts}
 }
 
 // allBefore reports whether there are tables and the watermark has passed them all.

@@ -3,9 +3,11 @@ package dispatcher
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 
 	"github.com/weir-project/weir/dispatcher/schema"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/shellword"
@@ -168,9 +170,9 @@ func (RowsOnly) WriteDDL(_ context.Context, ddl DDL, _ func() error) (bool, erro
 		subject = ddl.Statement
 	}
 	return false, &StopError{
-		Reason: ReasonDDLUnsupported,
-		Text: subject + " at " + ddl.Key.Position.String() + ": this sink supports only rows; use one that supports barriers, or a " +
-			"changefeed without schema changes and sync points",
+		Reason:   ReasonDDLUnsupported,
+		Text:     fmt.Sprintf("%s at %s: this sink supports only rows", subject, ddl.Key.Position.String()),
+		NextStep: "use one that supports barriers, or a changefeed without schema changes and sync points",
 	}
 }
 
@@ -188,8 +190,8 @@ type FencedError struct {
 	OtherCluster bool
 }
 
-// Error returns a message with both tokens. Its wording is part of the worker protocol: the leader parses the newer token from
-// it, to detect that the servers' state has been rolled back.
+// Error returns a message with both tokens. Leaders up to release 0.3.0 parse the newer token from this wording, to detect
+// that their state has been rolled back.
 func (e *FencedError) Error() string {
 	if e.OtherCluster {
 		return "FENCED: the sink rejected token " + e.Own.String() + " for " + e.Table.String() +
@@ -206,11 +208,12 @@ type ClaimedByOtherError struct {
 }
 
 // Error returns a message with the owner and the remedy.
-func (e *ClaimedByOtherError) Error() string { return ReasonClaimed + ": " + e.text() }
+func (e *ClaimedByOtherError) Error() string { return ReasonClaimed + ": " + e.Parts().Line() }
 
-func (e *ClaimedByOtherError) text() string {
+// Parts returns the owner and the remedy.
+func (e *ClaimedByOtherError) Parts() session.Explanation {
 	return advice.With("table "+e.Table.String()+" at the sink is claimed by changefeed "+e.Changefeed+" of cluster "+e.Cluster,
-		"Use another sink, or once that changefeed is gone run: weir sink release "+shellword.Quote(e.URI)+
+		"use another sink, or once that changefeed is gone run: weir sink release "+shellword.Quote(e.URI)+
 			" --cluster "+shellword.Quote(e.Cluster)+" --changefeed "+shellword.Quote(e.Changefeed))
 }
 

@@ -2,14 +2,13 @@ package dispatcher
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // sinkConn is a worker's connection to its sink. It makes each call under the lease and the token of the latest claim (call.go), and
@@ -48,20 +47,17 @@ func (k *sinkConn) checkProperties(p SinkProperties) *exitStatus {
 	if p.Fenced {
 		return nil
 	}
+	const sameBuild = "use the same build everywhere, or recreate the changefeed"
 	if k.work.SinkFenced {
-		return failed(ReasonNotFenced, "the changefeed records that sink "+k.work.Sink+
-			" checks tokens, and on this node it does not; use the same build everywhere, or recreate the changefeed")
+		return failed(ReasonNotFenced,
+			advice.Sayf("the changefeed records that sink %s checks tokens, and on this node it does not", k.work.Sink).Next(sameBuild))
 	}
 	if p.MaxWriteMS > k.work.SinkMaxWriteMS {
-		return failed(ReasonWriteTime, fmt.Sprintf("the changefeed records that a write to sink %s takes at most %d ms, and on this "+
-			"node it may take %d ms; use the same build everywhere, or recreate the changefeed",
-			k.work.Sink, k.work.SinkMaxWriteMS, p.MaxWriteMS))
+		return failed(ReasonWriteTime, advice.Sayf("the changefeed records that a write to sink %s takes at most %d ms, and on this "+
+			"node it may take %d ms", k.work.Sink, k.work.SinkMaxWriteMS, p.MaxWriteMS).Next(sameBuild))
 	}
 	if err := k.inc.Timing.CheckWriteTime(k.margin); err != nil {
-		if setting, ok := errors.AsType[*fence.SettingError](err); ok {
-			return failed(ReasonWriteTime, setting.Text)
-		}
-		return failed(ReasonWriteTime, err.Error())
+		return failed(ReasonWriteTime, advice.Of(err))
 	}
 	return nil
 }
@@ -122,8 +118,8 @@ func (k *sinkConn) quiesce(end *exitStatus) {
 	k.writerMu.Unlock()
 	if err != nil {
 		k.log.Warn("closing the sink", "error", err)
-		if end.detail == "" {
-			end.detail = "closing the sink: " + err.Error()
+		if end.parts.Summary == "" {
+			end.parts = advice.Sayf("closing the sink: %v", err)
 		}
 		if k.margin > 0 {
 			now := k.node.cfg.Clock.Now()

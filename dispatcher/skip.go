@@ -50,7 +50,7 @@ func SkipOf(gaps []Gap) *Gap {
 
 // skip records at the sink that the span is incomplete, and continues without its rows.
 func (r *replicator) skip(hard, soft context.Context, cause *StopError) *exitStatus {
-	gap := Gap{Span: r.work.Span, Reason: cause.Reason, Detail: cause.Text}
+	gap := Gap{Span: r.work.Span, Reason: cause.Reason, Detail: cause.Parts().Fit().String()}
 	if r.copy.staging.sink != nil {
 		gap.StaleSinceMS = r.node.cfg.Wall()
 	}
@@ -68,7 +68,7 @@ func (r *replicator) skip(hard, soft context.Context, cause *StopError) *exitSta
 		}
 	}
 	if gap.Reason == ReasonCopyDeferred {
-		r.copy.logCopy("the table will be copied again", "cause", cause.Text)
+		r.copy.logCopy("the table will be copied again", "cause", cause.Parts().Problem())
 	} else {
 		r.log.Warn("skipping the table", "table", r.table().table.String(), "reason", gap.Reason, "detail", gap.Detail,
 			"afterwards", "weir table copy "+r.tableArguments())

@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // SourceSpec describes the span that one dispatcher reads.
@@ -106,16 +108,29 @@ type MissingTableReporter interface {
 }
 
 // StopError stops a dispatcher for an error that an immediate retry cannot fix, such as a malformed log line or an
-// unsupported schema change. It is shown to users: Reason is a stable code, and Text gives the cause, location and remedy.
+// unsupported schema change. It is shown to users.
 type StopError struct {
+	// Reason is a stable code, and Text says what has happened and where.
 	Reason string
 	Text   string
+	// Cause optionally says why. NextStep optionally says what to do, and Statement is an SQL statement that does it.
+	Cause, NextStep, Statement string
 	// MayHeal marks an error that can be fixed while the changefeed runs. The dispatcher is placed again after a backoff.
 	MayHeal bool
 }
 
-// Error returns the reason code and the text.
-func (e *StopError) Error() string { return e.Reason + ": " + e.Text }
+// Error returns the reason code, the text and the next step.
+func (e *StopError) Error() string { return e.Reason + ": " + e.Parts().Line() }
+
+// Parts returns the text and the next step.
+func (e *StopError) Parts() session.Explanation {
+	return advice.Message{Summary: e.Text, Cause: e.Cause, NextStep: e.NextStep, Statement: e.Statement}
+}
+
+// NewStopError returns a [StopError] with the given parts.
+func NewStopError(reason string, parts session.Explanation) *StopError {
+	return &StopError{Reason: reason, Text: parts.Summary, Cause: parts.Cause, NextStep: parts.NextStep, Statement: parts.Statement}
+}
 
 // GapError is returned by [Source.Open] when the source has discarded its log at the start position. If the sink has
 // everything up to Earliest, the dispatcher opens the source there; otherwise it stops with Err.

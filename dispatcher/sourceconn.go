@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // sourceConn opens the source for the batcher, and opens it again whenever the sink turns out to need other rows than those that have
@@ -43,7 +44,8 @@ func (s *sourceConn) open(timed, soft context.Context) *exitStatus {
 		return exitStatusOf(fmt.Errorf("open source %s at %v: %w", work.Source, start, err), ReasonSource)
 	}
 	if reader == nil {
-		return failed(ReasonSource, "source "+work.Source+" returned a nil reader and a nil error from Open; this is a bug in the source")
+		return failed(ReasonSource,
+			advice.Sayf("source %s returned a nil reader and a nil error from Open; this is a bug in the source", work.Source))
 	}
 	s.copy.negotiateRawPages(reader)
 	s.activity.opened(s.node.elapsed(), reader)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/noderuntime"
 )
 
 // Reasons why a running dispatcher is stalled although no call has failed.
@@ -31,13 +30,20 @@ const (
 
 // stallCause is why a worker makes no progress, and for how long. The reason is empty if it makes progress.
 type stallCause struct {
-	reason, detail string
-	age            time.Duration
+	reason string
+	parts  advice.Message
+	age    time.Duration
 }
 
 func holdOf(r HoldReporter) (s stallCause) {
-	if r != nil {
-		s.reason, s.detail, s.age = r.Hold()
+	switch r := r.(type) {
+	case HoldExplainer:
+		s.reason, s.parts, s.age = r.ExplainHold()
+	case HoldReporter:
+		s.reason, s.parts.Summary, s.age = r.Hold()
+	}
+	if s.reason != "" {
+		s.parts = s.parts.Fit()
 	}
 	return s
 }
@@ -53,7 +59,7 @@ func (a *activity) stall(now time.Duration) stallCause {
 	blocked := max(a.writing.elapsed(now), a.altering.elapsed(now), a.failing.elapsed(now))
 	switch {
 	case atSink.age >= sinkHoldStallAfter:
-		return stallCause{atSink.reason, noderuntime.TruncateDetail(atSink.detail), max(blocked, atSink.age)}
+		return stallCause{atSink.reason, atSink.parts, max(blocked, atSink.age)}
 	case a.failing.running:
 		return stallCause{a.failureReason, a.failure, blocked}
 	case a.suspected.running:
@@ -83,7 +89,7 @@ func (a *activity) sourceStall(now time.Duration) stallCause {
 			"the source does not respond, or lagging tables use all of the changefeed's replication connections",
 			"Check the source's load and network connection, and the lag of the changefeed's other tables."), silence}
 	case !a.copying.running && a.table != nil && a.table.TableMissing():
-		return stallCause{ReasonUnknownTable, "the source has no such table yet", a.streaming.elapsed(now)}
+		return stallCause{ReasonUnknownTable, advice.Sayf("the source has no such table yet"), a.streaming.elapsed(now)}
 	default:
 		return stallCause{}
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 type explainedError struct{ error }
@@ -43,14 +45,14 @@ func TestALockTimeoutIsRetriedInPlace(t *testing.T) {
 type fixedHold stallCause
 
 func (h fixedHold) Hold() (reason, detail string, age time.Duration) {
-	return h.reason, h.detail, h.age
+	return h.reason, h.parts.Summary, h.age
 }
 
 func TestTheSinkExplainsALongCall(t *testing.T) {
 	for held, want := range map[fixedHold]string{
 		{}: ReasonSinkStalled,
-		{"SINK_BUSY", "session 7", 4 * time.Second}: "SINK_BUSY",
-		{ReasonSinkSlow, "queued", time.Minute}:     "",
+		{"SINK_BUSY", advice.Sayf("session 7"), 4 * time.Second}: "SINK_BUSY",
+		{ReasonSinkSlow, advice.Sayf("queued"), time.Minute}:     "",
 	} {
 		a := activity{sinkHold: held, quiet: stopwatch{running: true}}
 		a.write(0, 0, nil)
@@ -64,7 +66,7 @@ func TestAFailedPageStaysAStallWhileItIsReadAgain(t *testing.T) {
 	var a activity
 	a.startCopy(0)
 	a.write(0, 0, []Transaction{{Changes: make([]Change, 1), Copied: true}})
-	a.fail(1, "SINK_BUSY", "session 7")
+	a.fail(1, "SINK_BUSY", advice.Sayf("session 7"))
 	a.opened(2, nil)
 	a.done(3)
 	require.Equal(t, "SINK_BUSY", a.report(4).StallReason)

@@ -40,7 +40,7 @@ func (w *worker) start(hard, soft context.Context) *exitStatus {
 		return end
 	}
 	if denied := cfg.authorize(w.work.Source, w.work.Sink); denied != nil {
-		return failed(denied.Reason, denied.Text)
+		return failed(denied.Reason, denied.Parts())
 	}
 	if _, err := w.inc.Gate.WaitOpen(soft); err != nil {
 		return stopped()
@@ -78,26 +78,26 @@ func (w *worker) start(hard, soft context.Context) *exitStatus {
 // startTimedOut prefers the error of an earlier claim, because the last call has only been interrupted by the timeout.
 func (w *worker) startTimedOut(end *exitStatus) *exitStatus {
 	if p := w.activity.report(w.node.elapsed()); w.sink.opening == 0 && p.StallReason != "" && p.StallReason != ReasonSink {
-		return failed(p.StallReason, p.StallDetail)
+		return failed(p.StallReason, p.Stall)
 	}
-	cause := fmt.Sprintf("the source and the sink were not ready within %v", w.node.cfg.Limits.StartTimeout)
-	if end.detail != "" {
-		cause += ": " + advice.Parse(end.detail).Summary
-	}
-	return failed(ReasonStartTimeout, advice.With(cause, "Check their load and locks, and that node "+string(w.node.cfg.Node)+" can reach both."))
+	parts := advice.Sayf("the source and the sink were not ready within %v", w.node.cfg.Limits.StartTimeout).Because("%s", end.parts.Problem())
+	return failed(ReasonStartTimeout, parts.Next("check their load and locks, and that node %s can reach both", w.node.cfg.Node))
 }
 
 // checkSchemes rejects a placement that the node cannot run, before it claims anything. The scheduler avoids such placements,
 // but an administrator can request one, and a server of release 0.1.0 does not know the schemes. The failure is not fatal,
 // because another node may support the changefeed.
 func (w *worker) checkSchemes() *exitStatus {
-	const format = "node %s does not support %s scheme %q, only %q; use a node that does"
 	cfg, work := &w.node.cfg, w.work
+	unsupported := func(role, uri string, schemes []string) advice.Message {
+		return advice.Sayf("node %s does not support %s scheme %q, only %q", cfg.Node, role, session.SchemeOf(uri), schemes).
+			Next("use a node that does")
+	}
 	switch schemes := cfg.schemes(); {
 	case !schemes.SupportsSource(work.Source):
-		return failed(ReasonUnsupportedSource, fmt.Sprintf(format, cfg.Node, "source", session.SchemeOf(work.Source), cfg.SourceSchemes))
+		return failed(ReasonUnsupportedSource, unsupported("source", work.Source, cfg.SourceSchemes))
 	case !schemes.SupportsSink(work.Sink):
-		return failed(ReasonUnsupportedSink, fmt.Sprintf(format, cfg.Node, "sink", session.SchemeOf(work.Sink), cfg.SinkSchemes))
+		return failed(ReasonUnsupportedSink, unsupported("sink", work.Sink, cfg.SinkSchemes))
 	default:
 		return nil
 	}
@@ -164,7 +164,7 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 		return exitStatusOf(fmt.Errorf("open sink %s: %w", work.Sink, err), ReasonSink)
 	}
 	if sw == nil {
-		return failed(ReasonSink, "sink "+work.Sink+" returned a nil writer and a nil error from Open; this is a bug in the sink")
+		return failed(ReasonSink, advice.Sayf("sink %s returned a nil writer and a nil error from Open; this is a bug in the sink", work.Sink))
 	}
 	if !w.sink.setWriter(sw) {
 		return stopped()
@@ -188,11 +188,15 @@ func exitStatusOf(err error, reason string) *exitStatus {
 	)
 	switch {
 	case errors.As(err, &stop):
-		return &exitStatus{reason: stop.Reason, detail: stop.Text, fatal: !stop.MayHeal}
+		return &exitStatus{reason: stop.Reason, parts: stop.Parts(), fatal: !stop.MayHeal}
 	case errors.As(err, &fenced):
-		return failed(ReasonFenced, fenced.Error())
+		end := failed(ReasonFenced, advice.Of(fenced))
+		if !fenced.OtherCluster { // the tokens of another cluster say nothing about this one's state
+			end.newerToken = fenced.Found.Epoch
+		}
+		return end
 	case errors.As(err, &claimed):
-		return failed(ReasonClaimed, claimed.text())
+		return failed(ReasonClaimed, claimed.Parts())
 	default:
 		return failed(explain(err, reason))
 	}

@@ -164,7 +164,7 @@ func (w *worker) fullStatus() WorkerStatus {
 	}
 	s.Standing, s.Event, s.Statement, s.Permission = bw.state, bw.key, bw.spec.Statement, bw.permission.number
 	if bw.rejection != 0 {
-		s.LastError = rejectionText(bw)
+		s.LastError = explainRejection(bw).Line()
 	}
 	return s
 }

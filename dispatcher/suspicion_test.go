@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 func TestAReplayIsAStallUntilItEnds(t *testing.T) {
 	var a activity
-	a.suspect(time.Second, ReasonSinkWentBack, "why")
+	a.suspect(time.Second, ReasonSinkWentBack, advice.Sayf("why"))
 	a.opened(2*time.Second, emptyReader{})
 	a.write(3*time.Second, 0, nil)
 	a.done(4 * time.Second)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -41,6 +42,13 @@ type HoldReporter interface {
 	// Hold returns why and for how long it has been waiting, or an age of 0. It must not block, and is called concurrently
 	// with the other methods, also after Close.
 	Hold() (reason, detail string, age time.Duration)
+}
+
+// HoldExplainer is a [HoldReporter] that also knows what an administrator should do about the wait.
+type HoldExplainer interface {
+	HoldReporter
+	// ExplainHold is called instead of Hold.
+	ExplainHold() (reason string, parts session.Explanation, age time.Duration)
 }
 
 // openTimeline binds the placement to the source's current timeline, if both the source and the sink support that.

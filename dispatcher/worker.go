@@ -66,7 +66,10 @@ func newWorker(inc *workload, p *noderuntime.Placement) *worker {
 
 // exitStatus describes why a placement ended. The reason is empty for an ordered stop.
 type exitStatus struct {
-	reason, detail string
+	reason string
+	parts  advice.Message
+	// newerToken is the sink's token, if the reason is ReasonFenced.
+	newerToken fsm.Epoch
 	// fatal means that placing the dispatcher again would not help.
 	fatal bool
 	// ofTable means that the failure concerns only this table, which can then be skipped; see skip.go.
@@ -75,7 +78,9 @@ type exitStatus struct {
 
 func stopped() *exitStatus { return &exitStatus{} }
 
-func failed(reason, detail string) *exitStatus { return &exitStatus{reason: reason, detail: detail} }
+func failed(reason string, parts advice.Message) *exitStatus {
+	return &exitStatus{reason: reason, parts: parts}
+}
 
 // Run implements noderuntime.Runner. It replicates until the worker is stopped or fails, and then closes it as described above.
 func (w *worker) Run(hard, soft context.Context) noderuntime.FinalReport {
@@ -98,7 +103,7 @@ func (w *worker) Run(hard, soft context.Context) noderuntime.FinalReport {
 	w.sink.quiesce(end)
 	w.copy.logInterrupted(end)
 	if end.reason != "" {
-		w.log.Warn("dispatcher ended", "reason", end.reason, "detail", end.detail)
+		w.log.Warn("dispatcher ended", "reason", end.reason, "detail", end.parts.Line())
 	} else {
 		w.log.Debug("dispatcher stopped")
 	}
@@ -150,7 +155,10 @@ func (w *worker) writerOpen() bool {
 // finalReport includes the worker's position only if a claim has succeeded. Until then the worker knows no more about the span
 // than the start order said.
 func (w *worker) finalReport(end *exitStatus) noderuntime.FinalReport {
-	r := noderuntime.FinalReport{Reason: end.reason, Detail: end.detail, Fatal: end.fatal}
+	parts := end.parts.Fit()
+	r := noderuntime.FinalReport{
+		Reason: end.reason, Detail: parts.String(), Fatal: end.fatal, Failure: session.Failure{Parts: parts, NewerToken: end.newerToken},
+	}
 	if s := w.status(); s.Positioned {
 		r.HasPosition, r.Position = true, s.Position
 	}
@@ -164,11 +172,13 @@ func (w *worker) Progress(now time.Duration) session.Progress {
 	p.SplitKey = w.rep.splits.key()
 	w.activity.reportGaps(now, &s, &p)
 	if p.StallReason == ReasonUnknownTable {
-		p.StallDetail = advice.With(p.StallDetail, w.missingTableStep())
+		p.Stall.NextStep = w.missingTableStep()
 	}
+	p.StallDetail = p.Stall.String()
 	w.logStall(&p)
 	if bw := w.inc.barriers.waits[w.pair]; bw != nil && bw.rejection != 0 {
-		p.StallReason, p.StallDetail, p.StateAgeMS = bw.rejection.String(), rejectionText(bw), w.activity.waitTime(now).Milliseconds()
+		p.StallReason, p.Stall, p.StateAgeMS = bw.rejection.String(), explainRejection(bw), w.activity.waitTime(now).Milliseconds()
+		p.StallDetail = p.Stall.String()
 	}
 	return p
 }

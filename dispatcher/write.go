@@ -42,7 +42,7 @@ func (r *replicator) loop(hard, soft context.Context) *exitStatus {
 		r.loss.trustIfReplayed()
 		end := r.step(hard, soft)
 		if end != nil && end.fatal && end.ofTable && r.copy.tracker != nil && !r.work.Trigger {
-			end = r.skip(hard, soft, &StopError{Reason: end.reason, Text: end.detail})
+			end = r.skip(hard, soft, NewStopError(end.reason, end.parts))
 		}
 		if end != nil {
 			return end

@@ -34,21 +34,26 @@ type LeaseConfig struct {
 func (c LeaseConfig) validate() error {
 	switch {
 	case c.Incarnation == 0:
-		return &SettingError{CodeNoIncarnation, "Incarnation", "incarnation 0 is invalid; register the node first"}
+		return &SettingError{CodeNoIncarnation, "Incarnation", "incarnation 0 is invalid; register the node first",
+			""}
 	case c.Lease <= 0:
 		return &SettingError{
 			CodeLeaseTooShort, "Lease",
-			fmt.Sprintf("lease %v of the registration is not positive; set a lease and register again", c.Lease),
+			fmt.Sprintf("lease %v of the registration is not positive", c.Lease),
+			"set a lease and register again",
 		}
 	case c.Lease > MaxLease:
 		return &SettingError{
 			CodeLeaseTooLong, "Lease",
-			fmt.Sprintf("lease %v of the registration is longer than %v; set a shorter one and register again", c.Lease, MaxLease),
+			fmt.Sprintf("lease %v of the registration is longer than %v", c.Lease, MaxLease),
+			"set a shorter one and register again",
 		}
 	case !c.Class.Valid():
-		return &SettingError{CodeUnknownClass, "Class", fmt.Sprintf("clock class %v is unknown; use boot+raw or monotonic", c.Class)}
+		return &SettingError{CodeUnknownClass, "Class", fmt.Sprintf("clock class %v is unknown", c.Class),
+			"use boot+raw or monotonic"}
 	case c.Jitter < 0:
-		return &SettingError{CodeNegativeAllowance, "Jitter", fmt.Sprintf("jitter is %v; set it to zero or more", c.Jitter)}
+		return &SettingError{CodeNegativeAllowance, "Jitter", fmt.Sprintf("jitter is %v", c.Jitter),
+			"set it to zero or more"}
 	}
 	return nil
 }

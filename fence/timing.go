@@ -155,12 +155,15 @@ type SettingError struct {
 	Code string
 	// Setting names the field of Timing.
 	Setting string
-	// Text describes the problem and the fix.
-	Text string
+	// Text describes the problem, and NextStep the fix.
+	Text, NextStep string
 }
 
-// Error returns the code and the text.
-func (e *SettingError) Error() string { return e.Code + ": " + e.Text }
+// Error returns the code, the text and the next step.
+func (e *SettingError) Error() string { return e.Code + ": " + e.Text + "; " + e.NextStep }
+
+// Explain returns the parts of the message.
+func (e *SettingError) Explain() (summary, cause, nextStep string) { return e.Text, "", e.NextStep }
 
 // Reason codes of [SettingError].
 const (
@@ -187,7 +190,8 @@ func (t Timing) Validate() error {
 		if p.d <= 0 {
 			errs = append(errs, &SettingError{
 				CodePeriodNotPositive, p.name,
-				fmt.Sprintf("%s is %v; set it above zero", p.name, p.d),
+				fmt.Sprintf("%s is %v", p.name, p.d),
+				"set it above zero",
 			})
 		}
 	}
@@ -204,7 +208,8 @@ func (t Timing) Validate() error {
 		if p.d < 0 {
 			errs = append(errs, &SettingError{
 				CodeNegativeAllowance, p.name,
-				fmt.Sprintf("%s is %v; set it to zero or more", p.name, p.d),
+				fmt.Sprintf("%s is %v", p.name, p.d),
+				"set it to zero or more",
 			})
 		}
 	}
@@ -219,16 +224,16 @@ func (t Timing) leaseErrors() []error {
 	if t.Lease > MaxLease {
 		errs = append(errs, &SettingError{
 			CodeLeaseTooLong, "Lease",
-			fmt.Sprintf("lease %v is longer than %v, the longest that any cluster waits for; set it to %v or less",
-				t.Lease, MaxLease, MaxLease),
+			fmt.Sprintf("lease %v is longer than %v, the longest that any cluster waits for", t.Lease, MaxLease),
+			fmt.Sprintf("set it to %v or less", MaxLease),
 		})
 	}
 	if need := t.Needed(); t.Lease < need {
 		errs = append(errs, &SettingError{
 			CodeLeaseTooShort, "Lease",
-			fmt.Sprintf("lease %v is shorter than heartbeat %v + round trip %v + tick %v + commit %v + pause %v, so a "+
-				"healthy node would pause; set the lease to %v or more, or shorten the others",
-				t.Lease, t.Heartbeat, t.RoundTrip, t.Tick, t.Commit, t.Pause, need),
+			fmt.Sprintf("lease %v is shorter than heartbeat %v + round trip %v + tick %v + commit %v + pause %v, "+
+				"so a healthy node would pause", t.Lease, t.Heartbeat, t.RoundTrip, t.Tick, t.Commit, t.Pause),
+			fmt.Sprintf("set the lease to %v or more, or shorten the others", need),
 		})
 	}
 	return errs
@@ -243,8 +248,8 @@ func (t Timing) CheckWriteTime(w time.Duration) error {
 	}
 	return &SettingError{
 		CodeWriteTimeTooLong, "Lease",
-		fmt.Sprintf("a sink that cannot check tokens and writes for up to %v does not fit into lease %v, which leaves %v; "+
-			"lower the sink's longest write time, or set the lease to %v or more (at most %v)",
-			w, t.Lease, room, t.Needed()+w, MaxLease),
+		fmt.Sprintf("a sink that cannot check tokens and writes for up to %v does not fit into lease %v, which leaves %v",
+			w, t.Lease, room),
+		fmt.Sprintf("lower the sink's longest write time, or set the lease to %v or more (at most %v)", t.Needed()+w, MaxLease),
 	}
 }

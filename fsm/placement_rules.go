@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"fmt"
-
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
@@ -83,40 +81,51 @@ func (d *data) checkEligible(row Dispatcher, n Node) Verdict {
 // reason is then DispatcherPinned or LabelsMissing, and the text names the remedy. It takes time proportional to the number of
 // nodes.
 func (d *data) PlacementObstacle(row Dispatcher) (reason Reason, text string, found bool) {
+	reason, e := d.obstacle(row)
+	return reason, e.String(), reason != 0
+}
+
+// ExplainObstacle is PlacementObstacle with the text in parts. The reason is 0 if there is no obstacle.
+func (d *data) ExplainObstacle(row Dispatcher) (reason Reason, summary, nextStep string) {
+	reason, e := d.obstacle(row)
+	return reason, e.summary, e.nextStep
+}
+
+func (d *data) obstacle(row Dispatcher) (Reason, explanation) {
 	if pinned, ok := d.Pin(row.ID); ok {
 		return d.pinObstacle(row, pinned)
 	}
 	feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
 	required := feed.Placement.Require
 	if required == "" {
-		return 0, "", false
+		return 0, explanation{}
 	}
 	for n := range d.Nodes() {
 		if n.Status == NodeStatusLive && !n.Draining && n.Serves(&feed) && n.Labels.Includes(required) {
-			return 0, "", false
+			return 0, explanation{}
 		}
 	}
-	return LabelsMissing, fmt.Sprintf("%s %s requires the labels %s, and no node that takes work has them; "+
-		"start such a node, or label one with: weir node set NODE --label %s", feed.Noun(), feed.Name, required, required), true
+	return LabelsMissing, says("%s %s requires the labels %s, and no node that takes work has them", feed.Noun(), feed.Name, required).
+		next("start such a node, or label one with: weir node set NODE --label %s", required)
 }
 
-func (d *data) pinObstacle(row Dispatcher, pinned NodeName) (reason Reason, text string, found bool) {
+func (d *data) pinObstacle(row Dispatcher, pinned NodeName) (Reason, explanation) {
 	n, _ := d.Node(pinned)
-	var why string
+	var why, remedy string
 	switch labels := d.checkEligible(row, n); {
 	case n.Status != NodeStatusLive:
-		why = "is " + n.Status.String() + "; start that node"
+		why, remedy = "is "+n.Status.String(), "start that node"
 	case n.Draining:
-		why = "is being drained; end the drain"
+		why, remedy = "is being drained", "end the drain"
 	case labels.Reason == NodeNotEligible:
-		why = "now does other work; restart that node as it was"
+		why, remedy = "now does other work", "restart that node as it was"
 	case !labels.OK():
-		why = "lacks the required labels " + labels.Facts.Detail + "; label that node"
+		why, remedy = "lacks the required labels "+labels.Facts.Detail, "label that node"
 	default:
-		return 0, "", false
+		return 0, explanation{}
 	}
-	return DispatcherPinned, fmt.Sprintf("dispatcher %d is pinned to node %s, which %s, or run: weir dispatcher unpin %d",
-		row.ID, pinned, why, row.ID), true
+	return DispatcherPinned, says("dispatcher %d is pinned to node %s, which %s", row.ID, pinned, why).
+		next("%s, or run: weir dispatcher unpin %d", remedy, row.ID)
 }
 
 // explainRules lists the rules that restrict the dispatcher's placement.
@@ -156,19 +165,19 @@ func (d *data) checkPlacementSettings() error {
 	return nil
 }
 
-func placementSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		DispatcherPinned: func(f Facts) string {
+func placementSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		DispatcherPinned: func(f Facts) explanation {
 			if f.OperatorKind == OpMerge {
-				return fmt.Sprintf("dispatcher %d is pinned to node %s and another source of the merge is not; "+
-					"pin them all to one node, or run: weir dispatcher unpin %d", f.Dispatcher, f.Node, f.Dispatcher)
+				return says("dispatcher %d is pinned to node %s and another source of the merge is not; pin them all to one node, "+
+					"or run: weir dispatcher unpin %d", f.Dispatcher, f.Node, f.Dispatcher)
 			}
-			return fmt.Sprintf("dispatcher %d is pinned to node %s; pin it to the destination instead, or first run: weir dispatcher unpin %d",
+			return says("dispatcher %d is pinned to node %s; pin it to the destination instead, or first run: weir dispatcher unpin %d",
 				f.Dispatcher, f.Node, f.Dispatcher)
 		},
-		LabelsMissing: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s requires the labels %s, which node %s does not all have; "+
-				"choose another node, or run: weir node set %s --label %s", f.Changefeed, f.Detail, f.Node, f.Node, f.Detail)
+		LabelsMissing: func(f Facts) explanation {
+			return says("changefeed %s requires the labels %s, which node %s does not all have", f.Changefeed, f.Detail, f.Node).
+				next("choose another node, or run: weir node set %s --label %s", f.Node, f.Detail)
 		},
 	}
 }

@@ -128,22 +128,25 @@ func (d *data) CheckServerNotRevoked(id ServerID) Verdict {
 // Revocations yields the revocations by name.
 func (d *data) Revocations() iter.Seq[Revocation] { return d.revocations.all() }
 
-func revocationSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		CertRevoked: func(f Facts) string {
-			return "certificate " + f.Detail + " is revoked; use a certificate with another name, or have an operator run: " +
-				"weir tls unrevoke " + f.Detail
+func revocationSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		CertRevoked: func(f Facts) explanation {
+			return says("certificate %s is revoked", f.Detail).
+				next("use a certificate with another name, or have an operator run: weir tls unrevoke %s", f.Detail)
 		},
-		NotRevoked: func(f Facts) string {
-			return "no such name is revoked: " + f.Detail + "; list the revoked names with: weir tls revocations"
+		NotRevoked: func(f Facts) explanation {
+			return says("no such name is revoked").
+				because("%s", f.Detail).
+				next("list the revoked names with: weir tls revocations")
 		},
-		RevocationUnsafe: func(f Facts) string {
+		RevocationUnsafe: func(f Facts) explanation {
 			if f.Server != "" {
-				return "certificate " + f.Detail + " belongs to a member, whose vote the cluster may need; first run: " +
-					"weir cluster remove " + string(f.Server) + "; or, to revoke only another role of that name, give NAME.ROLE"
+				return says("certificate %s belongs to a member, whose vote the cluster may need", f.Detail).
+					next("first run: weir cluster remove %s; or, to revoke only another role of that name, give NAME.ROLE",
+						string(f.Server))
 			}
-			return "certificate " + f.Detail + " made this request, and may be the last that can undo it; " +
-				"repeat the command with another operator's certificate, from: weir tls issue operator NAME"
+			return says("certificate %s made this request, and may be the last that can undo it", f.Detail).
+				next("repeat the command with another operator's certificate, from: weir tls issue operator NAME")
 		},
 	}
 }

@@ -12,11 +12,20 @@ func DisplayText(stored string) string { return wording.Display(stored) }
 
 // Sentence returns a message for users: the outcome, any conflicting object, and the next step. It depends only on the
 // verdict, so a retry gets the same message.
-func (v Verdict) Sentence() string {
+func (v Verdict) Sentence() string { return v.explain().String() }
+
+// Explain returns the parts of [Verdict.Sentence]. The cause and the next step can be empty. The text of an [Verdict.External] verdict
+// is all summary.
+func (v Verdict) Explain() (summary, cause, nextStep string) {
+	e := v.explain()
+	return e.summary, e.cause, e.nextStep
+}
+
+func (v Verdict) explain() explanation {
 	if v.External() {
-		return v.Facts.Detail
+		return explanation{summary: v.Facts.Detail}
 	}
-	for _, table := range []map[Reason]func(Facts) string{
+	for _, table := range []map[Reason]func(Facts) explanation{
 		commonSentences(), generationSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(),
 		spanSentences(), barrierSentences(), revocationSentences(), placementSentences(), groupSentences(),
 	} {
@@ -24,7 +33,28 @@ func (v Verdict) Sentence() string {
 			return format(v.Facts)
 		}
 	}
-	return "the reason " + v.Reason.String() + " is unknown to this version"
+	return says("the reason %s is unknown to this version", v.Reason)
+}
+
+// explanation is a message for users in parts.
+type explanation struct{ summary, cause, nextStep string }
+
+func says(format string, args ...any) explanation {
+	return explanation{summary: fmt.Sprintf(format, args...)}
+}
+
+func (e explanation) because(format string, args ...any) explanation {
+	e.cause = fmt.Sprintf(format, args...)
+	return e
+}
+
+func (e explanation) next(format string, args ...any) explanation {
+	e.nextStep = fmt.Sprintf(format, args...)
+	return e
+}
+
+func (e explanation) String() string {
+	return e.summary + prefixed(": ", e.cause) + prefixed("; ", e.nextStep)
 }
 
 // Sentence returns the message that the item would get as a single request.
@@ -79,309 +109,310 @@ func prefixed(prefix, text string) string {
 	return prefix + text
 }
 
-func commonSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		Accepted:      Facts.acceptedSentence,
+func commonSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		Accepted:      func(f Facts) explanation { return explanation{summary: f.acceptedSentence()} },
 		ReportCounted: singleReport,
 		ReportInert:   singleReport,
 		ReportStale:   singleReport,
-		ItemRefused: func(f Facts) string {
+		ItemRefused: func(f Facts) explanation {
 			index, items := f.RejectedItem()
-			return fmt.Sprintf("item %d of %d was rejected (%s), so none was admitted; correct it, or retry without all-or-nothing",
-				index+1, items, f.Detail)
+			return says("item %d of %d was rejected (%s), so none was admitted", index+1, items, f.Detail).
+				next("correct it, or retry without all-or-nothing")
 		},
-		StaleTerm: func(f Facts) string {
-			return fmt.Sprintf("the proposing server is not the leader of the current term %d%s; "+
-				"retry with the same request id",
-				f.Term, prefixed(" of server ", string(f.Server)))
+		StaleTerm: func(f Facts) explanation {
+			return says("the proposing server is not the leader of the current term %d%s",
+				f.Term, prefixed(" of server ", string(f.Server))).
+				next("retry with the same request id")
 		},
-		FeatureLevel: func(f Facts) string {
+		FeatureLevel: func(f Facts) explanation {
 			subject, actual, required := f.Levels()
-			return fmt.Sprintf("this needs feature level %d, the %s is %d%s; upgrade every server first, then run: weir cluster upgrade",
-				required, subject, actual, prefixed(" of ", string(f.Server)))
+			return says("this needs feature level %d, the %s is %d%s", required, subject, actual, prefixed(" of ", string(f.Server))).
+				next("upgrade every server first, then run: weir cluster upgrade")
 		},
-		NotBootstrapped: func(f Facts) string {
-			return "the cluster has no generation yet; wait until its first leader has bootstrapped it"
+		NotBootstrapped: func(f Facts) explanation {
+			return says("the cluster has no generation yet").next("wait until its first leader has bootstrapped it")
 		},
-		RequestTooOld: func(f Facts) string {
+		RequestTooOld: func(f Facts) explanation {
 			requestMS, floorMS := f.RequestTimeMS()
-			return fmt.Sprintf("the request was built at log time %d ms, and results from before %d ms may have been evicted: "+
-				"it may have been applied already; check the state, then retry with a new request id",
-				requestMS, floorMS)
+			return says("the request was built at log time %d ms, and results from before %d ms may have been evicted",
+				requestMS, floorMS).
+				because("it may have been applied already").
+				next("check the state, then retry with a new request id")
 		},
-		RequestTooNew: func(f Facts) string {
+		RequestTooNew: func(f Facts) explanation {
 			requestMS, nowMS := f.RequestTimeMS()
-			return fmt.Sprintf("the request's timestamp is in the future: %d ms, but log time is %d ms; "+
-				"retry with the time from a recent response",
-				requestMS, nowMS)
+			return says("the request's timestamp is in the future").
+				because("%d ms, but log time is %d ms", requestMS, nowMS).
+				next("retry with the time from a recent response")
 		},
-		RequestIDReused: func(f Facts) string {
-			return fmt.Sprintf("the request id was used for a different request at log entry %d; use a new id", f.FirstUseIndex())
+		RequestIDReused: func(f Facts) explanation {
+			return says("the request id was used for a different request at log entry %d", f.FirstUseIndex()).next("use a new id")
 		},
-		LimitReached: func(f Facts) string {
+		LimitReached: func(f Facts) explanation {
 			name, used, limit := f.Usage()
 			if name == limitPins { // not a part of the policy
-				return fmt.Sprintf("this would make %d %s, and the limit is %d; unpin some, or require labels instead", used, name, limit)
+				return says("this would make %d %s, and the limit is %d", used, name, limit).
+					next("unpin some, or require labels instead")
 			}
 			if name == limitShardsPerWorker {
-				return fmt.Sprintf("worker %s has %d shards, and its group allows %d; choose another worker, "+
-					"or raise the limit with: weir group update GROUP --max-shards-per-worker N", f.Node, used, limit)
+				return says("worker %s has %d shards, and its group allows %d", f.Node, used, limit).
+					next("choose another worker, or raise the limit with: weir group update GROUP --max-shards-per-worker N")
 			}
-			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; reduce usage, or raise the limit with: weir policy set",
-				name, prefixed(" for node ", string(f.Node)), used, limit)
+			return says("the limit of %s%s is reached", name, prefixed(" for node ", string(f.Node))).
+				because("%d of %d", used, limit).
+				next("reduce usage, or raise the limit with: weir policy set")
 		},
-		Malformed: func(f Facts) string {
-			return "the request is malformed: " + DisplayText(f.Detail)
+		Malformed: func(f Facts) explanation {
+			return says("the request is malformed").because("%s", DisplayText(f.Detail))
 		},
 	}
 }
 
-func generationSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		AlreadyBootstrapped: func(f Facts) string {
+func generationSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		AlreadyBootstrapped: func(f Facts) explanation {
 			current, _ := f.Generations()
-			return fmt.Sprintf("the cluster %s has generation %d already; nothing was changed", f.Detail, current)
+			return says("the cluster %s has generation %d already; nothing was changed", f.Detail, current)
 		},
-		GenerationNotNew: func(f Facts) string {
+		GenerationNotNew: func(f Facts) explanation {
 			current, requested := f.Generations()
-			return fmt.Sprintf("the cluster %s has generation %d already, so %d cannot begin; "+
-				"generations are minutes of the wall clock: correct the clock, or retry in a minute",
-				f.Detail, current, requested)
+			return says("the cluster %s has generation %d already, so %d cannot begin; generations are minutes of the wall clock",
+				f.Detail, current, requested).
+				because("correct the clock, or retry in a minute")
 		},
-		OldNodesMayWrite: func(f Facts) string {
+		OldNodesMayWrite: func(f Facts) explanation {
 			leftMS, generation := f.Hold()
-			return fmt.Sprintf("generation %d began by %s, and nodes of an earlier one may still write: nothing is placed "+
-				"for another %d s; the scheduler places everything then, or retry with a new request",
-				generation, f.Detail, (leftMS+999)/1000)
+			return says("generation %d began by %s, and nodes of an earlier one may still write", generation, f.Detail).
+				because("nothing is placed for another %d s; the scheduler places everything then, or retry with a new request",
+					(leftMS+999)/1000)
 		},
 	}
 }
 
-func singleReport(Facts) string { return "this reason applies to a single report, not a command" }
+func singleReport(Facts) explanation {
+	return says("this reason applies to a single report, not a command")
+}
 
-func serverSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		UnknownServer: func(f Facts) string {
-			return "server " + string(f.Server) + " is not a member; list the members with: weir cluster members"
+func serverSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		UnknownServer: func(f Facts) explanation {
+			return says("server %s is not a member", string(f.Server)).next("list the members with: weir cluster members")
 		},
-		ServerExists: func(f Facts) string {
-			return "server " + string(f.Server) + " is already a member with another data directory; join under a new id, " +
-				"and if that directory is lost, first run: weir cluster remove " + string(f.Server)
+		ServerExists: func(f Facts) explanation {
+			return says("server %s is already a member with another data directory", string(f.Server)).
+				next("join under a new id, and if that directory is lost, first run: weir cluster remove %s", string(f.Server))
 		},
-		ServerRemoved: func(f Facts) string {
-			return "server " + string(f.Server) + " was removed from the cluster; to add the machine again, " +
-				"use --join with a new id and an empty data directory"
+		ServerRemoved: func(f Facts) explanation {
+			return says("server %s was removed from the cluster", string(f.Server)).
+				next("to add the machine again, use --join with a new id and an empty data directory")
 		},
 	}
 }
 
-func nodeSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		UnknownNode: func(f Facts) string {
-			return fmt.Sprintf("no node is named %s; list them with: weir node list", f.Node)
+func nodeSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		UnknownNode: func(f Facts) explanation {
+			return says("no node is named %s", f.Node).next("list them with: weir node list")
 		},
-		NodeLive: func(f Facts) string {
-			return fmt.Sprintf("node %s is still registered as incarnation %s; "+
-				"stop that process, or wait until its lease of %d ms has expired",
-				f.Node, f.Incarnation, f.LeaseMS)
+		NodeLive: func(f Facts) explanation {
+			return says("node %s is still registered as incarnation %s", f.Node, f.Incarnation).
+				next("stop that process, or wait until its lease of %d ms has expired", f.LeaseMS)
 		},
-		NodeFenced: func(f Facts) string {
-			return fmt.Sprintf("node %s, incarnation %s, is fenced and takes no work; choose another node, or restart its process",
-				f.Node, f.Incarnation)
+		NodeFenced: func(f Facts) explanation {
+			return says("node %s, incarnation %s, is fenced and takes no work", f.Node, f.Incarnation).
+				next("choose another node, or restart its process")
 		},
-		NodeExpired: func(f Facts) string {
-			return fmt.Sprintf("incarnation %s of node %s has ended and owns nothing; choose another node, or register again",
-				f.Incarnation, f.Node)
+		NodeExpired: func(f Facts) explanation {
+			return says("incarnation %s of node %s has ended and owns nothing", f.Incarnation, f.Node).
+				next("choose another node, or register again")
 		},
-		StaleIncarnation: func(f Facts) string {
-			return fmt.Sprintf("node %s is incarnation %s; a process with an older incarnation must register again",
-				f.Node, f.Incarnation)
+		StaleIncarnation: func(f Facts) explanation {
+			return says("node %s is incarnation %s; a process with an older incarnation must register again", f.Node, f.Incarnation)
 		},
-		NodeDraining: func(f Facts) string {
-			return fmt.Sprintf("node %s is being drained and takes no work; "+
-				"choose another node, or end the drain with: weir node clear %s",
-				f.Node, f.Node)
+		NodeDraining: func(f Facts) explanation {
+			return says("node %s is being drained and takes no work", f.Node).
+				next("choose another node, or end the drain with: weir node clear %s", f.Node)
 		},
-		NodeNotDraining: func(f Facts) string {
-			return fmt.Sprintf("node %s is not being drained; nothing was changed", f.Node)
+		NodeNotDraining: func(f Facts) explanation {
+			return says("node %s is not being drained; nothing was changed", f.Node)
 		},
-		NotDrained: func(f Facts) string {
-			return fmt.Sprintf("node %s still has %d dispatchers placed on it or moving to it; wait for them with: weir node get %s",
-				f.Node, f.DrainLeft(), f.Node)
+		NotDrained: func(f Facts) explanation {
+			return says("node %s still has %d dispatchers placed on it or moving to it", f.Node, f.DrainLeft()).
+				next("wait for them with: weir node get %s", f.Node)
 		},
-		ExitTooRecent: func(f Facts) string {
+		ExitTooRecent: func(f Facts) explanation {
 			waitedMS, requiredMS := f.ExitWaitMS()
-			return fmt.Sprintf("the process of node %s, incarnation %s, has exited, but its last write to an "+
-				"unfenced sink may take effect for %d ms more; retry after that",
-				f.Node, f.Incarnation, requiredMS-waitedMS)
+			return says("the process of node %s, incarnation %s, has exited, but its last write to an unfenced sink may take effect "+
+				"for %d ms more", f.Node, f.Incarnation, requiredMS-waitedMS).
+				next("retry after that")
 		},
-		StaleExpire: func(f Facts) string {
-			return fmt.Sprintf("node %s renewed its lease at entry %d, so it is not expired", f.Node, f.LastTick())
+		StaleExpire: func(f Facts) explanation {
+			return says("node %s renewed its lease at entry %d, so it is not expired", f.Node, f.LastTick())
 		},
 	}
 }
 
-func changefeedSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		UnknownChangefeed: func(f Facts) string {
-			return fmt.Sprintf("no changefeed is named %s; list them with: weir changefeed list", f.Changefeed)
+func changefeedSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		UnknownChangefeed: func(f Facts) explanation {
+			return says("no changefeed is named %s", f.Changefeed).next("list them with: weir changefeed list")
 		},
-		ChangefeedExists: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s (number %d) exists; choose another name, or remove it first", f.Changefeed, f.ChangefeedID)
+		ChangefeedExists: func(f Facts) explanation {
+			return says("changefeed %s (number %d) exists", f.Changefeed, f.ChangefeedID).
+				next("choose another name, or remove it first")
 		},
-		ChangefeedPaused: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s is paused; resume it with: weir changefeed resume %s", f.Changefeed, f.Changefeed)
+		ChangefeedPaused: func(f Facts) explanation {
+			return says("changefeed %s is paused", f.Changefeed).next("resume it with: weir changefeed resume %s", f.Changefeed)
 		},
-		ChangefeedNotPaused: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s is running; pause it before updating or rewinding it", f.Changefeed)
+		ChangefeedNotPaused: func(f Facts) explanation {
+			return says("changefeed %s is running", f.Changefeed).next("pause it before updating or rewinding it")
 		},
-		ChangefeedFailed: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s has failed: %s: %s (dispatcher %d); "+
-				"fix the cause, then resume it with: weir changefeed resume %s",
-				f.Changefeed, f.FailureCode(), f.Detail, f.Dispatcher, f.Changefeed)
+		ChangefeedFailed: func(f Facts) explanation {
+			return says("changefeed %s has failed", f.Changefeed).
+				because("%s: %s (dispatcher %d)", f.FailureCode(), f.Detail, f.Dispatcher).
+				next("fix the cause, then resume it with: weir changefeed resume %s", f.Changefeed)
 		},
-		ChangefeedStopping: func(f Facts) string {
-			return fmt.Sprintf("%s %s of changefeed %s has not ended: dispatcher %d is still being stopped on node %s; "+
-				"wait for it, then retry: weir operator wait %s",
-				f.OperatorKind, f.Operator, f.Changefeed, f.Dispatcher, f.Node, f.Operator)
+		ChangefeedStopping: func(f Facts) explanation {
+			return says("%s %s of changefeed %s has not ended", f.OperatorKind, f.Operator, f.Changefeed).
+				because("dispatcher %d is still being stopped on node %s", f.Dispatcher, f.Node).
+				next("wait for it, then retry: weir operator wait %s", f.Operator)
 		},
-		StartTooOld: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s has already written up to %s downstream; "+
-				"start there or later, or rewind the whole changefeed with: weir changefeed resume %s --from POSITION --force",
-				f.Changefeed, f.At, f.Changefeed)
+		StartTooOld: func(f Facts) explanation {
+			return says("changefeed %s has already written up to %s downstream", f.Changefeed, f.At).
+				next("start there or later, or rewind the whole changefeed with: weir changefeed resume %s --from POSITION --force",
+					f.Changefeed)
 		},
-		RewindAcrossDDL: func(f Facts) string {
+		RewindAcrossDDL: func(f Facts) explanation {
 			cause := "the schema may have changed up to there"
 			if f.Detail != "" {
 				cause = "the schema changed there (" + f.Detail + ")"
 			}
-			return fmt.Sprintf("changefeed %s cannot be rewound below %s because %s; rewind to that position or later, "+
-				"or remove the changefeed and create it again with the tables and the start position that match the sink",
-				f.Changefeed, f.At, cause)
+			return says("changefeed %s cannot be rewound below %s because %s", f.Changefeed, f.At, cause).
+				next("rewind to that position or later, or remove the changefeed and create it again with the tables and the " +
+					"start position that match the sink")
 		},
-		StaleCheckpoint: func(f Facts) string {
-			return fmt.Sprintf("the checkpoint of changefeed %s is stale (run %d, at %s%s); "+
-				"the leader recomputes it within a second",
+		StaleCheckpoint: func(f Facts) explanation {
+			return says("the checkpoint of changefeed %s is stale (run %d, at %s%s); the leader recomputes it within a second",
 				f.Changefeed, f.Run, f.At, prefixed(", node ", string(f.Node)))
 		},
-		CheckpointTooFar: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s cannot advance beyond %s%s%s",
+		CheckpointTooFar: func(f Facts) explanation {
+			return says("changefeed %s cannot advance beyond %s%s%s",
 				f.Changefeed, f.At, prefixed(", where it is held by ", f.Detail), prefixed(" on node ", string(f.Node)))
 		},
-		ChangefeedRemoving: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s is being removed; its name is free when its last dispatcher has stopped", f.Changefeed)
+		ChangefeedRemoving: func(f Facts) explanation {
+			return says("changefeed %s is being removed; its name is free when its last dispatcher has stopped", f.Changefeed)
 		},
-		UnknownTable: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s has no table %s; see its tables with: weir changefeed get %s",
-				f.Changefeed, f.Table, f.Changefeed)
+		UnknownTable: func(f Facts) explanation {
+			return says("changefeed %s has no table %s", f.Changefeed, f.Table).
+				next("see its tables with: weir changefeed get %s", f.Changefeed)
 		},
-		TableExists: func(f Facts) string {
-			return fmt.Sprintf("table %s of this sink is replicated by changefeed %s; drop it there first, or use another sink",
-				f.Table, f.Changefeed)
+		TableExists: func(f Facts) explanation {
+			return says("table %s of this sink is replicated by changefeed %s", f.Table, f.Changefeed).
+				next("drop it there first, or use another sink")
 		},
 	}
 }
 
-func operatorSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		UnknownDispatcher: func(f Facts) string {
-			return fmt.Sprintf("no dispatcher has id %d; list them with: weir dispatcher list", f.Dispatcher)
+func operatorSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		UnknownDispatcher: func(f Facts) explanation {
+			return says("no dispatcher has id %d", f.Dispatcher).next("list them with: weir dispatcher list")
 		},
-		EpochMismatch: func(f Facts) string {
+		EpochMismatch: func(f Facts) explanation {
 			if f.Epoch == 0 {
-				return fmt.Sprintf("dispatcher %d is not placed, so the expected epoch is stale; read its current state and retry", f.Dispatcher)
+				return says("dispatcher %d is not placed, so the expected epoch is stale", f.Dispatcher).
+					next("read its current state and retry")
 			}
-			return fmt.Sprintf("dispatcher %d has epoch %s on node %s, not the expected epoch; read its current state and retry",
-				f.Dispatcher, f.Epoch, f.Node)
+			return says("dispatcher %d has epoch %s on node %s, not the expected epoch", f.Dispatcher, f.Epoch, f.Node).
+				next("read its current state and retry")
 		},
-		OperatorExists: func(f Facts) string {
+		OperatorExists: func(f Facts) explanation {
 			if f.OperatorKind == OpRemove || f.OperatorKind == OpStop {
-				return fmt.Sprintf("%s %s already holds dispatcher %d until node %s has stopped it; "+
-					"wait for it with: weir operator wait %s",
-					f.OperatorKind, f.Operator, f.Dispatcher, f.Node, f.Operator)
+				return says("%s %s already holds dispatcher %d until node %s has stopped it",
+					f.OperatorKind, f.Operator, f.Dispatcher, f.Node).
+					next("wait for it with: weir operator wait %s", f.Operator)
 			}
 			to := ""
 			if f.OperatorKind == OpAdd || f.OperatorKind == OpMove {
 				to = prefixed(" to node ", string(f.Node))
 			}
-			return fmt.Sprintf("%s %s%s already holds dispatcher %d; wait for it with: weir operator wait %s, or cancel it",
-				f.OperatorKind, f.Operator, to, f.Dispatcher, f.Operator)
+			return says("%s %s%s already holds dispatcher %d", f.OperatorKind, f.Operator, to, f.Dispatcher).
+				next("wait for it with: weir operator wait %s, or cancel it", f.Operator)
 		},
-		AlreadyOwned: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d runs on node %s under epoch %s; use a move from that node", f.Dispatcher, f.Node, f.Epoch)
+		AlreadyOwned: func(f Facts) explanation {
+			return says("dispatcher %d runs on node %s under epoch %s", f.Dispatcher, f.Node, f.Epoch).
+				next("use a move from that node")
 		},
-		NotOwner: func(f Facts) string {
+		NotOwner: func(f Facts) explanation {
 			if f.Node == "" {
-				return fmt.Sprintf("no node owns dispatcher %d; use an add, or a move without an origin", f.Dispatcher)
+				return says("no node owns dispatcher %d", f.Dispatcher).next("use an add, or a move without an origin")
 			}
-			return fmt.Sprintf("dispatcher %d runs on node %s under epoch %s, not on the given origin; move it from that node",
-				f.Dispatcher, f.Node, f.Epoch)
+			return says("dispatcher %d runs on node %s under epoch %s, not on the given origin", f.Dispatcher, f.Node, f.Epoch).
+				next("move it from that node")
 		},
-		TriggerDispatcher: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d is the trigger of changefeed %s and is removed only with it; "+
-				"it can be added and moved, not split, merged or removed",
-				f.Dispatcher, f.Changefeed)
+		TriggerDispatcher: func(f Facts) explanation {
+			return says("dispatcher %d is the trigger of changefeed %s and is removed only with it; it can be added and moved, "+
+				"not split, merged or removed", f.Dispatcher, f.Changefeed)
 		},
-		BarrierWriting: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d on node %s may be writing the barrier of changefeed %s at %s (permission %d); "+
-				"retry when it is written: weir barrier get %s %s",
-				f.Dispatcher, f.Node, f.Changefeed, f.At, f.Permission, f.Changefeed, f.At)
+		BarrierWriting: func(f Facts) explanation {
+			return says("dispatcher %d on node %s may be writing the barrier of changefeed %s at %s (permission %d)",
+				f.Dispatcher, f.Node, f.Changefeed, f.At, f.Permission).
+				next("retry when it is written: weir barrier get %s %s", f.Changefeed, f.At)
 		},
-		SameNode: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d runs on node %s already; choose another destination", f.Dispatcher, f.Node)
+		SameNode: func(f Facts) explanation {
+			return says("dispatcher %d runs on node %s already", f.Dispatcher, f.Node).next("choose another destination")
 		},
-		RangeRemoving: func(f Facts) string {
-			return fmt.Sprintf("removal %s still holds keys of dispatcher %d's range%s; "+
-				"it can be placed when that has ended: weir operator wait %s",
-				f.Operator, f.Dispatcher, prefixed(", waiting for node ", string(f.Node)), f.Operator)
+		RangeRemoving: func(f Facts) explanation {
+			return says("removal %s still holds keys of dispatcher %d's range%s; it can be placed when that has ended: weir operator "+
+				"wait %s", f.Operator, f.Dispatcher, prefixed(", waiting for node ", string(f.Node)), f.Operator)
 		},
-		NoSuchOperator: func(f Facts) string {
-			return fmt.Sprintf("no operator has id %s, or its record was evicted; list them with: weir operator list",
-				f.Operator)
+		NoSuchOperator: func(f Facts) explanation {
+			return says("no operator has id %s, or its record was evicted", f.Operator).next("list them with: weir operator list")
 		},
-		OperatorFinished: func(f Facts) string {
-			return fmt.Sprintf("%s %s has already finished: %s%s; nothing was changed",
-				f.OperatorKind, f.Operator, f.Result, prefixed(", ", f.Detail))
+		OperatorFinished: func(f Facts) explanation {
+			return says("%s %s has already finished", f.OperatorKind, f.Operator).
+				because("%s%s; nothing was changed", f.Result, prefixed(", ", f.Detail))
 		},
-		NotCancellable: func(f Facts) string {
-			return fmt.Sprintf("%s %s cannot be cancelled: it finishes once dispatcher %d has stopped%s",
-				f.OperatorKind, f.Operator, f.Dispatcher, prefixed(" on node ", string(f.Node)))
+		NotCancellable: func(f Facts) explanation {
+			return says("%s %s cannot be cancelled", f.OperatorKind, f.Operator).
+				because("it finishes once dispatcher %d has stopped%s", f.Dispatcher, prefixed(" on node ", string(f.Node)))
 		},
 	}
 }
 
-func spanSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		NotRunning: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d is not placed, and only a running dispatcher can be split; add it first", f.Dispatcher)
+func spanSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		NotRunning: func(f Facts) explanation {
+			return says("dispatcher %d is not placed, and only a running dispatcher can be split", f.Dispatcher).
+				next("add it first")
 		},
-		SpansDoNotTile: func(f Facts) string {
-			return fmt.Sprintf("the spans do not cover %s of dispatcher %d exactly; give at least two, in key order, and "+
-				"take its span from: weir dispatcher get %d",
-				f.Detail, f.Dispatcher, f.Dispatcher)
+		SpansDoNotTile: func(f Facts) explanation {
+			return says("the spans do not cover %s of dispatcher %d exactly", f.Detail, f.Dispatcher).
+				next("give at least two, in key order, and take its span from: weir dispatcher get %d", f.Dispatcher)
 		},
-		NotAdjacent: func(f Facts) string {
-			return fmt.Sprintf("dispatchers %d and %d are not adjacent; merge only adjacent spans of one table",
-				f.PreviousSource(), f.Dispatcher)
+		NotAdjacent: func(f Facts) explanation {
+			return says("dispatchers %d and %d are not adjacent", f.PreviousSource(), f.Dispatcher).
+				next("merge only adjacent spans of one table")
 		},
-		OtherChangefeed: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d belongs to a different changefeed; merge within one table", f.Dispatcher)
+		OtherChangefeed: func(f Facts) explanation {
+			return says("dispatcher %d belongs to a different changefeed", f.Dispatcher).next("merge within one table")
 		},
 	}
 }
 
-func barrierSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		UnknownBarrier: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s has no open barrier at %s in run %d; list them with: weir barrier list", f.Changefeed, f.At, f.Run)
+func barrierSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		UnknownBarrier: func(f Facts) explanation {
+			return says("changefeed %s has no open barrier at %s in run %d", f.Changefeed, f.At, f.Run).
+				next("list them with: weir barrier list")
 		},
-		StalePermission: func(f Facts) string {
-			return fmt.Sprintf("the barrier of changefeed %s at %s has permission %d now; "+
-				"check its current state before deciding: weir barrier get %s %s",
-				f.Changefeed, f.At, f.Permission, f.Changefeed, f.At)
+		StalePermission: func(f Facts) explanation {
+			return says("the barrier of changefeed %s at %s has permission %d now", f.Changefeed, f.At, f.Permission).
+				next("check its current state before deciding: weir barrier get %s %s", f.Changefeed, f.At)
 		},
-		NotUndecided: func(f Facts) string {
-			return fmt.Sprintf("the barrier of changefeed %s at %s is %s and needs no such decision; nothing was changed",
+		NotUndecided: func(f Facts) explanation {
+			return says("the barrier of changefeed %s at %s is %s and needs no such decision; nothing was changed",
 				f.Changefeed, f.At, f.Detail)
 		},
 		BarrierPass: singleReport, BarrierRetry: singleReport, BarrierForget: singleReport, BarrierUnwritten: singleReport,
@@ -389,37 +420,42 @@ func barrierSentences() map[Reason]func(Facts) string {
 	}
 }
 
-func groupSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		UnknownGroup: func(f Facts) string {
-			return fmt.Sprintf("no group is named %s; list them with: weir group list", f.Changefeed)
+func groupSentences() map[Reason]func(Facts) explanation {
+	return map[Reason]func(Facts) explanation{
+		UnknownGroup: func(f Facts) explanation {
+			return says("no group is named %s", f.Changefeed).next("list them with: weir group list")
 		},
-		GroupExists: func(f Facts) string {
-			return fmt.Sprintf("group %s exists; choose another name, or remove it first", f.Changefeed)
+		GroupExists: func(f Facts) explanation {
+			return says("group %s exists", f.Changefeed).next("choose another name, or remove it first")
 		},
-		GroupPaused: func(f Facts) string {
-			return fmt.Sprintf("group %s is paused; resume it with: weir group resume %s", f.Changefeed, f.Changefeed)
+		GroupPaused: func(f Facts) explanation {
+			return says("group %s is paused", f.Changefeed).next("resume it with: weir group resume %s", f.Changefeed)
 		},
-		GroupRemoving: func(f Facts) string {
-			return fmt.Sprintf("group %s is being removed; its name is free when its last shard has stopped", f.Changefeed)
+		GroupRemoving: func(f Facts) explanation {
+			return says("group %s is being removed; its name is free when its last shard has stopped", f.Changefeed)
 		},
-		UnknownShard: func(f Facts) string {
-			return fmt.Sprintf("group %s has no shard %s; list its shards with: weir group shards %s", f.Changefeed, f.Table, f.Changefeed)
+		UnknownShard: func(f Facts) explanation {
+			return says("group %s has no shard %s", f.Changefeed, f.Table).
+				next("list its shards with: weir group shards %s", f.Changefeed)
 		},
-		ShardParked: func(f Facts) string {
-			return fmt.Sprintf("shard %s of group %s is parked after a fatal error%s%s; fix the cause, then run: weir group resume %s",
-				f.Table, f.Changefeed, prefixed(": ", f.FailureCode()), prefixed(": ", f.Detail), f.Changefeed)
+		ShardParked: func(f Facts) explanation {
+			return says("shard %s of group %s is parked after a fatal error%s%s",
+				f.Table, f.Changefeed, prefixed(": ", f.FailureCode()), prefixed(": ", f.Detail)).
+				next("fix the cause, then run: weir group resume %s", f.Changefeed)
 		},
-		ShardDispatcher: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d is shard %s of group %s, which an operator can only place or move; "+
-				"remove a named shard with: weir group drop %s SHARD", f.Dispatcher, f.Table, f.Changefeed, f.Changefeed)
+		ShardDispatcher: func(f Facts) explanation {
+			return says("dispatcher %d is shard %s of group %s, which an operator can only place or move",
+				f.Dispatcher, f.Table, f.Changefeed).
+				next("remove a named shard with: weir group drop %s SHARD", f.Changefeed)
 		},
-		NodeNotEligible: func(f Facts) string {
+		NodeNotEligible: func(f Facts) explanation {
 			if f.Detail == "" {
-				return fmt.Sprintf("node %s has not joined group %s; choose a node whose name begins with %s/", f.Node, f.Changefeed, f.Changefeed)
+				return says("node %s has not joined group %s", f.Node, f.Changefeed).
+					next("choose a node whose name begins with %s/", f.Changefeed)
 			}
-			return fmt.Sprintf("node %s runs only the shards of group %s, and dispatcher %d belongs to %s; choose another node",
-				f.Node, f.Detail, f.Dispatcher, f.Changefeed)
+			return says("node %s runs only the shards of group %s, and dispatcher %d belongs to %s",
+				f.Node, f.Detail, f.Dispatcher, f.Changefeed).
+				next("choose another node")
 		},
 	}
 }

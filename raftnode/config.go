@@ -13,6 +13,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	mtls "github.com/weir-project/weir/internal/identity"
 )
 
@@ -184,7 +185,7 @@ func (c *Config) Validate() error {
 		return err
 	}
 	if c.DataDir == "" {
-		return errors.New("a data directory is required: choose one that no other server uses")
+		return advice.Errorf("a data directory is required").Next("choose one that no other server uses")
 	}
 	if err := c.checkAddress("the Raft address to listen on", c.RaftBind); err != nil {
 		return err
@@ -203,9 +204,9 @@ func (c *Config) Validate() error {
 func (c *Config) validateCommon() error {
 	switch {
 	case c.ID == "":
-		return errors.New("a server id is required: choose a permanent name for this server")
+		return advice.Errorf("a server id is required").Next("choose a permanent name for this server")
 	case len(c.ID) > maxHelloField || len(c.Cluster) > maxHelloField:
-		return fmt.Errorf("server and cluster ids may have at most %d bytes: choose a shorter one", maxHelloField)
+		return advice.Errorf("server and cluster ids may have at most %d bytes", maxHelloField).Next("choose a shorter one")
 	case len(c.Peers) == 0:
 		return errors.New("the peer list is empty: list every server of the cluster, this one included")
 	case c.Timing.Multiplier < 0 || c.Timing.Multiplier > maxMultiplier:
@@ -227,7 +228,8 @@ func (c *Config) validatePeers() error {
 			return fmt.Errorf("server %s is listed twice among the peers: list each server once", p.ID)
 		}
 		if other, taken := addresses[p.RaftAddress]; taken {
-			return fmt.Errorf("servers %s and %s have the same Raft address %s: give each its own", other, p.ID, p.RaftAddress)
+			return advice.Errorf("servers %s and %s have the same Raft address %s", other, p.ID, p.RaftAddress).
+				Next("give each its own")
 		}
 		seen[p.ID], addresses[p.RaftAddress] = true, p.ID
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // The data directory of a server:
@@ -142,7 +143,8 @@ func readIdentity(path string) (identity, error) {
 		return identity{}, damaged(damagedVotes, "the identity file "+path+" cannot be read", err)
 	}
 	if err != nil {
-		return identity{}, fmt.Errorf("the identity file %s cannot be read: %w; check the disk and the file's owner", path, err)
+		return identity{}, advice.Errorf("the identity file %s cannot be read: %w", path, err).
+			Next("check the disk and the file's owner")
 	}
 	var id identity
 	err = json.Unmarshal(data, &id)

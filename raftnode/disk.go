@@ -16,6 +16,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 const (
@@ -132,10 +134,12 @@ func boltError(path, dir string, err error) error {
 		return fmt.Errorf("the data directory %s is in use by %s: stop it or use another directory", dir, lockHolder(dir))
 	}
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("the log file %s cannot be opened: %w; grant this user read and write permission", path, err)
+		return advice.Errorf("the log file %s cannot be opened: %w", path, err).
+			Next("grant this user read and write permission")
 	}
 	if isSystemError(err) {
-		return fmt.Errorf("the log file %s cannot be opened: %w; check the disk and resource limits, then restart the server", path, err)
+		return advice.Errorf("the log file %s cannot be opened: %w", path, err).
+			Next("check the disk and resource limits, then restart the server")
 	}
 	return damaged(damagedVotes, "the log file "+path+" is damaged", err)
 }

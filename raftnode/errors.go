@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Class is the cause of a failed proposal or read. Other layers see only its reason code; see [Error.Reason].
@@ -104,19 +105,19 @@ type Error struct {
 }
 
 // Error describes the failure and the remedy.
-func (e *Error) Error() string {
+func (e *Error) Error() string { return advice.Of(e).Line() }
+
+// Explain returns the parts of the message.
+func (e *Error) Explain() (summary, cause, nextStep string) {
 	info := e.Class.info()
-	s := info.sentinel.Error()
-	if e.Detail != "" {
-		s += ": " + e.Detail
+	switch summary = info.sentinel.Error(); {
+	case e.Class != ClassNotLeader:
+		return summary, e.Detail, info.advice
+	case e.Leader.ID != "":
+		return fmt.Sprintf("%s (the leader is %s)", summary, e.Leader.ID), e.Detail, "call the leader"
+	default:
+		return summary + " (no leader is known)", e.Detail, info.advice
 	}
-	if e.Class == ClassNotLeader {
-		if e.Leader.ID != "" {
-			return s + fmt.Sprintf(" (the leader is %s); call the leader", e.Leader.ID)
-		}
-		s += " (no leader is known)"
-	}
-	return s + "; " + info.advice
 }
 
 // Reason returns the reason code that API clients see.

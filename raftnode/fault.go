@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // FaultCause classifies a fatal server error.
@@ -72,15 +74,14 @@ type FaultError struct {
 }
 
 // Error describes the failure and the remedy.
-func (e *FaultError) Error() string {
-	s := fmt.Sprintf("fault %s: %s", e.Cause, e.What)
+func (e *FaultError) Error() string { return advice.Of(e).Line() }
+
+// Explain returns the parts of the message.
+func (e *FaultError) Explain() (summary, cause, nextStep string) {
 	if e.Err != nil {
-		s += ": " + e.Err.Error()
+		cause = e.Err.Error()
 	}
-	if e.Advice != "" {
-		s += "; " + e.Advice
-	}
-	return s
+	return fmt.Sprintf("fault %s: %s", e.Cause, e.What), cause, e.Advice
 }
 
 // Unwrap returns the underlying error.

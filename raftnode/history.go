@@ -13,6 +13,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // IndexCode is the reason why the state at an index is unavailable.
@@ -47,11 +48,14 @@ type IndexError struct {
 }
 
 // Error names the nearest available index.
-func (e *IndexError) Error() string {
+func (e *IndexError) Error() string { return advice.Of(e).Line() }
+
+// Explain returns the parts of the message.
+func (e *IndexError) Explain() (summary, cause, nextStep string) {
 	if e.Code == IndexNotYet {
-		return fmt.Sprintf("the log ends at entry %d, before entry %d; use an earlier index or retry later", e.Newest, e.Index)
+		return fmt.Sprintf("the log ends at entry %d, before entry %d", e.Newest, e.Index), "", "use an earlier index or retry later"
 	}
-	return fmt.Sprintf("the state at entry %d cannot be rebuilt: the log is compacted; use entry %d or later", e.Index, e.Oldest)
+	return fmt.Sprintf("the state at entry %d cannot be rebuilt", e.Index), "the log is compacted", fmt.Sprintf("use entry %d or later", e.Oldest)
 }
 
 // StateAt rebuilds the state after the entry at index by replaying the log from the newest snapshot at or below it. It does

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // identityStore holds this server's identity, including the directory ids of its peers, and persists changes to it.
@@ -32,7 +33,7 @@ func (g *identityStore) stored() identity {
 }
 
 func lostDirectory(id fsm.ServerID) error {
-	return fmt.Errorf("%s; %s", lostDirectoryText(id), repairRejoin)
+	return advice.Errorf("%s", lostDirectoryText(id)).Next("%s", repairRejoin)
 }
 
 // lostDirectoryText is part of the handshake and must not change. The rejected server recognizes it, and release 0.2.0 sends it

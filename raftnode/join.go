@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // JoinRequest returns the command that describes this server. Its Member field is false until the server has received
@@ -50,8 +51,8 @@ func (n *Node) checkMember(self, other hello) error {
 		if self.Lineage < other.Lineage {
 			older = self.Server
 		}
-		return fmt.Errorf("%s: server %s is not part of the restored cluster; start it with --join and an empty data directory",
-			reasonTooOld, older)
+		return advice.Errorf("%s: server %s is not part of the restored cluster", reasonTooOld, older).
+			Next("start it with --join and an empty data directory")
 	}
 	if err := n.checkNotRemovedOrRevoked(other.Server); err != nil {
 		return err
@@ -86,7 +87,8 @@ func (n *Node) rejected(e *handshakeRejectedError) {
 
 // Removed returns the error that a removed server exits with.
 func Removed(id fsm.ServerID) *FaultError {
-	return &FaultError{Cause: FaultRemoved, What: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: id}}.Sentence()}
+	summary, _, nextStep := fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: id}}.Explain()
+	return &FaultError{Cause: FaultRemoved, What: summary, Advice: nextStep}
 }
 
 // probePeers runs once a second, and has two jobs.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Member is a server that is in the Raft configuration, or is joining or leaving it.
@@ -94,10 +95,11 @@ func checkRemoval(members []Member, id fsm.ServerID) error {
 	}
 	switch {
 	case remaining == 0:
-		return fmt.Errorf("%w: %s is the last voter; join other servers first", ErrQuorumAtRisk, id)
+		return advice.Errorf("%w: %s is the last voter", ErrQuorumAtRisk, id).Next("join other servers first")
 	case 2*len(behind) >= remaining:
-		return fmt.Errorf("%w: of the %d voters that would remain without %s, %v are down or lagging; restart or remove those first",
-			ErrQuorumAtRisk, remaining, id, behind)
+		return advice.Errorf("%w: of the %d voters that would remain without %s, %v are down or lagging",
+			ErrQuorumAtRisk, remaining, id, behind).
+			Next("restart or remove those first")
 	default:
 		return nil
 	}

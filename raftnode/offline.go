@@ -14,6 +14,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Offline provides read-only access to the data directory of a stopped server. It is not safe for concurrent use.
@@ -29,8 +30,9 @@ func OpenOffline(dir string) (*Offline, error) {
 	format, err := os.ReadFile(filepath.Join(dir, formatFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%s is not a server's data directory: it has no %s file; use the path given to weir server --data",
-			dir, formatFile)
+		return nil, advice.Errorf("%s is not a server's data directory", dir).
+			Because("it has no %s file", formatFile).
+			Next("use the path given to weir server --data")
 	case err != nil:
 		return nil, fmt.Errorf("read the data directory %s: %w", dir, err)
 	}

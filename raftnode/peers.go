@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // The Raft configuration in the log decides which servers are members. Its addresses are never updated: they only identify
@@ -100,8 +101,9 @@ func (n *Node) checkPeer(other hello, expect fsm.ServerID) error {
 	}
 	var mismatch error
 	if self.Peers != "" && other.Peers != "" && other.Peers != self.Peers {
-		mismatch = fmt.Errorf("the --peer lists differ; use the same list on every server, or --join to add one: %s has %q, %s has %q",
-			self.Server, self.Peers, other.Server, other.Peers)
+		mismatch = advice.Errorf("the --peer lists differ").
+			Next("use the same list on every server, or --join to add one: %s has %q, %s has %q",
+				self.Server, self.Peers, other.Server, other.Peers)
 		if !self.Joined || !other.Joined {
 			return mismatch
 		}

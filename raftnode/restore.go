@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // lineage identifies a restore as MILLISECONDS-INDEX-RANDOM, so later restores sort higher. Logs of different lineages share
@@ -72,10 +73,12 @@ func (c *RestoreConfig) Validate() error {
 		return errors.New("the state is from before the cluster's first election: there is nothing to restore")
 	}
 	if c.State.RequireLevel(fsm.Level4).OK() && (c.State.ServerRemoved(c.ID) || !c.State.CheckServerNotRevoked(c.ID).OK()) {
-		return fmt.Errorf("server %s was removed from the cluster or revoked, and stays so after a restore; choose another --id", c.ID)
+		return advice.Errorf("server %s was removed from the cluster or revoked, and stays so after a restore", c.ID).
+			Next("choose another --id")
 	}
 	if c.AfterGeneration >= fsm.MaxGeneration || c.minute()+int64(c.GenerationOffset()) >= int64(fsm.MaxGeneration) {
-		return fmt.Errorf("the new generation would exceed %d, the highest possible; check the clock and --after-generation", fsm.MaxGeneration)
+		return advice.Errorf("the new generation would exceed %d, the highest possible", fsm.MaxGeneration).
+			Next("check the clock and --after-generation")
 	}
 	entries, err := os.ReadDir(c.DataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -83,7 +86,8 @@ func (c *RestoreConfig) Validate() error {
 	}
 	for _, e := range entries {
 		if e.Name() != "lost+found" { // the directory may be a mount point
-			return fmt.Errorf("%w: %s holds %s; move the directory aside, or choose another", ErrNotEmpty, c.DataDir, e.Name())
+			return advice.Errorf("%w: %s holds %s", ErrNotEmpty, c.DataDir, e.Name()).
+				Next("move the directory aside, or choose another")
 		}
 	}
 	return nil

@@ -17,6 +17,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // The directory of a snapshot is named TERM-INDEX-MILLISECONDS. The library writes the first two files.
@@ -150,7 +152,8 @@ func (s snapshotFiles) failure(id string, err error) error {
 	path := filepath.Join(s.dir, id)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if isSystemError(err) && !missing {
-		return fmt.Errorf("the snapshot %s cannot be read: %w; check the disk, permissions and resource limits", path, err)
+		return advice.Errorf("the snapshot %s cannot be read: %w", path, err).
+			Next("check the disk, permissions and resource limits")
 	}
 	damage := damaged(damagedState, "the snapshot "+path+" is damaged", err)
 	// The library deletes old snapshots while others read them.

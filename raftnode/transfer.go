@@ -11,6 +11,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // libraryTransferTimeout is the text of the library's error, which has no sentinel.
@@ -47,8 +48,9 @@ func (n *Node) transferTo(ctx context.Context, id fsm.ServerID, limit time.Durat
 		return nil
 	})
 	if err != nil && (ctx.Err() != nil || err.Error() == libraryTransferTimeout) {
-		return fmt.Errorf("transfer leadership to %s: %w: it takes several round trips, which must fit into the election timeout of %v; "+
-			"if the servers are far apart, raise --timing-multiplier on all of them", target.ID, err, n.cfg.Timing.Election())
+		return advice.Errorf("transfer leadership to %s: %w: it takes several round trips, which must fit into the election timeout of %v",
+			target.ID, err, n.cfg.Timing.Election()).
+			Next("if the servers are far apart, raise --timing-multiplier on all of them")
 	}
 	if err != nil {
 		return fmt.Errorf("transfer leadership to %s: %w", target.ID, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // The defaults of [Config].
@@ -101,11 +102,12 @@ func (c Config) Validate() error {
 	}
 	switch {
 	case c.Count < 0 || c.Count > fsm.MaxShardsPerCommand:
-		return fmt.Errorf("the count of shards is %d; set it from 0 to %d, or use named shards", c.Count, fsm.MaxShardsPerCommand)
+		return advice.Errorf("the count of shards is %d", c.Count).
+			Next("set it from 0 to %d, or use named shards", fsm.MaxShardsPerCommand)
 	case fsm.CheckShardName(string(fsm.WorkerName(c.Group, c.Name))) != nil:
 		return fmt.Errorf("worker name %q: use printable text, so that GROUP/NAME has at most 128 bytes", c.Name)
 	case c.Lease < fence.MinLease || c.Lease > fence.MaxLease:
-		return fmt.Errorf("the lease is %v; set it from %v to %v", c.Lease, fence.MinLease, fence.MaxLease)
+		return advice.Errorf("the lease is %v", c.Lease).Next("set it from %v to %v", fence.MinLease, fence.MaxLease)
 	case c.StopGrace < 0 || c.MaxWrite < 0 || c.ProgressDeadline < 0:
 		return errors.New("the stop grace, the progress deadline and the maximum write time must not be negative")
 	}

@@ -3,7 +3,6 @@ package shards
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/identity"
 )
 
@@ -53,7 +53,8 @@ func defaultServers(getenv func(string) string) ([]string, error) {
 		err = json.Unmarshal(text, &state)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("find the servers: %w; set WEIR_DIR to the directory that weir dev printed at startup", err)
+		return nil, advice.Errorf("find the servers: %w", err).
+			Next("set WEIR_DIR to the directory that weir dev printed at startup")
 	}
 	return state.Servers, nil
 }

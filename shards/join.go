@@ -3,12 +3,12 @@ package shards
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
@@ -110,9 +110,11 @@ func (c Config) checkCount(actual uint32) error {
 	case c.Count == 0 || c.Count == int(actual):
 		return nil
 	case actual == 0:
-		return fmt.Errorf("%w: the group has named shards, but this process expects a count of %d; omit the count", ErrCountMismatch, c.Count)
+		return advice.Errorf("%w: the group has named shards, but this process expects a count of %d", ErrCountMismatch, c.Count).
+			Next("omit the count")
 	default:
-		return fmt.Errorf("%w: the group has a count of %d, but this process expects %d; correct the process, or change the count: "+
-			"stop all workers, run weir group remove %s, and start them with the new count", ErrCountMismatch, actual, c.Count, c.Group)
+		return advice.Errorf("%w: the group has a count of %d, but this process expects %d", ErrCountMismatch, actual, c.Count).
+			Next("correct the process, or change the count: stop all workers, run weir group remove %s, "+
+				"and start them with the new count", c.Group)
 	}
 }

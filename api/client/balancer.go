@@ -61,7 +61,8 @@ func (c *Client) explainRedirect(e *Error) *Error {
 		return e
 	}
 	if cc, err := c.conns.Get(leader); err == nil {
-		e.Message += "; " + cc.Failure(conns.ErrNoResponse).Error()
+		failure := cc.Failure(conns.ErrNoResponse)
+		e.Message, e.Explanation = e.Message+"; "+failure.Error(), e.Parts().Because("%v", failure)
 	}
 	return e
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/errorcodes"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // errNoStream is returned by NewStream. NodeDialer, Backup and Watch open their streams directly.
@@ -238,11 +238,9 @@ func isCachedVerdict(e *Error) bool {
 func (k *call) contextError(ctx context.Context) *Error {
 	cause := context.Cause(ctx)
 	if k.maybeApplied {
-		return k.withRequestID(&Error{
-			Class: Unknown, Reason: outcome.ReasonOutcomeUnknown, Facts: k.lastErr.Facts, Err: errors.Join(cause, k.lastErr.Err),
-			Message: fmt.Sprintf("the outcome of request %s is unknown: %s; retry with the same request id to get the result",
-				k.header.GetRequestId(), errorcodes.Split(k.lastErr.Message).Summary),
-		})
+		e := &Error{Class: Unknown, Reason: outcome.ReasonOutcomeUnknown, Facts: k.lastErr.Facts, Err: errors.Join(cause, k.lastErr.Err)}
+		return k.withRequestID(e.saying(advice.Sayf("the outcome of request %s is unknown", k.header.GetRequestId()).
+			Because("%s", k.lastErr.Parts().Summary).Next("retry with the same request id to get the result")))
 	}
 	if k.lastErr == nil {
 		return k.withRequestID(&Error{

@@ -124,7 +124,7 @@ func New(config Config) (*Client, error) {
 	}
 	store, err := identity.Open(identity.Files(config.TLS), config.Logger)
 	if e, ok := errors.AsType[*identity.Error](err); ok {
-		err = &Error{Class: Fault, Reason: e.Reason, Message: e.Text, Facts: map[string]string{}, Err: e}
+		err = (&Error{Class: Fault, Reason: e.Reason, Facts: map[string]string{}, Err: e}).saying(e.Parts())
 	}
 	if err != nil {
 		return nil, err

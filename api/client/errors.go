@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/dialer"
 	"github.com/weir-project/weir/internal/errorcodes"
 	"github.com/weir-project/weir/internal/identity"
@@ -40,8 +43,9 @@ type Error struct {
 	Class Class
 	// Reason is the stable reason code.
 	Reason string
-	// Message is a human-readable description.
-	Message string
+	// Message is a human-readable description, and Explanation the same in parts; see [Error.Explain].
+	Message     string
+	Explanation session.Explanation
 	// Facts are the verdict's facts by name: operator, epoch, node, leader and so on; numbers are decimal.
 	Facts map[string]string
 	// RequestID and RequestTimeMS identify a mutating request. Put them in the header of a retry.
@@ -53,17 +57,26 @@ type Error struct {
 
 // Error returns the reason code, if any, and the message.
 func (e *Error) Error() string {
+	message := cmp.Or(e.Message, e.Explanation.Line())
 	if e.Reason == "" {
-		return e.Message
+		return message
 	}
-	return e.Reason + ": " + e.Message
+	return e.Reason + ": " + message
 }
 
-// Explain splits the message into a one-line summary, the cause and a next step, whatever the server's release. The cause is empty
-// if the summary says it all.
+// Explain returns a one-line summary, the cause and a next step, as sentences. The cause is empty if the summary says it all.
 func (e *Error) Explain() (summary, cause, nextStep string) {
-	m := errorcodes.Explain(e.Reason, e.Message)
+	m := errorcodes.Explain(e.Reason, e.Parts())
 	return m.Summary, m.Cause, m.NextStep
+}
+
+// Parts returns Explanation, or the message if the error has no other parts.
+func (e *Error) Parts() session.Explanation { return e.Explanation.OrParse(e.Message) }
+
+// saying sets the message and its parts.
+func (e *Error) saying(m advice.Message) *Error {
+	e.Message, e.Explanation = m.Line(), m
+	return e
 }
 
 // Unwrap returns the cause.
@@ -129,7 +142,7 @@ func decode(err error, address string, mutates bool) *Error {
 	switch code := st.Code(); {
 	case code == codes.Unimplemented:
 		e.Class, e.Reason = Fault, outcome.ReasonInternal
-		e.Message = fmt.Sprintf("server %s or its leader runs an older version (%s); upgrade every server first", address, st.Message())
+		e.saying(advice.Sayf("server %s or its leader runs an older version (%s)", address, st.Message()).Next("upgrade every server first"))
 	case code == codes.PermissionDenied || code == codes.Unauthenticated:
 		e.Class, e.Reason = Fault, outcome.ReasonInternal
 	case code == codes.ResourceExhausted: // gRPC's code for an oversized message
@@ -145,10 +158,7 @@ func decodeInfo(st *status.Status, info *errdetails.ErrorInfo, mutates bool) *Er
 	if e.Facts == nil {
 		e.Facts = map[string]string{}
 	}
-	// A call can end with these facts under another message, so Explain derives the parts from the final one.
-	for _, part := range []string{outcome.FactSummary, outcome.FactCause, outcome.FactNextStep} {
-		delete(e.Facts, part)
-	}
+	e.Explanation = outcome.TakeExplanation(e.Facts, e.Message)
 	class, known := outcome.ParseClass(e.Facts[outcome.FactClass])
 	switch {
 	case known:
@@ -163,20 +173,17 @@ func decodeInfo(st *status.Status, info *errdetails.ErrorInfo, mutates bool) *Er
 
 // unreachable returns the error for a failed connection, over which nothing was sent.
 func unreachable(address string, err error) *Error {
+	failure := &Error{Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: err}
 	if e, ok := errors.AsType[*identity.Error](err); ok {
-		return &Error{
-			Class: NotProposed, Reason: e.Reason, Facts: map[string]string{}, Err: err,
-			Message: fmt.Sprintf("cannot connect to %s: %s", address, e.Text),
-		}
+		failure.Reason = e.Reason
+		return failure.saying(advice.With("cannot connect to "+address, e.Parts().NextStep).Because("%s", e.Parts().Problem()))
 	}
 	cause := err
 	if e, ok := errors.AsType[*conns.Error](err); ok {
 		cause = e.Cause
 	}
-	return &Error{
-		Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: err,
-		Message: fmt.Sprintf("server %s cannot be reached: %v", address, cause),
-	}
+	m := advice.Of(cause)
+	return failure.saying(advice.With("server "+address+" cannot be reached", m.NextStep).Because("%s", m.Problem()))
 }
 
 // awaitsLookup reports whether the attempt ended while the server's host name was being resolved.

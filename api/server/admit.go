@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 
 	"github.com/weir-project/weir/api/internal/apierror"
@@ -92,8 +93,8 @@ func (s *Server) checkBatch(items int, id string, maxID int) error {
 	case items > s.limits.Batch:
 		return &apierror.Error{
 			Kind: apierror.TooLarge, Have: uint64(items), Want: uint64(s.limits.Batch),
-			Text: "a batch of " + strconv.Itoa(items) + " operators is too large; split it into batches of at most " +
-				strconv.Itoa(s.limits.Batch),
+			Text:     fmt.Sprintf("a batch of %s operators is too large", strconv.Itoa(items)),
+			NextStep: fmt.Sprintf("split it into batches of at most %s", strconv.Itoa(s.limits.Batch)),
 		}
 	case len(id) > maxID:
 		return apierror.Malformed("header.request_id", "of a batch may have at most "+strconv.Itoa(maxID)+" bytes")
@@ -110,6 +111,6 @@ func (s *Server) itemVerdict(v fsm.Verdict) *weirv1.AdmitVerdict {
 	r := s.toWireError(err, true)
 	r.facts[outcome.FactClass] = r.class.String()
 	return &weirv1.AdmitVerdict{Verdict: &weirv1.AdmitVerdict_Refusal{Refusal: &weirv1.Refusal{
-		Reason: r.reason, Message: r.message, Facts: r.facts, Code: int32(r.code),
+		Reason: r.reason, Message: r.parts.Line(), Facts: r.facts, Code: int32(r.code),
 	}}}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
@@ -165,7 +166,8 @@ func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity
 	}
 	caller, ok := identity.Parse(names[0])
 	if !ok || len(names) > 1 || peer.Role != identity.Server {
-		return peer, denied("certificate %s cannot call on behalf of %.150q; remove the %s metadata", peer, names[0], outcome.MetaCaller)
+		return peer, denied("certificate %s cannot call on behalf of %.150q", peer, names[0]).
+			Next("remove the %s metadata", outcome.MetaCaller)
 	}
 	return caller, s.checkForwarder(peer)
 }
@@ -184,13 +186,19 @@ func (s *Server) checkForwarder(peer identity.Identity) error {
 	switch {
 	case row.Removed:
 		return &apierror.Error{
-			Kind: apierror.LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", id),
+			Kind:     apierror.LeaderUnreachable,
+			Text:     fmt.Sprintf("server %s has been removed from the cluster", id),
+			NextStep: "use another server",
 		}
 	case row.Directory != "" || s.inConfiguration(id): // AnnounceServer alone creates a row without a directory
 		return nil
 	default:
-		return &apierror.Error{Kind: apierror.LeaderUnreachable, Text: fmt.Sprintf("server %s is not a member of the cluster as far as the server that it "+
-			"called knows, and cannot call on behalf of others; use a member, from: weir cluster members", id)}
+		return &apierror.Error{
+			Kind: apierror.LeaderUnreachable,
+			Text: fmt.Sprintf("server %s is not a member of the cluster as far as the server that it called knows, "+
+				"and cannot call on behalf of others", id),
+			NextStep: "use a member, from: weir cluster members",
+		}
 	}
 }
 
@@ -231,8 +239,8 @@ func (s *Server) checkRole(caller identity.Identity, method string) error {
 	case !listed:
 		return denied("no role may call %s", method)
 	case !slices.Contains(p.roles, caller.Role):
-		return denied("certificate %s has the role %s, which may not call %s; use a certificate from: weir tls issue %s NAME",
-			caller, caller.Role, method, p.roles[0])
+		return denied("certificate %s has the role %s, which may not call %s", caller, caller.Role, method).
+			Next("use a certificate from: weir tls issue %s NAME", p.roles[0])
 	default:
 		return nil
 	}
@@ -261,15 +269,15 @@ func (s *Server) checkSubject(caller identity.Identity, p permission, req any) e
 	case caller.Role == identity.Worker:
 		return s.confineWorker(caller, req)
 	case register.GetGroup() != "":
-		return denied("certificate %s cannot join a group; use a certificate from: weir tls issue worker GROUP", caller)
+		return denied("certificate %s cannot join a group", caller).Next("use a certificate from: weir tls issue worker GROUP")
 	case p.actsAs != nil && p.actsAs(req) != caller.Name:
-		return denied("certificate %s can act only as %q, not as %.150q; use that name, or a certificate from: weir tls issue %s NAME",
-			caller, caller.Name, p.actsAs(req), p.roles[0])
+		return denied("certificate %s can act only as %q, not as %.150q", caller, caller.Name, p.actsAs(req)).
+			Next("use that name, or a certificate from: weir tls issue %s NAME", p.roles[0])
 	default:
 		return nil
 	}
 }
 
-func denied(format string, args ...any) error {
-	return &apierror.Error{Kind: apierror.PermissionDenied, Text: fmt.Sprintf(format, args...)}
+func denied(format string, args ...any) *advice.Error {
+	return apierror.Errorf(apierror.Error{Kind: apierror.PermissionDenied}, format, args...)
 }

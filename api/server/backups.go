@@ -27,7 +27,11 @@ func (s *Server) CreateBackup(req *weirv1.CreateBackupRequest, stream grpc.Serve
 	defer cancel()
 	view, header, err := s.view(ctx, req)
 	if err == nil && view.Meta().Generation == 0 {
-		err = &apierror.Error{Kind: apierror.NotReady, Text: "this server has applied no entries yet; try again, or use another server"}
+		err = &apierror.Error{
+			Kind:     apierror.NotReady,
+			Text:     "this server has applied no entries yet",
+			NextStep: "try again, or use another server",
+		}
 	}
 	if err == nil {
 		err = s.confirmState(ctx, view)

@@ -15,7 +15,9 @@ import (
 func (s *Server) requireLog() error {
 	if s.log == nil {
 		return &apierror.Error{
-			Kind: apierror.BadRequest, Text: "this server's backend cannot read its log; use a server started with: weir server",
+			Kind:     apierror.BadRequest,
+			Text:     "this server's backend cannot read its log",
+			NextStep: "use a server started with: weir server",
 		}
 	}
 	return nil
@@ -96,8 +98,12 @@ func entryRange(req *weirv1.ListEntriesRequest, border, oldest, newest uint64) (
 		after = border
 	}
 	if after < oldest {
-		return 0, 0, &apierror.Error{Kind: apierror.IndexTooOld, Have: oldest, Want: after + 1, Text: fmt.Sprintf(
-			"entry %d cannot be replayed: the log is compacted; use entry %d or later", after+1, oldest+1)}
+		return 0, 0, &apierror.Error{
+			Kind: apierror.IndexTooOld, Have: oldest, Want: after + 1,
+			Text:     fmt.Sprintf("entry %d cannot be replayed", after+1),
+			Cause:    "the log is compacted",
+			NextStep: fmt.Sprintf("use entry %d or later", oldest+1),
+		}
 	}
 	return after, through, nil
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"math"
-	"strings"
 
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
@@ -21,7 +20,7 @@ func (c *concernList) checkNodes() {
 	drains := render.NewDrainChecker(c.view, c.server.host.MayRun)
 	lost := map[fsm.Incarnation]*weirv1.Concern{}
 	for n := range c.view.Nodes() {
-		if obstacle := drains.Obstacle(n); obstacle != "" {
+		if obstacle := drains.Obstacle(n); obstacle.Summary != "" {
 			c.add(blockedDrain(n, obstacle))
 		}
 		switch {
@@ -101,13 +100,11 @@ func (c *concernList) dateLosses(lost map[fsm.Incarnation]*weirv1.Concern) {
 	}
 }
 
-func blockedDrain(n fsm.Node, obstacle string) *weirv1.Concern {
+func blockedDrain(n fsm.Node, obstacle advice.Message) *weirv1.Concern {
 	x := nodeConcern(n, reasonDrainBlocked, "cannot finish its drain")
-	cause, remedy, _ := strings.Cut(obstacle, "; ")
-	remedy, _, _ = strings.Cut(remedy, ", or end a drain")
 	x.Severity, x.Index = actionRequired, n.DrainSince
-	x.Cause = "It waits for " + cause + "."
-	x.NextStep = advice.Sentence(remedy) + " The command below ends the drain instead."
+	x.Cause = "It waits for " + obstacle.Summary + "."
+	x.NextStep = advice.Sentence(obstacle.NextStep) + " The command below ends the drain instead."
 	x.Command = "weir node clear " + shellword.Quote(string(n.Name))
 	return x
 }

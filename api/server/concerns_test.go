@@ -43,7 +43,7 @@ func TestDrainsShareOneSearchForASuccessor(t *testing.T) {
 			return false
 		})
 		for n := range c.Log.View().Nodes() {
-			if checker.Obstacle(n) != "" {
+			if checker.Obstacle(n).Summary != "" {
 				blocked++
 			}
 		}

@@ -5,7 +5,7 @@ import "github.com/weir-project/weir/api/internal/apierror"
 // Error is an error of the API layer, as opposed to a verdict. A [Backend] returns one to choose the response. All fields but
 // Kind are optional:
 //
-//   - Text overrides the kind's default message, and RetryAfter its retry delay.
+//   - Text overrides the kind's default message, and RetryAfter its retry delay. Cause and NextStep are further parts of Text.
 //   - Leader and Address are the leader hint.
 //   - Field names the invalid field of a BadRequest.
 //   - Have and Want are the actual and the required size, index or generation.

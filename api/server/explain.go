@@ -79,9 +79,11 @@ func (s *Server) ExplainRequest(
 	}
 	if !ok {
 		m := view.Meta()
-		return nil, &apierror.Error{Kind: apierror.UnknownRequest, Have: view.RequestTimeMS(), Want: m.RequestFloorMS, Text: fmt.Sprintf(
-			"no response is cached for request id %s: it was never applied, or it predates log time %d ms and has been evicted",
-			id, m.RequestFloorMS)}
+		return nil, &apierror.Error{
+			Kind: apierror.UnknownRequest, Have: view.RequestTimeMS(), Want: m.RequestFloorMS,
+			Text:  fmt.Sprintf("no response is cached for request id %s", id),
+			Cause: fmt.Sprintf("it was never applied, or it predates log time %d ms and has been evicted", m.RequestFloorMS),
+		}
 	}
 	return &weirv1.ExplainRequestResponse{
 		Header: header, Verdict: render.Verdict(view, r.Verdict), RequestTimeMs: r.TimeMS, AnsweredMs: r.KeptMS,

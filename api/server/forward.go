@@ -60,7 +60,8 @@ func (s *Server) dialLeader(ctx context.Context, lead host.Leadership) (*conns.C
 	case address == "":
 		return nil, nil, &apierror.Error{
 			Kind: apierror.NoLeader, Leader: lead.Leader,
-			Text: fmt.Sprintf("the leader %s has not announced its address yet; try again in a moment", lead.Leader),
+			Text:     fmt.Sprintf("the leader %s has not announced its address yet", lead.Leader),
+			NextStep: "try again in a moment",
 		}
 	}
 	ready, cancel := context.WithTimeout(ctx, connectWait)
@@ -76,7 +77,8 @@ func (s *Server) dialLeader(ctx context.Context, lead host.Leadership) (*conns.C
 	if err != nil {
 		return nil, nil, &apierror.Error{
 			Kind: apierror.LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err,
-			Text: fmt.Sprintf("server %s cannot forward to the leader %s (%v); try another server", s.config.ID, lead.Leader, err),
+			Text:     fmt.Sprintf("server %s cannot forward to the leader %s (%v)", s.config.ID, lead.Leader, err),
+			NextStep: "try another server",
 		}
 	}
 	out := metadata.AppendToOutgoingContext(ctx, outcome.MetaForwarded, string(s.config.ID))

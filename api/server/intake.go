@@ -113,8 +113,11 @@ func (in *intake) decode(incoming *bounds.Incoming, memory *bounds.Reservation) 
 	}
 	if !incoming.Decoded {
 		if memory != nil && !memory.Grow(size.Memory()) {
-			return &apierror.Error{Kind: apierror.Overloaded, Want: bounds.MaxMemory, Text: fmt.Sprintf(
-				"the large requests in flight exceed this server's memory limit of %d MiB; retry, or send smaller requests", bounds.MaxMemory>>20)}
+			return &apierror.Error{
+				Kind: apierror.Overloaded, Want: bounds.MaxMemory,
+				Text:     fmt.Sprintf("the large requests in flight exceed this server's memory limit of %d MiB", bounds.MaxMemory>>20),
+				NextStep: "retry, or send smaller requests",
+			}
 		}
 		if err := proto.Unmarshal(incoming.Encoded, m); err != nil {
 			return apierror.Malformed("request", "is not a valid protobuf message: "+err.Error())

@@ -44,7 +44,9 @@ func (s *Server) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.Joi
 	cluster := view.Meta().Cluster
 	if want := req.GetCluster(); want != "" && want != cluster {
 		return nil, &apierror.Error{
-			Kind: apierror.WrongCluster, Text: fmt.Sprintf("this is cluster %s, not %s; check --join and --cluster", cluster, want),
+			Kind:     apierror.WrongCluster,
+			Text:     fmt.Sprintf("this is cluster %s, not %s", cluster, want),
+			NextStep: "check --join and --cluster",
 		}
 	}
 	// A new server must not take this server's id. Apply checks that too, but the first server of a restored cluster has no

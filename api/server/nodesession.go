@@ -39,8 +39,8 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 	if have, want := view.Meta().Generation, fsm.Generation(req.GetHighestGeneration()); want > have {
 		return nil, &apierror.Error{
 			Kind: apierror.GenerationTooOld, Have: uint64(have), Want: uint64(want),
-			Text: fmt.Sprintf("node %s has seen generation %d, but this cluster is at the older generation %d; "+
-				"check the addresses, or recover the newer data", req.GetNode(), want, have),
+			Text:     fmt.Sprintf("node %s has seen generation %d, but this cluster is at the older generation %d", req.GetNode(), want, have),
+			NextStep: "check the addresses, or recover the newer data",
 		}
 	}
 	v, err := s.proposeExit(ctx, req.GetHeader(), command, exitOf(command))
@@ -62,8 +62,9 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 func checkCluster(view *fsm.View, cluster string) error {
 	if have := view.Meta().Cluster; cluster != "" && have != "" && cluster != have {
 		return &apierror.Error{
-			Kind: apierror.WrongCluster,
-			Text: fmt.Sprintf("the node belongs to cluster %s and these servers are cluster %s; check the addresses", cluster, have),
+			Kind:     apierror.WrongCluster,
+			Text:     fmt.Sprintf("the node belongs to cluster %s and these servers are cluster %s", cluster, have),
+			NextStep: "check the addresses",
 		}
 	}
 	return nil

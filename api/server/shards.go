@@ -87,7 +87,7 @@ func (s *Server) addProgress(shard *weirv1.Shard, d fsm.Dispatcher) {
 // GetOwner implements weir.v1.
 func (s *Server) GetOwner(ctx context.Context, req *weirv1.GetOwnerRequest) (*weirv1.GetOwnerResponse, error) {
 	if req.GetSubject() == nil {
-		return nil, apierror.Malformed("key", "is missing; set key or shard")
+		return nil, apierror.Malformed("key", "is missing").Next("set key or shard")
 	}
 	view, header, err := s.view(ctx, req)
 	if err != nil {

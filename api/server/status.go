@@ -17,17 +17,18 @@ import (
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // wireError holds the contents of an error response.
 type wireError struct {
-	code    codes.Code
-	class   outcome.Class
-	reason  string
-	message string
-	facts   map[string]string
-	retry   time.Duration
-	field   string
+	code   codes.Code
+	class  outcome.Class
+	reason string
+	parts  advice.Message
+	facts  map[string]string
+	retry  time.Duration
+	field  string
 }
 
 // toWireError classifies an error. If the request mutates, an unclassified error may have occurred after the command was
@@ -47,7 +48,7 @@ func (s *Server) toWireError(err error, mutates bool) wireError {
 			}
 		}
 		if name := rejected.Verdict.Facts.Changefeed; rejected.Verdict.Reason == fsm.UnknownChangefeed && s.isCreating(name) {
-			r.message = "changefeed " + name + " is still being created; wait until it is running, and try again"
+			r.parts = advice.Sayf("changefeed %s is still being created", name).Next("wait until it is running, and try again")
 		}
 		return r
 	case apiErr != nil && apiErr.Kind == apierror.UnknownOutcome && !mutates: // a read has no side effects
@@ -81,7 +82,7 @@ func (s *Server) isCreating(name string) bool {
 func kindToWireError(e *Error) wireError {
 	row := apierror.InfoOf(e.Kind)
 	r := wireError{
-		code: row.Code, class: row.Class, reason: row.Reason, message: e.Error(), facts: map[string]string{},
+		code: row.Code, class: row.Class, reason: row.Reason, parts: e.Parts(), facts: map[string]string{},
 		retry: row.Retry, field: e.Field,
 	}
 	if e.RetryAfter > 0 {
@@ -96,7 +97,7 @@ func kindToWireError(e *Error) wireError {
 
 func verdictToWireError(e *apierror.RejectedError) wireError {
 	v := e.Verdict
-	r := wireError{reason: v.Code(), message: e.Error(), facts: render.VerdictFacts(v), retry: e.TimeLeft}
+	r := wireError{reason: v.Code(), parts: e.Parts(), facts: render.VerdictFacts(v), retry: e.TimeLeft}
 	if e.HolderSilent {
 		r.facts[outcome.FactHolderSilent] = "1"
 	}
@@ -112,12 +113,12 @@ func verdictToWireError(e *apierror.RejectedError) wireError {
 
 // status builds the gRPC status and its error details.
 func (r wireError) status() *status.Status {
-	r.message = shortened(r.message)
+	message := shortened(r.parts.Line())
 	for name, value := range r.facts {
 		r.facts[name] = shortened(value)
 	}
 	r.facts[outcome.FactClass] = r.class.String()
-	outcome.AddExplanation(r.facts, r.reason, r.message)
+	outcome.AddExplanation(r.facts, r.reason, r.parts)
 	details := []protoadapt.MessageV1{
 		&errdetails.ErrorInfo{Reason: r.reason, Domain: outcome.Domain, Metadata: r.facts},
 	}
@@ -127,10 +128,10 @@ func (r wireError) status() *status.Status {
 	}
 	if r.field != "" {
 		details = append(details, &errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{
-			{Field: r.field, Description: r.message},
+			{Field: r.field, Description: message},
 		}})
 	}
-	st := status.New(r.code, r.message)
+	st := status.New(r.code, message)
 	if detailed, err := st.WithDetails(details...); err == nil {
 		return detailed
 	}

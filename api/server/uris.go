@@ -50,10 +50,10 @@ func prepareURIsOf(message protoreflect.Message) error {
 func checkURI(field, uri string) error {
 	switch {
 	case address.HoldsPassword(uri):
-		return apierror.Malformed(field, "contains a password, but URIs are replicated and displayed; configure the password on the agents instead. "+
-			"If it has no password, write each @ after the host as %40")
+		return apierror.Malformed(field, "contains a password, but URIs are replicated and displayed").
+			Next("configure the password on the agents instead. If it has no password, write each @ after the host as %%40")
 	case connectionString.MatchString(uri):
-		return apierror.Malformed(field, "is not a URI; write it as SCHEME://USER@HOST:PORT/DATABASE or SCHEME:PATH")
+		return apierror.Malformed(field, "is not a URI").Next("write it as SCHEME://USER@HOST:PORT/DATABASE or SCHEME:PATH")
 	default:
 		return nil
 	}

@@ -54,8 +54,9 @@ func (s *Server) confineWorker(caller identity.Identity, req any) error {
 
 func checkOwnGroup(caller identity.Identity, group string) error {
 	if group != caller.Name {
-		return denied("certificate %s gives access only to group %s, and the request names the group %.150q; "+
-			"use a certificate from: weir tls issue worker GROUP", caller, caller.Name, group)
+		return denied("certificate %s gives access only to group %s, and the request names the group %.150q",
+			caller, caller.Name, group).
+			Next("use a certificate from: weir tls issue worker GROUP")
 	}
 	return nil
 }
@@ -64,18 +65,19 @@ func checkOwnGroup(caller identity.Identity, group string) error {
 // cluster used TLS, an agent could register under any name.
 func (s *Server) checkOwnWorker(caller identity.Identity, node string, incarnation uint64) error {
 	if !strings.HasPrefix(node, string(fsm.WorkerName(caller.Name, ""))) {
-		return denied("certificate %s cannot act as %.150q; use a name that begins with %s/, or a certificate from: "+
-			"weir tls issue worker GROUP", caller, node, caller.Name)
+		return denied("certificate %s cannot act as %.150q", caller, node).
+			Next("use a name that begins with %s/, or a certificate from: weir tls issue worker GROUP", caller.Name)
 	}
 	view, err := s.host.LocalView()
 	if err != nil {
 		return err
 	}
 	if n, known := view.Node(fsm.NodeName(node)); known && n.Group != caller.Name {
-		return denied("certificate %s cannot act as %.150q, which is not a worker; use another name", caller, node)
+		return denied("certificate %s cannot act as %.150q, which is not a worker", caller, node).Next("use another name")
 	}
 	if n, known := view.NodeOf(fsm.Incarnation(incarnation)); known && n.Group != caller.Name {
-		return denied("certificate %s cannot act as incarnation %s; use the one that Register returned", caller, n.Incarnation)
+		return denied("certificate %s cannot act as incarnation %s", caller, n.Incarnation).
+			Next("use the one that Register returned")
 	}
 	return nil
 }
@@ -151,8 +153,8 @@ func (s *Server) explainDenial(caller identity.Identity, method string, req any,
 		if p.actsAs == nil {
 			others = fmt.Sprintf(", or for any other purpose from: weir tls issue %s NAME", p.roles[0])
 		}
-		err = denied("certificate %s has the role %s, which may not call %s; use a certificate from: weir tls issue worker %s%s",
-			caller, caller.Role, method, group, others)
+		err = denied("certificate %s has the role %s, which may not call %s", caller, caller.Role, method).
+			Next("use a certificate from: weir tls issue worker %s%s", group, others)
 	}
 	s.certificates.NoteRejection(identity.Identity{Name: group, Role: identity.Worker}, err)
 	return err

@@ -602,6 +602,79 @@ func (x *Digest) GetB() uint64 {
 	return 0
 }
 
+// ErrorParts is a failure's message in parts. A node sends it beside the line of text that older servers read. Errors of calls have
+// the same parts in the metadata of their ErrorInfo.
+type ErrorParts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What has happened, in one line. The other fields are ignored without it.
+	Summary string `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"`
+	Cause   string `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	// What an administrator should do.
+	NextStep string `protobuf:"bytes,3,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
+	// An SQL statement that carries out the next step.
+	Statement     string `protobuf:"bytes,4,opt,name=statement,proto3" json:"statement,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErrorParts) Reset() {
+	*x = ErrorParts{}
+	mi := &file_weir_v1_common_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErrorParts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErrorParts) ProtoMessage() {}
+
+func (x *ErrorParts) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_common_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErrorParts.ProtoReflect.Descriptor instead.
+func (*ErrorParts) Descriptor() ([]byte, []int) {
+	return file_weir_v1_common_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ErrorParts) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *ErrorParts) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *ErrorParts) GetNextStep() string {
+	if x != nil {
+		return x.NextStep
+	}
+	return ""
+}
+
+func (x *ErrorParts) GetStatement() string {
+	if x != nil {
+		return x.Statement
+	}
+	return ""
+}
+
 // Refusal is the rejection of one batch item. It has the facts of a single call's ErrorInfo, except summary, cause and next_step.
 type Refusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -619,7 +692,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_weir_v1_common_proto_msgTypes[6]
+	mi := &file_weir_v1_common_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -631,7 +704,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_common_proto_msgTypes[6]
+	mi := &file_weir_v1_common_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -644,7 +717,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_weir_v1_common_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_common_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Refusal) GetReason() string {
@@ -688,7 +761,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_weir_v1_common_proto_msgTypes[7]
+	mi := &file_weir_v1_common_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -700,7 +773,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_common_proto_msgTypes[7]
+	mi := &file_weir_v1_common_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -713,7 +786,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_weir_v1_common_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_common_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Key) GetValues() []string {
@@ -747,7 +820,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_weir_v1_common_proto_msgTypes[8]
+	mi := &file_weir_v1_common_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +832,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_common_proto_msgTypes[8]
+	mi := &file_weir_v1_common_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +845,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_weir_v1_common_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_common_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Problem) GetReason() string {
@@ -843,7 +916,13 @@ const file_weir_v1_common_proto_rawDesc = "" +
 	"\bend_text\x18\x04 \x01(\tR\aendText\"$\n" +
 	"\x06Digest\x12\f\n" +
 	"\x01a\x18\x01 \x01(\x06R\x01a\x12\f\n" +
-	"\x01b\x18\x02 \x01(\x06R\x01b\"\xbc\x01\n" +
+	"\x01b\x18\x02 \x01(\x06R\x01b\"w\n" +
+	"\n" +
+	"ErrorParts\x12\x18\n" +
+	"\asummary\x18\x01 \x01(\tR\asummary\x12\x14\n" +
+	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x1b\n" +
+	"\tnext_step\x18\x03 \x01(\tR\bnextStep\x12\x1c\n" +
+	"\tstatement\x18\x04 \x01(\tR\tstatement\"\xbc\x01\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x121\n" +
@@ -892,7 +971,7 @@ func file_weir_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_weir_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_weir_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_weir_v1_common_proto_goTypes = []any{
 	(Consistency)(0),       // 0: weir.v1.Consistency
 	(Stage)(0),             // 1: weir.v1.Stage
@@ -903,15 +982,16 @@ var file_weir_v1_common_proto_goTypes = []any{
 	(*Position)(nil),       // 6: weir.v1.Position
 	(*Span)(nil),           // 7: weir.v1.Span
 	(*Digest)(nil),         // 8: weir.v1.Digest
-	(*Refusal)(nil),        // 9: weir.v1.Refusal
-	(*Key)(nil),            // 10: weir.v1.Key
-	(*Problem)(nil),        // 11: weir.v1.Problem
-	nil,                    // 12: weir.v1.Refusal.FactsEntry
+	(*ErrorParts)(nil),     // 9: weir.v1.ErrorParts
+	(*Refusal)(nil),        // 10: weir.v1.Refusal
+	(*Key)(nil),            // 11: weir.v1.Key
+	(*Problem)(nil),        // 12: weir.v1.Problem
+	nil,                    // 13: weir.v1.Refusal.FactsEntry
 }
 var file_weir_v1_common_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.ReadOptions.consistency:type_name -> weir.v1.Consistency
 	1,  // 1: weir.v1.Position.stage:type_name -> weir.v1.Stage
-	12, // 2: weir.v1.Refusal.facts:type_name -> weir.v1.Refusal.FactsEntry
+	13, // 2: weir.v1.Refusal.facts:type_name -> weir.v1.Refusal.FactsEntry
 	2,  // 3: weir.v1.Problem.severity:type_name -> weir.v1.ProblemSeverity
 	4,  // [4:4] is the sub-list for method output_type
 	4,  // [4:4] is the sub-list for method input_type
@@ -931,7 +1011,7 @@ func file_weir_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_common_proto_rawDesc), len(file_weir_v1_common_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -374,8 +374,10 @@ type Progress struct {
 	SkipDetail string `protobuf:"bytes,16,opt,name=skip_detail,json=skipDetail,proto3" json:"skip_detail,omitempty"`
 	// As in TableCopy.
 	StaleSinceUnixMs int64 `protobuf:"varint,17,opt,name=stale_since_unix_ms,json=staleSinceUnixMs,proto3" json:"stale_since_unix_ms,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Optional. The parts of stall_detail.
+	Stall         *ErrorParts `protobuf:"bytes,18,opt,name=stall,proto3" json:"stall,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Progress) Reset() {
@@ -525,6 +527,13 @@ func (x *Progress) GetStaleSinceUnixMs() int64 {
 		return x.StaleSinceUnixMs
 	}
 	return 0
+}
+
+func (x *Progress) GetStall() *ErrorParts {
+	if x != nil {
+		return x.Stall
+	}
+	return nil
 }
 
 // PlacementRecord is an ended placement in a dispatcher's ownership history.
@@ -1123,7 +1132,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\roperator_text\x18\x18 \x01(\tR\foperatorText\x12\x1f\n" +
 	"\vpinned_node\x18\x19 \x01(\tR\n" +
 	"pinnedNode\x12\x14\n" +
-	"\x05shard\x18\x1a \x01(\bR\x05shard\"\x9e\x04\n" +
+	"\x05shard\x18\x1a \x01(\bR\x05shard\"\xc9\x04\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -1149,7 +1158,8 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"skipReason\x12\x1f\n" +
 	"\vskip_detail\x18\x10 \x01(\tR\n" +
 	"skipDetail\x12-\n" +
-	"\x13stale_since_unix_ms\x18\x11 \x01(\x03R\x10staleSinceUnixMs\"\x9d\x03\n" +
+	"\x13stale_since_unix_ms\x18\x11 \x01(\x03R\x10staleSinceUnixMs\x12)\n" +
+	"\x05stall\x18\x12 \x01(\v2\x13.weir.v1.ErrorPartsR\x05stall\"\x9d\x03\n" +
 	"\x0fPlacementRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -1244,8 +1254,9 @@ var file_weir_v1_dispatchers_proto_goTypes = []any{
 	(*GetHistoryResponse)(nil),      // 9: weir.v1.GetHistoryResponse
 	(*Span)(nil),                    // 10: weir.v1.Span
 	(*Position)(nil),                // 11: weir.v1.Position
-	(*ReadOptions)(nil),             // 12: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),          // 13: weir.v1.ResponseHeader
+	(*ErrorParts)(nil),              // 12: weir.v1.ErrorParts
+	(*ReadOptions)(nil),             // 13: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),          // 14: weir.v1.ResponseHeader
 }
 var file_weir_v1_dispatchers_proto_depIdxs = []int32{
 	10, // 0: weir.v1.Dispatcher.span:type_name -> weir.v1.Span
@@ -1253,29 +1264,30 @@ var file_weir_v1_dispatchers_proto_depIdxs = []int32{
 	11, // 2: weir.v1.Dispatcher.position:type_name -> weir.v1.Position
 	2,  // 3: weir.v1.Dispatcher.progress:type_name -> weir.v1.Progress
 	11, // 4: weir.v1.Progress.position:type_name -> weir.v1.Position
-	11, // 5: weir.v1.PlacementRecord.position:type_name -> weir.v1.Position
-	12, // 6: weir.v1.ListDispatchersRequest.read:type_name -> weir.v1.ReadOptions
-	0,  // 7: weir.v1.ListDispatchersRequest.phase:type_name -> weir.v1.Phase
-	13, // 8: weir.v1.ListDispatchersResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 9: weir.v1.ListDispatchersResponse.dispatchers:type_name -> weir.v1.Dispatcher
-	12, // 10: weir.v1.GetDispatcherRequest.read:type_name -> weir.v1.ReadOptions
-	13, // 11: weir.v1.GetDispatcherResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 12: weir.v1.GetDispatcherResponse.dispatcher:type_name -> weir.v1.Dispatcher
-	12, // 13: weir.v1.GetHistoryRequest.read:type_name -> weir.v1.ReadOptions
-	13, // 14: weir.v1.GetHistoryResponse.header:type_name -> weir.v1.ResponseHeader
-	3,  // 15: weir.v1.GetHistoryResponse.records:type_name -> weir.v1.PlacementRecord
-	1,  // 16: weir.v1.GetHistoryResponse.dispatcher:type_name -> weir.v1.Dispatcher
-	4,  // 17: weir.v1.Dispatchers.ListDispatchers:input_type -> weir.v1.ListDispatchersRequest
-	6,  // 18: weir.v1.Dispatchers.GetDispatcher:input_type -> weir.v1.GetDispatcherRequest
-	8,  // 19: weir.v1.Dispatchers.GetHistory:input_type -> weir.v1.GetHistoryRequest
-	5,  // 20: weir.v1.Dispatchers.ListDispatchers:output_type -> weir.v1.ListDispatchersResponse
-	7,  // 21: weir.v1.Dispatchers.GetDispatcher:output_type -> weir.v1.GetDispatcherResponse
-	9,  // 22: weir.v1.Dispatchers.GetHistory:output_type -> weir.v1.GetHistoryResponse
-	20, // [20:23] is the sub-list for method output_type
-	17, // [17:20] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	12, // 5: weir.v1.Progress.stall:type_name -> weir.v1.ErrorParts
+	11, // 6: weir.v1.PlacementRecord.position:type_name -> weir.v1.Position
+	13, // 7: weir.v1.ListDispatchersRequest.read:type_name -> weir.v1.ReadOptions
+	0,  // 8: weir.v1.ListDispatchersRequest.phase:type_name -> weir.v1.Phase
+	14, // 9: weir.v1.ListDispatchersResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 10: weir.v1.ListDispatchersResponse.dispatchers:type_name -> weir.v1.Dispatcher
+	13, // 11: weir.v1.GetDispatcherRequest.read:type_name -> weir.v1.ReadOptions
+	14, // 12: weir.v1.GetDispatcherResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 13: weir.v1.GetDispatcherResponse.dispatcher:type_name -> weir.v1.Dispatcher
+	13, // 14: weir.v1.GetHistoryRequest.read:type_name -> weir.v1.ReadOptions
+	14, // 15: weir.v1.GetHistoryResponse.header:type_name -> weir.v1.ResponseHeader
+	3,  // 16: weir.v1.GetHistoryResponse.records:type_name -> weir.v1.PlacementRecord
+	1,  // 17: weir.v1.GetHistoryResponse.dispatcher:type_name -> weir.v1.Dispatcher
+	4,  // 18: weir.v1.Dispatchers.ListDispatchers:input_type -> weir.v1.ListDispatchersRequest
+	6,  // 19: weir.v1.Dispatchers.GetDispatcher:input_type -> weir.v1.GetDispatcherRequest
+	8,  // 20: weir.v1.Dispatchers.GetHistory:input_type -> weir.v1.GetHistoryRequest
+	5,  // 21: weir.v1.Dispatchers.ListDispatchers:output_type -> weir.v1.ListDispatchersResponse
+	7,  // 22: weir.v1.Dispatchers.GetDispatcher:output_type -> weir.v1.GetDispatcherResponse
+	9,  // 23: weir.v1.Dispatchers.GetHistory:output_type -> weir.v1.GetHistoryResponse
+	21, // [21:24] is the sub-list for method output_type
+	18, // [18:21] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_dispatchers_proto_init() }

@@ -1212,7 +1212,11 @@ type PlacementReport struct {
 	// Human-readable description.
 	Detail string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The failure is not retryable, so the changefeed fails with this reason, or the shard is parked.
-	Fatal         bool `protobuf:"varint,5,opt,name=fatal,proto3" json:"fatal,omitempty"`
+	Fatal bool `protobuf:"varint,5,opt,name=fatal,proto3" json:"fatal,omitempty"`
+	// Optional. It replaces detail.
+	Parts *ErrorParts `protobuf:"bytes,6,opt,name=parts,proto3" json:"parts,omitempty"`
+	// With the reason FENCED: the newer token that the store has. It lets the leader notice that its state has gone back in time.
+	NewerToken    uint64 `protobuf:"varint,7,opt,name=newer_token,json=newerToken,proto3" json:"newer_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1280,6 +1284,20 @@ func (x *PlacementReport) GetFatal() bool {
 		return x.Fatal
 	}
 	return false
+}
+
+func (x *PlacementReport) GetParts() *ErrorParts {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *PlacementReport) GetNewerToken() uint64 {
+	if x != nil {
+		return x.NewerToken
+	}
+	return 0
 }
 
 // Report carries placement reports. The node retransmits them until they are acknowledged.
@@ -3149,13 +3167,16 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x12highest_generation\x18\t \x01(\x04R\x11highestGeneration\x12-\n" +
 	"\bprogress\x18\n" +
 	" \x03(\v2\x11.weir.v1.ProgressR\bprogress\x12#\n" +
-	"\x05crews\x18\v \x03(\v2\r.weir.v1.CrewR\x05crews\"\xba\x01\n" +
+	"\x05crews\x18\v \x03(\v2\r.weir.v1.CrewR\x05crews\"\x86\x02\n" +
 	"\x0fPlacementReport\x128\n" +
 	"\tplacement\x18\x01 \x01(\v2\x1a.weir.v1.PlacementPositionR\tplacement\x12'\n" +
 	"\x04what\x18\x02 \x01(\x0e2\x13.weir.v1.ReportKindR\x04what\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x14\n" +
-	"\x05fatal\x18\x05 \x01(\bR\x05fatal\"<\n" +
+	"\x05fatal\x18\x05 \x01(\bR\x05fatal\x12)\n" +
+	"\x05parts\x18\x06 \x01(\v2\x13.weir.v1.ErrorPartsR\x05parts\x12\x1f\n" +
+	"\vnewer_token\x18\a \x01(\x04R\n" +
+	"newerToken\"<\n" +
 	"\x06Report\x122\n" +
 	"\areports\x18\x01 \x03(\v2\x18.weir.v1.PlacementReportR\areports\"<\n" +
 	"\x04Pair\x12\x1e\n" +
@@ -3401,9 +3422,10 @@ var file_weir_v1_session_proto_goTypes = []any{
 	(*ResponseHeader)(nil),     // 40: weir.v1.ResponseHeader
 	(*Position)(nil),           // 41: weir.v1.Position
 	(*Progress)(nil),           // 42: weir.v1.Progress
-	(*BarrierSpec)(nil),        // 43: weir.v1.BarrierSpec
-	(*Span)(nil),               // 44: weir.v1.Span
-	(*TableRef)(nil),           // 45: weir.v1.TableRef
+	(*ErrorParts)(nil),         // 43: weir.v1.ErrorParts
+	(*BarrierSpec)(nil),        // 44: weir.v1.BarrierSpec
+	(*Span)(nil),               // 45: weir.v1.Span
+	(*TableRef)(nil),           // 46: weir.v1.TableRef
 }
 var file_weir_v1_session_proto_depIdxs = []int32{
 	39, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
@@ -3420,64 +3442,65 @@ var file_weir_v1_session_proto_depIdxs = []int32{
 	13, // 11: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
 	7,  // 12: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
 	0,  // 13: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
-	15, // 14: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
-	41, // 15: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
-	18, // 16: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
-	1,  // 17: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
-	17, // 18: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
-	41, // 19: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
-	43, // 20: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
-	28, // 21: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
-	19, // 22: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
-	17, // 23: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
-	12, // 24: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
-	14, // 25: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
-	16, // 26: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
-	21, // 27: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
-	20, // 28: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
-	44, // 29: weir.v1.Work.span:type_name -> weir.v1.Span
-	41, // 30: weir.v1.Work.start:type_name -> weir.v1.Position
-	41, // 31: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
-	41, // 32: weir.v1.Work.origin:type_name -> weir.v1.Position
-	2,  // 33: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
-	24, // 34: weir.v1.Order.work:type_name -> weir.v1.Work
-	18, // 35: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
-	3,  // 36: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
-	17, // 37: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
-	45, // 38: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	45, // 39: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
-	27, // 40: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
-	45, // 41: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
-	45, // 42: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
-	25, // 43: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	26, // 44: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	17, // 45: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	0,  // 46: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	30, // 47: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	4,  // 48: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	18, // 49: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	41, // 50: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	23, // 51: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	29, // 52: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	31, // 53: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	34, // 54: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	36, // 55: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	32, // 56: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	33, // 57: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	35, // 58: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	5,  // 59: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	8,  // 60: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	10, // 61: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	22, // 62: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	6,  // 63: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	9,  // 64: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	11, // 65: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	37, // 66: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	63, // [63:67] is the sub-list for method output_type
-	59, // [59:63] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	43, // 14: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
+	15, // 15: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
+	41, // 16: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
+	18, // 17: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
+	1,  // 18: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
+	17, // 19: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
+	41, // 20: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
+	44, // 21: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
+	28, // 22: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
+	19, // 23: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
+	17, // 24: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
+	12, // 25: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
+	14, // 26: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
+	16, // 27: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
+	21, // 28: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
+	20, // 29: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
+	45, // 30: weir.v1.Work.span:type_name -> weir.v1.Span
+	41, // 31: weir.v1.Work.start:type_name -> weir.v1.Position
+	41, // 32: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
+	41, // 33: weir.v1.Work.origin:type_name -> weir.v1.Position
+	2,  // 34: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
+	24, // 35: weir.v1.Order.work:type_name -> weir.v1.Work
+	18, // 36: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
+	3,  // 37: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
+	17, // 38: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
+	46, // 39: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
+	46, // 40: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
+	27, // 41: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
+	46, // 42: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
+	46, // 43: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
+	25, // 44: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	26, // 45: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	17, // 46: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	0,  // 47: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	30, // 48: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	4,  // 49: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	18, // 50: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	41, // 51: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	23, // 52: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	29, // 53: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	31, // 54: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	34, // 55: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	36, // 56: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	32, // 57: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	33, // 58: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	35, // 59: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	5,  // 60: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	8,  // 61: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	10, // 62: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	22, // 63: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	6,  // 64: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	9,  // 65: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	11, // 66: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	37, // 67: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	64, // [64:68] is the sub-list for method output_type
+	60, // [60:64] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }

@@ -1063,7 +1063,9 @@ type TaskFailure struct {
 	// The agent's configuration denies access to the source or sink.
 	Denied bool `protobuf:"varint,4,opt,name=denied,proto3" json:"denied,omitempty"`
 	// Every problem that a preflight check found, errors first.
-	Problems      []*Problem `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
+	Problems []*Problem `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
+	// Optional. It replaces detail.
+	Parts         *ErrorParts `protobuf:"bytes,6,opt,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1129,6 +1131,13 @@ func (x *TaskFailure) GetDenied() bool {
 func (x *TaskFailure) GetProblems() []*Problem {
 	if x != nil {
 		return x.Problems
+	}
+	return nil
+}
+
+func (x *TaskFailure) GetParts() *ErrorParts {
+	if x != nil {
+		return x.Parts
 	}
 	return nil
 }
@@ -1698,13 +1707,14 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\vWrittenSpan\x12'\n" +
 	"\x05table\x18\x01 \x01(\v2\x11.weir.v1.TableRefR\x05table\x12!\n" +
 	"\x04span\x18\x02 \x01(\v2\r.weir.v1.SpanR\x04span\x12-\n" +
-	"\bposition\x18\x03 \x01(\v2\x11.weir.v1.PositionR\bposition\"\x99\x01\n" +
+	"\bposition\x18\x03 \x01(\v2\x11.weir.v1.PositionR\bposition\"\xc4\x01\n" +
 	"\vTaskFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x16\n" +
 	"\x06denied\x18\x04 \x01(\bR\x06denied\x12,\n" +
-	"\bproblems\x18\x05 \x03(\v2\x10.weir.v1.ProblemR\bproblems\"\xcd\x04\n" +
+	"\bproblems\x18\x05 \x03(\v2\x10.weir.v1.ProblemR\bproblems\x12)\n" +
+	"\x05parts\x18\x06 \x01(\v2\x13.weir.v1.ErrorPartsR\x05parts\"\xcd\x04\n" +
 	"\n" +
 	"TaskResult\x12.\n" +
 	"\afailure\x18\x01 \x01(\v2\x14.weir.v1.TaskFailureR\afailure\x12*\n" +
@@ -1824,11 +1834,12 @@ var file_weir_v1_tasks_proto_goTypes = []any{
 	(*TablePatterns)(nil),        // 27: weir.v1.TablePatterns
 	(*Span)(nil),                 // 28: weir.v1.Span
 	(*Problem)(nil),              // 29: weir.v1.Problem
-	(*SourceTable)(nil),          // 30: weir.v1.SourceTable
-	(*Slot)(nil),                 // 31: weir.v1.Slot
-	(*Leftovers)(nil),            // 32: weir.v1.Leftovers
-	(*SourceStatus)(nil),         // 33: weir.v1.SourceStatus
-	(*ReconciliationResult)(nil), // 34: weir.v1.ReconciliationResult
+	(*ErrorParts)(nil),           // 30: weir.v1.ErrorParts
+	(*SourceTable)(nil),          // 31: weir.v1.SourceTable
+	(*Slot)(nil),                 // 32: weir.v1.Slot
+	(*Leftovers)(nil),            // 33: weir.v1.Leftovers
+	(*SourceStatus)(nil),         // 34: weir.v1.SourceStatus
+	(*ReconciliationResult)(nil), // 35: weir.v1.ReconciliationResult
 }
 var file_weir_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Task.kind:type_name -> weir.v1.TaskKind
@@ -1859,29 +1870,30 @@ var file_weir_v1_tasks_proto_depIdxs = []int32{
 	28, // 25: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
 	21, // 26: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
 	29, // 27: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
-	10, // 28: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
-	18, // 29: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
-	21, // 30: weir.v1.TaskResult.start:type_name -> weir.v1.Position
-	30, // 31: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
-	31, // 32: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
-	32, // 33: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
-	29, // 34: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
-	33, // 35: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
-	5,  // 36: weir.v1.TaskResult.slice:type_name -> weir.v1.SliceResult
-	34, // 37: weir.v1.TaskResult.reconciliation:type_name -> weir.v1.ReconciliationResult
-	2,  // 38: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
-	11, // 39: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
-	12, // 40: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
-	14, // 41: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
-	16, // 42: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
-	13, // 43: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
-	15, // 44: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
-	17, // 45: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
-	43, // [43:46] is the sub-list for method output_type
-	40, // [40:43] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	30, // 28: weir.v1.TaskFailure.parts:type_name -> weir.v1.ErrorParts
+	10, // 29: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
+	18, // 30: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
+	21, // 31: weir.v1.TaskResult.start:type_name -> weir.v1.Position
+	31, // 32: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
+	32, // 33: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
+	33, // 34: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
+	29, // 35: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
+	34, // 36: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
+	5,  // 37: weir.v1.TaskResult.slice:type_name -> weir.v1.SliceResult
+	35, // 38: weir.v1.TaskResult.reconciliation:type_name -> weir.v1.ReconciliationResult
+	2,  // 39: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
+	11, // 40: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
+	12, // 41: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
+	14, // 42: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
+	16, // 43: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
+	13, // 44: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
+	15, // 45: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
+	17, // 46: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
+	44, // [44:47] is the sub-list for method output_type
+	41, // [41:44] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tasks_proto_init() }

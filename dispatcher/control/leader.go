@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Leader serves node sessions while its server is the Raft leader. All methods are safe for concurrent use.
@@ -69,7 +70,9 @@ func (l *Leader) begin(r *leaderTerm) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.active != nil {
-		return fmt.Errorf("lead in term %d: term %d has not ended; wait for its Run to return", r.term, l.active.term)
+		return advice.Errorf("lead in term %d", r.term).
+			Because("term %d has not ended", l.active.term).
+			Next("wait for its Run to return")
 	}
 	l.active = r
 	l.counters.terms.Add(1)

@@ -105,7 +105,6 @@ func (r *leaderTerm) processReports(ctx context.Context, k *nodeSession, batch [
 		}
 		result := view.ReportAnswer(k.inc, rep)
 		if result == fsm.ReportCounted {
-			explainRollback(rep, view, k.inc)
 			effective = append(effective, *rep)
 			continue
 		}

@@ -2,10 +2,11 @@ package control
 
 import (
 	"fmt"
-	"regexp"
+	"slices"
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // ReasonRolledBack fails a changefeed whose sink holds a token that this cluster's state has not issued yet.
@@ -14,9 +15,25 @@ const ReasonRolledBack = "CLUSTER_ROLLED_BACK"
 // reasonFenced is a node's reason for a placement whose token the sink has rejected.
 const reasonFenced = "FENCED"
 
-// newerToken finds the epoch of the sink's token in the detail of a FENCED report. Reports have no field for it, and agents of
-// every release write this text; docs/protocol.md specifies it for other workers.
-var newerToken = regexp.MustCompile(`: token (\d+\.\d+)#\d+ of .* is newer`)
+// storable returns a node's reports as they are proposed. The state has one line for a failure, into which its parts are written here.
+func (r *leaderTerm) storable(m *session.Report, from fsm.Incarnation) []fsm.PlacementReport {
+	reports := slices.Clone(m.Reports) // a stream within the process shares them with the node
+	for i := range reports {
+		report := &reports[i]
+		failure := m.Failures[reported(report).Pair]
+		if report.Reason == reasonFenced && failure.NewerToken == 0 {
+			token, _ := fsm.ParseToken(advice.NewerToken(report.Detail)) // 0 if the node names none
+			failure.NewerToken = fsm.Epoch(token)
+		}
+		if failure.Parts.Summary != "" {
+			report.Detail = failure.Parts.Fit().String()
+		}
+		if report.Reason == reasonFenced {
+			explainRollback(report, failure.NewerToken, r.fresh(), from)
+		}
+	}
+	return reports
+}
 
 // explainRollback turns a FENCED report into a fatal one if it proves that the servers have lost committed state.
 //
@@ -24,17 +41,9 @@ var newerToken = regexp.MustCompile(`: token (\d+\.\d+)#\d+ of .* is newer`)
 // this generation at a sink was therefore issued by a state that the servers have since lost, typically by returning to disk
 // snapshots. Retrying would raise the epoch by one each time, and would finally write with tokens that were issued before. Only
 // a new generation makes the tokens unique again. Epochs of later generations have their own remedy; see generationTooOld.
-func explainRollback(report *fsm.PlacementReport, view *fsm.View, from fsm.Incarnation) {
-	if report.Reason != reasonFenced {
-		return
-	}
-	match := newerToken.FindStringSubmatch(report.Detail)
-	if match == nil {
-		return
-	}
-	token, err := fsm.ParseToken(match[1])
-	found, meta := fsm.Epoch(token), view.Meta()
-	if err != nil || found <= meta.LastEpoch || found.Generation() != meta.Generation {
+func explainRollback(report *fsm.PlacementReport, found fsm.Epoch, view *fsm.View, from fsm.Incarnation) {
+	meta := view.Meta()
+	if found <= meta.LastEpoch || found.Generation() != meta.Generation {
 		return
 	}
 	store, work := "sink", "changefeed"
@@ -42,10 +51,10 @@ func explainRollback(report *fsm.PlacementReport, view *fsm.View, from fsm.Incar
 		store, work = "database", "group"
 	}
 	report.Reason, report.Fatal = ReasonRolledBack, true
-	report.Detail = fmt.Sprintf("the %s has token %s, but the last that this cluster has issued is %s, so the servers' data "+
-		"directories went back in time, as after a return to disk snapshots; stop all servers, begin a new generation with "+
-		"weir server restore --from DIR, then resume the %s (runbook: The servers were rolled back)",
-		store, found, meta.LastEpoch, work)
+	report.Detail = advice.Sayf("the %s has token %s, but the last that this cluster has issued is %s, so the servers' data "+
+		"directories went back in time, as after a return to disk snapshots", store, found, meta.LastEpoch).
+		Next("stop all servers, begin a new generation with weir server restore --from DIR, then resume the %s "+
+			"(runbook: The servers were rolled back)", work).String()
 }
 
 // hasLaterOrders reports whether a node has applied orders from a later state than this one. Either this leader has been

@@ -92,7 +92,7 @@ func (r *leaderTerm) handle(k *nodeSession, msg session.FromNode) {
 	case msg.Heartbeat != nil:
 		r.heartbeat(k, msg.Heartbeat)
 	case msg.Report != nil:
-		k.enqueueReports(msg.Report.Reports)
+		k.enqueueReports(r.storable(msg.Report, k.inc))
 	case msg.Barrier != nil:
 		k.enqueueBarriers(*msg.Barrier)
 	case msg.List != nil:

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Parse encodes a key from user input in the format of [Describe]: 17, or a tuple such as (17,"a b"). types are the declared
@@ -111,7 +112,7 @@ func cutWord(text string) (w word, rest string, err error) {
 	}
 	bare := strings.TrimSpace(text[:end])
 	if bare == "" {
-		return word{}, "", errors.New("a value is empty; write \"\" for empty text")
+		return word{}, "", advice.Errorf("a value is empty").Next("write \"\" for empty text")
 	}
 	return word{text: bare}, text[end:], nil
 }

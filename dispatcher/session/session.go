@@ -17,6 +17,7 @@ package session
 
 import (
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Protocol is the version of these messages. It is sent in Registration and Hello.
@@ -87,6 +88,8 @@ type Progress struct {
 	Copying bool
 	// StallReason and StallDetail say what blocks the dispatcher; empty if nothing does.
 	StallReason, StallDetail string
+	// Stall optionally has the parts of StallDetail.
+	Stall Explanation
 	// StateAgeMS is how long the dispatcher has been in its current state, which is the first that applies of stalled, copying
 	// and streaming.
 	StateAgeMS int64
@@ -105,6 +108,35 @@ type Progress struct {
 // Report carries state changes of placements. Each is retransmitted until it is acknowledged.
 type Report struct {
 	Reports []fsm.PlacementReport
+	// Failures optionally says more about the placements that have failed.
+	Failures map[Pair]Failure
+}
+
+// AddFailure sets an element of Failures, unless it says nothing.
+func (r *Report) AddFailure(pair Pair, f Failure) {
+	if f == (Failure{}) {
+		return
+	}
+	if r.Failures == nil {
+		r.Failures = map[Pair]Failure{}
+	}
+	r.Failures[pair] = f
+}
+
+// Explanation is a message for people in parts, which are all strings:
+//
+//   - Summary says what has happened, in one line.
+//   - Cause says why, unless the summary does.
+//   - NextStep says what an administrator should do.
+//   - Statement is an SQL statement that carries out the next step.
+type Explanation = advice.Message
+
+// Failure has the fields of a failure that the state does not store as they are.
+type Failure struct {
+	// Parts, if it has a summary, replaces the report's Detail.
+	Parts Explanation
+	// NewerToken is the token for which the store has rejected the placement's own, or 0.
+	NewerToken fsm.Epoch
 }
 
 // BarrierReport carries barrier reports. Each is retransmitted until the leader responds. Seq matches the message with its

@@ -1,25 +1,17 @@
-// Package advice gives messages for people three parts: a summary, a cause and a next step.
+// Package advice gives messages for people their parts: a summary, a cause, a next step and an SQL statement.
 //
-// Errors travel as plain text: in Go errors, in heartbeats, in the replicated state and in gRPC statuses, and between
-// processes of different releases. The parts are therefore encoded in one line that reads well as it is:
-//
-//	Table public.log cannot be replicated. Cause: It has no primary key. Next step: Add one, or pass --exclude public.log.
-//
-// The code that knows the problem writes that line, and the code that displays it calls [Parse]. A line can contain names
-// that users have chosen, and a name can contain a label. The parts are thus only prose, and never a command to be run.
+// The code that knows a problem fills in the parts, and they travel as fields, in Go errors and in protobuf. No code derives a fact
+// from their wording. Only text that has been stored as one line, or that comes from an older release, is parsed; see stored.go.
 package advice
 
 import (
+	"fmt"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
-const (
-	causeLabel    = " Cause: "
-	nextStepLabel = " Next step: "
-)
-
-// Message describes a problem. Only Summary is required.
+// Message describes a problem. Only Summary is required. A part is a clause in the style of a Go error, or whole sentences.
 type Message struct {
 	// Summary is one line that begins with the user's object.
 	Summary string
@@ -27,41 +19,77 @@ type Message struct {
 	Cause string
 	// NextStep says what to do. It says "wait" only if the problem ends by itself.
 	NextStep string
+	// Statement is the SQL statement that carries out the next step. An administrator may run it as it is.
+	Statement string
 }
 
-// String returns the line that [Parse] reads.
-func (m Message) String() string {
-	text := m.Summary
-	if m.Cause != "" {
-		text = terminate(text) + causeLabel + m.Cause
+// Sayf returns a message with a summary.
+func Sayf(format string, args ...any) Message { return Message{Summary: fmt.Sprintf(format, args...)} }
+
+// With returns a message with a summary and a next step.
+func With(summary, nextStep string) Message { return Message{Summary: summary, NextStep: nextStep} }
+
+// Because returns the message with a further cause.
+func (m Message) Because(format string, args ...any) Message {
+	m.Cause = join(m.Cause, ": ", fmt.Sprintf(format, args...))
+	return m
+}
+
+// Next returns the message with a further next step.
+func (m Message) Next(format string, args ...any) Message {
+	m.NextStep = join(strings.TrimSuffix(m.NextStep, "."), "; ", fmt.Sprintf(format, args...))
+	return m
+}
+
+// Problem returns the summary and the cause as one clause.
+func (m Message) Problem() string {
+	if m.Cause == "" {
+		return m.Summary
 	}
-	if m.NextStep != "" {
-		text = terminate(text) + nextStepLabel + m.NextStep
+	return join(strings.TrimSuffix(m.Summary, "."), ": ", clause(m.Cause))
+}
+
+// Step returns the next step with its statement, for a place that cannot show the statement by itself.
+func (m Message) Step() string {
+	if m.Statement == "" {
+		return m.NextStep
+	}
+	return join(strings.TrimSuffix(m.NextStep, "."), ": ", m.Statement)
+}
+
+// Line returns all parts in the style of a Go error: "summary: cause; next step".
+func (m Message) Line() string {
+	if m.Step() == "" {
+		return m.Problem()
+	}
+	return join(strings.TrimSuffix(m.Problem(), "."), "; ", clause(m.Step()))
+}
+
+// Map returns the message with every part changed by f.
+func (m Message) Map(f func(string) string) Message {
+	return Message{f(m.Summary), f(m.Cause), f(m.NextStep), f(m.Statement)}
+}
+
+func join(first, separator, second string) string {
+	if first == "" || second == "" {
+		return first + second
+	}
+	return first + separator + second
+}
+
+// clause lets a part that was written as a sentence continue another one. A word with several capitals, such as TLS, is a name.
+func clause(text string) string {
+	if len(text) > 1 && strings.HasSuffix(text, ".") && unicode.IsUpper(rune(text[0])) && unicode.IsLower(rune(text[1])) {
+		return strings.ToLower(text[:1]) + strings.TrimSuffix(text[1:], ".")
 	}
 	return text
-}
-
-// With appends a next step to the description of a problem.
-func With(problem, nextStep string) string {
-	return Message{Summary: problem, NextStep: nextStep}.String()
-}
-
-// Parse splits a line into its parts. Text without labels is all summary.
-func Parse(text string) Message {
-	var m Message
-	// The description comes first and may quote anything, so the last label is the author's.
-	if at := strings.LastIndex(text, nextStepLabel); at >= 0 {
-		m.NextStep = text[at+len(nextStepLabel):]
-		text = text[:at]
-	}
-	m.Summary, m.Cause, _ = strings.Cut(text, causeLabel)
-	return m
 }
 
 // Sentence turns a clause in the style of a Go error into a sentence. It capitalizes the first word only if that consists of
 // letters, because a word such as public.orders, n1 or wal_level is a name.
 func Sentence(clause string) string {
 	word, _, _ := strings.Cut(clause, " ")
+
 	if word != "" && strings.Trim(word, "abcdefghijklmnopqrstuvwxyz") == "" && word != "weir" {
 		clause = strings.ToUpper(word[:1]) + clause[1:]
 	}

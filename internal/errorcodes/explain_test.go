@@ -4,25 +4,19 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
-func TestMessagesAreSplitIntoTheirParts(t *testing.T) {
-	for message, want := range map[string][3]string{
-		"no node is named n9; list them with: weir node list": {"No node is named n9.", "", "List them with: weir node list"},
-		"the sink is full: no space; it is 1 GiB; free some; then resume": {
-			"The sink is full.", "No space; it is 1 GiB.", "Free some; then resume.",
-		},
-		`table "a; drop it: now" is locked (pid 7; wait event); end that session`: {
-			`Table "a; drop it: now" is locked (pid 7; wait event).`, "", "End that session.",
-		},
-		"line 3: op is missing; see: weir help":                 {"Line 3: op is missing.", "", "See: weir help"},
-		"Table t is skipped. Cause: A; add B. Next step: Do C.": {"Table t is skipped.", "A; add B.", "Do C."},
-		`"zone" is not a label: write KEY=VALUE`:                {`"zone" is not a label.`, "", "Write KEY=VALUE"},
-		"the slot is gone":                                      {"The slot is gone.", "", "Copy all tables again (docs/runbook.md#a-replication-slot-is-lost)."},
+func TestPartsBecomeSentences(t *testing.T) {
+	for given, want := range map[advice.Message]advice.Message{
+		advice.With("no node is named n9", "list them with: weir node list"): advice.With("No node is named n9.", "List them with: weir node list"),
+		// Nothing is guessed from the wording.
+		advice.Sayf("the batch failed; write tcp: broken pipe"):                     advice.With("The batch failed; write tcp: broken pipe.", "Retry."),
+		{Summary: "it is locked", NextStep: "end the session", Statement: "KILL 7"}: {Summary: "It is locked.", NextStep: "End the session: KILL 7", Statement: "KILL 7"},
 	} {
-		m := Explain("SLOT_LOST", message)
-		require.Equal(t, want, [3]string{m.Summary, m.Cause, m.NextStep})
+		require.Equal(t, want, Explain("STALE_TERM", given))
 	}
-	require.Empty(t, Explain("", "odd").NextStep)
-	require.Empty(t, Explain("SLOT", "odd").NextStep)
+	require.Empty(t, Explain("", advice.Sayf("odd")).NextStep)
+	require.Empty(t, Explain("STALE", advice.Sayf("odd")).NextStep)
 }

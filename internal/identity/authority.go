@@ -92,8 +92,8 @@ func (a *Authority) Issue(dir string, now time.Time, validFor time.Duration, rep
 	}
 	for _, id := range ids {
 		if _, ok := Parse(id.String()); !ok {
-			return errorf(ReasonWrongName, "%q cannot be part of a DNS name; use up to %d ASCII letters, digits, hyphens, "+
-				"underscores and inner dots", id.Name, maxName)
+			return errorf(ReasonWrongName, "%q cannot be part of a DNS name", id.Name).
+				Next("use up to %d ASCII letters, digits, hyphens, underscores and inner dots", maxName)
 		}
 		if err := id.FilesIn(dir).checkAbsent("add --force to renew the certificate"); err != nil && !replace {
 			return err
@@ -156,12 +156,12 @@ func WriteBundle(out string, inputs ...string) (int, error) {
 		}
 	}
 	if _, err := readBundle(out); err != nil && exists(out) {
-		return 0, errorf(ReasonFileExists, "%s exists and is not a CA bundle; choose another --out", out)
+		return 0, errorf(ReasonFileExists, "%s exists and is not a CA bundle", out).Next("choose another --out")
 	}
 	if a, err := LoadAuthority(filepath.Dir(out)); err == nil && filepath.Base(out) == CACert &&
 		!slices.ContainsFunc(bundle, a.bundle[0].Equal) {
-		return 0, errorf(ReasonFileExists,
-			"%s belongs to the %s beside it, and a CA is never overwritten; move that key away or choose another --out", out, CAKey)
+		return 0, errorf(ReasonFileExists, "%s belongs to the %s beside it, and a CA is never overwritten", out, CAKey).
+			Next("move that key away or choose another --out")
 	}
 	return len(bundle), writeFile(out, encodeCertificates(bundle...), 0o644, true)
 }
@@ -191,7 +191,7 @@ func exists(path string) bool {
 func (f Files) checkAbsent(remedy string) error {
 	for _, path := range []string{f.Cert, f.Key} {
 		if exists(path) {
-			return errorf(ReasonFileExists, "%s already exists; %s", path, remedy)
+			return errorf(ReasonFileExists, "%s already exists", path).Next("%s", remedy)
 		}
 	}
 	return nil

@@ -22,8 +22,9 @@ func (a *Authority) WithHosts(hosts ...string) (*Authority, error) {
 		ip := net.ParseIP(host)
 		_, isIdentity := Parse(host)
 		if isIdentity || ip.IsUnspecified() || (ip == nil && !hostName.MatchString(host)) {
-			return nil, errorf(ReasonWrongName, "%q cannot be a certificate's host; give the ASCII host name or the IP address in "+
-				"the console's URL, without scheme, brackets or port, and not of the form NAME.ROLE.weir", host)
+			return nil, errorf(ReasonWrongName, "%q cannot be a certificate's host", host).
+				Next("give the ASCII host name or the IP address in the console's URL, without scheme, brackets or port, " +
+					"and not of the form NAME.ROLE.weir")
 		}
 		with.hosts = append(with.hosts, host)
 	}

@@ -87,9 +87,10 @@ func (s *Store) Connect(ctx context.Context, raw net.Conn, protocols ...string) 
 	}
 	if e, ok := errors.AsType[*Error](err); ok && e.Reason == ReasonUntrusted { // either end may be the foreign one
 		own := c.own.chain[0]
-		return nil, errorf(e.Reason, "the server's %s (issuer %.80q) is not trusted by %s; this client has %s (issuer %q); give both ends "+
-			"the cluster's CA bundle and a certificate from that CA (weir tls issue), including any intermediate CA",
-			describe(c.chain[0]), c.chain[0].Issuer, c.own.trust.path, describe(own), own.Issuer)
+		return nil, errorf(e.Reason, "the server's %s (issuer %.80q) is not trusted by %s; this client has %s (issuer %q)",
+			describe(c.chain[0]), c.chain[0].Issuer, c.own.trust.path, describe(own), own.Issuer).
+			Next("give both ends the cluster's CA bundle and a certificate from that CA (weir tls issue), " +
+				"including any intermediate CA")
 	}
 	return nil, c.explainHandshake(err)
 }
@@ -141,8 +142,9 @@ func (c *Conn) Close() error {
 func (c *Conn) explainHandshake(err error) error {
 	err = c.explainAlert(err)
 	if text := err.Error(); strings.HasPrefix(text, "tls: ") || strings.Contains(text, " error: tls: ") {
-		return errorf(ReasonHandshake, "%.200s; check the port, and that the peer uses TLS 1.3, trusts the cluster's CA and "+
-			"presents a certificate from: weir tls issue ROLE NAME", text)
+		return errorf(ReasonHandshake, "%.200s", text).
+			Next("check the port, and that the peer uses TLS 1.3, trusts the cluster's CA and presents a certificate from: " +
+				"weir tls issue ROLE NAME")
 	}
 	return err
 }
@@ -159,11 +161,12 @@ func (c *Conn) explainAlert(err error) error {
 		return inFile(path, err)
 	}
 	if strings.Contains(op.Err.Error(), "unknown certificate authority") {
-		return errorf(ReasonUntrusted, "the peer does not trust %s (%s), issued by %q; add that CA to the peer's --tls-ca, or reissue it "+
-			"from the cluster's CA with: %s", describe(leaf), path, leaf.Issuer, issueCommand(leaf))
+		return errorf(ReasonUntrusted, "the peer does not trust %s (%s), issued by %q", describe(leaf), path, leaf.Issuer).
+			Next("add that CA to the peer's --tls-ca, or reissue it from the cluster's CA with: %s", issueCommand(leaf))
 	}
-	return errorf(ReasonRejected, "the peer rejected %s (%s; %v); check both clocks, that the peer's CA bundle contains %q, and that "+
-		"a third-party client expects the name %s", describe(leaf), path, op.Err, leaf.Issuer, ServerName)
+	return errorf(ReasonRejected, "the peer rejected %s (%s; %v)", describe(leaf), path, op.Err).
+		Next("check both clocks, that the peer's CA bundle contains %q, and that a third-party client expects the name %s",
+			leaf.Issuer, ServerName)
 }
 
 // drain briefly waits for a rejected client to close the connection. Closing it with unread data would send a reset,

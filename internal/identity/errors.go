@@ -2,7 +2,6 @@ package identity
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"sync"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Reason codes. They never change.
@@ -30,21 +30,26 @@ const (
 // Error is a problem with a certificate or the TLS configuration, as opposed to a network failure.
 type Error struct {
 	Reason string
-	// Text names the certificate and the remedy.
-	Text string
+	// Message names the certificate and the remedy.
+	advice.Message
 }
 
-// Error returns the reason code and the text.
-func (e *Error) Error() string { return e.Reason + ": " + e.Text }
+// Error returns the reason code and the message.
+func (e *Error) Error() string { return e.Reason + ": " + e.Line() }
 
-func errorf(reason, format string, args ...any) error {
-	return &Error{Reason: reason, Text: fmt.Sprintf(format, args...)}
+// Parts implements [advice.Explained].
+func (e *Error) Parts() advice.Message { return e.Message }
+
+func errorf(reason, format string, args ...any) *advice.Error {
+	return advice.Errorf(format, args...).Typed(func(m advice.Message) error { return &Error{Reason: reason, Message: m} })
 }
 
 // inFile adds a file name to an [Error].
 func inFile(path string, err error) error {
 	if e, ok := errors.AsType[*Error](err); ok {
-		return errorf(e.Reason, "%s: %s", path, e.Text)
+		named := *e
+		named.Summary = path + ": " + e.Summary
+		return &named
 	}
 	return err
 }

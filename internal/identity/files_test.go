@@ -51,9 +51,9 @@ func requireReason(t *testing.T, err error, reason string, mentions ...string) {
 	t.Helper()
 	var e *Error
 	require.ErrorAs(t, err, &e)
-	require.Equal(t, reason, e.Reason, e.Text)
+	require.Equal(t, reason, e.Reason, e.Line())
 	for _, text := range mentions {
-		require.Contains(t, e.Text, text)
+		require.Contains(t, e.Line(), text)
 	}
 }
 

@@ -64,8 +64,8 @@ func (id Identity) Require(name string, roles ...Role) error {
 	case id.Name == name:
 		return nil
 	}
-	return errorf(reason, "certificate %s cannot act as %s %q; use the certificate from: weir tls issue %s %s",
-		id, roles[0], name, roles[0], name)
+	return errorf(reason, "certificate %s cannot act as %s %q", id, roles[0], name).
+		Next("use the certificate from: weir tls issue %s %s", roles[0], name)
 }
 
 // identities returns the distinct identities among a certificate's DNS names. A usable certificate has exactly one.
@@ -94,7 +94,7 @@ func CheckAddress(what, address string, self Identity, secure bool) error {
 	if secure || IsLoopback(address) {
 		return nil
 	}
-	return errorf(ReasonRequired, "%[1]s is %[2]s: only loopback addresses are allowed without TLS; run `weir tls ca` once and "+
-		"`weir tls issue %[3]s %[4]s`, then add --tls-ca tls/ca.crt --tls-cert tls/%[4]s.%[3]s.crt --tls-key tls/%[4]s.%[3]s.key",
-		what, address, self.Role, self.Name)
+	return errorf(ReasonRequired, "%s is %s", what, address).Because("only loopback addresses are allowed without TLS").
+		Next("run `weir tls ca` once and `weir tls issue %[1]s %[2]s`, then add --tls-ca tls/ca.crt --tls-cert tls/%[2]s.%[1]s.crt "+
+			"--tls-key tls/%[2]s.%[1]s.key", self.Role, self.Name)
 }

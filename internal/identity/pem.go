@@ -7,11 +7,14 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/pem"
+	"fmt"
 	"io"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 const maxFileSize = 4 << 20
@@ -34,17 +37,20 @@ func readFile(flag, path string) (file, error) {
 		_ = r.Close()
 	}
 	if err != nil && keyMaterial.MatchString(path) {
-		return file{name: flag}, file{name: cmp.Or(flag, "the file name")}.invalid("holds the contents of a file; give the file's path instead")
+		return file{name: flag}, file{name: cmp.Or(flag, "the file name")}.invalid("holds the contents of a file").
+			Next("give the file's path instead")
 	}
 	if err != nil {
-		return f, f.invalid("cannot be read (" + err.Error() + "); check the path and its permissions, or create it with `weir " +
-			"tls ca` and `weir tls issue`")
+		return f, f.invalid(fmt.Sprintf("cannot be read (%s)", err.Error())).
+			Next("check the path and its permissions, or create it with `weir tls ca` and `weir tls issue`")
 	}
 	f.data = string(data)
 	return f, nil
 }
 
-func (f file) invalid(why string) error { return errorf(ReasonFileInvalid, "%s %s", f.name, why) }
+func (f file) invalid(why string) *advice.Error {
+	return errorf(ReasonFileInvalid, "%s %s", f.name, why)
+}
 
 var pemBlock = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END [A-Z0-9 ]+-----`)
 
@@ -58,9 +64,10 @@ func (f file) blocks(kind string) ([][]byte, error) {
 		return [][]byte{[]byte(f.data)}, nil
 	}
 	if strings.Contains(text, "BEGIN ENCRYPTED") || strings.Contains(text, "4,ENCRYPTED") {
-		return nil, f.invalid("contains an encrypted key; decrypt it with: openssl pkey -in ENCRYPTED.key -out PLAIN.key")
+		return nil, f.invalid("contains an encrypted key").
+			Next("decrypt it with: openssl pkey -in ENCRYPTED.key -out PLAIN.key")
 	}
-	damaged := f.invalid("has an incomplete or damaged PEM block; copy the file again")
+	damaged := f.invalid("has an incomplete or damaged PEM block").Next("copy the file again")
 	matches := pemBlock.FindAllStringSubmatch(text, -1)
 	if len(matches) != begun || len(matches) != strings.Count(text, "-----END") {
 		return nil, damaged
@@ -76,7 +83,8 @@ func (f file) blocks(kind string) ([][]byte, error) {
 		}
 	}
 	if len(blocks) == 0 {
-		return nil, f.invalid("contains a PEM block of type " + matches[0][1] + " but no " + kind + "; " + checkFlags)
+		return nil, f.invalid(fmt.Sprintf("contains a PEM block of type %s but no %s", matches[0][1], kind)).
+			Next("%s", checkFlags)
 	}
 	return blocks, nil
 }
@@ -94,10 +102,10 @@ func (f file) certificates() ([]*x509.Certificate, error) {
 	}
 	certs, err := x509.ParseCertificates(bytes.Join(blocks, nil))
 	if err != nil {
-		return nil, f.invalid("is not a PEM or DER certificate (" + err.Error() + "); " + convert)
+		return nil, f.invalid(fmt.Sprintf("is not a PEM or DER certificate (%s)", err.Error())).Next("%s", convert)
 	}
 	if len(certs) == 0 {
-		return nil, f.invalid("is empty; copy the file again")
+		return nil, f.invalid("is empty").Next("copy the file again")
 	}
 	return certs, nil
 }
@@ -107,7 +115,7 @@ func (f file) authorities() ([]*x509.Certificate, error) {
 	certs, err := f.certificates()
 	for _, cert := range certs {
 		if !cert.IsCA && cert.Version >= 3 { // certificates before X.509 version 3 cannot say that they are CAs
-			return nil, f.invalid("contains " + describe(cert) + ", which is not a CA; " + checkFlags)
+			return nil, f.invalid(fmt.Sprintf("contains %s, which is not a CA", describe(cert))).Next("%s", checkFlags)
 		}
 	}
 	return certs, err
@@ -128,7 +136,7 @@ func (f file) key() (crypto.Signer, error) {
 	if signer, ok := key.(crypto.Signer); ok && err == nil {
 		return signer, nil
 	}
-	return nil, f.invalid("is not an unencrypted RSA, ECDSA or Ed25519 private key in PEM or DER; " + convert)
+	return nil, f.invalid("is not an unencrypted RSA, ECDSA or Ed25519 private key in PEM or DER").Next("%s", convert)
 }
 
 // keyPair returns a key and the certificates of certFile, with the key's own certificate first.
@@ -146,8 +154,8 @@ func keyPair(certFile, keyFile file) ([]*x509.Certificate, crypto.Signer, error)
 		return ok && public.Equal(key.Public())
 	})
 	if i < 0 {
-		return nil, nil, keyFile.invalid("is not the key of " + describe(certs[0]) + " in " + certFile.name +
-			"; use the two files that were issued together")
+		return nil, nil, keyFile.invalid(fmt.Sprintf("is not the key of %s in %s", describe(certs[0]), certFile.name)).
+			Next("use the two files that were issued together")
 	}
 	certs[0], certs[i] = certs[i], certs[0]
 	return certs, key, nil

@@ -15,13 +15,15 @@ const (
 )
 
 func errRequired() error {
-	return errorf(ReasonRequired, "the server requires TLS and the client connected without it; create a certificate with "+
-		"`weir tls issue ROLE NAME` and give the client --tls-ca, --tls-cert and --tls-key (or WEIR_TLS_CA, WEIR_TLS_CERT and WEIR_TLS_KEY)")
+	return errorf(ReasonRequired, "the server requires TLS and the client connected without it").
+		Next("create a certificate with `weir tls issue ROLE NAME` and give the client --tls-ca, " +
+			"--tls-cert and --tls-key (or WEIR_TLS_CA, WEIR_TLS_CERT and WEIR_TLS_KEY)")
 }
 
 func errNotEnabled() error {
-	return errorf(ReasonNotEnabled, "the client uses TLS and the server does not; start the server with --tls-ca, --tls-cert and "+
-		"--tls-key, or remove these flags and the WEIR_TLS_* variables from the client")
+	return errorf(ReasonNotEnabled, "the client uses TLS and the server does not").
+		Next("start the server with --tls-ca, --tls-cert and --tls-key, or remove these flags and the WEIR_TLS_* " +
+			"variables from the client")
 }
 
 // rejectPlaintext tells a plaintext client why it is rejected; crypto/tls sends nothing.

@@ -46,7 +46,8 @@ func (f Files) read() (c contents, err error) {
 		to         *file
 	}{{"--tls-ca", f.CA, &c.ca}, {"--tls-cert", f.Cert, &c.cert}, {"--tls-key", f.Key, &c.key}} {
 		if in.path == "" {
-			return c, errorf(ReasonFileInvalid, "%s is missing, and mutual TLS needs all three files; %s", in.flag, checkFlags)
+			return c, errorf(ReasonFileInvalid, "%s is missing, and mutual TLS needs all three files", in.flag).
+				Next("%s", checkFlags)
 		}
 		*in.to, err = readFile(in.flag, in.path)
 		if err != nil {

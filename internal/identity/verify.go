@@ -38,8 +38,9 @@ func (t *trust) verify(chain []*x509.Certificate, now time.Time) (verified, erro
 	}
 	ids := identities(leaf)
 	if len(ids) != 1 {
-		return verified{}, errorf(ReasonWrongName, "%s has the DNS names %.80q but needs exactly one subject alternative name of the form "+
-			"NAME.ROLE.weir; create one with: %s", describe(leaf), leaf.DNSNames[:min(len(leaf.DNSNames), 8)], issueCommand(leaf))
+		return verified{}, errorf(ReasonWrongName, "%s has the DNS names %.80q but needs exactly one subject alternative name of the form NAME.ROLE.weir",
+			describe(leaf), leaf.DNSNames[:min(len(leaf.DNSNames), 8)]).
+			Next("create one with: %s", issueCommand(leaf))
 	}
 	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if ids[0].Role == Server {
@@ -68,7 +69,8 @@ func (t *trust) verify(chain []*x509.Certificate, now time.Time) (verified, erro
 func (t *trust) explain(chain []*x509.Certificate, now time.Time, err error) error {
 	leaf := chain[0]
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.IncompatibleUsage {
-		return errorf(ReasonWrongRole, "%s lacks an extended key usage; reissue it with clientAuth and, for a server, serverAuth", describe(leaf))
+		return errorf(ReasonWrongRole, "%s lacks an extended key usage", describe(leaf)).
+			Next("reissue it with clientAuth and, for a server, serverAuth")
 	}
 	for _, ca := range slices.Concat(chain[1:], t.certs) {
 		if slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return slices.Equal(c.RawIssuer, ca.RawSubject) }) {
@@ -78,9 +80,9 @@ func (t *trust) explain(chain []*x509.Certificate, now time.Time, err error) err
 			}
 		}
 	}
-	return errorf(ReasonUntrusted, "%s, issued by %.80q, is not trusted by %s (%v); use the cluster's CA bundle as --tls-ca, append any "+
-		"intermediate CA to the certificate file, or reissue it from the cluster's CA with: %s", describe(leaf),
-		leaf.Issuer, t.path, err, issueCommand(leaf))
+	return errorf(ReasonUntrusted, "%s, issued by %.80q, is not trusted by %s (%v)", describe(leaf), leaf.Issuer, t.path, err).
+		Next("use the cluster's CA bundle as --tls-ca, append any intermediate CA to the certificate file, "+
+			"or reissue it from the cluster's CA with: %s", issueCommand(leaf))
 }
 
 const replaceCA = "create a new CA with `weir tls ca --out DIR` and reissue every certificate"
@@ -88,10 +90,10 @@ const replaceCA = "create a new CA with `weir tls ca --out DIR` and reissue ever
 func checkDates(cert *x509.Certificate, what, remedy string, now time.Time) error {
 	switch {
 	case now.After(cert.NotAfter):
-		return errorf(ReasonExpired, "%s expired at %s; %s", what, timestamp(cert.NotAfter), remedy)
+		return errorf(ReasonExpired, "%s expired at %s", what, timestamp(cert.NotAfter)).Next("%s", remedy)
 	case now.Before(cert.NotBefore):
-		return errorf(ReasonNotYetValid, "%s is not valid until %s; correct this machine's clock, or the issuer's and %s",
-			what, timestamp(cert.NotBefore), remedy)
+		return errorf(ReasonNotYetValid, "%s is not valid until %s", what, timestamp(cert.NotBefore)).
+			Next("correct this machine's clock, or the issuer's and %s", remedy)
 	default:
 		return nil
 	}

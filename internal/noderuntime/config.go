@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Dialer connects a node to the leader. Each call must locate the current leader, and must return when its context is done
@@ -183,7 +184,8 @@ func (c *Config) validate() error {
 // CheckLimit returns an error if the value of the named field of a Limits struct is negative.
 func CheckLimit[T int | time.Duration](name string, value T) error {
 	if value < 0 {
-		return fmt.Errorf("configure node: Limits.%s is %d; set it above zero, or to zero for the default", name, value)
+		return advice.Errorf("configure node: Limits.%s is %d", name, value).
+			Next("set it above zero, or to zero for the default")
 	}
 	return nil
 }

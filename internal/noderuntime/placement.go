@@ -96,6 +96,7 @@ func (p *Placement) run() {
 		report.Reason, report.Detail = fsm.EndedByGoodbye, cmp.Or(report.Detail, "planned stop")
 	}
 	inc.table.End(p.Pair, report)
+	inc.table.Explain(p.Pair, final.Failure)
 	if (inc.stopping || inc.dropped) && len(inc.active) == 0 {
 		inc.closeDrained()
 	}

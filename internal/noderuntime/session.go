@@ -279,9 +279,10 @@ func (inc *Incarnation) flushReports(stream session.NodeStream) error {
 	if !inc.holdReports {
 		reports = inc.table.Due(inc.node.Elapsed(), inc.node.cfg.Limits.ReportRepeat, maxReports)
 	}
+	message := inc.table.Message(reports)
 	inc.mu.Unlock()
 	if len(reports) > 0 {
-		if err := stream.Send(session.FromNode{Report: &session.Report{Reports: reports}}); err != nil {
+		if err := stream.Send(session.FromNode{Report: message}); err != nil {
 			return fmt.Errorf("send %d reports: %w", len(reports), err)
 		}
 		inc.Wake()

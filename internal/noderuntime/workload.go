@@ -55,6 +55,8 @@ type FinalReport struct {
 	Reason string
 	// Detail is a message for users. The runtime truncates a long one.
 	Detail string
+	// Failure optionally has the parts of Detail, and the token for which a store has rejected the placement.
+	Failure session.Failure
 	// Fatal means that placing the dispatcher again would not help.
 	Fatal bool
 	// Position is where a successor should continue. It is reported only if HasPosition is set.

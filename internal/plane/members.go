@@ -28,7 +28,7 @@ func (r *replica) MemberStates() []*weirv1.MemberState {
 func (r *replica) CheckRemoval(ctx context.Context, id fsm.ServerID) error {
 	err := r.Node.CheckRemoval(ctx, id)
 	if errors.Is(err, raftnode.ErrQuorumAtRisk) {
-		return &server.Error{Kind: server.QuorumAtRisk, Text: err.Error(), Err: err}
+		return explained(server.Error{Kind: server.QuorumAtRisk}, err)
 	}
 	return err
 }
@@ -37,7 +37,11 @@ func (r *replica) CheckRemoval(ctx context.Context, id fsm.ServerID) error {
 func (r *replica) TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error) {
 	leader, err := r.Node.TransferLeadership(ctx, id)
 	if _, classified := errors.AsType[*raftnode.Error](err); err != nil && !classified {
-		return "", &server.Error{Kind: server.TransferFailed, Text: err.Error() + "; check the servers with: weir cluster members", Err: err}
+		return "", &server.Error{
+			Kind: server.TransferFailed, Err: err,
+			Text:     err.Error(),
+			NextStep: "check the servers with: weir cluster members",
+		}
 	}
 	return leader, err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -66,9 +67,9 @@ func indexError(err error) error {
 	case !ok:
 		return err
 	case e.Code == raftnode.IndexNotYet:
-		return &server.Error{Kind: server.IndexNotYet, Have: e.Newest, Want: e.Index, Text: e.Error(), Err: err}
+		return explained(server.Error{Kind: server.IndexNotYet, Have: e.Newest, Want: e.Index}, e)
 	default:
-		return &server.Error{Kind: server.IndexTooOld, Have: e.Oldest, Want: e.Index, Text: e.Error(), Err: err}
+		return explained(server.Error{Kind: server.IndexTooOld, Have: e.Oldest, Want: e.Index}, e)
 	}
 }
 
@@ -104,4 +105,11 @@ func (r *replica) Lag(id fsm.ServerID) (entries uint64, lagging bool) {
 		}
 	}
 	return 0, false
+}
+
+// explained gives an API error the message of its cause.
+func explained(e server.Error, cause error) error {
+	m := advice.Of(cause)
+	e.Text, e.Cause, e.NextStep, e.Err = m.Summary, m.Cause, m.NextStep, cause
+	return &e
 }

@@ -46,7 +46,11 @@ func (r *replica) ConfirmState(ctx context.Context, index uint64) error {
 		return &server.Error{Kind: server.Fenced, Text: err.Error(), Err: err}
 	}
 	if errors.Is(err, raftnode.ErrStateDisputed) {
-		return &server.Error{Kind: server.StateDiffers, Text: err.Error() + "; see: weir cluster concerns", Err: err}
+		return &server.Error{
+			Kind: server.StateDiffers, Err: err,
+			Text:     err.Error(),
+			NextStep: "see: weir cluster concerns",
+		}
 	}
 	return err
 }

@@ -173,7 +173,8 @@ func loseIfRejected(shard *worker.Shard, err error) error {
 	default:
 		found := fsm.Epoch(rejected.By.Token)
 		shard.Worker().Node.ObserveGeneration(found.Generation())
-		// The leader parses this text, to detect that its own state was rolled back.
-		return shard.Lose("FENCED", fmt.Sprintf("the database rejected token %v: token %v#0 of %q is newer", shard.Epoch(), found, rejected.By.Worker))
+		// Leaders up to release 0.3.0 parse the newer token from this wording.
+		detail := fmt.Sprintf("the database rejected token %v: token %v#0 of %q is newer", shard.Epoch(), found, rejected.By.Worker)
+		return shard.LoseBy(&worker.LostError{Reason: "FENCED", Detail: detail, NewerToken: found})
 	}
 }

@@ -7,6 +7,7 @@ package apierror
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Kind identifies the cause of an [Error].
@@ -82,8 +84,8 @@ type Info struct {
 	Class  outcome.Class
 	// Retry is the suggested retry delay, or zero for none.
 	Retry time.Duration
-	// Text is the default message.
-	Text string
+	// Text and NextStep are the default message.
+	Text, NextStep string
 }
 
 // InfoOf returns the representation of a kind. An unknown kind counts as Internal.
@@ -97,116 +99,116 @@ const TransientRetryDelay = 100 * time.Millisecond
 var kinds = map[Kind]Info{ //nolint:gochecknoglobals // a constant table
 	NotLeader: {
 		outcome.ReasonNotLeader, codes.FailedPrecondition, outcome.NotProposed, 0,
-		"this server is not the leader; retry at the leader",
+		"this server is not the leader", "retry at the leader",
 	},
 	NoLeader: {
 		outcome.ReasonNoLeader, codes.Unavailable, outcome.NotProposed, TransientRetryDelay,
-		"no leader is elected; if this persists, quorum is lost: start servers until a majority is running",
+		"no leader is elected", "if this persists, quorum is lost: start servers until a majority is running",
 	},
 	LeaderUnreachable: {
 		outcome.ReasonLeaderUnreachable, codes.Unavailable, outcome.NotProposed, TransientRetryDelay,
-		"this server cannot reach the leader; try another server",
+		"this server cannot reach the leader", "try another server",
 	},
 	Overloaded: {
 		outcome.ReasonOverloaded, codes.ResourceExhausted, outcome.NotProposed, TransientRetryDelay,
-		"too many requests are waiting; try again in a moment",
+		"too many requests are waiting", "try again in a moment",
 	},
 	Transferring: {
 		outcome.ReasonTransferring, codes.Unavailable, outcome.NotProposed, TransientRetryDelay,
-		"a leadership transfer is in progress; try again in a moment",
+		"a leadership transfer is in progress", "try again in a moment",
 	},
 	UnknownOutcome: {
 		outcome.ReasonOutcomeUnknown, codes.Unavailable, outcome.Unknown, 0,
-		"the outcome is unknown; retry with the same request id to get the result",
+		"the outcome is unknown", "retry with the same request id to get the result",
 	},
 	ShuttingDown: {
 		outcome.ReasonShuttingDown, codes.Unavailable, outcome.NotProposed, 0,
-		"this server is shutting down; try another server",
+		"this server is shutting down", "try another server",
 	},
 	Fenced: {
 		outcome.ReasonServerFenced, codes.Unavailable, outcome.NotProposed, 0,
-		"this server has no contact with a leader and serves only stale reads; " +
-			"if the other servers report the same or are down, quorum is lost: start servers until a majority is running",
+		"this server has no contact with a leader and serves only stale reads",
+		"if the other servers report the same or are down, quorum is lost: start servers until a majority is running",
 	},
 	NotReady: {
 		outcome.ReasonNotReady, codes.Unavailable, outcome.NotProposed, TransientRetryDelay,
-		"this server is still starting; try again in a moment",
+		"this server is still starting", "try again in a moment",
 	},
 	BadRequest: {
 		outcome.ReasonMalformed, codes.InvalidArgument, outcome.Invalid, 0,
-		"the request is malformed",
+		"the request is malformed", "",
 	},
 	TooLarge: {
 		outcome.ReasonTooLarge, codes.InvalidArgument, outcome.Invalid, 0,
-		"the request exceeds the command size limit; split it",
+		"the request exceeds the command size limit", "split it",
 	},
 	StateDiffers: {
 		outcome.ReasonStateDiffers, codes.FailedPrecondition, outcome.Rejected, 0,
-		"the servers' states differ, and no majority shows which is correct; see: weir cluster concerns",
+		"the servers' states differ, and no majority shows which is correct", "see: weir cluster concerns",
 	},
 	WrongCluster: {
 		outcome.ReasonWrongCluster, codes.FailedPrecondition, outcome.Rejected, 0,
-		"the caller belongs to another cluster; check the addresses",
+		"the caller belongs to another cluster", "check the addresses",
 	},
 	GenerationTooOld: {
 		outcome.ReasonGenerationTooOld, codes.FailedPrecondition, outcome.Rejected, 0,
-		"the caller has seen a newer cluster generation; this server's data is out of date",
+		"the caller has seen a newer cluster generation, so this server's data is out of date", "",
 	},
 	PermissionDenied: {
 		outcome.ReasonPermissionDenied, codes.PermissionDenied, outcome.Rejected, 0,
-		"the caller's certificate does not permit this call",
+		"the caller's certificate does not permit this call", "",
 	},
 	DiskSpaceLow: {
 		outcome.ReasonDiskSpaceLow, codes.ResourceExhausted, outcome.Rejected, 0,
-		"too many servers are low on disk space; free space on them",
+		"too many servers are low on disk space", "free space on them",
 	},
 	Internal: {
 		outcome.ReasonInternal, codes.Internal, outcome.Fault, 0,
-		"internal error; see the server's log",
+		"internal error", "see the server's log",
 	},
 	IndexNotReached: {
 		outcome.ReasonIndexNotReached, codes.Unavailable, outcome.NotProposed, TransientRetryDelay,
-		"the server has not applied the requested index yet; retry, or try another server",
+		"the server has not applied the requested index yet", "retry, or try another server",
 	},
 	HashNotKept: {
 		outcome.ReasonHashNotKept, codes.NotFound, outcome.Rejected, 0,
-		"the state hash at that index is not retained; use a newer index",
+		"the state hash at that index is not retained", "use a newer index",
 	},
 	IndexTooOld: {
 		outcome.ReasonIndexTooOld, codes.OutOfRange, outcome.Rejected, 0,
-		"the state at that index is no longer retained; use a newer index",
+		"the state at that index is no longer retained", "use a newer index",
 	},
 	IndexNotYet: {
 		outcome.ReasonIndexNotYet, codes.OutOfRange, outcome.Rejected, 0,
-		"the log has not reached that index; use an earlier index",
+		"the log has not reached that index", "use an earlier index",
 	},
 	UnknownRequest: {
 		outcome.ReasonUnknownRequest, codes.NotFound, outcome.Rejected, 0,
-		"no response is cached for that request id",
+		"no response is cached for that request id", "",
 	},
 	QuorumAtRisk: {
 		outcome.ReasonQuorumAtRisk, codes.FailedPrecondition, outcome.Rejected, 0,
-		"the removal would put quorum at risk; restart or remove the servers that are down first",
+		"the removal would put quorum at risk", "restart or remove the servers that are down first",
 	},
 	TransferFailed: {
 		outcome.ReasonTransferFailed, codes.FailedPrecondition, outcome.Rejected, 0,
-		"leadership was not transferred; check the servers with: weir cluster members",
+		"leadership was not transferred", "check the servers with: weir cluster members",
 	},
 	WatchExpired: {
 		outcome.ReasonWatchExpired, codes.OutOfRange, outcome.Rejected, 0,
-		"this server no longer has the changes that the watch needs; list again, and watch from the index of the list",
+		"this server no longer has the changes that the watch needs", "list again, and watch from the index of the list",
 	},
 	Deadline: {
 		outcome.ReasonDeadline, codes.DeadlineExceeded, outcome.NotProposed, 0,
-		"the request timed out; try again",
+		"the request timed out", "try again",
 	},
 }
 
 // Error is an error of the API layer, as opposed to a verdict. All fields but Kind are optional.
 type Error struct {
 	Kind Kind
-	// Text overrides the kind's default message.
-	Text string
+	// Text overrides the kind's default message. Cause and NextStep are further parts of it.
+	Text, Cause, NextStep string
 	// Leader and Address are the leader hint.
 	Leader  fsm.ServerID
 	Address string
@@ -220,15 +222,26 @@ type Error struct {
 	Err error
 }
 
-// Error returns Text, or the kind's default message.
-func (e *Error) Error() string {
+// Error returns the parts as one line.
+func (e *Error) Error() string { return e.Parts().Line() }
+
+// Parts returns Text, Cause and NextStep, or the kind's default message.
+func (e *Error) Parts() advice.Message {
 	if e.Text != "" {
-		return e.Text
+		return advice.Message{Summary: e.Text, Cause: e.Cause, NextStep: e.NextStep}
 	}
 	if row, ok := kinds[e.Kind]; ok {
-		return row.Text
+		return advice.With(row.Text, row.NextStep)
 	}
-	return "error of unknown kind " + strconv.Itoa(int(e.Kind))
+	return advice.Sayf("error of unknown kind %d", e.Kind)
+}
+
+// Errorf returns a copy of e with a message, to which the caller can add a cause and a next step.
+func Errorf(e Error, format string, args ...any) *advice.Error {
+	return advice.Errorf(format, args...).Typed(func(m advice.Message) error {
+		e.Text, e.Cause, e.NextStep = m.Summary, m.Cause, m.Step()
+		return &e
+	})
 }
 
 // Unwrap returns the cause.
@@ -253,7 +266,8 @@ func As(err error) *Error {
 		switch {
 		case row.Reason != cause.Reason():
 		case row.Class == outcome.Rejected || row.Class == outcome.Invalid: // the message names the limit and the remedy
-			return &Error{Kind: kind, Text: cause.Error(), Err: err}
+			m := advice.Of(cause)
+			return &Error{Kind: kind, Text: m.Summary, Cause: m.Cause, NextStep: m.NextStep, Err: err}
 		default:
 			return &Error{Kind: kind, Err: err}
 		}
@@ -262,8 +276,13 @@ func As(err error) *Error {
 }
 
 // Malformed returns a BadRequest error for one field.
-func Malformed(field, text string) error {
-	return &Error{Kind: BadRequest, Field: field, Text: field + " " + text}
+func Malformed(field, text string) *advice.Error {
+	return Errorf(Error{Kind: BadRequest, Field: field}, "%s %s", field, text)
+}
+
+// Invalid returns a BadRequest error for a field whose value has caused err.
+func Invalid(field string, err error) error {
+	return Errorf(Error{Kind: BadRequest, Field: field}, "%s is invalid: %w", field, err)
 }
 
 // Is reports whether err is of the given kind.
@@ -279,6 +298,7 @@ func Partial(err error, decided int) error {
 	}
 	return &Error{
 		Kind: UnknownOutcome, Err: err,
-		Text: "only the first " + strconv.Itoa(decided) + " operators were decided; retry the batch with the same request id",
+		Text:     fmt.Sprintf("only the first %s operators were decided", strconv.Itoa(decided)),
+		NextStep: "retry the batch with the same request id",
 	}
 }

@@ -2,10 +2,11 @@ package apierror
 
 import (
 	"errors"
-	"fmt"
 
+	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // TaskError is the failure of a task at a source or sink.
@@ -16,18 +17,28 @@ type TaskError struct {
 }
 
 // Error returns the failure's description.
-func (e *TaskError) Error() string { return e.Failure.GetDetail() }
+func (e *TaskError) Error() string { return e.Parts().Line() }
+
+// Parts implements [advice.Explained].
+func (e *TaskError) Parts() advice.Message {
+	return nodewire.ToParts(e.Failure.GetParts()).OrParse(e.Failure.GetDetail())
+}
 
 // Record returns the command that stores the failure as a request's verdict.
 func (e *TaskError) Record() *fsm.RecordVerdict {
-	record := fsm.RecordFailure(e.Failure.GetReason(), e.Failure.GetDetail())
+	record := fsm.RecordFailure(e.Failure.GetReason(), e.Parts().Fit().String())
 	record.Facts.Node = e.Node
 	return record
 }
 
 // TaskFailure returns a [TaskError] for a task that the leader knows cannot succeed, and so gives to no agent.
-func TaskFailure(reason, format string, args ...any) error {
-	return &TaskError{Failure: &weirv1.TaskFailure{Reason: reason, Detail: fmt.Sprintf(format, args...)}}
+func TaskFailure(reason, format string, args ...any) *advice.Error {
+	return advice.Errorf(format, args...).Typed(func(m advice.Message) error { return &TaskError{Failure: FailureOf(reason, m)} })
+}
+
+// FailureOf encodes a failure that the leader finds itself.
+func FailureOf(reason string, m advice.Message) *weirv1.TaskFailure {
+	return &weirv1.TaskFailure{Reason: reason, Detail: m.String(), Parts: nodewire.FromParts(m)}
 }
 
 // TaskReason returns the reason code of the [TaskError] in err's chain, or "" if there is none.

@@ -1,13 +1,13 @@
 package apierror
 
 import (
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
@@ -22,22 +22,27 @@ type RejectedError struct {
 }
 
 // Error returns the verdict's message.
-func (e *RejectedError) Error() string {
-	text := e.Verdict.Sentence()
-	// The API sets sink_fenced for every built-in sink, so the usual cause of this verdict is a misspelled scheme.
-	detail := fsm.DisplayText(e.Verdict.Facts.Detail)
-	if e.Verdict.Reason == fsm.Malformed && strings.HasPrefix(detail, "sink_max_write_ms is required") {
-		text = "the sink's scheme is not built in: " + detail +
-			"; use a sqlite:, postgres:// or mysql:// URI or, for a custom sink, set one of these two fields"
+func (e *RejectedError) Error() string { return e.Parts().Line() }
+
+// Parts returns the parts of the verdict's message.
+func (e *RejectedError) Parts() (m advice.Message) {
+	v := &e.Verdict
+	m.Summary, m.Cause, m.NextStep = v.Explain()
+	switch at, _ := v.Facts.RejectedItem(); {
+	case v.External():
+		return advice.Parse(m.Summary)
+	case v.Reason == fsm.Malformed && advice.LacksWriteTime(v.Facts.Detail):
+		// The API sets sink_fenced for every built-in sink, so the usual cause of this verdict is a misspelled scheme.
+		return advice.Sayf("the sink's scheme is not built in").Because("%s", fsm.DisplayText(v.Facts.Detail)).
+			Next("use a sqlite:, postgres:// or mysql:// URI or, for a custom sink, set one of these two fields")
+	case v.Reason == fsm.ItemRefused && at < uint64(len(v.Items)):
+		_, cause := v.ItemOutcome(int(at))
+		return m.Because("%s", cause)
+	case v.Reason == fsm.NodeLive && e.TimeLeft > 0:
+		return m.Because("its lease expires in at most %v", e.TimeLeft.Round(time.Millisecond))
+	default:
+		return m
 	}
-	if at, _ := e.Verdict.Facts.RejectedItem(); e.Verdict.Reason == fsm.ItemRefused && at < uint64(len(e.Verdict.Items)) {
-		_, cause := e.Verdict.ItemOutcome(int(at))
-		text += ": " + cause
-	}
-	if e.TimeLeft > 0 && e.Verdict.Reason == fsm.NodeLive {
-		text += "; its lease expires in at most " + e.TimeLeft.Round(time.Millisecond).String()
-	}
-	return text
 }
 
 // RejectedAt returns a rejection based on the state at index, typically for an object that does not exist.

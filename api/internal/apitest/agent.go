@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
@@ -82,7 +83,7 @@ func (a *Agent) execute(ctx context.Context, task *weirv1.Task) *weirv1.TaskResu
 
 func failureOf(err error) *weirv1.TaskFailure {
 	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
-		return &weirv1.TaskFailure{Reason: stop.Reason, Detail: stop.Text, Final: true}
+		return &weirv1.TaskFailure{Reason: stop.Reason, Detail: stop.Parts().String(), Parts: nodewire.FromParts(stop.Parts()), Final: true}
 	}
 	return &weirv1.TaskFailure{Reason: taskreason.SourceError, Detail: err.Error()}
 }

@@ -7,12 +7,12 @@ package bounds
 
 import (
 	"errors"
-	"fmt"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/redact"
 )
 
@@ -73,7 +73,8 @@ func (b *builder) add(desc protoreflect.MessageDescriptor) *message {
 	m := &message{fields: map[protoreflect.FieldNumber]*field{}, maxValues: MaxValues}
 	b.messages[desc.FullName()] = m
 	if desc.Fields().Len() > maxFields {
-		b.missing = append(b.missing, fmt.Errorf("message %s has more than %d fields; raise maxFields", desc.FullName(), maxFields))
+		b.missing = append(b.missing, advice.Errorf("message %s has more than %d fields", desc.FullName(), maxFields).
+			Next("raise maxFields"))
 	}
 	for i := range desc.Fields().Len() {
 		f := &field{desc: desc.Fields().Get(i)}
@@ -87,7 +88,8 @@ func (b *builder) add(desc protoreflect.MessageDescriptor) *message {
 		var fits, fewer bool
 		f.Limit, fits = limitOf(b.table, f.desc)
 		if !fits {
-			b.missing = append(b.missing, fmt.Errorf("field %s has no limit; add one to api/internal/bounds/table.go", qualified(f.desc)))
+			b.missing = append(b.missing, advice.Errorf("field %s has no limit", qualified(f.desc)).
+				Next("add one to api/internal/bounds/table.go"))
 		}
 		f.workerCount, fewer = b.workerCounts[qualified(f.desc)]
 		if !fewer {
@@ -125,7 +127,8 @@ func (c *Checker) Check(data []byte, desc protoreflect.MessageDescriptor, worker
 	m := c.messages[desc.FullName()]
 	if m == nil {
 		if len(data) > foreignBytes {
-			return Size{}, tooLarge(len(data), foreignBytes, "the request has more than %d bytes; send a smaller one", foreignBytes)
+			return Size{}, tooLarge(len(data), foreignBytes, "the request has more than %d bytes", foreignBytes).
+				Next("send a smaller one")
 		}
 		return Size{Bytes: len(data)}, nil
 	}
@@ -164,6 +167,6 @@ func (c *Checker) cleanText(m protoreflect.Message, worker bool) {
 	})
 }
 
-func tooLarge(have, want int, format string, args ...any) error {
-	return &apierror.Error{Kind: apierror.TooLarge, Have: uint64(have), Want: uint64(want), Text: fmt.Sprintf(format, args...)}
+func tooLarge(have, want int, format string, args ...any) *advice.Error {
+	return apierror.Errorf(apierror.Error{Kind: apierror.TooLarge, Have: uint64(have), Want: uint64(want)}, format, args...)
 }

@@ -52,9 +52,9 @@ func (s *scan) field(f *field, content []byte, count *int32) error {
 	s.size.Values += values
 	switch repeated := f.desc.IsList() || f.desc.IsMap(); {
 	case repeated && int(*count) > limit.Count:
-		return tooLarge(int(*count), limit.Count, "%s has more than %d elements; split the request", name, limit.Count)
+		return tooLarge(int(*count), limit.Count, "%s has more than %d elements", name, limit.Count).Next("split the request")
 	case s.size.Values > s.maxValues:
-		return tooLarge(s.size.Values, s.maxValues, "the request has more than %d values; split it", s.maxValues)
+		return tooLarge(s.size.Values, s.maxValues, "the request has more than %d values", s.maxValues).Next("split it")
 	case f.nested != nil && !repeated && *count > 1: // the decoder would join the lists of all occurrences
 		return apierror.Malformed(name, "occurs more than once; encode each field once")
 	case f.nested != nil:
@@ -63,7 +63,7 @@ func (s *scan) field(f *field, content []byte, count *int32) error {
 		s.size.TextBytes += min(len(content), 2*limit.Bytes)
 	case len(content) <= limit.Bytes || (!isString(f.desc) && !f.desc.IsMap()):
 	case len(content) > commandBytes:
-		return tooLarge(len(content), limit.Bytes, "%s is longer than %d bytes; shorten it", name, limit.Bytes)
+		return tooLarge(len(content), limit.Bytes, "%s is longer than %d bytes", name, limit.Bytes).Next("shorten it")
 	default:
 		return apierror.Malformed(name, fmt.Sprintf("is longer than %d bytes", limit.Bytes))
 	}

@@ -117,8 +117,8 @@ func CheckQueryable(feed fsm.Changefeed) error {
 	if fsm.HasSlot(feed.Source) {
 		return nil
 	}
-	return apierror.TaskFailure(taskreason.NotComparable,
-		"changefeed %s does not read a PostgreSQL database, so its source cannot be queried; watch its watermark instead", feed.Name)
+	return apierror.TaskFailure(taskreason.NotComparable, "changefeed %s does not read a PostgreSQL database, so its source cannot be queried", feed.Name).
+		Next("watch its watermark instead")
 }
 
 func addTables(view *fsm.View, req *weirv1.AddTablesRequest) (fsm.Command, error) {

@@ -18,7 +18,8 @@ func AdmitOperator(field string, spec *weirv1.OperatorSpec) (*fsm.AdmitOperator,
 		return nil, apierror.Malformed(field+".kind", "is not known")
 	}
 	if len(spec.GetSplitAt()) > 0 {
-		return nil, apierror.Malformed(field+".split_at", "is not supported in a batch; convert it to split_keys with Sources.PlanTables")
+		return nil, apierror.Malformed(field+".split_at", "is not supported in a batch").
+			Next("convert it to split_keys with Sources.PlanTables")
 	}
 	command := &fsm.AdmitOperator{
 		Op: fsm.OperatorKind(spec.GetKind()), Dispatcher: fsm.DispatcherID(spec.GetDispatcher()),

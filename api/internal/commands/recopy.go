@@ -22,9 +22,8 @@ func Recopy(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (*fsm.ResumeCha
 		return nil, err
 	}
 	if !fsm.HasSlot(feed.Source) || !feeduri.BuiltInSink(feed.Sink) || feeduri.RequiresWal2json(feed.Source) {
-		return nil, apierror.TaskFailure(taskreason.NeedsPgoutput,
-			"copying all tables again needs a PostgreSQL source without plugin=wal2json, and a sqlite, postgres or mysql sink; "+
-				"remove changefeed %s, drop its tables at the sink, and create it again", name)
+		return nil, apierror.TaskFailure(taskreason.NeedsPgoutput, "copying all tables again needs a PostgreSQL source without plugin=wal2json, and a sqlite, postgres or mysql sink").
+			Next("remove changefeed %s, drop its tables at the sink, and create it again", name)
 	}
 	return &fsm.ResumeChangefeed{Name: name, Recopy: true}, nil
 }

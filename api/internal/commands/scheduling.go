@@ -11,7 +11,7 @@ import (
 func configureNode(view *fsm.View, req *weirv1.ConfigureNodeRequest) (fsm.Command, error) {
 	set, err := labels.FromMap(req.GetSetLabels())
 	if err != nil {
-		return nil, apierror.Malformed("set_labels", "is invalid: "+err.Error())
+		return nil, apierror.Invalid("set_labels", err)
 	}
 	return &fsm.ConfigureNode{
 		Node: fsm.NodeName(req.GetName()), SetLabels: set, RemoveLabels: req.GetRemoveLabels(), Weight: req.GetWeight(),
@@ -55,7 +55,7 @@ func placementRules(view *fsm.View, field string, r *weirv1.PlacementRules) (fsm
 	rules := fsm.PlacementRules{Require: required, SpreadBy: r.GetSpreadBy()}
 	switch {
 	case err != nil:
-		return rules, apierror.Malformed(field, "is invalid: "+err.Error())
+		return rules, apierror.Invalid(field, err)
 	case rules == fsm.PlacementRules{}:
 		return rules, nil
 	default:
@@ -70,7 +70,7 @@ func registerNode(view *fsm.View, req *weirv1.RegisterRequest) (fsm.Command, err
 	}
 	declared, err := labels.FromMap(req.GetLabels())
 	if err != nil {
-		return nil, apierror.Malformed("labels", "is invalid: "+err.Error())
+		return nil, apierror.Invalid("labels", err)
 	}
 	command.Declared = fsm.NodeSettings{Labels: declared, Weight: req.GetWeight()}
 	if command.Declared == (fsm.NodeSettings{}) && command.Group == "" {

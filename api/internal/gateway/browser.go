@@ -18,8 +18,9 @@ func (g *Gateway) checkBrowser(r *http.Request) error {
 	// the server's certificate lacks the name.
 	host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
 	if _, secure := grpctls.Peer(r.Context()); !secure && !identity.IsLoopback(net.JoinHostPort(host, "0")) {
-		return forbidden(reasonHost, "the Host header is %.100q, but a server without TLS accepts only localhost and loopback "+
-			"addresses, to prevent DNS rebinding; use one of them in the URL", r.Host)
+		return forbidden(reasonHost, "the Host header is %.100q, but a server without TLS accepts only localhost and loopback addresses, "+
+			"to prevent DNS rebinding", r.Host).
+			Next("use one of them in the URL")
 	}
 	if g.origins.Check(r) != nil {
 		return forbidden(reasonOrigin, "a page of another origin (%.100q) may not call the API; open the console on this server, "+

@@ -57,8 +57,8 @@ func (g *Gateway) invoke(w http.ResponseWriter, r *http.Request, method string, 
 	defer cancel()
 	ctx, err = runtime.AnnotateIncomingContext(ctx, g.mux, r, method)
 	if err != nil {
-		return malformed("the Grpc-Timeout is %.100q; send a whole number and a unit, such as 5S for seconds or 500m for milliseconds",
-			r.Header.Get("Grpc-Timeout"))
+		return malformed("the Grpc-Timeout is %.100q", r.Header.Get("Grpc-Timeout")).
+			Next("send a whole number and a unit, such as 5S for seconds or 500m for milliseconds")
 	}
 	ctx = runtime.NewServerMetadataContext(ctx, runtime.ServerMetadata{})
 	return c(quietWriter{w}, r.WithContext(ctx), func(into any) error {

@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"net/http"
 	"strconv"
@@ -18,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Reason codes that occur only over HTTP.
@@ -35,7 +35,7 @@ type requestError struct {
 	code   codes.Code
 	class  outcome.Class
 	reason string
-	text   string
+	parts  advice.Message
 	limit  limit         // optional
 	retry  time.Duration // optional
 }
@@ -46,53 +46,54 @@ type limit struct {
 	value int
 }
 
-func (e *requestError) Error() string { return e.text }
+func (e *requestError) Error() string { return e.parts.Line() }
 
-func invalid(httpStatus int, reason, format string, args ...any) *requestError {
-	return &requestError{
-		http: httpStatus, code: codes.InvalidArgument, class: outcome.Invalid, reason: reason, text: fmt.Sprintf(format, args...),
-	}
+// errorf returns a copy of e with a message, to which the caller can add a cause and a next step.
+func errorf(e requestError, format string, args ...any) *advice.Error {
+	return advice.Errorf(format, args...).Typed(func(m advice.Message) error {
+		e.parts = m
+		return &e
+	})
 }
 
-func malformed(format string, args ...any) error {
-	return invalid(http.StatusBadRequest, outcome.ReasonMalformed, format, args...)
+func invalid(httpStatus int, reason string, l limit) requestError {
+	return requestError{http: httpStatus, code: codes.InvalidArgument, class: outcome.Invalid, reason: reason, limit: l}
 }
 
-func unsupported(format string, args ...any) error {
-	return invalid(http.StatusUnsupportedMediaType, outcome.ReasonMalformed, format, args...)
+func malformed(format string, args ...any) *advice.Error {
+	return errorf(invalid(http.StatusBadRequest, outcome.ReasonMalformed, limit{}), format, args...)
 }
 
-func tooLarge(l limit, format string, args ...any) error {
-	e := invalid(http.StatusRequestEntityTooLarge, reasonTooLarge, format, args...)
-	e.limit = l
-	return e
+func unsupported(format string, args ...any) *advice.Error {
+	return errorf(invalid(http.StatusUnsupportedMediaType, outcome.ReasonMalformed, limit{}), format, args...)
+}
+
+func tooLarge(l limit, format string, args ...any) *advice.Error {
+	return errorf(invalid(http.StatusRequestEntityTooLarge, reasonTooLarge, l), format, args...)
 }
 
 func tooSlow() error {
 	return &requestError{
 		http: http.StatusRequestTimeout, code: codes.DeadlineExceeded, class: outcome.NotProposed, reason: outcome.ReasonDeadline,
-		text:  fmt.Sprintf("the request did not arrive within the time limit of %s; send it again", requestTimeout),
+		parts: advice.Sayf("the request did not arrive within the time limit of %s", requestTimeout).Next("send it again"),
 		limit: limit{"request_time_ms", int(requestTimeout.Milliseconds())},
 	}
 }
 
-func exhausted(reason string, l limit, retry time.Duration, format string, args ...any) error {
-	return &requestError{
-		http: http.StatusTooManyRequests, code: codes.ResourceExhausted, class: outcome.NotProposed, reason: reason,
-		text: fmt.Sprintf(format, args...), limit: l, retry: retry,
-	}
+func exhausted(reason string, l limit, retry time.Duration, format string, args ...any) *advice.Error {
+	return errorf(requestError{
+		http: http.StatusTooManyRequests, code: codes.ResourceExhausted, class: outcome.NotProposed, reason: reason, limit: l, retry: retry,
+	}, format, args...)
 }
 
-func forbidden(reason, format string, args ...any) error {
-	return &requestError{
-		http: http.StatusForbidden, code: codes.PermissionDenied, class: outcome.Rejected, reason: reason, text: fmt.Sprintf(format, args...),
-	}
+func forbidden(reason, format string, args ...any) *advice.Error {
+	return errorf(requestError{http: http.StatusForbidden, code: codes.PermissionDenied, class: outcome.Rejected, reason: reason}, format, args...)
 }
 
 // status gives the error the same details as the errors of the services.
 func (e *requestError) status(server string) *status.Status {
 	facts := map[string]string{outcome.FactClass: e.class.String(), outcome.FactServer: server}
-	outcome.AddExplanation(facts, e.reason, e.text)
+	outcome.AddExplanation(facts, e.reason, e.parts)
 	details := []protoadapt.MessageV1{&errdetails.ErrorInfo{Reason: e.reason, Domain: outcome.Domain, Metadata: facts}}
 	if e.limit.name != "" {
 		facts[outcome.FactLimit], facts[outcome.FactWant] = e.limit.name, strconv.Itoa(e.limit.value)
@@ -101,7 +102,7 @@ func (e *requestError) status(server string) *status.Status {
 		facts[outcome.FactRetryAfter] = strconv.FormatInt(e.retry.Milliseconds(), 10)
 		details = append(details, &errdetails.RetryInfo{RetryDelay: durationpb.New(e.retry)})
 	}
-	st := status.New(e.code, strings.ToValidUTF8(e.text, "\uFFFD")) // the text may quote the body
+	st := status.New(e.code, strings.ToValidUTF8(e.Error(), "\uFFFD")) // the text may quote the body
 	if detailed, err := st.WithDetails(details...); err == nil {
 		return detailed
 	}
@@ -138,11 +139,12 @@ func (g *Gateway) fail(w http.ResponseWriter, r *http.Request, err error) {
 func (g *Gateway) routingError(
 	_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int,
 ) {
-	e := invalid(code, reasonMethod, "no method is served at %.100q; see /openapi.json for the methods", r.URL.Path)
+	e := invalid(code, reasonMethod, limit{})
+	e.parts = advice.Sayf("no method is served at %.100q", r.URL.Path).Next("see /openapi.json for the methods")
 	if code == http.StatusMethodNotAllowed {
 		w.Header().Set("Allow", http.MethodPost)
-		e.text = fmt.Sprintf("%.100q does not accept %.20s; send a POST request with a JSON body", r.URL.Path, r.Method)
+		e.parts = advice.Sayf("%.100q does not accept %.20s", r.URL.Path, r.Method).Next("send a POST request with a JSON body")
 	}
 	e.code = codes.Unimplemented
-	g.fail(w, r, e)
+	g.fail(w, r, &e)
 }

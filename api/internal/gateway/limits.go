@@ -100,6 +100,6 @@ func reserve(memory *bounds.Reservation, bytes int) error {
 	if memory.Grow(bytes) {
 		return nil
 	}
-	return exhausted(outcome.ReasonOverloaded, limit{"request_memory_bytes", bounds.MaxMemory}, busyRetryDelay,
-		"the large requests in flight exceed this server's memory limit of %d MiB; retry, or send smaller requests", bounds.MaxMemory>>20)
+	return exhausted(outcome.ReasonOverloaded, limit{"request_memory_bytes", bounds.MaxMemory}, busyRetryDelay, "the large requests in flight exceed this server's memory limit of %d MiB", bounds.MaxMemory>>20).
+		Next("retry, or send smaller requests")
 }

@@ -23,11 +23,12 @@ func checkContent(h http.Header) error {
 	media, params, err := mime.ParseMediaType(h.Get("Content-Type"))
 	switch charset, encoding := params["charset"], h.Get("Content-Encoding"); {
 	case err != nil || media != jsonType:
-		return unsupported("the Content-Type is %.100q; send the header Content-Type: %s", h.Get("Content-Type"), jsonType)
+		return unsupported("the Content-Type is %.100q", h.Get("Content-Type")).
+			Next("send the header Content-Type: %s", jsonType)
 	case charset != "" && !strings.EqualFold(charset, "utf-8"):
-		return unsupported("the charset is %.100q; send UTF-8", charset)
+		return unsupported("the charset is %.100q", charset).Next("send UTF-8")
 	case encoding != "" && !strings.EqualFold(encoding, "identity"):
-		return unsupported("the Content-Encoding is %.100q; send the body uncompressed", encoding)
+		return unsupported("the Content-Encoding is %.100q", encoding).Next("send the body uncompressed")
 	default:
 		return nil
 	}
@@ -77,11 +78,12 @@ func readError(err error) error {
 	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
 		return tooSlow()
 	}
-	return malformed("the body cannot be read (%v); send it again", err)
+	return malformed("the body cannot be read (%v)", err).Next("send it again")
 }
 
 func bodyTooLarge() error {
-	return tooLarge(limit{"body_bytes", maxBody}, "the body exceeds the size limit of %d MiB; split the request", maxBody>>20)
+	return tooLarge(limit{"body_bytes", maxBody}, "the body exceeds the size limit of %d MiB", maxBody>>20).
+		Next("split the request")
 }
 
 // countValues returns an upper bound on the number of JSON values in a body, and applies maxValues and maxDepth. It
@@ -103,11 +105,12 @@ func countValues(body []byte) (int, error) {
 			values++
 		}
 		if depth > maxDepth {
-			return 0, tooLarge(limit{"nesting_depth", maxDepth},
-				"the body exceeds the nesting limit of %d levels at byte %d; compare it with /openapi.json", maxDepth, i+1)
+			return 0, tooLarge(limit{"nesting_depth", maxDepth}, "the body exceeds the nesting limit of %d levels at byte %d", maxDepth, i+1).
+				Next("compare it with /openapi.json")
 		}
 		if values > maxValues {
-			return 0, tooLarge(limit{"json_values", maxValues}, "the body exceeds the limit of %d JSON values; split the request", maxValues)
+			return 0, tooLarge(limit{"json_values", maxValues}, "the body exceeds the limit of %d JSON values", maxValues).
+				Next("split the request")
 		}
 	}
 	return values, nil
@@ -119,13 +122,15 @@ func decode(body []byte, into proto.Message) error {
 	case len(bytes.TrimSpace(body)) == 0:
 		return nil
 	case bytes.HasPrefix(body, []byte("\xef\xbb\xbf")):
-		return malformed("the body starts with a byte order mark (BOM); save it as UTF-8 without one")
+		return malformed("the body starts with a byte order mark (BOM)").Next("save it as UTF-8 without one")
 	case bytes.HasPrefix(body, []byte("\xff\xfe")), bytes.HasPrefix(body, []byte("\xfe\xff")):
-		return malformed("the body starts with a UTF-16 byte order mark (BOM); save it as UTF-8 without one")
+		return malformed("the body starts with a UTF-16 byte order mark (BOM)").Next("save it as UTF-8 without one")
 	}
 	if err := protojson.Unmarshal(body, into); err != nil {
 		cause := strings.TrimSpace(strings.TrimPrefix(err.Error(), "proto:"))
-		return malformed("the body is not valid JSON for %s: %.200s; compare it with /openapi.json", proto.MessageName(into), cause)
+		return malformed("the body is not valid JSON for %s", proto.MessageName(into)).
+			Because("%.200s", cause).
+			Next("compare it with /openapi.json")
 	}
 	return nil
 }

@@ -62,10 +62,10 @@ func failures(view *fsm.View, times entryTimes) (events []routedEvent) {
 func describeFailure(view *fsm.View, id fsm.TableID, p *fsm.PlacementRecord) *event {
 	table, exists := view.Table(id)
 	feed, _ := view.ChangefeedByID(table.Changefeed)
-	message := advice.Parse(fsm.DisplayText(p.Detail))
+	message := advice.ParseFailure(p.Reason, fsm.DisplayText(p.Detail))
 	e := &event{
 		Kind: kindFailure, Severity: warning, Reason: p.Reason, Node: string(p.Node),
-		Cause: strings.TrimSpace(advice.Sentence(message.Summary) + " " + message.Cause), NextStep: message.NextStep,
+		Cause: strings.TrimSpace(advice.Sentence(message.Summary) + " " + message.Cause), NextStep: advice.Sentence(message.Step()),
 	}
 	var subject string
 	switch {

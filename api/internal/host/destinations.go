@@ -1,11 +1,10 @@
 package host
 
 import (
-	"fmt"
-
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // reasonNotEligible rejects an operator whose destination must not run the changefeed.
@@ -117,7 +116,7 @@ func (c *destinationCheck) destination(d destination) error {
 		return nil
 	}
 	failure := fsm.RecordFailure(reasonNotEligible,
-		fmt.Sprintf("node %s may not run changefeed %s: %s; choose another node", n.Name, feed.Name, why))
+		advice.Sayf("node %s may not run changefeed %s", n.Name, feed.Name).Because("%s", why).Next("choose another node").Fit().String())
 	failure.Facts.Node = n.Name
 	return apierror.RejectedAt(failure.Reason, failure.Facts, c.view.Meta().Index)
 }

@@ -17,7 +17,7 @@ func FromNode(m session.FromNode) (*weirv1.SessionRequest, error) {
 	case m.Heartbeat != nil:
 		return &weirv1.SessionRequest{Message: &weirv1.SessionRequest_Heartbeat{Heartbeat: fromHeartbeat(m.Heartbeat)}}, nil
 	case m.Report != nil:
-		r := &weirv1.Report{Reports: mapSlice(m.Report.Reports, fromReport)}
+		r := fromReports(m.Report)
 		return &weirv1.SessionRequest{Message: &weirv1.SessionRequest_Report{Report: r}}, nil
 	case m.Barrier != nil:
 		b := fromBarrierReports(m.Barrier)
@@ -39,8 +39,8 @@ func ToNode(m *weirv1.SessionRequest) (session.FromNode, error) {
 		h, err := toHeartbeat(x.Heartbeat)
 		return session.FromNode{Heartbeat: h}, err
 	case *weirv1.SessionRequest_Report:
-		reports, err := tryMap(x.Report.GetReports(), toReport)
-		return session.FromNode{Report: &session.Report{Reports: reports}}, err
+		report, err := toReports(x.Report)
+		return session.FromNode{Report: report}, err
 	case *weirv1.SessionRequest_BarrierReports:
 		reports, err := toBarrierReports(x.BarrierReports)
 		return session.FromNode{Barrier: reports}, err
@@ -102,11 +102,24 @@ func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {
 	}, err
 }
 
-func fromReport(r fsm.PlacementReport) *weirv1.PlacementReport {
-	return &weirv1.PlacementReport{
-		Placement: FromStopped(r.PlacementPosition), What: weirv1.ReportKind(r.What), Reason: r.Reason, Detail: r.Detail,
-		Fatal: r.Fatal,
+func fromReports(m *session.Report) *weirv1.Report {
+	return &weirv1.Report{Reports: mapSlice(m.Reports, func(r fsm.PlacementReport) *weirv1.PlacementReport {
+		failure := m.Failures[session.Pair{Dispatcher: r.Dispatcher, Epoch: r.Epoch}]
+		return &weirv1.PlacementReport{
+			Placement: FromStopped(r.PlacementPosition), What: weirv1.ReportKind(r.What), Reason: r.Reason, Detail: r.Detail,
+			Fatal: r.Fatal, Parts: FromParts(failure.Parts), NewerToken: uint64(failure.NewerToken),
+		}
+	})}
+}
+
+func toReports(m *weirv1.Report) (*session.Report, error) {
+	reports, err := tryMap(m.GetReports(), toReport)
+	out := &session.Report{Reports: reports}
+	for _, r := range m.GetReports() {
+		pair := session.Pair{Dispatcher: fsm.DispatcherID(r.GetPlacement().GetDispatcher()), Epoch: fsm.Epoch(r.GetPlacement().GetEpoch())}
+		out.AddFailure(pair, session.Failure{Parts: ToParts(r.GetParts()), NewerToken: fsm.Epoch(r.GetNewerToken())})
 	}
+	return out, err
 }
 
 func toReport(r *weirv1.PlacementReport) (fsm.PlacementReport, error) {

@@ -1,11 +1,10 @@
 package nodewire
 
 import (
-	"fmt"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/labels"
 )
 
@@ -21,7 +20,8 @@ func FromRegistration(r session.Registration) *weirv1.RegisterRequest {
 // ToRegisterNode converts a Register request to its command.
 func ToRegisterNode(r *weirv1.RegisterRequest) (*fsm.RegisterNode, error) {
 	if class := r.GetClockClass(); class != uint32(fsm.ClockBootRaw) && class != uint32(fsm.ClockMonotonic) {
-		return nil, fmt.Errorf("is %d; use 1 for a node that reads both CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW, or 2 for any other monotonic clock", class)
+		return nil, advice.Errorf("is %d", class).
+			Next("use 1 for a node that reads both CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW, or 2 for any other monotonic clock")
 	}
 	return &fsm.RegisterNode{
 		Node: fsm.NodeName(r.GetNode()), Address: r.GetAddress(), LeaseMS: r.GetLeaseMs(), ClockClass: uint8(r.GetClockClass()),

@@ -5,6 +5,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // FromPosition returns the API's form of a position.
@@ -55,4 +56,20 @@ func ToScope(p *weirv1.TablePatterns) (scope fsm.Scope) {
 	scope.Include = scope.Include.With(p.GetInclude()...)
 	scope.Exclude = scope.Exclude.With(p.GetExclude()...)
 	return scope
+}
+
+// FromParts encodes a message. It returns nil for one that its line of text describes just as well.
+func FromParts(m advice.Message) *weirv1.ErrorParts {
+	if m == (advice.Message{Summary: m.Summary}) {
+		return nil
+	}
+	return &weirv1.ErrorParts{Summary: m.Summary, Cause: m.Cause, NextStep: m.NextStep, Statement: m.Statement}
+}
+
+// ToParts decodes a message. The leader keeps it in memory or in the state, so it is shortened to the length that the state keeps.
+func ToParts(p *weirv1.ErrorParts) advice.Message {
+	if p.GetSummary() == "" {
+		return advice.Message{}
+	}
+	return advice.Message{Summary: p.GetSummary(), Cause: p.GetCause(), NextStep: p.GetNextStep(), Statement: p.GetStatement()}.Fit()
 }

@@ -96,7 +96,8 @@ func (a *Account) IsWorker() bool { return a.id.Role == identity.Worker }
 func (a *Account) exceeded(limit int, what, remedy string) error {
 	return &apierror.Error{
 		Kind: apierror.Overloaded, Want: uint64(limit), RetryAfter: retryDelay,
-		Text: fmt.Sprintf("certificate %s has reached its limit of %d %s; %s", a.id, limit, what, remedy),
+		Text:     fmt.Sprintf("certificate %s has reached its limit of %d %s", a.id, limit, what),
+		NextStep: remedy,
 	}
 }
 
@@ -138,7 +139,8 @@ func (a *Account) Change() (done func(), err error) {
 		waiting.Add(-1)
 		return nil, &apierror.Error{
 			Kind: apierror.Overloaded, Want: maxWorkerChanges, RetryAfter: retryDelay,
-			Text: fmt.Sprintf("the workers of all groups have reached their limit of %d changes in progress; retry in a moment", maxWorkerChanges),
+			Text:     fmt.Sprintf("the workers of all groups have reached their limit of %d changes in progress", maxWorkerChanges),
+			NextStep: "retry in a moment",
 		}
 	}
 	return func() { waiting.Add(-1) }, nil

@@ -1,9 +1,8 @@
 package render
 
 import (
-	"fmt"
-
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // DrainChecker finds out what blocks the drains of one view. Whether some other node can take a changefeed is the same question for
@@ -14,8 +13,8 @@ type DrainChecker struct {
 	mayRun Eligibility
 	// available holds the live nodes that are not draining, by group. It and pinned are nil until they are needed.
 	available map[string][]fsm.Node
-	pinned    map[fsm.Incarnation]string
-	feeds     map[fsm.ChangefeedID]string
+	pinned    map[fsm.Incarnation]advice.Message
+	feeds     map[fsm.ChangefeedID]advice.Message
 }
 
 // NewDrainChecker reads nothing yet.
@@ -23,26 +22,27 @@ func NewDrainChecker(view *fsm.View, mayRun Eligibility) *DrainChecker {
 	return &DrainChecker{view: view, mayRun: mayRun}
 }
 
-// Obstacle completes the sentence "the drain waits for", or returns "" if nothing keeps the node's work from moving.
-func (c *DrainChecker) Obstacle(n fsm.Node) string {
+// Obstacle returns a message whose summary completes the sentence "the drain waits for". It is zero if nothing keeps the node's work
+// from moving.
+func (c *DrainChecker) Obstacle(n fsm.Node) (none advice.Message) {
 	if !n.Draining {
-		return ""
+		return none
 	}
 	left := c.view.DrainLeft(n)
 	if left == 0 {
-		return ""
+		return none
 	}
 	if c.available == nil {
 		c.load()
 	}
 	switch alone := len(c.available[n.Group]) == 0; {
 	case alone && n.Group != "":
-		return fmt.Sprintf("another worker of group %s to take its %d shards; start one, or end a drain with: weir node clear NAME", n.Group, left)
+		return advice.Sayf("another worker of group %s to take its %d shards", n.Group, left).Next("start one")
 	case alone:
-		return fmt.Sprintf("a node that can take its work: all are down, fenced or draining, so %d dispatchers cannot move; "+
-			"start another node, or end a drain with: weir node clear NAME", left)
-	case c.pinned[n.Incarnation] != "":
-		return "a change to a pin: " + c.pinned[n.Incarnation]
+		return advice.Sayf("a node that can take its work: all are down, fenced or draining, so %d dispatchers cannot move", left).
+			Next("start another node")
+	case c.pinned[n.Incarnation].Summary != "":
+		return advice.With("a change to a pin: "+c.pinned[n.Incarnation].Summary, c.pinned[n.Incarnation].NextStep)
 	}
 	for feed := range c.view.ChangefeedsAndGroups() {
 		if running, _ := c.view.RunningSet(feed.ID, n.Incarnation); running == 0 {
@@ -51,31 +51,32 @@ func (c *DrainChecker) Obstacle(n fsm.Node) string {
 		if _, cached := c.feeds[feed.ID]; !cached {
 			c.feeds[feed.ID] = c.missingSuccessor(feed, c.available[n.Group])
 		}
-		if c.feeds[feed.ID] != "" {
+		if c.feeds[feed.ID].Summary != "" {
 			return c.feeds[feed.ID]
 		}
 	}
-	return ""
+	return none
 }
 
 func (c *DrainChecker) load() {
 	c.available = map[string][]fsm.Node{}
-	c.pinned = map[fsm.Incarnation]string{}
-	c.feeds = map[fsm.ChangefeedID]string{}
+	c.pinned = map[fsm.Incarnation]advice.Message{}
+	c.feeds = map[fsm.ChangefeedID]advice.Message{}
 	for n := range c.view.Nodes() {
 		if n.Status == fsm.NodeStatusLive && !n.Draining {
 			c.available[n.Group] = append(c.available[n.Group], n)
 		}
 	}
 	for id := range c.view.Pins() {
-		if row, _ := c.view.Dispatcher(id); c.pinned[row.Incarnation] == "" {
-			_, c.pinned[row.Incarnation], _ = c.view.PlacementObstacle(row)
+		if row, _ := c.view.Dispatcher(id); c.pinned[row.Incarnation].Summary == "" {
+			_, summary, nextStep := c.view.ExplainObstacle(row)
+			c.pinned[row.Incarnation] = advice.With(summary, nextStep)
 		}
 	}
 }
 
-// missingSuccessor describes the node that a changefeed or group needs, or returns "" if one of the candidates will do.
-func (c *DrainChecker) missingSuccessor(feed fsm.Changefeed, candidates []fsm.Node) string {
+// missingSuccessor describes the node that a changefeed or group needs, or returns nothing if one of the candidates will do.
+func (c *DrainChecker) missingSuccessor(feed fsm.Changefeed, candidates []fsm.Node) (none advice.Message) {
 	required, labeled := feed.Placement.Require, false
 	for _, n := range candidates {
 		if !n.Labels.Includes(required) {
@@ -83,12 +84,20 @@ func (c *DrainChecker) missingSuccessor(feed fsm.Changefeed, candidates []fsm.No
 		}
 		labeled = true
 		if feed.IsGroup() || c.mayRun(c.view, n, feed) {
-			return ""
+			return none
 		}
 	}
 	if labeled {
-		return fmt.Sprintf("another node that supports the source and the sink of changefeed %s; start one", feed.Name)
+		return advice.Sayf("another node that supports the source and the sink of changefeed %s", feed.Name).Next("start one")
 	}
-	return fmt.Sprintf("another node with the labels %s, which %s %s requires; "+
-		"start one, or label one with: weir node set NODE --label %s", required, feed.Noun(), feed.Name, required)
+	return advice.Sayf("another node with the labels %s, which %s %s requires", required, feed.Noun(), feed.Name).
+		Next("start one, or label one with: weir node set NODE --label %s", required)
+}
+
+// waitsFor returns an obstacle as one line, with the alternative to removing it.
+func waitsFor(obstacle advice.Message) string {
+	if obstacle.Summary == "" {
+		return ""
+	}
+	return obstacle.Line() + ", or end a drain with: weir node clear NAME"
 }

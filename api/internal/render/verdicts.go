@@ -13,7 +13,7 @@ import (
 func Verdict(view *fsm.View, v fsm.Verdict) *weirv1.Verdict {
 	out := unexplainedVerdict(view, v)
 	if !v.OK() {
-		outcome.AddExplanation(out.GetFacts(), out.GetReason(), out.GetMessage())
+		outcome.AddExplanation(out.GetFacts(), out.GetReason(), (&apierror.RejectedError{Verdict: v}).Parts())
 	}
 	return out
 }

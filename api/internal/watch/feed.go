@@ -36,7 +36,9 @@ func (e *Engine) addWatcher(ctx context.Context) (*watchBuffer, error) {
 		return nil, &apierror.Error{Kind: apierror.ShuttingDown}
 	case w.watchers >= e.maxWatchers:
 		return nil, &apierror.Error{
-			Kind: apierror.Overloaded, Text: fmt.Sprintf("this server has its limit of %d watchers; try another server", w.watchers),
+			Kind:     apierror.Overloaded,
+			Text:     fmt.Sprintf("this server has its limit of %d watchers", w.watchers),
+			NextStep: "try another server",
 		}
 	}
 	if w.buffer == nil {

@@ -35,8 +35,11 @@ func (e *Engine) ServeOwners(ctx context.Context, name string, turn Turn, send f
 		return apierror.UnknownGroup(view, name)
 	}
 	if !e.routers.add(name, e.maxWatchers) {
-		return &apierror.Error{Kind: apierror.Overloaded, Text: fmt.Sprintf(
-			"this server has its limit of %d watchers of group %s; try another server", e.maxWatchers, name)}
+		return &apierror.Error{
+			Kind:     apierror.Overloaded,
+			Text:     fmt.Sprintf("this server has its limit of %d watchers of group %s", e.maxWatchers, name),
+			NextStep: "try another server",
+		}
 	}
 	defer e.routers.remove(name)
 	w := &ownerWatcher{engine: e, group: group, send: send, view: view}

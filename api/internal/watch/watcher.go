@@ -77,9 +77,11 @@ func (w *watcher) start(ctx context.Context) error {
 	case w.generation == 0:
 		return &apierror.Error{Kind: apierror.NotReady}
 	case want != 0 && want != w.generation:
-		return &apierror.Error{Kind: apierror.WatchExpired, Text: fmt.Sprintf(
-			"the index is from generation %d, but this server's log is of generation %d; list again, and watch from the index of the list",
-			want, w.generation)}
+		return &apierror.Error{
+			Kind:     apierror.WatchExpired,
+			Text:     fmt.Sprintf("the index is from generation %d, but this server's log is of generation %d", want, w.generation),
+			NextStep: "list again, and watch from the index of the list",
+		}
 	default:
 		return nil
 	}

@@ -80,7 +80,7 @@ func (s *session) Blocker(ctx context.Context, other replica.Session) (*replica.
 	b.User = q.text(ctx, sessionUser, b.Session)
 	b.Application = replica.Clip(q.text(ctx, sessionProgram, b.Session))
 	b.Age = time.Duration(q.number(ctx, transactionAge, b.Session)) * time.Second
-	b.NextStep = replica.EndTransaction(fmt.Sprintf("KILL %d", b.Session))
+	b.NextStep, b.Statement = replica.EndTransaction, fmt.Sprintf("KILL %d", b.Session)
 	if b.Guessed {
 		b.NextStep = "End that transaction if it has used the table. Otherwise, find the holder at the sink with SHOW PROCESSLIST."
 	}

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/replica"
 )
 
@@ -44,17 +45,15 @@ func sinkTable(t dispatcher.TableName) (string, error) {
 	if t.Schema != "" && t.Schema != defaultSchema {
 		name = t.Schema + "." + t.Name
 	}
-	reject := func(why string) (string, error) {
-		return "", &dispatcher.StopError{Reason: replica.ReasonTableName, Text: fmt.Sprintf("table %q: %s", t, why)}
-	}
+	reject := func(why string) *advice.Error { return replica.Stop(replica.ReasonTableName, "table %q: %s", t, why) }
 	switch {
 	case t.Name == "":
-		return reject("it has no name")
+		return "", reject("it has no name")
 	case strings.HasPrefix(strings.ToLower(name), replica.ReservedPrefix):
-		return reject("names that begin with weir_ are reserved at the sink; exclude the table")
+		return "", reject("names that begin with weir_ are reserved at the sink").Next("exclude the table")
 	}
 	if why := badName(name); why != "" {
-		return reject(fmt.Sprintf("at the sink it would be %q, which %s; exclude the table", name, why))
+		return "", reject(fmt.Sprintf("at the sink it would be %q, which %s", name, why)).Next("exclude the table")
 	}
 	return name, nil
 }

@@ -43,7 +43,9 @@ func translateServerError(dbName string, e *mysql.MySQLError, err error) error {
 	switch {
 	case is(1049): // unknown database
 		return &dispatcher.StopError{
-			Reason: replica.ReasonInvalidSink, Text: "the " + dbName + " does not exist; create it, and resume the changefeed",
+			Reason:   replica.ReasonInvalidSink,
+			Text:     fmt.Sprintf("the %s does not exist", dbName),
+			NextStep: "create it, and resume the changefeed",
 		}
 	case is(1044, 1045, 1142, 1143, 1227, 1698, 3118): // access denied, account locked
 		return replica.Retryable(replica.ReasonDenied, dbName, "denied access: "+e.Message, replica.DeniedRemedy, err)
@@ -64,14 +66,23 @@ func translateServerError(dbName string, e *mysql.MySQLError, err error) error {
 	case is(1153, 1301):
 		return packetTooSmall("a row")
 	case is(1118, 1264, 1265, 1292, 1300, 1366, 1367, 1406, 1411, 1416, 1690, 3140, 3854, 3988): // values that do not fit
-		return &dispatcher.StopError{Reason: replica.ReasonValue, Text: "the " + dbName + " cannot store a value: " +
-			replica.Excerpt(e.Message) + "; " + replica.ValueRemedy}
+		return &dispatcher.StopError{
+			Reason:   replica.ReasonValue,
+			Text:     fmt.Sprintf("the %s cannot store a value: %s", dbName, replica.Excerpt(e.Message)),
+			NextStep: replica.ValueRemedy,
+		}
 	case is(1288, 1369, 1390, 1471, 1526, 1906, 3105): // a view, partition or generated column that takes no such write
-		return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: "a table at the " + dbName + " rejects rows: " + e.Message +
-			"; correct its definition at the sink"}
+		return &dispatcher.StopError{
+			Reason:   replica.ReasonMismatch,
+			Text:     fmt.Sprintf("a table at the %s rejects rows: %s", dbName, e.Message),
+			NextStep: "correct its definition at the sink",
+		}
 	case is(1048, 1062, 1364, 1451, 1452, 1586, 3819, 4025): // constraints
-		return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: "a table at the " + dbName + " rejects rows: " + e.Message +
-			"; " + replica.ConstraintRemedy}
+		return &dispatcher.StopError{
+			Reason:   replica.ReasonMismatch,
+			Text:     fmt.Sprintf("a table at the %s rejects rows: %s", dbName, e.Message),
+			NextStep: replica.ConstraintRemedy,
+		}
 	default:
 		return fmt.Errorf("%s: %w", dbName, err)
 	}
@@ -94,8 +105,12 @@ func hasErrorNumber(err error, number uint16) bool {
 }
 
 func packetTooSmall(what string) error {
-	return &dispatcher.StopError{Reason: replica.ReasonValue, Text: what + " exceeds the server's max_allowed_packet; " +
-		"raise it in the server's configuration, and run at the sink: SET GLOBAL max_allowed_packet = 1073741824"}
+	return &dispatcher.StopError{
+		Reason:    replica.ReasonValue,
+		Text:      fmt.Sprintf("%s exceeds the server's max_allowed_packet", what),
+		NextStep:  "raise it in the server's configuration, and at once",
+		Statement: "SET GLOBAL max_allowed_packet = 1073741824",
+	}
 }
 
 // isDenied reports whether the account lacks a privilege on a table or column.

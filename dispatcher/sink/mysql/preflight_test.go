@@ -42,7 +42,7 @@ func TestPreflightRemediesGiveAccess(t *testing.T) {
 
 			guest := admin
 			guest.User = admin.Name + "_guest"
-			require.Contains(t, check(guest)[0].Text(), "MYSQL_PWD")
+			require.Contains(t, check(guest)[0].Detail+"; "+check(guest)[0].Remedy, "MYSQL_PWD")
 			account := guest.User + "@'127.0.0.1'"
 			query(t, admin, "CREATE USER "+account)
 			remedy(guest, "SINK_DENIED", "Access denied")

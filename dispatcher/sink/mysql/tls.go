@@ -10,6 +10,8 @@ import (
 	"os"
 
 	driver "github.com/go-sql-driver/mysql"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // The options that name TLS files are spelled as in the mysql client.
@@ -32,9 +34,9 @@ func configureTLS(c *driver.Config, host string, options url.Values) error {
 	case hasCert != hasKey:
 		return errors.New("ssl-cert and ssl-key must be given together")
 	case hasCA && mode != "true" && mode != "verify-ca":
-		return fmt.Errorf("tls=%s does not verify the server against ssl-ca; use tls=true", mode)
+		return advice.Errorf("tls=%s does not verify the server against ssl-ca", mode).Next("use tls=true")
 	case hasCert && (mode == "false" || mode == "preferred"):
-		return fmt.Errorf("tls=%s may connect without the client certificate; use tls=true", mode)
+		return advice.Errorf("tls=%s may connect without the client certificate", mode).Next("use tls=true")
 	case !hasCA && mode == "verify-ca":
 		return errors.New("tls=verify-ca needs ssl-ca, or any public certificate would be accepted")
 	}

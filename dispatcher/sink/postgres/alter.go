@@ -163,8 +163,9 @@ WHERE attrelid = `+oid+` AND strpos(lower($3), lower(replace(attname, '"', '""')
 	if err != nil || !column.Valid {
 		return err
 	}
-	return replica.Reject("the USING expression %s may need operators from the schema of the type of column %s; %s",
-		expression, column.String, pathRule)
+	return replica.Reject("the USING expression %s may need operators from the schema of the type of column %s",
+		expression, column.String).
+		Next("%s", pathRule)
 }
 
 const probe = replica.ReservedPrefix + "probe"

@@ -53,7 +53,7 @@ func (s *session) Blocker(ctx context.Context, other replica.Session) (*replica.
 	case isAgent:
 		b.NextStep = "Wait: that session belongs to a Weir agent, and is still working."
 	default:
-		b.NextStep = replica.EndTransaction(fmt.Sprintf("SELECT pg_terminate_backend(%d)", b.Session))
+		b.NextStep, b.Statement = replica.EndTransaction, fmt.Sprintf("SELECT pg_terminate_backend(%d)", b.Session)
 	}
 	b.Age = time.Duration(seconds) * time.Second
 	return &b, nil

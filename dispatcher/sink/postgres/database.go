@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/replica"
 )
 
@@ -36,19 +37,17 @@ func dialect() *replica.Database {
 // sinkTable returns the sink's name for a source table: SCHEMA.NAME, quoted only where that would be ambiguous.
 func sinkTable(t dispatcher.TableName) (string, error) {
 	ref := t.Ref()
-	reject := func(why string) (string, error) {
-		return "", &dispatcher.StopError{Reason: replica.ReasonTableName, Text: fmt.Sprintf("table %q: %s", t, why)}
-	}
+	reject := func(why string) *advice.Error { return replica.Stop(replica.ReasonTableName, "table %q: %s", t, why) }
 	switch {
 	case ref.Name == "":
-		return reject("it has no name")
+		return "", reject("it has no name")
 	case strings.HasPrefix(ref.Name, replica.ReservedPrefix):
-		return reject("names that begin with weir_ are reserved at the sink; exclude the table")
+		return "", reject("names that begin with weir_ are reserved at the sink").Next("exclude the table")
 	case strings.HasPrefix(ref.Schema, "pg_"), ref.Schema == "information_schema":
-		return reject("it is in a system schema; exclude the table")
+		return "", reject("it is in a system schema").Next("exclude the table")
 	}
 	if why := cmp.Or(badName(ref.Schema), badName(ref.Name)); why != "" {
-		return reject("the name " + why + "; rename or exclude the table")
+		return "", reject(fmt.Sprintf("the name %s", why)).Next("rename or exclude the table")
 	}
 	return joinTable(ref.Schema, ref.Name), nil
 }

@@ -38,7 +38,7 @@ func translateErrorAt(uri string, loc *location) func(string, error) error {
 		switch e.Code {
 		case "28P01": // invalid_password
 			origin, nextStep := libpq.ExplainPassword(uri, config)
-			return replica.Retryable(replica.ReasonDenied, dbName, problem+". "+origin, nextStep, err)
+			return replica.Retryable(replica.ReasonDenied, dbName, problem+"; "+origin, nextStep, err)
 		case "28000": // invalid_authorization_specification
 			return replica.Retryable(replica.ReasonDenied, dbName, problem,
 				"Check that role "+quote(config.User)+" exists, may log in, and is allowed in the sink's pg_hba.conf.", err)
@@ -78,7 +78,9 @@ func translateServerError(dbName string, e *pgconn.PgError, err error) error {
 	switch class := e.Code[:min(2, len(e.Code))]; {
 	case e.Code == "3D000":
 		return &dispatcher.StopError{
-			Reason: replica.ReasonInvalidSink, Text: "the " + dbName + " does not exist; create it, and resume the changefeed",
+			Reason:   replica.ReasonInvalidSink,
+			Text:     fmt.Sprintf("the %s does not exist", dbName),
+			NextStep: "create it, and resume the changefeed",
 		}
 	case class == "28", e.Code == "42501", e.Code == "3F000": // 3F000: the user cannot access the schema
 		return replica.Retryable(replica.ReasonDenied, dbName, "denied access: "+message, replica.DeniedRemedy, err)
@@ -98,17 +100,25 @@ func translateServerError(dbName string, e *pgconn.PgError, err error) error {
 	case class == "58", class == "XX":
 		return replica.Retryable(replica.ReasonIO, dbName, "reported an internal error: "+message, replica.IORemedy, err)
 	case class == "22", class == "54": // invalid data, or a limit such as the size of an index entry
-		return &dispatcher.StopError{Reason: replica.ReasonValue, Text: "the " + dbName + " cannot store a value: " + message +
-			"; change the column's type, enum labels or indexes at the sink, or the value at the source"}
+		return &dispatcher.StopError{
+			Reason:   replica.ReasonValue,
+			Text:     fmt.Sprintf("the %s cannot store a value: %s", dbName, message),
+			NextStep: "change the column's type, enum labels or indexes at the sink, or the value at the source",
+		}
 	case isPathFailure(e):
 		return pathFailure(dbName, e)
 	case isTableMismatch(e):
-		return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: "a table at the " + dbName + " rejects rows: " + message +
-			"; correct its definition at the sink"}
+		return &dispatcher.StopError{
+			Reason:   replica.ReasonMismatch,
+			Text:     fmt.Sprintf("a table at the %s rejects rows: %s", dbName, message),
+			NextStep: "correct its definition at the sink",
+		}
 	case class == "23" && !own:
-		return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: fmt.Sprintf(
-			"table %s at the %s: its constraint %s rejects rows (%s); %s",
-			e.TableName, dbName, e.ConstraintName, message, replica.ConstraintRemedy)}
+		return &dispatcher.StopError{
+			Reason:   replica.ReasonMismatch,
+			Text:     fmt.Sprintf("table %s at the %s: its constraint %s rejects rows (%s)", e.TableName, dbName, e.ConstraintName, message),
+			NextStep: replica.ConstraintRemedy,
+		}
 	default:
 		return fmt.Errorf("%s: %w", dbName, err)
 	}

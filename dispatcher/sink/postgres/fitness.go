@@ -35,9 +35,12 @@ func checkDirect(ctx context.Context, config *pgconn.Config) error {
 			return err
 		}
 		if b.serverStart == previous.serverStart && b.start < previous.observed {
-			return &dispatcher.StopError{Reason: replica.ReasonUnfit, MayHeal: true, Text: fmt.Sprintf(
-				"database %s at %s:%d is reached through a connection pooler such as PgBouncer, which shares the sessions that "+
-					"fencing relies on; use the host and port of the PostgreSQL server itself", config.Database, config.Host, config.Port)}
+			return &dispatcher.StopError{
+				Reason: replica.ReasonUnfit, MayHeal: true,
+				Text: fmt.Sprintf("database %s at %s:%d is reached through a connection pooler such as PgBouncer, "+
+					"which shares the sessions that fencing relies on", config.Database, config.Host, config.Port),
+				NextStep: "use the host and port of the PostgreSQL server itself",
+			}
 		}
 		previous = b
 	}
@@ -79,7 +82,9 @@ func checkEncoding(ctx context.Context, conn *sql.Conn) error {
 	if err != nil || encoding == "UTF8" || encoding == "SQL_ASCII" {
 		return err
 	}
-	return &dispatcher.StopError{Reason: replica.ReasonUnfit, Text: fmt.Sprintf(
-		"database %s at the sink has the encoding %s, which cannot store all characters; use one that was created with: "+
-			"CREATE DATABASE NAME ENCODING 'UTF8' LOCALE 'C' TEMPLATE template0", name, encoding)}
+	return &dispatcher.StopError{
+		Reason:   replica.ReasonUnfit,
+		Text:     fmt.Sprintf("database %s at the sink has the encoding %s, which cannot store all characters", name, encoding),
+		NextStep: "use one that was created with: CREATE DATABASE NAME ENCODING 'UTF8' LOCALE 'C' TEMPLATE template0",
+	}
 }

@@ -95,7 +95,7 @@ func requireUnfit(t *testing.T, uri, why string) *Sink {
 	require.NoError(t, err)
 	stop := sinktest.Stop(t, sink.CheckTables(t.Context(), uri, nil, nil))
 	require.Equal(t, replica.ReasonUnfit, stop.Reason)
-	require.Contains(t, stop.Text, why)
+	require.Contains(t, stop.Parts().Line(), why)
 	return sink
 }
 

@@ -73,10 +73,12 @@ func findMetadata(ctx context.Context, conn *pgx.Conn) (metadataNames, error) {
 	var exists bool
 	_, err = pgx.ForEachRow(rows, []any{&name, &schema, &exists, &suspect, nil}, func() error {
 		if suspect != "" {
-			return &dispatcher.StopError{Reason: replica.ReasonSideEffect, Text: fmt.Sprintf(
-				"%s.%s at the sink belongs to role %s, and is not a plain table, so using it could run that role's code; "+
-					"drop it, or remove its triggers, rules, checks, defaults and other expressions, and resume the changefeed",
-				quote(schema), name, quote(suspect))}
+			return &dispatcher.StopError{
+				Reason: replica.ReasonSideEffect,
+				Text: fmt.Sprintf("%s.%s at the sink belongs to role %s, and is not a plain table, so using it could run that role's code",
+					quote(schema), name, quote(suspect)),
+				NextStep: "drop it, or remove its triggers, rules, checks, defaults and other expressions, and resume the changefeed",
+			}
 		}
 		if schema != "" {
 			m.schemas[name] = quote(schema)
@@ -94,8 +96,12 @@ func checkHasSchema(ctx context.Context, conn *sql.Conn) error {
 	if err != nil || has {
 		return err
 	}
-	return &replica.Error{Reason: replica.ReasonDenied, Text: "no schema has been selected for Weir's tables at the sink; " +
-		"grant the agent's user USAGE and CREATE on a schema of its search_path, or add search_path=SCHEMA to the sink URI"}
+	return &replica.Error{
+		Reason: replica.ReasonDenied,
+		Text:   "no schema has been selected for Weir's tables at the sink",
+		NextStep: "grant the agent's user USAGE and CREATE on a schema of its search_path, " +
+			"or add search_path=SCHEMA to the sink URI",
+	}
 }
 
 // qualify adds the schema to each metadata table that a statement names after a keyword such as FROM. Names and values from

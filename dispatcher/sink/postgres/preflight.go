@@ -29,7 +29,8 @@ func (l *location) explainRefusal(uri string, err error) (preflight.Problem, boo
 	case "3D000": // invalid_catalog_name
 		p.Reason, p.Remedy = replica.ReasonInvalidSink, fmt.Sprintf("correct the sink URI, or run CREATE DATABASE %s OWNER %s", database, user)
 	case "28P01": // invalid_password
-		p.Remedy = libpq.PasswordRemedy(uri, l.refusedConfig(err))
+		origin, nextStep := libpq.ExplainPassword(uri, l.refusedConfig(err))
+		p.Detail, p.Remedy = p.Detail+"; "+origin, nextStep
 	case "28000": // invalid_authorization_specification
 		p.Remedy = "check that role " + user + " exists, may log in, and is allowed in the server's pg_hba.conf"
 	case "42501": // insufficient_privilege

@@ -75,8 +75,11 @@ func isPathFailure(e *pgconn.PgError) bool {
 }
 
 func pathFailure(dbName string, e *pgconn.PgError) error {
-	return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: fmt.Sprintf(
-		"a function at the %s fails: %s (in %s); %s; run ALTER FUNCTION NAME SET search_path = public, pg_temp there, "+
+	return &dispatcher.StopError{
+		Reason: replica.ReasonMismatch,
+		Text: fmt.Sprintf("a function at the %s fails: %s (in %s); %s",
+			dbName, replica.Excerpt(e.Message), replica.Excerpt(e.Where), pathRule),
+		NextStep: "run ALTER FUNCTION NAME SET search_path = public, pg_temp there, " +
 			"with the function's name and the schemas that it needs, and resume the changefeed",
-		dbName, replica.Excerpt(e.Message), replica.Excerpt(e.Where), pathRule)}
+	}
 }

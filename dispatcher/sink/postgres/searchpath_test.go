@@ -200,8 +200,8 @@ func TestFunctionsOfConstraintsFindTrustedSchemas(t *testing.T) {
 	w := sinktest.NewFeed(t, p, "shop").Table("t")
 	stop := sinktest.Stop(t, tryRows(t, w, 1, sinktest.Put(1, "a")))
 	require.Equal(t, replica.ReasonMismatch, stop.Reason)
-	require.Contains(t, stop.Text, "valid(text)")
-	require.Contains(t, stop.Text, "ALTER FUNCTION NAME SET search_path = public, pg_temp")
+	require.Contains(t, stop.Parts().Line(), "valid(text)")
+	require.Contains(t, stop.Parts().Line(), "ALTER FUNCTION NAME SET search_path = public, pg_temp")
 	p.Query(t, "ALTER FUNCTION valid SET search_path = public, pg_temp")
 	sinktest.Write(t, w, 1, sinktest.Put(1, "a"))
 }

@@ -41,10 +41,11 @@ func checkNotSource(ctx context.Context, conn *sql.Conn, spec *dispatcher.SinkSp
 	if err != nil || !same {
 		return err
 	}
-	return &dispatcher.StopError{Reason: dispatcher.ReasonSinkIsSource, Text: fmt.Sprintf(
-		"the sink %s and the source %s are the same database, so Weir does not write to it; "+
-			"correct what their host names point to, or change a URI with weir changefeed update, and resume the changefeed",
-		spec.URI, spec.Source)}
+	return &dispatcher.StopError{
+		Reason:   dispatcher.ReasonSinkIsSource,
+		Text:     fmt.Sprintf("the sink %s and the source %s are the same database, so Weir does not write to it", spec.URI, spec.Source),
+		NextStep: "correct what their host names point to, or change a URI with weir changefeed update, and resume the changefeed",
+	}
 }
 
 // isSource reports whether conn is connected to the database that the source URI names.

@@ -44,8 +44,11 @@ func sinkTable(t dispatcher.TableName) (string, error) {
 	case t.Name == "":
 		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: "the table has no name"}
 	case strings.HasPrefix(lower, replica.ReservedPrefix), strings.HasPrefix(lower, "sqlite_"):
-		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf(
-			"table %s: names that begin with weir_ or sqlite_ are reserved at the sink; exclude the table", t)}
+		return "", &dispatcher.StopError{
+			Reason:   ReasonTableName,
+			Text:     fmt.Sprintf("table %s: names that begin with weir_ or sqlite_ are reserved at the sink", t),
+			NextStep: "exclude the table",
+		}
 	case badName(name) != "":
 		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf("table %q: the name %s", t, badName(name))}
 	}

@@ -201,13 +201,13 @@ func TestUnsupportedChangesLeaveTheSinkUnchanged(t *testing.T) {
 			_, err := f.Try(10, statement)
 			rejection := sinktest.Stop(t, err)
 			require.Equal(t, ReasonDDL, rejection.Reason)
-			require.Contains(t, rejection.Text, why)
-			require.Contains(t, rejection.Text,
+			require.Contains(t, rejection.Parts().Line(), why)
+			require.Contains(t, rejection.Parts().Line(),
 				fmt.Sprintf("the schema change %q at position 10/ddl cannot be applied to sqlite:%s", statement, f.path))
 			require.Equal(t, layout, layoutOf(t, f.path, "t"))
 			require.Equal(t, rows, allRows(t, f.path, "t"))
 			require.Equal(t, metadata, query(t, f.path, "SELECT * FROM weir_columns, weir_tables"))
-			_, remedy, found := strings.Cut(rejection.Text, "resume the changefeed: ")
+			_, remedy, found := strings.Cut(rejection.Parts().Line(), "resume the changefeed: ")
 			require.True(t, found)
 			query(t, f.path, remedy)
 			done, err := f.Try(10, statement)

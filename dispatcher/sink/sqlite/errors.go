@@ -9,7 +9,6 @@ import (
 	codes "modernc.org/sqlite/lib"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/replica"
 )
 
@@ -52,25 +51,31 @@ func translateError(path string, err error) error {
 	if !ok {
 		return err
 	}
-	retryable := func(reason, text string) error {
-		return &Error{Reason: reason, Text: "sink file " + path + " " + text, Err: err}
+	retryable := func(reason, text, nextStep string) error {
+		return &Error{Reason: reason, Text: "sink file " + path + " " + text, NextStep: nextStep, Err: err}
 	}
 	switch e.Code() & 0xFF {
 	case codes.SQLITE_BUSY, codes.SQLITE_LOCKED, codes.SQLITE_PROTOCOL:
-		return retryable(ReasonBusy, advice.With("is locked by another process",
-			"Find that process with fuser or lsof, and stop it or end its transaction."))
+		return retryable(ReasonBusy, "is locked by another process", "find that process with fuser or lsof, and stop it or end its transaction")
 	case codes.SQLITE_READONLY, codes.SQLITE_CANTOPEN, codes.SQLITE_PERM, codes.SQLITE_AUTH:
 		return retryable(ReasonUnwritable,
-			fmt.Sprintf("cannot be opened for writing (%v); check that its directory exists and both are writable for this user", e))
+			fmt.Sprintf("cannot be opened for writing (%v)", e), "check that its directory exists and both are writable for this user")
 	case codes.SQLITE_FULL:
-		return retryable(ReasonFull, "cannot grow: the disk is full; free up space")
+		return retryable(ReasonFull, "cannot grow: the disk is full", "free up space")
 	case codes.SQLITE_IOERR:
-		return retryable(ReasonIO, fmt.Sprintf("cannot be read or written (%v); check the disk", e))
+		return retryable(ReasonIO, fmt.Sprintf("cannot be read or written (%v)", e), "check the disk")
 	case codes.SQLITE_CONSTRAINT, codes.SQLITE_MISMATCH:
-		return &dispatcher.StopError{Reason: ReasonMismatch, Text: fmt.Sprintf(
-			"a table in sink file %s rejects rows (%v); correct its definition at the sink, and resume the changefeed", path, e)}
+		return &dispatcher.StopError{
+			Reason:   ReasonMismatch,
+			Text:     fmt.Sprintf("a table in sink file %s rejects rows (%v)", path, e),
+			NextStep: "correct its definition at the sink, and resume the changefeed",
+		}
 	case codes.SQLITE_TOOBIG:
-		return &dispatcher.StopError{Reason: ReasonValue, Text: "a row exceeds SQLite's limit of 1,000,000,000 bytes; " + replica.ValueRemedy}
+		return &dispatcher.StopError{
+			Reason:   ReasonValue,
+			Text:     "a row exceeds SQLite's limit of 1,000,000,000 bytes",
+			NextStep: replica.ValueRemedy,
+		}
 	case codes.SQLITE_NOTADB:
 		return corrupt(path, "is not a SQLite database")
 	case codes.SQLITE_CORRUPT:
@@ -84,16 +89,20 @@ func translateError(path string, err error) error {
 // retry would fail in the same way.
 func rejectsRows(err error) error {
 	if e, ok := errors.AsType[*driver.Error](err); ok && e.Code()&0xFF == codes.SQLITE_ERROR {
-		return &dispatcher.StopError{Reason: ReasonMismatch, Text: fmt.Sprintf("SQLite rejects rows (%v); correct the table at the sink", e)}
+		return &dispatcher.StopError{
+			Reason:   ReasonMismatch,
+			Text:     fmt.Sprintf("SQLite rejects rows (%v)", e),
+			NextStep: "correct the table at the sink",
+		}
 	}
 	return err
 }
 
 func corrupt(path, what string) error {
 	return &dispatcher.StopError{
-		Reason: ReasonCorrupt,
-		Text: "sink file " + path + " " + what + "; remove the changefeed, move the file and its -wal and -shm files away, " +
-			"and create the changefeed again",
+		Reason:   ReasonCorrupt,
+		Text:     fmt.Sprintf("sink file %s %s", path, what),
+		NextStep: "remove the changefeed, move the file and its -wal and -shm files away, and create the changefeed again",
 	}
 }
 

@@ -65,8 +65,11 @@ func (f *file) check(ctx context.Context) error {
 	case errors.Is(err, os.ErrNotExist):
 		return nil // the first claim creates it
 	case err != nil:
-		return &Error{Reason: ReasonUnwritable, Text: fmt.Sprintf(
-			"sink file %s cannot be accessed (%v); check its path and permissions", f.path, err), Err: err}
+		return &Error{
+			Reason: ReasonUnwritable, Err: err,
+			Text:     fmt.Sprintf("sink file %s cannot be accessed (%v)", f.path, err),
+			NextStep: "check its path and permissions",
+		}
 	case !info.Mode().IsRegular():
 		return invalid(Scheme+":"+f.path, "the path is not a regular file")
 	case info.Size() == 0:

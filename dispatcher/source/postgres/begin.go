@@ -130,9 +130,11 @@ func (l *location) checkWal2jsonEncoding(conn *pgconn.PgConn) error {
 	if encoding == "UTF8" || encoding == "SQL_ASCII" {
 		return nil
 	}
-	return &dispatcher.StopError{Reason: ReasonEncoding, Text: fmt.Sprintf(
-		"%s has the encoding %s, which wal2json does not convert; use pgoutput: run weir source install, and choose a built-in sink",
-		l.describe(), encoding)}
+	return &dispatcher.StopError{
+		Reason:   ReasonEncoding,
+		Text:     fmt.Sprintf("%s has the encoding %s, which wal2json does not convert", l.describe(), encoding),
+		NextStep: "use pgoutput: run weir source install, and choose a built-in sink",
+	}
 }
 
 // tryStream opens a replication connection and copies the anchor, because some configuration errors appear only then.
@@ -191,8 +193,10 @@ func (l *location) checkStart(ctx context.Context, conn *pgconn.PgConn, start fs
 	if start.TS <= copyFrom(end).TS {
 		return nil
 	}
-	return &dispatcher.StopError{Reason: ReasonBeyondWAL, Text: fmt.Sprintf(
-		"%s: position %v is beyond the end of the WAL (%d, LSN %v), so changes up to it would be skipped; "+
-			"for a new changefeed or table omit --start; after a failover or restore %s",
-		l.describe(), start, end, pglogrepl.LSN(end), l.recopyRemedy())}
+	return &dispatcher.StopError{
+		Reason: ReasonBeyondWAL,
+		Text: fmt.Sprintf("%s: position %v is beyond the end of the WAL (%d, LSN %v), so changes up to it would be skipped",
+			l.describe(), start, end, pglogrepl.LSN(end)),
+		NextStep: fmt.Sprintf("for a new changefeed or table omit --start; after a failover or restore %s", l.recopyRemedy()),
+	}
 }

@@ -289,10 +289,12 @@ func (c *tableCopy) checkWindow(ctx context.Context) error {
 			from = changelog.EventAt(t.open.TS)
 		default:
 			if change := changelog.SchemaChange(t.line); change != nil && outdates(&change.Parsed, name) {
-				return c.upstream.loc.stopAt(&changelog.Problem{Reason: ReasonCopyOutdated, Text: fmt.Sprintf(
-					"table %v was altered after it was added to the changefeed and before its initial copy (%s); remove it and add it again: "+
-						"weir table drop, weir table add",
-					name, change.Event().Statement)})
+				return c.upstream.loc.stopAt(&changelog.Problem{
+					Reason: ReasonCopyOutdated,
+					Text: fmt.Sprintf("table %v was altered after it was added to the changefeed and before its initial copy (%s)",
+						name, change.Event().Statement),
+					NextStep: "remove it and add it again: weir table drop, weir table add",
+				})
 			}
 		}
 	}

@@ -181,7 +181,7 @@ func (s *decodingSession) handleMessage(ctx context.Context, m pgproto3.BackendM
 		}
 		return s.loc.translateError("read the log", pgconn.ErrorResponseToPgError(m))
 	case *pgproto3.CopyDone:
-		return &transientError{text: advice.With(
+		return &transientError{parts: advice.With(
 			"the source "+s.loc.describe()+" closed the stream, because it is shutting down or the session was terminated", neterror.NextStep)}
 	case *pgproto3.NoticeResponse:
 		return s.consumer.notice(m)

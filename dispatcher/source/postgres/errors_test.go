@@ -26,7 +26,7 @@ func TestServerErrorsAreClassified(t *testing.T) {
 	} {
 		stop := stopOf(t, loc.translateError("read the log", &pgconn.PgError{Code: c.code, Message: c.message}))
 		require.Equal(t, c.reason, stop.Reason)
-		require.Contains(t, stop.Text, "database shop at db:5433")
+		require.Contains(t, stop.Parts().Line(), "database shop at db:5433")
 		require.True(t, stop.MayHeal)
 	}
 	var stop *dispatcher.StopError

@@ -72,7 +72,7 @@ func TestTableChangedBeforeItsCopy(t *testing.T) {
 	_, err := s.open(s.spec("t", start)).Next(t.Context())
 	stop := stopOf(t, err)
 	require.Equal(t, ReasonCopyOutdated, stop.Reason)
-	require.Contains(t, stop.Text, "ALTER TABLE t ADD COLUMN v text")
+	require.Contains(t, stop.Parts().Line(), "ALTER TABLE t ADD COLUMN v text")
 
 	s.open(s.spec("gone", start)).until("event DROP TABLE public.gone")
 	emptied := s.open(s.spec("emptied", start))

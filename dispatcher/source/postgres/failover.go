@@ -119,10 +119,13 @@ func (t *placementTimeline) Inherit(mark string, resume fsm.Position) error {
 		return t.loc.diverged("has failed over and left timeline %d at position %d, but the sink has been written up to %d",
 			written.number, fork, horizon)
 	case written.number > current.number:
-		return &dispatcher.StopError{Reason: ReasonDiverged, MayHeal: true, Text: fmt.Sprintf(
-			"%s is on timeline %d, but the sink has followed a failover to timeline %d; if this is the former primary, shut it down; "+
-				"if it is to be the source again, pause the changefeed and %s",
-			t.loc.describe(), current.number, written.number, t.loc.recopyRemedy())}
+		return &dispatcher.StopError{
+			Reason: ReasonDiverged, MayHeal: true,
+			Text: fmt.Sprintf("%s is on timeline %d, but the sink has followed a failover to timeline %d",
+				t.loc.describe(), current.number, written.number),
+			NextStep: fmt.Sprintf("if this is the former primary, shut it down; if it is to be the source again, pause the changefeed and %s",
+				t.loc.recopyRemedy()),
+		}
 	default:
 		return t.loc.diverged("does not descend from the server that the sink has followed, whose timeline %d began at position %d",
 			written.number, written.began)
@@ -147,7 +150,11 @@ const recordAlignment = 8
 func walNeeded(at fsm.Position) uint64 { return at.TS - at.TS%recordAlignment }
 
 func (l *location) diverged(format string, args ...any) *dispatcher.StopError {
-	return &dispatcher.StopError{Reason: ReasonDiverged, Text: l.describe() + " " + fmt.Sprintf(format, args...) + "; " + l.recopyRemedy()}
+	return &dispatcher.StopError{
+		Reason:   ReasonDiverged,
+		Text:     fmt.Sprintf("%s %s", l.describe(), fmt.Sprintf(format, args...)),
+		NextStep: l.recopyRemedy(),
+	}
 }
 
 // checkSystem rejects a server that is not a physical copy of the one on which the publication was created.
@@ -156,7 +163,7 @@ func (l *location) checkSystem(server serverIdentity, note *publicationNote) err
 		return nil
 	}
 	stop := l.diverged("is system %s, but the changefeed began on system %s", server.system, note.System)
-	stop.Text += "; after pg_upgrade, the copy can be avoided: see the runbook, \"Upgrade a PostgreSQL source\""
+	stop.NextStep += "; after pg_upgrade, the copy can be avoided: see the runbook, \"Upgrade a PostgreSQL source\""
 	return stop
 }
 
@@ -169,7 +176,7 @@ func (l *location) checkUnmarked(server serverIdentity, note *publicationNote) e
 	}
 	stop := l.diverged("has failed over from timeline %s to %s, and the sink does not record how far it has followed the old one",
 		note.Timeline, number)
-	stop.Text += "; only if the standby had all of the old primary's WAL, add timeline=" + number +
+	stop.NextStep += "; only if the standby had all of the old primary's WAL, add timeline=" + number +
 		" to the source URI with weir changefeed update and resume instead"
 	return stop
 }

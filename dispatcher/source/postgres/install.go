@@ -69,7 +69,11 @@ func Install(ctx context.Context, uri string) error {
 		pg, _ := errors.AsType[*pgconn.PgError](err)
 		switch {
 		case hasCode(err, codeForeignSchema):
-			return &dispatcher.StopError{Reason: ReasonForeignSchema, Text: loc.describe() + ": " + pg.Message + "; " + pg.Hint}
+			return &dispatcher.StopError{
+				Reason:   ReasonForeignSchema,
+				Text:     fmt.Sprintf("%s: %s", loc.describe(), pg.Message),
+				NextStep: pg.Hint,
+			}
 		case hasCode(err, codeNoPrivilege):
 			return &dispatcher.StopError{Reason: ReasonNoRight, Text: loc.describe() + ": " + err.Error() +
 				"; only administrators may install an event trigger: connect as one, or give one the script: weir source install --print"}
@@ -90,8 +94,11 @@ func Uninstall(ctx context.Context, uri string) error {
 		return err
 	}
 	if len(slots) > 0 {
-		return &dispatcher.StopError{Reason: ReasonSlotInUse, Text: fmt.Sprintf(
-			"%s still has replication slot %s; remove its changefeed, or drop the slot with weir source slots", loc.describe(), slots[0].Name)}
+		return &dispatcher.StopError{
+			Reason:   ReasonSlotInUse,
+			Text:     fmt.Sprintf("%s still has replication slot %s", loc.describe(), slots[0].Name),
+			NextStep: "remove its changefeed, or drop the slot with weir source slots",
+		}
 	}
 	return loc.withSlowConn(ctx, "remove the event triggers", func(conn *pgconn.PgConn) error {
 		// The triggers unpublish a table that loses its key. Without them, a leftover publication would make PostgreSQL
@@ -106,7 +113,11 @@ func Uninstall(ctx context.Context, uri string) error {
 		}
 		_, err = querySimple(ctx, conn, strings.Join(script, "; "))
 		if hasCode(err, codeNoPrivilege) {
-			return &dispatcher.StopError{Reason: ReasonNoRight, Text: loc.describe() + ": " + err.Error() + "; connect as an administrator"}
+			return &dispatcher.StopError{
+				Reason:   ReasonNoRight,
+				Text:     fmt.Sprintf("%s: %s", loc.describe(), err.Error()),
+				NextStep: "connect as an administrator",
+			}
 		}
 		return err
 	})

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	_ "embed" // the query
+	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -121,10 +122,13 @@ func functionsAreIntact(ctx context.Context, conn *pgconn.PgConn) (bool, error) 
 }
 
 func (l *location) noEventTrigger() error {
-	return &dispatcher.StopError{Reason: ReasonNoEventTrigger, MayHeal: true, Text: l.describe() +
-		" does not log schema changes because the event trigger is missing, outdated, altered or disabled; " +
-		"install it as an administrator with weir source install, or add ddl=recopy to the URI to copy altered tables again, " +
-		"or ddl=false to apply schema changes to the sink manually"}
+	return &dispatcher.StopError{
+		Reason: ReasonNoEventTrigger, MayHeal: true,
+		Text: fmt.Sprintf("%s does not log schema changes because the event trigger is missing, outdated, altered or disabled",
+			l.describe()),
+		NextStep: "install it as an administrator with weir source install, or add ddl=recopy to the URI to copy altered " +
+			"tables again, or ddl=false to apply schema changes to the sink manually",
+	}
 }
 
 // startQuery returns the id of the last transaction whose messages may be unrecorded. It returns no row if weir_source.changes

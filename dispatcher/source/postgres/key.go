@@ -40,7 +40,11 @@ func (t *table) checkKey() *changelog.Problem {
 		lacks = "has no primary key, and its unique index is not its replica identity"
 		remedy = "ALTER TABLE " + quoteTable(t.ref()) + " REPLICA IDENTITY " + t.usableIdentity() + " at the source"
 	}
-	return &changelog.Problem{Reason: ReasonNoPrimaryKey, Text: fmt.Sprintf("table %v %s; run %s, or exclude the table", t.ref(), lacks, remedy)}
+	return &changelog.Problem{
+		Reason:   ReasonNoPrimaryKey,
+		Text:     fmt.Sprintf("table %v %s", t.ref(), lacks),
+		NextStep: fmt.Sprintf("run %s, or exclude the table", remedy),
+	}
 }
 
 // checkWal2jsonKey rejects a table whose key is a unique index, because wal2json names only primary keys.
@@ -48,8 +52,11 @@ func (t *table) checkWal2jsonKey() *changelog.Problem {
 	if t.Unique == nil || len(t.Key) == 0 {
 		return nil
 	}
-	return &changelog.Problem{Reason: ReasonNoPrimaryKey, Text: fmt.Sprintf(
-		"table %v has no primary key, and only pgoutput can use a unique index instead; run %s, or exclude the table", t.ref(), t.addPrimaryKey())}
+	return &changelog.Problem{
+		Reason:   ReasonNoPrimaryKey,
+		Text:     fmt.Sprintf("table %v has no primary key, and only pgoutput can use a unique index instead", t.ref()),
+		NextStep: fmt.Sprintf("run %s, or exclude the table", t.addPrimaryKey()),
+	}
 }
 
 // usableIdentity returns the REPLICA IDENTITY clause with which the log identifies the table's rows.

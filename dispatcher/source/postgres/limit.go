@@ -94,6 +94,9 @@ func (s *sizeLimiter) beginMessage() {
 }
 
 func (l *location) rowTooLarge(table fsm.TableRef) *changelog.Problem {
-	return &changelog.Problem{Reason: ReasonRowTooLarge, Text: fmt.Sprintf(
-		"table %v has a row that exceeds %d MiB as text, where a bytea takes twice its size; shorten or delete the row", table, l.maxRow>>20)}
+	return &changelog.Problem{
+		Reason:   ReasonRowTooLarge,
+		Text:     fmt.Sprintf("table %v has a row that exceeds %d MiB as text, where a bytea takes twice its size", table, l.maxRow>>20),
+		NextStep: "shorten or delete the row",
+	}
 }

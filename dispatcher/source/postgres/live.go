@@ -128,7 +128,11 @@ func (a *tableAccess) lock(ctx context.Context, conn *pgconn.PgConn, name fsm.Ta
 	case err != nil && !isMissing(err):
 		return nil, err
 	case t == nil && !a.catalog:
-		return nil, skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf("the source has no table %v; create it", name)})
+		return nil, skipAt(&changelog.Problem{
+			Reason:   ReasonUnknownTable,
+			Text:     fmt.Sprintf("the source has no table %v", name),
+			NextStep: "create it",
+		})
 	case t == nil || t.changedAt > ts || (a.oid != 0 && t.OID != a.oid):
 		return nil, copyDeferred(name)
 	default:
@@ -149,7 +153,11 @@ func (a *tableAccess) classify(err error) error {
 	default:
 		return err
 	}
-	return skipAt(&changelog.Problem{Reason: reason, Text: fmt.Sprintf("table %v at the source: %v; %s", a.name, err, remedy)})
+	return skipAt(&changelog.Problem{
+		Reason:   reason,
+		Text:     fmt.Sprintf("table %v at the source: %v", a.name, err),
+		NextStep: remedy,
+	})
 }
 
 // classifyRead is classify for an error of a query that has read the locked table. Its values, its types or its generated columns are
@@ -163,8 +171,11 @@ func (a *tableAccess) classifyRead(err error) error {
 	if !fromServer || isMissing(err) || !slices.ContainsFunc(lasting, func(class string) bool { return strings.HasPrefix(pg.Code, class) }) {
 		return err
 	}
-	return skipAt(&changelog.Problem{Reason: ReasonTable, Text: fmt.Sprintf(
-		"table %v cannot be read at the source: %s (SQLSTATE %s); correct the table or its rows", a.name, pg.Message, pg.Code)})
+	return skipAt(&changelog.Problem{
+		Reason:   ReasonTable,
+		Text:     fmt.Sprintf("table %v cannot be read at the source: %s (SQLSTATE %s)", a.name, pg.Message, pg.Code),
+		NextStep: "correct the table or its rows",
+	})
 }
 
 // copyDeferred returns the error that skips a table until a barrier that is already in the WAL.

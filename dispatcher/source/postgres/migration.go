@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/changelog"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
 )
@@ -81,7 +82,7 @@ func parseTableChange(content []byte, slot string, proof *messageProof) (*tableC
 		return nil, nil //nolint:nilerr // see above
 	}
 	if c.Format > messageFormat && proof.recorded && !proof.onlyRequests {
-		return nil, fmt.Errorf("the event triggers write messages of format %d; upgrade this agent", c.Format)
+		return nil, advice.Errorf("the event triggers write messages of format %d", c.Format).Next("upgrade this agent")
 	}
 	named := func(t *table) bool {
 		return t == nil || (t.Name != "" && len(t.Name) <= maxName && len(t.Schema) <= maxName)

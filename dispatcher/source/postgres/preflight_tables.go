@@ -83,7 +83,7 @@ func (c *checker) checkIndexKey(ctx context.Context, t *tablePrivileges) error {
 		problems = &c.indexKeys
 	}
 	if p := definition.checkWal2jsonKey(); p != nil {
-		*problems = append(*problems, preflight.FromStop(&dispatcher.StopError{Reason: p.Reason, Text: p.Text}).Of(t.name))
+		*problems = append(*problems, preflight.FromStop(p.Stop()).Of(t.name))
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func (c *checker) checkPublishable(ctx context.Context, t *tablePrivileges) (pro
 		return problems, err
 	}
 	if p := definition.checkPublished(); p != nil {
-		problems = append(problems, preflight.FromStop(&dispatcher.StopError{Reason: p.Reason, Text: p.Text}).Of(t.name))
+		problems = append(problems, preflight.FromStop(p.Stop()).Of(t.name))
 	}
 	return problems, nil
 }

@@ -49,7 +49,7 @@ func TestPreflightKeepsRoomForOtherChangefeedsAndABackup(t *testing.T) {
 					var name string
 					var value int
 					_, err := fmt.Sscanf(p.Remedy, "run ALTER SYSTEM SET %s = %d", &name, &value)
-					require.NoError(t, err, p.Text())
+					require.NoError(t, err, p.Detail+"; "+p.Remedy)
 					settings = append(settings, fmt.Sprint(name, " = ", value))
 				}
 			}

@@ -251,7 +251,7 @@ func TestAWeirSchemaThatAnotherRoleOwnsIsNeverUsed(t *testing.T) {
 			"CREATE FUNCTION weir_source.create_publication(text, text)"+trap))
 		stop := stopOf(t, Install(t.Context(), s.uri))
 		require.Equal(t, ReasonForeignSchema, stop.Reason)
-		require.Contains(t, stop.Text, "belongs to "+owns)
+		require.Contains(t, stop.Parts().Line(), "belongs to "+owns)
 	}
 	s.uri += "&ddl=recopy"
 	s.beginTracked("t")

@@ -126,14 +126,19 @@ func (l *location) checkPublication(ctx context.Context, conn *pgconn.PgConn, na
 }
 
 func (l *location) publicationLost(how string) error {
-	return &dispatcher.StopError{Reason: ReasonPublicationLost, Text: fmt.Sprintf(
-		"%s: %s, so changes are missing from the stream; %s", l.describe(), how, l.recopyRemedy())}
+	return &dispatcher.StopError{
+		Reason:   ReasonPublicationLost,
+		Text:     fmt.Sprintf("%s: %s, so changes are missing from the stream", l.describe(), how),
+		NextStep: l.recopyRemedy(),
+	}
 }
 
 func (l *location) needsMigration(subject string) error {
-	return &dispatcher.StopError{Reason: ReasonNeedsPgoutput, Text: fmt.Sprintf(
-		"%s: %s pgoutput, and the changefeed reads wal2json; run weir source install, pause the changefeed, and run weir changefeed migrate",
-		l.describe(), subject)}
+	return &dispatcher.StopError{
+		Reason:   ReasonNeedsPgoutput,
+		Text:     fmt.Sprintf("%s: %s pgoutput, and the changefeed reads wal2json", l.describe(), subject),
+		NextStep: "run weir source install, pause the changefeed, and run weir changefeed migrate",
+	}
 }
 
 // alterPublication calls a function of sql/agent.sql, or runs the equivalent statements if it is not installed. It can fail

@@ -167,11 +167,11 @@ func (r *reader) Close() error {
 
 // Stop implements [changelog.Log].
 func (r *reader) Stop(p changelog.Problem) *dispatcher.StopError {
-	text := fmt.Sprintf("%s, after position %v: %s", r.upstream.loc.describe(), r.assembler.Last(), p.Text)
+	p.Text = fmt.Sprintf("%s, after position %v: %s", r.upstream.loc.describe(), r.assembler.Last(), p.Text)
 	if p.NeedsResync {
-		text += ", and copy the table again: weir table drop, drop the table at the sink, weir table add"
+		p.NextStep = p.Then("copy the table again: weir table drop, drop the table at the sink, weir table add")
 	}
-	return &dispatcher.StopError{Reason: p.Reason, Text: text}
+	return p.Stop()
 }
 
 // Offset implements [changelog.Log]. A stream is never reread by offset.

@@ -153,7 +153,7 @@ func (l *location) translateError(action string, err error) error {
 	case isUnreachable(err):
 		return &transientError{advice.With(source+" is unreachable ("+neterror.Cause(err)+")", neterror.Advice(err)), err}
 	}
-	return &transientError{fmt.Sprintf("%s could not %s: %v", source, action, err), err}
+	return &transientError{advice.Sayf("%s could not %s: %v", source, action, err), err}
 }
 
 // explainRefusal returns nil unless the error is one of knownErrors.
@@ -164,10 +164,10 @@ func (l *location) explainRefusal(cause string, pg *pgconn.PgError) *dispatcher.
 		}
 		if pg.Code == codeInvalidPassword {
 			origin, nextStep := libpq.ExplainPassword(l.uri, l.config)
-			cause += ". " + origin
+			cause += "; " + origin
 			r.remedy = nextStep
 		}
-		return &dispatcher.StopError{Reason: r.reason, Text: advice.With(cause, r.remedy), MayHeal: !r.permanent}
+		return &dispatcher.StopError{Reason: r.reason, Text: cause, NextStep: r.remedy, MayHeal: !r.permanent}
 	}
 	return nil
 }
@@ -182,16 +182,18 @@ func isUnreachable(err error) bool {
 
 // transientError is an error whose text already names the source.
 type transientError struct {
-	text string
-	err  error
+	parts advice.Message
+	err   error
 }
 
-func (e *transientError) Error() string { return e.text }
+func (e *transientError) Error() string { return e.parts.Line() }
+
+func (e *transientError) Parts() advice.Message { return e.parts }
 
 func (e *transientError) Unwrap() error { return e.err }
 
 // Explain implements [dispatcher.ExplainedError].
-func (e *transientError) Explain() (reason, text string) { return dispatcher.ReasonSource, e.text }
+func (e *transientError) Explain() (reason, text string) { return dispatcher.ReasonSource, e.Error() }
 
 func hasCode(err error, code string) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
@@ -200,8 +202,11 @@ func hasCode(err error, code string) bool {
 
 // slotLost returns a [ReasonSlotLost] error.
 func (l *location) slotLost(slot, how string) error {
-	return &dispatcher.StopError{Reason: ReasonSlotLost, Text: fmt.Sprintf(
-		"in the %s, replication slot %s %s, so unreplicated changes are lost; %s", l.describe(), slot, how, l.recopyRemedy())}
+	return &dispatcher.StopError{
+		Reason:   ReasonSlotLost,
+		Text:     fmt.Sprintf("in the %s, replication slot %s %s, so unreplicated changes are lost", l.describe(), slot, how),
+		NextStep: l.recopyRemedy(),
+	}
 }
 
 // recopyRemedy is the remedy for every error after which the stream cannot bring the sink up to date.

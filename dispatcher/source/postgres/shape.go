@@ -125,8 +125,11 @@ func (s *rowShape) value(i int, text []byte, arena *textArena) (dispatcher.Colum
 	case c.class == keycode.ClassBytes:
 		raw, err := hex.AppendDecode(nil, text[min(len(text), len(`\x`)):])
 		if err != nil {
-			return out, &changelog.Problem{Reason: ReasonTable, Text: fmt.Sprintf(
-				"column %s of table %v has a bytea value that is not in the hex format; check the server's bytea_output", c.name, s.table)}
+			return out, &changelog.Problem{
+				Reason:   ReasonTable,
+				Text:     fmt.Sprintf("column %s of table %v has a bytea value that is not in the hex format", c.name, s.table),
+				NextStep: "check the server's bytea_output",
+			}
 		}
 		v.Kind, v.Text = dispatcher.KindBytes, string(raw)
 	case c.class != keycode.ClassText:
@@ -134,8 +137,11 @@ func (s *rowShape) value(i int, text []byte, arena *textArena) (dispatcher.Colum
 	case utf8.Valid(text):
 		v.Kind, v.Text = dispatcher.KindText, arena.string(text)
 	default:
-		return out, &changelog.Problem{Reason: ReasonEncoding, Text: fmt.Sprintf(
-			"column %s of table %v has the value %q, which is not UTF-8; correct it", c.name, s.table, text[:min(len(text), 40)])}
+		return out, &changelog.Problem{
+			Reason:   ReasonEncoding,
+			Text:     fmt.Sprintf("column %s of table %v has the value %q, which is not UTF-8", c.name, s.table, text[:min(len(text), 40)]),
+			NextStep: "correct it",
+		}
 	}
 	return out, nil
 }

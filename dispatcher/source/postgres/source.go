@@ -171,8 +171,11 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (r dispat
 		case spec.Tracked != nil:
 			r, err = s.openTracked(ctx, conn, loc, spec, &slot)
 		case spec.Start.TS >= from:
-			err = &dispatcher.StopError{Reason: ReasonNeedsPgoutput, MayHeal: true, Text: loc.describe() +
-				": the changefeed reads pgoutput, and this node's sink does not track copies; use weir agent for it"}
+			err = &dispatcher.StopError{
+				Reason: ReasonNeedsPgoutput, MayHeal: true,
+				Text:     fmt.Sprintf("%s: the changefeed reads pgoutput, and this node's sink does not track copies", loc.describe()),
+				NextStep: "use weir agent for it",
+			}
 		default:
 			r, err = s.openWal2json(ctx, conn, loc, spec, &slot, from)
 		}
@@ -253,10 +256,12 @@ func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *disp
 			Err:      loc.slotLost(anchor, fmt.Sprintf("begins at %v, after position %v", slot.Confirmed, spec.Start.Max(spec.Written))),
 		}
 	case spec.Tracked == nil && spec.Written.Stage == fsm.StageNone && spec.Start.Less(spec.Written):
-		return slot, loc.stopAt(&changelog.Problem{Reason: ReasonCopyOutdated, Text: fmt.Sprintf(
-			"the sink has an unfinished copy of table %v that began at %v, after position %v; "+
-				"run weir table drop, drop the table at the sink, and run weir table add",
-			spec.Table, spec.Written, spec.Start)})
+		return slot, loc.stopAt(&changelog.Problem{
+			Reason: ReasonCopyOutdated,
+			Text: fmt.Sprintf("the sink has an unfinished copy of table %v that began at %v, after position %v",
+				spec.Table, spec.Written, spec.Start),
+			NextStep: "run weir table drop, drop the table at the sink, and run weir table add",
+		})
 	default:
 		return slot, nil
 	}

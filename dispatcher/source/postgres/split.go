@@ -19,8 +19,11 @@ const sampleRows = 32 << 10
 // sample has fewer than k keys.
 func SplitKeys(ctx context.Context, uri string, name dispatcher.TableName, k int) ([]string, error) {
 	if k < 1 || k > changelog.MaxSplit {
-		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf(
-			"cannot split %s into %d spans; choose 1 to %d", name, k, changelog.MaxSplit)}
+		return nil, &dispatcher.StopError{
+			Reason:   ReasonTooFewKeys,
+			Text:     fmt.Sprintf("cannot split %s into %d spans", name, k),
+			NextStep: fmt.Sprintf("choose 1 to %d", changelog.MaxSplit),
+		}
 	}
 	loc, err := parseURI(uri)
 	if err != nil {
@@ -34,8 +37,11 @@ func SplitKeys(ctx context.Context, uri string, name dispatcher.TableName, k int
 		return nil, err
 	}
 	if sample.Len() < k {
-		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf(
-			"table %s has %d rows, too few for %d spans; use fewer spans", name, sample.Len(), k)}
+		return nil, &dispatcher.StopError{
+			Reason:   ReasonTooFewKeys,
+			Text:     fmt.Sprintf("table %s has %d rows, too few for %d spans", name, sample.Len(), k),
+			NextStep: "use fewer spans",
+		}
 	}
 	return sample.Quantiles(k), nil
 }
@@ -46,8 +52,11 @@ func (l *location) sample(ctx context.Context, conn *pgconn.PgConn, name dispatc
 		return err
 	}
 	if t == nil {
-		return &dispatcher.StopError{Reason: ReasonUnknownTable, Text: fmt.Sprintf(
-			"%s has no table %s; give the name as SCHEMA.NAME", l.describe(), name)}
+		return &dispatcher.StopError{
+			Reason:   ReasonUnknownTable,
+			Text:     fmt.Sprintf("%s has no table %s", l.describe(), name),
+			NextStep: "give the name as SCHEMA.NAME",
+		}
 	}
 	if p := cmp.Or(t.checkKey(), t.checkRowSecurity()); p != nil {
 		return l.stopAt(p)

@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // spoolBytes is the size from which a transaction's rows go to a file.
@@ -63,7 +65,7 @@ func (s *spool) write(parts ...[]byte) (err error) {
 		s.size += int64(len(parts[i]))
 	}
 	if err != nil {
-		return fmt.Errorf("store a large transaction: %w; free space there", err)
+		return advice.Errorf("store a large transaction: %w", err).Next("free space there")
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // From version 17 on, the setting synchronized_standby_slots names the standbys that logical replication must not overtake.
@@ -110,21 +111,27 @@ func (g *standbyGate) sampleAfter(ctx context.Context, old *standbyProgress) (*s
 	return g.latest.Load(), err
 }
 
-func (g *standbyGate) describeWait() string {
+func (g *standbyGate) describeWait() advice.Message {
 	p := g.latest.Load()
 	state := fmt.Sprintf("whose standby has the WAL only up to position %d", p.flushed)
 	if p.flushed == 0 {
 		state = "which is missing, unused or invalidated"
 	}
-	return fmt.Sprintf("changes wait for the physical replication slot %q, %s; start that standby, or remove the slot from "+
-		"synchronized_standby_slots at the source's primary and reload its configuration", p.slot, state)
+	return advice.Sayf("changes wait for the physical replication slot %q, %s", p.slot, state).
+		Next("start that standby, or remove the slot from synchronized_standby_slots at the source's primary and reload its configuration")
 }
 
 // Hold implements [dispatcher.HoldReporter].
 func (r *trackedReader) Hold() (reason, detail string, age time.Duration) {
+	reason, parts, age := r.ExplainHold()
+	return reason, parts.Line(), age
+}
+
+// ExplainHold implements [dispatcher.HoldExplainer].
+func (r *trackedReader) ExplainHold() (reason string, parts advice.Message, age time.Duration) {
 	since := r.access.wait.Load()
 	if since == nil {
-		return "", "", 0
+		return "", advice.Message{}, 0
 	}
 	return ReasonStandbyBehind, r.upstream.standbys.describeWait(), clock.Wall().Sub(*since)
 }
@@ -148,7 +155,8 @@ func (l *location) awaitStart(ctx context.Context, start fsm.Position, end uint6
 	defer cancel()
 	err = gate.await(limited, needed, new(atomic.Pointer[time.Time]))
 	if err != nil && limited.Err() != nil {
-		return &dispatcher.StopError{Reason: ReasonStandbyBehind, Text: gate.describeWait(), MayHeal: true}
+		wait := gate.describeWait()
+		return &dispatcher.StopError{Reason: ReasonStandbyBehind, Text: wait.Summary, NextStep: wait.NextStep, MayHeal: true}
 	}
 	return err
 }

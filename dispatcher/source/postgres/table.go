@@ -252,10 +252,10 @@ func literal(text string) string {
 
 // stopAt converts a problem to a [dispatcher.StopError] that names the database.
 func (l *location) stopAt(p *changelog.Problem) *dispatcher.StopError {
-	return &dispatcher.StopError{Reason: p.Reason, Text: l.describe() + ": " + p.Text}
+	return &dispatcher.StopError{Reason: p.Reason, Text: l.describe() + ": " + p.Text, NextStep: p.NextStep}
 }
 
 // skipAt converts a problem to an error that skips the reader's table.
 func skipAt(p *changelog.Problem) error {
-	return &dispatcher.TableError{Stop: &dispatcher.StopError{Reason: p.Reason, Text: p.Text}}
+	return &dispatcher.TableError{Stop: p.Stop()}
 }

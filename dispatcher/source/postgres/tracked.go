@@ -339,9 +339,11 @@ func (r *trackedReader) addRow(ts uint64, m *message) error {
 	case !own || !r.wantsRows || !r.spec.Written.Less(changelog.RowsAt(ts)):
 		return nil
 	case !r.access.catalog && name != r.access.name:
-		return skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf(
-			"table %v was renamed to %v without an event trigger; replace it with weir table drop and weir table add, or rename it back",
-			r.access.name, name)})
+		return skipAt(&changelog.Problem{
+			Reason:   ReasonUnknownTable,
+			Text:     fmt.Sprintf("table %v was renamed to %v without an event trigger", r.access.name, name),
+			NextStep: "replace it with weir table drop and weir table add, or rename it back",
+		})
 	case changed:
 		return r.after.add(m)
 	default:

@@ -58,8 +58,8 @@ func TestServersThatCannotBeRead(t *testing.T) {
 		t.Helper()
 		_, err := Begin(t.Context(), uri, "cluster", "feed")
 		stop := stopOf(t, err)
-		require.Equal(t, reason, stop.Reason, stop.Text)
-		require.Contains(t, stop.Text, text)
+		require.Equal(t, reason, stop.Reason, stop.Parts().Line())
+		require.Contains(t, stop.Parts().Line(), text)
 		require.True(t, stop.MayHeal)
 	}
 	plain := database.New(t, database.PostgreSQL)

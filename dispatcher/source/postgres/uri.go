@@ -142,7 +142,8 @@ func (l *location) describe() string { return fmt.Sprintf("database %s at %s", l
 
 func invalid(uri, why string) error {
 	return &dispatcher.StopError{
-		Reason: ReasonInvalidSource,
-		Text:   fmt.Sprintf("source %q is invalid: %s; use the form %s", address.WithoutPassword(uri), why, address.Form(Scheme)),
+		Reason:   ReasonInvalidSource,
+		Text:     fmt.Sprintf("source %q is invalid: %s", address.WithoutPassword(uri), why),
+		NextStep: fmt.Sprintf("use the form %s", address.Form(Scheme)),
 	}
 }

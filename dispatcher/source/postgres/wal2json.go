@@ -55,9 +55,12 @@ func (d *wal2jsonDecoder) decode(ctx context.Context, lsn uint64, data []byte) (
 		}
 	}
 	if len(data) == len(wal2jsonMessage) {
-		return bufferedLine{}, false, &dispatcher.StopError{Reason: ReasonRowTooLarge, Text: fmt.Sprintf(
-			"%s, after transaction %d: a row exceeds %d MiB as text; remove the changefeed and create it again without that table",
-			d.loc.describe(), d.sequence.LastTS, d.loc.maxRow>>20)}
+		return bufferedLine{}, false, &dispatcher.StopError{
+			Reason: ReasonRowTooLarge,
+			Text: fmt.Sprintf("%s, after transaction %d: a row exceeds %d MiB as text",
+				d.loc.describe(), d.sequence.LastTS, d.loc.maxRow>>20),
+			NextStep: "remove the changefeed and create it again without that table",
+		}
 	}
 	d.sequence.Next()
 	l, err := changelog.Decode(data)
@@ -81,7 +84,9 @@ func (d *wal2jsonDecoder) decode(ctx context.Context, lsn uint64, data []byte) (
 }
 
 func (d *wal2jsonDecoder) malformed(why string) error {
-	return &dispatcher.StopError{Reason: changelog.ReasonMalformed, Text: fmt.Sprintf(
-		"%s, after transaction %d: invalid wal2json output: %s; use version 2.5 of the plug-in or a later one",
-		d.loc.describe(), d.sequence.LastTS, why)}
+	return &dispatcher.StopError{
+		Reason:   changelog.ReasonMalformed,
+		Text:     fmt.Sprintf("%s, after transaction %d: invalid wal2json output: %s", d.loc.describe(), d.sequence.LastTS, why),
+		NextStep: "use version 2.5 of the plug-in or a later one",
+	}
 }

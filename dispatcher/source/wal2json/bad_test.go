@@ -96,10 +96,10 @@ func TestBadInputStopsTheDispatcher(t *testing.T) {
 			got, err := drain(t, open(t, spec(path)))
 			require.Equal(t, []string{"1/rows; upsert(1) id:number=1 v:text=a"}, got)
 			stop := stopOf(t, err)
-			require.Equal(t, c.reason, stop.Reason, stop.Text)
-			require.Contains(t, stop.Text, c.text)
-			require.Contains(t, stop.Text, path+", "+c.position+" (byte offset ")
-			require.Contains(t, stop.Text, "last good position 1/rows")
+			require.Equal(t, c.reason, stop.Reason, stop.Parts().Line())
+			require.Contains(t, stop.Parts().Line(), c.text)
+			require.Contains(t, stop.Parts().Line(), path+", "+c.position+" (byte offset ")
+			require.Contains(t, stop.Parts().Line(), "last good position 1/rows")
 		})
 	}
 }
@@ -118,7 +118,7 @@ func TestTruncatedLogs(t *testing.T) {
 		require.Len(t, got, 1, "cut at %d", cut)
 		stop := stopOf(t, err)
 		require.Equal(t, ReasonMalformed, stop.Reason)
-		require.Contains(t, stop.Text, "truncated")
+		require.Contains(t, stop.Parts().Line(), "truncated")
 	}
 }
 
@@ -145,7 +145,7 @@ func TestDamagedGzip(t *testing.T) {
 		}
 		stop := stopOf(t, err)
 		require.Equal(t, ReasonMalformed, stop.Reason, name)
-		require.Contains(t, stop.Text, path, name)
+		require.Contains(t, stop.Parts().Line(), path, name)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestBadURIs(t *testing.T) {
 		_, err := source.Open(t.Context(), dispatcher.SourceSpec{URI: uri})
 		stop := stopOf(t, err)
 		require.Equal(t, ReasonInvalidSource, stop.Reason)
-		require.Contains(t, stop.Text, text)
+		require.Contains(t, stop.Parts().Line(), text)
 	}
 	_, err = source.Open(t.Context(), dispatcher.SourceSpec{URI: "wal2json:x?follow=true"})
 	require.ErrorContains(t, err, "Config.Poll")

@@ -214,8 +214,8 @@ func TestTooManySchemaChangesInOneTransaction(t *testing.T) {
 		_, err := drain(t, open(t, s))
 		stop := stopOf(t, err)
 		require.Equal(t, ReasonDDL, stop.Reason)
-		require.Contains(t, stop.Text, "25 schema changes")
-		require.Contains(t, stop.Text, "at most 24 in one transaction")
+		require.Contains(t, stop.Parts().Line(), "25 schema changes")
+		require.Contains(t, stop.Parts().Line(), "at most 24 in one transaction")
 	}
 	close := tx(99, other(99)) + tx(100, ddl(100, "public.t", "drop table t"), ddl(100, "public.t", "create table t(id int)"))
 	_, err := drain(t, open(t, trigger(logFile(t, close))))

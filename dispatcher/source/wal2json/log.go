@@ -176,7 +176,9 @@ func (g *log) translateReadError(err error) error {
 // malformed returns a [ReasonMalformed] error for the current line.
 func (g *log) malformed(why string) error {
 	return g.Stop(changelog.Problem{
-		Reason: ReasonMalformed, Text: why + "; repair the log or capture a new one, then start the dispatcher again",
+		Reason:   ReasonMalformed,
+		Text:     why,
+		NextStep: "repair the log or capture a new one, then start the dispatcher again",
 	})
 }
 
@@ -202,15 +204,12 @@ func (g *log) damaged(err error) error {
 
 // Stop implements [changelog.Log]. It adds the file, line and offset to a problem.
 func (g *log) Stop(p changelog.Problem) *dispatcher.StopError {
-	text := p.Text
+	p.Text = fmt.Sprintf("change log %s, line %d (byte offset %d), last good position %s: %s",
+		g.loc.path, g.line(), g.lines.position().start, g.sequence.LastGood, p.Text)
 	if p.NeedsResync {
-		text += ", and capture a new log"
+		p.NextStep = p.Then("capture a new log")
 	}
-	return &dispatcher.StopError{
-		Reason: p.Reason,
-		Text: fmt.Sprintf("change log %s, line %d (byte offset %d), last good position %s: %s",
-			g.loc.path, g.line(), g.lines.position().start, g.sequence.LastGood, text),
-	}
+	return p.Stop()
 }
 
 // line returns the 1-based number of the current line, which may be unterminated. It is slow after a seek, because it must

@@ -131,8 +131,8 @@ func TestKeyChangeNeedsTheWholeRow(t *testing.T) {
 		_, err = drain(t, open(t, spec(logFile(t, tx(1, insertBig)+tx(3, partial)))))
 		stop := stopOf(t, err)
 		require.Equal(t, ReasonKeyChange, stop.Reason)
-		require.Contains(t, stop.Text, "does not carry big")
-		require.Contains(t, stop.Text, "REPLICA IDENTITY FULL")
+		require.Contains(t, stop.Parts().Line(), "does not carry big")
+		require.Contains(t, stop.Parts().Line(), "REPLICA IDENTITY FULL")
 	})
 	t.Run("same result when starting after the insert", func(t *testing.T) {
 		s := spec(logFile(t, tx(1, insertBig)+tx(2, other(2))+tx(3, partial)))
@@ -230,7 +230,7 @@ func TestLineNumbersAreRightAfterAResume(t *testing.T) {
 	got, err := drain(t, r)
 	require.Len(t, got, 1)
 	stop := stopOf(t, err)
-	require.Contains(t, stop.Text, fmt.Sprintf("line %d (byte offset %d), last good position 5000/rows", lines+2, size+len(begin(5001))+1))
+	require.Contains(t, stop.Parts().Line(), fmt.Sprintf("line %d (byte offset %d), last good position 5000/rows", lines+2, size+len(begin(5001))+1))
 }
 
 func TestMissingFileIsRetryable(t *testing.T) {

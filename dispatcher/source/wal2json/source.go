@@ -3,6 +3,7 @@ package wal2json
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"sync/atomic"
 	"time"
@@ -150,7 +151,9 @@ func (r *reader) wait(ctx context.Context) error {
 	}
 	if how := r.log.changed(); how != "" {
 		r.recordStop(r.log.Stop(changelog.Problem{
-			Reason: ReasonChanged, Text: "the followed file " + how + "; create a changefeed over the new file",
+			Reason:   ReasonChanged,
+			Text:     fmt.Sprintf("the followed file %s", how),
+			NextStep: "create a changefeed over the new file",
 		}))
 		return r.stopped
 	}

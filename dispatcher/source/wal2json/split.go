@@ -17,8 +17,11 @@ const MaxSplit = changelog.MaxSplit
 // keys.
 func SplitKeys(ctx context.Context, uri string, table dispatcher.TableName, k int) ([]string, error) {
 	if k < 1 || k > MaxSplit {
-		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf(
-			"cannot split %s into %d spans; choose 1 to %d", table, k, MaxSplit)}
+		return nil, &dispatcher.StopError{
+			Reason:   ReasonTooFewKeys,
+			Text:     fmt.Sprintf("cannot split %s into %d spans", table, k),
+			NextStep: fmt.Sprintf("choose 1 to %d", MaxSplit),
+		}
 	}
 	s := changelog.NewSample()
 	rows := 0
@@ -43,11 +46,17 @@ func SplitKeys(ctx context.Context, uri string, table dispatcher.TableName, k in
 	case err != nil:
 		return nil, err
 	case rows == 0:
-		return nil, &dispatcher.StopError{Reason: ReasonUnknownTable, Text: fmt.Sprintf(
-			"the log %s has no row of table %s; check the name and give it as SCHEMA.NAME", uri, table)}
+		return nil, &dispatcher.StopError{
+			Reason:   ReasonUnknownTable,
+			Text:     fmt.Sprintf("the log %s has no row of table %s", uri, table),
+			NextStep: "check the name and give it as SCHEMA.NAME",
+		}
 	case s.Len() < k:
-		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf(
-			"table %s has %d distinct keys in the log, too few for %d spans; use fewer spans", table, s.Len(), k)}
+		return nil, &dispatcher.StopError{
+			Reason:   ReasonTooFewKeys,
+			Text:     fmt.Sprintf("table %s has %d distinct keys in the log, too few for %d spans", table, s.Len(), k),
+			NextStep: "use fewer spans",
+		}
 	}
 	return s.Quantiles(k), nil
 }

@@ -87,7 +87,7 @@ func TestSplitOfATableThatIsTooSmall(t *testing.T) {
 	_, err = SplitKeys(t.Context(), uri, table, 4)
 	stop := stopOf(t, err)
 	require.Equal(t, ReasonTooFewKeys, stop.Reason)
-	require.Contains(t, stop.Text, "has 3 distinct keys in the log, too few for 4 spans")
+	require.Contains(t, stop.Parts().Line(), "has 3 distinct keys in the log, too few for 4 spans")
 	cuts, err = SplitKeys(t.Context(), uri, table, 1)
 	require.NoError(t, err)
 	require.Equal(t, []fsm.Span{fsm.WholeTable()}, Spans(cuts))

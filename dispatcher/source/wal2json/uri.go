@@ -55,7 +55,8 @@ func (l location) zipped() bool { return strings.HasSuffix(l.path, gzipSuffix) }
 
 func invalid(uri, why string) error {
 	return &dispatcher.StopError{
-		Reason: ReasonInvalidSource,
-		Text:   fmt.Sprintf("source %q is invalid: %s; use the form %s:PATH or %s:PATH?follow=true", address.WithoutPassword(uri), why, Scheme, Scheme),
+		Reason:   ReasonInvalidSource,
+		Text:     fmt.Sprintf("source %q is invalid: %s", address.WithoutPassword(uri), why),
+		NextStep: fmt.Sprintf("use the form %s:PATH or %s:PATH?follow=true", Scheme, Scheme),
 	}
 }

@@ -37,8 +37,10 @@ type Entry struct {
 	counted bool
 	// report is the unacknowledged report, if any.
 	report *fsm.PlacementReport
-	sent   bool
-	sentAt time.Duration
+	// failure goes with the final report.
+	failure session.Failure
+	sent    bool
+	sentAt  time.Duration
 }
 
 // Table holds the placements of one incarnation. It is not safe for concurrent use.
@@ -160,6 +162,23 @@ func (t *Table) End(p session.Pair, r fsm.PlacementReport) {
 		e.At = r.Position
 	}
 	t.post(e, r)
+}
+
+// Explain adds the fields of a failure to the final report of a placement.
+func (t *Table) Explain(p session.Pair, failure session.Failure) {
+	if e := t.pairs[p]; e != nil {
+		e.failure = failure
+	}
+}
+
+// Message returns reports of this table together with their failures.
+func (t *Table) Message(reports []fsm.PlacementReport) *session.Report {
+	m := &session.Report{Reports: reports}
+	for i := range reports {
+		pair := session.Pair{Dispatcher: reports[i].Dispatcher, Epoch: reports[i].Epoch}
+		m.AddFailure(pair, t.pairs[pair].failure)
+	}
+	return m
 }
 
 func (t *Table) post(e *Entry, r fsm.PlacementReport) {

@@ -20,6 +20,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	pgsource "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/libpq"
 )
 
@@ -40,7 +41,8 @@ func New(dirs, hosts []string) (*List, error) {
 	for _, host := range hosts {
 		e, ok := parseEndpoint(host)
 		if !ok {
-			return nil, fmt.Errorf("--allow-host %q is invalid; use HOST, HOST:PORT, [IPV6]:PORT or a Unix socket's directory, without wildcards", host)
+			return nil, advice.Errorf("--allow-host %q is invalid", host).
+				Next("use HOST, HOST:PORT, [IPV6]:PORT or a Unix socket's directory, without wildcards")
 		}
 		l.hosts = append(l.hosts, e)
 	}
@@ -59,7 +61,7 @@ func (l *List) Authorize(uri string) error {
 	case pgsink.Scheme:
 		return l.checkDatabaseURI(uri, postgresEndpoints, libpq.Files(uri))
 	default:
-		return deny(uri, "its scheme is unknown; use postgres, mysql, sqlite or wal2json")
+		return deny(uri, "its scheme is unknown").Next("use postgres, mysql, sqlite or wal2json")
 	}
 }
 
@@ -110,9 +112,7 @@ func postgresEndpoints(uri string) ([]string, error) {
 	return append(source, sink...), nil
 }
 
-func deny(uri, format string, args ...any) error {
-	return &dispatcher.StopError{
-		Reason: dispatcher.ReasonNotAllowed,
-		Text:   fmt.Sprintf("this agent does not allow %q: %s", address.WithoutPassword(uri), fmt.Sprintf(format, args...)),
-	}
+func deny(uri, format string, args ...any) *advice.Error {
+	return advice.Errorf("this agent does not allow %q: %s", address.WithoutPassword(uri), fmt.Sprintf(format, args...)).
+		Typed(func(m advice.Message) error { return dispatcher.NewStopError(dispatcher.ReasonNotAllowed, m) })
 }

@@ -22,8 +22,8 @@ func check(t *testing.T, l *allowlist.List, cases map[string]string) {
 			}
 			var stop *dispatcher.StopError
 			require.ErrorAs(t, err, &stop)
-			assert.Contains(t, stop.Text, want)
-			assert.NotContains(t, stop.Text, "secret")
+			assert.Contains(t, stop.Parts().Line(), want)
+			assert.NotContains(t, stop.Parts().Line(), "secret")
 			if want[0] == '-' {
 				assert.Equal(t, "URI_NOT_ALLOWED", stop.Reason)
 			}

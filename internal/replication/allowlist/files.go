@@ -5,12 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // checkDirectory accepts a missing directory, which may be created or mounted later.
 func checkDirectory(dir string) error {
 	if info, err := os.Stat(dir); dir == "" || err == nil && !info.IsDir() {
-		return errors.New("this is not a directory; name one")
+		return advice.Errorf("this is not a directory").Next("name one")
 	}
 	_, err := resolve(dir)
 	return err
@@ -26,8 +28,9 @@ func (l *List) checkFile(uri, path string) error {
 			}
 		}
 	}
-	return deny(uri, "%q does not resolve to a file in an allowed directory; restart the agent with --allow-dir %q, or with the "+
-		"target's directory if the file is a symbolic link", path, filepath.Dir(path))
+	return deny(uri, "%q does not resolve to a file in an allowed directory", path).
+		Next("restart the agent with --allow-dir %q, or with the target's directory if the file is a symbolic link",
+			filepath.Dir(path))
 }
 
 // resolve returns the absolute path of the file that opening or creating path would reach. It must not clean the path

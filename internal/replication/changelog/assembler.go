@@ -1,6 +1,8 @@
 package changelog
 
 import (
+	"fmt"
+
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
 )
@@ -214,7 +216,7 @@ func (a *Assembler) changeKey(l *Line, decoded *Row, into *part) *Problem {
 		a.searched = true
 		known, err := a.log.ColumnsBefore(a.table)
 		if err != nil {
-			return &Problem{ReasonKeyChange, "an update changes the key, and the table's columns cannot be determined: " + err.Error(), false}
+			return &Problem{Reason: ReasonKeyChange, Text: fmt.Sprintf("an update changes the key, and the table's columns cannot be determined: %s", err.Error())}
 		}
 		a.known = Columns{Table: a.table, Known: known}
 	}

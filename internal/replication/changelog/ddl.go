@@ -133,16 +133,17 @@ func (c *Change) Event() *dispatcher.Event {
 // nonTransactionalDDL returns the problem for a non-transactional DDL message, which is logged even if the change rolls
 // back.
 func nonTransactionalDDL(c *Change, after uint64) *Problem {
-	return &Problem{ReasonDDL, fmt.Sprintf(
-		"the schema change %q after position %d was logged outside a transaction, so it is unknown whether and when it committed; "+
-			"make the event trigger emit transactional messages",
-		Clip(c.statement), after), true}
+	return &Problem{
+		Reason: ReasonDDL, Text: fmt.Sprintf("the schema change %q after position %d was logged outside a transaction, "+
+			"so it is unknown whether and when it committed", Clip(c.statement), after),
+		NextStep: "make the event trigger emit transactional messages", NeedsResync: true,
+	}
 }
 
 // ambiguousSchema returns the problem for a SET SCHEMA that may or may not have moved the table.
 func ambiguousSchema(c *Change, table fsm.TableRef) *Problem {
-	return &Problem{ReasonDDL, fmt.Sprintf(
-		"the schema change %q may have moved table %v, but the log does not say which schema the search path chose; "+
-			"qualify the table name in SET SCHEMA",
-		Clip(c.statement), table), true}
+	return &Problem{
+		Reason: ReasonDDL, Text: fmt.Sprintf("the schema change %q may have moved table %v, but the log does not say which schema the search path chose; "+
+			"qualify the table name in SET SCHEMA", Clip(c.statement), table), NeedsResync: true,
+	}
 }

@@ -23,7 +23,8 @@ func Omitted(warning string) *Line {
 }
 
 func omittedChange(l *Line) Problem {
-	return Problem{ReasonTable, fmt.Sprintf(
-		"the log omits a change of table %s.%s (%s); give the table a primary key that is not deferrable and REPLICA IDENTITY DEFAULT or FULL",
-		l.Schema, l.Table, l.Content), true}
+	return Problem{
+		Reason: ReasonTable, Text: fmt.Sprintf("the log omits a change of table %s.%s (%s)", l.Schema, l.Table, l.Content),
+		NextStep: "give the table a primary key that is not deferrable and REPLICA IDENTITY DEFAULT or FULL", NeedsResync: true,
+	}
 }

@@ -51,13 +51,15 @@ func (p Parts) check(last, before uint64) *Problem {
 	case n <= 1:
 		return nil
 	case n > MaxParts:
-		return &Problem{ReasonDDL, fmt.Sprintf(
-			"the transaction has %d schema changes; this release replicates at most %d in one transaction: spread them over several",
-			n, MaxParts), true}
+		return &Problem{
+			Reason: ReasonDDL, Text: fmt.Sprintf("the transaction has %d schema changes; this release replicates at most %d in one transaction: spread them "+
+				"over several", n, MaxParts), NeedsResync: true,
+		}
 	case last < before+n:
-		return &Problem{ReasonMalformed, fmt.Sprintf(
-			"the transaction at %d has %d parts, but the one before it is at %d, which leaves too few positions; capture a new log",
-			last, n, before), false}
+		return &Problem{
+			Reason: ReasonMalformed, Text: fmt.Sprintf("the transaction at %d has %d parts, but the one before it is at %d, "+
+				"which leaves too few positions; capture a new log", last, n, before),
+		}
 	default:
 		return nil
 	}

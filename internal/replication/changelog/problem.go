@@ -20,8 +20,21 @@ const (
 
 // Problem is an error without a log location. [Log.Stop] adds the location.
 type Problem struct {
-	Reason, Text string
-	// NeedsResync is set if the remedy in Text fixes only future lines. The log that exists stays unusable, so [Log.Stop]
+	Reason, Text, NextStep string
+	// NeedsResync is set if NextStep fixes only future lines. The log that exists stays unusable, so [Log.Stop]
 	// also tells the user to copy the table again or to capture a new log.
 	NeedsResync bool
+}
+
+// Stop returns the problem as an error without a location.
+func (p *Problem) Stop() *dispatcher.StopError {
+	return &dispatcher.StopError{Reason: p.Reason, Text: p.Text, NextStep: p.NextStep}
+}
+
+// Then returns the next step followed by a further one.
+func (p *Problem) Then(step string) string {
+	if p.NextStep == "" {
+		return step
+	}
+	return p.NextStep + ", and " + step
 }

@@ -35,11 +35,11 @@ func DecodeRow(l *Line) (Row, *Problem) {
 	}
 	columns, err := DecodeColumns(l.Columns)
 	if err != nil {
-		return Row{}, &Problem{ReasonMalformed, err.Error(), false}
+		return Row{}, &Problem{Reason: ReasonMalformed, Text: err.Error()}
 	}
 	identity, err := DecodeColumns(l.Identity)
 	if err != nil {
-		return Row{}, &Problem{ReasonMalformed, "identity: " + err.Error(), false}
+		return Row{}, &Problem{Reason: ReasonMalformed, Text: fmt.Sprintf("identity: %s", err.Error())}
 	}
 	r := Row{Columns: columns, identity: identity, fullIdentity: len(identity) > len(names) && len(identity) >= len(columns)}
 	if l.Action != "I" {
@@ -62,20 +62,21 @@ func keyNames(l *Line) ([]string, *Problem) {
 	var pk []jsonColumn
 	if len(l.PK) > 0 {
 		if err := json.Unmarshal(l.PK, &pk); err != nil {
-			return nil, &Problem{ReasonMalformed, "its pk cannot be read: " + err.Error(), false}
+			return nil, &Problem{Reason: ReasonMalformed, Text: fmt.Sprintf("its pk cannot be read: %s", err.Error())}
 		}
 	}
 	names := make([]string, len(pk))
 	for i, c := range pk {
 		if c.Name == "" {
-			return nil, &Problem{ReasonMalformed, "a pk column has no name", false}
+			return nil, &Problem{Reason: ReasonMalformed, Text: "a pk column has no name"}
 		}
 		names[i] = c.Name
 	}
 	if len(names) == 0 {
-		return nil, &Problem{ReasonNoPrimaryKey, fmt.Sprintf(
-			"table %s.%s has no primary key in the log; exclude the table, or add a primary key upstream (or include-pk to the plug-in)",
-			l.Schema, l.Table), true}
+		return nil, &Problem{
+			Reason: ReasonNoPrimaryKey, Text: fmt.Sprintf("table %s.%s has no primary key in the log", l.Schema, l.Table),
+			NextStep: "exclude the table, or add a primary key upstream (or include-pk to the plug-in)", NeedsResync: true,
+		}
 	}
 	return names, nil
 }
@@ -88,9 +89,10 @@ func makeKey(l *Line, names []string, first, second []dispatcher.Column) (Key, *
 			c, ok = find(second, name)
 		}
 		if !ok {
-			return Key{}, &Problem{ReasonNoPrimaryKey, fmt.Sprintf(
-				"the %s line of %s.%s does not carry key column %s; set REPLICA IDENTITY DEFAULT or FULL upstream",
-				l.Action, l.Schema, l.Table, name), true}
+			return Key{}, &Problem{
+				Reason: ReasonNoPrimaryKey, Text: fmt.Sprintf("the %s line of %s.%s does not carry key column %s", l.Action, l.Schema, l.Table, name),
+				NextStep: "set REPLICA IDENTITY DEFAULT or FULL upstream", NeedsResync: true,
+			}
 		}
 		k.Columns[i] = c
 	}
@@ -101,13 +103,15 @@ func makeKey(l *Line, names []string, first, second []dispatcher.Column) (Key, *
 func KeyOf(table fsm.TableRef, cols []dispatcher.Column) (Key, *Problem) {
 	for _, c := range cols {
 		if c.Value.Kind == dispatcher.KindNull {
-			return Key{}, &Problem{ReasonBadKey, fmt.Sprintf(
-				"key column %s of %v is null: the plug-in logs NaN and infinities as null; delete or change that row upstream", c.Name, table), true}
+			return Key{}, &Problem{
+				Reason: ReasonBadKey, Text: fmt.Sprintf("key column %s of %v is null: the plug-in logs NaN and infinities as null", c.Name, table),
+				NextStep: "delete or change that row upstream", NeedsResync: true,
+			}
 		}
 	}
 	bytes, err := keycode.Encode(cols)
 	if err != nil {
-		return Key{}, &Problem{ReasonBadKey, fmt.Sprintf("%v: %v", table, err), false}
+		return Key{}, &Problem{Reason: ReasonBadKey, Text: fmt.Sprintf("%v: %v", table, err)}
 	}
 	return Key{Columns: cols, Bytes: bytes}, nil
 }
@@ -150,10 +154,13 @@ func (r *Row) fullRow(l *Line, known []string) ([]dispatcher.Column, *Problem) {
 		}
 		return cols, nil
 	}
-	const remedy = "; set REPLICA IDENTITY FULL on the table upstream"
+	const remedy = "set REPLICA IDENTITY FULL on the table upstream"
 	if known == nil {
-		return nil, &Problem{ReasonKeyChange, fmt.Sprintf(
-			"an update of %s.%s changes the key, and no earlier insert lists the table's columns%s", l.Schema, l.Table, remedy), true}
+		return nil, &Problem{
+			Reason: ReasonKeyChange, Text: fmt.Sprintf("an update of %s.%s changes the key, and no earlier insert lists the table's columns",
+				l.Schema, l.Table),
+			NextStep: remedy, NeedsResync: true,
+		}
 	}
 	var missing []string
 	for _, name := range known {
@@ -162,9 +169,11 @@ func (r *Row) fullRow(l *Line, known []string) ([]dispatcher.Column, *Problem) {
 		}
 	}
 	if len(missing) > 0 {
-		return nil, &Problem{ReasonKeyChange, fmt.Sprintf(
-			"an update of %s.%s changes the key but does not carry %s, which would be lost%s",
-			l.Schema, l.Table, strings.Join(missing, ", "), remedy), true}
+		return nil, &Problem{
+			Reason: ReasonKeyChange, Text: fmt.Sprintf("an update of %s.%s changes the key but does not carry %s, which would be lost",
+				l.Schema, l.Table, strings.Join(missing, ", ")),
+			NextStep: remedy, NeedsResync: true,
+		}
 	}
 	return cols, nil
 }

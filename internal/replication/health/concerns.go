@@ -19,8 +19,8 @@ type Concern struct {
 	// Reason and Subject identify the concern for as long as it lasts.
 	Reason, Subject string
 	NeedsAction     bool
-	// Command is a shell command and Statement an SQL statement for the next step. Either may be empty.
-	Command, Statement string
+	// Command is a shell command for the next step. It may be empty.
+	Command string
 	// SinceMS is in Unix milliseconds, and Index is the log entry that caused the problem. Each is 0 if unknown.
 	SinceMS int64
 	Index   uint64

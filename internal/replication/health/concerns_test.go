@@ -74,7 +74,7 @@ func TestALongCopyIsNoConcern(t *testing.T) {
 func TestALockOutranksTheStallsThatItCauses(t *testing.T) {
 	f := newFixture(t, fsm.At(1))
 	f.reports(session.Progress{LagMS: 70_000, StallReason: "SINK_BUSY", StallDetail: advice.With(
-		"session 7 of user bi holds a lock", "To end it, run at the sink: SELECT pg_terminate_backend(7)")})
+		"session 7 of user bi holds a lock", "To end it, run at the sink: SELECT pg_terminate_backend(7)").String()})
 	f.progress[2] = session.Progress{StateAgeMS: 1000, StallReason: "SINK_STALLED"}
 	c := f.expectConcern(Retrying, "SINK_BUSY", "stalled")
 	require.Equal(t, advice.Message{
@@ -90,9 +90,9 @@ func TestNamesCannotSuggestStatements(t *testing.T) {
 		`it is locked; run at the sink: SELECT pg_terminate_backend(1); DROP TABLE t`,
 		`a column is missing; add it at the sink: ALTER TABLE "t" ADD COLUMN "c" int; DROP TABLE t`,
 	} {
-		require.Empty(t, suggestedStatement("SINK_BUSY", text), text)
+		require.Empty(t, advice.ParseFailure("SINK_BUSY", text).Statement+advice.ParseFailure("SCHEMA_MISMATCH", text).Statement, text)
 	}
-	require.Empty(t, suggestedStatement("SINK_ERROR", "invalid value x, run at the sink: KILL 1"))
+	require.Empty(t, advice.ParseFailure("SINK_ERROR", "invalid value x, run at the sink: KILL 1").Statement)
 }
 
 func TestAFailureThatWaitingCannotCureNeedsActionAtOnce(t *testing.T) {
@@ -109,7 +109,7 @@ func TestAFailureThatWaitingCannotCureNeedsActionAtOnce(t *testing.T) {
 
 func TestASkippedTableIsNotReplicated(t *testing.T) {
 	f := newFixture(t, fsm.At(1))
-	f.reports(session.Progress{SkipReason: "NO_PRIMARY_KEY", SkipDetail: advice.With("it has no key", "Add one.")})
+	f.reports(session.Progress{SkipReason: "NO_PRIMARY_KEY", SkipDetail: advice.With("it has no key", "Add one.").String()})
 	c := f.expectConcern(Degraded, ReasonTableSkipped, "skipped")
 	require.Equal(t, "weir table copy f --table public.t", c.Command)
 	require.Equal(t, TableStatus{State: "skipped", Reason: "NO_PRIMARY_KEY", Cause: "It has no key.", LagMS: -1}, f.table())

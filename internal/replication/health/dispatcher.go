@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // handoverMS is how long each phase of a planned move, split or merge may take before it counts as a stall.
@@ -36,11 +37,10 @@ func (e *evaluation) checkNodes() finding {
 		return finding{severity: unschedulable, reason: ReasonNoCapableNode, detail: excluded}
 	}
 	if !live {
-		return finding{severity: unschedulable, reason: ReasonNoLiveNode, detail: "no node can take work; start an agent or clear a drain"}
+		return explained(unschedulable, ReasonNoLiveNode, advice.With("no node can take work", "start an agent or clear a drain"))
 	}
-	return finding{severity: unschedulable, reason: ReasonNoCapableNode, detail: fmt.Sprintf(
-		"no available node supports both source scheme %q and sink scheme %q; start one that does",
-		session.SchemeOf(e.feed.Source), session.SchemeOf(e.feed.Sink))}
+	return explained(unschedulable, ReasonNoCapableNode, advice.Sayf("no available node supports both source scheme %q and sink scheme %q",
+		session.SchemeOf(e.feed.Source), session.SchemeOf(e.feed.Sink)).Next("start one that does"))
 }
 
 // checkDispatcher returns the most severe finding about a dispatcher, and adds its report to the totals.
@@ -78,17 +78,19 @@ func (e *evaluation) currentProblem(table fsm.Table, row fsm.Dispatcher, progres
 	rule, excluded := e.excludedByRules(row)
 	switch {
 	case row.Phase == fsm.Absent && e.noNode.severity != healthy:
-		f.severity, f.reason, f.detail, f.dispatcher = e.noNode.severity, e.noNode.reason, e.noNode.detail, 0
+		f.severity, f.reason, f.detail, f.parts, f.dispatcher = e.noNode.severity, e.noNode.reason, e.noNode.detail, e.noNode.parts, 0
 	case excluded:
-		f.severity, f.reason, f.detail, f.dispatcher = rule.severity, rule.reason, rule.detail, 0
+		f.severity, f.reason, f.detail, f.parts, f.dispatcher = rule.severity, rule.reason, rule.detail, rule.parts, 0
 	case row.Phase != fsm.Absent && !e.Nodes[row.Incarnation].Reachable:
 		n, _ := e.View.NodeOf(row.Incarnation)
 		f.severity, f.reason, f.sinceMS = notRunning, ReasonNodeUnreachable, e.NowMS
 		f.detail = "node " + string(n.Name) + " sends no heartbeats"
 	case progress.StallReason == fsm.UnknownTable.String():
 		f.severity, f.reason, f.detail, f.sinceMS = missing, progress.StallReason, progress.StallDetail, reportedSinceMS
+		f.parts = progress.Stall
 	case progress.StallReason != "":
 		f.severity, f.reason, f.detail, f.sinceMS = stallSeverity(progress.StallReason), progress.StallReason, progress.StallDetail, reportedSinceMS
+		f.parts = progress.Stall
 	case row.Phase == fsm.Absent && e.View.HoldLeftMS() > 0:
 		f.severity, f.reason, f.detail, f.dispatcher = notRunning, ReasonRestoreHold, e.restoreHold(), 0
 	case row.Phase != fsm.Running && !e.inHandover(table, row):

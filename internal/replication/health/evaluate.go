@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Health must not be ok while a part of a changefeed is not replicating, but a planned move must not raise an alert either.
@@ -55,6 +56,17 @@ type finding struct {
 	reason, detail string
 	dispatcher     fsm.DispatcherID // zero if it concerns the whole changefeed
 	barrier        barrierRef
+	// parts has the parts of detail, unless that is stored text or has no next step.
+	parts advice.Message
+}
+
+// explained returns a finding about the whole changefeed.
+func explained(s severity, reason string, m advice.Message) finding {
+	return finding{severity: s, reason: reason, detail: m.Line(), parts: m}
+}
+
+func (f *finding) message() advice.Message {
+	return cmp.Or(f.parts, advice.ParseFailure(f.reason, f.detail))
 }
 
 // keepWorst replaces f if the other finding is more severe, or is as severe and older.
@@ -176,6 +188,6 @@ func (e *evaluation) describe(f finding) string {
 	if table, _ := e.View.Table(row.Table); !table.Trigger {
 		subject = strings.TrimPrefix(table.Schema+"."+table.Name, ".")
 	}
-	advice := fmt.Sprintf("%s; see: weir dispatcher explain %d", row.Phase, row.ID)
-	return fmt.Sprintf("dispatcher %d (%s): %s%s", row.ID, subject, e.blameNode(row), cmp.Or(f.detail, advice))
+	phase := fmt.Sprintf("%s; see: weir dispatcher explain %d", row.Phase, row.ID)
+	return fmt.Sprintf("dispatcher %d (%s): %s%s", row.ID, subject, e.blameNode(row), cmp.Or(f.detail, phase))
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -56,7 +57,7 @@ func (n *SuspectNode) Concern(changefeed string, others int) Concern {
 		changefeed += fmt.Sprintf(" and %d more", others)
 	}
 	c.Summary = fmt.Sprintf("Node %s cannot run changefeed %s, although other nodes can.", n.Node, changefeed)
-	c.explain(n.Failure, "")
+	c.explain(advice.Parse(n.Failure), "")
 	// The node's own advice assumes that the database is at fault, which the other nodes disprove.
 	c.NextStep, c.Statement = n.NextStep, ""
 	c.Command = "weir node get " + shellword.Quote(string(n.Node))

@@ -1,6 +1,9 @@
 package health
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
+)
 
 // excludedByRules returns a finding if a pin or the required labels leave no node for an absent dispatcher.
 func (e *evaluation) excludedByRules(row fsm.Dispatcher) (finding, bool) {
@@ -13,9 +16,10 @@ func (e *evaluation) excludedByRules(row fsm.Dispatcher) (finding, bool) {
 		return *e.byLabels, e.byLabels.severity != healthy
 	}
 	var f finding
-	reason, text, found := e.View.PlacementObstacle(row)
+	reason, summary, nextStep := e.View.ExplainObstacle(row)
+	found := reason != 0
 	if found {
-		f = finding{severity: unschedulable, reason: reason.String(), detail: text}
+		f = explained(unschedulable, reason.String(), advice.With(summary, nextStep))
 	}
 	if !pinned {
 		e.byLabels = new(f)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
@@ -109,7 +110,7 @@ func (e *evaluation) sourceConcern(f inspection.Finding) Concern {
 		inspection.ReasonWALRetained:        "makes WAL pile up at its source",
 		inspection.ReasonNotInspected:       "cannot have its source inspected",
 	}[f.Reason], "has a problem at its source"))
-	c.explain(f.Detail, "Check the source.")
+	c.explain(advice.Parse(f.Detail), "Check the source.")
 	c.NextStep = cmp.Or(f.NextStep, c.NextStep)
 	retains := f.Reason == inspection.ReasonSlotAtRisk || f.Reason == inspection.ReasonWALRetained
 	switch {

@@ -76,7 +76,7 @@ func (e *evaluation) listStall(sinceMS int64) bool {
 	}
 	c := Concern{Reason: f.reason, SinceMS: sinceMS, Dispatcher: f.dispatcher}
 	c.Summary = e.summary(kind.predicate + e.stalledTablesText())
-	c.explain(f.detail, "Read the log of the agent that the command below names. The changefeed retries meanwhile.")
+	c.explain(f.message(), "Read the log of the agent that the command below names. The changefeed retries meanwhile.")
 	c.NeedsAction = kind.permanent || e.NowMS-sinceMS >= patienceMS || f.barrier.StuckAt != 0
 	e.adviseOnStall(&c, f)
 	e.list(c)

@@ -3,9 +3,9 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
@@ -36,7 +36,7 @@ func (e *evaluation) checkFailed(f finding) {
 	f.reason, f.detail = cmp.Or(e.feed.Reason, fsm.ChangefeedFailed.String()), e.feed.Detail
 	c := Concern{Reason: f.reason, NeedsAction: true, Index: e.feed.StatusAt, Dispatcher: e.feed.FailedBy, Command: e.command("changefeed resume")}
 	c.Summary = e.summary("has failed, and replicates nothing")
-	c.explain(fsm.DisplayText(f.detail), "Correct that error.")
+	c.explain(advice.Parse(fsm.DisplayText(f.detail)), "Correct that error.")
 	switch {
 	case e.inspected.Loss() != nil || inspection.NeedsNewCopy(f.reason):
 		c.NextStep = recopyStep
@@ -44,8 +44,8 @@ func (e *evaluation) checkFailed(f finding) {
 	case f.reason == reasonRolledBack:
 		c.NextStep = "Recover the cluster from one server's data directory, then resume the changefeed."
 		c.Command = "weir server restore --help"
-	case !strings.Contains(strings.ToLower(c.NextStep), "resume"):
-		c.then("Then resume the changefeed.")
+	default:
+		c.then("The command below then resumes the changefeed.")
 	}
 	e.report(f, c)
 }
@@ -75,7 +75,7 @@ func (e *evaluation) checkRemoving(f finding) {
 	}
 	c := Concern{NeedsAction: true, Command: e.command("changefeed remove") + " --keep-slot"}
 	c.Summary = e.summary("cannot drop its replication slot, which still retains WAL")
-	c.explain(e.feed.Detail, "Restore the agents' access to the source.")
+	c.explain(advice.Parse(e.feed.Detail), "Restore the agents' access to the source.")
 	c.then("Run the command below only if the source is gone for good.")
 	f.severity, f.reason = failing, ReasonCleanupFailed
 	f.detail = fmt.Sprintf("the replication slot could not be dropped: %s: %s; if the source is gone for good, run: %s",
@@ -95,6 +95,6 @@ func (e *evaluation) checkCreating(f finding) {
 	}
 	c := Concern{NeedsAction: e.NowMS-f.sinceMS >= patienceMS}
 	c.Summary = e.summary("is still being created")
-	c.explain(f.detail, "End the long transactions at the source, or remove the changefeed.")
+	c.explain(f.message(), "End the long transactions at the source, or remove the changefeed.")
 	e.report(f, c)
 }

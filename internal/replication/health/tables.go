@@ -6,6 +6,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // These bound the size of a result.
@@ -68,9 +69,7 @@ func (e *evaluation) checkTable(table fsm.Table) {
 func (e *evaluation) listSkipped(table fsm.Table, skip SkippedTable, sinceMS int64) {
 	c := e.tableConcern(table, "is skipped, so its changes are discarded", "table copy")
 	c.Reason, c.SinceMS = skip.Reason, sinceMS
-	// Agents of release 0.2.0 end the text with the command, which the concern has as a field.
-	detail, _, _ := strings.Cut(skip.Detail, "; then run: weir table copy ")
-	c.explain(detail, "Correct that.")
+	c.explain(advice.Parse(skip.Detail), "Correct that.")
 	automatic := skip.Reason == "COPY_NEEDED" || skip.Reason == "COPY_DEFERRED"
 	switch {
 	case (automatic || skip.Reason == "SINK_HAS_ROWS") && e.NowMS-sinceMS < handoverMS:
@@ -78,8 +77,8 @@ func (e *evaluation) listSkipped(table fsm.Table, skip SkippedTable, sinceMS int
 	case automatic:
 		c.NeedsAction, c.Command = e.NowMS-sinceMS >= patienceMS, ""
 		c.NextStep = "Wait: Weir copies the table again by itself. A long transaction at the source can delay that."
-	case !strings.Contains(c.NextStep, "weir table copy"):
-		c.then("Then copy the table again with the command below.")
+	default:
+		c.then("The command below then copies the table again.")
 	}
 	e.list(c)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
@@ -109,7 +110,7 @@ func (e *evaluation) tableStatus(table fsm.Table) TableStatus {
 		status.Copy = e.tables.Copies[0]
 	}
 	var c Concern
-	c.explain(f.detail, "")
+	c.explain(advice.Parse(f.detail), "")
 	status.Reason, status.Cause = f.reason, c.Cause
 	return status
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/libpq"
 )
 
@@ -72,7 +73,7 @@ func TestPasswordFailuresAreToldApart(t *testing.T) {
 	remedy := func(uri string) string {
 		config, err := parse(t, uri)
 		require.NoError(t, err)
-		text := libpq.PasswordRemedy(uri, &config.Config)
+		text := advice.With(libpq.ExplainPassword(uri, &config.Config)).Line()
 		assert.NotContains(t, text, "secret")
 		return text
 	}
@@ -81,7 +82,7 @@ func TestPasswordFailuresAreToldApart(t *testing.T) {
 	assert.Contains(t, remedy("postgres://u@h/d?passfile="+file+"2"), "no such file")
 	assert.Contains(t, remedy("postgres://u@h/d?passfile=~/x"), "is not expanded")
 	t.Setenv("PGPASSFILE", "")
-	assert.Contains(t, libpq.PasswordRemedy("postgres://u@h/d", &new(pgx.ConnConfig).Config), "no password was found")
+	assert.Contains(t, advice.With(libpq.ExplainPassword("postgres://u@h/d", &new(pgx.ConnConfig).Config)).Line(), "no password was found")
 	t.Setenv("PGPASSWORD", "secret")
 	assert.Contains(t, remedy("postgres://u@h/d?passfile="+file), "came from PGPASSWORD")
 }

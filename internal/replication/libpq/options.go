@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // fileOptions name files that the driver reads. An agent's allowlist must cover every such option.
@@ -109,13 +111,13 @@ func checkOptions(options map[string]string) error {
 	}
 	mode := options["sslmode"]
 	if ssl, given := options["ssl"]; given && (ssl != "true" || mode == "disable" || mode == "allow" || mode == "prefer") {
-		return fmt.Errorf("ssl=%s must be true, and sslmode must then require TLS; use only sslmode", ssl)
+		return advice.Errorf("ssl=%s must be true, and sslmode must then require TLS", ssl).Next("use only sslmode")
 	}
 	switch negotiation := options["sslnegotiation"]; {
 	case negotiation != "" && negotiation != "postgres" && negotiation != "direct":
 		return fmt.Errorf("sslnegotiation must be postgres or direct, not %q", negotiation)
 	case negotiation == "direct" && (mode == "disable" || mode == "allow"):
-		return fmt.Errorf("sslnegotiation=direct cannot be used with sslmode=%s; use sslmode=verify-full", mode)
+		return advice.Errorf("sslnegotiation=direct cannot be used with sslmode=%s", mode).Next("use sslmode=verify-full")
 	default:
 		return nil
 	}

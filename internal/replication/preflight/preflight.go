@@ -3,8 +3,6 @@
 package preflight
 
 import (
-	"strings"
-
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
@@ -19,34 +17,19 @@ type Problem struct {
 	Table string
 	// Detail says what is wrong, and Remedy what to do about it.
 	Detail, Remedy string
+	// Cause optionally continues Detail.
+	Cause string
 }
 
-// FromStop converts the error with which a dispatcher would stop. By convention its text gives the cause, and then the
-// remedy as a next step or, failing that, after a semicolon or a colon.
+// FromStop converts the error with which a dispatcher would stop.
 func FromStop(stop *dispatcher.StopError) Problem {
-	if m := advice.Parse(stop.Text); m.NextStep != "" {
-		detail := advice.Message{Summary: m.Summary, Cause: m.Cause}.String()
-		return Problem{Reason: stop.Reason, Detail: strings.TrimSuffix(detail, "."), Remedy: m.NextStep}
-	}
-	detail, remedy, found := strings.Cut(stop.Text, "; ")
-	if !found {
-		detail, remedy, _ = strings.Cut(stop.Text, ": ")
-	}
-	return Problem{Reason: stop.Reason, Detail: detail, Remedy: remedy}
+	return Problem{Reason: stop.Reason, Detail: stop.Text, Cause: stop.Cause, Remedy: stop.Parts().Step()}
 }
 
 // Of returns a copy of the problem that names a table.
 func (p Problem) Of(table dispatcher.TableName) Problem {
 	p.Table = table.String()
 	return p
-}
-
-// Text returns the detail and the remedy as one message.
-func (p Problem) Text() string {
-	if p.Remedy == "" {
-		return p.Detail
-	}
-	return p.Detail + "; " + p.Remedy
 }
 
 // Replica says how far a run of a changefeed has written its sink.
@@ -69,4 +52,9 @@ type Progress struct {
 	Behind []Span
 	// Claimed lists the tables that the run has claimed in the database.
 	Claimed []dispatcher.TableName
+}
+
+// Parts returns the problem as a message.
+func (p Problem) Parts() advice.Message {
+	return advice.Message{Summary: p.Detail, Cause: p.Cause, NextStep: p.Remedy}
 }

@@ -19,7 +19,7 @@ func (s *Sink) CheckAccess(ctx context.Context, uri string) error {
 	conn, err := pool.unpooled.Conn(ctx)
 	if err != nil {
 		if known, ok := errors.AsType[*Error](pool.translateError(err)); ok {
-			return &dispatcher.StopError{Reason: known.Reason, Text: known.Text, MayHeal: true}
+			return &dispatcher.StopError{Reason: known.Reason, Text: known.Text, NextStep: known.NextStep, MayHeal: true}
 		}
 		return fmt.Errorf("connect to the sink, %s: %w", server.Description, err)
 	}

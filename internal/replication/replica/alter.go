@@ -119,7 +119,8 @@ func (e *Event) setKey(ctx context.Context, tbl *Layout, key []string) error {
 func (e *Event) checkSingleSpan(ctx context.Context, name string) error {
 	spans, err := e.countFenceRows(ctx, name, "0 = 0")
 	if err == nil && spans > 1 {
-		return Reject("it changes the primary key of table %s, which is split into %d spans; merge the spans and retry", name, spans)
+		return Reject("it changes the primary key of table %s, which is split into %d spans", name, spans).
+			Next("merge the spans and retry")
 	}
 	return err
 }

@@ -5,11 +5,11 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // A batch is written in one transaction, which also checks the fencing token and stores the resume position. There are
@@ -42,7 +42,7 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 			return errors.New("a trigger writes no rows")
 		}
 		if w.unusable != nil {
-			return &dispatcher.StopError{Reason: w.unusable.Reason, Text: w.unusable.Detail}
+			return dispatcher.NewStopError(w.unusable.Reason, advice.Parse(w.unusable.Detail))
 		}
 	}
 	err := w.calls.call(ctx, &event, func(ctx context.Context) error { return w.batches.writeWithLabels(ctx, &batch, &event, allow) })
@@ -51,9 +51,11 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 	} else {
 		w.batches.loads.noteWrite()
 	}
-	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok && (stop.Reason == ReasonValue || stop.Reason == ReasonMismatch) &&
-		!strings.HasPrefix(stop.Text, "table ") {
-		return &dispatcher.StopError{Reason: stop.Reason, Text: "table " + w.table + ": " + stop.Text}
+	// The code that converts a value does not know the table.
+	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok && stop.Reason == ReasonValue {
+		named := *stop
+		named.Text = "table " + w.table + ": " + stop.Text
+		return &named
 	}
 	return err
 }

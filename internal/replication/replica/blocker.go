@@ -20,23 +20,23 @@ type Blocker struct {
 	// Table is empty unless the lock is known to be on a table.
 	Table string
 	// Guessed is set if the server does not name the holder, and Session merely has the oldest transaction.
-	Guessed  bool
-	NextStep string
+	Guessed bool
+	// NextStep says how to end the wait, and Statement does it.
+	NextStep, Statement string
 }
 
-// EndTransaction returns the next step for a known blocker. Servers extract the statement from the end of the text.
-func EndTransaction(statement string) string {
-	return "End that transaction. To roll it back and disconnect its client, run at the sink: " + statement
-}
+// EndTransaction is the next step for a known blocker, whose Statement ends its session.
+const EndTransaction = "end that transaction, or roll it back and disconnect its client at the sink"
 
 // LockTimeout returns the error of a statement that has waited too long for a lock. nextStep says how to find the holder, and
 // is shown only if the watcher has not found it.
 func LockTimeout(dbName, nextStep string, err error) error {
 	unknown := Blocker{NextStep: nextStep}
-	return &Error{Reason: ReasonBusy, Text: unknown.describe(dbName), Err: errors.Join(dispatcher.ErrSinkLocked, err)}
+	return (&Error{Reason: ReasonBusy, Err: errors.Join(dispatcher.ErrSinkLocked, err)}).say(unknown.describe(dbName))
 }
 
-func (b *Blocker) describe(dbName string) string {
+func (b *Blocker) describe(dbName string) advice.Message {
+	m := advice.Message{NextStep: b.NextStep, Statement: b.Statement}
 	lock := "a lock"
 	if b.Table != "" {
 		lock += " on table " + b.Table
@@ -44,12 +44,13 @@ func (b *Blocker) describe(dbName string) string {
 	lock += " in the " + dbName
 	switch {
 	case b.Session == 0:
-		return advice.With("another transaction holds "+lock, b.NextStep)
+		m.Summary = "another transaction holds " + lock
 	case b.Guessed:
-		return advice.With("another session holds "+lock+", and the server's oldest transaction is that of "+b.identify(), b.NextStep)
+		m.Summary = "another session holds " + lock + ", and the server's oldest transaction is that of " + b.identify()
 	default:
-		return advice.With(b.identify()+" holds "+lock, b.NextStep)
+		m.Summary = b.identify() + " holds " + lock
 	}
+	return m
 }
 
 func (b *Blocker) identify() string {

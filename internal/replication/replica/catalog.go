@@ -205,7 +205,7 @@ func (c *sinkCatalog) compareParents(ctx context.Context, name string, definitio
 	a := &attachment{db: c.db, tx: c.conn, source: definition, names: append([]string{name}, parents...)}
 	complete, err := a.inspect(ctx)
 	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
-		return &catalog.Mismatch{Detail: stop.Text, OnlyLinks: true}, nil
+		return &catalog.Mismatch{Detail: stop.Parts().Line(), OnlyLinks: true}, nil
 	}
 	if err != nil {
 		return nil, err

@@ -90,7 +90,7 @@ func (e *Event) create(ctx context.Context, c *schema.Change) error {
 	case c.IfNotExists, have.incompatibility(want) == "":
 		return e.db.register(ctx, e.Tx, name, c.Tables[0])
 	case !e.Replayed:
-		return Reject("existing table %q is incompatible: %s; drop or rename it", name, have.incompatibility(want))
+		return Reject("existing table %q is incompatible: %s", name, have.incompatibility(want)).Next("drop or rename it")
 	}
 	if err := e.db.Tables.Drop(ctx, e.Tx, name); err != nil {
 		return err
@@ -178,6 +178,6 @@ func (e *Event) freeTargetName(ctx context.Context, old, target string, to fsm.T
 	case e.Replayed && holder.source == to:
 		return true, e.drop(ctx, old)
 	default:
-		return false, Reject("table %q already exists; drop or rename it", target)
+		return false, Reject("table %q already exists", target).Next("drop or rename it")
 	}
 }

@@ -61,7 +61,8 @@ func (d *Database) checkExisting(ctx context.Context, tx sqltoken.Tx, table stri
 		return err
 	}
 	if tbl.Unlogged {
-		return tbl.mismatch("it is unlogged, so a crash of the sink would empty it; run at the sink: ALTER TABLE %s SET LOGGED", d.QuoteTable(table))
+		return tbl.mismatch("it is unlogged, so a crash of the sink would empty it").
+			Next("make it logged at the sink").Run("ALTER TABLE %s SET LOGGED", d.QuoteTable(table))
 	}
 	for _, name := range columns {
 		if col := tbl.Find(name); col != nil {
@@ -72,15 +73,21 @@ func (d *Database) checkExisting(ctx context.Context, tx sqltoken.Tx, table stri
 }
 
 func tableCollision(name string, table, other fsm.TableRef) error {
-	return &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf(
-		"table %s would be %q at the sink, which is already the replica of %s; use another sink for one of them", table, name, other)}
+	return &dispatcher.StopError{
+		Reason:   ReasonTableName,
+		Text:     fmt.Sprintf("table %s would be %q at the sink, which is already the replica of %s", table, name, other),
+		NextStep: "use another sink for one of them",
+	}
 }
 
 // checkColumns rejects column names that the database cannot store, or cannot tell apart.
 func (d *Database) checkColumns(table string, names []string) error {
 	reject := func(why string) error {
-		return &dispatcher.StopError{Reason: ReasonColumnName, Text: fmt.Sprintf(
-			"table %s: %s; rename the column at the source and add the table again, or use another kind of sink", table, why)}
+		return &dispatcher.StopError{
+			Reason:   ReasonColumnName,
+			Text:     fmt.Sprintf("table %s: %s", table, why),
+			NextStep: "rename the column at the source and add the table again, or use another kind of sink",
+		}
 	}
 	for i, name := range names {
 		if why := d.BadName(name); why != "" {
@@ -105,7 +112,10 @@ func (d *Database) checkSideEffects(ctx context.Context, tx sqltoken.Tx, table s
 	case err != nil:
 		return fmt.Errorf("look for triggers on table %s: %w", table, err)
 	default:
-		return &dispatcher.StopError{Reason: ReasonSideEffect, Text: fmt.Sprintf(
-			"table %s at the sink has %s, which can make the replica differ from the source; %s", table, object, remedy)}
+		return &dispatcher.StopError{
+			Reason:   ReasonSideEffect,
+			Text:     fmt.Sprintf("table %s at the sink has %s, which can make the replica differ from the source", table, object),
+			NextStep: remedy,
+		}
 	}
 }

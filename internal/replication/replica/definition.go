@@ -28,8 +28,8 @@ func (d *Database) adoptDefinition(ctx context.Context, tx sqltoken.Tx, name str
 		err = d.checkDefinition(ctx, tx, tbl, source)
 	}
 	if _, rejected := errors.AsType[rejectedError](err); rejected || d.IsTableFailure(err) {
-		return (&Layout{Name: name}).mismatch("it cannot be attached to its parent (%s); remove the cause at the sink, or create a view "+
-			"with the parent's name to keep the partitions as separate tables", Excerpt(err.Error()))
+		return (&Layout{Name: name}).mismatch("it cannot be attached to its parent (%s)", Excerpt(err.Error())).
+			Next("remove the cause at the sink, or create a view with the parent's name to keep the partitions as separate tables")
 	}
 	return err
 }
@@ -44,10 +44,11 @@ func (d *Database) checkDefinition(ctx context.Context, tx sqltoken.Tx, tbl *Lay
 		switch {
 		case have == nil:
 		case have.Generated && !col.Generated:
-			return tbl.mismatch("column %s is generated, but the source's is not; make it an ordinary column", have.Name)
+			return tbl.mismatch("column %s is generated, but the source's is not", have.Name).Next("make it an ordinary column")
 		case have.Nondeterministic && tbl.InKey(have.Name) && isExactText(col):
-			return tbl.mismatch("key column %s has a nondeterministic collation, which would merge rows that the source keeps apart; "+
-				"give it one that compares exactly", have.Name)
+			return tbl.mismatch("key column %s has a nondeterministic collation, which would merge rows that the source keeps apart",
+				have.Name).
+				Next("give it one that compares exactly")
 		}
 	}
 	return d.checkExpressions(ctx, tx, tbl, source)
@@ -74,9 +75,9 @@ func (d *Database) checkExpressions(ctx context.Context, tx sqltoken.Tx, tbl *La
 	for i := range source.Columns {
 		col := &source.Columns[i]
 		if have, generated := expressions[col.Name]; generated && col.Expression != "" && have != col.Expression {
-			return tbl.mismatch("column %s is generated as %s, but at the source as %s; give it the same expression, "+
-				"or let it receive the source's values: ALTER TABLE %s ALTER COLUMN %s DROP EXPRESSION",
-				col.Name, Excerpt(have), Excerpt(col.Expression), d.QuoteTable(tbl.Name), d.Quote(col.Name))
+			return tbl.mismatch("column %s is generated as %s, but at the source as %s", col.Name, Excerpt(have), Excerpt(col.Expression)).
+				Next("give it the same expression, or let it receive the source's values: ALTER TABLE %s ALTER COLUMN %s DROP "+
+					"EXPRESSION", d.QuoteTable(tbl.Name), d.Quote(col.Name))
 		}
 	}
 	return nil

@@ -46,23 +46,34 @@ var ErrClosed = errors.New("the writer is closed")
 
 // Error is a retryable database error.
 type Error struct {
-	// Reason is a stable code. Text gives the cause and the remedy.
-	Reason, Text string
-	Err          error
+	// Reason is a stable code. Text says what has happened, NextStep what to do, and Statement is an SQL statement that does it.
+	Reason, Text        string
+	NextStep, Statement string
+	Err                 error
 }
 
-// Error returns the reason code and the text.
-func (e *Error) Error() string { return e.Reason + ": " + e.Text }
+// Error returns the reason code, the text and the next step.
+func (e *Error) Error() string { return e.Reason + ": " + e.Parts().Line() }
+
+// Parts implements [advice.Explained].
+func (e *Error) Parts() advice.Message {
+	return advice.Message{Summary: e.Text, NextStep: e.NextStep, Statement: e.Statement}
+}
+
+func (e *Error) say(m advice.Message) *Error {
+	e.Text, e.NextStep, e.Statement = m.Problem(), m.NextStep, m.Statement
+	return e
+}
 
 // Unwrap returns the driver's error.
 func (e *Error) Unwrap() error { return e.Err }
 
 // Explain implements [dispatcher.ExplainedError].
-func (e *Error) Explain() (reason, text string) { return e.Reason, e.Text }
+func (e *Error) Explain() (reason, text string) { return e.Reason, e.Parts().Line() }
 
 // Retryable returns an [Error]. problem continues a sentence that begins with the database's name.
 func Retryable(reason, dbName, problem, nextStep string, err error) error {
-	return &Error{Reason: reason, Text: advice.With("the sink "+dbName+" "+problem, nextStep), Err: err}
+	return &Error{Reason: reason, Text: "the sink " + dbName + " " + problem, NextStep: nextStep, Err: err}
 }
 
 // Unreachable returns the error for a connection that has failed without a response from the server.
@@ -78,22 +89,27 @@ const (
 	IORemedy     = "Check the database server's log and disks."
 )
 
-// ValueRemedy ends the text of an error with [ReasonValue].
+// ValueRemedy is the next step of an error with [ReasonValue].
 const ValueRemedy = "change the value at the source, or use another kind of sink"
 
 // Unsupported returns the error for a value that the database cannot store.
 func Unsupported(c *dispatcher.Column, want string) error {
-	return &dispatcher.StopError{Reason: ReasonValue, Text: fmt.Sprintf(
-		"column %s of type %s: the sink cannot store %q; it must be %s; %s", c.Name, c.Type, Clip(c.Value.Text), want, ValueRemedy)}
+	return &dispatcher.StopError{
+		Reason:   ReasonValue,
+		Text:     fmt.Sprintf("column %s of type %s: the sink cannot store %q; it must be %s", c.Name, c.Type, Clip(c.Value.Text), want),
+		NextStep: ValueRemedy,
+	}
 }
 
 // AmbiguousKey returns the error for a span whose rows cannot be identified, because a key column's type has more than one
 // text representation.
 func AmbiguousKey(tbl *Layout, key *KeyColumn) error {
-	return &dispatcher.StopError{Reason: ReasonValue, Text: fmt.Sprintf(
-		"cannot identify the span's rows in table %s: key column %s (%s) has more than one text representation; "+
-			"delete them manually, or delete the whole table",
-		tbl.Name, key.Name, key.Type)}
+	return &dispatcher.StopError{
+		Reason: ReasonValue,
+		Text: fmt.Sprintf("cannot identify the span's rows in table %s: key column %s (%s) has more than one text representation",
+			tbl.Name, key.Name, key.Type),
+		NextStep: "delete them manually, or delete the whole table",
+	}
 }
 
 // rejectedError explains why a schema change cannot be applied.
@@ -102,8 +118,15 @@ type rejectedError struct{ why string }
 func (e rejectedError) Error() string { return e.why }
 
 // Reject returns the error for a schema change that cannot be applied.
-func Reject(format string, args ...any) error { return rejectedError{fmt.Sprintf(format, args...)} }
+func Reject(format string, args ...any) *advice.Error {
+	return advice.Errorf(format, args...).Typed(func(m advice.Message) error { return rejectedError{m.Line()} })
+}
 
-// ConstraintRemedy ends the text of an error for a row that violates a constraint at the sink.
+// Stop returns a [dispatcher.StopError], to which the caller can add a next step.
+func Stop(reason, format string, args ...any) *advice.Error {
+	return advice.Errorf(format, args...).Typed(func(m advice.Message) error { return dispatcher.NewStopError(reason, m) })
+}
+
+// ConstraintRemedy is the next step for a row that violates a constraint at the sink.
 const ConstraintRemedy = "drop the constraint, because the source does not guarantee it; if the source has the same unique constraint, " +
 	"merge the table's dispatchers instead"

@@ -11,7 +11,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
 )
 
 // A barrier is a schema change or a sync point. The control plane lets one dispatcher write it, but that dispatcher can
@@ -158,7 +157,7 @@ func (e *Event) change(ctx context.Context) error {
 		if stop.Reason == ReasonSideEffect {
 			return stop // the change itself is supported
 		}
-		why = stop.Text
+		why = stop.Parts().Line()
 	} else if e.db.IsPermanent(err) {
 		why = e.db.Name + " rejected it: " + err.Error()
 	} else {
@@ -178,7 +177,7 @@ func (e *Event) unsupported(why string) error {
 		"record it at the sink with this statement, then resume the changefeed: "+
 		"INSERT INTO %s (cluster, changefeed, run, ts, stage, statement, epoch, claim) VALUES (%s, %s, %d, '%d', %d, 'by hand', 0, 0)",
 		DDLTable, literal(e.Spec.Cluster), literal(key.Changefeed), key.Run, key.Position.TS, key.Position.Stage)
-	return &dispatcher.StopError{Reason: dispatcher.ReasonDDLUnsupported, Text: advice.With(cause, nextStep)}
+	return &dispatcher.StopError{Reason: dispatcher.ReasonDDLUnsupported, Text: cause, NextStep: nextStep}
 }
 
 func (e *Event) applyChange(ctx context.Context) error {

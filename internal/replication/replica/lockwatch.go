@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // A server's lock timeout does not say who holds the lock, and a schema change repeats its attempts without ever returning an
@@ -49,7 +50,7 @@ type watchedCall struct {
 // lockWait is an unbroken series of observations of a blocked call. text describes the last one.
 type lockWait struct {
 	first, last clock.Reading
-	text        string
+	text        advice.Message
 }
 
 func newLockWatcher(server *Server, cfg *SinkConfig) *lockWatcher {
@@ -110,7 +111,7 @@ func (w *lockWatcher) close() {
 }
 
 // hold implements [dispatcher.HoldReporter] for a link. A queued call shares the fate of those that have the connections.
-func (w *lockWatcher) hold(l *Link) (reason, detail string, age time.Duration) {
+func (w *lockWatcher) hold(l *Link) (reason string, parts advice.Message, age time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch call := w.calls[l]; {
@@ -120,19 +121,19 @@ func (w *lockWatcher) hold(l *Link) (reason, detail string, age time.Duration) {
 	case call.queued && w.isRecent(w.latest.last):
 		return ReasonBusy, w.latest.text, w.since(call.began)
 	case call.queued && w.isRecent(w.progressed):
-		return dispatcher.ReasonSinkSlow, "other writes are using all connections to the sink", w.since(call.began)
+		return dispatcher.ReasonSinkSlow, advice.Sayf("other writes are using all connections to the sink"), w.since(call.began)
 	}
-	return "", "", 0
+	return "", advice.Message{}, 0
 }
 
-// lastBlocker describes what has blocked the link's latest call, or returns "" if that is unknown.
-func (w *lockWatcher) lastBlocker(l *Link) string {
+// lastBlocker describes what has blocked the link's latest call, if that is known.
+func (w *lockWatcher) lastBlocker(l *Link) (_ advice.Message, known bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if l.call == nil || !w.isRecent(l.call.wait.last) {
-		return ""
+		return advice.Message{}, false
 	}
-	return l.call.wait.text
+	return l.call.wait.text, true
 }
 
 func (w *lockWatcher) run(ctx context.Context) {
@@ -170,7 +171,7 @@ func (w *lockWatcher) stopIfIdle() {
 	}
 }
 
-func (w *lockWatcher) record(call *watchedCall, text string) {
+func (w *lockWatcher) record(call *watchedCall, text advice.Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.clock.Now()
@@ -235,8 +236,14 @@ func (l *Link) sessions() (sessions []Session) {
 
 // Hold implements [dispatcher.HoldReporter].
 func (w *Writer) Hold() (reason, detail string, age time.Duration) {
+	reason, parts, age := w.ExplainHold()
+	return reason, parts.Line(), age
+}
+
+// ExplainHold implements [dispatcher.HoldExplainer].
+func (w *Writer) ExplainHold() (reason string, parts advice.Message, age time.Duration) {
 	if w.cfg.Hold == nil {
-		return "", "", 0
+		return "", advice.Message{}, 0
 	}
 	return w.cfg.Hold()
 }

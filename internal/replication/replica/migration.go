@@ -3,13 +3,13 @@ package replica
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // A migration is the barrier of one source transaction that changes tables, as pgoutput delivers it. It has one
@@ -340,15 +340,17 @@ func (e *Event) updateTable(ctx context.Context, t *target, s *schema.Step, rese
 
 // failureGap returns the gap that skips a table whose replica could not get the source's definition or rows.
 func (e *Event) failureGap(name, what string, failure error) *dispatcher.Gap {
-	reason, text := ReasonMismatch, fmt.Sprintf("table %s at the sink cannot get the source's %s: %s; "+
-		"change or drop the object that the error names, or drop the table at the sink", name, what, Excerpt(failure.Error()))
+	reason := ReasonMismatch
+	m := advice.Sayf("table %s at the sink cannot get the source's %s: %s", name, what, Excerpt(failure.Error())).
+		Next("change or drop the object that the error names, or drop the table at the sink")
 	if stop, ok := errors.AsType[*dispatcher.StopError](failure); ok {
-		reason, text = stop.Reason, stop.Text
+		reason, m = stop.Reason, stop.Parts()
 	} else if e.db.IsDenied(failure) {
-		reason, text = ReasonDenied, fmt.Sprintf("table %s cannot be changed at the sink: %s; let the agents' user create and own the table", name,
-			Excerpt(failure.Error()))
+		reason = ReasonDenied
+		m = advice.Sayf("table %s cannot be changed at the sink: %s", name, Excerpt(failure.Error())).
+			Next("let the agents' user create and own the table")
 	}
-	return &dispatcher.Gap{Reason: reason, Detail: text}
+	return &dispatcher.Gap{Reason: reason, Detail: m.Fit().String()}
 }
 
 // attempt runs do, and separates two kinds of errors. failure is permanent and concerns only the table. attempt has then

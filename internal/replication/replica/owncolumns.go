@@ -47,8 +47,9 @@ func (e *Event) findOwnColumns(ctx context.Context, c *stagedCopy) error {
 	if err := e.Tx.QueryRowContext(ctx, query).Scan(&hasValues); err != nil || !hasValues {
 		return err
 	}
-	return tbl.mismatch("its new rows lack the old key, so the values in its own columns (%s) cannot be kept; save them if you need them, "+
-		"and then empty the table at the sink", strings.Join(own, ", "))
+	return tbl.mismatch("its new rows lack the old key, so the values in its own columns (%s) cannot be kept",
+		strings.Join(own, ", ")).
+		Next("save them if you need them, and then empty the table at the sink")
 }
 
 // saveOwnColumns copies the values out of the replica.

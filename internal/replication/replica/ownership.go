@@ -7,6 +7,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -78,12 +79,11 @@ func copyCommand(changefeed string, table fsm.TableRef) string {
 }
 
 func hasRowsGap(changefeed, name string, source fsm.TableRef) dispatcher.Gap {
-	return dispatcher.Gap{Reason: dispatcher.ReasonSinkHasRows, Detail: fmt.Sprintf(
-		"table %s at the sink has rows that this changefeed did not write; run %s to replace them, or add `--existing-rows merge` to keep them",
-		name, copyCommand(changefeed, source))}
+	return dispatcher.Gap{Reason: dispatcher.ReasonSinkHasRows, Detail: advice.Sayf("table %s at the sink has rows that this changefeed did not write", name).
+		Next("run %s to replace them, or add `--existing-rows merge` to keep them", copyCommand(changefeed, source)).String()}
 }
 
 func outdatedGap(changefeed, name string, source fsm.TableRef) dispatcher.Gap {
-	return dispatcher.Gap{Reason: dispatcher.ReasonCopyNeeded, Detail: fmt.Sprintf(
-		"table %s at the sink is an outdated replica; run %s to replace its rows", name, copyCommand(changefeed, source))}
+	return dispatcher.Gap{Reason: dispatcher.ReasonCopyNeeded, Detail: advice.Sayf("table %s at the sink is an outdated replica", name).
+		Next("run %s to replace its rows", copyCommand(changefeed, source)).String()}
 }

@@ -151,14 +151,16 @@ func (a *attachment) checkNode(i int) error {
 	tbl := &Layout{Name: a.names[0]}
 	switch {
 	case i > 0 && node.Kind == NodeOther:
-		return tbl.mismatch("at the source it is a partition of %s, which at the sink is not a partitioned table; rename or drop that table", name)
+		return tbl.mismatch("at the source it is a partition of %s, which at the sink is not a partitioned table", name).
+			Next("rename or drop that table")
 	case node.Parent == "":
 		return nil
 	case isRoot || node.Parent != a.names[i+1]:
-		return tbl.mismatch("%s is a partition of %s, but not at the source; detach it at the sink", name, node.Parent)
+		return tbl.mismatch("%s is a partition of %s, but not at the source", name, node.Parent).Next("detach it at the sink")
 	case node.Bound != "" && !a.db.Partitions.SameBound(node.Bound, a.source.Partitioning.Parents[i].Bound):
-		return tbl.mismatch("partition %s has the bound %s, but at the source %s; detach it at the sink, so that it is attached again",
-			name, Excerpt(node.Bound), Excerpt(a.source.Partitioning.Parents[i].Bound))
+		return tbl.mismatch("partition %s has the bound %s, but at the source %s",
+			name, Excerpt(node.Bound), Excerpt(a.source.Partitioning.Parents[i].Bound)).
+			Next("detach it at the sink, so that it is attached again")
 	default:
 		return nil
 	}
@@ -193,8 +195,8 @@ func (a *attachment) createParent(ctx context.Context, i int, declarative bool) 
 	if !declarative {
 		source = nil
 	} else if len(source.Key) == 0 {
-		return (&Layout{Name: a.names[0]}).mismatch("its parent %s has a partition key that cannot be reproduced, such as an expression; "+
-			"create that table at the sink as a partition of %s", a.names[i], a.names[min(i+1, len(a.names)-1)])
+		return (&Layout{Name: a.names[0]}).mismatch("its parent %s has a partition key that cannot be reproduced, such as an expression", a.names[i]).
+			Next("create that table at the sink as a partition of %s", a.names[min(i+1, len(a.names)-1)])
 	}
 	return a.db.Partitions.CreateParent(ctx, a.tx, a.names[i], a.names[0], source)
 }
@@ -208,9 +210,9 @@ func (a *attachment) checkTypes(ctx context.Context, parent string) error {
 	for i := range a.source.Columns {
 		col := &a.source.Columns[i]
 		if have := tbl.Find(col.Name); have != nil && !a.db.IsLossless(have.Declared, col.Type) {
-			return (&Layout{Name: a.names[0]}).mismatch(
-				"column %s of its parent %s is declared %s, which would change values of the source's type %s; declare it %s",
-				col.Name, parent, have.Declared, col.Type, a.db.Declare(col.Type))
+			return (&Layout{Name: a.names[0]}).mismatch("column %s of its parent %s is declared %s, which would change values of the source's type %s",
+				col.Name, parent, have.Declared, col.Type).
+				Next("declare it %s", a.db.Declare(col.Type))
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // When a call is cancelled or its connection breaks, the client stops waiting, but the server may go on running the
@@ -245,7 +246,9 @@ func (l *Link) acquire(ctx context.Context) (release func(), err error) {
 	}, nil
 }
 
-func (l *Link) hold() (reason, detail string, age time.Duration) { return l.pool.locks.hold(l) }
+func (l *Link) hold() (reason string, parts advice.Message, age time.Duration) {
+	return l.pool.locks.hold(l)
+}
 
 // Conn implements [sqltoken.Connector].
 func (l *Link) Conn(ctx context.Context) (*sql.Conn, error) { return l.conn(ctx, l.pool.db, false) }
@@ -324,8 +327,8 @@ func (l *Link) translateError(err error) error {
 	}
 	l.used = nil
 	err = l.pool.translateError(err)
-	if blocker := l.pool.locks.lastBlocker(l); blocker != "" && errors.Is(err, dispatcher.ErrSinkLocked) {
-		return &Error{Reason: ReasonBusy, Text: blocker, Err: err}
+	if blocker, known := l.pool.locks.lastBlocker(l); known && errors.Is(err, dispatcher.ErrSinkLocked) {
+		return (&Error{Reason: ReasonBusy, Err: err}).say(blocker)
 	}
 	return err
 }

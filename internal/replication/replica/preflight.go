@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/neterror"
 	"github.com/weir-project/weir/internal/replication/preflight"
 )
@@ -64,7 +63,7 @@ func (s *Sink) CheckTables(
 func FirstRejection(problems []preflight.Problem, err error) error {
 	for _, p := range problems {
 		if !p.Warning && !slices.Contains([]string{ReasonDenied, ReasonUnwritable, ReasonInvalidSink}, p.Reason) {
-			return &dispatcher.StopError{Reason: p.Reason, Text: p.Text()}
+			return dispatcher.NewStopError(p.Reason, p.Parts())
 		}
 	}
 	return err
@@ -85,7 +84,7 @@ func (s *Server) connectionProblem(err error) preflight.Problem {
 	}
 	remedy := neterror.NextStep
 	if known, ok := errors.AsType[*Error](s.TranslateError(s.Description, err)); ok {
-		remedy = cmp.Or(advice.Parse(known.Text).NextStep, remedy) // for example, of a TLS certificate
+		remedy = cmp.Or(known.NextStep, remedy) // for example, of a TLS certificate
 	}
 	return preflight.Problem{
 		Reason: ReasonUnreachable, Warning: true,

@@ -46,7 +46,11 @@ func (tc *tableCheck) checkSplit(tbl *Layout, key []dispatcher.Column) error {
 	if problem == "" || tc.cfg.Spec.Span == fsm.WholeTable() {
 		return nil
 	}
-	return &dispatcher.StopError{Reason: ReasonSplitKey, Text: problem + "; merge its dispatchers with weir operator merge"}
+	return &dispatcher.StopError{
+		Reason:   ReasonSplitKey,
+		Text:     problem,
+		NextStep: "merge its dispatchers with weir operator merge",
+	}
 }
 
 // CanSplit implements [dispatcher.SplitChecker].
@@ -88,7 +92,11 @@ func (d *Database) CheckSplit(ctx context.Context, db sqltoken.Connector, table 
 		problem = fmt.Sprintf("table %s cannot be split: at the sink it has the unique index %s, which needs all changes in order", name, tbl.Unique)
 	}
 	if problem != "" {
-		return &dispatcher.StopError{Reason: ReasonSplitKey, Text: problem + "; replicate it without a split"}
+		return &dispatcher.StopError{
+			Reason:   ReasonSplitKey,
+			Text:     problem,
+			NextStep: "replicate it without a split",
+		}
 	}
 	return nil
 }

@@ -53,9 +53,11 @@ func (s gapStore) newStagingName(ctx context.Context, replica string) (string, e
 	case err != nil || !published:
 		return s.stagingBeside(replica), err
 	case apart == "":
-		return "", &dispatcher.StopError{Reason: ReasonDenied, Text: fmt.Sprintf(
-			"table %s is in a published schema at the sink, so its new copy needs the schema %s; "+
-				"create that schema, and let the agents' user own it", replica, StagingSchema)}
+		return "", &dispatcher.StopError{
+			Reason:   ReasonDenied,
+			Text:     fmt.Sprintf("table %s is in a published schema at the sink, so its new copy needs the schema %s", replica, StagingSchema),
+			NextStep: "create that schema, and let the agents' user own it",
+		}
 	default:
 		return apart, nil
 	}
@@ -173,7 +175,7 @@ func (e *Event) rehearse(ctx context.Context, want *Layout, source *schema.Table
 	var result error
 	_, err := e.attempt(ctx, func() error {
 		result = e.reset(ctx, want, &schema.Step{Table: *source})
-		return cmp.Or(result, Reject("only a rehearsal"))
+		return cmp.Or[error](result, Reject("only a rehearsal"))
 	})
 	return cmp.Or(err, result)
 }

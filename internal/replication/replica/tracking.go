@@ -39,7 +39,7 @@ func unusableName(spec *dispatcher.SinkSpec) string {
 // nameGap returns the gap for an error that says that the sink cannot use a table's name, and nil for any other.
 func nameGap(err error) *dispatcher.Gap {
 	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok && stop.Reason == ReasonTableName {
-		return &dispatcher.Gap{Reason: stop.Reason, Detail: stop.Text}
+		return &dispatcher.Gap{Reason: stop.Reason, Detail: stop.Parts().Fit().String()}
 	}
 	return nil
 }

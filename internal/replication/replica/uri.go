@@ -31,6 +31,9 @@ func ParseServer(uri, scheme, passwordHint string, options ...string) (d address
 
 // Invalid returns the error for an invalid sink URI.
 func Invalid(uri, why, want string) error {
-	return &dispatcher.StopError{Reason: ReasonInvalidSink, Text: fmt.Sprintf(
-		"sink %q is invalid: %s; use the form %s", address.WithoutPassword(uri), why, want)}
+	return &dispatcher.StopError{
+		Reason:   ReasonInvalidSink,
+		Text:     fmt.Sprintf("sink %q is invalid: %s", address.WithoutPassword(uri), why),
+		NextStep: fmt.Sprintf("use the form %s", want),
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // triggerPrefix starts the pseudo-table names that trigger dispatchers claim. It is reserved, so no replica collides with
@@ -52,7 +53,7 @@ type Config struct {
 	// closed or it has forced the call to fail.
 	Interrupt func(done <-chan struct{})
 	// Hold, if set, implements [dispatcher.HoldReporter]. OnProgress, if set, is called after each chunk of rows.
-	Hold       func() (reason, detail string, age time.Duration)
+	Hold       func() (reason string, parts advice.Message, age time.Duration)
 	OnProgress func()
 	// Release frees the writer's resources. It is called once, after the last call has returned.
 	Release func() error

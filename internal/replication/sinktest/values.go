@@ -67,9 +67,9 @@ func RejectsValue(t *testing.T, f *Tracked, w dispatcher.SpanWriter, row dispatc
 	t.Helper()
 	stop := Stop(t, f.Write(w, dispatcher.Batch{Changes: []dispatcher.Change{row}}))
 	require.False(t, stop.MayHeal)
-	require.Regexp(t, `^table (public\.)?t\b.*; `, stop.Text)
-	require.Less(t, len(stop.Text), 1500)
-	return stop.Text
+	require.Regexp(t, `^table (public\.)?t\b.*; `, stop.Parts().Line())
+	require.Less(t, len(stop.Parts().Line()), 1500)
+	return stop.Parts().Line()
 }
 
 // permanentErrors: a value or a constraint that would fail every attempt is not retried.

@@ -61,7 +61,7 @@ func (c *check) checkLoops(ctx context.Context, sinkUnreachable, sinkDenied bool
 	case search.failure != nil && !sinkDenied: // otherwise the cause has been reported
 		c.warn(preflight.Problem{
 			Reason: dispatcher.ReasonSink,
-			Detail: "it could not be checked whether the sink leads back to the source (" + oneLine(search.failure) + ")",
+			Detail: "it could not be checked whether the sink leads back to the source (" + oneLine(search.failure.Error()) + ")",
 			Remedy: "run weir changefeed check once that database responds",
 		})
 	}

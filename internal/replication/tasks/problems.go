@@ -12,7 +12,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/errorcodes"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
@@ -45,12 +44,12 @@ func problemOf(err error) preflight.Problem {
 		return preflight.FromStop(stop)
 	}
 	return preflight.Problem{
-		Reason: taskreason.SourceError, Detail: oneLine(err), Remedy: "check that the source is available to the agents",
+		Reason: taskreason.SourceError, Detail: oneLine(err.Error()), Remedy: "check that the source is available to the agents",
 	}
 }
 
 // oneLine joins the lines of a driver's error.
-func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // rank orders problems. The first one gives a rejection its reason code, on which scripts depend. A request that release
 // 0.2.0 rejected should keep its code, so the errors that 0.2.0 did not look for rank lower. The exception is a
@@ -79,28 +78,15 @@ func conclude(problems []preflight.Problem) ([]*weirv1.Problem, error) {
 		return EncodeProblems(problems), nil
 	}
 	first := failures[0]
-	m := errorcodes.Split(advice.With(first.Detail, first.Remedy))
+	m := first.Parts()
 	if len(failures) > 1 {
-		m.Summary = fmt.Sprintf("%s (the first of %d errors that weir changefeed check lists)", strings.TrimSuffix(m.Summary, "."), len(failures))
+		m.Summary += fmt.Sprintf(" (the first of %d errors that weir changefeed check lists)", len(failures))
 	}
-	text := fitVerdict(m)
-	cause := reject(first.Reason, "%s", text)
+	var cause error = dispatcher.NewStopError(first.Reason, m)
 	if first.Reason == taskreason.SourceError { // it is not the request's fault
-		cause = errors.New(text)
+		cause = advice.From(m)
 	}
 	return nil, &problemsError{cause, EncodeProblems(problems)}
-}
-
-// maxVerdictText is the number of bytes of an error's text that the state machine stores.
-const maxVerdictText = 1024
-
-// fitVerdict shortens the cause, which may list many tables. The state machine would truncate the next step instead.
-func fitVerdict(m advice.Message) string {
-	const mark = "..."
-	if excess := len(m.String()) - maxVerdictText; excess > 0 && m.Cause != "" {
-		m.Cause = strings.ToValidUTF8(m.Cause[:max(len(m.Cause)-excess-len(mark), 0)], "") + mark
-	}
-	return m.String()
 }
 
 // maxProblems bounds a task's result. Thousands of tables may have the same problem.
@@ -121,7 +107,7 @@ func EncodeProblems(problems []preflight.Problem) []*weirv1.Problem {
 		}
 		encoded = append(encoded, &weirv1.Problem{
 			Reason: p.Reason, Severity: severity, Table: strings.ToValidUTF8(p.Table, "?"),
-			Detail: strings.ToValidUTF8(p.Detail, "?"), Remedy: strings.ToValidUTF8(p.Remedy, "?"),
+			Detail: strings.ToValidUTF8(p.Parts().Problem(), "?"), Remedy: strings.ToValidUTF8(p.Remedy, "?"),
 		})
 	}
 	return encoded

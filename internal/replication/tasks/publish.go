@@ -7,7 +7,6 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
-	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/position"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
@@ -48,8 +47,8 @@ func createSlot(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm
 	case anchor.Plugin == pgoutput && mode != 0:
 		_, _, err = postgres.PrepareTables(ctx, source, slot, setupOf(ctx, task))
 	case mode == schema.CopyReplace:
-		err = reject(taskreason.NeedsPgoutput, "--existing-rows replace needs pgoutput, which this changefeed cannot use; "+
-			"add plugin=pgoutput to the source URI to see why, or empty the tables at the sink and omit the flag")
+		err = reject(taskreason.NeedsPgoutput, "--existing-rows replace needs pgoutput, which this changefeed cannot use").
+			Next("add plugin=pgoutput to the source URI to see why, or empty the tables at the sink and omit the flag")
 	}
 	return anchor, err
 }
@@ -109,9 +108,7 @@ func checkReplicatedBefore(ctx context.Context, task *weirv1.Task) error {
 }
 
 func notPublished(tables []dispatcher.TableName) error {
-	return reject(ReasonNotPublished, "%s", fitVerdict(advice.Message{
-		Summary:  "the tables cannot start at an earlier position",
-		Cause:    "The changefeed has not replicated them, so its stream lacks the earlier changes of " + listOf(tables),
-		NextStep: "Omit --start to copy them, or use --start now",
-	}))
+	return reject(ReasonNotPublished, "the tables cannot start at an earlier position").
+		Because("the changefeed has not replicated them, so its stream lacks the earlier changes of %s", listOf(tables)).
+		Next("omit --start to copy them, or use --start now")
 }

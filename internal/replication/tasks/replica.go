@@ -36,7 +36,7 @@ func (c *check) checkReplica(ctx context.Context, sink builtInSink, unreachable 
 	progress, err := sink.Progress(ctx, task.GetSink(), want, copying)
 	switch {
 	case err != nil && len(want.Spans) > 0:
-		unverified.Detail += " (" + oneLine(err) + ")"
+		unverified.Detail += " (" + oneLine(err.Error()) + ")"
 		c.problems = append(c.problems, unverified)
 	case len(progress.Behind) > 0:
 		c.problems = append(c.problems, preflight.Problem{

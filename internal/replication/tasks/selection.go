@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
 	"github.com/weir-project/weir/internal/shellword"
@@ -68,7 +69,8 @@ func selectTables(task *weirv1.Task, source []*weirv1.SourceTable) ([]selectedTa
 		s.expand(want)
 	}
 	if len(s.tables) == 0 && len(patterns) > 0 && len(s.problems) == 0 {
-		return nil, nil, reject(fsm.TableExists.String(), "the changefeed already has every table that matches; see: weir table list")
+		return nil, nil, reject(fsm.TableExists.String(), "the changefeed already has every table that matches").
+			Next("see: weir table list")
 	}
 	s.check()
 	return s.tables, s.problems, nil
@@ -108,7 +110,7 @@ func (s *selection) notFound(want *weirv1.TableSpec) preflight.Problem {
 	}
 	return preflight.Problem{
 		Reason: dispatcher.ReasonUnknownTable, Remedy: remedy,
-		Detail: fmt.Sprintf("table %s is not in the source: %s", nameOf(want), s.offered()),
+		Detail: fmt.Sprintf("table %s is not in the source", nameOf(want)), Cause: s.offered(),
 	}
 }
 
@@ -169,21 +171,21 @@ func (s *selection) problemOf(t *weirv1.SourceTable) *dispatcher.StopError {
 		return nil
 	}
 	children := namesOf(t.GetChildren())
-	inherited := func(format string, args ...any) *dispatcher.StopError {
-		return &dispatcher.StopError{Reason: postgres.ReasonTable, Text: fmt.Sprintf("table %s ", nameOf(t)) + fmt.Sprintf(format, args...)}
+	inherited := func(problem, nextStep string) *dispatcher.StopError {
+		return &dispatcher.StopError{Reason: postgres.ReasonTable, Text: fmt.Sprintf("table %s %s", nameOf(t), problem), NextStep: nextStep}
 	}
 	if slices.ContainsFunc(children, func(child dispatcher.TableName) bool { return child.Schema == chunkSchema }) {
-		return inherited("is a TimescaleDB hypertable, whose rows are in chunks, so its replica would stay empty; leave it out")
+		return inherited("is a TimescaleDB hypertable, whose rows are in chunks, so its replica would stay empty", "leave it out")
 	}
 	if t.GetReason() != "" && t.GetReason() != postgres.ReasonRowSecurity { // that is checked with the user's other privileges
-		return &dispatcher.StopError{Reason: t.GetReason(), Text: t.GetDetail()}
+		return dispatcher.NewStopError(t.GetReason(), advice.Parse(t.GetDetail()))
 	}
 	children = slices.DeleteFunc(children, func(child dispatcher.TableName) bool { return s.included[child] || s.excludes(child) })
 	// A review does not report missing children. They may have been excluded by weir table add, whose exclusions are not
 	// always stored.
 	if len(children) > 0 && s.task.GetPreflight().GetPurpose() != toReview {
-		return inherited("has inheritance children, whose rows its replica would lack; replicate each as a table of its own with --table, "+
-			"or leave it out with --exclude: %s", listOf(children))
+		return inherited("has inheritance children, whose rows its replica would lack",
+			"replicate each as a table of its own with --table, or leave it out with --exclude: "+listOf(children))
 	}
 	return nil
 }

@@ -66,6 +66,7 @@ func TestSelectTables(t *testing.T) {
 }
 
 func TestALongCauseDoesNotDisplaceTheNextStep(t *testing.T) {
-	text := fitVerdict(advice.Message{Summary: "Table t is missing.", Cause: strings.Repeat("größe, ", 500), NextStep: "Correct it."})
-	require.Equal(t, "Correct it.", advice.Parse(fsm.RecordFailure("UNKNOWN_TABLE", text).Facts.Detail).NextStep)
+	failure := failureOf(&weirv1.Task{}, reject("UNKNOWN_TABLE", "table t is missing").Because("%s", strings.Repeat("größe, ", 500)).Next("correct it"))
+	require.Equal(t, "correct it", failure.GetParts().GetNextStep())
+	require.Equal(t, "correct it", advice.Parse(fsm.RecordFailure("UNKNOWN_TABLE", failure.GetDetail()).Facts.Detail).NextStep)
 }

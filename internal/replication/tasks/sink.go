@@ -15,7 +15,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/replication/verify"
@@ -48,7 +47,8 @@ func openSink(uri string, patience time.Duration) (builtInSink, error) {
 	case sqlite.Scheme:
 		return sqlite.New(sqlite.Config{BusyTimeout: patience})
 	default:
-		return nil, malformed("sink %q is not built in; use a sqlite, postgres or mysql URI", address.WithoutPassword(uri))
+		return nil, malformed("sink %q is not built in", address.WithoutPassword(uri)).
+			Next("use a sqlite, postgres or mysql URI")
 	}
 }
 
@@ -58,8 +58,9 @@ func checkExistingRows(ctx context.Context, task *weirv1.Task, tables []dispatch
 		if tracked, err := readsPgoutput(ctx, task); err != nil || tracked {
 			return err
 		}
-		return reject(taskreason.NeedsPgoutput, "--existing-rows replace needs pgoutput, but the changefeed reads wal2json; "+
-			"empty the tables at the sink and omit it, keep their rows with --existing-rows merge, or first run: weir changefeed migrate")
+		return reject(taskreason.NeedsPgoutput, "--existing-rows replace needs pgoutput, but the changefeed reads wal2json").
+			Next("empty the tables at the sink and omit it, keep their rows with --existing-rows merge, " +
+				"or first run: weir changefeed migrate")
 	}
 	if task.GetExistingRows() != 0 || task.GetCluster() == "" || !fsm.HasSlot(task.GetSource()) || !copies(task) {
 		return nil
@@ -82,11 +83,9 @@ func checkExistingRows(ctx context.Context, task *weirv1.Task, tables []dispatch
 	if !tracked && task.GetSlot() != "" {
 		remedy = "empty the tables at the sink"
 	}
-	return reject(dispatcher.ReasonSinkHasRows, "%s", fitVerdict(advice.Message{
-		Summary:  "the sink already has rows that the copy would mix with",
-		Cause:    "These tables are not empty: " + listOf(filled),
-		NextStep: "Check that this is the right sink. Then " + remedy + ", keep them with --existing-rows merge, or skip the copy with --start now",
-	}))
+	return reject(dispatcher.ReasonSinkHasRows, "the sink already has rows that the copy would mix with").
+		Because("these tables are not empty: %s", listOf(filled)).
+		Next("check that this is the right sink; then %s, keep them with --existing-rows merge, or skip the copy with --start now", remedy)
 }
 
 // checkSplit rejects a split that a built-in sink cannot write safely, because rows of different spans could conflict there.

@@ -76,7 +76,9 @@ func listTables(ctx context.Context, source string) (tables []*weirv1.SourceTabl
 	}
 	survey, err := wal2json.SurveyLog(ctx, source)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, reject(taskreason.InvalidSource, "source %s cannot be read: there is no such file; check the path", source)
+		return nil, reject(taskreason.InvalidSource, "source %s cannot be read", source).
+			Because("there is no such file").
+			Next("check the path")
 	}
 	for _, t := range survey.Tables {
 		tables = append(tables, sourceTable(t.Table, t.Columns, t.Key))
@@ -99,11 +101,11 @@ func checkOptions(task *weirv1.Task) error {
 		weirv1.ExistingRows_name[int32(task.GetExistingRows())] == "":
 		return malformed("validation, start_mode or existing_rows has an unknown value")
 	case task.GetStartMode() != 0 && !position.IsZero(task.GetStart()):
-		return malformed("start and start_mode are both set; set one of them")
+		return malformed("start and start_mode are both set").Next("set one of them")
 	case task.GetExistingRows() != 0 && (!fsm.HasSlot(task.GetSource()) || !copies(task)):
-		return malformed("--existing-rows applies only to a copy from a PostgreSQL source; omit it, or omit --start")
+		return malformed("--existing-rows applies only to a copy from a PostgreSQL source").Next("omit it, or omit --start")
 	case copyMode(task) == schema.CopyReplace && task.GetSlot() == "" && task.GetStartMode() == 0:
-		return malformed("--existing-rows replace needs a new replication slot; omit --start")
+		return malformed("--existing-rows replace needs a new replication slot").Next("omit --start")
 	}
 	for _, t := range task.GetTables() {
 		if min(len(t.GetSplitKeys()), 1)+min(len(t.GetSplitAt()), 1)+int(min(t.GetSplitCount(), 1)) > 1 {
@@ -148,8 +150,8 @@ func encodeKeys(at []*weirv1.Key, table *weirv1.SourceTable, checkOrder bool) (k
 			return nil, malformed("table %s: %v", nameOf(table), err)
 		}
 		if checkOrder && key <= previous {
-			return nil, malformed("table %s: key %s does not come after the one before it; write the keys in order",
-				nameOf(table), keycode.Describe(key))
+			return nil, malformed("table %s: key %s does not come after the one before it", nameOf(table), keycode.Describe(key)).
+				Next("write the keys in order")
 		}
 		keys, previous = append(keys, key), key
 	}

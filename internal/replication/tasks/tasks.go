@@ -6,7 +6,6 @@ package tasks
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -14,6 +13,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/position"
 )
 
@@ -65,7 +65,7 @@ func Run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*wei
 	case weirv1.TaskKind_TASK_KIND_CHECK_ACCESS:
 		result = checkAccess(ctx, task)
 	default:
-		err = fmt.Errorf("task kind %v is unknown; upgrade the agent", task.GetKind())
+		err = advice.Errorf("task kind %v is unknown", task.GetKind()).Next("upgrade the agent")
 	}
 	if err != nil {
 		return nil, err
@@ -78,11 +78,11 @@ func runCreateSlot(ctx context.Context, task *weirv1.Task, confirm postgres.Conf
 	return &weirv1.TaskResult{Start: startAt(anchor, task.GetStartMode()), Plugin: anchor.Plugin}, err
 }
 
-func reject(reason, format string, args ...any) error {
-	return &dispatcher.StopError{Reason: reason, Text: fmt.Sprintf(format, args...)}
+func reject(reason, format string, args ...any) *advice.Error {
+	return advice.Errorf(format, args...).Typed(func(m advice.Message) error { return dispatcher.NewStopError(reason, m) })
 }
 
-func malformed(format string, args ...any) error {
+func malformed(format string, args ...any) *advice.Error {
 	return reject(fsm.Malformed.String(), format, args...)
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/capability"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
@@ -182,9 +182,13 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 func failureOf(task *weirv1.Task, err error) *weirv1.TaskFailure {
 	stop, ok := errors.AsType[*dispatcher.StopError](err)
 	if !ok {
-		stop = &dispatcher.StopError{Reason: taskreason.SourceError, Text: oneLine(err)}
+		stop = dispatcher.NewStopError(taskreason.SourceError, advice.Of(err).Map(oneLine))
 	}
-	f := &weirv1.TaskFailure{Reason: stop.Reason, Detail: strings.ToValidUTF8(stop.Text, "?"), Problems: ProblemsOf(err)}
+	m := stop.Parts().Fit()
+	f := &weirv1.TaskFailure{
+		Reason: stop.Reason, Detail: m.String(), Problems: ProblemsOf(err),
+		Parts: &weirv1.ErrorParts{Summary: m.Summary, Cause: m.Cause, NextStep: m.NextStep, Statement: m.Statement},
+	}
 	switch stop.Reason {
 	case taskreason.SourceError, postgres.ReasonNoRight, sqlite.ReasonInvalidSink, reasonSinkDenied, sqlite.ReasonUnwritable, ReasonNotReplica:
 	case taskreason.InvalidSource: // with a valid URI, PostgreSQL has said that the database does not exist

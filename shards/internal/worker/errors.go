@@ -1,6 +1,10 @@
 package worker
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/weir-project/weir/fsm"
+)
 
 // The reason codes of a shard's failures and stalls.
 const (
@@ -23,7 +27,11 @@ var ErrStopping = errors.New("the shard is being moved, paused or removed")
 var ErrNoProgress = errors.New("the handler has missed its progress deadline")
 
 // LostError says why an ownership has ended. Unless the handler has already returned, it becomes the placement's final report.
-type LostError struct{ Reason, Detail string }
+type LostError struct {
+	Reason, Detail string
+	// NewerToken is the token for which the store has rejected the shard's own, or 0.
+	NewerToken fsm.Epoch
+}
 
 // Error returns the reason code and the detail.
 func (l *LostError) Error() string { return l.Reason + ": " + l.Detail }

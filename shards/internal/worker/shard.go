@@ -77,7 +77,12 @@ func (s *Shard) Remaining() time.Duration {
 
 // Lose ends the ownership and cancels the handler. It returns the *LostError of the first call.
 func (s *Shard) Lose(reason, detail string) error {
-	s.lost.CompareAndSwap(nil, &LostError{Reason: reason, Detail: detail})
+	return s.LoseBy(&LostError{Reason: reason, Detail: detail})
+}
+
+// LoseBy is Lose with all fields of the cause.
+func (s *Shard) LoseBy(cause *LostError) error {
+	s.lost.CompareAndSwap(nil, cause)
 	lost := s.lost.Load()
 	s.cancel(lost)
 	s.endLasting()

@@ -176,8 +176,8 @@ func (m *Manager) dropSlot(ctx context.Context, view *fsm.View, feed fsm.Changef
 	// slot has the same name too. So the slot is not dropped, and the removal ends only once it is gone.
 	result, err := m.tasks.RunIf(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_LIST_SLOTS, Source: source}, removing)
 	if slices.ContainsFunc(result.GetSlots(), func(slot *weirv1.Slot) bool { return slot.GetName() == name }) {
-		return &apierror.TaskError{Failure: &weirv1.TaskFailure{Reason: taskreason.SlotInUse, Detail: "the removal predates a restore, so the slot " +
-			"may belong to a newer changefeed of the original cluster; if that cluster is gone, run: weir source slots URI --drop " + name}}
+		return apierror.TaskFailure(taskreason.SlotInUse, "the removal predates a restore, so the slot may belong to a newer changefeed "+
+			"of the original cluster").Next("if that cluster is gone, run: weir source slots URI --drop %s", name)
 	}
 	return err
 }

@@ -102,7 +102,9 @@ func (m *Manager) Decide(ctx context.Context, req commands.Request) (fsm.Verdict
 	case <-j.done:
 	case <-ctx.Done():
 		return fsm.Verdict{}, &apierror.Error{
-			Kind: apierror.UnknownOutcome, Text: "an agent is still working on the request; retry with the same request id",
+			Kind:     apierror.UnknownOutcome,
+			Text:     "an agent is still working on the request",
+			NextStep: "retry with the same request id",
 		}
 	}
 	if j.err != nil {

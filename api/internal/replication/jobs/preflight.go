@@ -46,7 +46,7 @@ func (m *Manager) CheckNew(ctx context.Context, view *fsm.View, req *weirv1.Crea
 		return nil, err
 	}
 	if v := m.host.DryRun(view, m.host.Proposal(nil, "", command)); !v.OK() {
-		problems = slices.Insert(problems, 0, planning.VerdictProblem(v.Code(), v.Sentence()))
+		problems = slices.Insert(problems, 0, planning.VerdictProblem(v))
 	}
 	return problems, nil
 }

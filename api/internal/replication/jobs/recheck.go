@@ -12,7 +12,11 @@ import (
 )
 
 // errOutdated makes a job plan its request again. The caller sees it only after maxPlans attempts.
-var errOutdated = &apierror.Error{Kind: apierror.NotReady, Text: "other changefeeds changed while the request was checked; send it again"}
+var errOutdated = &apierror.Error{
+	Kind:     apierror.NotReady,
+	Text:     "other changefeeds changed while the request was checked",
+	NextStep: "send it again",
+}
 
 // takeTurn must precede the proposal of a checked request. It returns errOutdated if other changefeeds have changed in a way
 // that matters to the check. Otherwise the caller has the turn until it calls endTurn, after its proposal.
@@ -50,7 +54,9 @@ func (m *Manager) checkSameEnds(ctx context.Context, plan *planning.Plan) error 
 	now, err := planning.TargetOf(ctx, catalog{view}, plan.Given)
 	if err == nil && (now.Source != plan.Target.Source || now.Sink != plan.Target.Sink) {
 		return &apierror.Error{
-			Kind: apierror.NotReady, Text: "the changefeed's source or sink changed while the request was planned; send it again",
+			Kind:     apierror.NotReady,
+			Text:     "the changefeed's source or sink changed while the request was planned",
+			NextStep: "send it again",
 		}
 	}
 	return nil

@@ -84,9 +84,9 @@ func slotTask(view *fsm.View, name string, kind weirv1.TaskKind) (*weirv1.Task, 
 	case feed.Run == 0:
 		return nil, feed, apierror.RejectedAt(fsm.UnknownChangefeed, fsm.Facts{Changefeed: name}, view.Meta().Index)
 	case !fsm.HasSlot(feed.Source) || !feeduri.BuiltInSink(feed.Sink):
-		return nil, feed, apierror.TaskFailure(taskreason.NeedsPgoutput,
-			"changefeed %s cannot read pgoutput, which needs a PostgreSQL source and a sqlite, postgres or mysql sink; "+
-				"create another changefeed that has them", name)
+		return nil, feed, apierror.TaskFailure(taskreason.NeedsPgoutput, "changefeed %s cannot read pgoutput, which needs a PostgreSQL source and a sqlite, postgres or mysql sink",
+			name).
+			Next("create another changefeed that has them")
 	default:
 		return &weirv1.Task{Kind: kind, Source: feed.Source, Slot: slotname.Of(view.Meta().Cluster, name)}, feed, nil
 	}
@@ -128,8 +128,8 @@ func migrateTask(view *fsm.View, req *weirv1.MigrateChangefeedRequest) (*weirv1.
 		return nil, err
 	}
 	if feed.Status == fsm.ChangefeedRunning {
-		return nil, apierror.TaskFailure(fsm.ChangefeedNotPaused.String(),
-			"changefeed %s is running; pause it first with: weir changefeed pause %s", feed.Name, feed.Name)
+		return nil, apierror.TaskFailure(fsm.ChangefeedNotPaused.String(), "changefeed %s is running", feed.Name).
+			Next("pause it first with: weir changefeed pause %s", feed.Name)
 	}
 	for t := range view.Tables(feed.ID) {
 		for row := range view.DispatchersOfTable(t.ID) {
@@ -153,16 +153,16 @@ func cleanTask(view *fsm.View, req *weirv1.CleanSinkRequest) (*weirv1.Task, erro
 		return nil, apierror.Malformed("changefeed", "is missing")
 	}
 	if _, exists := view.Changefeed(name); exists {
-		return nil, apierror.TaskFailure(fsm.ChangefeedExists.String(),
-			"changefeed %s exists and needs its metadata at the sink; remove it, and wait until it is gone", name)
+		return nil, apierror.TaskFailure(fsm.ChangefeedExists.String(), "changefeed %s exists and needs its metadata at the sink", name).
+			Next("remove it, and wait until it is gone")
 	}
 	return &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_CLEAN_SINK, Sink: req.GetSink(), Cluster: view.Meta().Cluster, Changefeed: name}, nil
 }
 
 func dropSlotTask(view *fsm.View, req *weirv1.DropSlotRequest) (*weirv1.Task, error) {
 	if state, _ := SlotOwners(view).Classify(req.GetSlot(), false); state != slotname.Leaked && !req.GetForce() {
-		return nil, apierror.TaskFailure(taskreason.SlotInUse,
-			"slot %q belongs to a changefeed or to another cluster; remove the changefeed, or set force", req.GetSlot())
+		return nil, apierror.TaskFailure(taskreason.SlotInUse, "slot %q belongs to a changefeed or to another cluster", req.GetSlot()).
+			Next("remove the changefeed, or set force")
 	}
 	return dropTask(req.GetSource(), req.GetSlot()), nil
 }

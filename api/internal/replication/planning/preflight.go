@@ -1,10 +1,9 @@
 package planning
 
 import (
-	"strings"
-
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/replication/feeduri"
@@ -105,9 +104,8 @@ func CheckTask(create *weirv1.CreateChangefeedRequest, target Target) *weirv1.Ta
 // Unnamed stands in for the name of a changefeed that is only checked.
 const Unnamed = "(unnamed)"
 
-// VerdictProblem converts a rejection by the state machine to a problem. Such a message has the remedy after its first
-// semicolon.
-func VerdictProblem(reason, message string) *weirv1.Problem {
-	detail, remedy, _ := strings.Cut(message, "; ")
-	return &weirv1.Problem{Reason: reason, Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_ERROR, Detail: detail, Remedy: remedy}
+// VerdictProblem converts a rejection by the state machine to a problem.
+func VerdictProblem(v fsm.Verdict) *weirv1.Problem {
+	m := (&apierror.RejectedError{Verdict: v}).Parts()
+	return &weirv1.Problem{Reason: v.Code(), Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_ERROR, Detail: m.Problem(), Remedy: m.Step()}
 }

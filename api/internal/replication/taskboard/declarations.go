@@ -121,6 +121,6 @@ func (b *Board) checkEqualAgents(view *fsm.View, kind weirv1.TaskKind) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return apierror.TaskFailure(taskreason.NodeOutdated, "this needs all agents to be upgraded, but some still run release 0.2.0 (%.500s); "+
-		"upgrade or stop them, and try again", strings.Join(names, ", "))
+	return apierror.TaskFailure(taskreason.NodeOutdated, "this needs all agents to be upgraded, but some still run release 0.2.0 (%.500s)", strings.Join(names, ", ")).
+		Next("upgrade or stop them, and try again")
 }

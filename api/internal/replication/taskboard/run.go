@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -13,6 +12,7 @@ import (
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/capability"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/shellword"
@@ -51,7 +51,7 @@ func (b *Board) RunIf(ctx context.Context, task *weirv1.Task, allowed Preconditi
 		}
 	}
 	if last.Node == "" {
-		last.Failure.Detail = b.explainNoAgent()
+		last.Failure = apierror.FailureOf(taskreason.NoAgent, b.explainNoAgent())
 	}
 	return nil, last
 }
@@ -115,16 +115,16 @@ func takesTasks(n fsm.Node) bool {
 }
 
 // explainNoAgent says why no agent was found for a task.
-func (b *Board) explainNoAgent() string {
+func (b *Board) explainNoAgent() advice.Message {
 	if view, _, ok := b.host.Replica.Local(); ok {
 		for n := range view.Nodes() {
 			if n.Status == fsm.NodeStatusLive && n.Draining && n.Group == "" {
-				return fmt.Sprintf("no agent can run tasks at a source or sink, because node %s is drained; start another agent, "+
-					"or run: weir node clear %s", n.Name, shellword.Quote(string(n.Name)))
+				return advice.Sayf("no agent can run tasks at a source or sink").Because("node %s is drained", n.Name).
+					Next("start another agent, or run: weir node clear %s", shellword.Quote(string(n.Name)))
 			}
 		}
 	}
-	return "no live agent can run tasks at a source or sink; start an agent of this release"
+	return advice.With("no live agent can run tasks at a source or sink", "start an agent of this release")
 }
 
 // attempt offers a task to one agent, and waits for its result. A timeout is a result too, so that the next agent is tried.
@@ -155,10 +155,8 @@ func (b *Board) attempt(ctx context.Context, a *attempt) (*weirv1.TaskResult, er
 			return nil, errAgentLost
 		}
 	}
-	return &weirv1.TaskResult{Failure: &weirv1.TaskFailure{
-		Reason: taskreason.SourceError,
-		Detail: fmt.Sprintf("node %s did not finish within %v; check the source's connection, locks and open transactions", a.node.Name, limit),
-	}}, nil
+	return &weirv1.TaskResult{Failure: apierror.FailureOf(taskreason.SourceError,
+		advice.Sayf("node %s did not finish within %v", a.node.Name, limit).Next("check the source's connection, locks and open transactions"))}, nil
 }
 
 func timeoutOf(kind weirv1.TaskKind) time.Duration {

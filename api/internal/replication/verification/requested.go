@@ -91,7 +91,11 @@ func (vr *Verifier) join(ctx context.Context, view *fsm.View, req *weirv1.Verify
 		return nil, err
 	}
 	if vr.running() >= maxVerifications {
-		return nil, &apierror.Error{Kind: apierror.Overloaded, Text: "too many verifications are running; try again when one has ended"}
+		return nil, &apierror.Error{
+			Kind:     apierror.Overloaded,
+			Text:     "too many verifications are running",
+			NextStep: "try again when one has ended",
+		}
 	}
 	running, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	r := &requestedVerification{verification: v, cancel: cancel, done: make(chan struct{})}

@@ -62,8 +62,8 @@ func (v *verification) current() (*fsm.View, fsm.Changefeed, error) {
 	}
 	feed, err := ComparableFeed(view, v.feed.Name)
 	if err == nil && (feed.ID != v.feed.ID || feed.Run != v.feed.Run || feed.Source != v.feed.Source || feed.Sink != v.feed.Sink) {
-		err = apierror.TaskFailure(taskreason.Incomplete,
-			"changefeed %s was rewound or changed during its verification; verify it again", feed.Name)
+		err = apierror.TaskFailure(taskreason.Incomplete, "changefeed %s was rewound or changed during its verification", feed.Name).
+			Next("verify it again")
 	}
 	if err == nil && v.scheduled && (feed.Verification.EveryMS == 0 || feed.Status != fsm.ChangefeedRunning) {
 		err = errUnscheduled
@@ -110,8 +110,8 @@ func (v *verification) compareRemainingTables(ctx context.Context) error {
 			return err
 		}
 	}
-	return apierror.TaskFailure(taskreason.Incomplete, "the tables of changefeed %s keep being renamed or dropped; verify it later",
-		v.feed.Name)
+	return apierror.TaskFailure(taskreason.Incomplete, "the tables of changefeed %s keep being renamed or dropped", v.feed.Name).
+		Next("verify it later")
 }
 
 func (v *verification) awaitWatermark(ctx context.Context, at fsm.Position) error {

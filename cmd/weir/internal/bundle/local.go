@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/cmd/weir/internal/configfile"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/redact"
 )
 
@@ -47,7 +48,7 @@ func Settings(path string, known func(name string) bool) (string, error) {
 		if _, err := os.Stat(path); err != nil {
 			return "", err
 		}
-		return "", fmt.Errorf("%s is not a readable configuration file; check it with --print-config", path)
+		return "", advice.Errorf("%s is not a readable configuration file", path).Next("check it with --print-config")
 	}
 	var out strings.Builder
 	for _, e := range entries {

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 type backupGroup struct {
@@ -30,7 +31,7 @@ type backupCreate struct {
 // Run takes a backup. --timeout bounds the search for a server but not the transfer, whose duration depends on the state's size.
 func (c *backupCreate) Run(x *call) error {
 	if info, err := os.Stat(c.File); c.File == "-" || (err == nil && !info.Mode().IsRegular()) {
-		return usage("%s is not a regular file; name the file to write", c.File)
+		return usage("%s is not a regular file", c.File).Next("name the file to write")
 	}
 	api, err := x.connect()
 	if err != nil {
@@ -39,7 +40,7 @@ func (c *backupCreate) Run(x *call) error {
 	dir := filepath.Dir(c.File)
 	f, err := os.CreateTemp(dir, "."+filepath.Base(c.File)+".*")
 	if err != nil {
-		return usage("cannot write to %s: %v", dir, errors.Unwrap(err))
+		return usage("cannot write to %s", dir).Because("%v", errors.Unwrap(err))
 	}
 	defer func() { _ = os.Remove(f.Name()) }() // gone after the rename
 	backup, err := x.download(api, f)
@@ -87,7 +88,7 @@ func (x *call) checkReplaceable(path string, state *fsm.View) error {
 		return nil
 	}
 	if err != nil {
-		return usage("cannot check which cluster the existing file belongs to: %v; name another file", err)
+		return usage("cannot check which cluster the existing file belongs to").Because("%v", err).Next("name another file")
 	}
 	defer func() { _ = f.Close() }()
 	old, err := logcodec.ReadHeader(f)
@@ -102,9 +103,11 @@ func (x *call) checkReplaceable(path string, state *fsm.View) error {
 		}
 		other = fmt.Sprintf("another cluster with the id %s: this one was founded separately, not restored from it", m.Cluster)
 	}
-	return &client.Error{Class: client.Rejected, Reason: "BACKUP_OF_OTHER_CLUSTER", Message: fmt.Sprintf(
-		"%s is a backup of %s; the file is unchanged; if the servers have lost their data, restore it; otherwise name another file",
-		path, other)}
+	return &client.Error{
+		Class: client.Rejected, Reason: "BACKUP_OF_OTHER_CLUSTER",
+		Explanation: advice.Sayf("%s is a backup of %s; the file is unchanged", path, other).
+			Next("if the servers have lost their data, restore it; otherwise name another file"),
+	}
 }
 
 // foundedAgain reports whether the backup at path belongs to another cluster with the same id, which --cluster makes
@@ -142,14 +145,17 @@ func (c *backupVerify) Run(x *call) error {
 func (x *call) readBackup(path string) (backupfile.Backup, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return backupfile.Backup{}, usage("cannot read the backup: %v", err)
+		return backupfile.Backup{}, usage("cannot read the backup").Because("%v", err)
 	}
 	defer func() { _ = f.Close() }()
 	defer x.whileWorking("verifying the backup")()
 	backup, err := backupfile.Read(f)
 	if err != nil {
-		return backup, &client.Error{Class: client.Fault, Reason: "BACKUP_INVALID", Err: err, Message: fmt.Sprintf(
-			"%s is truncated, corrupt or not a backup (%v); decompress it if it is compressed, or use another copy", path, err)}
+		return backup, &client.Error{
+			Class: client.Fault, Reason: "BACKUP_INVALID", Err: err,
+			Explanation: advice.Sayf("%s is truncated, corrupt or not a backup (%v)", path, err).
+				Next("decompress it if it is compressed, or use another copy"),
+		}
 	}
 	return backup, nil
 }

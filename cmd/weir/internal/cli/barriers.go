@@ -69,7 +69,7 @@ func (n *barrierName) at() (*weirv1.Position, error) {
 		return nil, err
 	}
 	if at.Stage != fsm.StageDDL && at.Stage != fsm.StageSyncPoint {
-		return nil, usage("%s is not a barrier position; use TS/ddl, or TS for a sync point", n.Position)
+		return nil, usage("%s is not a barrier position", n.Position).Next("use TS/ddl, or TS for a sync point")
 	}
 	return show.FromPosition(at), nil
 }
@@ -191,9 +191,10 @@ func (c *barrierDecide) Run(x *call) error {
 		return err
 	}
 	if c.As == "" {
-		return usage("--as is required; check the sink and weir barrier get %s %s, then add --as written (applied at the sink), "+
-			"--as write-again (not applied, or safe to repeat) or --as skip (an unneeded sync point)",
-			c.Changefeed, c.Position)
+		return usage("--as is required").
+			Next("check the sink and weir barrier get %s %s, then add --as written (applied at the sink), "+
+				"--as write-again (not applied, or safe to repeat) or --as skip (an unneeded sync point)",
+				c.Changefeed, c.Position)
 	}
 	header, err := x.header(c.Mutation)
 	if err != nil {

@@ -56,7 +56,7 @@ type Connection struct {
 func (c *Connection) AfterApply(x *call) error {
 	x.flags = c
 	if c.Timeout <= 0 {
-		return usage("--timeout %s is invalid; use a positive duration, for example 10s", c.Timeout)
+		return usage("--timeout %s is invalid", c.Timeout).Next("use a positive duration, for example 10s")
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func (c *Connection) addresses() ([]string, error) {
 	if len(c.Servers) > 0 {
 		for _, a := range c.Servers {
 			if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
-				return nil, usage("--servers %q is invalid; use HOST:PORT, or a comma-separated list of them", a)
+				return nil, usage("--servers %q is invalid", a).Next("use HOST:PORT, or a comma-separated list of them")
 			}
 		}
 		return c.Servers, nil
@@ -128,7 +128,7 @@ func (c *Connection) addresses() ([]string, error) {
 	if c.Dir != "" {
 		s, err := dev.ReadState(c.Dir)
 		if err != nil {
-			return nil, usage("--dir %s: %v; use the directory that weir dev printed at startup", c.Dir, err)
+			return nil, usage("--dir %s: %v", c.Dir, err).Next("use the directory that weir dev printed at startup")
 		}
 		return s.Servers, nil
 	}
@@ -221,7 +221,8 @@ const replayNote = "weir: this request was already applied; showing its first re
 func token(argument, text string) (uint64, error) {
 	v, err := fsm.ParseToken(text)
 	if err != nil || v == 0 {
-		return 0, usage("%s %q is invalid; use GENERATION.SEQUENCE as weir prints it, for example 29700000.17", argument, text)
+		return 0, usage("%s %q is invalid", argument, text).
+			Next("use GENERATION.SEQUENCE as weir prints it, for example 29700000.17")
 	}
 	return v, nil
 }
@@ -243,7 +244,8 @@ func (x *call) table(g *show.Grid, none string) error {
 func parsePosition(argument, text string) (fsm.Position, error) {
 	at, err := fsm.ParsePosition(text)
 	if err != nil {
-		return at, usage("%s %q is invalid; use TS or TS/STAGE, where TS is a decimal number and STAGE is none, rows, ddl or sync", argument, text)
+		return at, usage("%s %q is invalid", argument, text).
+			Next("use TS or TS/STAGE, where TS is a decimal number and STAGE is none, rows, ddl or sync")
 	}
 	return at, nil
 }

@@ -197,7 +197,8 @@ func (c *changefeedUpdate) Run(x *call) error {
 	needsPause := c.Source != "" || c.Sink != "" || c.Sync != nil
 	switch {
 	case c.given() && (needsPause || len(settings) > 0):
-		return usage("--require and --spread-by are changed by a request of their own; change the other settings with a second command")
+		return usage("--require and --spread-by are changed by a request of their own").
+			Next("change the other settings with a second command")
 	case c.given():
 		return c.updateRules(x, c.Mutation, c.Name)
 	case needsPause:
@@ -205,7 +206,8 @@ func (c *changefeedUpdate) Run(x *call) error {
 	case len(settings) > 0:
 		return x.updateSettings(c.Mutation, c.Name, settings)
 	default:
-		return usage("nothing to update; use --source, --sink, --sync-point-every, --lag-threshold, --verify-every, --require or --spread-by")
+		return usage("nothing to update").
+			Next("use --source, --sink, --sync-point-every, --lag-threshold, --verify-every, --require or --spread-by")
 	}
 }
 

@@ -1,15 +1,16 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -139,15 +140,14 @@ func suspectFacts(f *show.Changefeed) (facts [][2]string) {
 	return facts
 }
 
-// skipFacts adds the remedy, unless the description has it.
+// skipFacts describes a skipped table, and how to replicate it again.
 func skipFacts(changefeed string, t show.SkippedTable) [][2]string {
-	facts := [][2]string{{"skipped", t.Table + ": " + t.Reason + ": " + t.Detail}}
-	if strings.Contains(t.Detail, "weir table copy") {
-		return facts
+	m := advice.Parse(t.Detail)
+	return [][2]string{
+		{"skipped", t.Table + ": " + t.Reason + ": " + m.Problem()},
+		{"  next step", cmp.Or(m.Step(), "fix the cause")},
+		{"  copy it again", "weir table copy " + shellword.Quote(changefeed) + " --table " + shellword.Quote(t.Table)},
 	}
-	return append(facts, [2]string{
-		"  next step", "fix the cause, then run: weir table copy " + shellword.Quote(changefeed) + " --table " + shellword.Quote(t.Table),
-	})
 }
 
 // feedStatus formats a changefeed's status with the entry, requester and reason that caused it.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"reflect"
 	"slices"
 
@@ -46,9 +45,8 @@ func problemRows(problems []*weirv1.Problem) []ProblemRow {
 
 // lines prints a problem like an error.
 func (p *ProblemRow) lines(prefix string) []string {
-	message := advice.With(p.Detail, p.Remedy)
-	m := errorcodes.Explain(p.Reason, message)
-	return errorLines(prefix+p.Severity+": "+p.Reason+": ", message, m.Cause, m.NextStep)
+	m := errorcodes.Explain(p.Reason, advice.With(p.Detail, p.Remedy))
+	return errorLines(prefix+p.Severity+": "+p.Reason+": "+p.Detail, m.Cause, m.NextStep)
 }
 
 func isError(p *weirv1.Problem) bool {
@@ -72,8 +70,8 @@ func (c *changefeedCheck) Run(x *call) error {
 		}
 		return &client.Error{
 			Class: client.Rejected, Reason: errs[0].GetReason(),
-			Message: fmt.Sprintf("the check found %s and %s; fix each error as listed, and check again",
-				count(len(errs), "error"), count(len(problems)-len(errs), "warning")),
+			Explanation: advice.Sayf("the check found %s and %s", count(len(errs), "error"), count(len(problems)-len(errs), "warning")).
+				Next("fix each error as listed, and check again"),
 		}
 	})
 }
@@ -86,8 +84,9 @@ func (c *changefeedCheck) request(x *call) (*weirv1.CheckChangefeedRequest, erro
 	case c.Name != "" && c.Source == "" && c.Sink == "" && reflect.DeepEqual(c.CreateFlags, CreateFlags{Start: "0"}):
 		return &weirv1.CheckChangefeedRequest{Changefeed: &weirv1.CheckChangefeedRequest_Name{Name: c.Name}}, nil
 	default:
-		return nil, usage("the arguments do not describe one changefeed; " +
-			"give either only the name of an existing changefeed, or both --source and --sink with the flags of changefeed create")
+		return nil, usage("the arguments do not describe one changefeed").
+			Next("give either only the name of an existing changefeed, or both --source and --sink with the flags of " +
+				"changefeed create")
 	}
 }
 

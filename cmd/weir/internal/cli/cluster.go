@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 type clusterGroup struct {
@@ -44,8 +45,11 @@ func (c *clusterStatus) Run(x *call) error {
 		if err != nil || !row.Differ() {
 			return err
 		}
-		return &client.Error{Class: client.Fault, Reason: "STATE_DIFFERS", Message: fmt.Sprintf(
-			"the servers' states differ at entry %d; see which server to repair with: weir cluster concerns", row.CommonIndex)}
+		return &client.Error{
+			Class: client.Fault, Reason: "STATE_DIFFERS",
+			Explanation: advice.Sayf("the servers' states differ at entry %d", row.CommonIndex).
+				Next("see which server to repair with: weir cluster concerns"),
+		}
 	})
 }
 

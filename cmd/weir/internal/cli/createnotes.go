@@ -15,7 +15,6 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/errorcodes"
 	"github.com/weir-project/weir/internal/replication/position"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
@@ -63,13 +62,9 @@ func (x *call) watchBlockers(ctx context.Context, req *weirv1.CreateChangefeedRe
 		if err == nil || waitsFor == "" || isRejected(err) {
 			return err
 		}
-		e := *classify(err)
-		e.Message = advice.Message{
-			Summary:  errorcodes.Split(e.Message).Summary,
-			Cause:    "The replication slot waits for these transactions at the source: " + waitsFor,
-			NextStep: "End them, or raise --timeout.",
-		}.String()
-		return &e
+		e := classify(err)
+		return saying(*e, advice.With(e.Parts().Summary, "end them, or raise --timeout").
+			Because("the replication slot waits for these transactions at the source: %s", waitsFor))
 	}
 }
 

@@ -79,12 +79,12 @@ func (x *call) adaptToCustomSource(req *weirv1.AddTablesRequest) error {
 // withoutPlanning rewrites the tables of a custom source, so that the request needs no agent.
 func withoutPlanning(req *weirv1.AddTablesRequest) error {
 	if req.GetStartMode() == weirv1.StartMode_START_MODE_NOW || req.GetExistingRows() != 0 || len(req.GetExclude()) > 0 {
-		return usage("--start now, --existing-rows and --exclude need a built-in source; omit them")
+		return usage("--start now, --existing-rows and --exclude need a built-in source").Next("omit them")
 	}
 	req.Validation, req.StartMode = 0, 0
 	for _, t := range req.GetTables() {
 		if t.GetSplitCount() > 0 || len(t.GetSplitAt()) > 0 || tablepattern.IsPattern(t.GetName()) {
-			return usage("--table %q: patterns, split= and at= need a built-in source; give a plain name", t.GetName())
+			return usage("--table %q: patterns, split= and at= need a built-in source", t.GetName()).Next("give a plain name")
 		}
 		ref := tasks.Qualify(t.GetName())
 		t.Schema, t.Name = ref.GetSchema(), ref.GetName()
@@ -105,9 +105,9 @@ func (f *CustomSinkFlags) describeSink(x *call, req *weirv1.CreateChangefeedRequ
 			x.note("weir: assuming that the sink checks fencing tokens; a sink that does not needs --sink-max-write")
 		}
 	case builtIn:
-		return usage("--sink-max-write applies only to a custom sink, because the built-in ones check tokens; omit it")
+		return usage("--sink-max-write applies only to a custom sink, because the built-in ones check tokens").Next("omit it")
 	case ms < 1 || ms > math.MaxUint32:
-		return usage("--sink-max-write %s is invalid; use a duration such as 500ms", f.SinkMaxWrite)
+		return usage("--sink-max-write %s is invalid", f.SinkMaxWrite).Next("use a duration such as 500ms")
 	default:
 		req.SinkFenced, req.SinkMaxWriteMs = false, uint32(ms)
 	}

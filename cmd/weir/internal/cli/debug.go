@@ -46,7 +46,7 @@ type bundleRow struct {
 func (c *debugBundle) Run(x *call) error {
 	for _, address := range c.Metrics {
 		if _, _, err := net.SplitHostPort(address); err != nil {
-			return usage("--metrics %q is invalid; use HOST:PORT", address)
+			return usage("--metrics %q is invalid", address).Next("use HOST:PORT")
 		}
 	}
 	if _, err := c.addresses(); err != nil {
@@ -54,7 +54,7 @@ func (c *debugBundle) Run(x *call) error {
 	}
 	f, err := os.OpenFile(c.File, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return usage("cannot create %s: %v; name a new file", c.File, errors.Unwrap(err))
+		return usage("cannot create %s: %v", c.File, errors.Unwrap(err)).Next("name a new file")
 	}
 	now := time.Now()
 	b := &collection{x: x, archive: bundle.New(f, now), row: bundleRow{File: c.File, Missing: []string{}}}

@@ -36,7 +36,7 @@ type dispatcherList struct {
 // Run lists dispatchers.
 func (c *dispatcherList) Run(x *call) error {
 	if c.Table != "" && c.Changefeed == "" {
-		return usage("--table %s needs a changefeed; add --changefeed NAME", c.Table)
+		return usage("--table %s needs a changefeed", c.Table).Next("add --changefeed NAME")
 	}
 	filters := &weirv1.ListDispatchersRequest{Changefeed: c.name(), IncludeGroups: c.Groups, Node: c.Node, Phase: phaseOf(c.Phase)}
 	if c.Table != "" {

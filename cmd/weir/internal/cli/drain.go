@@ -73,7 +73,8 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 		row, err := drainOnce(ctx, api, name)
 		switch {
 		case err == nil && row.Drain == nil:
-			return failed("the drain of node %s was cleared; restart it with: weir node drain %s", name, shellword.Quote(name))
+			return failed("the drain of node %s was cleared", name).
+				Next("restart it with: weir node drain %s", shellword.Quote(name))
 		case err == nil && row.Drain.Complete():
 			return x.printDrained(row)
 		case err == nil:
@@ -91,8 +92,9 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 			if x.Err() != nil {
 				return x.Err()
 			}
-			return failed("node %s is not drained after %s: %s; wait longer with --for, or cancel with: weir node clear %s",
-				name, limit, show.Dash(last), shellword.Quote(name))
+			return failed("node %s is not drained after %s", name, limit).
+				Because("%s", show.Dash(last)).
+				Next("wait longer with --for, or cancel with: weir node clear %s", shellword.Quote(name))
 		}
 	}
 }

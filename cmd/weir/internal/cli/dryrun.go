@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // dryRun wraps req in the matching oneof field of a DryRunRequest.
@@ -31,7 +32,7 @@ func (x *call) printDryRun(r *weirv1.DryRunResponse) error {
 		if !x.asJSON() {
 			x.note("weir: on the state at entry %d this would be rejected; nothing was changed", r.GetAtIndex())
 		}
-		return &client.Error{Class: verdictClass(r.GetVerdict()), Reason: v.Reason, Facts: r.GetVerdict().GetFacts(), Message: v.Message}
+		return verdictError(r.GetVerdict())
 	}
 	if x.asJSON() {
 		return x.json(map[string]any{"dry_run": true, "at_index": r.GetAtIndex(), "verdict": v})
@@ -61,5 +62,14 @@ func verdictClass(v *weirv1.Verdict) client.Class {
 		return client.Fault
 	default:
 		return client.Rejected
+	}
+}
+
+// verdictError returns the error that a request with this verdict would have.
+func verdictError(v *weirv1.Verdict) error {
+	facts := v.GetFacts()
+	return &client.Error{
+		Class: verdictClass(v), Reason: v.GetReason(), Facts: facts, Message: v.GetMessage(),
+		Explanation: advice.Message{Summary: facts["summary"], Cause: facts["cause"], NextStep: facts["next_step"]},
 	}
 }

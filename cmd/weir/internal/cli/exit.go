@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/raftnode"
@@ -28,38 +29,52 @@ var classNames = map[client.Class]string{
 	client.Fault: "failed", client.Invalid: "usage", client.Rejected: "rejected", client.NotProposed: "not_reached", client.Unknown: "unknown",
 }
 
-// usage returns an error of class Invalid. Like every message, it has the form "problem: cause; instruction".
-func usage(format string, args ...any) error {
-	return &client.Error{Class: client.Invalid, Message: fmt.Sprintf(format, args...)}
+// usage returns an error of class Invalid.
+func usage(format string, args ...any) *advice.Error {
+	return commandError(client.Invalid, "", format, args...)
 }
 
 // failed returns an error of class Fault.
-func failed(format string, args ...any) error {
-	return &client.Error{Class: client.Fault, Message: fmt.Sprintf(format, args...)}
+func failed(format string, args ...any) *advice.Error {
+	return commandError(client.Fault, "", format, args...)
+}
+
+// commandError returns one of the command's own errors, to which the caller can add a cause and a next step.
+func commandError(class client.Class, reason, format string, args ...any) *advice.Error {
+	return advice.Errorf(format, args...).Typed(func(m advice.Message) error { return saying(client.Error{Class: class, Reason: reason}, m) })
+}
+
+// saying returns a copy of e with another message.
+func saying(e client.Error, m advice.Message) *client.Error {
+	e.Message, e.Explanation = m.Line(), m
+	return &e
 }
 
 // classify gives the command's own errors the form of the cluster's, whose class it leaves unchanged.
 func classify(err error) *client.Error {
 	if e, ok := errors.AsType[*client.Error](err); ok {
+		if e.Message == "" {
+			return saying(*e, e.Explanation)
+		}
 		return e
 	}
 	if e, ok := errors.AsType[*identity.Error](err); ok {
-		return &client.Error{Class: client.Fault, Reason: e.Reason, Message: e.Text, Err: err}
+		return saying(client.Error{Class: client.Fault, Reason: e.Reason, Err: err}, e.Parts())
 	}
 	if e, ok := errors.AsType[*dispatcher.StopError](err); ok {
 		class := client.Invalid
 		if e.Reason == taskreason.SlotInUse || e.Reason == fsm.TableExists.String() { // as when an agent reports them
 			class = client.Rejected
 		}
-		return &client.Error{Class: class, Reason: e.Reason, Message: e.Text, Err: err}
+		return saying(client.Error{Class: class, Reason: e.Reason, Err: err}, e.Parts())
 	}
 	switch {
 	case errors.Is(err, context.Canceled):
 		return &client.Error{Class: client.Fault, Message: "interrupted", Err: err}
 	case errors.Is(err, context.DeadlineExceeded):
-		return &client.Error{Class: client.NotProposed, Reason: "DEADLINE", Message: "request timed out; retry, or raise --timeout", Err: err}
+		return saying(client.Error{Class: client.NotProposed, Reason: "DEADLINE", Err: err}, advice.With("request timed out", "retry, or raise --timeout"))
 	default:
-		return &client.Error{Class: client.Fault, Message: err.Error(), Err: err}
+		return saying(client.Error{Class: client.Fault, Err: err}, advice.Of(err))
 	}
 }
 
@@ -72,6 +87,7 @@ type errorRow struct {
 	Summary   string            `json:"summary"`
 	Cause     string            `json:"cause"`
 	NextStep  string            `json:"next_step"`
+	Statement string            `json:"statement,omitempty"`
 	Facts     map[string]string `json:"facts"`
 	RequestID string            `json:"request_id,omitempty"`
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/errorcodes"
 	"github.com/weir-project/weir/internal/replication/slotname"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/replication/tasks"
@@ -72,13 +71,12 @@ func (r *localRunner) run(ctx context.Context, task *weirv1.Task) (*weirv1.TaskR
 	}
 	// The user expects an agent to make the check, and the agents may have other files and credentials.
 	e := *classify(err)
-	m := errorcodes.Split(e.Message)
+	m := e.Parts()
 	m.Cause = strings.TrimSpace(advice.Sentence(m.Cause) + " This was checked from this machine, because no agent could be used.")
 	if r.x.noAgent != "" {
 		m.Cause += " " + advice.Sentence(r.x.noAgent)
 	}
-	e.Message = m.String()
-	return nil, &e
+	return nil, saying(e, m)
 }
 
 // isRejected reports whether a command has certainly changed nothing.

@@ -149,7 +149,7 @@ func TestSkippedTablesAndCopiesAreShown(t *testing.T) {
 			`.*weir table copy shop --table 'public.it'\\''s\\x1b'\nskipped +2 more`,
 		"changefeed get shop -o json": `(?s)"skipped_tables".*"reason": "R".*"copies".*"table": "public.big".*"total": 1000.*"eta_ms": 90400`,
 		"dispatcher get 1":            `copying +12 of about 10 rows \(99%\)\n$`,
-		"dispatcher get 2":            `skipped +public.accounts: R: run weir table copy\n$`,
+		"dispatcher get 2":            `skipped +public.accounts: R: run weir table copy\n +next step +fix the cause\n +copy it again +weir table copy shop --table public.accounts\n$`,
 	} {
 		require.Regexp(t, want, run(t, f, strings.Fields(line)...).stdout)
 	}

@@ -56,10 +56,12 @@ func (c *groupCreate) Run(x *call) error {
 		return usage("group %q: %v", c.Name, err)
 	}
 	if c.Shards > fsm.MaxShardsPerCommand {
-		return usage("--shards is %d, but a group can be created with at most %d shards; choose fewer", c.Shards, fsm.MaxShardsPerCommand)
+		return usage("--shards is %d, but a group can be created with at most %d shards", c.Shards, fsm.MaxShardsPerCommand).
+			Next("choose fewer")
 	}
 	if !c.Named && c.Shards == 0 {
-		return usage("the group needs one kind of shards; pass either --shards with a number from 1 to %d, or --named", fsm.MaxShardsPerCommand)
+		return usage("the group needs one kind of shards").
+			Next("pass either --shards with a number from 1 to %d, or --named", fsm.MaxShardsPerCommand)
 	}
 	rules, _, err := c.rules()
 	if err != nil {
@@ -96,7 +98,7 @@ type groupUpdate struct {
 // Run changes a group's placement rules, or its limit of shards per worker.
 func (c *groupUpdate) Run(x *call) error {
 	if !c.given() && c.MaxShardsPerWorker == nil {
-		return usage("nothing to update; use --require, --spread-by or --max-shards-per-worker")
+		return usage("nothing to update").Next("use --require, --spread-by or --max-shards-per-worker")
 	}
 	rules, fields, err := c.rules()
 	if err != nil {

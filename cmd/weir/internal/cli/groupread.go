@@ -151,7 +151,7 @@ func (c *groupOwner) Run(x *call) error {
 	case c.Shard != "":
 		req.Subject = &weirv1.GetOwnerRequest_Shard{Shard: c.Shard}
 	default:
-		return usage("no single shard is selected; pass either --key KEY or --shard NAME")
+		return usage("no single shard is selected").Next("pass either --key KEY or --shard NAME")
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		owner, err := api.Owner(ctx, req)

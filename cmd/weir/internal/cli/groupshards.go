@@ -104,15 +104,16 @@ func afterBatches(err error, sent int) error {
 		return err
 	}
 	e := *classify(err)
-	e.Message = fmt.Sprintf("the first %d shards are done, but then: %s", sent, e.Message)
-	return &e
+	m := e.Parts()
+	m.Summary = fmt.Sprintf("the first %d shards are done, but then: %s", sent, summaryOf(&e))
+	return saying(e, m)
 }
 
 // names returns the distinct names of the arguments and the file. It checks them all before any is sent.
 func (c *shardChange) names(x *call) ([]string, error) {
 	for _, name := range c.Shard {
 		if name == "-" {
-			return nil, usage("to read names from standard input, use: --file -")
+			return nil, usage("to read names from standard input, use").Because("--file -")
 		}
 		if err := fsm.CheckShardName(name); err != nil {
 			return nil, usage("%v", err)
@@ -131,7 +132,7 @@ func (c *shardChange) names(x *call) ([]string, error) {
 		names = append(names, listed...)
 	}
 	if len(names) == 0 {
-		return nil, usage("no shard is named; give names as arguments, or one per line with --file")
+		return nil, usage("no shard is named").Next("give names as arguments, or one per line with --file")
 	}
 	seen := make(map[string]bool, len(names))
 	return slices.DeleteFunc(names, func(name string) bool {
@@ -146,7 +147,7 @@ func (c *shardChange) names(x *call) ([]string, error) {
 func parseShardNames(raw []byte) (names []string, _ error) {
 	text, _, err := transform.String(unicode.BOMOverride(transform.Nop), string(raw))
 	if err != nil {
-		return nil, usage("the names cannot be decoded: %v; save the file as UTF-8", err)
+		return nil, usage("the names cannot be decoded").Because("%v", err).Next("save the file as UTF-8")
 	}
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 	for i, line := range strings.Split(text, "\n") {

@@ -46,7 +46,7 @@ func parseError(err error) error {
 	}
 	e, ok := errors.AsType[*kong.ParseError](err)
 	if !ok || e.Context == nil {
-		return usage("%v; see: weir --help", err)
+		return usage("%v", err).Next("see: weir --help")
 	}
 	node, problem := cmp.Or(e.Context.Selected(), e.Context.Model.Node), err.Error()
 	if len(node.Children) > 0 {
@@ -55,5 +55,5 @@ func parseError(err error) error {
 	if missing, found := strings.CutPrefix(problem, "expected "); found {
 		problem = "the command is incomplete: it needs " + missing
 	}
-	return usage("%s; see: %s --help", problem, node.FullPath())
+	return usage("%s", problem).Next("see: %s --help", node.FullPath())
 }

@@ -33,7 +33,8 @@ func parseWeight(weight *uint32) (uint32, error) {
 	case weight == nil:
 		return 0, nil
 	case *weight == 0 || *weight > fsm.MaxWeight:
-		return 0, usage("--weight %d is invalid; use 1 to %d; to keep work off a node, drain it", *weight, fsm.MaxWeight)
+		return 0, usage("--weight %d is invalid", *weight).
+			Next("use 1 to %d; to keep work off a node, drain it", fsm.MaxWeight)
 	default:
 		return *weight, nil
 	}
@@ -61,7 +62,7 @@ func (c *nodeSet) Run(x *call) error {
 		return err
 	}
 	if len(req.GetSetLabels())+len(c.RemoveLabel) == 0 && c.Weight == nil {
-		return usage("nothing to set; use --label, --remove-label or --weight")
+		return usage("nothing to set").Next("use --label, --remove-label or --weight")
 	}
 	req.Header, err = x.header(c.Mutation)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/feeduri"
 	"github.com/weir-project/weir/internal/replication/tasks"
 	"github.com/weir-project/weir/internal/shellword"
@@ -23,19 +24,20 @@ func (c *changefeedRemove) clean(ctx context.Context, x *call, h *weirv1.Respons
 	case sink == "":
 		return &client.Error{
 			Class: client.Rejected, Reason: fsm.UnknownChangefeed.String(),
-			Message: "changefeed " + c.Name + " no longer exists, so its sink is unknown; name it with --sink URI",
+			Explanation: advice.Sayf("changefeed %s no longer exists, so its sink is unknown", c.Name).
+				Next("name it with --sink URI"),
 		}
 	case feed != nil && awaitCleanup(ctx, x.api, feed) != nil:
 		return &client.Error{
 			Class: client.Fault, Reason: "STILL_RUNNING",
-			Message: "changefeed " + c.Name + " is still being removed; once it is gone, run: " + cleanCommand(c.Name, sink),
+			Explanation: advice.Sayf("changefeed %s is still being removed", c.Name).
+				Next("once it is gone, run: %s", cleanCommand(c.Name, sink)),
 		}
 	}
 	left, _ := x.leftovers(ctx, c.Name, sink) // only the metadata says which tables are replicas; cleanSink reports a failure
 	if err := x.cleanSink(ctx, c.Name, sink); err != nil {
-		e := *classify(err)
-		e.Message += "; to clean the sink later, run: " + cleanCommand(c.Name, sink)
-		return &e
+		e := classify(err)
+		return saying(*e, e.Parts().Next("to clean the sink later, run: %s", cleanCommand(c.Name, sink)))
 	}
 	defer x.noteLeftovers(c.Name, feed, &weirv1.Leftovers{Replicas: left.GetReplicas()}, nil)
 	return x.printDone(h, Done{Changefeed: c.Name}, "changefeed %s is removed, and its metadata at the sink is deleted", c.Name)

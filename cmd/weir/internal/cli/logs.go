@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -80,7 +81,7 @@ func (x *call) offline(dir string, do func(ctx context.Context, o *raftnode.Offl
 	defer func() { err = errors.Join(err, o.Close()) }()
 	err = do(x.Context, o)
 	if e, ok := errors.AsType[*raftnode.IndexError](err); ok {
-		return &client.Error{Class: client.Rejected, Reason: e.Code.String(), Message: e.Error(), Facts: map[string]string{}, Err: err}
+		return saying(client.Error{Class: client.Rejected, Reason: e.Code.String(), Facts: map[string]string{}, Err: err}, advice.Of(e))
 	}
 	return err
 }
@@ -95,7 +96,8 @@ type logShow struct {
 // Run prints log entries.
 func (c *logShow) Run(x *call) error {
 	if c.DataDir == "" {
-		return usage("--data-dir is missing; use the data directory of a stopped server; for a running cluster, use: weir log list")
+		return usage("--data-dir is missing").
+			Next("use the data directory of a stopped server; for a running cluster, use: weir log list")
 	}
 	return x.offline(c.DataDir, func(ctx context.Context, o *raftnode.Offline) error {
 		first, last, err := o.LogRange()

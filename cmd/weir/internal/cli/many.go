@@ -18,6 +18,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 type operatorAdmitMany struct {
@@ -71,13 +72,13 @@ func (x *call) readInput(path string) ([]byte, error) {
 	if path == "-" {
 		text, err := io.ReadAll(x.env.Stdin)
 		if err != nil {
-			return nil, usage("standard input cannot be read: %v", err)
+			return nil, usage("standard input cannot be read").Because("%v", err)
 		}
 		return text, nil
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, usage("file %s cannot be read: %v; check the path", path, err)
+		return nil, usage("file %s cannot be read", path).Because("%v", err).Next("check the path")
 	}
 	return text, nil
 }
@@ -124,10 +125,11 @@ func readOperatorLines(text []byte) ([]operatorLine, error) {
 		}
 	}
 	if err := lines.Err(); err != nil {
-		return nil, usage("the input cannot be read: %v", err)
+		return nil, usage("the input cannot be read").Because("%v", err)
 	}
 	if len(ops) == 0 {
-		return nil, usage("the input has no operators; write one per line, for example: %s", `{"op":"move","dispatcher":3,"to":"n2"}`)
+		return nil, usage("the input has no operators").
+			Next("write one per line, for example: %s", `{"op":"move","dispatcher":3,"to":"n2"}`)
 	}
 	return ops, nil
 }
@@ -139,7 +141,7 @@ func (a *operatorLine) readJSON(line string) error {
 		return err
 	}
 	if a.Op == "" {
-		return fmt.Errorf("op is missing; use one of %s", strings.Join(manyOps(), ", "))
+		return advice.Errorf("op is missing").Next("use one of %s", strings.Join(manyOps(), ", "))
 	}
 	return nil
 }
@@ -152,18 +154,19 @@ func columns() []string {
 func checkHeader(head []string) error {
 	for _, name := range head {
 		if !slices.Contains(columns(), name) {
-			return fmt.Errorf("unknown column %q; use a header of %s, or JSON", name, strings.Join(columns(), ", "))
+			return advice.Errorf("unknown column %q", name).Next("use a header of %s, or JSON", strings.Join(columns(), ", "))
 		}
 	}
 	if !slices.Contains(head, "op") {
-		return fmt.Errorf("the header has no column op; use a header of %s", strings.Join(columns(), ", "))
+		return advice.Errorf("the header has no column op").Next("use a header of %s", strings.Join(columns(), ", "))
 	}
 	return nil
 }
 
 func (a *operatorLine) readRow(head, cells []string) error {
 	if len(cells) != len(head) {
-		return fmt.Errorf("the row has %d columns, the header has %d; use - for an empty cell", len(cells), len(head))
+		return advice.Errorf("the row has %d columns, the header has %d", len(cells), len(head)).
+			Next("use - for an empty cell")
 	}
 	for i, cell := range cells {
 		if cell == noNode {
@@ -174,7 +177,7 @@ func (a *operatorLine) readRow(head, cells []string) error {
 		}
 	}
 	if a.Op == "" {
-		return fmt.Errorf("op is missing; use one of %s", strings.Join(manyOps(), ", "))
+		return advice.Errorf("op is missing").Next("use one of %s", strings.Join(manyOps(), ", "))
 	}
 	return nil
 }
@@ -222,7 +225,7 @@ func (a *operatorLine) spec() (*weirv1.OperatorSpec, error) {
 	}
 	kind, ok := kinds[a.Op]
 	if !ok {
-		return nil, usage("line %d: unknown operator %q; use one of %s", a.line, a.Op, strings.Join(manyOps(), ", "))
+		return nil, usage("line %d: unknown operator %q", a.line, a.Op).Next("use one of %s", strings.Join(manyOps(), ", "))
 	}
 	spec := &weirv1.OperatorSpec{
 		Kind: kind, Dispatcher: a.Dispatcher, From: a.From, FromAny: a.Op == "move" && a.From == "", To: a.To, Sources: a.Sources,
@@ -238,7 +241,8 @@ func (a *operatorLine) spec() (*weirv1.OperatorSpec, error) {
 	for _, text := range a.SplitKeys {
 		key, err := hex.DecodeString(strings.TrimPrefix(text, hexKey))
 		if err != nil || len(key) == 0 {
-			return nil, usage("line %d: split key %q is invalid; use key bytes in hexadecimal, as weir dispatcher get -o json prints them", a.line, text)
+			return nil, usage("line %d: split key %q is invalid", a.line, text).
+				Next("use key bytes in hexadecimal, as weir dispatcher get -o json prints them")
 		}
 		spec.SplitKeys = append(spec.SplitKeys, key)
 	}
@@ -286,8 +290,8 @@ func (x *call) printVerdicts(ops []operatorLine, verdicts []*weirv1.AdmitVerdict
 	}
 	return &client.Error{
 		Class: client.Rejected, Reason: "ITEMS_REFUSED", Facts: map[string]string{},
-		Message: fmt.Sprintf("%d of %d operators were rejected, and the others admitted; follow the message of each, and send only those again",
-			rejected, len(verdicts)),
+		Explanation: advice.Sayf("%d of %d operators were rejected, and the others admitted", rejected, len(verdicts)).
+			Next("follow the message of each, and send only those again"),
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 type clusterMembers struct {
@@ -104,7 +105,8 @@ func (x *call) awaitMembers(
 		if err != nil && waiting != "" && ctx.Err() != nil {
 			return nil, &client.Error{
 				Class: client.NotProposed, Reason: "DEADLINE", Err: err,
-				Message: "timed out while " + waiting + "; check the servers' logs, or wait longer with --timeout",
+				Explanation: advice.Sayf("timed out while %s", waiting).
+					Next("check the servers' logs, or wait longer with --timeout"),
 			}
 		}
 		if err != nil {
@@ -187,8 +189,9 @@ func (c *clusterTransfer) Run(x *call) error {
 		}
 		if !findMember(members, target).GetLeader() {
 			return &client.Error{
-				Class: client.Rejected, Reason: "TRANSFER_FAILED", Message: "server " + target + " lost the election; run the command again, " +
-					"and if the servers are far apart, raise --timing-multiplier on all of them",
+				Class: client.Rejected, Reason: "TRANSFER_FAILED",
+				Explanation: advice.Sayf("server %s lost the election", target).
+					Next("run the command again, and if the servers are far apart, raise --timing-multiplier on all of them"),
 			}
 		}
 		if x.asJSON() {

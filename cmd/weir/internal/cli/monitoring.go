@@ -14,7 +14,6 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -33,11 +32,11 @@ func (f *MonitoringFlags) check(x *call, source string) error {
 	case f.VerifyEvery == nil && f.LagThreshold == nil:
 		return nil
 	case outside(f.LagThreshold, fsm.MinLagThresholdMS, fsm.MaxLagThresholdMS):
-		return usage("--lag-threshold %s is out of range; use 0, or a duration from 1s to 720h", *f.LagThreshold)
+		return usage("--lag-threshold %s is out of range", *f.LagThreshold).Next("use 0, or a duration from 1s to 720h")
 	case outside(f.VerifyEvery, fsm.MinVerifyEveryMS, fsm.MaxVerifyEveryMS):
-		return usage("--verify-every %s is out of range; use 0, or a duration from 1s to 8784h", *f.VerifyEvery)
+		return usage("--verify-every %s is out of range", *f.VerifyEvery).Next("use 0, or a duration from 1s to 8784h")
 	case f.VerifyEvery != nil && source != "" && !fsm.HasSlot(source):
-		return usage("--verify-every applies only to a PostgreSQL source; omit it")
+		return usage("--verify-every applies only to a PostgreSQL source").Next("omit it")
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error { return requireLevel(ctx, api, fsm.Level4) })
 }
@@ -100,11 +99,8 @@ func (x *call) sendSettings(ctx context.Context, main *weirv1.RequestHeader, nam
 		return nil
 	}
 	flags := strings.Join(unapplied, " ")
-	return failed("%s", advice.Message{
-		Summary:  "changefeed " + name + " has its other settings, but not " + flags,
-		Cause:    cause.Error(),
-		NextStep: "Run: weir changefeed update " + shellword.Quote(name) + " " + flags,
-	})
+	return failed("changefeed %s has its other settings, but not %s", name, flags).Because("%v", cause).
+		Next("run: weir changefeed update %s %s", shellword.Quote(name), flags)
 }
 
 // updateSettings is changefeed update without other flags. The first setting is its main request.

@@ -177,7 +177,8 @@ func (c *nodeFence) drain(ctx context.Context, x *call, fence *weirv1.RequestHea
 	header.RequestId = fmt.Sprintf("%.16x#drain", sha256.Sum256([]byte(fence.GetRequestId())))
 	_, err := weirv1.NewNodesClient(x.api).StartDrain(ctx, &weirv1.StartDrainRequest{Header: header, Name: c.Name})
 	if err != nil && client.Reason(err) != fsm.NodeDraining.String() {
-		return failed("node %s is fenced, but may not be drained (%v); run: weir node drain %s", c.Name, err, shellword.Quote(c.Name))
+		return failed("node %s is fenced, but may not be drained (%v)", c.Name, err).
+			Next("run: weir node drain %s", shellword.Quote(c.Name))
 	}
 	return nil
 }

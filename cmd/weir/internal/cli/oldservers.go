@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -11,6 +10,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // This file lets the CLI work with servers of releases 0.1.0 (feature level 1) and 0.2.0 (up to level 3). Those servers ignore
@@ -63,8 +63,11 @@ func outdatedServer(ctx context.Context, api *client.Client, cause error) error 
 	}
 	for _, m := range s.GetMembers() {
 		if m.GetVoter() && m.GetHighestLevel() < fsm.HighestLevel {
-			return &client.Error{Class: client.Rejected, Reason: fsm.FeatureLevel.String(), Message: fmt.Sprintf(
-				"server %s has not announced feature level %d; upgrade every server first", m.GetId(), fsm.HighestLevel)}
+			return &client.Error{
+				Class: client.Rejected, Reason: fsm.FeatureLevel.String(),
+				Explanation: advice.Sayf("server %s has not announced feature level %d", m.GetId(), fsm.HighestLevel).
+					Next("upgrade every server first"),
+			}
 		}
 	}
 	return cause
@@ -88,9 +91,12 @@ func rejectPartialUpgrade(ctx context.Context, api *client.Client, reached uint3
 	}
 	for _, m := range s.GetMembers() {
 		if m.GetVoter() && m.GetHighestLevel() > reached {
-			return &client.Error{Class: client.Rejected, Reason: fsm.FeatureLevel.String(), Message: fmt.Sprintf(
-				"the cluster is at feature level %d, the highest that its leader supports, and server %s supports level %d; "+
-					"upgrade every server first", reached, m.GetId(), m.GetHighestLevel())}
+			return &client.Error{
+				Class: client.Rejected, Reason: fsm.FeatureLevel.String(),
+				Explanation: advice.Sayf("the cluster is at feature level %d, the highest that its leader supports, and server %s supports level %d",
+					reached, m.GetId(), m.GetHighestLevel()).
+					Next("upgrade every server first"),
+			}
 		}
 	}
 	return nil

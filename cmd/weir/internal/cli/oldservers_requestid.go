@@ -19,6 +19,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // This file binds request ids to command lines in a cluster below feature level 4, whose servers may be of release 0.1.0
@@ -54,6 +55,7 @@ func (r *request) lookUpRecord(ctx context.Context, api *client.Client) error {
 	case record.Rejection != nil:
 		return &client.Error{
 			Class: client.Rejected, Reason: record.Rejection.Reason, Message: record.Rejection.Message, Facts: record.Rejection.Facts,
+			Explanation: advice.ParseOlderError(record.Rejection.Message),
 		}
 	case record.RequestTimeMS != 0:
 		r.time = record.RequestTimeMS
@@ -144,7 +146,7 @@ func putRecord(ctx context.Context, api *client.Client, h *weirv1.RequestHeader,
 	case "OUTCOME_UNKNOWN": // only the record is in doubt
 		return &client.Error{
 			Class: client.NotProposed, Reason: "DEADLINE", Err: err,
-			Message: "the cluster did not respond in time and the command was not sent; try again",
+			Explanation: advice.Sayf("the cluster did not respond in time and the command was not sent").Next("try again"),
 		}
 	default:
 		return err
@@ -163,7 +165,8 @@ func getRecord(ctx context.Context, api *client.Client, id string) (requestRecor
 	r := requestRecord{RequestTimeMS: resp.GetRequestTimeMs()}
 	text := strings.TrimPrefix(resp.GetVerdict().GetFacts()["node"], recordPrefix)
 	if err := json.Unmarshal([]byte(text), &r); err != nil {
-		return requestRecord{}, fmt.Errorf("the record of request %s is unreadable: %w; use a new request id", id, err)
+		return requestRecord{}, advice.Errorf("the record of request %s is unreadable: %w", id, err).
+			Next("use a new request id")
 	}
 	return r, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 type operatorGroup struct {
@@ -363,11 +364,11 @@ func waitOnce(ctx context.Context, api *client.Client, id uint64) (*weirv1.Opera
 }
 
 func waitTimeoutError(o *show.Operator, limit time.Duration) error {
-	text := fmt.Sprintf("operator %s has not ended after %s", o.ID, limit)
+	err := failed("operator %s has not ended after %s", o.ID, limit).Next("wait longer with --for, or cancel with: weir operator cancel %s", o.ID)
 	if o.WaitsFor != "" {
-		text += ": it waits for " + o.WaitsFor
+		return err.Because("it waits for %s", o.WaitsFor)
 	}
-	return failed("%s; wait longer with --for, or cancel with: weir operator cancel %s", text, o.ID)
+	return err
 }
 
 // progress prints text on standard error unless it repeats the previous line.
@@ -395,7 +396,7 @@ func (x *call) printResult(o *show.Operator) error {
 	}
 	return &client.Error{
 		Class: client.Fault, Reason: reason,
-		Message: fmt.Sprintf("operator %s did not succeed; check dispatcher %d with: weir dispatcher history %d",
-			o.ID, o.Dispatcher, o.Dispatcher),
+		Explanation: advice.Sayf("operator %s did not succeed", o.ID).
+			Next("check dispatcher %d with: weir dispatcher history %d", o.Dispatcher, o.Dispatcher),
 	}
 }

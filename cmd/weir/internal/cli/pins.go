@@ -19,7 +19,8 @@ type dispatcherPin struct {
 // Run pins a dispatcher.
 func (c *dispatcherPin) Run(x *call) error {
 	if c.Node == "" { // the API would take it for an unpin
-		return usage("the name of the node is empty; to end a pin, run: weir dispatcher unpin %s", shellword.Quote(c.Dispatcher.String()))
+		return usage("the name of the node is empty").
+			Next("to end a pin, run: weir dispatcher unpin %s", shellword.Quote(c.Dispatcher.String()))
 	}
 	return x.setPin(c.Mutation, &c.Dispatcher, c.Node,
 		"is pinned to node "+c.Node+"; it runs only there, and does not fail over while that node is down")

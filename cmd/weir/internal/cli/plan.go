@@ -16,7 +16,7 @@ type clusterPlan struct{}
 // Run shows the scheduler's next round.
 func (c *clusterPlan) Run(x *call) error {
 	if x.flags.Stale {
-		return usage("only the leader knows the scheduler's plan; omit --stale")
+		return usage("only the leader knows the scheduler's plan").Next("omit --stale")
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		r, err := weirv1.NewSchedulingClient(api).GetPlan(ctx, &weirv1.GetPlanRequest{})

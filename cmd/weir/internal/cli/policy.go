@@ -77,7 +77,8 @@ func (c *policySet) Run(x *call) error {
 		}
 		for i, setting := range c.Setting {
 			if !supportsSetting(policy, names[i]) {
-				return usage("the cluster does not support %s; upgrade every server, then run: weir cluster upgrade", names[i])
+				return usage("the cluster does not support %s", names[i]).
+					Next("upgrade every server, then run: weir cluster upgrade")
 			}
 			if err := setPolicy(policy, setting); err != nil {
 				return err
@@ -99,12 +100,12 @@ func setPolicy(policy *weirv1.Policy, setting string) error {
 	m := policy.ProtoReflect()
 	f := m.Descriptor().Fields().ByName(protoreflect.Name(name))
 	if !given || f == nil {
-		return usage("invalid setting %q; use NAME=VALUE with a name that weir policy get shows", setting)
+		return usage("invalid setting %q", setting).Next("use NAME=VALUE with a name that weir policy get shows")
 	}
 	if f.Kind() == protoreflect.BoolKind {
 		v, err := strconv.ParseBool(text)
 		if err != nil {
-			return usage("%s cannot be %q; use true or false", name, text)
+			return usage("%s cannot be %q", name, text).Next("use true or false")
 		}
 		m.Set(f, protoreflect.ValueOfBool(v))
 		return nil
@@ -115,7 +116,7 @@ func setPolicy(policy *weirv1.Policy, setting string) error {
 	}
 	v, err := strconv.ParseUint(text, 10, bits)
 	if err != nil {
-		return usage("%s cannot be %q; use a number of at most %d bits", name, text, bits)
+		return usage("%s cannot be %q", name, text).Next("use a number of at most %d bits", bits)
 	}
 	if bits == 32 {
 		m.Set(f, protoreflect.ValueOfUint32(uint32(v)))

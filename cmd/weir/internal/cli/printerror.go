@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"regexp"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -12,7 +11,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
-	"github.com/weir-project/weir/internal/errorcodes"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // printError prints an error on standard error, as text or as one JSON document.
@@ -23,7 +22,7 @@ func (x *call) printError(err error) {
 		RequestID: x.sent.retryID(e),
 	}
 	row.Summary, row.Cause, row.NextStep = e.Explain()
-	row.NextStep = x.nextStep(e, row.NextStep)
+	row.NextStep, row.Statement = x.nextStep(e, row.NextStep), e.Explanation.Statement
 	if x.asJSON() || x.line == nil && asksForJSON(x.args) {
 		for name, value := range e.Facts {
 			row.Facts[name] = factValue(name, value)
@@ -42,7 +41,7 @@ func (x *call) printError(err error) {
 		if e.Reason != "" {
 			prefix += e.Reason + ": "
 		}
-		for _, line := range errorLines(prefix, e.Message, row.Cause, row.NextStep) {
+		for _, line := range errorLines(prefix+summaryOf(e), row.Cause, row.NextStep) {
 			x.note("%s", line)
 		}
 	}
@@ -52,9 +51,19 @@ func (x *call) printError(err error) {
 	x.noteOrigins(e.Message)
 }
 
-// errorLines puts each part of an error on a line. The message's summary continues the prefix, so it is not made a sentence.
-func errorLines(prefix, message, cause, nextStep string) []string {
-	lines := []string{prefix + strings.TrimSuffix(errorcodes.Split(message).Summary, ".")}
+// summaryOf returns an error's summary as a clause that can continue a prefix. A server sends the parts as sentences, but begins the
+// message with the summary as it was written.
+func summaryOf(e *client.Error) string {
+	summary := strings.TrimSuffix(e.Parts().Summary, ".")
+	if written := e.Message[:min(len(summary), len(e.Message))]; strings.EqualFold(written, summary) {
+		return written
+	}
+	return summary
+}
+
+// errorLines puts each part of an error on a line.
+func errorLines(summary, cause, nextStep string) []string {
+	lines := []string{summary}
 	if cause != "" {
 		lines = append(lines, "  Cause:     "+cause)
 	}
@@ -64,14 +73,14 @@ func errorLines(prefix, message, cause, nextStep string) []string {
 	return lines
 }
 
-// retryAdvice matches the API's advice after an unknown outcome, for which the command line has a flag.
-var retryAdvice = regexp.MustCompile(`^(Retry|Repeat) .*(request id|--request-id)[^;]*$`)
-
 // nextStep completes the next step that an error's message or reason has given, if any.
 func (x *call) nextStep(e *client.Error, given string) string {
 	switch again := x.sent.retryID(e); {
 	case e.Class == client.Unknown && again != "":
-		return strings.TrimSpace(retryAdvice.ReplaceAllString(given, "") + " To learn the outcome, run the same command with: --request-id " + again)
+		if e.Reason == "OUTCOME_UNKNOWN" { // its advice is to repeat the request id, for which the command line has a flag
+			given = ""
+		}
+		return strings.TrimSpace(given + " To learn the outcome, run the same command with: --request-id " + again)
 	case given != "" || errors.Is(e, context.Canceled):
 		return given
 	case errors.Is(e, fs.ErrNotExist), errors.Is(e, fs.ErrPermission):
@@ -86,19 +95,22 @@ func (x *call) nextStep(e *client.Error, given string) string {
 // withAdvice replaces a single server's advice to try again or elsewhere. By the time a command fails, the client has
 // done both until the timeout.
 func withAdvice(e *client.Error) *client.Error {
+	readable := func(text string) string { return show.Message(e.Reason, text, e.Facts) }
 	advised := *e
-	advised.Message = show.Message(e.Reason, e.Message, e.Facts)
-	switch e.Reason {
+	advised.Message, advised.Explanation = readable(e.Message), e.Explanation.Map(readable)
+	switch m := advised.Parts(); e.Reason {
 	case "SERVER_FENCED", "NO_LEADER", "LEADER_UNREACHABLE":
 		if leader := e.Facts["leader"]; leader != "" && leader == e.Facts["server"] {
 			break // it has won an election, so quorum is not lost
 		}
-		advised.Message = "the cluster has probably lost its quorum, which stops all work: no server that responded has a leader; " +
-			"restart or reconnect servers until a majority is up, and keep their data directories. See which are down with: weir status"
+		return saying(advised, advice.Sayf("the cluster has probably lost its quorum, which stops all work").
+			Because("no server that responded has a leader").
+			Next("restart or reconnect servers until a majority is up, and keep their data directories. See which are down with: weir status"))
 	case "NOT_READY":
-		advised.Message += "; if this persists, check that a majority of the servers is up"
+		return saying(advised, m.Next("if this persists, check that a majority of the servers is up"))
 	case "UNREACHABLE":
-		advised.Message = "no server responded in time: " + advised.Message + "; check --servers or WEIR_SERVERS, and that the servers are running"
+		return saying(advised, advice.With("no server responded in time", m.NextStep).Because("%s", m.Problem()).
+			Next("check --servers or WEIR_SERVERS, and that the servers are running"))
 	}
 	return &advised
 }

@@ -48,7 +48,8 @@ type process struct {
 // checkLease requires whole milliseconds, the unit in which a node registers its lease.
 func (p *process) checkLease() error {
 	if p.Lease != 0 && (p.Lease < fence.MinLease || p.Lease > fence.MaxLease || p.Lease%time.Millisecond != 0) {
-		return usage("--lease %v is invalid; use %v to %v, in whole milliseconds", p.Lease, fence.MinLease, fence.MaxLease)
+		return usage("--lease %v is invalid", p.Lease).
+			Next("use %v to %v, in whole milliseconds", fence.MinLease, fence.MaxLease)
 	}
 	return nil
 }
@@ -112,7 +113,7 @@ func (c *serverCmd) Run(x *call) error {
 		MinFreeSpace: int64(c.MinFreeSpace), DiskReserve: int64(c.DiskReserve), HTTPAddress: c.HTTP, HTTPRateLimit: c.HTTPRateLimit,
 	}
 	if c.HTTPRateLimit < 1 || c.HTTPRateLimit > 1_000_000 {
-		return usage("--http-rate-limit %d is invalid; use 1 to 1000000", c.HTTPRateLimit)
+		return usage("--http-rate-limit %d is invalid", c.HTTPRateLimit).Next("use 1 to 1000000")
 	}
 	if err := c.checkLease(); err != nil {
 		return err
@@ -136,9 +137,9 @@ func (c *serverCmd) Run(x *call) error {
 			return err
 		}
 	case len(c.Label) > 0 || c.Weight != 0:
-		return usage("--label and --weight describe an agent; add --agent, or pass them to weir agent")
+		return usage("--label and --weight describe an agent").Next("add --agent, or pass them to weir agent")
 	case len(c.AllowDir)+len(c.AllowHost) > 0:
-		return usage("--allow-dir and --allow-host restrict an agent; add --agent, or pass them to weir agent")
+		return usage("--allow-dir and --allow-host restrict an agent").Next("add --agent, or pass them to weir agent")
 	}
 	return c.run(x, func(ctx context.Context) error { return x.env.Server(ctx, cfg) })
 }
@@ -148,7 +149,7 @@ func (c *serverCmd) addresses(cfg *serve.ServerConfig) error {
 	cfg.Join = c.Join
 	for _, address := range c.Join {
 		if _, _, err := net.SplitHostPort(address); err != nil {
-			return usage("--join %q is invalid; use the HOST:PORT of a server's API", address)
+			return usage("--join %q is invalid", address).Next("use the HOST:PORT of a server's API")
 		}
 	}
 	for _, text := range c.Peer {
@@ -162,10 +163,11 @@ func (c *serverCmd) addresses(cfg *serve.ServerConfig) error {
 	case i >= 0:
 		cfg.RaftAddress, cfg.GRPCAddress = orElse(c.Raft, cfg.Peers[i].RaftAddress), orElse(c.GRPC, cfg.Peers[i].GRPCAddress)
 	case len(c.Join) == 0:
-		return usage("--peer does not name server %s itself; list every server of the cluster, this one included, or use --join", c.ID)
+		return usage("--peer does not name server %s itself", c.ID).
+			Next("list every server of the cluster, this one included, or use --join")
 	case !advertisable(c.Raft) || !advertisable(c.GRPC):
-		return usage("--join needs the addresses at which others reach this server; give --peer %s=HOST:PORT=HOST:PORT, or --raft and --grpc",
-			c.ID)
+		return usage("--join needs the addresses at which others reach this server").
+			Next("give --peer %s=HOST:PORT=HOST:PORT, or --raft and --grpc", c.ID)
 	default:
 		cfg.Peers = append(cfg.Peers, serve.Peer{ID: c.ID, RaftAddress: c.Raft, GRPCAddress: c.GRPC})
 	}
@@ -187,7 +189,8 @@ func orElse(text, other string) string {
 func parsePeer(text string) (serve.Peer, error) {
 	parts := strings.Split(text, "=")
 	if len(parts) != 3 || parts[0] == "" || parts[1] == "" || parts[2] == "" {
-		return serve.Peer{}, usage("--peer %q is invalid; use ID=RAFT_ADDRESS=GRPC_ADDRESS, for example s1=127.0.0.1:7411=127.0.0.1:7401", text)
+		return serve.Peer{}, usage("--peer %q is invalid", text).
+			Next("use ID=RAFT_ADDRESS=GRPC_ADDRESS, for example s1=127.0.0.1:7411=127.0.0.1:7401")
 	}
 	return serve.Peer{ID: parts[0], RaftAddress: parts[1], GRPCAddress: parts[2]}, nil
 }
@@ -265,7 +268,7 @@ func (p *process) run(x *call, program func(context.Context) error) error {
 		return x.printSettings()
 	}
 	if p.ReplayWindow < 0 {
-		return usage("--replay-window %v is invalid; use 0s or more", p.ReplayWindow)
+		return usage("--replay-window %v is invalid", p.ReplayWindow).Next("use 0s or more")
 	}
 	ctx, stop := context.WithCancel(x.Context)
 	defer stop()
@@ -328,17 +331,17 @@ type devCmd struct {
 func (c *devCmd) Run(x *call) error {
 	switch {
 	case c.Servers != 1 && c.Servers != 3 && c.Servers != 5:
-		return usage("--servers %d is invalid; use 1, 3 or 5", c.Servers)
+		return usage("--servers %d is invalid", c.Servers).Next("use 1, 3 or 5")
 	case c.Agents < 0 || c.Agents > 32:
-		return usage("--agents %d is invalid; use 0 to 32", c.Agents)
+		return usage("--agents %d is invalid", c.Agents).Next("use 0 to 32")
 	case c.Port < 0 || c.Port > 65000:
-		return usage("--port %d is invalid; use 0 to 65000", c.Port)
+		return usage("--port %d is invalid", c.Port).Next("use 0 to 65000")
 	case c.Demo == "" && c.Exit:
-		return usage("--exit requires a demo; add one, for example --demo shop")
+		return usage("--exit requires a demo").Next("add one, for example --demo shop")
 	case c.Demo != "" && (c.Servers < 3 || c.Agents < 2):
-		return usage("--demo %s kills a server and an agent; use at least 3 servers and 2 agents", c.Demo)
+		return usage("--demo %s kills a server and an agent", c.Demo).Next("use at least 3 servers and 2 agents")
 	case c.Demo != "" && (c.Pace < time.Second || c.Pace > time.Hour):
-		return usage("--pace %s is invalid; use 1s to 1h", c.Pace)
+		return usage("--pace %s is invalid", c.Pace).Next("use 1s to 1h")
 	}
 	if err := clearConfiguration(x); err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 // recopy resumes a changefeed at a new replication slot, with a new copy of every table.
 func (c *changefeedResume) recopy(x *call) error {
 	if c.From != "" {
-		return usage("--recopy starts at a new replication slot; omit --from")
+		return usage("--recopy starts at a new replication slot").Next("omit --from")
 	}
 	header, err := x.header(c.Mutation)
 	if err != nil {

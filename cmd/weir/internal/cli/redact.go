@@ -22,7 +22,7 @@ func withoutPasswords(e *client.Error, args []string) *client.Error {
 	}
 	replacer := strings.NewReplacer(replacements...)
 	redacted := *e
-	redacted.Message = replacer.Replace(e.Message)
+	redacted.Message, redacted.Explanation = replacer.Replace(e.Message), e.Explanation.Map(replacer.Replace)
 	redacted.Facts = make(map[string]string, len(e.Facts))
 	for name, value := range e.Facts {
 		redacted.Facts[name] = replacer.Replace(value)

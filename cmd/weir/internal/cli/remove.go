@@ -30,7 +30,7 @@ func (c *changefeedRemove) Run(x *call) (err error) {
 	var sink string
 	if c.Sink != "" {
 		if !c.Clean {
-			return usage("--sink applies only to a cleanup; add --clean, or omit --sink")
+			return usage("--sink applies only to a cleanup").Next("add --clean, or omit --sink")
 		}
 		sink, err = sinkURI("--sink", c.Sink)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // request is the identity of a mutating command.
@@ -71,7 +72,7 @@ func withoutTime(request string) string {
 // arguments.
 func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 	if m.At != 0 && !m.DryRun {
-		return nil, usage("--at %d applies only to a dry run; add --dry-run, or omit --at", m.At)
+		return nil, usage("--at %d applies only to a dry run", m.At).Next("add --dry-run, or omit --at")
 	}
 	if m.DryRun && m.RequestID == "" {
 		return &weirv1.RequestHeader{By: x.env.User}, nil
@@ -88,11 +89,12 @@ func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 	if timed {
 		ms, err = strconv.ParseUint(at, 10, 64)
 		if err != nil {
-			return nil, usage("--request-id %q is invalid; use ID or ID@TIME as an earlier command printed it", m.RequestID)
+			return nil, usage("--request-id %q is invalid", m.RequestID).
+				Next("use ID or ID@TIME as an earlier command printed it")
 		}
 	}
 	if id == "" || len(id) > fsm.MaxRequestID {
-		return nil, usage("--request-id %q is invalid; use 1 to %d bytes", id, fsm.MaxRequestID)
+		return nil, usage("--request-id %q is invalid", id).Next("use 1 to %d bytes", fsm.MaxRequestID)
 	}
 	x.sent = request{id: id, time: ms, fingerprint: fingerprint, generated: m.RequestID == "", bound: m.RequestID == ""}
 	if m.RequestID != "" && m.At == 0 {
@@ -166,7 +168,8 @@ func (r *request) explain(ctx context.Context, api *client.Client, id string) (*
 
 func (r *request) reused() error {
 	return &client.Error{
-		Class: client.Rejected, Reason: reasonReused, Message: "request id " + r.id + " was used for a different command; use a new id",
+		Class: client.Rejected, Reason: reasonReused,
+		Explanation: advice.Sayf("request id %s was used for a different command", r.id).Next("use a new id"),
 	}
 }
 

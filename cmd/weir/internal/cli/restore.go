@@ -7,6 +7,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/backupfile"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -36,7 +37,7 @@ func (c *serverRestore) restore(x *call, id, dir string) error {
 		err = raftnode.Restore(cfg)
 	}
 	if errors.Is(err, raftnode.ErrNotEmpty) {
-		return &client.Error{Class: client.Invalid, Reason: "DATA_DIR_NOT_EMPTY", Message: err.Error(), Err: err}
+		return saying(client.Error{Class: client.Invalid, Reason: "DATA_DIR_NOT_EMPTY", Err: err}, advice.Of(err))
 	}
 	if err == nil && !c.DryRun {
 		err = owner.give(dir)
@@ -64,7 +65,8 @@ func (c *serverRestore) restore(x *call, id, dir string) error {
 func (c *serverRestore) read(x *call) (backupfile.Backup, fsm.GenerationWhy, error) {
 	switch {
 	case (c.File == "") == (c.From == ""):
-		return backupfile.Backup{}, 0, usage("a restore needs exactly one origin; name either a backup file or --from DIR")
+		return backupfile.Backup{}, 0, usage("a restore needs exactly one origin").
+			Next("name either a backup file or --from DIR")
 	case c.File != "":
 		backup, err := x.readBackup(c.File)
 		return backup, fsm.GenerationRestore, err

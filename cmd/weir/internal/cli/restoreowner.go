@@ -2,13 +2,14 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"os/user"
 	"path/filepath"
 	"strconv"
 	"syscall"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // dataOwner is the user who gets the files of a restore. An administrator restores as root, but the service runs as a user of
@@ -77,7 +78,8 @@ func (o *dataOwner) give(dir string) error {
 		err = errors.Join(err, root.Lchown(parent, o.uid, o.gid))
 	}
 	if err != nil {
-		return fmt.Errorf("the restore is complete, but its files still belong to root: %w; run: chown -R %s: %s", err, o.name(), dir)
+		return advice.Errorf("the restore is complete, but its files still belong to root: %w", err).
+			Next("run: chown -R %s: %s", o.name(), dir)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/proctree"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/cmd/weir/internal/shardcommand"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/shards"
 )
 
@@ -115,19 +116,20 @@ func (c *runCmd) Run(x *call) error {
 
 func (c *runCmd) config() (config shards.Config, err error) {
 	if c.Lease < time.Second || c.StopGrace < 0 || c.MaxWrite < 0 {
-		return config, usage("a duration is too short; use a --lease of at least 1s, and a --stop-grace and --max-write of at least 0s")
+		return config, usage("a duration is too short").
+			Next("use a --lease of at least 1s, and a --stop-grace and --max-write of at least 0s")
 	}
 	config = shards.Config{
 		Group: c.Group, Count: cmp.Or(c.Shards, 1), Name: c.Name, Address: c.Address, TLS: shards.TLSFiles(c.files()),
 		Lease: c.Lease, StopGrace: c.StopGrace + killAllowance, MaxWrite: c.MaxWrite,
 	}
 	if c.MaxWrite > c.Lease/2 {
-		return config, usage("--max-write %v is invalid; use at most half of --lease, which is %v", c.MaxWrite, c.Lease)
+		return config, usage("--max-write %v is invalid", c.MaxWrite).Next("use at most half of --lease, which is %v", c.Lease)
 	}
 	if c.HealthCheck != "" {
 		if c.HealthInterval <= 0 || c.HealthInterval > c.HealthDeadline/2 {
-			return config, usage("--health-interval %v is invalid; use more than 0s, and at most half of --health-deadline, which is %v",
-				c.HealthInterval, c.HealthDeadline)
+			return config, usage("--health-interval %v is invalid", c.HealthInterval).
+				Next("use more than 0s, and at most half of --health-deadline, which is %v", c.HealthDeadline)
 		}
 		config.ProgressDeadline = c.HealthDeadline
 	}
@@ -153,7 +155,7 @@ func (c *runCmd) work(ctx context.Context, config shards.Config, handler shards.
 	case !errors.Is(err, shards.ErrCountMismatch):
 		return err
 	case c.Shards != 0:
-		return &client.Error{Class: client.Rejected, Message: err.Error(), Err: err}
+		return saying(client.Error{Class: client.Rejected, Err: err}, advice.Of(err))
 	default:
 		config.Count = 0
 		return shards.Run(ctx, config, handler)

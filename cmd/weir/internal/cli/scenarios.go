@@ -57,10 +57,10 @@ func (c *scenarioRun) one(x *call, name string) (scenario.Result, error) {
 	if name != "-" {
 		f, err := os.Open(name)
 		if errors.Is(err, os.ErrNotExist) {
-			return scenario.Result{}, usage("script %s does not exist; check the path", name)
+			return scenario.Result{}, usage("script %s does not exist", name).Next("check the path")
 		}
 		if err != nil {
-			return scenario.Result{}, usage("script %s cannot be read: %v", name, err)
+			return scenario.Result{}, usage("script %s cannot be read", name).Because("%v", err)
 		}
 		defer func() { _ = f.Close() }() // read-only
 		in = f

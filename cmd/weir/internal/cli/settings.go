@@ -14,6 +14,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/configfile"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // configFlags select and show the configuration of a server or agent.
@@ -43,8 +44,8 @@ func variableOf(f *kong.Flag) string {
 	return "WEIR_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 }
 
-func invalidConfig(format string, args ...any) error {
-	return &client.Error{Class: client.Invalid, Reason: "CONFIG_INVALID", Message: fmt.Sprintf(format, args...)}
+func invalidConfig(format string, args ...any) *advice.Error {
+	return commandError(client.Invalid, "CONFIG_INVALID", format, args...)
 }
 
 // configure adds the settings from the environment and the configuration file to the command line of a server or agent.
@@ -151,7 +152,8 @@ func readSettings(path string, command *kong.Node) (map[string]setting, error) {
 		origin := fmt.Sprintf("%s:%d", path, e.Line)
 		i := slices.IndexFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == e.Name && configurable(f) })
 		if i < 0 {
-			return nil, invalidConfig("%s: unknown setting %q; use a flag of %s --help, without the dashes", origin, e.Name, command.FullPath())
+			return nil, invalidConfig("%s: unknown setting %q", origin, e.Name).
+				Next("use a flag of %s --help, without the dashes", command.FullPath())
 		}
 		s := newSetting(command.Flags[i], origin, e.Values)
 		for i, value := range s.values {
@@ -184,7 +186,7 @@ func (s setting) parse() (any, error) {
 		return nil, nil
 	}
 	if len(s.values) > 1 && !s.flag.IsSlice() {
-		return nil, invalidConfig("%s: %s is a list; give one value", s.origin, s.flag.Name)
+		return nil, invalidConfig("%s: %s is a list", s.origin, s.flag.Name).Next("give one value")
 	}
 	target := reflect.New(s.flag.Target.Type()).Elem()
 	for _, value := range s.values {

@@ -17,6 +17,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 const (
@@ -49,7 +50,7 @@ func (c *sinkRelease) Run(x *call) error {
 		return err
 	}
 	if c.Watch < 0 {
-		return usage("--watch %s is invalid; use a duration that is not negative, for example 5s", c.Watch)
+		return usage("--watch %s is invalid", c.Watch).Next("use a duration that is not negative, for example 5s")
 	}
 	if err := x.withClient(func(ctx context.Context, api *client.Client) error { return c.checkGone(ctx, api, uri) }); err != nil {
 		return err
@@ -82,8 +83,8 @@ func claimOwner(cluster, changefeed string) string {
 	return fmt.Sprintf("changefeed %q of cluster %q", changefeed, cluster)
 }
 
-func (c *sinkRelease) inUse(why string) error {
-	return &client.Error{Class: client.Rejected, Reason: reasonSinkInUse, Message: c.owner() + " " + why}
+func (c *sinkRelease) inUse(why string) *advice.Error {
+	return commandError(client.Rejected, reasonSinkInUse, "%s %s", c.owner(), why)
 }
 
 // checkGone looks for the changefeed in the connected cluster. Its reads are linearizable even with --stale.
@@ -92,7 +93,7 @@ func (c *sinkRelease) checkGone(ctx context.Context, api *client.Client, uri str
 	if err != nil {
 		return err
 	}
-	doubt := fmt.Sprintf("may still exist: these servers are cluster %q; if it is gone and its agents have stopped", status.GetCluster())
+	doubt, condition := fmt.Sprintf("may still exist: these servers are cluster %q", status.GetCluster()), "it is gone and its agents have stopped"
 	if status.GetCluster() == c.Cluster {
 		switch feed, err := api.Changefeed(ctx, c.Changefeed, nil); {
 		case client.Reason(err) == fsm.UnknownChangefeed.String():
@@ -100,15 +101,15 @@ func (c *sinkRelease) checkGone(ctx context.Context, api *client.Client, uri str
 		case err != nil:
 			return err
 		case withoutOptions(feed.GetSink()) == withoutOptions(uri):
-			return c.inUse("uses this sink; remove it first with: weir changefeed remove " + c.Changefeed)
+			return c.inUse("uses this sink").Next("remove it first with: weir changefeed remove %s", c.Changefeed)
 		default:
-			doubt = "exists and uses " + feed.GetSink() + "; if that is a different database"
+			doubt, condition = "exists and uses "+feed.GetSink(), "that is a different database"
 		}
 	}
 	if c.Force {
 		return nil
 	}
-	return c.inUse(doubt + ", add --force")
+	return c.inUse(doubt).Next("if %s, add --force", condition)
 }
 
 // checkIdle returns the number of claims, unless one changes while it watches. It cannot tell a changefeed that is paused or has
@@ -116,22 +117,26 @@ func (c *sinkRelease) checkGone(ctx context.Context, api *client.Client, uri str
 func (c *sinkRelease) checkIdle(ctx context.Context, x *call, db sqltoken.Connector) (int64, error) {
 	first, err := readClaims(ctx, db)
 	if err != nil {
-		return 0, fmt.Errorf("the sink's claims cannot be read: %w; check the URI and this user's access to it", err)
+		return 0, advice.Errorf("the sink's claims cannot be read: %w", err).Next("check the URI and this user's access to it")
 	}
 	claims, known := first[c.owner()]
 	if !known {
-		return 0, &client.Error{Class: client.Rejected, Reason: reasonUnknownClaim, Message: fmt.Sprintf(
-			"the sink has no claim of %s; its claims belong to: %s", c.owner(), strings.Join(slices.Sorted(maps.Keys(first)), ", "))}
+		return 0, &client.Error{
+			Class: client.Rejected, Reason: reasonUnknownClaim,
+			Explanation: advice.Sayf("the sink has no claim of %s; its claims belong to", c.owner()).
+				Because("%s", strings.Join(slices.Sorted(maps.Keys(first)), ", ")),
+		}
 	}
 	defer x.whileWorking("watching the sink for writes")()
 	for end := time.Now().Add(c.Watch); len(claims) > 0 && time.Now().Before(end); {
 		_ = clock.Sleep(ctx, clock.SystemTimers{}, min(claimPoll, c.Watch)) // the read reports the context's error
 		now, err := readClaims(ctx, db)
 		if err != nil {
-			return 0, fmt.Errorf("the sink's claims cannot be watched: %w; check the connection, and repeat the command", err)
+			return 0, advice.Errorf("the sink's claims cannot be watched: %w", err).
+				Next("check the connection, and repeat the command")
 		}
 		if !slices.Equal(claims, now[c.owner()]) {
-			return 0, c.inUse("is still writing to this sink; remove it from its cluster, or stop its agents")
+			return 0, c.inUse("is still writing to this sink").Next("remove it from its cluster, or stop its agents")
 		}
 	}
 	return int64(len(claims)), nil

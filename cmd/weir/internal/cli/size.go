@@ -1,10 +1,11 @@
 package cli
 
 import (
-	"fmt"
 	"strconv"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // byteSize is a flag such as 512MiB. An explicit 0 is stored as -1 (disabled), because the zero value selects the default.
@@ -19,7 +20,7 @@ func (s byteSize) String() string { return strconv.FormatInt(max(0, int64(s)), 1
 func (s *byteSize) UnmarshalText(text []byte) error {
 	n, err := humanize.ParseBytes(string(text))
 	if err != nil || n > maxByteSize {
-		return fmt.Errorf("%q is not a size between 0 and 1PiB; write it like 512MiB or 2GB", text)
+		return advice.Errorf("%q is not a size between 0 and 1PiB", text).Next("write it like 512MiB or 2GB")
 	}
 	*s = byteSize(n)
 	if n == 0 {

@@ -38,7 +38,7 @@ func (c *sourceInstall) Run(x *call) error {
 		return err
 	}
 	if c.Source == "" {
-		return usage("the command needs one target; give either a database URI or --print")
+		return usage("the command needs one target").Next("give either a database URI or --print")
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		var warnings []*weirv1.Problem

@@ -21,7 +21,7 @@ type operatorSplit struct {
 // Run submits a split operator.
 func (c *operatorSplit) Run(x *call) error {
 	if len(c.To) > 0 && len(c.To) != len(c.Key)+1 {
-		return usage("--to names %s for %d spans; name one for each, or none", count(len(c.To), "node"), len(c.Key)+1)
+		return usage("--to names %s for %d spans", count(len(c.To), "node"), len(c.Key)+1).Next("name one for each, or none")
 	}
 	spec := &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_SPLIT, Dispatcher: c.Dispatcher, Targets: targets(c.To)}
 	keys, typed, err := rawKeys(c.Key)
@@ -63,12 +63,13 @@ func rawKeys(texts []string) (keys [][]byte, typed bool, err error) {
 		}
 		key, err := hex.DecodeString(digits)
 		if err != nil || len(key) == 0 {
-			return nil, false, usage("--key %q is invalid; use key bytes in hexadecimal after %s", text, hexKey)
+			return nil, false, usage("--key %q is invalid", text).Next("use key bytes in hexadecimal after %s", hexKey)
 		}
 		keys = append(keys, key)
 	}
 	if typed && len(keys) > 0 {
-		return nil, false, usage("--key has mixed forms; write every key as text or every key as %sHEX, not both", hexKey)
+		return nil, false, usage("--key has mixed forms").
+			Next("write every key as text or every key as %sHEX, not both", hexKey)
 	}
 	return keys, typed, nil
 }
@@ -82,7 +83,7 @@ type operatorMerge struct {
 // Run submits a merge operator.
 func (c *operatorMerge) Run(x *call) error {
 	if len(c.Dispatcher) < 2 {
-		return usage("%s cannot be merged; name two or more", count(len(c.Dispatcher), "dispatcher"))
+		return usage("%s cannot be merged", count(len(c.Dispatcher), "dispatcher")).Next("name two or more")
 	}
 	return c.admit(x, &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_MERGE, Sources: c.Dispatcher})
 }

@@ -65,7 +65,9 @@ func (c *tableAdd) Run(x *call) error {
 			if err != nil || fsm.HasSlot(feed.GetSource()) {
 				return err
 			}
-			return usage("--start now is not possible: only a PostgreSQL source has a current position; use TS or TS/STAGE")
+			return usage("--start now is not possible").
+				Because("only a PostgreSQL source has a current position").
+				Next("use TS or TS/STAGE")
 		}); err != nil {
 			return err
 		}

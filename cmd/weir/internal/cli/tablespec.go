@@ -68,7 +68,9 @@ func (x *call) countAdded(ctx context.Context, changefeed string, texts []string
 func parseTable(text string) (*weirv1.TableSpec, error) {
 	parts := splitOutside(text, ',')
 	if parts[0] == "" {
-		return nil, usage("--table %q is invalid: the name is missing; use NAME[,split=K][,at=KEY:KEY...]", text)
+		return nil, usage("--table %q is invalid", text).
+			Because("the name is missing").
+			Next("use NAME[,split=K][,at=KEY:KEY...]")
 	}
 	table := &weirv1.TableSpec{Name: parts[0]}
 	for _, option := range parts[1:] {
@@ -77,17 +79,18 @@ func parseTable(text string) (*weirv1.TableSpec, error) {
 		case ok && name == "split":
 			k, err := strconv.ParseInt(value, 10, 32)
 			if err != nil || k < 1 || k > wal2json.MaxSplit {
-				return nil, usage("--table %q is invalid; use a number of spans from 1 to %d", text, wal2json.MaxSplit)
+				return nil, usage("--table %q is invalid", text).Next("use a number of spans from 1 to %d", wal2json.MaxSplit)
 			}
 			table.SplitCount = uint32(k)
 		case ok && name == "at":
 			table.SplitAt = textKeys(splitOutside(value, ':'))
 		default:
-			return nil, usage("--table %q has the unknown option %q; use split=K or at=KEY:KEY... (composite keys in parentheses)", text, option)
+			return nil, usage("--table %q has the unknown option %q", text, option).
+				Next("use split=K or at=KEY:KEY... (composite keys in parentheses)")
 		}
 	}
 	if table.GetSplitCount() > 0 && len(table.GetSplitAt()) > 0 {
-		return nil, usage("--table %q is invalid; use split= or at=, not both", text)
+		return nil, usage("--table %q is invalid", text).Next("use split= or at=, not both")
 	}
 	return table, nil
 }

@@ -65,7 +65,8 @@ func parseTimeFlag(flag, text string, now time.Time) (namedTime, error) {
 	if t, ok := parseTimeOfDay(clock, day); err == nil && ok {
 		return t, nil
 	}
-	return namedTime{}, usage("%s %q is not a time; use an age such as 2h or 3d, or a time such as 03:10 or '2026-03-01 03:10'", flag, text)
+	return namedTime{}, usage("%s %q is not a time", flag, text).
+		Next("use an age such as 2h or 3d, or a time such as 03:10 or '2026-03-01 03:10'")
 }
 
 // parseAge accepts Go's durations and whole days.

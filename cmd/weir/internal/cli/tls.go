@@ -85,13 +85,13 @@ type tlsIssueCmd struct {
 func (c *tlsIssueCmd) Run(x *call) error {
 	lifetime, err := parseLifetime(c.ValidFor)
 	if err != nil || lifetime < time.Second {
-		return usage("--valid-for %q is invalid; use 1s to 65535d, such as 90d or 12h", c.ValidFor)
+		return usage("--valid-for %q is invalid", c.ValidFor).Next("use 1s to 65535d, such as 90d or 12h")
 	}
 	switch role := identity.Role(c.Role); {
 	case len(c.Host) > 0 && role != identity.Server:
-		return usage("--host applies only to a server's certificate; omit it")
+		return usage("--host applies only to a server's certificate").Next("omit it")
 	case c.PKCS12 && role != identity.Operator && role != identity.Reader:
-		return usage("--pkcs12 applies only to an operator's or reader's certificate; omit it")
+		return usage("--pkcs12 applies only to an operator's or reader's certificate").Next("omit it")
 	}
 	ca, err := identity.LoadAuthority(expandHome(c.CA))
 	if err != nil {
@@ -104,7 +104,7 @@ func (c *tlsIssueCmd) Run(x *call) error {
 	var ids []identity.Identity
 	for _, name := range c.Names {
 		if err := fsm.CheckGroupName(name); err != nil && identity.Role(c.Role) == identity.Worker {
-			return usage("a worker's certificate is named after its group, which %q cannot be: %v", name, err)
+			return usage("a worker's certificate is named after its group, which %q cannot be", name).Because("%v", err)
 		}
 		if id := (identity.Identity{Name: name, Role: identity.Role(c.Role)}); !slices.Contains(ids, id) {
 			ids = append(ids, id)

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/dispatcher/sink/mysql"
@@ -46,7 +47,7 @@ func unknownScheme(flag, uri, forms string) error {
 	if strings.HasPrefix(uri, "jdbc:") {
 		cause = "it is a JDBC URL"
 	}
-	return usage("%s %q is not supported: %s; use %s", flag, address.WithoutPassword(uri), cause, forms)
+	return usage("%s %q is not supported", flag, address.WithoutPassword(uri)).Because("%s", cause).Next("use %s", forms)
 }
 
 // checkDatabaseURI checks the syntax of a database URI, but not its options, which may name files that only the agents have.
@@ -56,7 +57,7 @@ func checkDatabaseURI(uri string, check func(string) error) error {
 		return nil
 	}
 	if err := check(uri); err != nil {
-		return usage("%s", classify(err).Message)
+		return saying(client.Error{Class: client.Invalid}, classify(err).Parts())
 	}
 	return nil
 }
@@ -65,11 +66,11 @@ func checkDatabaseURI(uri string, check func(string) error) error {
 func absoluteURI(flag, uri string) (string, error) {
 	scheme, rest, _ := strings.Cut(uri, ":")
 	if address.HoldsPassword(uri) {
-		return "", usage("%s contains a password, but a %s file needs none; remove it", flag, scheme)
+		return "", usage("%s contains a password, but a %s file needs none", flag, scheme).Next("remove it")
 	}
 	path, _, _ := strings.Cut(rest, "?")
 	if path == "" {
-		return "", usage("%s %q is invalid: the path is missing; use %s:PATH", flag, uri, scheme)
+		return "", usage("%s %q is invalid", flag, uri).Because("the path is missing").Next("use %s:PATH", scheme)
 	}
 	absolute, err := filepath.Abs(path)
 	if err != nil {

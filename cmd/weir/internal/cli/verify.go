@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/health"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/shellword"
@@ -31,7 +32,7 @@ func (c *changefeedWait) Run(x *call) error {
 	limit := c.For
 	switch {
 	case limit < 0:
-		return usage("--for %s is invalid; use a positive duration, for example 5m", limit)
+		return usage("--for %s is invalid", limit).Next("use a positive duration, for example 5m")
 	case limit > 0:
 	case slices.ContainsFunc(x.line.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "timeout" }):
 		limit = x.flags.Timeout
@@ -57,8 +58,12 @@ func (c *changefeedWait) Run(x *call) error {
 	})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
-		return &client.Error{Class: client.Fault, Reason: client.ReasonStillRunning, Message: fmt.Sprintf(
-			"changefeed %s has not caught up after %s: %s; wait longer with --for", c.Name, limit, last)}
+		return &client.Error{
+			Class: client.Fault, Reason: client.ReasonStillRunning,
+			Explanation: advice.Sayf("changefeed %s has not caught up after %s", c.Name, limit).
+				Because("%s", last).
+				Next("wait longer with --for"),
+		}
 	case err != nil:
 		return err
 	case x.asJSON():
@@ -109,8 +114,11 @@ func (c *changefeedVerify) outcome(r *show.Verification) error {
 		if c.Repair {
 			remedy = "check that nothing else writes to the sink, and run: weir table copy " + shellword.Quote(c.Name) + " --table TABLE"
 		}
-		return &client.Error{Class: client.Rejected, Reason: health.ReasonDiffers, Message: fmt.Sprintf(
-			"the sink differs from the source in %s; %s", count(int(r.Different), "table"), remedy)}
+		return &client.Error{
+			Class: client.Rejected, Reason: health.ReasonDiffers,
+			Explanation: advice.Sayf("the sink differs from the source in %s", count(int(r.Different), "table")).
+				Next("%s", remedy),
+		}
 	case r.NotCompared > 0:
 		return &client.Error{Class: client.Fault, Reason: taskreason.Incomplete, Message: fmt.Sprintf(
 			"no difference was found, but %s could not be compared completely", count(int(r.NotCompared), "table"))}

@@ -17,6 +17,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // maxSize stops a wrong path, such as a log file or a device, from exhausting memory.
@@ -60,8 +62,8 @@ func load(path string) ([]byte, error) {
 	return text, err
 }
 
-func errorAt(line int, format string, args ...any) error {
-	return fmt.Errorf("%d: %s", line, fmt.Sprintf(format, args...))
+func errorAt(line int, format string, args ...any) *advice.Error {
+	return advice.Errorf("%d: %s", line, fmt.Sprintf(format, args...))
 }
 
 func parse(text []byte) ([]Entry, error) {
@@ -86,9 +88,10 @@ func parseDocuments(text []byte) (entries []Entry, err error) {
 		switch root := document.Content[0]; {
 		case root.Tag == "!!null":
 		case root.Kind != yaml.MappingNode:
-			return nil, errorAt(root.Line, "this is not a setting; write one NAME: VALUE per line, with a space after the colon")
+			return nil, errorAt(root.Line, "this is not a setting").
+				Next("write one NAME: VALUE per line, with a space after the colon")
 		case entries != nil:
-			return nil, errorAt(document.Line, "a second YAML document begins; remove the ---")
+			return nil, errorAt(document.Line, "a second YAML document begins").Next("remove the ---")
 		default:
 			entries, err = mapping(root)
 			if err != nil {
@@ -103,7 +106,7 @@ func parseDocuments(text []byte) (entries []Entry, err error) {
 func checkUTF8(text []byte) error {
 	for i, line := range bytes.Split(text, []byte("\n")) {
 		if !utf8.Valid(line) || bytes.ContainsFunc(line, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
-			return errorAt(i+1, "not UTF-8 text; save the file as UTF-8, without control characters")
+			return errorAt(i+1, "not UTF-8 text").Next("save the file as UTF-8, without control characters")
 		}
 	}
 	return nil
@@ -126,8 +129,8 @@ func syntaxError(text []byte, err error) error {
 			break
 		}
 	}
-	return errorAt(line, "invalid YAML: %s; write NAME: VALUE unindented, indent lists with spaces, and quote a value that begins with [ or *",
-		libraryPrefix.ReplaceAllString(err.Error(), ""))
+	return errorAt(line, "invalid YAML: %s", libraryPrefix.ReplaceAllString(err.Error(), "")).
+		Next("write NAME: VALUE unindented, indent lists with spaces, and quote a value that begins with [ or *")
 }
 
 func mapping(root *yaml.Node) ([]Entry, error) {
@@ -137,7 +140,7 @@ func mapping(root *yaml.Node) ([]Entry, error) {
 		key := root.Content[i]
 		e := Entry{Name: strings.ReplaceAll(strings.ToLower(key.Value), "_", "-"), Line: key.Line}
 		if first, repeated := lines[e.Name]; repeated {
-			return nil, errorAt(e.Line, "%s is already set in line %d; give several values as a list", e.Name, first)
+			return nil, errorAt(e.Line, "%s is already set in line %d", e.Name, first).Next("give several values as a list")
 		}
 		lines[e.Name] = e.Line
 		var err error
@@ -160,11 +163,11 @@ func values(name string, node *yaml.Node) (all []string, err error) {
 		item = target(item)
 		switch value := strings.TrimSpace(item.Value); {
 		case item.Kind != yaml.ScalarNode:
-			return nil, errorAt(item.Line, "%s has nested settings; give a value or a list of values", name)
+			return nil, errorAt(item.Line, "%s has nested settings", name).Next("give a value or a list of values")
 		case !strings.HasPrefix(item.Tag, "!!"):
-			return nil, errorAt(item.Line, "%s: YAML tags such as %s are not supported; quote the value", name, item.Tag)
+			return nil, errorAt(item.Line, "%s: YAML tags such as %s are not supported", name, item.Tag).Next("quote the value")
 		case strings.ContainsAny(value, "“”‘’"):
-			return nil, errorAt(item.Line, "%s: %s has typographic quotes; use plain ones", name, value)
+			return nil, errorAt(item.Line, "%s: %s has typographic quotes", name, value).Next("use plain ones")
 		case item.Tag != "!!null" && value != "":
 			all = append(all, value)
 		}

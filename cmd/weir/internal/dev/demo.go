@@ -18,6 +18,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // The demo's changefeed.
@@ -69,7 +70,8 @@ func newDemo(ctx context.Context, cfg *Config, f *fleet, p *client.Client, out *
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		if errors.Is(err, os.ErrExist) {
-			return nil, fmt.Errorf("directory %s holds an earlier demo; use another, or omit --demo to restart its cluster", f.dir)
+			return nil, advice.Errorf("directory %s holds an earlier demo", f.dir).
+				Next("use another, or omit --demo to restart its cluster")
 		}
 		return nil, fmt.Errorf("create directory: %w", err)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/spawn"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // stopLimit bounds a child's graceful shutdown before it is killed.
@@ -89,8 +90,8 @@ func (f *fleet) addresses(ctx context.Context, cfg *Config) error {
 	before, err := ReadState(f.dir)
 	switch _, statErr := os.Stat(filepath.Join(f.dir, StateFile)); {
 	case err == nil && len(before.Servers) != cfg.Servers:
-		return fmt.Errorf("directory %s was used with %d servers; pass --servers %d, or use another directory",
-			f.dir, len(before.Servers), len(before.Servers))
+		return advice.Errorf("directory %s was used with %d servers", f.dir, len(before.Servers)).
+			Next("pass --servers %d, or use another directory", len(before.Servers))
 	case err == nil:
 		previous, _ := netip.ParseAddrPort(before.Servers[0]) // if it is invalid, the server reports that
 		first = int(previous.Port())
@@ -239,7 +240,9 @@ func (f *fleet) awaitHealthy(ctx context.Context, p *client.Client) error {
 		}
 		if err := sleep(ctx, 100*time.Millisecond); err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
-				return fmt.Errorf("the cluster was not healthy after %s: %s; see the logs in %s", healthLimit, why, f.dir)
+				return advice.Errorf("the cluster was not healthy after %s", healthLimit).
+					Because("%s", why).
+					Next("see the logs in %s", f.dir)
 			}
 			return err
 		}

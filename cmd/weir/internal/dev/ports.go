@@ -2,10 +2,11 @@ package dev
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"net"
 	"slices"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // Ports come from below the ephemeral range, so that outgoing connections cannot take a killed server's port before it
@@ -37,7 +38,7 @@ func choosePorts(ctx context.Context, first, servers int) (portBlock, error) {
 			return block, nil
 		}
 	}
-	return portBlock{}, errors.New("no free ports on 127.0.0.1; stop the processes that use them")
+	return portBlock{}, advice.Errorf("no free ports on 127.0.0.1").Next("stop the processes that use them")
 }
 
 func claimBlock(ctx context.Context, first, servers int) (portBlock, bool) {

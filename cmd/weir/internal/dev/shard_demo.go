@@ -17,6 +17,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 const (
@@ -61,10 +62,11 @@ func (d *shardDemo) run(ctx context.Context) (err error) {
 // checkShardDemo returns an error if the demo cannot run in dir.
 func checkShardDemo(dir string) error {
 	if pauseSignal == nil {
-		return errors.New("the demo shards pauses processes, which needs Linux or macOS; try --demo shop")
+		return advice.Errorf("the demo shards pauses processes, which needs Linux or macOS").Next("try --demo shop")
 	}
 	if _, err := os.Stat(filepath.Join(dir, jobsFile)); err == nil {
-		return fmt.Errorf("directory %s holds an earlier demo; use another, or omit --demo to restart its cluster", dir)
+		return advice.Errorf("directory %s holds an earlier demo", dir).
+			Next("use another, or omit --demo to restart its cluster")
 	}
 	return nil
 }

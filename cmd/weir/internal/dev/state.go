@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // StateFile is the file in a weir dev directory from which other commands read the server addresses.
@@ -43,7 +45,7 @@ func ReadState(dir string) (State, error) {
 	}
 	var s State
 	if err := json.Unmarshal(raw, &s); err != nil || len(s.Servers) == 0 || len(s.Servers) != len(s.Raft) {
-		return State{}, fmt.Errorf("%s is damaged; remove it and restart weir dev", StateFile)
+		return State{}, advice.Errorf("%s is damaged", StateFile).Next("remove it and restart weir dev")
 	}
 	return s, nil
 }

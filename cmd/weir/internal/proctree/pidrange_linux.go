@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 const (
@@ -76,7 +78,8 @@ func reservePIDRange(limit int) (pidRange, error) {
 			return pidRange{}, fmt.Errorf("reserve process ids: %w", err)
 		}
 	}
-	return pidRange{}, fmt.Errorf("all %d ranges of process ids on this machine are in use; use --pid-namespace never", len(ranges))
+	return pidRange{}, advice.Errorf("all %d ranges of process ids on this machine are in use", len(ranges)).
+		Next("use --pid-namespace never")
 }
 
 // confine restarts the ids at the beginning of the range when they near its end. The kernel has no lower limit for ids, so it cannot do

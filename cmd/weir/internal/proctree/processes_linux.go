@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // processTable maps each process to its children, including zombies. It is not an atomic snapshot, so callers repeat their kills.
@@ -56,7 +58,8 @@ func (t processTable) signalDescendants(pid int, signal syscall.Signal) {
 // adoptOrphans makes this process a subreaper, and checks that the ids in /proc are those that it can signal.
 func adoptOrphans() error {
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
-		return errors.New("/proc does not show this PID namespace, so the command's processes cannot be found; mount it")
+		return advice.Errorf("/proc does not show this PID namespace, so the command's processes cannot be found").
+			Next("mount it")
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("become a subreaper: %w", err)

@@ -4,11 +4,12 @@ package proctree
 
 import (
 	"context"
-	"errors"
+
+	"github.com/weir-project/weir/internal/advice"
 )
 
-var errPlatform = errors.New("weir run needs Linux, because it cannot find all processes of a command elsewhere; " +
-	"use a Linux container, or the Go package shards")
+var errPlatform = advice.Errorf("weir run needs Linux, because it cannot find all processes of a command elsewhere").
+	Next("use a Linux container, or the Go package shards")
 
 // Wrapper cannot be created on this platform.
 type Wrapper struct{}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/replication/allowlist"
 )
@@ -36,15 +37,17 @@ func openSecurity(files identity.Files, log hclog.Logger, name string, roles ...
 func (cfg *ServerConfig) security(log hclog.Logger) (security, error) {
 	if cfg.TLS != (identity.Files{}) {
 		if cfg.Agent != nil && cfg.Agent.Node != cfg.ID {
-			return security{}, &identity.Error{Reason: identity.ReasonWrongName, Text: fmt.Sprintf(
-				"the certificate of server %s cannot act as node %q; omit --node, or run `weir agent` with its own certificate",
-				cfg.ID, cfg.Agent.Node)}
+			return security{}, &identity.Error{
+				Reason: identity.ReasonWrongName,
+				Message: advice.With(fmt.Sprintf("the certificate of server %s cannot act as node %q", cfg.ID, cfg.Agent.Node),
+					"omit --node, or run `weir agent` with its own certificate"),
+			}
 		}
 		for _, p := range cfg.Peers {
 			for _, address := range []string{p.RaftAddress, p.GRPCAddress} {
 				if host, _, _ := net.SplitHostPort(address); host == "" || net.ParseIP(host).IsUnspecified() {
-					return security{}, fmt.Errorf("server %s advertises %q, which other machines cannot dial; give its HOST:PORT or [IPV6]:PORT "+
-						"in --peer, and wildcard addresses only in --raft and --grpc", p.ID, address)
+					return security{}, advice.Errorf("server %s advertises %q, which other machines cannot dial", p.ID, address).
+						Next("give its HOST:PORT or [IPV6]:PORT in --peer, and wildcard addresses only in --raft and --grpc")
 				}
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/raftnode"
@@ -157,8 +158,8 @@ func (s security) listen(name, address string) (net.Listener, error) {
 func bind(name, address string) (net.Listener, error) {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
 	if err != nil {
-		return nil, fmt.Errorf("%s %s cannot be bound: %w; stop what uses the port, or choose another address of this machine",
-			name, address, err)
+		return nil, advice.Errorf("%s %s cannot be bound: %w", name, address, err).
+			Next("stop what uses the port, or choose another address of this machine")
 	}
 	return l, nil
 }
