@@ -1,6 +1,9 @@
 package fsm
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Explanation describes how an object reached its current state. It is derived from replicated state alone, so all servers
 // give the same explanation at the same log index.
@@ -166,8 +169,8 @@ func (d *data) explainWaiting(e *Explanation, row Dispatcher) {
 
 // operatorText describes an operator's progress or result.
 func (d *data) operatorText(op Operator) string {
-	text := fmt.Sprintf("%s %s of dispatcher %d%s%s",
-		op.Kind, op.ID, op.Dispatcher, prefixed(" from node ", string(op.From)), prefixed(" to node ", string(op.To)))
+	text := fmt.Sprintf("%s %s of %s%s%s",
+		op.Kind, op.ID, d.DescribeDispatcher(op.Dispatcher), prefixed(" from ", op.From.Describe()), prefixed(" to ", op.To.Describe()))
 	if op.Kind == OpMerge {
 		text = fmt.Sprintf("%s %s of dispatchers %v", op.Kind, op.ID, op.Sources)
 	}
@@ -175,17 +178,22 @@ func (d *data) operatorText(op Operator) string {
 		return text + " ended: " + op.Result.String() + prefixed(", ", op.Reason) + prefixed(", ", DisplayText(op.Detail))
 	}
 	if row, ok := d.WaitsFor(op); ok {
-		n, _ := d.NodeOf(row.Incarnation)
-		verb := "stop"
-		if row.Phase == Starting {
-			verb = "start"
-		}
-		text += fmt.Sprintf(", waits for node %s to %s dispatcher %d under epoch %s", n.Name, verb, row.ID, row.Epoch)
+		text += ", waits for " + d.DescribeWait(row)
 	}
 	if op.Aborting {
 		text += fmt.Sprintf("; it is being aborted and will end %s", op.AbortResult)
 	}
 	return text
+}
+
+// DescribeWait completes "an operator waits for" with the start or the stop of a dispatcher.
+func (d *data) DescribeWait(row Dispatcher) string {
+	n, _ := d.NodeOf(row.Incarnation)
+	verb := "stop"
+	if row.Phase == Starting {
+		verb = "start"
+	}
+	return fmt.Sprintf("%s to %s %s under %s", n.Name.Describe(), verb, d.DescribeDispatcher(row.ID), n.Name.DescribeEpoch(row.Epoch))
 }
 
 // ExplainOperator describes an operator's admission and its progress or result.
@@ -195,7 +203,11 @@ func (d *data) ExplainOperator(id OpID) (e Explanation, ok bool) {
 		return e, false
 	}
 	e.Subject = fmt.Sprintf("%s %s", op.Kind, op.ID)
-	e.addf(op.Since, op.By, "admitted for table %s of changefeed %s", op.Table, op.Changefeed)
+	if cmp.Or(op.From, op.To).IsWorker() {
+		e.addf(op.Since, op.By, "admitted for shard %s of group %s", op.Table, op.Changefeed)
+	} else {
+		e.addf(op.Since, op.By, "admitted for table %s of changefeed %s", op.Table, op.Changefeed)
+	}
 	at := op.Ended
 	if op.Result == 0 {
 		at = d.meta.Index

@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"cmp"
+	"fmt"
+
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
@@ -105,8 +108,22 @@ func (d *data) obstacle(row Dispatcher) (Reason, explanation) {
 			return 0, explanation{}
 		}
 	}
-	return LabelsMissing, says("%s %s requires the labels %s, and no node that takes work has them", feed.Noun(), feed.Name, required).
+	if feed.IsGroup() {
+		return LabelsMissing, says("group %s requires the labels %s, and no worker has them%s", feed.Name, required, d.someLabels(feed.Name)).
+			next("start a worker with those labels, or change the rule with: weir group update %s --require KEY=VALUE", feed.Name)
+	}
+	return LabelsMissing, says("changefeed %s requires the labels %s, and no node that takes work has them", feed.Name, required).
 		next("start such a node, or label one with: weir node set NODE --label %s", required)
+}
+
+// someLabels quotes the labels of one live worker, which shows a misspelling at a glance.
+func (d *data) someLabels(group string) string {
+	for n := range d.Workers(group) {
+		if n.Status == NodeStatusLive && !n.Draining {
+			return fmt.Sprintf(" (%s has %s)", n.Name, cmp.Or(string(n.Labels), "none"))
+		}
+	}
+	return ""
 }
 
 func (d *data) pinObstacle(row Dispatcher, pinned NodeName) (Reason, explanation) {
@@ -114,24 +131,28 @@ func (d *data) pinObstacle(row Dispatcher, pinned NodeName) (Reason, explanation
 	var why, remedy string
 	switch labels := d.checkEligible(row, n); {
 	case n.Status != NodeStatusLive:
-		why, remedy = "is "+n.Status.String(), "start that node"
+		why, remedy = "is "+n.Status.String(), "start that "+pinned.Noun()
 	case n.Draining:
 		why, remedy = "is being drained", "end the drain"
 	case labels.Reason == NodeNotEligible:
-		why, remedy = "now does other work", "restart that node as it was"
+		why, remedy = "now does other work", "restart that "+pinned.Noun()+" as it was"
 	case !labels.OK():
-		why, remedy = "lacks the required labels "+labels.Facts.Detail, "label that node"
+		why, remedy = "lacks the required labels "+labels.Facts.Detail, "label that "+pinned.Noun()
 	default:
 		return 0, explanation{}
 	}
-	return DispatcherPinned, says("dispatcher %d is pinned to node %s, which %s", row.ID, pinned, why).
-		next("%s, or run: weir dispatcher unpin %d", remedy, row.ID)
+	unpin := fmt.Sprintf("weir dispatcher unpin %d", row.ID)
+	if group, shard, ok := d.ShardOf(row.ID); ok {
+		unpin = "weir group unpin " + GroupArguments(group, shard)
+	}
+	return DispatcherPinned, says("%s is pinned to %s, which %s", d.DescribeDispatcher(row.ID), pinned.Describe(), why).
+		next("%s, or run: %s", remedy, unpin)
 }
 
 // explainRules lists the rules that restrict the dispatcher's placement.
 func (d *data) explainRules(e *Explanation, row Dispatcher) {
 	if p, ok := d.pins.get(row.ID); ok {
-		e.addf(p.At, p.By, "it is pinned to node %s", p.Node)
+		e.addf(p.At, p.By, "it is pinned to %s", p.Node.Describe())
 	}
 	feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
 	if feed.Placement.Require != "" {
@@ -176,6 +197,10 @@ func placementSentences() map[Reason]func(Facts) explanation {
 				f.Dispatcher, f.Node, f.Dispatcher)
 		},
 		LabelsMissing: func(f Facts) explanation {
+			if f.Node.IsWorker() {
+				return says("group %s requires the labels %s, which worker %s does not all have", f.Changefeed, f.Detail, f.Node).
+					next("choose another worker, or restart that one with those labels")
+			}
 			return says("changefeed %s requires the labels %s, which node %s does not all have", f.Changefeed, f.Detail, f.Node).
 				next("choose another node, or run: weir node set %s --label %s", f.Node, f.Detail)
 		},

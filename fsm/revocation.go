@@ -132,7 +132,7 @@ func revocationSentences() map[Reason]func(Facts) explanation {
 	return map[Reason]func(Facts) explanation{
 		CertRevoked: func(f Facts) explanation {
 			return says("certificate %s is revoked", f.Detail).
-				next("use a certificate with another name, or have an operator run: weir tls unrevoke %s", f.Detail)
+				next("use a certificate with another name, or have an administrator run: weir tls unrevoke %s", f.Detail)
 		},
 		NotRevoked: func(f Facts) explanation {
 			return says("no such name is revoked").
@@ -146,7 +146,7 @@ func revocationSentences() map[Reason]func(Facts) explanation {
 						string(f.Server))
 			}
 			return says("certificate %s made this request, and may be the last that can undo it", f.Detail).
-				next("repeat the command with another operator's certificate, from: weir tls issue operator NAME")
+				next("repeat the command with another administrator's certificate, from: weir tls issue operator NAME")
 		},
 	}
 }

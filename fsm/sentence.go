@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/weir-project/weir/fsm/internal/wording"
 )
@@ -213,17 +214,26 @@ func serverSentences() map[Reason]func(Facts) explanation {
 func nodeSentences() map[Reason]func(Facts) explanation {
 	return map[Reason]func(Facts) explanation{
 		UnknownNode: func(f Facts) explanation {
+			if group, _, ok := strings.Cut(string(f.Node), "/"); ok {
+				return says("no worker is named %s", f.Node).next("list them with: weir group get %s", quoteArgument(group))
+			}
 			return says("no node is named %s", f.Node).next("list them with: weir node list")
 		},
 		NodeLive: func(f Facts) explanation {
-			return says("node %s is still registered as incarnation %s", f.Node, f.Incarnation).
-				next("stop that process, or wait until its lease of %d ms has expired", f.LeaseMS)
+			e := says("node %s is still registered as incarnation %s", f.Node, f.Incarnation)
+			if f.Node.IsWorker() {
+				e = says("another process is still registered as worker %s", f.Node)
+			}
+			return e.next("stop that process, or wait until its lease of %d ms has expired", f.LeaseMS)
 		},
 		NodeFenced: func(f Facts) explanation {
-			return says("node %s, incarnation %s, is fenced and takes no work", f.Node, f.Incarnation).
-				next("choose another node, or restart its process")
+			return says("%s is fenced and takes no work", describeIncarnation(f.Node, f.Incarnation)).
+				next("choose another %s, or restart its process", f.Node.Noun())
 		},
 		NodeExpired: func(f Facts) explanation {
+			if f.Node.IsWorker() {
+				return says("worker %s has ended and owns nothing", f.Node).next("choose another worker, or start that one again")
+			}
 			return says("incarnation %s of node %s has ended and owns nothing", f.Incarnation, f.Node).
 				next("choose another node, or register again")
 		},
@@ -231,11 +241,11 @@ func nodeSentences() map[Reason]func(Facts) explanation {
 			return says("node %s is incarnation %s; a process with an older incarnation must register again", f.Node, f.Incarnation)
 		},
 		NodeDraining: func(f Facts) explanation {
-			return says("node %s is being drained and takes no work", f.Node).
-				next("choose another node, or end the drain with: weir node clear %s", f.Node)
+			return says("%s is being drained and takes no work", f.Node.Describe()).
+				next("choose another %s, or end the drain with: %s", f.Node.Noun(), f.Node.EndDrainCommand())
 		},
 		NodeNotDraining: func(f Facts) explanation {
-			return says("node %s is not being drained; nothing was changed", f.Node)
+			return says("%s is not being drained; nothing was changed", f.Node.Describe())
 		},
 		NotDrained: func(f Facts) explanation {
 			return says("node %s still has %d dispatchers placed on it or moving to it", f.Node, f.DrainLeft()).
@@ -444,8 +454,8 @@ func groupSentences() map[Reason]func(Facts) explanation {
 				next("fix the cause, then run: weir group resume %s", f.Changefeed)
 		},
 		ShardDispatcher: func(f Facts) explanation {
-			return says("dispatcher %d is shard %s of group %s, which an operator can only place or move",
-				f.Dispatcher, f.Table, f.Changefeed).
+			return says("shard %s of group %s can only be placed or moved",
+				f.Table, f.Changefeed).
 				next("remove a named shard with: weir group drop %s SHARD", f.Changefeed)
 		},
 		NodeNotEligible: func(f Facts) explanation {
@@ -453,8 +463,7 @@ func groupSentences() map[Reason]func(Facts) explanation {
 				return says("node %s has not joined group %s", f.Node, f.Changefeed).
 					next("choose a node whose name begins with %s/", f.Changefeed)
 			}
-			return says("node %s runs only the shards of group %s, and dispatcher %d belongs to %s",
-				f.Node, f.Detail, f.Dispatcher, f.Changefeed).
+			return says("worker %s runs only the shards of group %s, and cannot take work of %s", f.Node, f.Detail, f.Changefeed).
 				next("choose another node")
 		},
 	}

@@ -141,17 +141,18 @@ func (c *concernList) checkOperators() {
 			Severity: actionRequired, Reason: reasonOperatorStuck, Subject: fmt.Sprintf("%s operator %s", op.Kind, op.ID), Operator: uint64(op.ID),
 			Dispatcher: uint64(op.Dispatcher), Changefeed: op.Changefeed, Node: string(node.Name), SinceUnixMs: c.wall(op.DeadlineMS),
 			Index: op.StuckAt, Summary: fmt.Sprintf("The %s operator %s of %s is past its deadline.", op.Kind, op.ID, op.Changefeed),
-			Cause:    "It waits for " + cmp.Or(render.OperatorWaitsFor(c.view, op), "its dispatcher") + ".",
+			Cause:    "It waits for " + cmp.Or(render.OperatorWaitsFor(c.view, op), "a start or a stop") + ".",
 			NextStep: "Check the node's log and sink. Fence the node if it hangs, or cancel the operator.",
 			Command:  "weir operator explain " + op.ID.String(),
 		}
 		if render.IsShardOperator(c.view, &op) {
-			x.Group, x.Changefeed = op.Changefeed, ""
+			x.Group, x.Changefeed, x.Shard = op.Changefeed, "", op.Table
+			x.NextStep = "Read the log of that worker. Stop its process if it hangs, or cancel the operator."
 		}
 		oldest[node.Name] = x
 		c.add(x)
 	}
 	for node, n := range others {
-		oldest[node].Cause += fmt.Sprintf(" Other stuck operators that wait for that node: %d.", n)
+		oldest[node].Cause += fmt.Sprintf(" Other stuck operators that wait for that %s: %d.", node.Noun(), n)
 	}
 }

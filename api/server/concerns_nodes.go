@@ -50,7 +50,8 @@ func (c *concernList) checkNodes() {
 func nodeConcern(n fsm.Node, reason, predicate string) *weirv1.Concern {
 	name := string(n.Name)
 	return &weirv1.Concern{
-		Severity: warning, Reason: reason, Subject: "node " + name, Node: name, Group: n.Group, Summary: "Node " + name + " " + predicate + ".",
+		Severity: warning, Reason: reason, Subject: "node " + name, Node: name, Group: n.Group,
+		Summary: advice.Sentence(n.Name.Describe() + " " + predicate),
 	}
 }
 
@@ -105,7 +106,7 @@ func blockedDrain(n fsm.Node, obstacle advice.Message) *weirv1.Concern {
 	x.Severity, x.Index = actionRequired, n.DrainSince
 	x.Cause = "It waits for " + obstacle.Summary + "."
 	x.NextStep = advice.Sentence(obstacle.NextStep) + " The command below ends the drain instead."
-	x.Command = "weir node clear " + shellword.Quote(string(n.Name))
+	x.Command = n.Name.EndDrainCommand()
 	return x
 }
 

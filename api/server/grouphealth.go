@@ -61,7 +61,7 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 		// Tools that predate groups read concerns too. They act on the fields that name a changefeed, node or dispatcher, so
 		// those stay empty.
 		x := &weirv1.Concern{
-			Severity: warning, Reason: f.Reason, Subject: groupSubject(group), Group: group.Name,
+			Severity: warning, Reason: f.Reason, Subject: groupSubject(group), Group: group.Name, Shard: f.Shard,
 			Detail: render.ValidText(f.Detail), NextStep: f.NextStep, Command: f.Command,
 			Summary: render.ValidText(f.Summary), Cause: render.ValidText(f.Cause),
 		}

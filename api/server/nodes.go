@@ -24,6 +24,9 @@ func (s *Server) ListNodes(ctx context.Context, req *weirv1.ListNodesRequest) (*
 		if !first && string(node.Name) <= after || !listsNode(&node, req.GetGroup(), req.GetIncludeGroups()) {
 			continue
 		}
+		if req.GetOmitEndedWorkers() && node.Group != "" && node.EndedAt != 0 {
+			continue
+		}
 		if n := len(resp.GetNodes()); n == size {
 			resp.NextPageToken = pageToken{filters: filters, after: resp.GetNodes()[n-1].GetName()}.String()
 			break

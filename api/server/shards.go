@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"strconv"
+	"sync"
 
 	"google.golang.org/grpc"
 
@@ -32,7 +33,9 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 	}
 	resp := &weirv1.ListShardsResponse{Header: header}
 	evaluator := s.groupEvaluator(view, group)
-	for t, d := range shardsAfter(view, group.ID, fsm.TableID(after)) {
+	logEpochMS := s.config.Wall() - int64(view.Meta().TimeMS)
+	attempts := sync.OnceValue(func() map[fsm.DispatcherID]uint64 { return s.nextAttempts(group) })
+	for t, d := range selectShards(view, group, req.GetShard(), fsm.TableID(after)) {
 		working := evaluator.Working(d)
 		if req.GetNotRunning() && working {
 			continue
@@ -43,9 +46,12 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 		}
 		shard := render.Shard(view, t, d)
 		s.addProgress(shard, d)
-		shard.Working = working
+		shard.Working, shard.SinceUnixMs = working, max(logEpochMS+int64(d.PhaseMS), 0)
+		if d.Phase == fsm.Absent && d.Failures > 0 && attempts()[d.ID] != 0 {
+			shard.NextAttemptUnixMs = logEpochMS + int64(attempts()[d.ID])
+		}
 		if reason, detail, found := evaluator.Obstacle(t, d); found {
-			shard.Reason, shard.Detail = reason, render.ValidText(detail)
+			render.SetProblem(shard, reason, detail)
 		}
 		resp.Shards = append(resp.Shards, shard)
 		after = uint64(t.ID)
@@ -53,10 +59,30 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 	return resp, nil
 }
 
-// shardsAfter is View.Shards from a page's start on. It does not look up the dispatchers of earlier pages.
-func shardsAfter(view *fsm.View, group fsm.ChangefeedID, after fsm.TableID) iter.Seq2[fsm.Table, fsm.Dispatcher] {
+// attemptSource is an optional extension of SoftState.
+type attemptSource interface {
+	NextAttempts(group fsm.ChangefeedID) map[fsm.DispatcherID]uint64
+}
+
+// nextAttempts returns the log times at which a group's failed shards may start again. Only the leader knows them.
+func (s *Server) nextAttempts(group fsm.Changefeed) map[fsm.DispatcherID]uint64 {
+	if source, ok := s.config.Soft.(attemptSource); ok {
+		return source.NextAttempts(group.ID)
+	}
+	return nil
+}
+
+// selectShards returns the shard with the given name or, without one, View.Shards from a page's start on. It does not look up the
+// dispatchers of earlier pages.
+func selectShards(view *fsm.View, group fsm.Changefeed, name string, after fsm.TableID) iter.Seq2[fsm.Table, fsm.Dispatcher] {
 	return func(yield func(fsm.Table, fsm.Dispatcher) bool) {
-		for t := range view.Tables(group) {
+		if name != "" {
+			if t, d, ok := view.Shard(group, name); ok {
+				yield(t, d)
+			}
+			return
+		}
+		for t := range view.Tables(group.ID) {
 			if t.ID <= after || t.Dropping {
 				continue
 			}
@@ -80,7 +106,7 @@ func (s *Server) addProgress(shard *weirv1.Shard, d fsm.Dispatcher) {
 	}
 	shard.Load = p.Rows
 	if shard.GetReason() == "" {
-		shard.Reason, shard.Detail = fsm.DisplayText(p.StallReason), fsm.DisplayText(p.StallDetail)
+		render.SetProblem(shard, p.StallReason, p.StallDetail)
 	}
 }
 

@@ -41,11 +41,11 @@ func (s *Server) toWireError(err error, mutates bool) wireError {
 		record := task.Record()
 		return verdictToWireError(&apierror.RejectedError{Verdict: fsm.Verdict{Reason: record.Reason, Facts: record.Facts}})
 	case errors.As(err, &rejected):
-		r := verdictToWireError(rejected)
-		if rejected.Verdict.Reason == fsm.OperatorExists {
-			if view, _, ok := s.replica.Local(); ok {
-				render.AddWinnerFacts(r.facts, view, &rejected.Verdict)
-			}
+		explained := *rejected
+		explained.View, _, _ = s.replica.Local()
+		r := verdictToWireError(&explained)
+		if explained.View != nil {
+			render.AddViewFacts(r.facts, explained.View, &rejected.Verdict)
 		}
 		if name := rejected.Verdict.Facts.Changefeed; rejected.Verdict.Reason == fsm.UnknownChangefeed && s.isCreating(name) {
 			r.parts = advice.Sayf("changefeed %s is still being created", name).Next("wait until it is running, and try again")

@@ -562,8 +562,10 @@ type PlacementRecord struct {
 	// The tokens as messages print them: GENERATION.SEQUENCE.
 	EpochText       string `protobuf:"bytes,13,opt,name=epoch_text,json=epochText,proto3" json:"epoch_text,omitempty"`
 	IncarnationText string `protobuf:"bytes,14,opt,name=incarnation_text,json=incarnationText,proto3" json:"incarnation_text,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For how long a shard had been running; 0 if unknown.
+	RanMs         uint64 `protobuf:"varint,15,opt,name=ran_ms,json=ranMs,proto3" json:"ran_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PlacementRecord) Reset() {
@@ -692,6 +694,13 @@ func (x *PlacementRecord) GetIncarnationText() string {
 		return x.IncarnationText
 	}
 	return ""
+}
+
+func (x *PlacementRecord) GetRanMs() uint64 {
+	if x != nil {
+		return x.RanMs
+	}
+	return 0
 }
 
 // ListDispatchersRequest requests a page of dispatchers that match all the filters.
@@ -1159,7 +1168,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\vskip_detail\x18\x10 \x01(\tR\n" +
 	"skipDetail\x12-\n" +
 	"\x13stale_since_unix_ms\x18\x11 \x01(\x03R\x10staleSinceUnixMs\x12)\n" +
-	"\x05stall\x18\x12 \x01(\v2\x13.weir.v1.ErrorPartsR\x05stall\"\x9d\x03\n" +
+	"\x05stall\x18\x12 \x01(\v2\x13.weir.v1.ErrorPartsR\x05stall\"\xb4\x03\n" +
 	"\x0fPlacementRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -1176,7 +1185,8 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\bposition\x18\f \x01(\v2\x11.weir.v1.PositionR\bposition\x12\x1d\n" +
 	"\n" +
 	"epoch_text\x18\r \x01(\tR\tepochText\x12)\n" +
-	"\x10incarnation_text\x18\x0e \x01(\tR\x0fincarnationText\"\xad\x02\n" +
+	"\x10incarnation_text\x18\x0e \x01(\tR\x0fincarnationText\x12\x15\n" +
+	"\x06ran_ms\x18\x0f \x01(\x04R\x05ranMs\"\xad\x02\n" +
 	"\x16ListDispatchersRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1e\n" +
 	"\n" +

@@ -328,7 +328,17 @@ type Shard struct {
 	// The load that its worker has counted under the token. Only the leader knows it.
 	Load uint64 `protobuf:"varint,10,opt,name=load,proto3" json:"load,omitempty"`
 	// The shard counts toward Group.running. One in the phase RUNNING does not, for example, if its worker has fallen silent.
-	Working       bool `protobuf:"varint,11,opt,name=working,proto3" json:"working,omitempty"`
+	Working bool `protobuf:"varint,11,opt,name=working,proto3" json:"working,omitempty"`
+	// The parts of detail: the error itself, and the last lines that a command of weir run has written to standard error.
+	Error  string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	Output string `protobuf:"bytes,13,opt,name=output,proto3" json:"output,omitempty"`
+	// When the shard entered its phase, in Unix milliseconds; for display only.
+	SinceUnixMs int64 `protobuf:"varint,14,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
+	// When a shard that waits after a failure may start again, in Unix milliseconds. It is 0 if the shard does not wait for a known time,
+	// or if the responding server is not the leader.
+	NextAttemptUnixMs int64 `protobuf:"varint,15,opt,name=next_attempt_unix_ms,json=nextAttemptUnixMs,proto3" json:"next_attempt_unix_ms,omitempty"`
+	// The only worker on which it may run; empty unless it is pinned.
+	PinnedNode    string `protobuf:"bytes,16,opt,name=pinned_node,json=pinnedNode,proto3" json:"pinned_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -438,6 +448,41 @@ func (x *Shard) GetWorking() bool {
 		return x.Working
 	}
 	return false
+}
+
+func (x *Shard) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Shard) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
+func (x *Shard) GetSinceUnixMs() int64 {
+	if x != nil {
+		return x.SinceUnixMs
+	}
+	return 0
+}
+
+func (x *Shard) GetNextAttemptUnixMs() int64 {
+	if x != nil {
+		return x.NextAttemptUnixMs
+	}
+	return 0
+}
+
+func (x *Shard) GetPinnedNode() string {
+	if x != nil {
+		return x.PinnedNode
+	}
+	return ""
 }
 
 // CreateGroupRequest describes a new group.
@@ -1387,7 +1432,9 @@ type ListShardsRequest struct {
 	// The previous response's next_page_token; empty for the first page.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// List only the shards that are not working.
-	NotRunning    bool `protobuf:"varint,5,opt,name=not_running,json=notRunning,proto3" json:"not_running,omitempty"`
+	NotRunning bool `protobuf:"varint,5,opt,name=not_running,json=notRunning,proto3" json:"not_running,omitempty"`
+	// List only the shard with this name. Servers up to release 0.3.0 ignore it.
+	Shard         string `protobuf:"bytes,6,opt,name=shard,proto3" json:"shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1455,6 +1502,13 @@ func (x *ListShardsRequest) GetNotRunning() bool {
 		return x.NotRunning
 	}
 	return false
+}
+
+func (x *ListShardsRequest) GetShard() string {
+	if x != nil {
+		return x.Shard
+	}
+	return ""
 }
 
 // ListShardsResponse is a page of shards.
@@ -1846,7 +1900,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x05 \x01(\x04R\n" +
-	"dispatcher\"\x9d\x02\n" +
+	"dispatcher\"\xc1\x03\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -1861,7 +1915,13 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x06detail\x18\t \x01(\tR\x06detail\x12\x12\n" +
 	"\x04load\x18\n" +
 	" \x01(\x04R\x04load\x12\x18\n" +
-	"\aworking\x18\v \x01(\bR\aworking\"\xf0\x01\n" +
+	"\aworking\x18\v \x01(\bR\aworking\x12\x14\n" +
+	"\x05error\x18\f \x01(\tR\x05error\x12\x16\n" +
+	"\x06output\x18\r \x01(\tR\x06output\x12\"\n" +
+	"\rsince_unix_ms\x18\x0e \x01(\x03R\vsinceUnixMs\x12/\n" +
+	"\x14next_attempt_unix_ms\x18\x0f \x01(\x03R\x11nextAttemptUnixMs\x12\x1f\n" +
+	"\vpinned_node\x18\x10 \x01(\tR\n" +
+	"pinnedNode\"\xf0\x01\n" +
 	"\x12CreateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1919,7 +1979,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"F\n" +
 	"\x13RemoveGroupResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xb0\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xc6\x01\n" +
 	"\x11ListShardsRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1b\n" +
@@ -1927,7 +1987,8 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x1f\n" +
 	"\vnot_running\x18\x05 \x01(\bR\n" +
-	"notRunning\"\x95\x01\n" +
+	"notRunning\x12\x14\n" +
+	"\x05shard\x18\x06 \x01(\tR\x05shard\"\x95\x01\n" +
 	"\x12ListShardsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12&\n" +
 	"\x06shards\x18\x02 \x03(\v2\x0e.weir.v1.ShardR\x06shards\x12&\n" +

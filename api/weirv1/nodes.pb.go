@@ -539,9 +539,11 @@ type ListNodesRequest struct {
 	// Also list the workers of groups.
 	IncludeGroups bool `protobuf:"varint,4,opt,name=include_groups,json=includeGroups,proto3" json:"include_groups,omitempty"`
 	// List only the workers of this group, if set.
-	Group         string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Group string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
+	// Leave out the workers that have ended. A group keeps a record of each, and may have thousands.
+	OmitEndedWorkers bool `protobuf:"varint,6,opt,name=omit_ended_workers,json=omitEndedWorkers,proto3" json:"omit_ended_workers,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ListNodesRequest) Reset() {
@@ -607,6 +609,13 @@ func (x *ListNodesRequest) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *ListNodesRequest) GetOmitEndedWorkers() bool {
+	if x != nil {
+		return x.OmitEndedWorkers
+	}
+	return false
 }
 
 // ListNodesResponse is a page of nodes.
@@ -1151,14 +1160,15 @@ const file_weir_v1_nodes_proto_rawDesc = "" +
 	"gateReason\x12$\n" +
 	"\x0eset_hash_equal\x18\x05 \x01(\bR\fsetHashEqual\x12\"\n" +
 	"\rexpires_in_ms\x18\x06 \x01(\x04R\vexpiresInMs\x12\x1a\n" +
-	"\bsilenced\x18\a \x01(\bR\bsilenced\"\xb5\x01\n" +
+	"\bsilenced\x18\a \x01(\bR\bsilenced\"\xe3\x01\n" +
 	"\x10ListNodesRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12%\n" +
 	"\x0einclude_groups\x18\x04 \x01(\bR\rincludeGroups\x12\x14\n" +
-	"\x05group\x18\x05 \x01(\tR\x05group\"\x91\x01\n" +
+	"\x05group\x18\x05 \x01(\tR\x05group\x12,\n" +
+	"\x12omit_ended_workers\x18\x06 \x01(\bR\x10omitEndedWorkers\"\x91\x01\n" +
 	"\x11ListNodesResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12#\n" +
 	"\x05nodes\x18\x02 \x03(\v2\r.weir.v1.NodeR\x05nodes\x12&\n" +

@@ -480,8 +480,10 @@ type Concern struct {
 	// The affected shard group. changefeed is then empty.
 	Group string `protobuf:"bytes,17,opt,name=group,proto3" json:"group,omitempty"`
 	// What is wrong, as one line that begins with the affected object, and why. The cause may be empty.
-	Summary       string `protobuf:"bytes,18,opt,name=summary,proto3" json:"summary,omitempty"`
-	Cause         string `protobuf:"bytes,19,opt,name=cause,proto3" json:"cause,omitempty"`
+	Summary string `protobuf:"bytes,18,opt,name=summary,proto3" json:"summary,omitempty"`
+	Cause   string `protobuf:"bytes,19,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The shard of the group that the cause names, if any.
+	Shard         string `protobuf:"bytes,20,opt,name=shard,proto3" json:"shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -649,6 +651,13 @@ func (x *Concern) GetCause() string {
 	return ""
 }
 
+func (x *Concern) GetShard() string {
+	if x != nil {
+		return x.Shard
+	}
+	return ""
+}
+
 // ListConcernsRequest holds the options of ListConcerns.
 type ListConcernsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -812,7 +821,7 @@ const file_weir_v1_overview_proto_rawDesc = "" +
 	"\x06owners\x18\f \x03(\rR\x06owners\x12\x16\n" +
 	"\x06phases\x18\r \x03(\rR\x06phases\x12\x1c\n" +
 	"\toperators\x18\x0e \x03(\x04R\toperators\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xb5\x04\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xcb\x04\n" +
 	"\aConcern\x12-\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x11.weir.v1.SeverityR\bseverity\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -837,7 +846,8 @@ const file_weir_v1_overview_proto_rawDesc = "" +
 	"\abarrier\x18\x10 \x01(\v2\x11.weir.v1.PositionR\abarrier\x12\x14\n" +
 	"\x05group\x18\x11 \x01(\tR\x05group\x12\x18\n" +
 	"\asummary\x18\x12 \x01(\tR\asummary\x12\x14\n" +
-	"\x05cause\x18\x13 \x01(\tR\x05cause\"U\n" +
+	"\x05cause\x18\x13 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05shard\x18\x14 \x01(\tR\x05shard\"U\n" +
 	"\x13ListConcernsRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\x8b\x01\n" +

@@ -136,6 +136,15 @@ func (l *Leader) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, b
 	return scheduler.Explain(r.input(l.cfg.Viewer.View()), id)
 }
 
+// NextAttempts returns the result of [scheduler.NextAttempts], or nil if this server is not the leader.
+func (l *Leader) NextAttempts(group fsm.ChangefeedID) map[fsm.DispatcherID]uint64 {
+	r := l.current()
+	if r == nil {
+		return nil
+	}
+	return scheduler.NextAttempts(r.input(l.cfg.Viewer.View()), group)
+}
+
 // DryRun returns the scheduler's next placements and moves without proposing them, even if balancing is switched off. It
 // returns false if this server is not the leader.
 func (l *Leader) DryRun() (scheduler.Plan, bool) {

@@ -89,7 +89,7 @@ func (p *planner) auditNodes(f *feed) int {
 		nodes++
 		// A draining node is being emptied anyway, and Input.Supports may know nothing about it.
 		if n := p.nodeOf[inc]; n != nil && n.number >= 0 && !p.eligible(f, n) {
-			p.vacate(n, "its node is not eligible for the "+f.Noun(), func(other *feed) bool { return other == f })
+			p.vacate(n, "its owner is not eligible for the "+f.Noun(), func(other *feed) bool { return other == f })
 		}
 	}
 	return nodes

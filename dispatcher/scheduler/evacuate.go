@@ -9,7 +9,7 @@ import (
 // evacuate moves work off nodes that are draining, and off nodes that cannot reach its source or sink.
 func (p *planner) evacuate() {
 	for _, n := range p.draining {
-		p.vacate(n, "its node is draining", func(f *feed) bool {
+		p.vacate(n, "its owner is draining", func(f *feed) bool {
 			return slices.ContainsFunc(p.nodes, func(to *node) bool { return to.free() && p.eligible(f, to) })
 		})
 	}

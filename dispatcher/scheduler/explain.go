@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -11,8 +12,8 @@ import (
 // Explanation says why a dispatcher is on its node, or why it has none. Code is stable, and Text is a sentence for people.
 type Explanation struct {
 	Code, Text string
-	// Nodes says why each other node is passed over. It is sorted by name. For a shard it has only the workers of its group,
-	// and for other dispatchers no such workers.
+	// Nodes says why each other node is passed over. It is sorted by name. For a shard it has only the workers of its group
+	// that have not ended, and for other dispatchers no such workers.
 	Nodes []NodeExplanation
 }
 
@@ -41,12 +42,33 @@ func Explain(in Input, id fsm.DispatcherID) (Explanation, bool) {
 	var out Explanation
 	out.Code, out.Text = e.situation()
 	for n := range in.View.Nodes() {
-		if n.Incarnation != row.Incarnation && n.Serves(&e.feed.Changefeed) {
+		// A group may have thousands of workers that have ended, and nobody waits for those to come back.
+		if n.Incarnation != row.Incarnation && n.Serves(&e.feed.Changefeed) && (n.Group == "" || n.EndedAt == 0) {
 			code, text := e.passedOver(&n)
 			out.Nodes = append(out.Nodes, NodeExplanation{Node: n.Name, Code: code, Text: text})
 		}
 	}
 	return out, true
+}
+
+// NextAttempts returns the log time at which each shard of a running group that waits after an error may start again. It leaves out
+// parked and isolated shards, which wait for something else than time.
+func NextAttempts(in Input, id fsm.ChangefeedID) map[fsm.DispatcherID]uint64 {
+	group, _ := in.View.ChangefeedByID(id)
+	if group.Status != fsm.ChangefeedRunning {
+		return nil
+	}
+	r := newRound(in)
+	p, attempts := r.planner(r.fleetOf(group.Name)), map[fsm.DispatcherID]uint64{}
+	for row := range in.View.AbsentDispatchers(id) {
+		if row.Failures == 0 || p.parked(row) || p.crashesOf(row).Isolated() {
+			continue
+		}
+		if dueMS := p.retryDueMS(row); dueMS > p.nowMS {
+			attempts[row.ID] = dueMS
+		}
+	}
+	return attempts
 }
 
 type explainer struct {
@@ -58,6 +80,20 @@ type explainer struct {
 	// destination is where a running operator or the next plan takes the dispatcher, and why is that plan's reason.
 	destination fsm.NodeName
 	why         string
+}
+
+// nouns returns the words for the dispatcher and for a node that could run it.
+func (e *explainer) nouns() (work, node string) {
+	if e.isGroup() {
+		return "shard", "worker"
+	}
+	return "dispatcher", "node"
+}
+
+// sayf is fmt.Sprintf for a format in which {work} and {node} stand for those words.
+func (e *explainer) sayf(format string, args ...any) string {
+	work, node := e.nouns()
+	return fmt.Sprintf(strings.NewReplacer("{work}", work, "{node}", node).Replace(format), args...)
 }
 
 func (e *explainer) findNextStep(plan Plan) {
@@ -103,9 +139,9 @@ func (e *explainer) whyAbsent() (code, text string) {
 	case e.nowMS < dueMS:
 		return "backing-off", fmt.Sprintf("it has failed %d times in a row, and is tried again in %v", e.row.Failures, seconds(dueMS-e.nowMS))
 	case pinned:
-		return "pinned", fmt.Sprintf("it is pinned to %s, which cannot take it now; bring that node back, or unpin it", pin)
+		return "pinned", e.sayf("it is pinned to %s, which cannot take it now; bring that {node} back, or unpin it", pin)
 	case len(e.members.members) == 0:
-		return "no-eligible-node", fmt.Sprintf("no usable node is eligible for its %[1]s; start one, or change the %[1]s's required labels",
+		return "no-eligible-node", e.sayf("no usable {node} is eligible for its %[1]s; start one, or change the %[1]s's required labels",
 			e.feed.Noun())
 	default:
 		return e.whyQueued()
@@ -137,24 +173,24 @@ func (e *explainer) whyHere() (code, text string) {
 	by, moved := e.movedBy(e.row)
 	switch {
 	case pinned && pin == n.Name:
-		return "pinned", "it is pinned to this node"
+		return "pinned", e.sayf("it is pinned to this {node}")
 	case pinned:
 		return "cannot-leave", fmt.Sprintf("it is pinned to %s, which cannot take it now", pin)
 	case e.isGroup() && n.Status == fsm.NodeStatusLive && e.nodeOf[n.Incarnation] == nil:
 		return "cannot-leave", "the leader has not heard from its worker recently; it moves when that worker's lease has expired"
 	case e.own == nil || e.own.trust == unreachable:
 		_, text = e.passedOver(&n)
-		return "cannot-leave", "it should leave this node, but no other can take it now: " + text
+		return "cannot-leave", e.sayf("it should leave this {node}, but no other can take it now: %s", text)
 	case moved && by != By:
 		return "moved-by-user", fmt.Sprintf("%s moved it here; balancing may move it again unless it is pinned", cmp.Or(by, "a client"))
 	case len(e.members.members) == 1:
-		return "only-node", "no other usable node is eligible for its " + e.feed.Noun()
+		return "only-node", e.sayf("no other usable {node} is eligible for its %s", e.feed.Noun())
 	case !e.optimizing():
 		return "balancing-off", "it was placed here, and balancing is switched off"
 	case e.packed() && e.own.held > 1:
 		return "packed", fmt.Sprintf("the node runs %d other dispatchers of its changefeed, which share one replication slot", e.own.held-1)
 	default:
-		return "balanced", fmt.Sprintf("no move is due: the node has a load of %.0f for each 100 of its weight, and the mean of its pool is %.0f",
+		return "balanced", e.sayf("no move is due: the {node} has a load of %.0f for each 100 of its weight, and the mean of its pool is %.0f",
 			e.own.pressure(), e.members.mean())
 	}
 }
@@ -175,11 +211,12 @@ func (e *explainer) passedOver(row *fsm.Node) (code, text string) {
 	case n == nil:
 		return "not-connected", "the leader has not heard from it recently"
 	case pinned && pin != row.Name:
-		return "pinned-elsewhere", fmt.Sprintf("the dispatcher is pinned to %s", pin)
+		return "pinned-elsewhere", e.sayf("the {work} is pinned to %s", pin)
 	case !e.supports(e.feed, n):
 		return "unsupported", e.whyUnsupported(n)
 	case !e.eligible(e.feed, n):
-		return "missing-labels", fmt.Sprintf("it lacks a label that the %s requires: %s", e.feed.Noun(), e.feed.Placement.Require)
+		return "missing-labels", fmt.Sprintf("it lacks a label that the %s requires: %s; it has %s",
+			e.feed.Noun(), e.feed.Placement.Require, cmp.Or(string(row.Labels), "none"))
 	}
 	m := e.members.member(n)
 	code, text = e.troubleOf(m)
@@ -215,13 +252,13 @@ func (e *explainer) troubleOf(m *member) (code, text string) {
 	case m.trust == waiting:
 		return "probe-failed", "a dispatcher of another changefeed has just failed to move there"
 	case e.streakOf(e.row).failedOn[m.name] > 0:
-		return "failed-there", "the dispatcher has just failed there"
+		return "failed-there", e.sayf("the {work} has just failed there")
 	case m.placements >= m.capacity && m.capacity == uint64(e.group.MaxPerWorker):
 		return "full", "it has as many shards as the group allows"
 	case m.placements >= m.capacity:
 		return "full", "it has reached max_placements_per_node"
 	case m.starts <= 0:
-		return "starting", "it is busy starting other dispatchers"
+		return "starting", e.sayf("it is busy starting other {work}s")
 	default:
 		return "", ""
 	}
@@ -244,13 +281,15 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 	case !e.joined(m.node):
 		return "just-joined", fmt.Sprintf("it registered %v ago, and gets moves after %v", seconds(m.ageMS), seconds(e.in.Limits.JoinMS))
 	case e.restartsNext(m.node):
-		return "may-restart", "other nodes have just restarted, and it may be next"
+		return "may-restart", e.sayf("other {node}s have just restarted, and it may be next")
+	case !e.cooledDown(e.row) && e.isGroup():
+		return "cooldown", load + ", but the shard has just started or failed"
 	case !e.cooledDown(e.row):
 		return "cooldown", load + ", but the dispatcher has just started or failed, or is in a long write or at a barrier"
 	case e.moveRoom() == 0:
 		return "move-budget", load + ", but the budget of moves is used up for now"
 	default:
-		return "no-gain", fmt.Sprintf("%s against %.0f, and moving this dispatcher would gain too little", load, e.own.pressure())
+		return "no-gain", e.sayf("%s against %.0f, and moving this {work} would gain too little", load, e.own.pressure())
 	}
 }
 

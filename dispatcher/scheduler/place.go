@@ -87,7 +87,7 @@ func (p *planner) place(row fsm.Dispatcher) bool {
 		return p.pinned(row) || row.Failures > 0 // these have their own preferences
 	}
 	if !p.awaitsWave(row, p.crashesOf(row), to) {
-		p.start(row, to, "it has no node")
+		p.start(row, to, "it has no owner")
 	}
 	return true
 }

@@ -263,7 +263,7 @@ func (b *balancer) execute(t *transfer) {
 	why := fmt.Sprintf("%s has a load of %.0f for each 100 of its weight, and %s has %.0f",
 		t.from.name, t.from.pressure(), t.to.name, t.to.pressure())
 	complete := b.moveUnits(t.out, t.from, t.to, why)
-	complete = b.moveUnits(t.back, t.to, t.from, "it is swapped for a busier dispatcher, because "+why) && complete
+	complete = b.moveUnits(t.back, t.to, t.from, "it is swapped for a busier one, because "+why) && complete
 	if !complete {
 		b.waiting[t.to] = true
 	}

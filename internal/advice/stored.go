@@ -79,15 +79,16 @@ func ParseFailure(reason, text string) Message {
 		pattern = terminationAtEnd
 	}
 	var m Message
+	older := false
 	if found := pattern.FindStringSubmatch(text); found != nil && len(text) <= MaxStored { // a longer line may have lost its end
-		text, m.Statement = found[1], found[3]
-		if found[2] != "" {
-			m.NextStep = "repair it at the sink"
-		}
+		text, older, m.Statement = found[1], found[2] != "", found[3]
 	}
 	// The description comes first and may quote anything, so the last label is the author's.
 	if at := strings.LastIndex(text, nextStepLabel); at >= 0 {
 		text, m.NextStep = text[:at], text[at+len(nextStepLabel):]
+	}
+	if older { // the statement was the end of its sentence
+		m.NextStep = "resolve that at the sink"
 	}
 	m.Summary, m.Cause, _ = strings.Cut(text, causeLabel)
 	return m

@@ -143,7 +143,7 @@ var catalog = []section{
 		{
 			"REVOCATION_UNSAFE",
 			"The name is the caller's own, or that of a member of the cluster.",
-			"Use another operator's certificate, or remove the server first.",
+			"Use another administrator's certificate, or remove the server first.",
 		},
 		{"NOT_REVOKED", "The name is not revoked.", "Check `weir tls revocations`."},
 		{"TLS_HANDSHAKE_FAILED", "The peer sent no certificate, or lacks TLS 1.3.", "[Configure the client](security.md#clients)."},

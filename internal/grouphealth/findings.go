@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/errorcodes"
 )
 
 // A problem that can end by itself needs a person once it has lasted for patienceMS, or for longPatienceMS if the shards work
@@ -60,7 +61,9 @@ func (e *Evaluator) findings(c *census) []Finding {
 		{&c.restarting, e.restarting, restartPatienceMS(&c.restarting)},
 	} {
 		if problem.shards.count > 0 {
-			add(problem.describe(c), problem.escalateAfterMS)
+			f := problem.describe(c)
+			f.Shard = problem.shards.table.Name
+			add(f, problem.escalateAfterMS)
 		}
 	}
 	if f, found := e.crashingWorkers(); found {
@@ -137,8 +140,8 @@ func (e *Evaluator) failing(c *census) Finding {
 	return Finding{
 		Reason: ReasonShardFailing, NeedsAction: e.View.QuickFailures(t.row) >= patienceFailures, SinceMS: t.sinceMS,
 		Detail: e.describeFailure("failing", t, c.shards), Summary: e.summarize(t.count, c, "failing"), Cause: e.failureCause(t),
-		NextStep: "Read the log of the worker that the command below names. The shards are retried meanwhile.",
-		Command:  fmt.Sprintf("weir dispatcher history %d", t.row.ID),
+		NextStep: "Correct that error; the log of the worker has more. The shards are retried meanwhile.",
+		Command:  e.shardCommand("explain", t),
 	}
 }
 
@@ -148,7 +151,7 @@ func (e *Evaluator) restarting(c *census) Finding {
 		Reason: ReasonShardRestarting, SinceMS: t.sinceMS, Detail: e.describeFailure("restarting", t, c.shards),
 		Summary: e.summarize(t.count, c, "running again after repeated errors"), Cause: e.failureCause(t),
 		NextStep: "Check that the shards get work done between their errors. Retry transient errors inside the handler.",
-		Command:  fmt.Sprintf("weir dispatcher history %d", t.row.ID),
+		Command:  e.shardCommand("history", t),
 	}
 }
 
@@ -177,7 +180,26 @@ func (e *Evaluator) summarize(affected int, c *census, condition string) string 
 
 func (e *Evaluator) failureCause(t *tally) string {
 	reason, detail := Failure(e.View, t.table, t.row)
-	return advice.Sentence(joinPresent("Shard "+t.table.Name+" has failed", cmp.Or(detail, reason)))
+	return "Shard " + t.table.Name + " has failed: " + DescribeFailure(cmp.Or(detail, reason))
+}
+
+func (e *Evaluator) shardCommand(verb string, t *tally) string {
+	return "weir group " + verb + " " + fsm.GroupArguments(e.group.Name, t.table.Name)
+}
+
+// SplitFailure returns the parts of a shard's stored failure. A worker sends the output of a failed command as the cause.
+func SplitFailure(detail string) (failure, output string) {
+	m := advice.Parse(detail)
+	return advice.With(strings.TrimSuffix(m.Summary, "."), m.NextStep).Line(), m.Cause
+}
+
+// DescribeFailure returns a shard's stored failure as the end of a sentence, followed by its output.
+func DescribeFailure(detail string) string {
+	failure, output := SplitFailure(detail)
+	if output == "" {
+		return failure + "."
+	}
+	return failure + ". Output: " + output
 }
 
 func joinPresent(parts ...string) string {
@@ -188,10 +210,10 @@ func (e *Evaluator) unowned(c *census) Finding {
 	t := &c.unowned
 	f := Finding{
 		Reason: ReasonShardUnowned, SinceMS: t.sinceMS,
-		NextStep: "If this lasts, find out what that shard waits for.", Command: fmt.Sprintf("weir dispatcher explain %d", t.row.ID),
+		NextStep: "If this lasts, find out what that shard waits for.", Command: e.shardCommand("explain", t), Shard: t.table.Name,
 	}
 	node, placed := e.View.NodeOf(t.row.Incarnation)
-	_, obstacle, blocked := e.View.PlacementObstacle(t.row)
+	blocker, obstacle, remedy := e.View.ExplainObstacle(t.row)
 	why := "it waits to be placed"
 	switch {
 	case placed && !e.heard(node.Incarnation):
@@ -199,10 +221,10 @@ func (e *Evaluator) unowned(c *census) Finding {
 	case placed:
 		why = fmt.Sprintf("it is %s on worker %s", t.row.Phase, node.Name)
 	case e.View.HoldLeftMS() > 0:
-		why = "the cluster was restored, and waits until the leases of its former nodes have ended"
+		why = "the cluster was restored, and waits until the leases of its former workers have ended"
 		f.NextStep = "Wait: the shards then start by themselves."
-	case blocked:
-		why, f.NeedsAction, f.NextStep = obstacle, true, "Change the pin or the labels."
+	case blocker != 0:
+		why, f.NeedsAction, f.NextStep = obstacle, true, errorcodes.Explain("", advice.With("", remedy)).NextStep
 	}
 	f.Summary = e.summarize(t.count, c, "without a working owner")
 	f.Cause = fmt.Sprintf("The first is shard %s: %s.", t.table.Name, why)
@@ -239,7 +261,7 @@ func (e *Evaluator) suspectWorkers() (Finding, bool) {
 		count++
 		if count == 1 {
 			first, f.SinceMS = joinPresent(string(s.Node), s.Reason, fsm.DisplayText(s.Detail)), s.LastMS
-			f.Cause = advice.Sentence(joinPresent("Shards fail on worker "+string(s.Node), cmp.Or(fsm.DisplayText(s.Detail), s.Reason)))
+			f.Cause = "Shards fail on worker " + string(s.Node) + ": " + DescribeFailure(cmp.Or(fsm.DisplayText(s.Detail), s.Reason))
 		}
 	}
 	f.Summary = fmt.Sprintf("Group %s cannot use %d of its %d workers.", e.group.Name, count, len(e.workers))

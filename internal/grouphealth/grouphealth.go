@@ -59,6 +59,8 @@ type Finding struct {
 	Summary, Cause                    string
 	Reason, Detail, NextStep, Command string
 	NeedsAction                       bool
+	// Shard is the one that Cause names, if any.
+	Shard string
 	// SinceMS is in state-machine time; 0 if unknown.
 	SinceMS uint64
 }

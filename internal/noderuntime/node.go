@@ -75,7 +75,7 @@ func (n *Node) Run(ctx context.Context) error {
 		if inc.Gate.State().Opening > 0 {
 			short = 0
 		}
-		n.log.Warn("incarnation ended; dropping all dispatchers and registering again",
+		n.log.Warn("the registration has ended; dropping all work and registering again",
 			"incarnation", reg.Incarnation.String(), "reason", inc.Gate.State().Reason.String())
 	}
 }
@@ -195,7 +195,7 @@ func (n *Node) sendGoodbye(ctx context.Context, inc *Incarnation) error {
 	switch code := n.reason(err); {
 	case err == nil:
 	case code == codeStaleIncarnation || code == codeNodeExpired:
-		n.log.Info("the incarnation ended before its goodbye; its dispatchers are already released", "reason", code)
+		n.log.Info("the registration ended before its goodbye; its work is already released", "reason", code)
 		err = nil
 	default:
 		err = fmt.Errorf("send goodbye for node %s: %w; its dispatchers are reassigned when the lease of incarnation %v expires",

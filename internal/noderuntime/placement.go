@@ -42,8 +42,12 @@ type Placement struct {
 func newPlacement(inc *Incarnation, pair session.Pair, work *fsm.Work, resource Resource) *Placement {
 	hard, cancelHard := context.WithCancelCause(context.Background())
 	soft, cancelSoft := context.WithCancelCause(hard)
+	log := inc.Log.With("dispatcher", uint64(pair.Dispatcher), "epoch", pair.Epoch.String())
+	if work.Group != "" {
+		log = log.With("token", uint64(pair.Epoch))
+	}
 	return &Placement{
-		Pair: pair, Work: *work, Log: inc.Log.With("dispatcher", uint64(pair.Dispatcher), "epoch", pair.Epoch.String()),
+		Pair: pair, Work: *work, Log: log,
 		inc: inc, resource: resource, sent: session.Progress{LagMS: -1},
 		contexts:   func() (context.Context, context.Context) { return hard, soft },
 		cancelHard: cancelHard, cancelSoft: cancelSoft,

@@ -36,6 +36,11 @@ func (s softState) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation,
 	return s.leader.ExplainPlacement(id)
 }
 
+// NextAttempts lets the API server say when failed shards start again.
+func (s softState) NextAttempts(group fsm.ChangefeedID) map[fsm.DispatcherID]uint64 {
+	return s.leader.NextAttempts(group)
+}
+
 // GroupRate lets the API server record the load of groups.
 func (s softState) GroupRate(view *fsm.View, group fsm.ChangefeedID) (uint64, bool) {
 	return s.leader.GroupRate(view, group)

@@ -19,6 +19,8 @@ type RejectedError struct {
 	TimeLeft time.Duration
 	// HolderSilent is set for NODE_LIVE unless the leader has just heard from the live incarnation.
 	HolderSilent bool
+	// View, if set, lets the message name a shard instead of its dispatcher.
+	View *fsm.View
 }
 
 // Error returns the verdict's message.
@@ -28,6 +30,9 @@ func (e *RejectedError) Error() string { return e.Parts().Line() }
 func (e *RejectedError) Parts() (m advice.Message) {
 	v := &e.Verdict
 	m.Summary, m.Cause, m.NextStep = v.Explain()
+	if e.View != nil {
+		m.Summary, m.Cause, m.NextStep = e.View.ExplainVerdict(*v)
+	}
 	switch at, _ := v.Facts.RejectedItem(); {
 	case v.External():
 		return advice.Parse(m.Summary)

@@ -21,7 +21,13 @@ type appliedLog struct {
 	times      entryTimes
 	previousMS int64 // time of the last entry
 	// events is keyed by command, so that a flood of one command does not displace the others.
-	events map[fsm.CommandKind][]routedEvent
+	events map[fsm.CommandKind][]appliedEvent
+}
+
+// appliedEvent is the event of a command. That of a pin is completed later, because only the state knows the name of a shard.
+type appliedEvent struct {
+	routedEvent
+	pin *fsm.PinDispatcher
 }
 
 // entryTimes holds the leader's wall clock at each of a range of log entries, in log order.
@@ -65,9 +71,10 @@ func (r *Recorder) Applied(entry fsm.Entry, verdicts []fsm.Verdict) {
 		}
 		e.UnixMs, e.Index = unixMS, entry.Index
 		if a.events == nil {
-			a.events = map[fsm.CommandKind][]routedEvent{}
+			a.events = map[fsm.CommandKind][]appliedEvent{}
 		}
-		a.events[p.Command.Kind()] = appendBounded(a.events[p.Command.Kind()], e, maxEventsPerKind)
+		pin, _ := p.Command.(*fsm.PinDispatcher)
+		a.events[p.Command.Kind()] = appendBounded(a.events[p.Command.Kind()], appliedEvent{e, pin}, maxEventsPerKind)
 	}
 	a.previousMS = unixMS
 }
@@ -79,14 +86,16 @@ func appendBounded[T any](list []T, item T, limit int) []T {
 	return append(list, item)
 }
 
-// between returns the entries from after+1 to through.
-func (a *appliedLog) between(after, through uint64) (times entryTimes, events []routedEvent) {
+// between returns the entries from after+1 to that of the view.
+func (a *appliedLog) between(after uint64, view *fsm.View) (times entryTimes, events []routedEvent) {
+	through := view.Meta().Index
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, list := range a.events {
 		for _, e := range list {
 			if after < e.GetIndex() && e.GetIndex() <= through {
-				events = append(events, e)
+				e.describePin(view)
+				events = append(events, e.routedEvent)
 			}
 		}
 	}
@@ -99,6 +108,6 @@ func (a *appliedLog) forget(through uint64) {
 	defer a.mu.Unlock()
 	a.times = slices.Delete(a.times, 0, a.times.from(through+1))
 	for kind, list := range a.events {
-		a.events[kind] = slices.DeleteFunc(list, func(e routedEvent) bool { return e.GetIndex() <= through })
+		a.events[kind] = slices.DeleteFunc(list, func(e appliedEvent) bool { return e.GetIndex() <= through })
 	}
 }

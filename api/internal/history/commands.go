@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/commandtext"
 )
 
@@ -201,14 +202,23 @@ func describeClusterRequest(command fsm.Command, f *fsm.Facts) *event {
 	case *fsm.CancelOperator:
 		e.Summary = fmt.Sprintf("Operator %s was canceled.", c.Op)
 	case *fsm.PinDispatcher:
-		e.Node, e.Summary = string(c.Node), fmt.Sprintf("Dispatcher %d was pinned to node %s.", c.Dispatcher, c.Node)
-		if c.Node == "" {
-			e.Summary = fmt.Sprintf("Dispatcher %d was unpinned.", c.Dispatcher)
-		}
+		e.Node = string(c.Node) // see describePin
 	default:
 		e.Summary = fmt.Sprintf("The command %s was applied.", command.Kind())
 	}
 	return e
+}
+
+func (e appliedEvent) describePin(view *fsm.View) {
+	if e.pin == nil {
+		return
+	}
+	e.Group, e.Table, _ = view.ShardOf(e.pin.Dispatcher)
+	predicate := " was unpinned"
+	if e.pin.Node != "" {
+		predicate = " was pinned to " + e.pin.Node.Describe()
+	}
+	e.Summary = advice.Sentence(view.DescribeDispatcher(e.pin.Dispatcher) + predicate)
 }
 
 // Completed records a successful request whose effect is outside the replicated state, so that no command describes it.
@@ -243,7 +253,7 @@ func aboutGroup(name, predicate string) *event {
 }
 
 func aboutNode(name fsm.NodeName, predicate string) *event {
-	e := &event{Kind: kindNode, Node: string(name), Summary: "Node " + string(name) + " " + predicate + "."}
+	e := &event{Kind: kindNode, Node: string(name), Summary: advice.Sentence(name.Describe() + " " + predicate)}
 	if group, _, isWorker := strings.Cut(string(name), "/"); isWorker {
 		e.Group = group
 	}

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/grouphealth"
 )
 
 // outcomesOf returns the events of the placements, operators and barriers that have ended in a range of entries. The state
@@ -69,11 +71,14 @@ func describeFailure(view *fsm.View, id fsm.TableID, p *fsm.PlacementRecord) *ev
 	}
 	var subject string
 	switch {
+	case !exists && p.Node.IsWorker():
+		subject = "A shard that no longer exists"
 	case !exists:
 		subject = fmt.Sprintf("Dispatcher %d", p.Dispatcher)
 	case feed.IsGroup():
 		e.Group, e.Table = feed.Name, table.Name
 		subject = "Shard " + table.Name + " of group " + feed.Name
+		e.Cause, e.NextStep = advice.Sentence(grouphealth.DescribeFailure(fsm.DisplayText(cmp.Or(p.Detail, p.Reason)))), ""
 	case table.Trigger:
 		e.Changefeed = feed.Name
 		subject = "The trigger of changefeed " + feed.Name
@@ -81,7 +86,7 @@ func describeFailure(view *fsm.View, id fsm.TableID, p *fsm.PlacementRecord) *ev
 		e.Changefeed, e.Table = feed.Name, fsm.TableRef{Schema: table.Schema, Name: table.Name}.String()
 		subject = "Table " + e.GetTable() + " of changefeed " + feed.Name
 	}
-	e.Summary = subject + " failed on node " + e.GetNode() + "."
+	e.Summary = subject + " failed on " + p.Node.Describe() + "."
 	if p.Reason == "STOPPED" && p.Detail == "" { // agents of releases up to 0.2.0 report their shutdown like this
 		e.Summary = subject + " was stopped by node " + e.GetNode() + ", which gave no reason."
 	}
@@ -150,12 +155,13 @@ func failedOverFrom(view *fsm.View, op *fsm.Operator) fsm.NodeName {
 func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 	op := &b.first
 	about, noun := aboutChangefeed, "dispatcher"
-	if _, isGroup := view.Group(op.Changefeed); isGroup {
+	isGroup := render.IsShardOperator(view, op)
+	if isGroup {
 		about, noun = aboutGroup, "shard"
 	}
 	object := plural(b.count, noun)
 	if b.lostNode != "" {
-		e := about(op.Changefeed, fmt.Sprintf("failed over %s from node %s to node %s", object, b.lostNode, op.To))
+		e := about(op.Changefeed, fmt.Sprintf("failed over %s from %s to %s", object, b.lostNode.Describe(), op.To.Describe()))
 		e.Kind, e.Node, e.Index = kindNode, string(b.lostNode), op.Ended
 		return routedEvent{e, nodeLane}
 	}
@@ -163,12 +169,15 @@ func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 	if b.count == 1 {
 		table = op.Table
 		object = fmt.Sprintf("dispatcher %d (%s)", op.Dispatcher, cmp.Or(table, "trigger"))
+		if isGroup {
+			object = "shard " + table
+		}
 	}
 	if op.From != "" && op.To != "" {
-		object += " from node " + string(op.From)
+		object += " from " + op.From.Describe()
 	}
 	if op.To != "" {
-		object += " to node " + string(op.To)
+		object += " to " + op.To.Describe()
 	}
 	e := about(op.Changefeed, operatorVerb(op)+" "+object)
 	e.Kind, e.By, e.Index, e.Table, e.Node = kindRequest, op.By, op.Ended, table, string(op.To)

@@ -212,7 +212,7 @@ func (r *Recorder) collect() {
 		r.derived = max(r.derived, latest.index)
 	}
 	if view := r.leaderView(); view != nil && view.Meta().Index > r.derived {
-		times, events := r.applied.between(r.derived, view.Meta().Index)
+		times, events := r.applied.between(r.derived, view)
 		events = append(events, outcomesOf(view, times)...)
 		slices.SortStableFunc(events, func(a, b routedEvent) int { return cmp.Compare(a.GetIndex(), b.GetIndex()) })
 		for _, e := range events {

@@ -101,6 +101,8 @@ const (
 	FactHolderSilent  = "holder_silent" // 1 if nothing shows that the incarnation in a NODE_LIVE rejection is still running
 	FactChangefeed    = "changefeed"
 	FactChangefeedID  = "changefeed_id"
+	FactGroup         = "group"
+	FactShard         = "shard"
 	FactTable         = "table"
 	FactTableID       = "table_id"
 	FactTerm          = "term"

@@ -1,8 +1,6 @@
 package render
 
 import (
-	"fmt"
-
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -38,9 +36,31 @@ func Dispatcher(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatcher {
 func PlacementRecord(r fsm.PlacementRecord) *weirv1.PlacementRecord {
 	return &weirv1.PlacementRecord{
 		Seq: r.Seq, Epoch: uint64(r.Epoch), Node: string(r.Node), Incarnation: uint64(r.Incarnation), HasRun: r.HasRun,
-		PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: fsm.DisplayText(r.Detail),
+		PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: whyEnded(&r), RanMs: ranMS(&r),
 		Position: nodewire.FromPosition(r.Position), EpochText: tokenText(r.Epoch), IncarnationText: tokenText(r.Incarnation),
 	}
+}
+
+// ranMS returns 0 only if the duration is unknown. The records that have it also name their group.
+func ranMS(r *fsm.PlacementRecord) uint64 {
+	if r.Group == 0 {
+		return 0
+	}
+	return max(r.RanMS, 1)
+}
+
+// whyEnded describes the end of a placement. The state has its own text for an end that no node has reported, in the words of replication.
+func whyEnded(r *fsm.PlacementRecord) string {
+	text, known := map[string]string{
+		fsm.EndedByOperator: "it was moved, paused or dropped",
+		fsm.EndedByExpiry:   "the worker was lost: its lease expired",
+		fsm.EndedByExit:     "the worker was lost: its process exited",
+		fsm.EndedByGoodbye:  "the worker shut down gracefully",
+	}[r.Reason]
+	if known && r.Node.IsWorker() {
+		return text
+	}
+	return ValidText(fsm.DisplayText(r.Detail))
 }
 
 // Operator renders a running or finished operator.
@@ -79,11 +99,7 @@ func OperatorWaitsFor(view *fsm.View, o fsm.Operator) string {
 		return ""
 	}
 	node, _ := view.NodeOf(d.Incarnation)
-	action := "stop"
-	if d.Phase == fsm.Starting {
-		action = "start"
-	}
-	text := fmt.Sprintf("node %s to %s dispatcher %d under epoch %s", node.Name, action, d.ID, d.Epoch)
+	text := view.DescribeWait(d)
 	if node.Status == fsm.NodeStatusFenced {
 		text += ", or to expire (it is fenced)"
 	}

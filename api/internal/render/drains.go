@@ -90,14 +90,17 @@ func (c *DrainChecker) missingSuccessor(feed fsm.Changefeed, candidates []fsm.No
 	if labeled {
 		return advice.Sayf("another node that supports the source and the sink of changefeed %s", feed.Name).Next("start one")
 	}
-	return advice.Sayf("another node with the labels %s, which %s %s requires", required, feed.Noun(), feed.Name).
+	if feed.IsGroup() {
+		return advice.Sayf("another worker with the labels %s, which group %s requires", required, feed.Name).Next("start one")
+	}
+	return advice.Sayf("another node with the labels %s, which changefeed %s requires", required, feed.Name).
 		Next("start one, or label one with: weir node set NODE --label %s", required)
 }
 
 // waitsFor returns an obstacle as one line, with the alternative to removing it.
-func waitsFor(obstacle advice.Message) string {
+func waitsFor(n fsm.Node, obstacle advice.Message) string {
 	if obstacle.Summary == "" {
 		return ""
 	}
-	return obstacle.Line() + ", or end a drain with: weir node clear NAME"
+	return obstacle.Line() + ", or end the drain with: " + n.Name.EndDrainCommand()
 }

@@ -28,10 +28,19 @@ func Group(g fsm.Changefeed) *weirv1.Group {
 func Shard(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Shard {
 	node, _ := view.NodeOf(d.Incarnation)
 	reason, detail := grouphealth.Failure(view, t, d)
-	return &weirv1.Shard{
+	pinned, _ := view.Pin(d.ID)
+	shard := &weirv1.Shard{
 		Name: t.Name, Dispatcher: uint64(d.ID), Phase: weirv1.Phase(d.Phase), Node: string(node.Name), Token: uint64(d.Epoch),
-		Failures: d.Failures, Parked: t.IsParked(), Reason: ValidText(reason), Detail: ValidText(detail),
+		Failures: d.Failures, Parked: t.IsParked(), PinnedNode: string(pinned),
 	}
+	SetProblem(shard, reason, detail)
+	return shard
+}
+
+// SetProblem sets what keeps a shard from working.
+func SetProblem(shard *weirv1.Shard, reason, detail string) {
+	shard.Reason, shard.Detail = ValidText(reason), ValidText(detail)
+	shard.Error, shard.Output = grouphealth.SplitFailure(shard.GetDetail())
 }
 
 // Owner renders the route to a shard. A worker that is starting or stopping the shard would reject a request, so it is not named.

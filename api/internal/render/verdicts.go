@@ -13,7 +13,7 @@ import (
 func Verdict(view *fsm.View, v fsm.Verdict) *weirv1.Verdict {
 	out := unexplainedVerdict(view, v)
 	if !v.OK() {
-		outcome.AddExplanation(out.GetFacts(), out.GetReason(), (&apierror.RejectedError{Verdict: v}).Parts())
+		outcome.AddExplanation(out.GetFacts(), out.GetReason(), (&apierror.RejectedError{Verdict: v, View: view}).Parts())
 	}
 	return out
 }
@@ -21,10 +21,10 @@ func Verdict(view *fsm.View, v fsm.Verdict) *weirv1.Verdict {
 func unexplainedVerdict(view *fsm.View, v fsm.Verdict) *weirv1.Verdict {
 	code, _ := apierror.Classify(v)
 	out := &weirv1.Verdict{
-		Accepted: v.OK(), Reason: v.Code(), Message: ValidText((&apierror.RejectedError{Verdict: v}).Error()), Facts: VerdictFacts(v),
+		Accepted: v.OK(), Reason: v.Code(), Message: ValidText((&apierror.RejectedError{Verdict: v, View: view}).Error()), Facts: VerdictFacts(v),
 		Code: int32(code), Index: v.Index, Replayed: v.Replayed,
 	}
-	AddWinnerFacts(out.GetFacts(), view, &v)
+	AddViewFacts(out.GetFacts(), view, &v)
 	for i := range v.Items {
 		item, sentence := v.ItemOutcome(i)
 		row := unexplainedVerdict(view, fsm.Verdict{Reason: item.Reason, Facts: item.Facts, Index: v.Index, Replayed: v.Replayed})
@@ -81,10 +81,21 @@ func VerdictFacts(v fsm.Verdict) map[string]string {
 	return facts
 }
 
-// AddWinnerFacts describes the operator that an OPERATOR_EXISTS verdict names. The verdict cannot hold that operator's
+// AddViewFacts adds the facts that a verdict does not hold itself.
+func AddViewFacts(facts map[string]string, view *fsm.View, v *fsm.Verdict) {
+	addWinnerFacts(facts, view, v)
+	if group, shard, ok := view.ShardOf(v.Facts.Dispatcher); ok {
+		facts[outcome.FactGroup], facts[outcome.FactShard] = group, shard
+	} else if _, isGroup := view.Group(v.Facts.Changefeed); isGroup || v.Reason == fsm.UnknownGroup {
+		PutText(facts, outcome.FactGroup, v.Facts.Changefeed)
+		PutText(facts, outcome.FactShard, v.Facts.Table)
+	}
+}
+
+// addWinnerFacts describes the operator that an OPERATOR_EXISTS verdict names. The verdict cannot hold that operator's
 // requester, because a new fact would change the state hash. The requester is therefore looked up in the view, and is
 // missing once the operator has been evicted.
-func AddWinnerFacts(facts map[string]string, view *fsm.View, v *fsm.Verdict) {
+func addWinnerFacts(facts map[string]string, view *fsm.View, v *fsm.Verdict) {
 	if v.Reason != fsm.OperatorExists {
 		return
 	}

@@ -73,15 +73,15 @@ func TestALongCopyIsNoConcern(t *testing.T) {
 
 func TestALockOutranksTheStallsThatItCauses(t *testing.T) {
 	f := newFixture(t, fsm.At(1))
-	f.reports(session.Progress{LagMS: 70_000, StallReason: "SINK_BUSY", StallDetail: advice.With(
-		"session 7 of user bi holds a lock", "To end it, run at the sink: SELECT pg_terminate_backend(7)").String()})
+	f.reports(session.Progress{LagMS: 70_000, StallReason: "SINK_BUSY", StallDetail: "only older servers read this", Stall: advice.Message{
+		Summary: "session 7 of user bi holds a lock", NextStep: "end it", Statement: "SELECT pg_terminate_backend(7)",
+	}})
 	f.progress[2] = session.Progress{StateAgeMS: 1000, StallReason: "SINK_STALLED"}
 	c := f.expectConcern(Retrying, "SINK_BUSY", "stalled")
 	require.Equal(t, advice.Message{
 		Summary: "Changefeed f is blocked at its sink (table public.t).", Cause: "Session 7 of user bi holds a lock.",
-		NextStep: "To end it, run the statement below at the sink.",
+		NextStep: "End it with the statement below.", Statement: "SELECT pg_terminate_backend(7)",
 	}, c.Message)
-	require.Equal(t, "SELECT pg_terminate_backend(7)", c.Statement)
 }
 
 func TestNamesCannotSuggestStatements(t *testing.T) {
@@ -98,7 +98,7 @@ func TestNamesCannotSuggestStatements(t *testing.T) {
 func TestAFailureThatWaitingCannotCureNeedsActionAtOnce(t *testing.T) {
 	for reason, permanent := range map[string]bool{"SINK_DENIED": true, "REPLICATION_SLOTS_FULL": true, "SINK_UNREACHABLE": false} {
 		f := newFixture(t, fsm.At(1))
-		f.report(1, fsm.PlacementReport{What: fsm.ReportStopped, Reason: reason, Detail: "it does not work; check the settings"})
+		f.report(1, fsm.PlacementReport{What: fsm.ReportStopped, Reason: reason, Detail: advice.With("it does not work", "check the settings").String()})
 		c := f.expectConcern(Retrying, reason, "stalled")
 		require.Equal(t, permanent, c.NeedsAction, reason)
 		require.Regexp(t, `^Check the settings\.`, c.NextStep)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
@@ -95,9 +96,10 @@ func (r *runner) stuckDetail() string {
 // stuckReport includes the handler's error, which often names the call that was blocked. That error follows the cancellation, so it
 // does not park the shard even if it is fatal.
 func (r *runner) stuckReport(err error) noderuntime.FinalReport {
-	report := noderuntime.FinalReport{Reason: reasonStuck, Detail: r.stuckDetail()}
+	m := advice.Message{Summary: r.stuckDetail()}
 	if err != nil {
-		report.Detail += ": " + err.Error()
+		cause := partsOf(err)
+		m.Summary, m.Cause = m.Summary+": "+cause.Summary, cause.Cause
 	}
-	return report
+	return failureReport(reasonStuck, m, false)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
@@ -125,8 +126,21 @@ func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalRepor
 	case err == nil:
 		return noderuntime.FinalReport{Reason: reasonReturned, Detail: "the handler returned nil before its context was canceled"}
 	default:
-		return noderuntime.FinalReport{Reason: reasonFailed, Detail: err.Error(), Fatal: fatal}
+		return failureReport(reasonFailed, partsOf(err), fatal)
 	}
+}
+
+// partsOf keeps the parts of an error of weir run, whose cause is the command's output. Any other error is reported as it is printed.
+func partsOf(err error) advice.Message {
+	if _, ok := errors.AsType[*advice.Error](err); ok {
+		return advice.Of(err)
+	}
+	return advice.Message{Summary: err.Error()}
+}
+
+func failureReport(reason string, m advice.Message, fatal bool) noderuntime.FinalReport {
+	m = m.Fit()
+	return noderuntime.FinalReport{Reason: reason, Detail: m.String(), Fatal: fatal, Failure: session.Failure{Parts: m}}
 }
 
 // plannedStop names a shutdown itself, because a handler can return before the runtime has noticed that shutdown.

@@ -17,35 +17,38 @@ import (
 type commands struct {
 	PrintVersion versionFlag `name:"version" help:"Print the version and exit."`
 
-	Server     serverCmd       `cmd:"" group:"run" help:"Run a control-plane server, optionally with an embedded agent."`
-	Agent      agentCmd        `cmd:"" group:"run" help:"Run an agent, the worker node that hosts dispatchers."`
-	Run        runCmd          `cmd:"" group:"run" help:"Run a command as a singleton, or once for each shard that this worker owns."`
-	Dev        devCmd          `cmd:"" group:"run" help:"Run a local development cluster."`
-	Status     statusCmd       `cmd:"" group:"use" help:"Show on one screen what is running, what is wrong, and what to do."`
-	Group      groupCommands   `cmd:"" group:"use" help:"Manage shard groups, whose shards run on your own workers."`
-	Changefeed changefeedGroup `cmd:"" group:"use" help:"Manage changefeeds (replication jobs)."`
-	Source     sourceGroup     `cmd:"" group:"use" help:"Manage replication slots and event triggers at PostgreSQL sources."`
-	Sink       sinkGroup       `cmd:"" group:"use" help:"Release stale claims at sinks."`
-	Table      tableGroup      `cmd:"" group:"use" help:"Add, copy, drop and list a changefeed's tables."`
-	Dispatcher dispatcherGroup `cmd:"" group:"use" help:"List and inspect dispatchers."`
-	Operator   operatorGroup   `cmd:"" group:"use" help:"Add, move, remove, split and merge dispatchers."`
-	Node       nodeGroup       `cmd:"" group:"use" help:"List, drain and fence worker nodes."`
-	Barrier    barrierGroup    `cmd:"" group:"use" help:"Inspect and resolve barriers (schema changes and sync points)."`
-	Request    requestGroup    `cmd:"" group:"use" help:"Look up the result of an earlier request."`
-	Policy     policyGroup     `cmd:"" group:"use" help:"Show and set cluster-wide limits and deadlines."`
-	Cluster    clusterGroup    `cmd:"" group:"use" help:"Show cluster status; manage membership and upgrades."`
-	Watch      watchCmd        `cmd:"" group:"use" help:"Print changes to the cluster as they happen."`
-	Events     eventsCmd       `cmd:"" group:"use" help:"List what happened at a time of day: requests, failovers, failures and concerns."`
-	TLS        tlsGroup        `cmd:"" name:"tls" group:"tools" help:"Create and revoke certificates for mutual TLS."`
-	Backup     backupGroup     `cmd:"" group:"use" help:"Create and verify backups. Restore one with weir server restore."`
-	Log        logGroup        `cmd:"" group:"tools" help:"Inspect and replay the Raft log."`
-	Debug      debugGroup      `cmd:"" group:"tools" help:"Collect information for a bug report."`
-	Scenario   scenarioGroup   `cmd:"" group:"tools" help:"Run scripts against the state machine."`
-	Completion completionCmd   `cmd:"" group:"tools" help:"Print a completion script for a shell."`
-	Version    versionCmd      `cmd:"" group:"tools" help:"Print the version."`
-	Help       helpCmd         `cmd:"" group:"tools" help:"Show the help of a command."`
-	Manual     manualCmd       `cmd:"" hidden:"" help:"Write the man pages."`
-	DemoWorker demoWorkerCmd   `cmd:"" hidden:"" help:"Run a worker of the demo shards."`
+	Group groupCommands `cmd:"" group:"groups" help:"Manage groups: list, explain and move their shards, and drain their workers."`
+	Run   runCmd        `cmd:"" group:"groups" help:"Run a command as a singleton, or once for each shard that this worker owns."`
+
+	Changefeed changefeedGroup `cmd:"" group:"replication" help:"Manage changefeeds (replication jobs)."`
+	Table      tableGroup      `cmd:"" group:"replication" help:"Add, copy, drop and list a changefeed's tables."`
+	Source     sourceGroup     `cmd:"" group:"replication" help:"Manage replication slots and event triggers at PostgreSQL sources."`
+	Sink       sinkGroup       `cmd:"" group:"replication" help:"Release stale claims at sinks."`
+	Agent      agentCmd        `cmd:"" group:"replication" help:"Run an agent, the node that replicates tables."`
+	Node       nodeGroup       `cmd:"" group:"replication" help:"List, label, drain and fence nodes."`
+	Dispatcher dispatcherGroup `cmd:"" group:"replication" help:"List and inspect dispatchers, which each replicate a range of keys."`
+	Barrier    barrierGroup    `cmd:"" group:"replication" help:"Inspect and resolve barriers (schema changes and sync points)."`
+
+	Dev      devCmd        `cmd:"" group:"cluster" help:"Run a local development cluster."`
+	Server   serverCmd     `cmd:"" group:"cluster" help:"Run a control-plane server, optionally with an embedded agent."`
+	Status   statusCmd     `cmd:"" group:"cluster" help:"Show on one screen what is running, what is wrong, and what to do."`
+	Events   eventsCmd     `cmd:"" group:"cluster" help:"List what happened at a time of day: requests, failovers, failures and concerns."`
+	Watch    watchCmd      `cmd:"" group:"cluster" help:"Print changes to the cluster as they happen."`
+	Cluster  clusterGroup  `cmd:"" group:"cluster" help:"Show cluster status; manage membership and upgrades."`
+	Operator operatorGroup `cmd:"" group:"cluster" help:"Request, wait for and cancel scheduling operations, such as moves."`
+	Request  requestGroup  `cmd:"" group:"cluster" help:"Look up the result of an earlier request."`
+	Policy   policyGroup   `cmd:"" group:"cluster" help:"Show and set cluster-wide limits and deadlines."`
+	TLS      tlsGroup      `cmd:"" name:"tls" group:"cluster" help:"Create and revoke certificates for mutual TLS."`
+	Backup   backupGroup   `cmd:"" group:"cluster" help:"Create and verify backups. Restore one with weir server restore."`
+
+	Log        logGroup      `cmd:"" group:"tools" help:"Inspect and replay the Raft log."`
+	Debug      debugGroup    `cmd:"" group:"tools" help:"Collect information for a bug report."`
+	Scenario   scenarioGroup `cmd:"" group:"tools" help:"Run scripts against the state machine."`
+	Completion completionCmd `cmd:"" group:"tools" help:"Print a completion script for a shell."`
+	Version    versionCmd    `cmd:"" group:"tools" help:"Print the version."`
+	Help       helpCmd       `cmd:"" group:"tools" help:"Show the help of a command."`
+	Manual     manualCmd     `cmd:"" hidden:"" help:"Write the man pages."`
+	DemoWorker demoWorkerCmd `cmd:"" hidden:"" help:"Run a worker of the demo shards."`
 }
 
 const description = "Weir assigns shards of work to workers and ensures that each shard has at most one writer.\n\n" +
@@ -69,8 +72,9 @@ func newParser(x *call, args []string) (*kong.Kong, error) {
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, NoExpandSubcommands: true, WrapUpperBound: 120}),
 		kong.Help(printHelp),
 		kong.ExplicitGroups([]kong.Group{
-			{Key: "run", Title: "Run processes:"},
-			{Key: "use", Title: "Use a cluster:"},
+			{Key: "groups", Title: "Shard groups:"},
+			{Key: "replication", Title: "Replication:"},
+			{Key: "cluster", Title: "The cluster:"},
 			{Key: "tools", Title: "Tools:"},
 		}),
 		kong.Vars{"dev_port": strconv.Itoa(dev.DefaultPort)},

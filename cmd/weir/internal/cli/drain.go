@@ -2,7 +2,7 @@ package cli
 
 import (
 	"context"
-	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -40,6 +41,10 @@ func (c *nodeDrain) Run(x *call) error {
 		if c.Wait {
 			return nil
 		}
+		if group, _, isWorker := strings.Cut(c.Name, "/"); isWorker {
+			return x.printDone(r.GetHeader(), Done{Node: c.Name},
+				"worker %s is draining and gets no new shards; check the progress with: weir group get %s", c.Name, shellword.Quote(group))
+		}
 		return x.printDone(r.GetHeader(), Done{Node: c.Name},
 			"node %s is draining and gets no new dispatchers; check the progress with: weir node get %s", c.Name, shellword.Quote(c.Name))
 	})
@@ -68,18 +73,17 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 	defer cancel()
 	ticker := time.NewTicker(drainPoll)
 	defer ticker.Stop()
-	printed, last := "", ""
+	printed, last, node := "", "", fsm.NodeName(name)
 	for {
 		row, err := drainOnce(ctx, api, name)
 		switch {
 		case err == nil && row.Drain == nil:
-			return failed("the drain of node %s was cleared", name).
-				Next("restart it with: weir node drain %s", shellword.Quote(name))
+			return failed("the drain of %s was cleared", node.Describe()).Next("to restart it, repeat this command")
 		case err == nil && row.Drain.Complete():
 			return x.printDrained(row)
 		case err == nil:
 			last = row.Drain.Summary()
-			x.progress(&printed, fmt.Sprintf("node %s: %s", name, last))
+			x.progress(&printed, node.Describe()+": "+last)
 		case ctx.Err() != nil:
 		case classify(err).Class == client.NotProposed:
 			x.progress(&printed, "cluster unavailable: "+classify(err).Error())
@@ -92,9 +96,9 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 			if x.Err() != nil {
 				return x.Err()
 			}
-			return failed("node %s is not drained after %s", name, limit).
+			return failed("%s is not drained after %s", node.Describe(), limit).
 				Because("%s", show.Dash(last)).
-				Next("wait longer with --for, or cancel with: weir node clear %s", shellword.Quote(name))
+				Next("wait longer with --for, or cancel with: %s", node.EndDrainCommand())
 		}
 	}
 }
@@ -113,6 +117,10 @@ func drainOnce(ctx context.Context, api *client.Client, name string) (*show.Node
 func (x *call) printDrained(n *show.Node) error {
 	if x.asJSON() {
 		return x.json(n)
+	}
+	if n.Group != "" {
+		return x.printLine("worker %s is drained: it had %s, and has none now; it gets no shard until: %s",
+			n.Name, count(int(n.Drain.From), "shard"), fsm.NodeName(n.Name).EndDrainCommand())
 	}
 	return x.printLine("node %s is drained: it held %d dispatchers, and its incarnation %s has confirmed at %s that it holds none; "+
 		"it gets no work until: weir node clear %s",
@@ -137,6 +145,6 @@ func (c *nodeClear) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Node: c.Name}, "node %s is schedulable again", c.Name)
+		return x.printDone(r.GetHeader(), Done{Node: c.Name}, "%s is schedulable again", fsm.NodeName(c.Name).Describe())
 	})
 }

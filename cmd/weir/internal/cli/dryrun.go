@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -67,9 +69,11 @@ func verdictClass(v *weirv1.Verdict) client.Class {
 
 // verdictError returns the error that a request with this verdict would have.
 func verdictError(v *weirv1.Verdict) error {
+	return &client.Error{Class: verdictClass(v), Reason: v.GetReason(), Facts: v.GetFacts(), Message: v.GetMessage(), Explanation: verdictParts(v)}
+}
+
+func verdictParts(v *weirv1.Verdict) advice.Message {
 	facts := v.GetFacts()
-	return &client.Error{
-		Class: verdictClass(v), Reason: v.GetReason(), Facts: facts, Message: v.GetMessage(),
-		Explanation: advice.Message{Summary: facts["summary"], Cause: facts["cause"], NextStep: facts["next_step"]},
-	}
+	m := advice.Message{Summary: facts["summary"], Cause: facts["cause"], NextStep: facts["next_step"]}
+	return cmp.Or(m, advice.ParseOlderError(v.GetMessage()))
 }

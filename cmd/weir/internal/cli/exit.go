@@ -101,10 +101,27 @@ func shownFacts() []string {
 }
 
 func formatFacts(facts map[string]string) string {
+	if facts["group"] != "" || fsm.NodeName(facts["node"]).IsWorker() {
+		return formatGroupFacts(facts)
+	}
 	var words []string
 	for _, name := range shownFacts() {
 		if value := facts[name]; value != "" {
 			words = append(words, name+"="+factValue(name, value))
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// formatGroupFacts shows the facts in the words of groups. A token stays the integer that a worker has.
+func formatGroupFacts(facts map[string]string) string {
+	var words []string
+	for _, fact := range [][2]string{
+		{"operator", factValue("operator", facts["operator"])}, {"by", facts["by"]}, {"group", facts["group"]}, {"shard", facts["shard"]},
+		{"worker", facts["node"]}, {"token", facts["epoch"]}, {"index", facts["index"]}, {"retry_after_ms", facts["retry_after_ms"]},
+	} {
+		if fact[1] != "" {
+			words = append(words, fact[0]+"="+fact[1])
 		}
 	}
 	return strings.Join(words, " ")
@@ -120,4 +137,11 @@ func factValue(name, value string) string {
 		}
 	}
 	return value
+}
+
+// rejectedBy returns the error for a verdict that the command foresees itself.
+func rejectedBy(v fsm.Verdict) error {
+	var m advice.Message
+	m.Summary, m.Cause, m.NextStep = v.Explain()
+	return saying(client.Error{Class: client.Rejected, Reason: v.Code()}, m)
 }

@@ -13,17 +13,23 @@ import (
 type groupCommands struct {
 	Connection
 
-	Create groupCreate `cmd:"" help:"Create a group with a fixed number of shards, or with named shards."`
-	List   groupList   `cmd:"" help:"List the groups."`
-	Get    groupGet    `cmd:"" help:"Show a group's health and workers."`
-	Shards groupShards `cmd:"" help:"List a group's shards with their owners and fencing tokens."`
-	Owner  groupOwner  `cmd:"" help:"Show the worker that owns a key or a shard, and its address."`
-	Add    groupAdd    `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
-	Drop   groupDrop   `cmd:"" help:"Stop and remove named shards."`
-	Update groupUpdate `cmd:"" help:"Change a group's placement rules, or its limit of shards per worker."`
-	Pause  groupPause  `cmd:"" help:"Stop every shard of a group."`
-	Resume groupResume `cmd:"" help:"Resume a paused group, or shards that are parked or isolated."`
-	Remove groupRemove `cmd:"" help:"Remove a group and its shards."`
+	Create  groupCreate  `cmd:"" help:"Create a group with a fixed number of shards, or with named shards."`
+	List    groupList    `cmd:"" help:"List the groups."`
+	Get     groupGet     `cmd:"" help:"Show a group's health and workers."`
+	Shards  groupShards  `cmd:"" help:"List a group's shards with their owners and fencing tokens."`
+	Owner   groupOwner   `cmd:"" help:"Show the worker that owns a key or a shard, and its address."`
+	Explain groupExplain `cmd:"" help:"Say what a shard is doing, and why it is on its worker or has none."`
+	History groupHistory `cmd:"" help:"List a shard's owners, or a group's events, with their times."`
+	Move    groupMove    `cmd:"" help:"Move a shard to another worker."`
+	Drain   groupDrain   `cmd:"" help:"Move all shards off a worker, and give it no new ones."`
+	Pin     groupPin     `cmd:"" help:"Run a shard only on the given worker."`
+	Unpin   groupUnpin   `cmd:"" help:"Let the scheduler choose a shard's worker again."`
+	Add     groupAdd     `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
+	Drop    groupDrop    `cmd:"" help:"Stop and remove named shards."`
+	Update  groupUpdate  `cmd:"" help:"Change a group's placement rules, or its limit of shards per worker."`
+	Pause   groupPause   `cmd:"" help:"Stop every shard of a group."`
+	Resume  groupResume  `cmd:"" help:"Resume a paused group, or shards that are parked or isolated."`
+	Remove  groupRemove  `cmd:"" help:"Remove a group and its shards."`
 }
 
 // WorkerLimitFlag holds a group's limit of shards per worker.

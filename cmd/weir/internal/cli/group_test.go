@@ -38,7 +38,7 @@ func TestGroupCommands(t *testing.T) {
 			{"operator move g/acme --to g/w2", `admitted`},
 			{"group get g", `(?s)health +ok.*2 named: 2 running.*g/w1 +live.* 1 +host:1`},
 			{"group owner g --key acme -o json", `"node": "g/w2",\s+"address": "host:1",\s+"token": "\d+"`},
-			{"group shards g", `acme +running +g/w2 +\d+ +4\neu/x,y +running +g/w1`},
+			{"group shards g", `acme +running +g/w2 +\d+ +.*\neu/x,y +running +g/w1`},
 			{"dispatcher pin g/acme g/w2", `pinned`},
 			{"dispatcher get g/acme", `(?s)shard +g/acme.*pinned to +g/w2`},
 			{"dispatcher history g/acme", `(?s)WHY IT ENDED\n.*g/w1.*g/w2`},
@@ -61,6 +61,48 @@ func TestGroupCommands(t *testing.T) {
 		} {
 			require.Regexp(t, step[1], r.must(step[0]).stdout, step[0])
 			r.settle()
+		}
+	})
+}
+
+// The owner of a group knows shards, workers and tokens, and none of the words of replication.
+func TestGroupsSpeakTheirOwnWords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t).atLevel(fsm.Level5).withGroup()
+		r.must("operator add g/acme --to g/w1")
+		r.settle()
+		for _, step := range []struct {
+			line, want string
+			code       int
+			unsettled  bool
+		}{
+			{"group explain g acme", `(?s)state +working.*worker +g/w1\ntoken +\d{10}`, ExitOK, false},
+			{"group move g acme --to w1", `shard acme of group g runs on worker g/w1 already`, ExitRejected, false},
+			{"group move g acme --to w2 --from w2", `(?s)NOT_OWNER.*worker g/w1 with token \d{10}.*group=g shard=acme worker=g/w1`, ExitRejected, false},
+			{"group move g acme --to w2 --expect-token 1", `does not have the expected token`, ExitRejected, false},
+			{"group move g acme --to nobody", `(?s)no worker is named g/nobody.*weir group get g`, ExitRejected, false},
+			{"group move g acme --to w2", `of shard acme of group g is admitted`, ExitOK, true},
+			{"group move g acme --to g/w2", `OPERATOR_EXISTS: move \S+ to worker g/w2 already holds shard acme of group g`, ExitRejected, false},
+			{"group history g acme", `(?s)FROM +UNTIL +WORKER +TOKEN +ENDED BECAUSE\n.*g/w1 +\d+ +it was moved.*now +g/w2`, ExitOK, false},
+			{"group history g acme -o json", `(?s)"worker": "g/w1".*"worker": "g/w2"`, ExitOK, false},
+			{"group pin g acme w2", `shard acme of group g is pinned to worker g/w2`, ExitOK, false},
+			{"group move g acme --to w1", `weir group unpin g acme`, ExitRejected, false},
+			{"group unpin g acme", `is not pinned`, ExitOK, false},
+			{"group drain g w1", `worker g/w1 is draining`, ExitOK, false},
+			{"group move g acme --to w1", `weir group drain --cancel g w1`, ExitRejected, false},
+			{"group drain --cancel g w1", `worker g/w1 is schedulable again`, ExitOK, false},
+			{"group explain g missing", `(?s)UNKNOWN_SHARD.*weir group shards g`, ExitRejected, false},
+			{"group explain h acme", `UNKNOWN_GROUP`, ExitRejected, false},
+			{"group update g --require zone=a", `no worker has the labels zone=a`, ExitOK, false},
+			{"group move g acme --to w1", `group g requires the labels zone=a, which worker g/w1`, ExitRejected, false},
+		} {
+			got := r.run(step.line)
+			require.Equal(t, step.code, got.code, "%s: %s", step.line, got.stderr)
+			require.Regexp(t, step.want, got.stdout+got.stderr, step.line)
+			require.NotRegexp(t, `(?i)\b(dispatcher|span|incarnation|changefeed|epoch|node)s?\b`, got.stdout+got.stderr, step.line)
+			if !step.unsettled {
+				r.settle()
+			}
 		}
 	})
 }

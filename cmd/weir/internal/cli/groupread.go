@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/fsm"
 )
 
 type groupList struct{}
@@ -76,7 +78,6 @@ func (x *call) printGroup(row *show.Group) error {
 		{"requires", show.Labels(row.Require)},
 		{"spread by", row.SpreadBy},
 		{"most per worker", unlessZero(uint64(row.MaxShardsPerWorker))},
-		{"created at", show.Entry(row.CreatedAt)},
 	}...)); err != nil {
 		return err
 	}
@@ -120,11 +121,11 @@ func (c *groupShards) Run(x *call) error {
 			return err
 		}
 		rows := make([]show.Shard, 0, len(all))
-		g := show.NewGrid("SHARD", "PHASE", "WORKER", "TOKEN", "DISPATCHER")
+		g := show.NewGrid("SHARD", "PHASE", "WORKER", "TOKEN", "SINCE")
 		for _, shard := range all {
 			row := show.ShardRow(shard)
 			rows = append(rows, row)
-			g.Add(row.Name, row.Phase, row.Node, row.Token, number(row.Dispatcher))
+			g.Add(row.Name, row.Phase, row.Node, row.Token, show.Clock(shard.GetSinceUnixMs(), time.Now()))
 		}
 		if x.asJSON() {
 			return x.json(map[string]any{"shards": rows, "more": more})
@@ -163,7 +164,7 @@ func (c *groupOwner) Run(x *call) error {
 			return x.json(row)
 		}
 		if row.Node == "" {
-			defer x.note("weir: the shard has no owner now; see why with: weir dispatcher explain %d", row.Dispatcher)
+			defer x.note("weir: the shard has no owner now; see why with: weir group explain %s", fsm.GroupArguments(c.Group, row.Shard))
 		}
 		return x.printFacts([][2]string{{"shard", row.Shard}, {"worker", row.Node}, {"address", row.Address}, {"token", row.Token}})
 	})

@@ -21,7 +21,7 @@ import (
 func parseLabels(flag string, values []string) (map[string]string, error) {
 	pairs := strings.FieldsFunc(strings.Join(values, ","), func(r rune) bool { return r == ',' })
 	parsed, err := fsm.ParseLabels(pairs...)
-	if err != nil {
+	if err != nil { // the state machine stores this text, so it is one line
 		return nil, usage("%s: %v", flag, err)
 	}
 	return labels.ToMap(parsed), nil
@@ -150,6 +150,12 @@ func (x *call) warnUnmatched(ctx context.Context, group string, rules *weirv1.Pl
 	}
 	if err != nil || slices.ContainsFunc(nodes, matches) {
 		return nil
+	}
+	if group != "" {
+		return x.warn([]*weirv1.Problem{{
+			Reason: fsm.LabelsMissing.String(), Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
+			Detail: fmt.Sprintf("no worker has the labels %s, so no shard can be placed", required), Remedy: "start a worker with those labels",
+		}})
 	}
 	return x.warn([]*weirv1.Problem{{
 		Reason: fsm.LabelsMissing.String(), Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,

@@ -177,7 +177,7 @@ func (c *clusterTransfer) Run(x *call) error {
 		}
 		if c.ID != "" && findMember(members, c.ID) == nil {
 			unknown := fsm.Verdict{Reason: fsm.UnknownServer, Facts: fsm.Facts{Server: fsm.ServerID(c.ID)}}
-			return &client.Error{Class: client.Rejected, Reason: unknown.Reason.String(), Message: unknown.Sentence()}
+			return rejectedBy(unknown)
 		}
 		target, err := api.TransferLeadership(ctx, c.ID)
 		if err != nil {

@@ -29,7 +29,7 @@ func requireLevel(ctx context.Context, api *client.Client, level uint32) error {
 		return err
 	}
 	v := fsm.Verdict{Reason: fsm.FeatureLevel, Facts: fsm.FeatureLevelFacts(status.GetLevel(), level)}
-	return &client.Error{Class: client.Rejected, Reason: v.Code(), Message: v.Sentence()}
+	return rejectedBy(v)
 }
 
 // mutateAtLevel4 is mutate for a request that a server below level 4 would misread, or fail without naming the remedy.

@@ -194,7 +194,10 @@ func (r replay) err() error {
 	class := verdictClass(v)
 	facts := map[string]string{"class": class.String(), "replayed": "true", "server": h.GetServer(), "log_time_ms": number(h.GetLogTimeMs())}
 	maps.Copy(facts, v.GetFacts())
-	return &client.Error{Class: class, Reason: v.GetReason(), Message: v.GetMessage(), Facts: facts, RequestTimeMS: r.first.GetRequestTimeMs()}
+	return &client.Error{
+		Class: class, Reason: v.GetReason(), Message: v.GetMessage(), Explanation: verdictParts(v), Facts: facts,
+		RequestTimeMS: r.first.GetRequestTimeMs(),
+	}
 }
 
 // Invoke implements grpc.ClientConnInterface.

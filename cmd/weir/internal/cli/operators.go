@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/fsm"
 )
 
 type operatorGroup struct {
@@ -47,7 +47,7 @@ func (a *admission) admit(x *call, spec *weirv1.OperatorSpec) error {
 	if err != nil {
 		return err
 	}
-	return a.send(x, header, spec)
+	return a.send(x, header, nil, spec)
 }
 
 // admitFor is admit for an operator that may name a shard.
@@ -60,7 +60,7 @@ func (a *admission) admitFor(x *call, ref *dispatcherRef, spec *weirv1.OperatorS
 	if err != nil {
 		return err
 	}
-	return a.send(x, header, spec)
+	return a.send(x, header, ref, spec)
 }
 
 // prepare applies the common flags to spec and identifies the request.
@@ -75,8 +75,8 @@ func (a *admission) prepare(x *call, spec *weirv1.OperatorSpec) (*weirv1.Request
 	return x.header(a.Mutation)
 }
 
-// send requests the operator and prints the admission or, with --wait, the result.
-func (a *admission) send(x *call, header *weirv1.RequestHeader, spec *weirv1.OperatorSpec) error {
+// send requests the operator and prints the admission or, with --wait, the result. ref may be nil.
+func (a *admission) send(x *call, header *weirv1.RequestHeader, ref *dispatcherRef, spec *weirv1.OperatorSpec) error {
 	var admitted *weirv1.Admission
 	req := &weirv1.AdmitOperatorRequest{Header: header, Operator: spec}
 	mutate := x.mutate
@@ -104,10 +104,10 @@ func (a *admission) send(x *call, header *weirv1.RequestHeader, spec *weirv1.Ope
 		Operator: show.Token(admitted.GetOpId()), Epoch: show.Token(admitted.GetEpoch()),
 	}
 	if admitted.GetOpId() == 0 {
-		return x.printDone(nil, d, "%s of dispatcher %d is done: there was nothing to wait for", kind, d.Dispatcher)
+		return x.printDone(nil, d, "%s of %s is done: there was nothing to wait for", kind, ref.describe(d.Dispatcher))
 	}
-	return x.printDone(nil, d, "%s %s of dispatcher %d is admitted; wait for it with: weir operator wait %s",
-		kind, d.Operator, d.Dispatcher, d.Operator)
+	return x.printDone(nil, d, "%s %s of %s is admitted; wait for it with: weir operator wait %s",
+		kind, d.Operator, ref.describe(d.Dispatcher), d.Operator)
 }
 
 type operatorAdd struct {
@@ -344,7 +344,7 @@ func waitFor(x *call, id uint64, limit time.Duration) error {
 		}
 		switch e := classify(err); {
 		case ctx.Err() != nil, e.Reason == client.ReasonStillRunning:
-			x.progress(&printed, fmt.Sprintf("%s %s of dispatcher %d: %s", last.Kind, last.ID, last.Dispatcher, stateOf(&last)))
+			x.progress(&printed, fmt.Sprintf("%s %s of %s: %s", last.Kind, last.ID, last.Target(), stateOf(&last)))
 		case e.Class == client.NotProposed:
 			x.progress(&printed, "cluster unavailable: "+e.Error())
 		default:
@@ -385,7 +385,7 @@ func (x *call) printResult(o *show.Operator) error {
 	if x.asJSON() {
 		err = x.json(o)
 	} else {
-		err = x.printLine("%s %s of dispatcher %d has ended: %s", o.Kind, o.ID, o.Dispatcher, stateOf(o))
+		err = x.printLine("%s %s of %s has ended: %s", o.Kind, o.ID, o.Target(), stateOf(o))
 	}
 	if err != nil || o.Result == "done" {
 		return err
@@ -394,9 +394,9 @@ func (x *call) printResult(o *show.Operator) error {
 	if reason == "" {
 		reason = "OPERATOR_" + strings.ToUpper(o.Result)
 	}
-	return &client.Error{
-		Class: client.Fault, Reason: reason,
-		Explanation: advice.Sayf("operator %s did not succeed", o.ID).
-			Next("check dispatcher %d with: weir dispatcher history %d", o.Dispatcher, o.Dispatcher),
+	history := fmt.Sprintf("weir dispatcher history %d", o.Dispatcher)
+	if o.Shard {
+		history = "weir group history " + fsm.GroupArguments(o.Changefeed, o.Table)
 	}
+	return commandError(client.Fault, reason, "operator %s did not succeed", o.ID).Next("check %s with: %s", o.Target(), history)
 }

@@ -52,6 +52,6 @@ func (x *call) setPin(m Mutation, ref *dispatcherRef, node, result string) error
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Dispatcher: id, Node: node}, "dispatcher %d %s", id, result)
+		return x.printDone(r.GetHeader(), Done{Dispatcher: id, Node: node}, "%s %s", ref.describe(id), result)
 	})
 }

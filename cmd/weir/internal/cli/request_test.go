@@ -145,6 +145,7 @@ func repeatEveryMutation(t *testing.T, level uint32) {
 	r.apply(&fsm.RegisterNode{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 	for _, line := range []string{
 		"group create g --named", "group add g a b", "operator add g/a --to g/w", "dispatcher pin g/a g/w", "dispatcher unpin g/a",
+		"group move g b --to w", "group pin g b w", "group unpin g b", "group drain g w", "group drain --cancel g w",
 		"group update g --spread-by zone", "group pause g", "group resume g", "group drop g a", "group remove g",
 	} {
 		do(ExitOK, line)

@@ -42,7 +42,7 @@ func TestNodeSettingsAreSetAndShown(t *testing.T) {
 
 		r.fails("node set n1", ExitUsage, "nothing to set")
 		r.fails("node set n1 --weight 0", ExitUsage, "drain it")
-		r.fails("node set n1 --label zone", ExitUsage, "Next step: Write KEY=VALUE")
+		r.fails("node set n1 --label zone", ExitUsage, "is not a label: write KEY=VALUE")
 		r.fails("node set n9 --weight 5", ExitRejected, "UNKNOWN_NODE")
 	})
 }

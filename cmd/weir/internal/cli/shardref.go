@@ -47,6 +47,14 @@ func (r *dispatcherRef) String() string {
 	return r.group + "/" + r.shard
 }
 
+// describe names the dispatcher with the given id as the user has named it.
+func (r *dispatcherRef) describe(id uint64) string {
+	if r == nil || r.group == "" {
+		return "dispatcher " + number(id)
+	}
+	return "shard " + r.shard + " of group " + r.group
+}
+
 // resolve returns the dispatcher's id, or 0 if the argument was not given.
 func (r *dispatcherRef) resolve(x *call) (id uint64, err error) {
 	if r.group == "" {

@@ -36,7 +36,7 @@ func (c *operatorSplit) Run(x *call) error {
 		spec.SplitAt = textKeys(c.Key)
 	}
 	spec.SplitKeys = keys
-	return c.send(x, header, spec)
+	return c.send(x, header, nil, spec)
 }
 
 func targets(names []string) []string {

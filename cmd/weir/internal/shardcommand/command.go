@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/cmd/weir/internal/proctree"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/shards"
 )
 
@@ -56,7 +57,10 @@ func (c *Command) Handle(ctx context.Context, s *shards.Shard) error {
 		case <-time.After(c.killMargin()):
 		}
 	}
-	return stderr.appendTo(err, "standard error")
+	if output := stderr.String(); err != nil && output != "" {
+		return advice.Errorf("%w", err).Because("%s", output)
+	}
+	return err
 }
 
 // killMargin is the watchdog's time to be scheduled and to kill the tree.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
 )
 
 // Change is the effect of a log entry on one object. The field that Kind names is set.
@@ -61,18 +62,27 @@ func ChangeRow(c *weirv1.Change) Change {
 
 // Summary describes the change in one line, without its index.
 func (c *Change) Summary() string {
+	kind := c.Kind
 	var name string
 	var facts []string
 	switch {
 	case c.Member != nil:
 		m := c.Member
 		name, facts = m.ID, []string{m.Address, textIf(m.Leader, "leader"), textIf(m.Leaving, "leaving")}
+	case c.Node != nil && c.Node.Group != "":
+		kind, name, facts = "worker", c.Node.Name, []string{c.Node.Status, textIf(c.Node.Drain != nil, "draining")}
 	case c.Node != nil:
 		n := c.Node
 		name, facts = n.Name, []string{n.Status, labeled("incarnation", n.Incarnation), textIf(n.Drain != nil, "draining")}
 	case c.Changefeed != nil:
 		f := c.Changefeed
 		name, facts = f.Name, []string{f.Status, f.Reason, labeled("watermark", f.Watermark)}
+	case c.Dispatcher != nil && c.Dispatcher.Shard:
+		d := c.Dispatcher
+		token, _ := fsm.ParseToken(d.Epoch) // 0 while the shard has no owner
+		kind, name, facts = "shard", d.Subject(), []string{
+			d.Phase, labeled("on", d.Node), textIf(c.PreviousNode != d.Node, labeled("was on", c.PreviousNode)), labeled("token", FencingToken(token)),
+		}
 	case c.Dispatcher != nil:
 		d := c.Dispatcher
 		name, facts = fmt.Sprintf("%d (%s)", d.ID, d.Subject()), []string{
@@ -82,7 +92,7 @@ func (c *Change) Summary() string {
 	case c.Operator != nil:
 		o := c.Operator
 		name, facts = o.ID, []string{
-			fmt.Sprintf("%s of dispatcher %d", o.Kind, o.Dispatcher), labeled("to", o.To), labeled("by", o.By), o.Result, o.Reason,
+			o.Kind + " of " + o.Target(), labeled("to", o.To), labeled("by", o.By), o.Result, o.Reason,
 			textIf(o.StuckAt != 0, "stuck"),
 		}
 	case c.Group != nil:
@@ -92,7 +102,7 @@ func (c *Change) Summary() string {
 		name, facts = b.Changefeed+" "+b.At, []string{b.Status, b.Result, textIf(b.StuckAt != 0, "stuck")}
 	}
 	facts = slices.DeleteFunc(facts, func(fact string) bool { return fact == "" })
-	return fmt.Sprintf("%s %s %s: %s", c.Type, c.Kind, name, strings.Join(facts, ", "))
+	return fmt.Sprintf("%s %s %s: %s", c.Type, kind, name, strings.Join(facts, ", "))
 }
 
 func textIf(condition bool, text string) string {

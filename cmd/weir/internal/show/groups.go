@@ -1,6 +1,7 @@
 package show
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -62,6 +63,12 @@ type Shard struct {
 	Parked     bool   `json:"parked"`
 	Reason     string `json:"reason"`
 	Detail     string `json:"detail"`
+	// Error and Output are the parts of Detail. Since and NextAttempt are in RFC 3339 format.
+	Error       string `json:"error,omitempty"`
+	Output      string `json:"output,omitempty"`
+	Since       string `json:"since,omitempty"`
+	NextAttempt string `json:"next_attempt,omitempty"`
+	PinnedNode  string `json:"pinned_node,omitempty"`
 }
 
 // ShardRow converts an API shard.
@@ -69,13 +76,26 @@ func ShardRow(s *weirv1.Shard) Shard {
 	return Shard{
 		Name: s.GetName(), Dispatcher: s.GetDispatcher(), Phase: Phase(s.GetPhase()), Node: s.GetNode(), Token: FencingToken(s.GetToken()),
 		Load: s.GetLoad(), Failures: s.GetFailures(), Parked: s.GetParked(), Reason: s.GetReason(), Detail: s.GetDetail(),
-		Working: s.GetWorking(),
+		Working: s.GetWorking(), Error: s.GetError(), Output: s.GetOutput(), PinnedNode: s.GetPinnedNode(),
+		Since: EventTime(s.GetSinceUnixMs()), NextAttempt: EventTime(s.GetNextAttemptUnixMs()),
 	}
 }
 
 // Problem describes why the shard is parked or failing, if it is.
 func (s *Shard) Problem() string {
-	return textIf(s.Parked, "parked: ") + s.Reason + textIf(s.Detail != "", ": "+s.Detail)
+	return textIf(s.Parked, "parked: ") + s.Reason + textIf(s.Detail != "", ": "+cmp.Or(s.Error, s.Detail))
+}
+
+// State says in a word or two whether the shard works.
+func (s *Shard) State() string {
+	switch {
+	case s.Parked:
+		return "parked"
+	case s.Working || (s.Phase == "running" && s.Reason == ""): // servers of release 0.3.0 do not say which shards work
+		return "working"
+	default:
+		return "not working"
+	}
 }
 
 // Route is a shard and its owner, whose fields are empty unless the shard is running.
@@ -101,6 +121,14 @@ func (d *Dispatcher) Subject() string {
 		return d.Changefeed + "/" + d.Table
 	}
 	return d.Changefeed + " " + TableLabel(d.Table) + " " + d.Keys
+}
+
+// Target names the dispatcher or the shard that the operator acts on.
+func (o *Operator) Target() string {
+	if o.Shard {
+		return "shard " + o.Table + " of group " + o.Changefeed
+	}
+	return "dispatcher " + strconv.FormatUint(o.Dispatcher, 10)
 }
 
 // Subject names the table or the shard that the operator acts on.

@@ -20,14 +20,21 @@ func (s *Status) Sections(limit int) [][]string {
 	}
 	if s.leaderless {
 		sections = append(sections, slices.Concat(
-			Paragraph("Stopped: ", counted(len(s.Changefeeds), "changefeed")+" and "+counted(len(s.Groups), "group")),
-			Paragraph("Agents:  ", "none can renew its lease without a leader"),
+			Paragraph("Stopped: ", s.stoppedText()),
+			Paragraph("Agents:  ", textIf(s.replicates(), "none can renew its lease without a leader")),
 			Paragraph("Servers: ", s.serverText())))
 	} else {
 		sections = append(sections, s.changefeedLines(limit), s.copyLines(limit), s.groupLines(limit),
-			slices.Concat(Paragraph("Agents:  ", s.agentText(limit)), Paragraph("Servers: ", s.serverText())))
+			slices.Concat(Paragraph("Agents:  ", textIf(s.replicates(), s.agentText(limit))), Paragraph("Servers: ", s.serverText())))
 	}
 	return slices.DeleteFunc(sections, func(lines []string) bool { return len(lines) == 0 })
+}
+
+// replicates is false for a cluster that only has groups. Its status says nothing of changefeeds and agents.
+func (s *Status) replicates() bool { return len(s.Groups) == 0 || len(s.Changefeeds)+len(s.Agents) > 0 }
+
+func (s *Status) stoppedText() string {
+	return textIf(s.replicates(), counted(len(s.Changefeeds), "changefeed")+" and ") + counted(len(s.Groups), "group")
 }
 
 func omitted(n int, command string) []string {
@@ -43,7 +50,7 @@ func (g *Grid) lines() []string {
 
 func (s *Status) changefeedLines(limit int) []string {
 	if len(s.Changefeeds)+len(s.Groups) == 0 {
-		return []string{"The cluster has no work yet; see: weir help changefeed create, or weir help group create"}
+		return []string{"The cluster has no work yet; see: weir help group create, or weir help changefeed create"}
 	}
 	g := NewGrid("CHANGEFEED", "STATUS", "HEALTH", "LAG", "ROWS/S")
 	for i := range min(len(s.Changefeeds), limit) {
