@@ -35,20 +35,20 @@ export class Sandbox {
 
   async stop() {
     if (this.#process?.kill("SIGKILL")) await once(this.#process, "exit");
-    await eventually(() => rmSync(this.dir, { recursive: true }));
+    await eventually(() => rmSync(this.dir, { recursive: true, force: true }));
   }
 }
 
-/** Three servers and four agents under weir dev. */
+/** Three servers and some agents under weir dev. */
 export class DevCluster extends Sandbox {
   url = "";
 
-  async open() {
-    this.start("dev", "--dir", this.dir, "--port", "0", "--agents", "4");
+  async open(agents = 4) {
+    this.start("dev", "--dir", this.dir, "--port", "0", "--agents", String(agents));
     await eventually(async () => {
       this.url = `http://${this.#state().http[0]}`;
       const { nodes } = await call(this.url, "Nodes/ListNodes", {});
-      assert.equal(nodes.filter((node) => node.lease?.gateOpen).length, 4);
+      assert.equal(nodes.filter((node) => node.lease?.gateOpen).length, agents);
     });
   }
 
@@ -63,13 +63,14 @@ export class DevCluster extends Sandbox {
   }
 
   /**
-   * Starts a worker that does nothing with its shards. The caller stops it.
+   * Starts a worker, which by default does nothing with its shards. The caller stops it.
    * @param {string} group
    * @param {string} name
+   * @param {string[]} rest Further flags, and the command.
    */
-  startWorker(group, name) {
+  startWorker(group, name, rest = ["--", "sleep", "600"]) {
     const worker = new Sandbox();
-    worker.start("run", group, "--name", name, "--servers", this.#state().servers.join(","), "--", "sleep", "600");
+    worker.start("run", group, "--name", name, "--servers", this.#state().servers.join(","), ...rest);
     return worker;
   }
 
@@ -98,26 +99,62 @@ export class DevCluster extends Sandbox {
    * @param {string} name At most 127 bytes.
    */
   async registerUnresponsiveNode(name) {
+    await eventually(async () => {
+      await this.#register([name], "", 30_000);
+      await call(this.url, "Nodes/GetNode", { name });
+    });
+  }
+
+  /**
+   * Registers workers that never open a session, and waits until their leases have expired.
+   * @param {string} group
+   * @param {number} count
+   */
+  async registerEndedWorkers(group, count) {
+    for (let first = 0; first < count; first += 200) {
+      const names = Array.from({ length: Math.min(200, count - first) }, (_, i) => `${group}/w${first + i}`);
+      await this.#register(names, group, 500);
+    }
+    await eventually(async () => {
+      assert.deepEqual((await call(this.url, "Nodes/ListNodes", { group, omitEndedWorkers: true })).nodes, []);
+    });
+  }
+
+  /**
+   * @param {string[]} names
+   * @param {string} group
+   * @param {number} leaseMs
+   */
+  async #register(names, group, leaseMs) {
+    /** @type {(n: number) => number[]} */
+    const varint = (n) => (n < 128 ? [n] : [(n & 127) | 128, ...varint(n >> 7)]);
     /** @type {(field: number, value: Buffer) => Buffer} */
     const bytes = (field, value) => Buffer.from([(field << 3) | 2, value.length, ...value]);
-    const header = bytes(1, bytes(1, Buffer.from(crypto.randomUUID())));
-    const [leaseMs, clockClass, protocol] = [
-      [5 << 3, 0xb0, 0xea, 0x01],
+    const [lease, clockClass, protocol] = [
+      [5 << 3, ...varint(leaseMs)],
       [6 << 3, 1],
       [7 << 3, 1],
     ];
-    const message = [...header, ...bytes(3, Buffer.from(name)), ...leaseMs, ...clockClass, ...protocol];
-    await eventually(async () => {
-      const session = connect(`http://${this.#state().servers[0]}`);
+    const session = connect(`http://${this.#state().servers[0]}`);
+    const calls = names.map((name) => {
+      const header = bytes(1, bytes(1, Buffer.from(crypto.randomUUID())));
+      const message = [
+        ...header,
+        ...bytes(3, Buffer.from(name)),
+        ...lease,
+        ...clockClass,
+        ...protocol,
+        ...bytes(15, Buffer.from(group)),
+      ];
       const stream = session.request({
         ":method": "POST",
         ":path": "/weir.v1.NodeSession/Register",
         "content-type": "application/grpc",
       });
-      await once(stream.end(Buffer.from([0, 0, 0, 0, message.length, ...message])).resume(), "close");
-      session.close();
-      await call(this.url, "Nodes/GetNode", { name });
+      return once(stream.end(Buffer.from([0, 0, 0, 0, message.length, ...message])).resume(), "close");
     });
+    await Promise.all(calls);
+    session.close();
   }
 }
 

@@ -27,6 +27,7 @@ const loaders = new Map([
   ["create", async () => (await import("./pages/create.js")).createPage],
   ["groups", async () => (await import("./pages/groups.js")).groupsPage],
   ["group", async () => (await import("./pages/group.js")).groupPage],
+  ["shard", async () => (await import("./pages/shard.js")).shardPage],
   ["events", async () => (await import("./pages/events.js")).eventsPage],
   ["cluster", async () => (await import("./pages/cluster.js")).clusterPage],
   ["node", async () => (await import("./pages/node.js")).nodePage],
@@ -70,7 +71,7 @@ function render() {
   const navigated = shown !== undefined && shown !== key;
   shown = key;
   if (navigated) closeAction();
-  assignStyles(nodeList().data?.nodes ?? []);
+  assignStyles(nodeList().data?.nodes);
   followOwnership(page === "map" && !document.hidden);
 
   const view = pageNamed(page)(params);

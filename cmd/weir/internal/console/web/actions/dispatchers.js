@@ -17,7 +17,7 @@ import { mutation } from "./request.js";
 /** @param {api.Dispatcher} d */
 const context = (d) => {
   const work = d.shard ? `Group ${d.changefeed}` : `${tableOf(d)}, ${keys(d.span)}`;
-  return `${work}, ${d.node ? `on ${d.node}` : "absent"}`;
+  return `${work}, ${d.node ? `on ${d.node}` : "without an owner"}`;
 };
 
 /** @param {api.Input<api.OperatorSpec>} operator */
@@ -45,7 +45,9 @@ function move(d) {
     fields: () =>
       loaded(nodeList(), ({ nodes }) => {
         const others = nodes.filter((node) => !hasEnded(node) && node.name !== d.node && node.group === joined);
-        return others.length > 0 ? group("Destination", others.map(destination)) : note("No other node is live.");
+        return others.length > 0
+          ? group("Destination", others.map(destination))
+          : note(`No other ${d.shard ? "worker" : "node"} is live.`);
       }),
     plan: ({ to }) =>
       to
@@ -128,7 +130,7 @@ export function cancelOperator({ id, idText, kind }) {
     verb: "Cancel operator",
     title: `Cancel ${word(kind)} ${idText}`,
     plan: () => ({
-      effect: "The operator is aborted. A dispatcher that it has ordered to stop is scheduled again.",
+      effect: "The operator is aborted. Work that it has ordered to stop is scheduled again.",
       mutation: mutation("cancelOperator", { opId: id }),
     }),
   });

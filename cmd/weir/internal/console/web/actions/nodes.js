@@ -2,18 +2,21 @@
 
 /** @import * as api from "#api" */
 
-import { hasEnded } from "../data/cluster.js";
+import { groupOf, hasEnded, nodeNoun } from "../data/cluster.js";
 import { duration, plural } from "../lib/format.js";
 import { actionButton, textField } from "./dialog.js";
 import { mutation } from "./request.js";
+
+/** @param {string} name */
+const workNoun = (name) => (groupOf(name) ? "shard" : "dispatcher");
 
 /** @param {api.Node} node */
 function drain({ name, placements }) {
   return actionButton({
     verb: "Drain",
-    title: `Drain node ${name}`,
+    title: `Drain ${nodeNoun(name)} ${name}`,
     plan: () => ({
-      effect: `The scheduler moves ${plural(placements, "dispatcher")} off ${name}, and places none there until the drain is cleared.`,
+      effect: `The scheduler moves ${plural(placements, workNoun(name))} off ${name}, and places none there until the drain is cleared.`,
       mutation: mutation("startDrain", { name }),
     }),
   });
@@ -23,8 +26,11 @@ function drain({ name, placements }) {
 export function clearDrain({ name }) {
   return actionButton({
     verb: "Clear drain",
-    title: `Clear the drain of node ${name}`,
-    plan: () => ({ effect: `The scheduler may place dispatchers on ${name} again.`, mutation: mutation("clearDrain", { name }) }),
+    title: `Clear the drain of ${nodeNoun(name)} ${name}`,
+    plan: () => ({
+      effect: `The scheduler may place ${workNoun(name)}s on ${name} again.`,
+      mutation: mutation("clearDrain", { name }),
+    }),
   });
 }
 
@@ -32,11 +38,11 @@ export function clearDrain({ name }) {
 function fence({ name, incarnation, incarnationText, leaseMs, placements }) {
   return actionButton({
     verb: "Fence",
-    title: `Fence node ${name}`,
-    context: `Incarnation ${incarnationText}`,
+    title: `Fence ${nodeNoun(name)} ${name}`,
+    context: groupOf(name) ? `Group ${groupOf(name)}` : `Incarnation ${incarnationText}`,
     fields: () => textField("why", "Reason, for the log"),
     plan: ({ why }) => ({
-      effect: `The lease is no longer renewed. Once it expires, within about ${duration(leaseMs)}, the scheduler reassigns ${plural(placements, "dispatcher")}. The node may register again and get work, unless you also drain it.`,
+      effect: `The lease is no longer renewed. Once it expires, within about ${duration(leaseMs)}, the scheduler reassigns ${plural(placements, workNoun(name))}. The ${nodeNoun(name)} may register again and get work, unless you also drain it.`,
       mutation: mutation("fenceNode", { name, incarnation, why }),
     }),
   });

@@ -42,7 +42,8 @@ function failure(error) {
   const winner = winnerOf(error);
   return [
     advice(error.message, error.facts),
-    error.reason === "PERMISSION_DENIED" && h("p", {}, "Actions need an operator certificate."),
+    error.reason === "PERMISSION_DENIED" &&
+      h("p", {}, "Actions need an administrator's certificate, which has the role operator."),
     facts({
       "Conflicting operator": winner && [operatorLink(winner.id), ": ", operatorTitle(winner), ", ", operatorState(winner)],
       "Requested by": winner ? [winner.by, " at ", entryLink(winner.since)] : error.facts.by,

@@ -90,12 +90,29 @@ export function serverStatus() {
   });
 }
 
-/** Polls the nodes, in natural order. */
+/** Polls all agents, and the workers that have not ended, in natural order. A group may have thousands of ended ones. */
 export function nodeList() {
-  const result = query("Nodes/ListNodes", { pageSize: 5000, includeGroups: true });
-  result.data?.nodes.sort((a, b) => compareNames(a.name, b.name));
-  return result;
+  const load = async () => {
+    const request = { pageSize: 5000, includeGroups: true, omitEndedWorkers: true };
+    let page = await read("Nodes/ListNodes", request);
+    const { header, nodes } = page;
+    while (page.nextPageToken) {
+      page = await read("Nodes/ListNodes", { ...request, pageToken: page.nextPageToken });
+      nodes.push(...page.nodes);
+    }
+    // A leader of release 0.3.0 omits none.
+    const current = nodes.filter((node) => !node.group || !hasEnded(node));
+    return { header, nodes: current.sort((a, b) => compareNames(a.name, b.name)) };
+  };
+  const known = cached("nodes", load, Infinity).data?.nodes.length ?? 0;
+  return cached("nodes", load, 1 + Math.floor(known / ROWS_PER_SECOND));
 }
+
+/** @param {string} name A worker's name begins with that of its group. */
+export const groupOf = (name) => name.slice(0, Math.max(0, name.indexOf("/")));
+
+/** @param {string} name */
+export const nodeNoun = (name) => (groupOf(name) ? "worker" : "node");
 
 /** @param {api.Node} node */
 export const hasEnded = (node) => node.status !== "NODE_STATUS_LIVE" && node.status !== "NODE_STATUS_FENCED";

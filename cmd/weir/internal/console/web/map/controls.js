@@ -36,11 +36,14 @@ export function mapSettings(ownership, { changefeed, table = "", cell, colour })
     }
   }
   const fitting = spans <= 1000 ? 24 : spans <= 5000 ? 16 : 10;
-  const liveNodes = [...(ownership?.nodes.values() ?? [])].filter((node) => !hasEnded(node)).length;
+  // Each group has all colours to itself, and so have the agents.
+  const live = [...(ownership?.nodes.values() ?? [])].filter((node) => !hasEnded(node));
+  const fleets = Map.groupBy(live, ({ group }) => group);
+  const shown = fleets.has(changefeed ?? "") && changefeed ? [] : (fleets.get("") ?? []);
   return {
     tables,
     cell: CELLS.find((size) => size === Number(cell)) ?? fitting,
-    changesOnly: colour ? colour === "changes" : liveNodes > COLOURS,
+    changesOnly: colour ? colour === "changes" : shown.length > COLOURS,
   };
 }
 
@@ -81,9 +84,11 @@ export function legend(ownership, tables, highlighted, troubles) {
   /** @type {Map<string, number>} */
   const owned = new Map();
   for (const table of tables) for (const { node } of table.spans) owned.set(node, (owned.get(node) ?? 0) + 1);
+  const names = new Set(tables.map(({ changefeed }) => changefeed));
+  const onlyGroups = tables.length > 0 && tables.every(({ shard }) => shard);
   // Autoscaled workers that have ended would crowd out the others.
   const nodes = [...ownership.nodes.values()]
-    .filter((node) => !node.group || !hasEnded(node))
+    .filter((node) => (node.group ? !hasEnded(node) && names.has(node.group) : !onlyGroups))
     .sort((a, b) => compareNames(a.name, b.name));
   const owners = nodes.map((node) => {
     const { name } = node;
@@ -100,14 +105,17 @@ export function legend(ownership, tables, highlighted, troubles) {
     stopping: "stopping",
     suspect: "unresponsive or fenced",
     moved: "previous owner",
-    created: "new span",
+    created: onlyGroups ? "new shard" : "new span",
   }).map(([mark, text]) => h("li", {}, h("span", { class: `mark ${mark}` }), text));
-  const symbols =
-    troubles && TROUBLES.map((trouble, i) => h("li", {}, symbol(trouble), `${count(troubles.counts[i] ?? 0)} ${trouble.state}`));
+  // The marks of stalls and lag are those of tables. A group's page has the state of its shards.
+  const symbols = onlyGroups
+    ? []
+    : troubles &&
+      TROUBLES.map((trouble, i) => h("li", {}, symbol(trouble), `${count(troubles.counts[i] ?? 0)} ${trouble.state}`));
   return h(
     "div",
     { class: "legend" },
-    h("div", { role: "group", "aria-label": "Dispatchers per node" }, owners),
+    h("div", { role: "group", "aria-label": onlyGroups ? "Shards per worker" : "Dispatchers per node" }, owners),
     h(
       "ul",
       { "aria-label": "Marks", title: `Changes stay marked for ${RECENT_MS / 1000} s.` },

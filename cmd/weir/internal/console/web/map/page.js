@@ -16,7 +16,7 @@ import { invalidate } from "../lib/frame.js";
 import { hrefWith, route } from "../lib/route.js";
 import { waitsFor } from "../pages/dispatcher.js";
 import { entryList, entryTime } from "../ui/history.js";
-import { dispatcherLink, entryLink, operatorLink, ownerLink, workLink } from "../ui/links.js";
+import { dispatcherLink, entryLink, operatorLink, ownerLink, shardLink, workLink } from "../ui/links.js";
 import { facts, loaded, note, section, toolbar } from "../ui/widgets.js";
 import { mapCanvas, paintMap } from "./canvas.js";
 import { filters, legend, mapSettings } from "./controls.js";
@@ -31,8 +31,9 @@ import { troubledSpans } from "./trouble.js";
 function selection(span, past) {
   const current = past ? undefined : query("Dispatchers/GetDispatcher", { dispatcher: span.id }).data?.dispatcher;
   const details = facts({
-    Dispatcher: dispatcherLink(span.id),
-    [span.shard ? "Shard" : "Table"]: [workLink(span.table), ` / ${span.shard || span.table.label}`],
+    Dispatcher: !span.shard && dispatcherLink(span.id),
+    Table: !span.shard && [workLink(span.table), ` / ${span.table.label}`],
+    Shard: span.shard && [workLink(span.table), " / ", shardLink(span.table.changefeed, span.shard)],
     Keys: !span.shard && keys(span),
     Owner: [ownerLink(span.node), ", ", word(span.phase)],
     "Previous owner": span.previous && ownerLink(span.previous),
@@ -52,7 +53,7 @@ function sidebar(selected, shownAt) {
   return h(
     "aside",
     { "aria-label": "Details", class: selected && "selected" },
-    selected ? selection(selected, Boolean(shownAt)) : note("Select a span with a click or the arrow keys."),
+    selected ? selection(selected, Boolean(shownAt)) : note("Select a cell with a click or the arrow keys."),
     section("Recent changes", entries, shownAt && `up to entry ${shownAt}`),
   );
 }

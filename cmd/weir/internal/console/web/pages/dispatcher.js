@@ -13,6 +13,7 @@ import { entryList, explanation } from "../ui/history.js";
 import { entryLink, nodeLink, operatorLink, ownerLink, workLink } from "../ui/links.js";
 import { copyProgress } from "../ui/status.js";
 import { advice, buttonLink, caption, columns, facts, loaded, note, pageHeader, section, table, toned } from "../ui/widgets.js";
+import { shardPage } from "./shard.js";
 
 /**
  * Says what holds a dispatcher up, if anything does.
@@ -29,7 +30,6 @@ export function waitsFor({ operator, heldBy, waits, progress }) {
 /** @param {api.Dispatcher} d */
 function progressFacts(d) {
   const { progress } = d;
-  if (d.shard) return { Token: nonzero(d.epoch) && d.epoch, "Load under this token": progress && count(progress.rows) };
   return {
     Position: position(progress?.position ?? d.position),
     Lag: progress && (progress.idle ? "idle" : duration(progress.lagMs)),
@@ -77,10 +77,12 @@ export function dispatcherPage({ id = "" }) {
   // Unlike GetDispatcher, GetHistory also knows a dispatcher that was split, merged or removed.
   const history = query("Dispatchers/GetHistory", { dispatcher: id });
   const d = history.data && query("Dispatchers/GetDispatcher", { dispatcher: id }).data?.dispatcher;
+  const known = d ?? history.data?.dispatcher;
+  if (known?.shard) return shardPage({ group: known.changefeed, name: known.table });
   const blocker = d && waitsFor(d);
-  const title = d?.shard ? `Shard ${d.table}` : `Dispatcher ${id}`;
+  const title = `Dispatcher ${id}`;
   const header = pageHeader({
-    context: d && [workLink(d), d.shard ? ` / dispatcher ${id}` : ` / ${tableOf(d)} / ${keys(d.span)}`],
+    context: d && [workLink(d), ` / ${tableOf(d)} / ${keys(d.span)}`],
     title,
     summary: d && [capitalize(word(d.phase)), d.node && [" on ", nodeLink(d.node)], ". ", blocker],
     actions: d && [dispatcherActions(d), buttonLink(href("map", { dispatcher: id }), "Show on map")],

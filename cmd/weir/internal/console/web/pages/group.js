@@ -1,22 +1,37 @@
 /** @import * as api from "#api" */
 /** @import { Params } from "../lib/route.js" */
 /** @import { Metric } from "../ui/chart.js" */
-/** @import { State } from "../ui/status.js" */
 /** @import { View } from "../ui/widgets.js" */
 
 import { groupActions } from "../actions/groups.js";
-import { hasEnded, leaderless, nodeList, query, queryAll } from "../data/cluster.js";
+import { leaderless, nodeList, query, queryAll } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { count, labels, nonzero, plural, word } from "../lib/format.js";
+import { count, duration, labels, nonzero, plural } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { charts } from "../ui/chart.js";
 import { concernCards } from "../ui/concerns.js";
 import { recentEvents } from "../ui/events.js";
-import { dispatcherLink, link, ownerLink } from "../ui/links.js";
+import { link, ownerLink, shardLink } from "../ui/links.js";
 import { listing, urgency } from "../ui/listing.js";
 import { currentRange } from "../ui/range.js";
-import { groupState, nodeStatus, runningShards } from "../ui/status.js";
-import { badge, buttonLink, caption, halves, loaded, note, pageHeader, section, table, tiles } from "../ui/widgets.js";
+import { failure, shardMap, shardState } from "../ui/shards.js";
+import { groupState, nodeState, nodeStatus, runningShards } from "../ui/status.js";
+import {
+  badge,
+  bar,
+  buttonLink,
+  caption,
+  halves,
+  loaded,
+  note,
+  pageHeader,
+  section,
+  table,
+  tiles,
+  toned,
+} from "../ui/widgets.js";
+
+const [SHOWN_WORKERS, SHOWN_FAILURES] = [50, 3];
 
 /** @type {Metric[]} */
 const METRICS = [
@@ -25,35 +40,69 @@ const METRICS = [
   { title: "Load per second", column: "rowsPerSecond", unit: "count" },
 ];
 
-/** @param {string} name */
-function workers(name) {
+/** @param {string} group */
+const shardList = (group) => queryAll("Groups/ListShards", { group }, (page) => page.shards);
+
+/**
+ * Lists a worker's labels, and those that the group requires and the worker lacks.
+ * @param {api.Node} node
+ * @param {Record<string, string>} required
+ */
+function workerLabels(node, required) {
+  const lacking = Object.entries(required).filter(([key, value]) => node.labels[key] !== value);
+  return [
+    labels(node.labels) || "–",
+    lacking.length > 0 && caption(toned("critical", `lacks ${labels(Object.fromEntries(lacking))}`)),
+  ];
+}
+
+/** @param {api.Group} group */
+function workers({ name, placement }) {
+  /** @type {Map<string, number>} */
+  const loads = new Map();
+  for (const { node, load } of shardList(name).data?.rows ?? []) loads.set(node, (loads.get(node) ?? 0) + Number(load));
   const content = loaded(nodeList(), ({ nodes }) => {
-    const joined = nodes.filter((node) => node.group === name && !hasEnded(node));
-    return table(joined, {
+    const joined = nodes.filter((node) => node.group === name);
+    const most = joined.reduce((max, { placements }) => Math.max(max, placements), 0);
+    const shown = joined.toSorted((a, b) => urgency(nodeState(a)) - urgency(nodeState(b))).slice(0, SHOWN_WORKERS);
+    const rows = table(shown, {
       key: (node) => node.name,
       empty: `No worker is live. Start one with weir run ${name} -- COMMAND.`,
       columns: [
-        { label: "Worker", wide: true, cell: (node) => ownerLink(node.name) },
+        { label: "Worker", wide: true, cell: (node) => [ownerLink(node.name), caption(node.address)] },
         { label: "Status", cell: nodeStatus },
+        { label: "Labels", cell: (node) => workerLabels(node, placement?.require ?? {}) },
         { label: "Version", cell: (node) => node.version || "–" },
-        { label: "Shards", cell: (node) => count(node.placements), numeric: true },
+        { label: "Heartbeat", cell: ({ lease }) => (lease ? `${duration(lease.heardAgeMs)} ago` : "–"), numeric: true },
+        { label: "Shards", cell: ({ placements }) => [count(placements), bar(placements / most, "busy")], numeric: true },
+        { label: "Load", cell: (node) => count(loads.get(node.name) ?? 0), numeric: true },
       ],
     });
+    const rest = joined.length - shown.length;
+    return [
+      rows,
+      rest > 0 && note(`Workers with a problem come first. List the other ${count(rest)} with weir group get ${name}.`),
+    ];
   });
   return section("Workers", content);
 }
 
-/** @type {(shard: api.Shard) => State} */
-function shardState({ parked, phase, reason, working }) {
-  if (parked) return ["critical", "parked"];
-  if (leaderless()) return ["muted", "unknown"];
-  if (phase === "PHASE_RUNNING" && !working && reason) return ["warning", "not working"];
-  return [phase === "PHASE_RUNNING" && !reason ? "good" : "warning", word(phase)];
+/** @param {string} group */
+function failingShards(group) {
+  const failing = shardList(group).data?.rows.filter(({ reason }) => reason) ?? [];
+  const cards = failing
+    .slice(0, SHOWN_FAILURES)
+    .map((shard) => h("li", { key: shard.name }, h("h3", {}, "Shard ", shardLink(group, shard.name)), failure(shard)));
+  const rest = failing.length - cards.length;
+  return (
+    cards.length > 0 &&
+    section("Shards with a problem", h("ul", { class: "cards" }, cards), rest > 0 && `and ${count(rest)} more`)
+  );
 }
 
 /** @param {string} group */
 function shards(group) {
-  const result = queryAll("Groups/ListShards", { group }, (page) => page.shards);
+  const result = shardList(group);
   const content = loaded(result, (list) =>
     listing(list, {
       noun: "shards",
@@ -66,10 +115,10 @@ function shards(group) {
           label: "Shard",
           wide: true,
           order: ({ name }) => name,
-          cell: (shard) => [dispatcherLink(shard.dispatcher, shard.name), caption(shard.detail || shard.reason)],
+          cell: (shard) => [shardLink(group, shard.name), caption(shard.error || shard.detail || shard.reason)],
         },
         { label: "State", order: (shard) => urgency(shardState(shard)), cell: (shard) => badge(...shardState(shard)) },
-        { label: "Owner", order: ({ node }) => node, cell: ({ node }) => ownerLink(node) },
+        { label: "Worker", order: ({ node }) => node, cell: ({ node }) => ownerLink(node) },
         { label: "Load", numeric: true, order: ({ load }) => Number(load), cell: ({ load }) => count(load) },
         { label: "Failures", numeric: true, order: ({ failures }) => failures, cell: ({ failures }) => count(failures) },
         { label: "Token", numeric: true, cell: ({ token }) => nonzero(token) ?? "–" },
@@ -90,10 +139,18 @@ function content(group) {
   ]);
   return [
     concernCards(group.concerns),
+    workers(group),
+    group.shards > 0 &&
+      section(
+        "Map",
+        loaded(shardList(name), ({ rows }) => shardMap(name, rows)),
+        "in the colours of the workers",
+      ),
+    failingShards(name),
     h("div", { key: "figures" }, figures, charts(name, range, METRICS)),
     shards(name),
     halves(
-      [workers(name), recentEvents("Recent errors", { group: name, onlyProblems: true }, range)],
+      recentEvents("Recent errors", { group: name, onlyProblems: true }, range),
       recentEvents("Recent activity", { group: name, kinds: ["request", "node", "resolved"] }, range),
     ),
   ];
@@ -116,7 +173,7 @@ export function groupPage({ name = "" }) {
       required && `, on workers with ${required}`,
       group.placement?.spreadBy && `, spread by ${group.placement.spreadBy}`,
     ],
-    actions: group && [groupActions(group), buttonLink(href("map", { changefeed: name }), "Show on map")],
+    actions: group && [groupActions(group), buttonLink(href("map", { changefeed: name }), "Owners over time")],
   });
   return { title: `Group ${name}`, body: [header, loaded(result, () => group && content(group))] };
 }

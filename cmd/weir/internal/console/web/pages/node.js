@@ -3,14 +3,14 @@
 /** @import { View } from "../ui/widgets.js" */
 
 import { nodeActions } from "../actions/nodes.js";
-import { query } from "../data/cluster.js";
+import { nodeNoun, query } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { count, duration, keys, labels, plural, tableOf, waiting, word } from "../lib/format.js";
+import { capitalize, count, duration, keys, labels, plural, tableOf, waiting, word } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { recentEvents } from "../ui/events.js";
 import { entryList } from "../ui/history.js";
-import { dispatcherLink, entryLink, groupLink, workLink } from "../ui/links.js";
+import { dispatcherLink, entryLink, groupLink, shardLink, workLink } from "../ui/links.js";
 import { chip } from "../ui/owners.js";
 import { leaseLeft, nodeStatus } from "../ui/status.js";
 import { buttonLink, columns, facts, loaded, pageHeader, pager, section, table, toned } from "../ui/widgets.js";
@@ -23,7 +23,7 @@ function state({ node }) {
     Status: nodeStatus(node),
     Group: node.group && groupLink(node.group),
     "Fenced because": node.fenceWhy,
-    Incarnation: node.incarnationText,
+    Incarnation: !node.group && node.incarnationText,
     Version: node.version,
     Capabilities: node.capabilities.join(", "),
     Address: node.address,
@@ -42,19 +42,34 @@ function state({ node }) {
 }
 
 /** @param {api.ListDispatchersResponse} list */
+function shardTable({ dispatchers, nextPageToken }) {
+  const rows = table(dispatchers, {
+    key: (d) => d.id,
+    empty: nextPageToken ? "None on this page." : "The worker owns no shard.",
+    columns: [
+      { label: "Shard", wide: true, cell: (d) => shardLink(d.changefeed, d.table) },
+      { label: "Phase", cell: phase },
+      { label: "Load", cell: (d) => count(d.progress?.rows ?? 0), numeric: true },
+      { label: "Token", cell: (d) => d.epoch, numeric: true },
+    ],
+  });
+  return [rows, pager(nextPageToken)];
+}
+
+/** @param {api.Dispatcher} d */
+const phase = (d) => toned(d.phase === "PHASE_RUNNING" ? "" : "warning", word(d.phase));
+
+/** @param {api.ListDispatchersResponse} list */
 function dispatcherTable({ dispatchers, nextPageToken }) {
-  const shards = dispatchers.some((d) => d.shard);
   const rows = table(dispatchers, {
     key: (d) => d.id,
     empty: nextPageToken ? "None on this page." : "The node owns no dispatcher.",
     columns: [
       { label: "Id", cell: (d) => dispatcherLink(d.id) },
-      { label: shards ? "Group" : "Changefeed", cell: (d) => workLink(d) },
-      { label: shards ? "Shard" : "Span", cell: (d) => [tableOf(d), " ", !shards && toned("muted", keys(d.span))] },
-      { label: "Phase", cell: (d) => toned(d.phase === "PHASE_RUNNING" ? "" : "warning", word(d.phase)) },
-      shards
-        ? { label: "Load", cell: (d) => count(d.progress?.rows ?? 0), numeric: true }
-        : { label: "Lag", cell: (d) => (d.progress ? duration(d.progress.lagMs) : "–"), numeric: true },
+      { label: "Changefeed", cell: (d) => workLink(d) },
+      { label: "Span", cell: (d) => [tableOf(d), " ", toned("muted", keys(d.span))] },
+      { label: "Phase", cell: phase },
+      { label: "Lag", cell: (d) => (d.progress ? duration(d.progress.lagMs) : "–"), numeric: true },
     ],
   });
   return [rows, pager(nextPageToken)];
@@ -67,26 +82,28 @@ function dispatcherTable({ dispatchers, nextPageToken }) {
 export function nodePage({ name = "", page }) {
   const result = query("Nodes/GetNode", { name });
   const node = result.data?.node;
+  const noun = nodeNoun(name);
   const header = pageHeader({
-    title: [node && chip(name), "Node ", h("bdi", {}, name)],
+    title: [node && chip(name), `${capitalize(noun)} `, h("bdi", {}, name)],
     summary: node && [
-      "The node is ",
+      `The ${noun} is `,
       nodeStatus(node),
       ` and owns ${plural(node.placements, node.group ? "shard" : "dispatcher")}. `,
       waiting(node.drain?.waitsFor),
     ],
-    actions: node && [nodeActions(node), buttonLink(href("map", { node: name }), "Show on map")],
+    actions: node && [nodeActions(node), buttonLink(href("map", { node: name, changefeed: node.group }), "Show on map")],
   });
   const dispatchers = node && query("Dispatchers/ListDispatchers", { node: name, pageSize: 25, pageToken: page }, 2);
   return {
-    title: `Node ${name}`,
+    title: `${capitalize(noun)} ${name}`,
     body: [
       header,
       concernsAbout((concern) => concern.node === name),
       columns(
         section("State", loaded(result, state)),
         [
-          dispatchers && section(node.group ? "Shards" : "Dispatchers", loaded(dispatchers, dispatcherTable)),
+          dispatchers &&
+            section(node.group ? "Shards" : "Dispatchers", loaded(dispatchers, node.group ? shardTable : dispatcherTable)),
           recentEvents("Recent events", { node: name }),
         ],
         node && section("History", entryList({ filter: { node: name }, limit: 20 })),

@@ -32,7 +32,7 @@ function withoutLeader(concerns) {
   const fenced = concerns.some((concern) => concern.reason === "SERVER_FENCED" && needsAction(concern));
   if (!fenced || clusterStatus().data?.members.some(({ inContact }) => inContact))
     return unknown("This server cannot reach a leader.");
-  const text = "No changefeed or shard is running, unless a majority of the servers is up where this one cannot reach it.";
+  const text = "No work is running, unless a majority of the servers is up where this one cannot reach it.";
   return { level: "action", title: "No quorum: work has stopped", text };
 }
 
@@ -52,8 +52,7 @@ function verdict() {
   if (!data) return { title: "Overview", text: "Checking the cluster…" };
   if (data.header?.stale || leaderless()) return withoutLeader(data.concerns);
   const { concerns, total } = data;
-  if (total === 0)
-    return { level: "ok", title: "Nothing needs attention", text: "No changefeed, group, agent or server reports a problem." };
+  if (total === 0) return { level: "ok", title: "Nothing needs attention", text: "No part of the cluster reports a problem." };
   const urgent = concerns.filter(needsAction).length;
   if (urgent === 0) return { level: "warning", title: plural(total, "warning"), text: affected(concerns) };
   const partial = urgent === concerns.length && total > urgent;
@@ -79,20 +78,28 @@ function share(all, isWell, detail) {
   });
 }
 
-function figures() {
+/** @param {boolean} replicates */
+function figures(replicates) {
   /** @type {<T>(result: Result<T>) => T | undefined} */
   const current = ({ data, error }) => (error || leaderless() ? undefined : data);
   const agents = current(nodeList())?.nodes.filter((node) => !node.group && node.status !== "NODE_STATUS_GONE");
   const isWell = (/** @type {api.Changefeed} */ changefeed) => ["good", "busy"].includes(changefeedState(changefeed)[0]);
   const servers = clusterStatus();
+  const workers = current(nodeList())?.nodes.filter((node) => node.group);
+  const groups = {
+    label: "Groups",
+    href: href("groups"),
+    ...share(current(groupList())?.rows, (group) => groupState(group)[0] === "good", "healthy"),
+  };
+  const work = replicates
+    ? [
+        { label: "Changefeeds", href: href("changefeeds"), ...share(current(changefeedList())?.rows, isWell, "healthy") },
+        groups,
+        { label: "Agents", href: href("cluster"), ...share(agents, isWorking, "live") },
+      ]
+    : [groups, { label: "Workers", href: href("groups"), ...share(workers, isWorking, "live") }];
   return tiles([
-    { label: "Changefeeds", href: href("changefeeds"), ...share(current(changefeedList())?.rows, isWell, "healthy") },
-    {
-      label: "Groups",
-      href: href("groups"),
-      ...share(current(groupList())?.rows, (group) => groupState(group)[0] === "good", "healthy"),
-    },
-    { label: "Agents", href: href("cluster"), ...share(agents, isWorking, "live") },
+    ...work,
     {
       label: "Servers",
       href: href("cluster"),
@@ -123,6 +130,7 @@ export function overviewPage() {
   const { concerns, total } = concernList().data ?? {};
   const [changefeeds, groups] = [changefeedList(), groupList()];
   const hasGroups = Boolean(groups.data?.rows.length);
+  const replicates = !hasGroups || changefeeds.data?.rows.length !== 0;
   const headline = h(
     "div",
     {},
@@ -134,9 +142,9 @@ export function overviewPage() {
     body: [
       h("header", { class: "headline" }, icon(level ? TONES[level] : "muted"), headline),
       concernCards(concerns, total),
-      figures(),
+      figures(replicates),
       copies(changefeeds.data?.rows ?? []),
-      (!hasGroups || changefeeds.data?.rows.length !== 0) && excerpt(changefeeds, changefeedShape),
+      replicates && excerpt(changefeeds, changefeedShape),
       halves(
         [hasGroups && excerpt(groups, groupShape), inProgress(clusterStatus().data?.runningOperators ?? 0)],
         recentEvents("Recent events", {}),

@@ -5,7 +5,7 @@ import { nodeList, query } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
 import { parseToken } from "../lib/format.js";
 import { href } from "../lib/route.js";
-import { dispatcherLink, entryLink, link, operatorLink } from "../ui/links.js";
+import { dispatcherLink, entryLink, link, operatorLink, shardLink, titledNodeLink } from "../ui/links.js";
 import { pageHeader, section } from "../ui/widgets.js";
 
 /**
@@ -21,11 +21,11 @@ export function searchPage({ q = "" }) {
   const [, group, shard] = /^([^/]+)\/(.+)$/.exec(q) ?? [];
   const owner = shard && query("Groups/GetOwner", { group, shard }, Infinity).data?.owner;
   const results = [
-    owner && dispatcherLink(owner.dispatcher, `Shard ${q}`),
+    owner && shardLink(group ?? "", owner.shard, `Shard ${q}`),
     ...groups.map(({ name }) => link(href("group", { name }), `Group ${name}`)),
     ...(/^\d+$/.test(q) ? [dispatcherLink(q, `Dispatcher ${q}`), entryLink(q, `Log entry ${q}`)] : []),
     ...(/^\d+\.\d+$/.test(q) ? [operatorLink(parseToken(q), `Operator ${q}`)] : []),
-    ...nodes.map(({ name }) => link(href("node", { name }), `Node ${name}`)),
+    ...nodes.map(({ name }) => titledNodeLink(name)),
     ...changefeeds.map(({ name }) => link(href("changefeed", { name }), `Changefeed ${name}`)),
     link(href("map", { table: q }), `Tables whose name contains “${q}”`),
   ];

@@ -11,13 +11,14 @@
 import { query } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
 import { count, qualified, word } from "../lib/format.js";
-import { changefeedLink, dispatcherLink, groupLink, nodeLink } from "./links.js";
+import { parseStored } from "../lib/stored.js";
+import { changefeedLink, dispatcherLink, groupLink, nodeLink, shardLink } from "./links.js";
 import { barrierTitle, operatorTitle } from "./status.js";
 
 const COLLAPSE_FROM = 3;
 
 /** @param {string} message The next step of a past error is left out, because it may no longer apply. */
-const brief = (message) => message.replace(/^(.*) Next step: .*$/s, "$1");
+const brief = (message) => parseStored(message).problem;
 
 /** @param {string} by */
 const requester = (by) => by && ` by ${by}`;
@@ -68,7 +69,7 @@ function operatorEvent({ result, reason, detail, since, stuckAt, by, aborting, m
 
 /** @param {api.Dispatcher} dispatcher */
 function dispatcherSubject({ id, shard, changefeed, schema, table }) {
-  if (shard) return { noun: "shards", subject: ["Shard ", dispatcherLink(id, `${changefeed}/${table}`)] };
+  if (shard) return { noun: "shards", subject: ["Shard ", shardLink(changefeed, table, `${changefeed}/${table}`)] };
   return {
     noun: "dispatchers",
     subject: ["Dispatcher ", dispatcherLink(id), table && [" (", h("bdi", {}, qualified({ schema, name: table })), ")"]],
@@ -102,7 +103,7 @@ export function describeChange(change, entry) {
   const lifecycle = type !== "CHANGE_TYPE_UPDATED" && { predicate: type === "CHANGE_TYPE_CREATED" ? "created" : "removed" };
   if (node) {
     const event = type === "CHANGE_TYPE_DELETED" ? { predicate: "removed" } : nodeEvent(node, entry);
-    return { noun: "nodes", subject: ["Node ", nodeLink(node.name)], ...event };
+    return { noun: node.group ? "workers" : "nodes", subject: [node.group ? "Worker " : "Node ", nodeLink(node.name)], ...event };
   }
   if (changefeed) {
     const event = lifecycle || changefeedEvent(changefeed, entry.index);

@@ -12,7 +12,7 @@ import { capitalize, count, duration, nonzero, token } from "../lib/format.js";
 import { href, route } from "../lib/route.js";
 import { moment } from "../lib/time.js";
 import { icon } from "./icons.js";
-import { barrierLink, link, operatorLink } from "./links.js";
+import { barrierLink, link, operatorLink, shardLink, titledNodeLink } from "./links.js";
 import { around } from "./range.js";
 import { copyable, note, toned, toolbar } from "./widgets.js";
 
@@ -33,14 +33,16 @@ function remedy(concern) {
     return toolbar(verify(changefeed, false, table), reason === "REPLICA_DIFFERS" && verify(changefeed, true, table));
   if (suggests("table copy")) return table && recopy(changefeed, table);
   if (suggests("group resume")) return resumeGroup(group);
-  return suggests("node clear") && node && clearDrain({ name: node });
+  return (suggests("node clear") || suggests("group drain --cancel")) && node && clearDrain({ name: node });
 }
 
 /** @param {api.Concern} concern */
-function related({ changefeed, group, barrier, operator, node, server, sinceUnixMs }) {
-  const objects = Object.entries({ changefeed, group, node }).filter(([page, name]) => name && page !== route().page);
+function related({ changefeed, group, shard, barrier, operator, node, server, sinceUnixMs }) {
+  const objects = Object.entries({ changefeed, group }).filter(([page, name]) => name && page !== route().page);
   return [
     objects.map(([page, name]) => link(href(page, { name }), `${capitalize(page)} ${name}`)),
+    node && route().page !== "node" && titledNodeLink(node),
+    shard && route().page !== "shard" && shardLink(group, shard, `Shard ${shard}`),
     barrier && barrierLink({ changefeed, at: barrier }, "Barrier"),
     nonzero(operator) && operatorLink(operator, `Operator ${token(operator)}`),
     server && route().page !== "cluster" && link(href("cluster"), "Servers"),

@@ -9,7 +9,7 @@ import { capitalize, count } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { dayOf, timeOfDay } from "../lib/time.js";
 import { icon } from "./icons.js";
-import { link } from "./links.js";
+import { link, titledNodeLink } from "./links.js";
 import { around } from "./range.js";
 import { loaded, note, section, toned } from "./widgets.js";
 
@@ -31,7 +31,7 @@ function details({ unixMs, nextStep, reason, changefeed, group, node }) {
       reason && h("code", {}, reason),
       changefeed && link(href("changefeed", { name: changefeed, ...then }), `Changefeed ${changefeed}`),
       group && link(href("group", { name: group, ...then }), `Group ${group}`),
-      node && link(href("node", { name: node }), `Node ${node}`),
+      node && titledNodeLink(node),
     ),
   ];
 }

@@ -3,8 +3,9 @@
 /** @import * as api from "#api" */
 /** @import { Child } from "../lib/dom.js" */
 
+import { nodeNoun } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { nonzero, position, token } from "../lib/format.js";
+import { capitalize, nonzero, position, token } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { chip } from "./owners.js";
 
@@ -17,6 +18,9 @@ export const link = (address, label) => h("a", { href: address }, h("bdi", {}, l
 /** @param {string} name */
 export const nodeLink = (name) => link(href("node", { name }), name);
 
+/** @param {string} name */
+export const titledNodeLink = (name) => link(href("node", { name }), `${capitalize(nodeNoun(name))} ${name}`);
+
 /** @param {string} name Empty if there is no owner. */
 export const ownerLink = (name) => (name ? h("span", { class: "owner" }, chip(name), nodeLink(name)) : "none");
 
@@ -25,6 +29,12 @@ export const changefeedLink = (name) => link(href("changefeed", { name }), name)
 
 /** @param {string} name */
 export const groupLink = (name) => link(href("group", { name }), name);
+
+/**
+ * @param {string} group
+ * @param {string} name
+ */
+export const shardLink = (group, name, label = name) => link(href("shard", { group, name }), label);
 
 /**
  * Links to the changefeed or the group of a dispatcher, operator or table.

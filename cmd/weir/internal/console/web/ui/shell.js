@@ -13,8 +13,8 @@ import { button } from "./widgets.js";
 /** @type {{ label: string, symbol: Parameters<typeof icon>[0], pages: string[] }[]} A tab leads to the first of its pages. */
 const TABS = [
   { label: "Overview", symbol: "pulse", pages: [""] },
+  { label: "Groups", symbol: "grid", pages: ["groups", "group", "shard"] },
   { label: "Changefeeds", symbol: "flow", pages: ["changefeeds", "changefeed", "create", "barrier"] },
-  { label: "Groups", symbol: "grid", pages: ["groups", "group"] },
   { label: "Events", symbol: "clock", pages: ["events", "log", "entry"] },
   { label: "Ownership", symbol: "spans", pages: ["map", "dispatcher", "operator"] },
   { label: "Cluster", symbol: "servers", pages: ["cluster", "node"] },
@@ -98,7 +98,7 @@ function connectionProblem() {
   }
   if (data && (!data.inContact || nodes.data?.header?.stale)) {
     const text = `Server ${data.header?.server} cannot reach a leader, so this page may be out of date, and actions fail.`;
-    return ["No leader.", [text, " Changefeeds and shards run only while the cluster has a leader."]];
+    return ["No leader.", [text, " Work runs only while the cluster has a leader."]];
   }
   return undefined;
 }

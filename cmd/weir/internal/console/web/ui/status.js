@@ -7,7 +7,7 @@
 import { hasEnded, isUnresponsive, leaderless } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
 import { bytes, capitalize, count, duration, nonzero, word } from "../lib/format.js";
-import { barrierLink, changefeedLink, commas, dispatcherLink, nodeLink, operatorLink } from "./links.js";
+import { barrierLink, changefeedLink, commas, dispatcherLink, nodeLink, operatorLink, shardLink } from "./links.js";
 import { badge, bar, toned } from "./widgets.js";
 
 /** @typedef {[tone: Tone, text: string]} State */
@@ -97,7 +97,7 @@ export function copyProgress({ rows, total, etaMs }) {
  */
 export function operatorTitle({ id, kind, dispatcher, sources, from, to, shard, changefeed, table }) {
   const single = shard
-    ? ["shard ", dispatcherLink(dispatcher, `${changefeed}/${table}`)]
+    ? ["shard ", shardLink(changefeed, table, `${changefeed}/${table}`)]
     : ["dispatcher ", dispatcherLink(dispatcher), table && [" (", h("bdi", {}, table), ")"]];
   const subject = sources.length > 0 ? ["dispatchers ", commas(sources.map((s) => dispatcherLink(s)))] : single;
   const origin = from && [kind === "OPERATOR_KIND_MOVE" ? " from " : " on ", nodeLink(from)];

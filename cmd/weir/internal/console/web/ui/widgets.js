@@ -11,6 +11,7 @@ import { serverStatus } from "../data/cluster.js";
 import { h, inputValue } from "../lib/dom.js";
 import { capitalize } from "../lib/format.js";
 import { hrefWith, route, setParams } from "../lib/route.js";
+import { parseStored } from "../lib/stored.js";
 import { icon } from "./icons.js";
 
 /**
@@ -94,13 +95,12 @@ export function errorNote(error) {
 }
 
 /**
- * Shows a message's summary, cause and next step on separate lines. The Go package internal/advice defines the encoding.
+ * Shows a message's summary, cause and next step on separate lines.
  * @param {string} message
  * @param {Record<string, string>} [facts] Those of an API error, which has the parts as sentences.
  */
 export function advice(message, facts = {}) {
-  const [, problem = message, nextStep] = /^(.*) Next step: (.*)$/s.exec(message) ?? [];
-  const [, summary = problem, cause] = /^(.*?) Cause: (.*)$/s.exec(problem) ?? [];
+  const { summary, cause, nextStep } = parseStored(message);
   const [what = "", why, step] = facts.summary ? [facts.summary, facts.cause, facts.next_step] : [summary, cause, nextStep];
   return [h("p", {}, capitalize(what)), why && h("p", {}, why), step && nextStepLine(step)];
 }

@@ -1,0 +1,95 @@
+// One shard: its worker, its failure, why it is where it is, and its former owners.
+
+/** @import * as api from "#api" */
+/** @import { Params } from "../lib/route.js" */
+/** @import { View } from "../ui/widgets.js" */
+
+import { dispatcherActions } from "../actions/dispatchers.js";
+import { query } from "../data/cluster.js";
+import { h } from "../lib/dom.js";
+import { capitalize, count, nonzero } from "../lib/format.js";
+import { href } from "../lib/route.js";
+import { parseStored } from "../lib/stored.js";
+import { moment } from "../lib/time.js";
+import { concernsAbout } from "../ui/concerns.js";
+import { groupLink, operatorLink, ownerLink } from "../ui/links.js";
+import { failure, shardState } from "../ui/shards.js";
+import { badge, buttonLink, facts, halves, loaded, note, pageHeader, section, table } from "../ui/widgets.js";
+
+const SHOWN_WORKERS = 20;
+
+/**
+ * @param {api.Shard} shard
+ * @param {api.Dispatcher | undefined} current
+ */
+function state({ node, token, sinceUnixMs, pinnedNode, load }, current) {
+  return facts({
+    Worker: ownerLink(node),
+    Token: nonzero(token),
+    Since: nonzero(sinceUnixMs) && moment(sinceUnixMs),
+    "Pinned to": pinnedNode && ownerLink(pinnedNode),
+    "Load under this token": nonzero(load) && count(load),
+    "Running operator": current && nonzero(current.operator) && operatorLink(current.operator),
+  });
+}
+
+/** @param {api.ExplainDispatcherResponse} response */
+function placement({ placement }) {
+  if (!placement) return note("Only the leader knows.");
+  const others = table(placement.nodes.slice(0, SHOWN_WORKERS), {
+    key: ({ node }) => node,
+    empty: "The group has no other worker.",
+    columns: [
+      { label: "Other worker", cell: ({ node }) => ownerLink(node) },
+      { label: "Why not there", wide: true, cell: ({ text }) => capitalize(text) },
+    ],
+  });
+  return [note(capitalize(placement.text)), others];
+}
+
+/** @param {api.GetHistoryResponse} history */
+function formerOwners({ records }) {
+  /** @type {(unixMs: number) => ReturnType<typeof h>} */
+  const time = (unixMs) => h("span", { class: "nowrap" }, unixMs > 0 ? moment(unixMs) : "–");
+  return table(records.toReversed(), {
+    key: ({ seq }) => seq,
+    empty: "No earlier owner is retained.",
+    columns: [
+      { label: "From", cell: ({ wallMs, ranMs }) => time(nonzero(ranMs) ? Number(wallMs) - Number(ranMs) : 0) },
+      { label: "Until", cell: ({ wallMs }) => time(Number(wallMs)) },
+      { label: "Worker", cell: ({ node }) => ownerLink(node) },
+      { label: "Token", numeric: true, cell: ({ epoch }) => epoch },
+      { label: "Ended because", wide: true, cell: ({ detail, reason }) => capitalize(parseStored(detail).summary || reason) },
+    ],
+  });
+}
+
+/**
+ * @param {Params} params
+ * @returns {View}
+ */
+export function shardPage({ group = "", name = "" }) {
+  const result = query("Groups/ListShards", { group, shard: name });
+  const shard = result.data?.shards.find((candidate) => candidate.name === name);
+  const about = shard && { dispatcher: shard.dispatcher };
+  const current = about && query("Dispatchers/GetDispatcher", about).data?.dispatcher;
+  const header = pageHeader({
+    context: groupLink(group),
+    title: ["Shard ", h("bdi", {}, name)],
+    status: shard && badge(...shardState(shard)),
+    actions: current && [dispatcherActions(current), buttonLink(href("map", { changefeed: group, ...about }), "Show on map")],
+  });
+  const content = loaded(result, () => {
+    if (!shard || !about) return note("The group has no such shard.");
+    return [
+      shard.reason && section("Problem", h("ul", { class: "cards" }, h("li", {}, failure(shard)))),
+      !shard.reason && concernsAbout((concern) => concern.group === group && concern.shard === name),
+      halves(
+        section("State", state(shard, current)),
+        section("Placement", loaded(query("Explain/ExplainDispatcher", about, 2), placement)),
+      ),
+      section("Former owners", loaded(query("Dispatchers/GetHistory", about), formerOwners), "newest first"),
+    ];
+  });
+  return { title: `Shard ${name}`, body: [header, content] };
+}
