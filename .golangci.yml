@@ -45,7 +45,7 @@ linters:
       tb: {first: true, name: false, begin: false}
       fuzz: {first: true, name: true, begin: false}
       benchmark: {first: true, name: true, begin: false}
-    # Import rules, which enforce the layers of docs/design.md. The lists work around three depguard pitfalls:
+    # Import rules, which enforce the layers of docs/internals/design.md. The lists work around three depguard pitfalls:
     #   - `dir/**/*.go` does not match files directly in dir, so a rule for a directory tree needs both patterns.
     #     A pattern that matches nothing silently disables its rule.
     #   - An entry is a prefix of the import path unless it ends in `$`: a bare `math` would let math/rand in.

@@ -59,7 +59,7 @@ test-full: build ## run the quick tier with the race detector, then real process
 	ARGS='$(subst ','\'',$(ARGS))' .ci/test $(or $(ONLY),full) $(PKGS)
 
 .PHONY: lint
-lint: ## lint the Go and protobuf files (ONLY=all: also generated code, import rules, scripts, the console and Python)
+lint: ## lint the Go and protobuf files (ONLY=all: also generated code, import rules, scripts, the console, Python and the site)
 	PKGS='$(PKGS)' .ci/lint $(or $(ONLY),go)
 
 .PHONY: fmt
@@ -69,12 +69,20 @@ fmt: ## run gofumpt, goimports and buf format
 
 # Generate into a scratch directory first, so that a failure keeps the old code and obsolete files are removed.
 .PHONY: generate
-generate: ## generate Go code and the OpenAPI document from the protobuf files, and docs/errors.md
+generate: ## generate Go code and the OpenAPI document from the protobuf files, and the reference pages from the code
 	rm -rf tmp/_generated
 	$(TOOL) buf generate --output tmp/_generated
 	rm -f api/weirv1/*.pb.go
 	cp -R tmp/_generated/api .
 	go run ./internal/errorcodes/generate
+	go test ./api/server ./cmd/weir/internal/cli ./cmd/weir/internal/serve -run '^TestReferenceOf' -update
+
+.PHONY: docs
+docs: ## build the manual as a site in tmp/site (needs MkDocs Material; ONLY=serve: serve it on loopback)
+	$(call part,site)
+
+docs.site = mkdocs build --strict --config-file docs/site/mkdocs.yml
+docs.serve = mkdocs serve --config-file docs/site/mkdocs.yml
 
 .PHONY: databases
 databases: ## install the databases that `make test-full` starts (Debian or Ubuntu, as root)
@@ -134,8 +142,8 @@ fuzz: ## fuzz every fuzz target for FUZZTIME=30s (ONLY=DIRECTORY:TARGET)
 
 ##@ Benchmarks and packages
 
-bench.speed = cd bench && go run ./speed -weir ../bin/weir -etcd "$$(go tool -n server)" -docs ../docs
-bench.rows = cd bench && go run ./rows -weir ../bin/weir -docs ../docs
+bench.speed = cd bench && go run ./speed -weir ../bin/weir -etcd "$$(go tool -n server)" -docs ../docs/internals
+bench.rows = cd bench && go run ./rows -weir ../bin/weir -docs ../docs/internals
 bench.availability = cd bench && go run ./availability -weir ../bin/weir
 bench.election = cd bench && go run ./election
 bench.apply = cd bench && go run ./apply
@@ -148,7 +156,7 @@ bench.scheduler = mkdir -p tmp/scheduler-0.2.0 && \
 NODE_MODULES = npm ci --prefix cmd/weir/internal/console
 
 .PHONY: bench
-bench: build ## run a benchmark of docs/performance.md (ONLY=speed, rows, availability, election, apply, console, triggers or scheduler)
+bench: build ## run a benchmark of docs/internals/performance.md (ONLY=speed, rows, availability, election, apply, console, triggers or scheduler)
 	$(call part) $(ARGS)
 
 .PHONY: packages

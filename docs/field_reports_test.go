@@ -23,7 +23,7 @@ func TestFieldReportsMatchTheirTests(t *testing.T) {
 	slices.Sort(tested)
 
 	const id = `\n- (B\d\d)`
-	sections := strings.Split(readFiles(t, ".md")["docs/field-reports.md"], "\n## ")
+	sections := strings.Split(readFiles(t, ".md")["docs/internals/field-reports.md"], "\n## ")
 	require.Len(t, sections, 4)
 	stateMachine, cluster, other := captures(id, sections[1]), captures(id, sections[2]), sections[3]
 	assert.GreaterOrEqual(t, len(stateMachine), 29)
@@ -35,7 +35,7 @@ func TestFieldReportsMatchTheirTests(t *testing.T) {
 		assert.Regexp(t, "`Test|not tested", report)
 		for _, name := range captures("`(Test\\w+)`", report) {
 			if !slices.Contains(tests, name) {
-				t.Errorf("docs/field-reports.md names %s, which does not exist", name)
+				t.Errorf("docs/internals/field-reports.md names %s, which does not exist", name)
 			}
 		}
 	}

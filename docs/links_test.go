@@ -81,7 +81,7 @@ func TestLinksAndAnchorsResolve(t *testing.T) {
 func TestSourcePathsInPagesExist(t *testing.T) {
 	for name, page := range readFiles(t, ".md") {
 		for _, file := range captures("`((?:api|bench|cmd|dispatcher|fence|fsm|internal|raftnode)/[a-z0-9_/.]*[a-z0-9])`", page) {
-			if path.Dir(name) == "docs" || path.Dir(name) == "." {
+			if strings.HasPrefix(name, "docs/") || path.Dir(name) == "." {
 				assertExists(t, name, file)
 			}
 		}
@@ -89,9 +89,10 @@ func TestSourcePathsInPagesExist(t *testing.T) {
 }
 
 func TestPagesNamedInSourceExist(t *testing.T) {
-	for name, source := range readFiles(t, ".go", ".proto", ".service", "Makefile") {
-		for _, page := range captures(`(docs/[a-z-]+\.md(?:#[a-z-]+)?)`, source) {
+	for name, source := range readFiles(t, ".go", ".proto", ".service", ".yaml", ".js", "Makefile") {
+		for _, page := range captures(`(docs/[a-z0-9/-]+\.md(?:#[a-z0-9-]+)?)`, source) {
 			assertExists(t, name, page)
+			assert.False(t, forwards(strings.Split(page, "#")[0]), "%s refers to %s, which only forwards", name, page)
 		}
 	}
 }
@@ -103,12 +104,26 @@ func TestMakeTargetsInPagesExist(t *testing.T) {
 	}
 }
 
-func TestReadmeListsEveryPage(t *testing.T) {
+// forwards reports whether a page exists only for the links that a release prints.
+func forwards(page string) bool { return path.Dir(page) == "docs" && page != "docs/README.md" }
+
+// The index also gives the site its navigation.
+func TestTheIndexListsEveryPage(t *testing.T) {
 	pages := readFiles(t, ".md")
-	listed := captures(`\]\((docs/[^)]+)\)`, pages["README.md"])
+	listed := captures(`\]\(([^)]+)\)`, pages["docs/README.md"])
 	for name := range pages {
-		if path.Dir(name) == "docs" {
-			assert.Contains(t, listed, name)
+		if page, inManual := strings.CutPrefix(name, "docs/"); inManual && strings.Contains(page, "/") {
+			assert.Contains(t, listed, page)
 		}
+	}
+}
+
+// Released binaries, alerts and configuration files print these links. TestLinksAndAnchorsResolve checks where they lead on to.
+func TestTheLinksOfReleasesAreForwarded(t *testing.T) {
+	pages := readFiles(t, ".md", "released_links.txt")
+	for link := range strings.FieldsSeq(pages["docs/testdata/released_links.txt"]) {
+		assertExists(t, "a release", link)
+		page, _, _ := strings.Cut(link, "#")
+		assert.Regexp(t, `^(#+ .+\n\n\[Moved\]\(\w+/.+\)\.\n\n?)+$`, pages[page])
 	}
 }

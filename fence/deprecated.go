@@ -76,8 +76,10 @@ type Guard struct {
 // Deprecated: See [Guard].
 func NewGuard(cfg GuardConfig) (*Guard, error) {
 	if cfg.SharePercent < 0 || cfg.SharePercent > 100 {
-		return nil, &SettingError{CodeShareOutOfRange, "SharePercent", "the share of nodes that may expire together is a percentage",
-			"set it from 0 to 100"}
+		return nil, &SettingError{
+			CodeShareOutOfRange, "SharePercent", "the share of nodes that may expire together is a percentage",
+			"set it from 0 to 100",
+		}
 	}
 	return &Guard{share: cfg.SharePercent, admitted: make(map[uint64]uint64)}, nil
 }

@@ -90,13 +90,17 @@ func NewGate(cfg GateConfig) (*Gate, error) {
 		return nil, err
 	}
 	if cfg.Clock == nil || cfg.Timers == nil {
-		return nil, &SettingError{CodeNoClock, "Clock", "a gate needs a clock and timers",
-			"pass both"}
+		return nil, &SettingError{
+			CodeNoClock, "Clock", "a gate needs a clock and timers",
+			"pass both",
+		}
 	}
 	if class := clock.ClassOf(cfg.Clock); class.Drift() > cfg.Lease.Class.Drift() {
-		return nil, &SettingError{CodeUnknownClass, "Class", fmt.Sprintf("the clock (%s) drifts more than the class recorded at registration (%s) allows; register with %s",
-			class.String(), cfg.Lease.Class.String(), class.String()),
-			""}
+		return nil, &SettingError{
+			CodeUnknownClass, "Class", fmt.Sprintf("the clock (%s) drifts more than the class recorded at registration (%s) allows; register with %s",
+				class.String(), cfg.Lease.Class.String(), class.String()),
+			"",
+		}
 	}
 	return &Gate{
 		lease: lease, clock: cfg.Clock, timers: cfg.Timers, onEdge: cfg.OnEdge,

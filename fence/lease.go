@@ -34,8 +34,10 @@ type LeaseConfig struct {
 func (c LeaseConfig) validate() error {
 	switch {
 	case c.Incarnation == 0:
-		return &SettingError{CodeNoIncarnation, "Incarnation", "incarnation 0 is invalid; register the node first",
-			""}
+		return &SettingError{
+			CodeNoIncarnation, "Incarnation", "incarnation 0 is invalid; register the node first",
+			"",
+		}
 	case c.Lease <= 0:
 		return &SettingError{
 			CodeLeaseTooShort, "Lease",
@@ -49,11 +51,15 @@ func (c LeaseConfig) validate() error {
 			"set a shorter one and register again",
 		}
 	case !c.Class.Valid():
-		return &SettingError{CodeUnknownClass, "Class", fmt.Sprintf("clock class %v is unknown", c.Class),
-			"use boot+raw or monotonic"}
+		return &SettingError{
+			CodeUnknownClass, "Class", fmt.Sprintf("clock class %v is unknown", c.Class),
+			"use boot+raw or monotonic",
+		}
 	case c.Jitter < 0:
-		return &SettingError{CodeNegativeAllowance, "Jitter", fmt.Sprintf("jitter is %v", c.Jitter),
-			"set it to zero or more"}
+		return &SettingError{
+			CodeNegativeAllowance, "Jitter", fmt.Sprintf("jitter is %v", c.Jitter),
+			"set it to zero or more",
+		}
 	}
 	return nil
 }

@@ -109,14 +109,20 @@ func (h HeartbeatResult) String() string {
 func NewTracker(cfg TrackerConfig) (*Tracker, error) {
 	switch {
 	case cfg.Term == 0:
-		return nil, &SettingError{CodeNoTerm, "Term", "term 0 has no leader",
-			"create the tracker after the leader term has begun"}
+		return nil, &SettingError{
+			CodeNoTerm, "Term", "term 0 has no leader",
+			"create the tracker after the leader term has begun",
+		}
 	case cfg.Appends == nil:
-		return nil, &SettingError{CodeNoAppends, "Appends", "a tracker needs the process's record of append times",
-			"pass it"}
+		return nil, &SettingError{
+			CodeNoAppends, "Appends", "a tracker needs the process's record of append times",
+			"pass it",
+		}
 	case !cfg.Class.Valid():
-		return nil, &SettingError{CodeUnknownClass, "Class", fmt.Sprintf("clock class %s is unknown", cfg.Class.String()),
-			"use boot+raw or monotonic"}
+		return nil, &SettingError{
+			CodeUnknownClass, "Class", fmt.Sprintf("clock class %s is unknown", cfg.Class.String()),
+			"use boot+raw or monotonic",
+		}
 	}
 	return &Tracker{cfg: cfg, contacts: make(map[uint64]*contact)}, nil
 }

@@ -10,7 +10,7 @@
 //
 // # Terms
 //
-// docs/design.md has the glossary. These terms occur mainly in the code:
+// docs/internals/design.md has the glossary. These terms occur mainly in the code:
 //
 //   - State-machine time, also called log time, is the sum of the elapsed times that [Tick] commands carry. It does not advance
 //     while there is no leader. Fields that end in MS hold milliseconds, and most fields that end in At hold a log index.

@@ -13,7 +13,7 @@
 //     was paused between its check and its write. Package shardsql does this for PostgreSQL, MySQL and SQLite.
 //
 // A [Router] finds the owner of a key, and [DefaultProcess] serves metrics and probes. Package shardstest has an in-process cluster
-// for tests. docs/groups.md is the guide.
+// for tests. docs/shards/workers.md is the guide.
 //
 // The package links neither Raft nor a database driver.
 package shards

@@ -76,7 +76,7 @@ func registeredMethods(t *testing.T, cc *grpc.ClientConn) (methods []protoreflec
 	return methods
 }
 
-// mayCall states the rules of docs/security.md independently of the server's table.
+// mayCall states the rules of docs/operate/security.md independently of the server's table.
 func mayCall(role string, m protoreflect.MethodDescriptor, ownName bool) bool {
 	switch service, name := m.Parent().Name(), m.Name(); {
 	case strings.HasPrefix(string(m.FullName()), "grpc."), name == "GetStatus", name == "ListMembers":

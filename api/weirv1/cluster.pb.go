@@ -992,53 +992,58 @@ func (x *AnnounceServerResponse) GetHeader() *ResponseHeader {
 
 // Policy holds the replicated limits.
 type Policy struct {
-	state                protoimpl.MessageState `protogen:"open.v1"`
-	MaxDispatchers       uint64                 `protobuf:"varint,1,opt,name=max_dispatchers,json=maxDispatchers,proto3" json:"max_dispatchers,omitempty"`
-	MaxPlacementsPerNode uint32                 `protobuf:"varint,2,opt,name=max_placements_per_node,json=maxPlacementsPerNode,proto3" json:"max_placements_per_node,omitempty"`
-	// Maximum number of concurrent operators.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Maximum number of shards and dispatchers. Further requests get LIMIT_REACHED, but tables that a source creates or renames are
+	// still replicated.
+	MaxDispatchers uint64 `protobuf:"varint,1,opt,name=max_dispatchers,json=maxDispatchers,proto3" json:"max_dispatchers,omitempty"`
+	// Maximum number of shards or dispatchers on one node. Further requests get LIMIT_REACHED.
+	MaxPlacementsPerNode uint32 `protobuf:"varint,2,opt,name=max_placements_per_node,json=maxPlacementsPerNode,proto3" json:"max_placements_per_node,omitempty"`
+	// Maximum number of concurrent operators. Further requests get LIMIT_REACHED, except removals and pauses.
 	MaxOperators uint32 `protobuf:"varint,3,opt,name=max_operators,json=maxOperators,proto3" json:"max_operators,omitempty"`
-	// Maximum number of node names on record.
+	// Maximum number of workers and agents on record. A new name evicts the oldest ended one without a drain, or is rejected.
 	MaxNodes uint32 `protobuf:"varint,4,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"`
-	// Size and retention time of the response cache that deduplicates requests.
-	KeepRequests   uint32 `protobuf:"varint,5,opt,name=keep_requests,json=keepRequests,proto3" json:"keep_requests,omitempty"`
+	// Number of responses in the cache that deduplicates requests.
+	KeepRequests uint32 `protobuf:"varint,5,opt,name=keep_requests,json=keepRequests,proto3" json:"keep_requests,omitempty"`
+	// How long that cache keeps a response.
 	KeepRequestsMs uint64 `protobuf:"varint,6,opt,name=keep_requests_ms,json=keepRequestsMs,proto3" json:"keep_requests_ms,omitempty"`
 	// Number of finished operators to retain.
 	KeepOperators uint32 `protobuf:"varint,7,opt,name=keep_operators,json=keepOperators,proto3" json:"keep_operators,omitempty"`
-	// Number of ended placements to retain, in total and per dispatcher.
-	KeepHistory     uint32 `protobuf:"varint,8,opt,name=keep_history,json=keepHistory,proto3" json:"keep_history,omitempty"`
+	// Number of former owners to retain in total.
+	KeepHistory uint32 `protobuf:"varint,8,opt,name=keep_history,json=keepHistory,proto3" json:"keep_history,omitempty"`
+	// Number of former owners to retain for each shard or dispatcher.
 	KeepHistoryEach uint32 `protobuf:"varint,9,opt,name=keep_history_each,json=keepHistoryEach,proto3" json:"keep_history_each,omitempty"`
-	// A placement that runs for this long resets its dispatcher's failure count.
+	// A shard or dispatcher that has run for this long resets its count of failures, however the run ends.
 	HealthyMs uint64 `protobuf:"varint,10,opt,name=healthy_ms,json=healthyMs,proto3" json:"healthy_ms,omitempty"`
-	// Number of ended barriers to retain.
+	// Number of ended barriers to retain. Only those at or below their watermark are evicted.
 	KeepBarriers uint32 `protobuf:"varint,11,opt,name=keep_barriers,json=keepBarriers,proto3" json:"keep_barriers,omitempty"`
-	// How long an operator or a barrier may take before it counts as stuck.
+	// How long an operator may take before it counts as stuck.
 	OperatorDeadlineMs uint64 `protobuf:"varint,12,opt,name=operator_deadline_ms,json=operatorDeadlineMs,proto3" json:"operator_deadline_ms,omitempty"`
-	BarrierDeadlineMs  uint64 `protobuf:"varint,13,opt,name=barrier_deadline_ms,json=barrierDeadlineMs,proto3" json:"barrier_deadline_ms,omitempty"`
+	// How long a barrier may take before it counts as stuck.
+	BarrierDeadlineMs uint64 `protobuf:"varint,13,opt,name=barrier_deadline_ms,json=barrierDeadlineMs,proto3" json:"barrier_deadline_ms,omitempty"`
 	// Cancel stuck operators.
 	CancelStuck bool `protobuf:"varint,14,opt,name=cancel_stuck,json=cancelStuck,proto3" json:"cancel_stuck,omitempty"`
 	// If an operator or barrier is still stuck after another fence_stuck_ms, fence the node that it is waiting for.
-	FenceStuck   bool   `protobuf:"varint,15,opt,name=fence_stuck,json=fenceStuck,proto3" json:"fence_stuck,omitempty"`
+	FenceStuck bool `protobuf:"varint,15,opt,name=fence_stuck,json=fenceStuck,proto3" json:"fence_stuck,omitempty"`
+	// The delay of fence_stuck.
 	FenceStuckMs uint64 `protobuf:"varint,16,opt,name=fence_stuck_ms,json=fenceStuckMs,proto3" json:"fence_stuck_ms,omitempty"`
-	// Number of consecutive failures of one dispatcher after which its changefeed fails; 0 means no limit.
+	// Number of consecutive failures of one dispatcher after which its changefeed fails; 0 means no limit. A group never fails.
 	FailAfter uint32 `protobuf:"varint,17,opt,name=fail_after,json=failAfter,proto3" json:"fail_after,omitempty"`
 	// Maximum number of concurrent moves per drain.
 	DrainAtOnce uint32 `protobuf:"varint,18,opt,name=drain_at_once,json=drainAtOnce,proto3" json:"drain_at_once,omitempty"`
-	// Split a span whose average rate reaches this value; 0 disables. This field and the next two need feature level 3.
-	// A server that supports them always sets them in responses.
+	// Split a span whose average rate reaches this value; 0 disables.
 	SplitRowsPerSecond *uint32 `protobuf:"varint,19,opt,name=split_rows_per_second,json=splitRowsPerSecond,proto3,oneof" json:"split_rows_per_second,omitempty"`
 	// Merge adjacent spans whose combined average rate is at most this value; 0 disables. If splitting is enabled, it must
 	// not exceed a quarter of split_rows_per_second.
 	MergeRowsPerSecond *uint32 `protobuf:"varint,20,opt,name=merge_rows_per_second,json=mergeRowsPerSecond,proto3,oneof" json:"merge_rows_per_second,omitempty"`
 	// The period over which those rates are averaged: at least 10000, or 0 for 60000.
 	LoadWindowMs *uint32 `protobuf:"varint,21,opt,name=load_window_ms,json=loadWindowMs,proto3,oneof" json:"load_window_ms,omitempty"`
-	// Make no moves that only improve the balance. This field and the next three need feature level 4. A server that supports
-	// them always sets them in responses, and a request that replaces all limits keeps those that it does not set.
+	// Make no moves that only improve the balance or the packing. Failovers, drains, pins and placement rules still apply.
 	BalanceOff *bool `protobuf:"varint,22,opt,name=balance_off,json=balanceOff,proto3,oneof" json:"balance_off,omitempty"`
 	// Spread every changefeed over all nodes, although each of its nodes costs the source a replication slot.
 	SpreadChangefeeds *bool `protobuf:"varint,23,opt,name=spread_changefeeds,json=spreadChangefeeds,proto3,oneof" json:"spread_changefeeds,omitempty"`
-	// Maximum number of balancing moves per minute, or 0 for 600.
+	// Maximum number of moves per minute for balance and packing, or 0 for 600.
 	MovesPerMinute *uint32 `protobuf:"varint,24,opt,name=moves_per_minute,json=movesPerMinute,proto3,oneof" json:"moves_per_minute,omitempty"`
-	// The load up to which a changefeed stays on one node, or 0 for 5000.
+	// The load up to which a changefeed stays on one agent of weight 100, or 0 for 5000.
 	PackRowsPerSecond *uint32 `protobuf:"varint,25,opt,name=pack_rows_per_second,json=packRowsPerSecond,proto3,oneof" json:"pack_rows_per_second,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache

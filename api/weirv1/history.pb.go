@@ -687,7 +687,7 @@ type PullHistoryResponse struct {
 	// Random id of the server's process, and the number that this process has given to the last record.
 	Process  string `protobuf:"bytes,2,opt,name=process,proto3" json:"process,omitempty"`
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// In the format of the history files; see docs/formats.md.
+	// In the format of the history files; see docs/reference/formats.md.
 	Records []byte `protobuf:"bytes,4,opt,name=records,proto3" json:"records,omitempty"`
 	// More records follow.
 	More          bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`

@@ -912,7 +912,7 @@ type Hello struct {
 	SinkSchemes   []string `protobuf:"bytes,6,rep,name=sink_schemes,json=sinkSchemes,proto3" json:"sink_schemes,omitempty"`
 	// The version of the node's program or library, for display. Nodes of releases up to 0.3.0 send none.
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	// What the node can do beyond the first version of this protocol; see docs/protocol.md. Unknown names are only displayed.
+	// What the node can do beyond the first version of this protocol; see docs/reference/protocol.md. Unknown names are only displayed.
 	Capabilities  []string `protobuf:"bytes,8,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -29,7 +29,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeSession is the lease and order protocol between worker nodes and the leader. See docs/protocol.md.
+// NodeSession is the lease and order protocol between worker nodes and the leader. See docs/reference/protocol.md.
 type NodeSessionClient interface {
 	// Register starts an incarnation of a node.
 	Register(ctx context.Context, in *RegisterRequest, opts ...grpc.CallOption) (*RegisterResponse, error)
@@ -98,7 +98,7 @@ type NodeSession_SessionClient = grpc.BidiStreamingClient[SessionRequest, Sessio
 // All implementations must embed UnimplementedNodeSessionServer
 // for forward compatibility.
 //
-// NodeSession is the lease and order protocol between worker nodes and the leader. See docs/protocol.md.
+// NodeSession is the lease and order protocol between worker nodes and the leader. See docs/reference/protocol.md.
 type NodeSessionServer interface {
 	// Register starts an incarnation of a node.
 	Register(context.Context, *RegisterRequest) (*RegisterResponse, error)

@@ -195,7 +195,7 @@ func callgrindTotal(raw []byte) (float64, error) {
 	return 0, errors.New("callgrind's output holds no totals")
 }
 
-// format renders the results as in docs/performance.md.
+// format renders the results as in docs/internals/performance.md.
 func format(o options, rows []row) string {
 	var cells, lines strings.Builder
 	fmt.Fprintf(&cells, "dispatchers\tinstructions\tns\tspread\tallocations\tbytes\theap, built\theap, restored\tpast, MB\t\n")

@@ -1,5 +1,5 @@
 // Availability measures how well shard groups keep working when workers and applications misbehave. It runs real servers, workers
-// and a database. docs/performance.md describes the method.
+// and a database. docs/internals/performance.md describes the method.
 package main
 
 import (

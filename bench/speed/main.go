@@ -1,4 +1,4 @@
-// Speed compares Weir's control plane with etcd on the same work. docs/performance.md describes the method.
+// Speed compares Weir's control plane with etcd on the same work. docs/internals/performance.md describes the method.
 package main
 
 import (
@@ -80,7 +80,7 @@ func run(ctx context.Context) error {
 	weirFlags := flag.String("weir-flags", "", "further flags for weir server")
 	only := flag.String("only", strings.Join(names, ","), "the workloads to run")
 	flag.IntVar(&b.rounds, "rounds", 5, "the number of rounds")
-	docs := flag.String("docs", "", "write the results to this docs directory")
+	docs := flag.String("docs", "", "update performance.md in this directory")
 	stalls := flag.Duration("stalls", 0, "instead of measuring, check for this long that short leases survive a stalling disk (as root)")
 	flag.Parse()
 	if b.weir == "" {

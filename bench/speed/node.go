@@ -39,7 +39,7 @@ type placement struct {
 	counted, stopped bool
 }
 
-// hash is the set hash of docs/protocol.md.
+// hash is the set hash of docs/reference/protocol.md.
 func (p pair) hash() uint64 {
 	fold := func(a, b uint64) uint64 {
 		hi, lo := bits.Mul64(a, b)

@@ -96,14 +96,14 @@ func TestHTTPLimitsUnderAMemoryCap(t *testing.T) {
 const selectCertificate = `{"profile": {"content_settings": {"exceptions": {"auto_select_certificate":
 	{"*,*": {"setting": {"filters": [{}]}}}}}}}`
 
-// The commands are those of docs/security.md, in a new home directory.
+// The commands are those of docs/operate/certificates.md, in a new home directory.
 func TestChromiumAuthenticatesWithTLS(t *testing.T) {
 	needPrograms(t, "bash", "chromium", "certutil", "pk12util")
 	home := t.TempDir()
 	run := func(script string, env ...string) string {
 		return runBash(t, home, `weir() { "$WEIR" "$@"; }; `+script, append(env, "HOME="+home, "WEIR="+process.Weir(t))...)
 	}
-	examples := doctest.Read(t, "../../docs/security.md")
+	examples := doctest.Read(t, "../../docs/operate/certificates.md")
 	issued := run("weir tls ca\n" + substitute(t, examples[0].Commands, "192.0.2.1", "127.0.0.1"))
 	run(examples[1].Commands, "PASSWORD="+regexp.MustCompile(`password (\S+)`).FindStringSubmatch(issued)[1])
 	s1 := identity.Identity{Name: "s1", Role: identity.Server}

@@ -50,7 +50,7 @@ func startHTTPServer(t *testing.T, files identity.Files, flags ...string) (addre
 	return regexp.MustCompile(`HTTP API: address=https?://([^/]+)/`).FindStringSubmatch(server.Output())[1], server
 }
 
-// Each example of docs/http.md must print the block that follows it.
+// Each example of docs/reference/http.md must print the block that follows it.
 func TestCurlExamples(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "bash", "curl")
@@ -62,7 +62,7 @@ func TestCurlExamples(t *testing.T) {
 	require.NotNil(t, console)
 	require.Contains(t, runBash(t, "", "curl -sSf "+console[1]), "<title>")
 
-	examples := doctest.Read(t, "../../docs/http.md")
+	examples := doctest.Read(t, "../../docs/reference/http.md")
 	script := substitute(t, examples.Script(), "http://127.0.0.1:7441", console[1])
 	script = substitute(t, script, "192.0.2.1:7441", secure)
 	printed := runBash(t, t.TempDir(), script, "WEIR_TLS_CA="+operator.CA, "WEIR_TLS_CERT="+operator.Cert, "WEIR_TLS_KEY="+operator.Key)

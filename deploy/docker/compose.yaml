@@ -1,4 +1,4 @@
-# A demonstration: three servers and two agents replicate one PostgreSQL server to another. See docs/install.md.
+# A demonstration: three servers and two agents replicate one PostgreSQL server to another. See docs/operate/install.md.
 #
 # Containers do not share loopback, so Weir requires TLS. Every Weir container can read every key but the CA's, and the
 # databases trust their network: do not use this file in production.

@@ -8,7 +8,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirtargetdown
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirtargetdown
 
       - alert: WeirNoLeader
         expr: max by (job) (weir_server_in_contact) == 0
@@ -16,7 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No server of {{ $labels.job }} has a leader, so all shards and changefeeds have stopped."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirnoleader
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirnoleader
 
       - alert: WeirServerOutOfContact
         expr: weir_server_in_contact == 0 and on (job) weir_server_leading == 1
@@ -24,14 +24,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Server {{ $labels.instance }} cannot reach the leader."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirserveroutofcontact
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirserveroutofcontact
 
       - alert: WeirFrequentElections
         expr: sum by (job) (increase(weir_leader_terms_total[15m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has changed leaders more than five times in 15 minutes."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirfrequentelections
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirfrequentelections
 
       - alert: WeirFollowerLagging
         expr: weir_leader_follower_lagging == 1
@@ -39,14 +39,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Server {{ $labels.server }} is behind the leader's log."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirfollowerlagging
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirfollowerlagging
 
       - alert: WeirStateDiffers
         expr: max by (job, server) (weir_server_state_differs) == 1
         labels: {severity: critical}
         annotations:
           summary: "The state of server {{ $labels.server }} differs from that of another server."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirstatediffers
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirstatediffers
 
       # A repair at startup precedes the first scrape, so the counter's value is used instead of its increase.
       - alert: WeirDataRepaired
@@ -54,14 +54,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Server {{ $labels.instance }} has found damaged data, and replaced it."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirdatarepaired
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirdatarepaired
 
       - alert: WeirDiskFull
         expr: weir_server_disk_full == 1
         labels: {severity: critical}
         annotations:
           summary: "Server {{ $labels.instance }} cannot write, and does not count for the quorum."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirdiskfull
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirdiskfull
 
       - alert: WeirDiskLow
         expr: weir_server_disk_free_bytes < 2 * weir_server_disk_required_bytes
@@ -69,7 +69,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Server {{ $labels.instance }} has less than twice the free space that it needs."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirdisklow
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirdisklow
 
       - alert: WeirDiskSlow
         expr: histogram_quantile(0.99, rate(weir_server_disk_write_seconds_bucket[5m])) > 0.1
@@ -77,21 +77,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Over 1 % of the synced writes of {{ $labels.instance }} take more than 0.1 s."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirdiskslow
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirdiskslow
 
       - alert: WeirSnapshotsFailing
         expr: increase(weir_server_snapshot_failures_total[15m]) > 1.5
         labels: {severity: warning}
         annotations:
           summary: "Server {{ $labels.instance }} repeatedly fails to store a snapshot."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirsnapshotsfailing
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirsnapshotsfailing
 
       - alert: WeirSnapshotStuck
         expr: weir_server_snapshot_running_seconds > 600
         labels: {severity: warning}
         annotations:
           summary: "Server {{ $labels.instance }} has been writing a snapshot for over 10 minutes."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirsnapshotstuck
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirsnapshotstuck
 
   - name: weir-changefeeds
     rules:
@@ -104,7 +104,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Changefeed {{ $labels.changefeed }} has stopped with {{ $labels.reason }}."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirchangefeedstopped
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirchangefeedstopped
 
       - alert: WeirChangefeedRetrying
         expr: max by (job, changefeed) (weir_changefeed_health{health="retrying"}) == 1
@@ -112,7 +112,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Changefeed {{ $labels.changefeed }} is stalled and retrying."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirchangefeedretrying
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirchangefeedretrying
 
       - alert: WeirChangefeedSkipsTables
         expr: max by (job, changefeed) (weir_changefeed_skipped_tables) > 0
@@ -120,7 +120,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Changefeed {{ $labels.changefeed }} does not replicate some of its tables."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirchangefeedskipstables
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirchangefeedskipstables
 
       - alert: WeirNodeCannotWork
         expr: max by (job, node) (weir_changefeed_suspect_nodes) > 0
@@ -128,14 +128,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} cannot run a changefeed that other nodes can."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirnodecannotwork
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirnodecannotwork
 
       - alert: WeirReplicaDiffers
         expr: max by (job, changefeed) (weir_changefeed_differing_tables) > 0
         labels: {severity: critical}
         annotations:
           summary: "The sink of changefeed {{ $labels.changefeed }} differs from its source."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirreplicadiffers
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirreplicadiffers
 
       - alert: WeirReplicaNotVerified
         expr: max by (job, changefeed) (weir_concerns{reason="VERIFICATION_INCOMPLETE"})
@@ -143,7 +143,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The scheduled verification of changefeed {{ $labels.changefeed }} is incomplete or a day overdue."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirreplicanotverified
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirreplicanotverified
 
       - alert: WeirChangefeedLagging
         expr: max by (job, changefeed) (weir_concerns{reason="CHANGEFEED_LAGGING"})
@@ -151,7 +151,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Changefeed {{ $labels.changefeed }} is further behind its source than its lag threshold allows."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirchangefeedlagging
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirchangefeedlagging
 
       - alert: WeirWatermarkStalled
         expr: |
@@ -162,7 +162,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The watermark of {{ $labels.changefeed }} does not advance, although its source has changes."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirwatermarkstalled
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirwatermarkstalled
 
   - name: weir-groups
     rules:
@@ -172,7 +172,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Group {{ $labels.group }} needs action, because of {{ $labels.reason }}."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirgroupneedsaction
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirgroupneedsaction
 
       - alert: WeirGroupDegraded
         expr: max by (job, group) (weir_group_concern{reason!="GROUP_PAUSED"}) == 0
@@ -180,7 +180,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} has had problems with shards or workers for 15 minutes."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirgroupdegraded
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirgroupdegraded
 
   - name: weir-sources
     rules:
@@ -190,7 +190,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The source of changefeed {{ $labels.changefeed }} has the problem {{ $labels.reason }}."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirsourceneedsaction
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirsourceneedsaction
 
       - alert: WeirSourceRetainsWAL
         expr: max by (job, changefeed, reason) (weir_changefeed_source_findings{reason=~"SLOT_AT_RISK|WAL_RETAINED"})
@@ -198,7 +198,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The replication slot of changefeed {{ $labels.changefeed }} retains too much WAL."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirsourceretainswal
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirsourceretainswal
 
       - alert: WeirSourceNotInspected
         expr: max by (job, changefeed) (weir_changefeed_source_findings{reason="SOURCE_NOT_INSPECTED"})
@@ -206,7 +206,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No agent can inspect the source of changefeed {{ $labels.changefeed }}."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirsourcenotinspected
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirsourcenotinspected
 
   - name: weir-nodes
     rules:
@@ -216,21 +216,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Agent {{ $labels.instance }} has no lease."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirnodecannotwrite
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirnodecannotwrite
 
       - alert: WeirNodesExpiring
         expr: sum by (job) (increase(weir_leader_expiries_total{outcome="applied"}[15m])) > 3.5
         labels: {severity: warning}
         annotations:
           summary: "Nodes of {{ $labels.job }} keep losing their leases."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirnodesexpiring
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirnodesexpiring
 
       - alert: WeirWritersMayOverlap
         expr: increase(weir_node_writes_late_total{sink="unfenced"}[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "A write by {{ $labels.instance }} to a sink without fencing tokens outlasted its lease."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirwritersmayoverlap
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirwritersmayoverlap
 
       - alert: WeirNodeClockFault
         expr: |
@@ -240,7 +240,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Agent {{ $labels.instance }} fenced itself with {{ $labels.reason }}."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirnodeclockfault
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirnodeclockfault
 
   - name: weir-concerns
     rules:
@@ -253,7 +253,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.server }}{{ $labels.node }}{{ $labels.group }}{{ $labels.changefeed }} has the problem {{ $labels.reason }}."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirneedsaction
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirneedsaction
 
   - name: weir-certificates
     rules:
@@ -262,14 +262,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }}, or its CA, expires within 30 days."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weircertificateexpiring
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weircertificateexpiring
 
       - alert: WeirPeerCertificateExpiring
         expr: min by (job, certificate) (weir_tls_peer_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: "Certificate {{ $labels.certificate }} is in use, and it or its CA expires within 30 days."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirpeercertificateexpiring
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirpeercertificateexpiring
 
       - alert: WeirCertificateReloadFailed
         expr: weir_tls_reload_failed == 1
@@ -277,4 +277,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot load its new certificate files, and would not start again."
-          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weircertificatereloadfailed
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weircertificatereloadfailed

@@ -99,7 +99,7 @@ tests:
           - exp_labels: {job: weir, changefeed: a, reason: SLOT_LOST, severity: critical}
             exp_annotations:
               summary: Changefeed a has stopped with SLOT_LOST.
-              runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirchangefeedstopped
+              runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirchangefeedstopped
 
   - name: routine events and values at the thresholds fire nothing
     interval: 1m

@@ -54,7 +54,7 @@ func explainRollback(report *fsm.PlacementReport, found fsm.Epoch, view *fsm.Vie
 	report.Detail = advice.Sayf("the %s has token %s, but the last that this cluster has issued is %s, so the servers' data "+
 		"directories went back in time, as after a return to disk snapshots", store, found, meta.LastEpoch).
 		Next("stop all servers, begin a new generation with weir server restore --from DIR, then resume the %s "+
-			"(runbook: The servers were rolled back)", work).String()
+			"(docs/operate/troubleshooting.md#the-servers-were-rolled-back)", work).String()
 }
 
 // hasLaterOrders reports whether a node has applied orders from a later state than this one. Either this leader has been

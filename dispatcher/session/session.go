@@ -1,6 +1,6 @@
 // Package session defines the messages between a node and the leader, as plain Go values. It is meant for users who implement
 // dispatcher.Dialer, for example to test a worker without a cluster. Package api/client has the implementation over gRPC, and
-// docs/protocol.md specifies the protocol. Most types have the names of their protobuf messages.
+// docs/reference/protocol.md specifies the protocol. Most types have the names of their protobuf messages.
 //
 // A node first sends a [Registration], and gets an incarnation. It then opens a session with a [Hello]. The session is one
 // bidirectional stream, which carries [FromNode] and [FromLeader] messages:

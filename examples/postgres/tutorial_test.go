@@ -28,11 +28,11 @@ func tutorialMasks() []doctest.Mask {
 	}
 }
 
-// TestTutorial runs the commands of docs/tutorial.md verbatim, in one shell, and compares their output with the page.
+// TestTutorial runs the commands of docs/replication/tutorial.md verbatim, in one shell, and compares their output with the page.
 func TestTutorial(t *testing.T) {
 	needPostgreSQL(t)
 	root := filepath.Join("..", "..")
-	examples := doctest.Read(t, filepath.Join(root, "docs", "tutorial.md"))
+	examples := doctest.Read(t, filepath.Join(root, "docs", "replication", "tutorial.md"))
 
 	// The shell exits at the first command that fails. The trap then stops the processes that the tutorial has started.
 	const cleanUp = `trap '[ ! -d "${WEIR_EXAMPLE:-}" ] || examples/postgres/stop' EXIT` + "\n"

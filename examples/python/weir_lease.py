@@ -1,4 +1,4 @@
-"""The worker's side of the lease: "Heartbeats and the lease" in docs/protocol.md."""
+"""The worker's side of the lease: "Heartbeats and the lease" in docs/reference/protocol.md."""
 
 import math
 import time

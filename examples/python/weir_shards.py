@@ -1,4 +1,4 @@
-"""The shards of one incarnation and their handlers: "Orders" in docs/protocol.md."""
+"""The shards of one incarnation and their handlers: "Orders" in docs/reference/protocol.md."""
 
 import logging
 import math

@@ -1,4 +1,4 @@
-"""A worker for a shard group, written from docs/protocol.md. `run` is the entry point.
+"""A worker for a shard group, written from docs/reference/protocol.md. `run` is the entry point.
 
 One loop owns the protocol's state. Each handler, and the reader of the session, has a thread of its own.
 """

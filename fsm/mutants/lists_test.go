@@ -30,7 +30,7 @@ func mutants() []mutant {
 
 const minMutants = 40
 
-// invariants lists the state machine's invariants by their numbers in docs/testing.md. Those about writes in real time are
+// invariants lists the state machine's invariants by their numbers in docs/internals/testing.md. Those about writes in real time are
 // checked on histories instead.
 func invariants() []string {
 	var all []string

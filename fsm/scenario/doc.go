@@ -1,5 +1,5 @@
 // Package scenario runs text scripts against the state machine, so that one file can serve as bug report, test and example.
-// docs/scenarios.md describes the format. Users run scripts with "weir scenario run"; the package is importable for compatibility
+// docs/reference/scenarios.md describes the format. Users run scripts with "weir scenario run"; the package is importable for compatibility
 // only.
 //
 // The package parses commands and prints verdicts, state changes and orders. All decisions come from package fsm. It uses no

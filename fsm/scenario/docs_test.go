@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
-const docs = "../../docs/scenarios.md"
+const docs = "../../docs/reference/scenarios.md"
 
 // fences splits a page at its scenario code fences. The parts with odd indexes are the examples.
 func fences(t *testing.T, text string) []string {

@@ -1,7 +1,7 @@
 // Package availability checks that every shard of a group had a working owner, and that Weir told the truth about it.
 //
 // Its input is what the workers and the test have recorded themselves. Weir's own reports are only compared with those records, and
-// never excuse a gap. The package is pure, so that simulations, fault tests and benchmarks share one definition. docs/testing.md
+// never excuse a gap. The package is pure, so that simulations, fault tests and benchmarks share one definition. docs/internals/testing.md
 // lists the bounds.
 package availability
 

@@ -14,14 +14,14 @@ var catalog = []section{
 		{"LEADER_UNREACHABLE", "A follower could not forward the request to the leader.", "Check the API ports between servers."},
 		{"NOT_READY NOT_BOOTSTRAPPED SHUTTING_DOWN", "The server is starting or stopping.", "Wait, or use another server."},
 		{"TRANSFERRING TRANSFER_IN_PROGRESS STALE_TERM", "Leadership is changing.", "Retry."},
-		{"OVERLOADED", "Too many requests are queued, or a certificate has reached the named [quota](security.md#quotas).", "Back off."},
+		{"OVERLOADED", "Too many requests are queued, or a certificate has reached the named [quota](operate/security.md#quotas).", "Back off."},
 		{"INDEX_NOT_REACHED DEADLINE", "The call timed out.", "Raise `--timeout`, and check the leader's disk and load."},
 	}},
 	{"Retries and waits", "", []entry{
 		{"OUTCOME_UNKNOWN", "The request may have been applied (exit code 5).", "Repeat the command with the printed `--request-id`."},
 		{
 			"REQUEST_TOO_OLD",
-			"The request predates the [deduplication window](api.md#request-ids).",
+			"The request predates the [deduplication window](reference/api.md#request-ids).",
 			"Check whether it took effect, then use a new id.",
 		},
 		{
@@ -41,7 +41,10 @@ var catalog = []section{
 	{"Rejected requests", "Commands exit with 3.", []entry{
 		{"OPERATOR_EXISTS", "Another operator for this dispatcher was admitted first.", "Wait for it, or cancel it."},
 		{"ALREADY_OWNED", "The dispatcher is already placed.", "Move it instead."},
-		{"NOT_OWNER EPOCH_MISMATCH", "The owner or epoch differs from `--from` or `--expect-epoch`.", "Check `weir dispatcher get`."},
+		{
+			"NOT_OWNER EPOCH_MISMATCH",
+			"The owner or its token differs from the one that the request expects.", "Check `weir group owner` or `weir dispatcher get`.",
+		},
 		{"SAME_NODE NODE_DRAINING", "The destination is the owner, or is draining.", "Choose another node."},
 		{"DISPATCHER_PINNED", "A pin allows the dispatcher only on one node.", "Run `weir dispatcher unpin`, or start that node."},
 		{"UNKNOWN_GROUP UNKNOWN_SHARD", "No group or shard has that name.", "List them with `weir group list` or `weir group shards`."},
@@ -64,11 +67,11 @@ var catalog = []section{
 		},
 		{"CHANGEFEED_EXISTS TABLE_EXISTS", "The name is in use, or still being removed.", "Use another name or sink, or wait."},
 		{"CHANGEFEED_PAUSED CHANGEFEED_NOT_PAUSED", "The command needs a running, or a paused, changefeed.", "Resume or pause it first."},
-		{"CHANGEFEED_FAILED", "An error stopped the changefeed.", "[Fix it and resume](runbook.md#a-changefeed-has-failed)."},
+		{"CHANGEFEED_FAILED", "An error stopped the changefeed.", "[Fix it and resume](replication/troubleshooting.md#a-changefeed-has-failed)."},
 		{"NODE_FENCED NODE_EXPIRED STALE_INCARNATION", "The incarnation is fenced or has ended.", "Use another node, or restart this one."},
 		{"NODE_LIVE", "A running node has this name.", "Stop it, or change `--node`."},
 		{"NODE_NOT_DRAINING NOT_DRAINED", "The drain has not started, or not finished.", "Check `weir node get`."},
-		{"START_TOO_OLD", "The changefeed has already passed the start position.", "Start later, or [rewind](runbook.md#rewind-a-changefeed)."},
+		{"START_TOO_OLD", "The changefeed has already passed the start position.", "Start later, or [rewind](replication/troubleshooting.md#rewind-a-changefeed)."},
 		{
 			"REWIND_ACROSS_DDL",
 			"The rewind may cross an irreversible schema change.",
@@ -82,11 +85,11 @@ var catalog = []section{
 		{"ITEM_REFUSED ITEMS_REFUSED", "Part of a batch was rejected.", "Correct it, or omit `--all-or-nothing`."},
 		{"STALE_PERMISSION NOT_UNDECIDED", "The barrier no longer needs this decision.", "Check `weir barrier get`."},
 		{"INDEX_TOO_OLD INDEX_NOT_YET HASH_NOT_KEPT", "The log index is outside the retained range.", "Choose one inside it."},
-		{"WATCH_EXPIRED", "The server no longer has the changes that a watch needs.", "List again, and [watch](api.md#watch) from there."},
-		{"LIMIT_REACHED", "A [limit](limits.md#policy) is reached.", "Free capacity, or raise the limit."},
-		{"FEATURE_LEVEL", "The request needs a higher [feature level](releases.md#feature-levels).", "[Upgrade](operations.md#upgrade)."},
+		{"WATCH_EXPIRED", "The server no longer has the changes that a watch needs.", "List again, and [watch](reference/api.md#watch) from there."},
+		{"LIMIT_REACHED", "A [limit](reference/policy.md) is reached.", "Free capacity, or raise the limit."},
+		{"FEATURE_LEVEL", "The request needs a higher [feature level](operate/releases.md#feature-levels).", "[Upgrade](operate/upgrade.md)."},
 		{"OLD_NODES_MAY_WRITE", "Leases from before a restore may still be valid.", "Wait a minute."},
-		{"SERVER_EXISTS", "The server id is taken by another data directory.", "[Replace the server](operations.md#replace-a-server)."},
+		{"SERVER_EXISTS", "The server id is taken by another data directory.", "[Replace the server](operate/membership.md#replace-a-server)."},
 		{"QUORUM_AT_RISK", "Too few remaining voters are caught up.", "Restart or remove the named servers first."},
 		{
 			"TRANSFER_FAILED",
@@ -96,66 +99,66 @@ var catalog = []section{
 		{
 			"DISK_SPACE_LOW",
 			"No reachable majority has disk space.",
-			"[Free space](operations.md#disk-space) and retry; the request id stays unused.",
+			"[Free space](operate/troubleshooting.md#disk-space) and retry; the request id stays unused.",
 		},
 	}},
 	{"Invalid input and failed checks", "", []entry{
 		{"MALFORMED", "The named field is invalid.", "Correct that value, and send the request again."},
-		{"COMMAND_TOO_LARGE TOO_LARGE", "The request exceeds one log entry, or the named [limit](api.md#limits).", "Send fewer tables or spans."},
+		{"COMMAND_TOO_LARGE TOO_LARGE", "The request exceeds one log entry, or the named [limit](reference/api.md#limits).", "Send fewer tables or spans."},
 		{"UNKNOWN_TABLE", "The changefeed or source lacks the table.", "Correct the name, or pass `--unseen` and create the table later."},
 		{"TABLE_NOT_PUBLISHED", "The table was not published at the start position.", "Omit `--start`, or use `--start now`."},
 		{"TOO_FEW_KEYS", "The table has too few keys to split.", "Lower `split=`, or use `at=`."},
-		{"INVALID_SOURCE INVALID_SINK", "The [URI](databases.md#uris) is invalid.", "Correct it."},
+		{"INVALID_SOURCE INVALID_SINK", "The [URI](replication/uris.md#uris) is invalid.", "Correct it."},
 		{
 			"UNSUPPORTED_SOURCE UNSUPPORTED_SINK",
 			"The node does not support the URI's scheme.",
 			"Correct the URI, or make all nodes advertise their schemes and resume.",
 		},
 		{"SCENARIO_DIFFERS", "A scenario's output is unexpected.", "Read the printed diff."},
-		{"CONFIG_INVALID", "A [setting](configuration.md) cannot be read.", "Correct the named line or variable."},
+		{"CONFIG_INVALID", "A [setting](operate/configuration.md) cannot be read.", "Correct the named line or variable."},
 		{"BACKUP_INVALID", "The file is damaged or not a backup.", "Use another copy."},
 		{
 			"BACKUP_OF_OTHER_CLUSTER",
 			"The file to replace is a backup of another cluster.",
-			"If the servers have lost their data, [restore it](operations.md#recover). Otherwise name another file.",
+			"If the servers have lost their data, [restore it](operate/backup.md#recover). Otherwise name another file.",
 		},
 		{"DATA_DIR_NOT_EMPTY", "A restore never overwrites data.", "Move the directory aside."},
-		{"SINK_IN_USE", "The changefeed to release exists, or may.", "See [release a sink](runbook.md#release-a-sink)."},
+		{"SINK_IN_USE", "The changefeed to release exists, or may.", "See [release a sink](replication/sink-problems.md#release-a-sink)."},
 		{"UNKNOWN_CLAIM", "The sink has no claim of that changefeed.", "Use an owner that the message lists."},
-		{"STATE_DIFFERS", "A server's state hash differs.", "See [the runbook](runbook.md#the-servers-states-differ)."},
+		{"STATE_DIFFERS", "A server's state hash differs.", "See [the steps](operate/troubleshooting.md#the-servers-states-differ)."},
 		{"INTERNAL", "The server failed unexpectedly.", "Read the server's log."},
 	}},
 	{"Certificates and permissions", "", []entry{
-		{"TLS_REQUIRED", "The address is not loopback, or the server uses TLS.", "Pass [certificates](security.md#certificates)."},
+		{"TLS_REQUIRED", "The address is not loopback, or the server uses TLS.", "Pass [certificates](operate/certificates.md)."},
 		{"TLS_NOT_ENABLED", "Only the client uses TLS.", "Enable it on the server, or unset `WEIR_TLS_*`."},
 		{"TLS_FILE_INVALID", "A file is missing, damaged, encrypted or mismatched.", "Fix the named file."},
 		{"TLS_FILE_EXISTS", "A file would be overwritten.", "Use `--force` for a certificate, or another `--out` for a CA."},
-		{"TLS_CERT_EXPIRED", "The certificate or its CA has expired.", "[Renew it](security.md#renewal)."},
+		{"TLS_CERT_EXPIRED", "The certificate or its CA has expired.", "[Renew it](operate/certificates.md#renewal)."},
 		{"TLS_CERT_NOT_YET_VALID", "Validity starts in the future.", "Correct this machine's or the issuer's clock."},
 		{"TLS_CERT_UNTRUSTED", "The CA is unknown, or an intermediate is missing.", "Use the cluster's bundle, or reissue the certificate."},
 		{
 			"TLS_CERT_WRONG_NAME TLS_CERT_WRONG_ROLE PERMISSION_DENIED",
-			"The certificate has the wrong [name or role](security.md#roles).",
+			"The certificate has the wrong [name or role](operate/security.md#roles).",
 			"Use the certificate that the message names.",
 		},
 		{"TLS_CERT_REJECTED", "The peer rejected a certificate that is valid here.", "Compare clocks and CA bundles."},
-		{"TLS_CERT_REVOKED", "The certificate's name is [revoked](security.md#revocation).", "Use another name, or run `weir tls unrevoke`."},
+		{"TLS_CERT_REVOKED", "The certificate's name is [revoked](operate/certificates.md#revocation).", "Use another name, or run `weir tls unrevoke`."},
 		{
 			"REVOCATION_UNSAFE",
 			"The name is the caller's own, or that of a member of the cluster.",
 			"Use another administrator's certificate, or remove the server first.",
 		},
 		{"NOT_REVOKED", "The name is not revoked.", "Check `weir tls revocations`."},
-		{"TLS_HANDSHAKE_FAILED", "The peer sent no certificate, or lacks TLS 1.3.", "[Configure the client](security.md#clients)."},
+		{"TLS_HANDSHAKE_FAILED", "The peer sent no certificate, or lacks TLS 1.3.", "[Configure the client](operate/certificates.md#clients)."},
 		{
 			"URI_NOT_ALLOWED",
-			"The URI is outside the [allowlist](security.md#agent-allowlist).",
+			"The URI is outside the [allowlist](replication/security.md#agent-allowlist).",
 			"Restart the agents with the flag in the message.",
 		},
 	}},
-	{"HTTP", "These occur only over [HTTP](http.md), before the call runs.", []entry{
+	{"HTTP", "These occur only over [HTTP](reference/http.md), before the call runs.", []entry{
 		{"UNKNOWN_METHOD", "The path names no method, or the request is not a POST.", "Look the method up in `/openapi.json`."},
-		{"REQUEST_TOO_LARGE", "The body exceeds the named [limit](http.md#limits).", "Split the request."},
+		{"REQUEST_TOO_LARGE", "The body exceeds the named [limit](reference/http.md#limits).", "Split the request."},
 		{"RATE_LIMITED", "The client makes too many calls, or too many at once.", "Back off, or raise `--http-rate-limit`."},
 		{"HOST_NOT_ALLOWED", "The server has no TLS, and the URL's host is not loopback.", "Use `localhost` or `127.0.0.1`."},
 		{"ORIGIN_NOT_ALLOWED", "A page of another origin made the call.", "Use the server's own console, or a script."},
@@ -173,12 +176,12 @@ var catalog = []section{
 		{
 			"WAL_LEVEL OUTPUT_PLUGIN_MISSING OUTPUT_PLUGIN_REFUSED NO_EVENT_TRIGGER",
 			"The source lacks a prerequisite.",
-			"[Set it up](databases.md#postgresql-as-a-source).",
+			"[Set it up](replication/source.md).",
 		},
 		{
 			"SOURCE_INSTALL_OUTDATED",
 			"The event triggers are those of release 0.1.0 or 0.2.0. The changefeed keeps working.",
-			"[Install them again](databases.md#upgrade-the-event-triggers).",
+			"[Install them again](replication/source.md#upgrade-the-event-triggers).",
 		},
 		{
 			"SOURCE_SCHEMA_UNSAFE",
@@ -193,16 +196,16 @@ var catalog = []section{
 		{"TABLE_NOT_REPLICABLE", "The WAL omits changes of the table.", "Run the `ALTER TABLE` in the message, or `weir table drop`."},
 		{"SOURCE_ENCODING ROW_TOO_LARGE", "A value is not UTF-8, or a row exceeds 512 MiB as text.", "Correct the row, then `weir table copy`."},
 		{"COPY_NEEDED COPY_DEFERRED", "The table is about to be copied again.", "Wait."},
-		{"NEEDS_PGOUTPUT", "The changefeed reads wal2json.", "[Migrate it](wal2json.md#migrate-to-pgoutput)."},
+		{"NEEDS_PGOUTPUT", "The changefeed reads wal2json.", "[Migrate it](replication/wal2json.md#migrate-to-pgoutput)."},
 		{
 			"WAL2JSON_FALLBACK",
-			"A warning: the new changefeed cannot read pgoutput, so it [loses `NaN`, among other limits](wal2json.md#a-postgresql-source).",
+			"A warning: the new changefeed cannot read pgoutput, so it [loses `NaN`, among other limits](replication/wal2json.md#a-postgresql-source).",
 			"Remove the named cause, and migrate the changefeed.",
 		},
 		{
 			"SOURCE_SUPERUSER",
 			"A warning: the owners of tables could run code as the source's user, who is a superuser.",
-			"[Use a role of Weir's own](security.md#database-roles).",
+			"[Use a role of Weir's own](replication/security.md#database-roles).",
 		},
 		{"DURABILITY_RELAXED", "A warning: the source or sink can lose commits in a crash.", "Change the named server setting."},
 		{"WAL_RETENTION_UNLIMITED", "A warning: a stalled changefeed can fill the source's disk.", "Set `max_slot_wal_keep_size`."},
@@ -214,15 +217,15 @@ var catalog = []section{
 		{"PLUGIN_SWITCH", "A dispatcher of a migrated changefeed restarts once.", "Wait."},
 		{
 			"PUBLICATION_LOST SOURCE_DIVERGED",
-			"The publication is gone, or the source [has failed over](runbook.md#the-source-has-failed-over).",
-			"[Copy all tables again](runbook.md#a-replication-slot-is-lost).",
+			"The publication is gone, or the source [has failed over](replication/source-problems.md#the-source-has-failed-over).",
+			"[Copy all tables again](replication/source-problems.md#a-replication-slot-is-lost).",
 		},
-		{"COPY_OUTDATED", "The schema changed before the table was copied.", "[Copy it again](runbook.md#copy-a-table-again)."},
-		{"SLOT_LOST", "The source discarded WAL that is still needed.", "[Copy all tables again](runbook.md#a-replication-slot-is-lost)."},
+		{"COPY_OUTDATED", "The schema changed before the table was copied.", "[Copy it again](replication/troubleshooting.md#copy-a-table-again)."},
+		{"SLOT_LOST", "The source discarded WAL that is still needed.", "[Copy all tables again](replication/source-problems.md#a-replication-slot-is-lost)."},
 		{
 			"START_BEYOND_WAL",
 			"The position is beyond the WAL; resuming later would skip changes.",
-			"Omit `--start`, or after a failover [copy again](runbook.md#a-replication-slot-is-lost).",
+			"Omit `--start`, or after a failover [copy again](replication/source-problems.md#a-replication-slot-is-lost).",
 		},
 		{
 			"SLOT_IN_USE",
@@ -236,7 +239,7 @@ var catalog = []section{
 		},
 	}},
 	{"Sinks", "", []entry{
-		{"DDL_UNSUPPORTED", "The sink cannot apply a schema change.", "[Apply it by hand](runbook.md#make-a-schema-change-by-hand)."},
+		{"DDL_UNSUPPORTED", "The sink cannot apply a schema change.", "[Apply it by hand](replication/troubleshooting.md#make-a-schema-change-by-hand)."},
 		{
 			"SINK_HAS_ROWS",
 			"A copy would mix with the sink table's rows.",
@@ -255,13 +258,13 @@ var catalog = []section{
 		},
 		{
 			"CHANGEFEED_CYCLE",
-			"Other changefeeds would carry a table's changes from the sink [back to the source](databases.md#chains-and-cycles).",
+			"Other changefeeds would carry a table's changes from the sink [back to the source](replication/sinks.md#chains-and-cycles).",
 			"Remove one of them, or keep their tables apart with `--new-tables ignore`.",
 		},
 		{
 			"SINK_NOT_REPLICA",
 			"The new sink lacks changes that the changefeed has written to the current one.",
-			"Use a [complete copy of the current sink](databases.md#change-the-sink), or create the changefeed again.",
+			"Use a [complete copy of the current sink](replication/sinks.md#change-the-sink), or create the changefeed again.",
 		},
 		{"SINK_TABLE_NAME SINK_COLUMN_NAME", "The sink cannot store a name, or tell two apart.", "Rename at the source, or omit the table."},
 		{
@@ -277,15 +280,15 @@ var catalog = []section{
 		{"SINK_CORRUPT", "The SQLite file is invalid.", "Remove the changefeed, move the file aside, and create the changefeed again."},
 		{
 			"SINK_WENT_BACK",
-			"The sink [has lost commits](runbook.md#a-sink-went-back-or-was-replaced), which are being written again.",
+			"The sink [has lost commits](replication/sink-problems.md#a-sink-went-back-or-was-replaced), which are being written again.",
 			"Wait.",
 		},
 		{
 			"SINK_REPLACED",
 			"The sink was emptied, or an agent sees another database or SQLite file.",
-			"Give every agent the original sink, or [copy all tables again](runbook.md#a-sink-went-back-or-was-replaced).",
+			"Give every agent the original sink, or [copy all tables again](replication/sink-problems.md#a-sink-went-back-or-was-replaced).",
 		},
-		{"SINK_BUSY", "Another session holds a [lock at the sink](databases.md#locks-at-the-sink).", "End the transaction that the message names."},
+		{"SINK_BUSY", "Another session holds a [lock at the sink](replication/sinks.md#locks-at-the-sink).", "End the transaction that the message names."},
 		{"SINK_UNREACHABLE SINK_DENIED", "The agent cannot use the sink.", "Check the address, TLS options, password and privileges."},
 		{"SINK_UNFIT", "The sink failed the test that it enforces fencing.", "Connect without a proxy, and grant the named privilege."},
 		{
@@ -296,7 +299,7 @@ var catalog = []section{
 		{
 			"SINK_CLAIMED_BY_OTHER",
 			"Another cluster or changefeed owns the range.",
-			"Remove that changefeed, or [release the sink](runbook.md#release-a-sink).",
+			"Remove that changefeed, or [release the sink](replication/sink-problems.md#release-a-sink).",
 		},
 		{
 			"SINK_NOT_FENCED WRITE_TIME_TOO_LONG",
@@ -310,23 +313,23 @@ var catalog = []section{
 			"SINK_DIVERGED",
 			"The sink has lost commits that cannot be replayed. After a restore, it can also mean that the changefeed was rewound or " +
 				"recreated after the backup, the sink is older than the backup, or `weir_barriers` lacks a row.",
-			"[Copy all tables again](runbook.md#a-sink-went-back-or-was-replaced).",
+			"[Copy all tables again](replication/sink-problems.md#a-sink-went-back-or-was-replaced).",
 		},
 		{
 			"TABLE_BEHIND",
 			"After the backup, the changefeed continued without this table.",
-			"Run `weir table drop` and resume. Once caught up, [copy it again](runbook.md#copy-a-table-again) if needed.",
+			"Run `weir table drop` and resume. Once caught up, [copy it again](replication/troubleshooting.md#copy-a-table-again) if needed.",
 		},
 		{
 			"TABLE_NOT_IN_BACKUP",
 			"The listed tables were added after the backup.",
-			"Resume, and [copy again](runbook.md#copy-a-table-again) those that you need.",
+			"Resume, and [copy again](replication/troubleshooting.md#copy-a-table-again) those that you need.",
 		},
 		{"GENERATION_NOT_NEW", "The clock went back after the restore.", "Correct it and restart the server, or restore again."},
 		{
 			"GENERATION_TOO_OLD",
 			"The server predates a restore, or its restore began too low a generation.",
-			"[Join](operations.md#join-a-server) it with an empty directory, or restore again with `--after-generation`.",
+			"[Join](operate/membership.md#join-a-server) it with an empty directory, or restore again with `--after-generation`.",
 		},
 	}},
 	{"Changefeed health", "", []entry{
@@ -335,13 +338,13 @@ var catalog = []section{
 		{
 			"CHANGEFEED_LAGGING",
 			"The lag is above the changefeed's `--lag-threshold`.",
-			"Check the sink's load, and [find the slowest table](runbook.md#weirchangefeedlagging).",
+			"Check the sink's load, and [find the slowest table](operate/alerts.md#weirchangefeedlagging).",
 		},
 		{"RESTORE_HOLD", "A restored cluster starts nothing until the leases of its former nodes have ended.", "Wait."},
 		{"TABLE_SKIPPED", "A table's changes are discarded.", "Follow its remedy in `weir changefeed get`."},
 		{
 			"TABLE_NOT_REPLICATED",
-			"A source table has a selected name, but [has not joined the changefeed](databases.md#reconciliation).",
+			"A source table has a selected name, but [has not joined the changefeed](replication/tables.md#reconciliation).",
 			"Run the command that `weir changefeed get` shows.",
 		},
 		{
@@ -363,8 +366,8 @@ var catalog = []section{
 		{"NO_LIVE_NODE", "Every node is down, fenced or draining.", "Start an agent, or clear a drain."},
 		{"NO_CAPABLE_NODE", "No node runs tasks, or supports both URI schemes.", "Start `weir agent`, or a suitable worker."},
 		{"NODE_OUTDATED", "The named agents run an older release than the others.", "Upgrade or stop them."},
-		{"TLS_CERT_EXPIRING", "A certificate that is in use expires soon.", "[Renew it](operations.md#renew-certificates)."},
-		{"TLS_CA_EXPIRING", "The CA expires soon.", "[Rotate it](operations.md#rotate-the-ca)."},
+		{"TLS_CERT_EXPIRING", "A certificate that is in use expires soon.", "[Renew it](operate/certificates.md#renew-certificates)."},
+		{"TLS_CA_EXPIRING", "The CA expires soon.", "[Rotate it](operate/certificates.md#rotate-the-ca)."},
 		{"SERVER_OUT_OF_FILES", "The leader has no file descriptors for new connections.", "Raise its limit of open files, and restart it."},
 		{"NODE_UNREACHABLE", "A node that owns dispatchers sends no heartbeats.", "Wait for it to expire."},
 		{
@@ -372,7 +375,7 @@ var catalog = []section{
 			"Read the named node's log, and raise its memory limit if a large row or transaction exceeds it.",
 		},
 		{
-			"STANDBY_BEHIND", "Changes have waited 5 s for a [synchronized standby](failover.md#when-a-standby-is-down) of the source.",
+			"STANDBY_BEHIND", "Changes have waited 5 s for a [synchronized standby](replication/failover.md#when-a-standby-is-down) of the source.",
 			"Start the standby, or remove it from `synchronized_standby_slots`.",
 		},
 		{"SOURCE_STALLED SINK_STALLED", "A keepalive or write has taken 5 s.", "Check the database's load, locks and network."},
@@ -384,11 +387,11 @@ var catalog = []section{
 		{
 			"BARRIER_UNDECIDED SINK_UNDECIDED",
 			"A barrier write has an unknown outcome.",
-			"Complete any partial change, and [decide](runbook.md#a-barrier-needs-a-decision).",
+			"Complete any partial change, and [decide](replication/troubleshooting.md#a-barrier-needs-a-decision).",
 		},
 	}},
-	{"Verification", "See [verification](verification.md). A table that is being copied or is skipped has that reason.", []entry{
-		{"REPLICA_DIFFERS", "A table differs between source and sink.", "[Find the cause and repair it](runbook.md#a-replica-differs)."},
+	{"Verification", "See [verification](replication/verification.md). A table that is being copied or is skipped has that reason.", []entry{
+		{"REPLICA_DIFFERS", "A table differs between source and sink.", "[Find the cause and repair it](replication/troubleshooting.md#a-replica-differs)."},
 		{"VERIFICATION_INCOMPLETE", "No difference was found, but not everything was compared.", "See each table's reason, and verify again."},
 		{"NOT_COMPARABLE", "The source is not PostgreSQL, or the sink is not built in.", "Compare the data with a tool of your own."},
 		{"SINK_BEHIND", "The sink did not catch up in time, so lag may explain its differences.", "Verify again when the lag is low."},
@@ -404,37 +407,37 @@ var catalog = []section{
 		{"SHARD_ISOLATED", "A shard kills its workers, and is retried apart from the others.", "Fix the crash, and run `weir group resume`."},
 		{"SHARD_CAPACITY", "A shard has no owner, because every worker is at its limit.", "Start a worker, or raise `--max-shards-per-worker`."},
 		{"WORKERS_CRASHING", "A group's workers keep dying soon after their start.", "Read their logs, and roll back a bad release."},
-		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operations.md#replace-a-server)."},
+		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operate/membership.md#replace-a-server)."},
 		{
 			"DATA_DIR_LOST",
 			"A server started with another data directory than before, and exits with 75.",
-			"Mount the original, or see [the runbook](runbook.md#servers-started-with-empty-data-directories).",
+			"Mount the original, or see [the steps](operate/troubleshooting.md#servers-started-with-empty-data-directories).",
 		},
 		{
 			"SERVER_IN_OTHER_CLUSTER",
 			"The members' data directories belong to two clusters.",
-			"Delete nothing, and see [the runbook](runbook.md#servers-started-with-empty-data-directories).",
+			"Delete nothing, and see [the steps](operate/troubleshooting.md#servers-started-with-empty-data-directories).",
 		},
 		{
 			"CLUSTER_ROLLED_BACK",
 			"A database has a token that the servers have not issued, so their disks went back in time. The work stops.",
-			"[Recover the cluster](runbook.md#the-servers-were-rolled-back), then resume.",
+			"[Recover the cluster](operate/troubleshooting.md#the-servers-were-rolled-back), then resume.",
 		},
 		{"SERVER_DATA_REPAIRED", "A server has replaced damaged data.", "Check its disk and memory, then restart it."},
 		{"SERVER_LAGGING SERVER_DISK_SLOW", "A server is behind the leader, or its disk is slow.", "Check its disk and network."},
 		{
 			"SLOT_AT_RISK WAL_RETAINED",
 			"A replication slot has used over half of `max_slot_wal_keep_size`, or has no limit and exceeds `max_wal_size`.",
-			"See [the runbook](runbook.md#a-postgresql-source-retains-too-much-wal).",
+			"See [the steps](replication/source-problems.md#a-postgresql-source-retains-too-much-wal).",
 		},
 		{
 			"PUBLICATION_ALTERED",
 			"The changefeed's publication withholds changes of some tables.",
-			"[Restore it, and copy them again](runbook.md#an-object-at-the-source-was-changed).",
+			"[Restore it, and copy them again](replication/source-problems.md#an-object-at-the-source-was-changed).",
 		},
 		{"SOURCE_NOT_INSPECTED", "No agent has inspected the source for 20 s.", "Start or upgrade an agent, or check the source."},
 		{"DRAIN_BLOCKED", "No node can take a draining node's work.", "Start an agent, end a pin, label a node, or clear a drain."},
-		{"OPERATOR_STUCK", "An operator is past its deadline.", "See [the runbook](runbook.md#an-operator-or-barrier-is-stuck)."},
+		{"OPERATOR_STUCK", "An operator is past its deadline.", "See [the steps](replication/troubleshooting.md#an-operator-or-barrier-is-stuck)."},
 	}},
 	{"Nodes and leases", "", []entry{
 		{"LEASE_LAPSED", "No heartbeat was acknowledged in time.", "If this recurs, check the network and the servers' disks and load."},
@@ -489,7 +492,7 @@ var catalog = []section{
 		{
 			"SHARD_COUNT_MISMATCH",
 			"A process expects another count than its group has.",
-			"Correct the process, or [change the count](groups.md#change-the-count).",
+			"Correct the process, or [change the count](shards/manage.md#change-the-count).",
 		},
 		{
 			"SHARD_CLAIMED_BY_OTHER",
@@ -499,12 +502,12 @@ var catalog = []section{
 		{
 			"SHARD_CLAIM_BLOCKED",
 			"A session holds the shard's fence row, and the new owner may not terminate it.",
-			"End the session that the message names, or [grant the privilege](sql.md#takeovers).",
+			"End the session that the message names, or [grant the privilege](shards/sql.md#takeovers).",
 		},
 		{
 			"SHARD_DATABASE_WAIT",
 			"A fenced transaction waits for the database or keeps being retried, or several in a row have failed there.",
-			"Check the database, and the [size of the pool](sql.md#pools).",
+			"Check the database, and the [size of the pool](shards/sql.md#pools).",
 		},
 		{
 			"SHARD_COMMIT_UNKNOWN",
@@ -524,7 +527,7 @@ var catalog = []section{
 		{
 			"SHARD_FENCE_UNAVAILABLE",
 			"The fence cannot work with this database, account or call.",
-			"Follow the message. It may require you to [create the tables](sql-fence.md#tables).",
+			"Follow the message. It may require you to [create the tables](reference/sql-fence.md#tables).",
 		},
 		{"SHARD_CLAIM_LOST", "The database has lost the owner's claim. The shard starts again.", "Check what else the database has lost."},
 	}},
@@ -542,11 +545,11 @@ var catalog = []section{
 		{"SERVER_REMOVED", "The server was removed, and its id cannot be reused (77).", "Disable its unit and delete its directory."},
 		{
 			"DAMAGED", "The data directory is damaged, and the server could not repair it (78).",
-			"See [the runbook](runbook.md#a-servers-data-is-damaged).",
+			"See [the steps](operate/troubleshooting.md#a-servers-data-is-damaged).",
 		},
 		{
 			"DIVERGED", "The server's state differs from that of the majority (79).",
-			"See [the runbook](runbook.md#the-servers-states-differ).",
+			"See [the steps](operate/troubleshooting.md#the-servers-states-differ).",
 		},
 	}},
 	{"Handled automatically", "", []entry{
@@ -573,7 +576,7 @@ var catalog = []section{
 		{
 			"REPORT_STALE BARRIER_PASS BARRIER_RETRY BARRIER_FORGET BARRIER_UNWRITTEN EARLIER_EVENT_OPEN SET_MISMATCH",
 			"A report was early or outdated.",
-			"The node follows the [protocol](protocol.md#barriers).",
+			"The node follows the [protocol](reference/protocol.md#barriers).",
 		},
 	}},
 }

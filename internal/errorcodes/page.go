@@ -1,4 +1,4 @@
-// Package errorcodes explains every reason code. Its catalog is the source of docs/errors.md, and supplies the next step of an error
+// Package errorcodes explains every reason code. Its catalog is the source of docs/reference/errors.md, and supplies the next step of an error
 // whose message has none.
 package errorcodes
 
@@ -25,7 +25,7 @@ type section struct {
 // entry explains one or more space-separated codes.
 type entry struct{ codes, meaning, remedy string }
 
-// Page returns docs/errors.md. emitted maps each code in the product's source to a file that contains it.
+// Page returns docs/reference/errors.md. emitted maps each code in the product's source to a file that contains it.
 func Page(emitted map[string]string) (string, error) {
 	if err := check(catalog, emitted); err != nil {
 		return "", fmt.Errorf("update internal/errorcodes/catalog.go:\n%w", err)
@@ -68,5 +68,6 @@ func render(sections []section) string {
 			fmt.Fprintf(&b, "- `%s`: %s %s\n", strings.ReplaceAll(e.codes, " ", "`, `"), e.meaning, e.remedy)
 		}
 	}
-	return b.String()
+	// The catalog's links start at docs, because messages print them so.
+	return strings.ReplaceAll(b.String(), "](", "](../")
 }

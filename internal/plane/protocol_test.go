@@ -20,7 +20,7 @@ import (
 	"github.com/weir-project/weir/internal/testing/cluster"
 )
 
-// A worker written from docs/protocol.md can register, hold its lease, run dispatchers and deregister.
+// A worker written from docs/reference/protocol.md can register, hold its lease, run dispatchers and deregister.
 func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Config{Servers: 1})
@@ -94,7 +94,7 @@ func TestTheProtocolPagesRegistrationIsAccepted(t *testing.T) {
 
 func protocolPage(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/protocol.md")
+	page, err := os.ReadFile("../../docs/reference/protocol.md")
 	require.NoError(t, err)
 	return string(page)
 }
@@ -114,7 +114,7 @@ func TestTheProtocolPagesVectorsAreRight(t *testing.T) {
 	}
 }
 
-// Every message, field and value in docs/protocol.md exists, and the page covers every session message, kind, answer and
+// Every message, field and value in docs/reference/protocol.md exists, and the page covers every session message, kind, answer and
 // close reason.
 func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 	page := protocolPage(t)

@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// protocolWorker is a worker written from docs/protocol.md alone: generated messages, gRPC, and nothing of this project's
+// protocolWorker is a worker written from docs/reference/protocol.md alone: generated messages, gRPC, and nothing of this project's
 // runtime. Its sources and sinks are empty.
 type protocolWorker struct {
 	name     string

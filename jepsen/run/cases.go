@@ -14,7 +14,7 @@ type Case struct {
 	Name string
 	// Story is what happened, in one sentence.
 	Story string
-	// Reports lists the ids, in docs/field-reports.md, of the incidents that the case reproduces. It is empty for a race that has
+	// Reports lists the ids, in docs/internals/field-reports.md, of the incidents that the case reproduces. It is empty for a race that has
 	// no public report.
 	Reports  []string
 	Workload string

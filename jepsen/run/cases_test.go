@@ -12,7 +12,7 @@ import (
 )
 
 func TestCasesAreValidAndListed(t *testing.T) {
-	reports, err := os.ReadFile("../../docs/field-reports.md")
+	reports, err := os.ReadFile("../../docs/internals/field-reports.md")
 	require.NoError(t, err)
 	var list strings.Builder
 	List(&Options{Out: &list})

@@ -9,5 +9,5 @@
 // transaction has begun, no earlier owner of any of its keys can commit, whatever its clock says. Read a shard's progress inside a
 // transaction for that reason: an earlier read could miss the predecessor's last commit.
 //
-// docs/sql.md covers pools, privileges and limits, and docs/sql-fence.md the table and its statements.
+// docs/shards/sql.md covers pools, privileges and limits, and docs/reference/sql-fence.md the table and its statements.
 package shardsql

@@ -97,7 +97,7 @@ func TestTableWithALinguisticCollationIsRejected(t *testing.T) {
 // The expressions come from the page, on which each is a code block that begins with a comment.
 func TestDocumentedHashEqualsShardOf(t *testing.T) {
 	each(t, []target{postgres15, mysql8, mariadb}, func(t *testing.T, r *rig) {
-		page, err := os.ReadFile("../../docs/sql-fence.md")
+		page, err := os.ReadFile("../../docs/reference/sql-fence.md")
 		require.NoError(t, err)
 		block := func(comment string) string {
 			_, rest, found := strings.Cut(string(page), comment+"\n")

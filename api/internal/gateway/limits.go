@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
-// Limits of one request. docs/http.md lists all limits.
+// Limits of one request. docs/reference/http.md lists all limits.
 const (
 	maxHeader = 64 << 10
 	maxBody   = bounds.MaxBytes

@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 )
 
-// The encoding of a record is in docs/formats.md.
+// The encoding of a record is in docs/reference/formats.md.
 const (
 	// magic is not valid UTF-8, so the text of an event cannot pass for a record while a reader skips damage.
 	magic      = "\xffWH1"

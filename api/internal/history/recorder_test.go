@@ -170,7 +170,7 @@ func TestAStormStaysWithinItsLane(t *testing.T) {
 	require.Len(t, r.events(kindRequest), 2)
 
 	twoDays := int(laneCount) * (burstBytes + int(2*dayMS/periodMS)*bytesPerRound)
-	require.Less(t, twoDays, eventStream.limit()/4*3, "docs/limits.md promises two days")
+	require.Less(t, twoDays, eventStream.limit()/4*3, "docs/reference/limits.md promises two days")
 }
 
 func TestEveryCommandHasItsOwnWording(t *testing.T) {

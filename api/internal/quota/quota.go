@@ -1,7 +1,7 @@
 // Package quota keeps one certificate from using up a server.
 //
 // All workers of a group share a certificate, which is deployed with an application, so their quotas are the tightest. Each server
-// counts by itself, under the name of the original caller. The leader thus counts forwarded calls too. docs/security.md lists the limits.
+// counts by itself, under the name of the original caller. The leader thus counts forwarded calls too. docs/operate/security.md lists the limits.
 package quota
 
 import (

@@ -41,9 +41,9 @@ func PlacementRecord(r fsm.PlacementRecord) *weirv1.PlacementRecord {
 	}
 }
 
-// ranMS returns 0 only if the duration is unknown. The records that have it also name their group.
+// ranMS returns 0 only if the duration is unknown. The records that have it also name their group, and an ordered stop does not keep it.
 func ranMS(r *fsm.PlacementRecord) uint64 {
-	if r.Group == 0 {
+	if r.Group == 0 || (r.RanMS == 0 && r.HasRun) {
 		return 0
 	}
 	return max(r.RanMS, 1)

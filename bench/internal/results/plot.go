@@ -21,7 +21,7 @@ func (r *Report) Plot() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%.0f" height="%d" font-family="sans-serif" font-size="12">`+"\n", width, height)
 	fmt.Fprintf(&b, `<rect width="100%%" height="100%%" fill="#fff"/>`+"\n"+`<text x="10" y="18" font-weight="bold">Weir's advantage over %s`+
-		`<tspan font-weight="normal"> (bar: median; line: range of rounds; triangle: target)</tspan></text>`+"\n", html.EscapeString(r.Baseline))
+		`<tspan font-weight="normal"> (bar: median; line: range of rounds)</tspan></text>`+"\n", html.EscapeString(r.Baseline))
 	for power := minPower; power <= maxPower; power++ {
 		factor := math.Exp2(float64(power))
 		fmt.Fprintf(&b, `<path d="M%.0f %dV%d" stroke="#ddd"/><text x="%[1]v" y="%[4]d" text-anchor="middle">%[5]g×</text>`+"\n",
@@ -42,16 +42,13 @@ func (m *Metric) plot(b *strings.Builder, y int) {
 		return position(ratio)
 	}
 	color := "#5a8edd"
-	if m.missed() {
+	if at(m.score()) < position(1) {
 		color = "#da726d"
 	}
 	baseline := Median(m.Baseline)
 	fmt.Fprintf(b, `<text x="%d" y="%d" text-anchor="end">%s</text>`, labelWidth-10, y+4, html.EscapeString(m.Name))
 	fmt.Fprintf(b, `<path d="M%.0f %dH%.0f" stroke="%s" stroke-width="12"/>`, position(1), y, at(m.score()), color)
 	fmt.Fprintf(b, `<path d="M%.0f %dH%.0f" stroke="#000"/>`, at(slices.Min(m.Weir)/baseline), y, at(slices.Max(m.Weir)/baseline))
-	if m.Target != 0 {
-		fmt.Fprintf(b, `<path d="M%.0f %dl-4-7h8z"/>`, at(m.Target), y-2)
-	}
 	b.WriteString("\n")
 }
 

@@ -39,7 +39,7 @@ func (r *Report) Publish(docs string) error {
 		return fmt.Errorf("%s lacks the lines %q and %q; add them where the table belongs", pagePath, begin, end)
 	}
 	block := fmt.Sprintf("![Weir's advantage over %s](performance/%s.svg)\n\n%s\nMedians and ranges on %s; [all rounds](performance/%[2]s.json).\n",
-		r.Baseline, r.Name, all.Table(), r.Machine)
+		r.Baseline, r.Name, all.table(false), r.Machine)
 	return write(pagePath, before+begin+block+end+after)
 }
 

@@ -38,7 +38,7 @@ type Metric struct {
 
 // Report is the result of one benchmark program.
 type Report struct {
-	// Name names the report's files and its block in docs/performance.md.
+	// Name names the report's files and its block in docs/internals/performance.md.
 	Name string `json:"name"`
 	// Baseline names the other system.
 	Baseline string    `json:"baseline"`

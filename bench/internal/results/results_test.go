@@ -24,8 +24,8 @@ func TestTableComparesMediansWithTargets(t *testing.T) {
 	record(r, cost, Weir, 3)
 	record(r, cost, Baseline, 4)
 	record(r, Spec{Name: "idle", Unit: "%", LowerIsBetter: true, Target: 2}, Weir, 1.234)
-	assert.Equal(t, `| | Weir | etcd | ratio | target |
-|---|---|---|---|---|
+	assert.Equal(t, `| figure | Weir | etcd | ratio | target |
+| --- | --- | --- | --- | --- |
 | rate, 1/s | 3,000 (1,000–9,000) | 1,500 (1,000–2,000) | 2 | ≥ 2× |
 | cost, ms | 3 (3–3) | 4 (4–4) | 0.75 | ≤ 0.5×, **missed** |
 | idle, % | 1.23 (1.23–1.23) |  |  | ≤ 2 |
@@ -47,7 +47,7 @@ func TestPublishReplacesOnlyWhatWasMeasured(t *testing.T) {
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
 	assert.Regexp(t, `(?s)^before\n<!-- speed -->.*\| 11 .*\| 33 .*<!-- /speed -->\nafter\n$`, string(text))
-	assert.NotRegexp(t, `stale|\| 22 `, string(text))
+	assert.NotRegexp(t, `stale|target|\| 22 `, string(text))
 	plot, err := os.ReadFile(filepath.Join(docs, "performance", "speed.svg"))
 	require.NoError(t, err)
 	var svg struct {

@@ -10,16 +10,26 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// Table returns the report as a Markdown table of medians and ranges.
-func (r *Report) Table() string {
+// Table returns the report as a Markdown table of medians and ranges, with the targets that guide tuning.
+func (r *Report) Table() string { return r.table(true) }
+
+// table leaves the targets out for the manual, because they are no promise to users.
+func (r *Report) table(withTargets bool) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "| | Weir | %s | ratio | target |\n|---|---|---|---|---|\n", r.Baseline)
+	row := func(cells ...string) {
+		if !withTargets {
+			cells = cells[:len(cells)-1]
+		}
+		b.WriteString("| " + strings.Join(cells, " | ") + " |\n")
+	}
+	row("figure", "Weir", r.Baseline, "ratio", "target")
+	row("---", "---", "---", "---", "---")
 	for _, m := range r.Metrics {
 		ratio := ""
 		if m.compared() {
 			ratio = number(m.score())
 		}
-		fmt.Fprintf(&b, "| %s, %s | %s | %s | %s | %s |\n", m.Name, m.Unit, spread(m.Weir), spread(m.Baseline), ratio, m.target())
+		row(m.Name+", "+m.Unit, spread(m.Weir), spread(m.Baseline), ratio, m.target())
 	}
 	return b.String()
 }

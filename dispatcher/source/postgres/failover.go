@@ -163,7 +163,7 @@ func (l *location) checkSystem(server serverIdentity, note *publicationNote) err
 		return nil
 	}
 	stop := l.diverged("is system %s, but the changefeed began on system %s", server.system, note.System)
-	stop.NextStep += "; after pg_upgrade, the copy can be avoided: see the runbook, \"Upgrade a PostgreSQL source\""
+	stop.NextStep += "; after pg_upgrade, the copy can be avoided: see docs/replication/source-problems.md#upgrade-a-postgresql-source"
 	return stop
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/jepsen/database"
 )
 
-// These tests hold the statements of docs/security.md about the roles of a source.
+// These tests hold the statements of docs/operate/security.md about the roles of a source.
 
 // role creates a role, whose name is unique on the shared server.
 func (s *server) role(name, attributes string) string {

@@ -1,4 +1,4 @@
-// Command generate writes docs/errors.md. Run it in the repository's root directory.
+// Command generate writes docs/reference/errors.md. Run it in the repository's root directory.
 //
 // It finds the reason codes in the product's source and joins them with the explanations of package errorcodes. It fails if a code has
 // no explanation, or an explanation no code. It reads source text because the layers that emit codes share no package that
@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/internal/errorcodes"
 )
 
-const pagePath = "docs/errors.md"
+const pagePath = "docs/reference/errors.md"
 
 func main() {
 	page, err := generate(os.DirFS("."))

@@ -17,7 +17,7 @@ func TestThreeMachines(t *testing.T) {
 }
 
 func threeMachines(t *testing.T) {
-	s, example := newSite(t), readPage(t, examplePage)
+	s, example := newSite(t), readPage(t, examplePage, true)
 	sink := startPostgres(t).create("shop")
 	s.run(example...)
 	s.requireRan(example)

@@ -12,12 +12,11 @@ import (
 )
 
 const (
-	repository     = "../../.."
-	examplePage    = "examples/three-machines/README.md"
-	operationsPage = "docs/operations.md"
+	repository  = "../../.."
+	examplePage = "examples/three-machines/README.md"
 )
 
-// scenarioSections divides the sections of the operations page among the scenarios of TestOperationsPage.
+// scenarioSections divides the sections of the pages on operating among the scenarios of TestOperationsPage.
 var scenarioSections = map[string][]string{
 	"restore": {"Back up", "Recover", "From a backup", "Start the recovered cluster"},
 	"recover": {"Recover", "From a data directory", "Start the recovered cluster"},
@@ -34,8 +33,8 @@ type block struct{ section, script string }
 
 type page []block
 
-// readPage rejects other forms of code block, which the tests would not run.
-func readPage(t *testing.T, path string) (p page) {
+// readPage with strict rejects other forms of code block, which the tests would not run.
+func readPage(t *testing.T, path string, strict bool) (p page) {
 	section, fenced := "", false
 	for line := range strings.Lines(readFile(t, filepath.Join(repository, path))) {
 		switch {
@@ -48,20 +47,36 @@ func readPage(t *testing.T, path string) (p page) {
 			p[len(p)-1].script += line
 		case strings.HasPrefix(line, "#"):
 			section = strings.Trim(line, "# \n")
-		default:
+		case strict:
 			require.NotRegexp(t, "^(    |\t| *```| *~~~)", line, "%s: use an unindented ``` block", path)
 		}
 	}
 	return p
 }
 
-// in returns the blocks of some sections, in the order of the page.
-func (p page) in(sections ...string) []block {
-	return slices.DeleteFunc(slices.Clone(p), func(b block) bool { return !slices.Contains(sections, b.section) })
+// readOperations returns the blocks of all pages on operating a cluster.
+func readOperations(t *testing.T) (p page) {
+	for _, name := range []string{"cluster", "membership", "backup", "upgrade"} {
+		p = append(p, readPage(t, "docs/operate/"+name+".md", true)...)
+	}
+	// These pages also show commands and output that no scenario runs, in indented blocks.
+	for _, name := range []string{"monitoring", "certificates", "troubleshooting"} {
+		p = append(p, readPage(t, "docs/operate/"+name+".md", false)...)
+	}
+	// A test with a browser runs this section.
+	return slices.DeleteFunc(p, func(b block) bool { return b.section == "Browsers" })
+}
+
+// in returns the blocks of some sections, in the order of the arguments.
+func (p page) in(sections ...string) (blocks []block) {
+	for _, section := range sections {
+		blocks = append(blocks, slices.DeleteFunc(slices.Clone(p), func(b block) bool { return b.section != section })...)
+	}
+	return blocks
 }
 
 func TestExampleTakesTenCommands(t *testing.T) {
-	blocks := readPage(t, examplePage).in("Start the cluster")
+	blocks := readPage(t, examplePage, true).in("Start the cluster")
 	require.Len(t, blocks, 1)
 	require.LessOrEqual(t, strings.Count(blocks[0].script, "\n"), 10)
 	require.NotRegexp(t, "[;&|(`]", blocks[0].script, "a line holds one command")
@@ -69,7 +84,7 @@ func TestExampleTakesTenCommands(t *testing.T) {
 
 func TestEveryCommandBlockHasAScenario(t *testing.T) {
 	sections := slices.Concat(slices.Collect(maps.Values(scenarioSections))...)
-	p := readPage(t, operationsPage)
+	p := readOperations(t)
 	for _, b := range p {
 		require.Contains(t, sections, b.section)
 	}

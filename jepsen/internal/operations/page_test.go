@@ -35,7 +35,7 @@ func TestOperationsPage(t *testing.T) {
 				env = append(env, withRelease(t, release.First))
 			}
 			isolated(t, func(t *testing.T) {
-				w := &walkthrough{site: newSite(t), page: readPage(t, operationsPage)}
+				w := &walkthrough{site: newSite(t), page: readOperations(t)}
 				w.sh("make build; export PATH=$PWD/bin:$PATH") // the page assumes weir on the workstation
 				w.shop = startPostgres(t).newPair("shop", "orders")
 				scenario.run(w)

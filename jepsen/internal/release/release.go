@@ -26,7 +26,7 @@ type Release struct {
 }
 
 // All lists the releases that the current build must stay compatible with, oldest first. It is the only place in the code that
-// maps version numbers to commits. docs/releases.md shows it, and scripts read it through the command in ./releases.
+// maps version numbers to commits. docs/operate/releases.md shows it, and scripts read it through the command in ./releases.
 var All = []Release{
 	{Version: "0.1.0", Commit: "40eab12", Level: 1, EnvBinary: "WEIR_RELEASE_BINARY"},
 	{Version: "0.2.0", Commit: "6a412ac", Level: 3, EnvBinary: "WEIR_RELEASE_BINARY_0_2_0"},
@@ -46,7 +46,7 @@ func Find(version string) (Release, error) {
 			return r, nil
 		}
 	}
-	return Release{}, fmt.Errorf("there is no release %q; docs/releases.md lists them", version)
+	return Release{}, fmt.Errorf("there is no release %q; docs/operate/releases.md lists them", version)
 }
 
 // ErrNoHistory means that a release's commit cannot be read, as in a shallow clone or a source archive.

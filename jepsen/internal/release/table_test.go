@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const releasesPage = "docs/releases.md"
+const releasesPage = "docs/operate/releases.md"
 
 var repository = os.DirFS("../../..")
 

@@ -209,7 +209,7 @@ func (b *bystander) run(product product) {
 
 func TestTheApplicationDoesNotNoticeWeir(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/databases.md")
+	page, err := os.ReadFile("../../../docs/replication/source.md")
 	require.NoError(t, err)
 	for _, product := range allSources {
 		t.Run(string(product), func(t *testing.T) {

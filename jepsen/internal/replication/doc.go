@@ -5,5 +5,5 @@
 // if a database is missing. WEIR_BINARY names the binary under test; by default it is built.
 //
 // testdata/record/record records the migrations again, and `go test -tags full -run TestCompatibilityPage -update` writes
-// docs/compatibility.md.
+// docs/replication/compatibility.md.
 package replication

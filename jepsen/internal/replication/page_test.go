@@ -34,7 +34,7 @@ MySQL and MariaDB cannot store these values, so their table is skipped and liste
 ## Tables
 
 A rejected table cannot be added; one created later is skipped. Temporary tables and new partitioned parents are ignored.
-A table with no primary key is replicated if its replica identity is a [unique index](databases.md#keys).
+A table with no primary key is replicated if its replica identity is a [unique index](source.md#keys).
 
 | | replicated | rejected |
 |---|---|---|
@@ -51,7 +51,9 @@ The same migrations, and a set that uses ~citext~, ~ltree~, ~hstore~ and domains
 
 ## Partitioned tables
 
-At a PostgreSQL sink, whether Weir or ~pg_dump~ created it, the parents return the source's rows after each of these changes: %s.
+At a PostgreSQL sink, whether Weir or ~pg_dump~ created it, the parents return the source's rows after each of these changes:
+
+- %s
 `
 
 func TestCompatibilityPage(t *testing.T) {
@@ -87,9 +89,10 @@ func TestCompatibilityPage(t *testing.T) {
 	tools, total := recorded(t)
 	list := func(items []string) string { return strings.Join(items, "; ") }
 	want := strings.ReplaceAll(fmt.Sprintf(page, strings.Join(slices.Compact(types), ", "), &unstorable, list(tables[false]), list(tables[true]),
-		list(ids[false]), list(ids[true]), total, strings.Join(slices.Sorted(maps.Keys(tools)), ", "), &manual, list(partitioned)), "~", "`")
+		list(ids[false]), list(ids[true]), total, strings.Join(slices.Sorted(maps.Keys(tools)), ", "), &manual,
+		strings.Join(partitioned, "\n- ")), "~", "`")
 
-	const path = "../../../docs/compatibility.md"
+	const path = "../../../docs/replication/compatibility.md"
 	if testflag.Update() {
 		require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 	}

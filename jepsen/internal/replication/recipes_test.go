@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// recipe returns the code block of docs/databases.md that contains a text.
+// recipe returns the code block of docs/replication/reading.md that contains a text.
 func recipe(t *testing.T, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/databases.md")
+	page, err := os.ReadFile("../../../docs/replication/reading.md")
 	require.NoError(t, err)
 	for block := range strings.SplitSeq(string(page), "\n\n") {
 		if strings.HasPrefix(block, "    ") && strings.Contains(block, text) {

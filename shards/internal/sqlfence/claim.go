@@ -33,7 +33,7 @@ func (c Claimer) Claim(ctx context.Context) (locked []Row, err error) {
 		case len(found.overlaps) > 0:
 			locked, err = c.store.revokeOverlaps(ctx, found.overlaps)
 		case !found.ordered:
-			err = fmt.Errorf("%w: %s.table_name is not sorted by bytes; give it the collation of docs/sql-fence.md", ErrUnavailable, Table)
+			err = fmt.Errorf("%w: %s.table_name is not sorted by bytes; give it the collation of docs/reference/sql-fence.md", ErrUnavailable, Table)
 		default:
 			return nil, nil
 		}
@@ -145,7 +145,7 @@ func (s store) readOrCreate(ctx context.Context, condition string) ([]Row, error
 	rows, err = s.read(ctx, condition)
 	if s.Dialect.Classify(err) == Refused {
 		return nil, fmt.Errorf("%w: this account can neither read nor create the table %s; create it and grant access as in "+
-			"docs/sql-fence.md: %w", ErrUnavailable, Table, errors.Join(err, create))
+			"docs/reference/sql-fence.md: %w", ErrUnavailable, Table, errors.Join(err, create))
 	}
 	return rows, err
 }

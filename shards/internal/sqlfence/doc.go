@@ -1,4 +1,4 @@
-// Package sqlfence implements the format of docs/sql-fence.md: the rows and statements with which a database rejects a shard's stale
+// Package sqlfence implements the format of docs/reference/sql-fence.md: the rows and statements with which a database rejects a shard's stale
 // owners. It knows no clock, lease or pool. Package shardsql decides when to run its steps, and for how long.
 //
 // Each shard has two rows. Its transactions lock the owner row, and compare the token there. The key row records the highest token for

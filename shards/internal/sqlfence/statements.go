@@ -1,6 +1,6 @@
 package sqlfence
 
-// These statements are the format, and a test compares them with docs/sql-fence.md. Owner.expand fills in each ${name}.
+// These statements are the format, and a test compares them with docs/reference/sql-fence.md. Owner.expand fills in each ${name}.
 
 // The statements of a claim.
 const (

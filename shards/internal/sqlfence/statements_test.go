@@ -12,7 +12,7 @@ import (
 )
 
 func TestThePageHasEveryStatement(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/sql-fence.md")
+	page, err := os.ReadFile("../../../docs/reference/sql-fence.md")
 	require.NoError(t, err)
 	source, err := os.ReadFile("statements.go")
 	require.NoError(t, err)
@@ -21,6 +21,6 @@ func TestThePageHasEveryStatement(t *testing.T) {
 	compact := func(text string) string { return strings.Join(strings.Fields(strings.Trim(text, "`")), "") }
 	for _, statement := range slices.Concat(statements, PostgreSQL.schema(), MySQL.schema(), SQLite.schema()) {
 		documented := strings.Contains(compact(string(page)), compact(statement))
-		assert.True(t, documented, "docs/sql-fence.md lacks %s", statement)
+		assert.True(t, documented, "docs/reference/sql-fence.md lacks %s", statement)
 	}
 }

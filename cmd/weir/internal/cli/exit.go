@@ -117,8 +117,14 @@ func formatFacts(facts map[string]string) string {
 func formatGroupFacts(facts map[string]string) string {
 	var words []string
 	for _, fact := range [][2]string{
-		{"operator", factValue("operator", facts["operator"])}, {"by", facts["by"]}, {"group", facts["group"]}, {"shard", facts["shard"]},
-		{"worker", facts["node"]}, {"token", facts["epoch"]}, {"index", facts["index"]}, {"retry_after_ms", facts["retry_after_ms"]},
+		{"operator", factValue("operator", facts["operator"])},
+		{"by", facts["by"]},
+		{"group", facts["group"]},
+		{"shard", facts["shard"]},
+		{"worker", facts["node"]},
+		{"token", facts["epoch"]},
+		{"index", facts["index"]},
+		{"retry_after_ms", facts["retry_after_ms"]},
 	} {
 		if fact[1] != "" {
 			words = append(words, fact[0]+"="+fact[1])

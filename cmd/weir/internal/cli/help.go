@@ -23,16 +23,9 @@ func (c *helpCmd) Run(x *call) error {
 
 // printHelp lists a command's own flags before those that many commands share.
 func printHelp(options kong.HelpOptions, line *kong.Context) error {
-	has := func(name string) bool {
-		return slices.ContainsFunc(line.Flags(), func(f *kong.Flag) bool { return f.Name == name })
-	}
-	// A process has flags of its own with the names of global ones, and so has a command that only reads with --at.
-	connects, mutates := has("stale"), has("dry-run")
 	common := &kong.Group{Key: "common", Title: "Common flags:"}
 	for _, f := range line.Flags() {
-		ofConnection := connects && globalFlags["--"+f.Name] > 0
-		ofMutation := mutates && slices.Contains([]string{"request-id", "dry-run", "at"}, f.Name)
-		if ofConnection || ofMutation || f.Name == "help" || f.Name == "version" {
+		if isCommon(f, line.Flags()) {
 			f.Group = common
 		}
 	}
@@ -56,4 +49,15 @@ func parseError(err error) error {
 		problem = "the command is incomplete: it needs " + missing
 	}
 	return usage("%s", problem).Next("see: %s --help", node.FullPath())
+}
+
+// isCommon reports whether many commands share f, which is one of a command's flags.
+func isCommon(f *kong.Flag, flags []*kong.Flag) bool {
+	has := func(name string) bool {
+		return slices.ContainsFunc(flags, func(other *kong.Flag) bool { return other.Name == name })
+	}
+	// A process has flags of its own with the names of global ones, and so has a command that only reads with --at.
+	ofConnection := has("stale") && globalFlags["--"+f.Name] > 0
+	ofMutation := has("dry-run") && slices.Contains([]string{"request-id", "dry-run", "at"}, f.Name)
+	return ofConnection || ofMutation || f.Name == "help" || f.Name == "version"
 }

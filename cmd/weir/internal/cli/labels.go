@@ -80,8 +80,8 @@ func (c *nodeSet) Run(x *call) error {
 
 // PlacementFlags holds the placement rules of a changefeed or a group.
 type PlacementFlags struct {
-	Require  []string `sep:"none" placeholder:"KEY=VALUE" help:"Run only on nodes with this label; repeat it, or separate with commas. An update replaces all required labels, and an empty value removes them."`
-	SpreadBy *string  `placeholder:"KEY" help:"Spread the work over the values of this node label, such as zone. In an update, an empty value ends that."`
+	Require  []string `sep:"none" placeholder:"KEY=VALUE" help:"Run only on workers with this label; repeat it, or separate with commas. An update replaces all required labels, and an empty value removes them."`
+	SpreadBy *string  `placeholder:"KEY" help:"Spread the work over the values of this label, such as zone. In an update, an empty value ends that."`
 }
 
 func (p *PlacementFlags) given() bool { return len(p.Require) > 0 || p.SpreadBy != nil }

@@ -16,7 +16,7 @@ type scenarioGroup struct {
 }
 
 type scenarioRun struct {
-	Files []string `arg:"" name:"file" help:"Scripts; - is standard input. The format is described in docs/scenarios.md."`
+	Files []string `arg:"" name:"file" help:"Scripts; - is standard input. The format is described in docs/reference/scenarios.md."`
 	Quiet bool     `short:"q" help:"Print differences only."`
 }
 

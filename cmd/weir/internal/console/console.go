@@ -1,6 +1,6 @@
 // Package console serves the web console: static files that call the HTTP API from the browser.
 //
-// The files under web are served as written. docs/console.md describes how to check and test them.
+// The files under web are served as written. docs/operate/console.md describes how to check and test them.
 package console
 
 import (

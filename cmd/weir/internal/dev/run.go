@@ -191,12 +191,12 @@ func (f *fleet) examples(out *screen, cfg *Config) {
 	switch {
 	case cfg.Demo == shardsDemo:
 		out.line("  %s group shards %s%s", program, demoGroup, flag)
-		out.line("  %s node drain %s/w1%s", program, demoGroup, flag)
+		out.line("  %s group drain %s w1%s", program, demoGroup, flag)
 	case cfg.Demo != "":
 		out.line("  %s dispatcher list%s", program, flag)
 		out.line("  %s operator move 1 --to %s --wait%s", program, agentName(0), flag)
 	default:
-		out.line("  %s node list%s", program, flag)
+		out.line("  %s run hello --shards 4%s -- sleep 3600", program, flag)
 		out.line("  %s changefeed create shop --source wal2json:PATH --sink sqlite:PATH --table NAME%s", program, flag)
 	}
 	out.line("or open the console at %s", f.consoleURL())

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/fence"
 )
 
-// nodeMetrics lists a node's metrics. docs/runbook.md suggests alerts.
+// nodeMetrics lists a node's metrics. docs/operate/troubleshooting.md suggests alerts.
 func nodeMetrics() []family[dispatcher.Status] {
 	return slices.Concat(nodeLeaseMetrics(), nodeWorkMetrics())
 }

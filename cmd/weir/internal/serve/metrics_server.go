@@ -53,7 +53,7 @@ func statusOf(p *plane.Plane, timing fence.Timing) serverStatus {
 	return s
 }
 
-// serverMetrics lists a server's metrics. docs/runbook.md suggests alerts.
+// serverMetrics lists a server's metrics. docs/operate/troubleshooting.md suggests alerts.
 func serverMetrics() []family[serverStatus] {
 	return slices.Concat(replicaMetrics(), diskMetrics(), followerMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(),
 		healthMetrics(), copyMetrics(), sourceMetrics(), verificationMetrics(), integrityMetrics(), groupMetrics(), concernMetrics())

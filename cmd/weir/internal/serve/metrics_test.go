@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -75,8 +76,8 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 	return node, server
 }
 
-// gathered returns the metrics of a combined server and agent.
-func gathered(t *testing.T) map[string][]string {
+// allFamilies returns the metrics of a combined server and agent.
+func allFamilies(t *testing.T) []*dto.MetricFamily {
 	t.Helper()
 	node, server := fullStatus()
 	registry := prometheus.NewPedanticRegistry()
@@ -89,8 +90,14 @@ func gathered(t *testing.T) map[string][]string {
 	problems, err := promlint.NewWithMetricFamilies(families).Lint()
 	require.NoError(t, err)
 	require.Empty(t, problems)
+	return families
+}
+
+// gathered returns the labels and values of each metric.
+func gathered(t *testing.T) map[string][]string {
+	t.Helper()
 	out := make(map[string][]string)
-	for _, f := range families {
+	for _, f := range allFamilies(t) {
 		for _, m := range f.GetMetric() {
 			text := ""
 			for _, l := range m.GetLabel() {
@@ -103,12 +110,10 @@ func gathered(t *testing.T) map[string][]string {
 	return out
 }
 
-// The help text documents each metric, and the runbook lists those to alert on.
-func TestRunbookAlertsNameExistingMetrics(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/runbook.md")
+func TestThePagesOnMonitoringNameExistingMetrics(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/operate/monitoring.md")
 	require.NoError(t, err)
-	_, alerts, _ := strings.Cut(string(page), "\n## Metrics\n")
-	names := regexp.MustCompile(`weir_[a-z_]+`).FindAllString(alerts, -1)
+	names := regexp.MustCompile(`weir_[a-z_]+`).FindAllString(string(page), -1)
 	require.NotEmpty(t, names)
 	require.Subset(t, slices.Sorted(maps.Keys(gathered(t))), names)
 }

@@ -62,12 +62,16 @@ func Ownerships(records []*weirv1.PlacementRecord, shard *weirv1.Shard) []Owners
 // OwnersGrid lists ownerships with their clock times.
 func OwnersGrid(owners []Ownership, now time.Time) *Grid {
 	g := NewGrid("FROM", "UNTIL", "WORKER", "TOKEN", "ENDED BECAUSE")
-	for _, o := range owners {
+	for i, o := range owners {
+		from := Clock(o.fromMS, now)
+		if o.fromMS == 0 && i > 0 && owners[i-1].untilMS != 0 {
+			from = "after " + Clock(owners[i-1].untilMS, now)
+		}
 		until, why := Clock(o.untilMS, now), cmp.Or(advice.Parse(o.Detail).Problem(), o.Reason)
 		if o.Reason == "" && o.untilMS == 0 {
 			until = "now"
 		}
-		g.Add(Clock(o.fromMS, now), until, o.Worker, o.Token, why)
+		g.Add(from, until, o.Worker, o.Token, why)
 	}
 	return g
 }

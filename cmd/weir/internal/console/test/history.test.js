@@ -70,7 +70,7 @@ class Servers extends DevCluster {
 }
 
 /**
- * Dates every record of a stopped server a day earlier. The format is in docs/formats.md.
+ * Dates every record of a stopped server a day earlier. The format is in docs/reference/formats.md.
  * @param {string} dir
  */
 function backdate(dir) {

@@ -1,4 +1,4 @@
-// Renders the page that the address names. docs/console.md describes the structure.
+// Renders the page that the address names. docs/operate/console.md describes the structure.
 
 /** @import { Params } from "./lib/route.js" */
 /** @import { View } from "./ui/widgets.js" */

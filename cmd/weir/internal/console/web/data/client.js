@@ -1,4 +1,4 @@
-// Calls the HTTP API of the server that served the page. docs/http.md describes the conventions.
+// Calls the HTTP API of the server that served the page. docs/reference/http.md describes the conventions.
 
 /** @import * as api from "#api" */
 /** @typedef {keyof api.Methods} Method */

@@ -51,11 +51,17 @@ function placement({ placement }) {
 function formerOwners({ records }) {
   /** @type {(unixMs: number) => ReturnType<typeof h>} */
   const time = (unixMs) => h("span", { class: "nowrap" }, unixMs > 0 ? moment(unixMs) : "–");
+  // After an ordered stop, only the end of the previous ownership says when this one began.
+  const from = (/** @type {(typeof records)[number]} */ record) => {
+    const previous = records[records.indexOf(record) - 1];
+    if (nonzero(record.ranMs)) return time(Number(record.wallMs) - Number(record.ranMs));
+    return previous ? h("span", { class: "nowrap" }, "after ", time(Number(previous.wallMs))) : time(0);
+  };
   return table(records.toReversed(), {
     key: ({ seq }) => seq,
     empty: "No earlier owner is retained.",
     columns: [
-      { label: "From", cell: ({ wallMs, ranMs }) => time(nonzero(ranMs) ? Number(wallMs) - Number(ranMs) : 0) },
+      { label: "From", cell: from },
       { label: "Until", cell: ({ wallMs }) => time(Number(wallMs)) },
       { label: "Worker", cell: ({ node }) => ownerLink(node) },
       { label: "Token", numeric: true, cell: ({ epoch }) => epoch },
