@@ -360,6 +360,7 @@ linters:
             - "!${base-path}/internal/schedbench/**/*.go"
             - "!$test"
           allow:
+            - github.com/weir-project/weir/dispatcher/address$
             - github.com/weir-project/weir/dispatcher/session$
           deny:
             - {pkg: github.com/weir-project/weir/dispatcher, desc: every layer above the core imports these packages}

@@ -142,7 +142,7 @@ func decode(err error, address string, mutates bool) *Error {
 	switch code := st.Code(); {
 	case code == codes.Unimplemented:
 		e.Class, e.Reason = Fault, outcome.ReasonInternal
-		e.saying(advice.Sayf("server %s or its leader runs an older version (%s)", address, st.Message()).Next("upgrade every server first"))
+		e = e.saying(advice.Sayf("server %s or its leader runs an older version (%s)", address, st.Message()).Next("upgrade every server first"))
 	case code == codes.PermissionDenied || code == codes.Unauthenticated:
 		e.Class, e.Reason = Fault, outcome.ReasonInternal
 	case code == codes.ResourceExhausted: // gRPC's code for an oversized message

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/doctest"
+	"github.com/weir-project/weir/internal/testing/doctest"
 )
 
 func TestReferenceOfPolicy(t *testing.T) {

@@ -22,8 +22,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/weir-project/weir/internal/doctest"
 	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/testing/doctest"
 	"github.com/weir-project/weir/internal/testing/process"
 )
 

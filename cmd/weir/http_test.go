@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/doctest"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/identitytest"
 	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/doctest"
 	"github.com/weir-project/weir/internal/testing/process"
 )
 

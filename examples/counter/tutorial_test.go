@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/doctest"
+	"github.com/weir-project/weir/internal/testing/doctest"
 )
 
 const tutorial = "../../docs/shards/tutorial.md"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/doctest"
+	"github.com/weir-project/weir/internal/testing/doctest"
 )
 
 // tutorialMasks hide the values that differ between two runs of the tutorial. Everything else must be as the page shows it,

@@ -59,6 +59,7 @@ const (
 	termination = `(SELECT pg_terminate_backend\(\d+\)|KILL \d+)`
 )
 
+//nolint:gochecknoglobals // compiled once, and read-only
 var repairAtEnd, terminationAtEnd = atEnd(repair), atEnd(termination)
 
 // atEnd matches a line that ends in a statement. The second group is empty unless an earlier release has written the line.

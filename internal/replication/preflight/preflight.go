@@ -58,3 +58,6 @@ type Progress struct {
 func (p Problem) Parts() advice.Message {
 	return advice.Message{Summary: p.Detail, Cause: p.Cause, NextStep: p.Remedy}
 }
+
+// Text returns the problem as one line. Programs can call it, because released functions of the sources and sinks return problems.
+func (p Problem) Text() string { return p.Parts().String() }

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/replication/inspection"
-	"github.com/weir-project/weir/internal/replication/position"
+	"github.com/weir-project/weir/internal/replication/tasks/position"
 )
 
 func inspectSource(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) ([]*weirv1.SourceStatus, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/replication/position"
+	"github.com/weir-project/weir/internal/replication/tasks/position"
 )
 
 // checkTimeout bounds an advisory check. A dispatcher makes the same check when it starts, so a database that does not
@@ -91,7 +91,7 @@ func malformed(format string, args ...any) *advice.Error {
 func checkContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	limit := checkTimeout
 	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/2) // context deadlines use the system clock
+		limit = min(limit, time.Until(deadline)/2) //nolint:forbidigo // context deadlines use the system clock
 	}
 	return context.WithTimeout(ctx, limit)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/replication/feeduri"
-	"github.com/weir-project/weir/internal/replication/position"
+	"github.com/weir-project/weir/internal/replication/tasks/position"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/doctest"
+	"github.com/weir-project/weir/internal/testing/doctest"
 )
 
 const referenceDir = "../../../../docs/reference/"
@@ -30,15 +30,14 @@ func isRequestID(f *kong.Flag) bool { return f.Name == "request-id" }
 
 // commandsPage lists the commands. A flag that many commands share is explained once, in common.
 type commandsPage struct {
-	strings.Builder
-
+	text   strings.Builder
 	common []string
 }
 
 func (p *commandsPage) write(node *kong.Node, level string) {
-	fmt.Fprintf(p, "\n%s weir %s\n\n%s\n", level, strings.TrimSuffix(node.Path(), " (delete)"), doctest.Prose(strings.TrimSpace(node.Help+"\n\n"+node.Detail)))
+	fmt.Fprintf(&p.text, "\n%s weir %s\n\n%s\n", level, strings.TrimSuffix(node.Path(), " (delete)"), doctest.Prose(strings.TrimSpace(node.Help+"\n\n"+node.Detail)))
 	if len(node.Children) == 0 {
-		fmt.Fprintf(p, "\n    weir %s\n", strings.TrimSpace(node.Summary()))
+		fmt.Fprintf(&p.text, "\n    weir %s\n", strings.TrimSpace(node.Summary()))
 	}
 	var rows, shared []string
 	for _, arg := range node.Positional {
@@ -57,12 +56,12 @@ func (p *commandsPage) write(node *kong.Node, level string) {
 		}
 	}
 	if node.Path() == "server" || node.Path() == "agent" {
-		p.WriteString("\n[Settings](settings.md) lists its flags.\n")
+		p.text.WriteString("\n[Settings](settings.md) lists its flags.\n")
 	} else if len(rows) > 0 && node.Path() != "server start" {
-		p.WriteString(doctest.Heading("argument or flag", "meaning") + strings.Join(rows, ""))
+		p.text.WriteString(doctest.Heading("argument or flag", "meaning") + strings.Join(rows, ""))
 	}
 	if len(shared) > 0 {
-		fmt.Fprintf(p, "\n[Common flags](#common-flags): %s.\n", strings.Join(shared, ", "))
+		fmt.Fprintf(&p.text, "\n[Common flags](#common-flags): %s.\n", strings.Join(shared, ", "))
 	}
 	for _, child := range visibleChildren(node) {
 		p.write(child, "###")
@@ -71,24 +70,24 @@ func (p *commandsPage) write(node *kong.Node, level string) {
 
 func TestReferenceOfCommands(t *testing.T) {
 	var page commandsPage
-	page.WriteString("[Conventions](cli.md) has the exit codes, the JSON output and the rules for retries. " +
+	page.text.WriteString("[Conventions](cli.md) has the exit codes, the JSON output and the rules for retries. " +
 		"A command also takes the flags of its parent.\n")
 	var section string
 	for _, node := range visibleChildren(grammar(t)) {
 		if node.Group.Title != section {
 			section = node.Group.Title
-			page.WriteString("\n- **" + section + "**")
+			page.text.WriteString("\n- **" + section + "**")
 		} else {
-			page.WriteString(",")
+			page.text.WriteString(",")
 		}
-		fmt.Fprintf(&page, " [%s](#weir-%[1]s)", node.Name)
+		fmt.Fprintf(&page.text, " [%s](#weir-%[1]s)", node.Name)
 	}
-	page.WriteString("\n")
+	page.text.WriteString("\n")
 	for _, node := range visibleChildren(grammar(t)) {
 		page.write(node, "##")
 	}
-	page.WriteString("\n## Common flags\n" + doctest.Heading("flag", "meaning") + strings.Join(page.common, ""))
-	doctest.RequireGenerated(t, referenceDir+"commands.md", "Commands", page.String())
+	page.text.WriteString("\n## Common flags\n" + doctest.Heading("flag", "meaning") + strings.Join(page.common, ""))
+	doctest.RequireGenerated(t, referenceDir+"commands.md", "Commands", page.text.String())
 }
 
 func TestReferenceOfSettings(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weir-project/weir/internal/doctest"
+	"github.com/weir-project/weir/internal/testing/doctest"
 	"github.com/weir-project/weir/shards"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/replication/catalog"
 	"github.com/weir-project/weir/internal/replication/feeduri"
-	"github.com/weir-project/weir/internal/replication/position"
+	"github.com/weir-project/weir/internal/replication/tasks/position"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
