@@ -1,6 +1,7 @@
 package control
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -13,14 +14,16 @@ import (
 
 func TestOnlyATokenThatWasNeverIssuedProvesARollback(t *testing.T) {
 	for name, c := range map[string]struct {
-		aboveLast    fsm.Epoch
-		otherCluster bool
-		want         string
+		aboveLast fsm.Epoch
+		// inText is how an agent of release 0.3.0 reports the token.
+		inText bool
+		want   string
 	}{
-		"not issued":         {aboveLast: 1, want: ReasonRolledBack},
-		"issued":             {},
-		"a later generation": {aboveLast: 1 << fsm.SequenceBits},
-		"another cluster's":  {aboveLast: 1, otherCluster: true},
+		"not issued":          {aboveLast: 1, want: ReasonRolledBack},
+		"not issued, in text": {aboveLast: 1, inText: true, want: ReasonRolledBack},
+		"issued, in text":     {inText: true},
+		"issued":              {},
+		"a later generation":  {aboveLast: 1 << fsm.SequenceBits},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {
@@ -29,14 +32,17 @@ func TestOnlyATokenThatWasNeverIssuedProvesARollback(t *testing.T) {
 				n := h.join("n1")
 				p := h.place(1, "n1")
 				h.pass(time.Second)
-				fenced := &dispatcher.FencedError{
-					Own: dispatcher.Token{Epoch: p.Epoch, Claim: 1}, OtherCluster: c.otherCluster,
-					Found: dispatcher.Token{Epoch: h.log.View().Meta().LastEpoch + c.aboveLast, Claim: 2},
-				}
-				n.send(n.p, session.FromNode{Report: &session.Report{Reports: []fsm.PlacementReport{{
+				found := h.log.View().Meta().LastEpoch + c.aboveLast
+				report := &session.Report{Reports: []fsm.PlacementReport{{
 					PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch},
-					What:              fsm.ReportStopped, Reason: dispatcher.ReasonFenced, Detail: fenced.Error(),
-				}}}})
+					What:              fsm.ReportStopped, Reason: dispatcher.ReasonFenced, Detail: "any words",
+				}}}
+				if c.inText {
+					report.Reports[0].Detail = fmt.Sprintf("the sink rejected token %s#1 for a: token %s#2 of n2/7 is newer", p.Epoch, found)
+				} else {
+					report.AddFailure(session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, session.Failure{NewerToken: found})
+				}
+				n.send(n.p, session.FromNode{Report: report})
 				h.pass(time.Second)
 				require.Equal(h.t, fsm.Absent, h.dispatcher(1).Phase)
 				feed, _ := h.log.View().Changefeed("a")
