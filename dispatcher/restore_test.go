@@ -23,6 +23,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/jepsen/database"
 )
 
@@ -350,7 +351,7 @@ func TestChangefeedsAfterARestore(t *testing.T) {
 			r.catchUp()
 			r.restore(backup)
 			r.failsWith(dispatcher.ReasonTableNotInBackup)
-			require.True(r.t, strings.HasSuffix(r.feed().Detail, ": public.b"), r.feed().Detail)
+			require.Equal(r.t, "public.b.", advice.Parse(r.feed().Detail).Cause)
 			r.must(&fsm.ResumeChangefeed{Name: r.name})
 			r.catchUp()
 			r.addB()

@@ -159,11 +159,12 @@ wait`
 	_, err := server.api.CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Name: "jobs", Count: 2})
 	require.NoError(t, err)
 	wrapper := process.Launch(t, server.wrapper(t, "jobs", "--", "sh", "-c", script, "--help, a b"))
-	const detail = "the command exited with status 7; standard error: no route | [redacted]"
+	const failure, output = "the command exited with status 7", "no route | [redacted]"
 	var token uint64
 	wait(t, "a running and a failed shard", func(ctx context.Context) string {
 		resp, err := weirv1.NewGroupsClient(server.api).ListShards(ctx, &weirv1.ListShardsRequest{Group: "jobs"})
-		if err != nil || resp.GetShards()[0].GetToken() == 0 || resp.GetShards()[1].GetDetail() != detail {
+		if err != nil || resp.GetShards()[0].GetToken() == 0 ||
+			resp.GetShards()[1].GetError() != failure || resp.GetShards()[1].GetOutput() != output {
 			return fmt.Sprint(resp, err)
 		}
 		token = resp.GetShards()[0].GetToken()
@@ -226,8 +227,9 @@ func TestRunRestartsACommandThatFailsItsHealthCheck(t *testing.T) {
 		"--", "sh", "-c", `echo "started $WEIR_SHARD" >&2; exec sleep 100`))
 	wait(t, "a failed health check", func(ctx context.Context) string {
 		resp, err := weirv1.NewGroupsClient(server.api).ListShards(ctx, &weirv1.ListShardsRequest{Group: "jobs"})
-		const want = "the health check failed: the command exited with status 3; it printed: no heartbeat; standard error: started 1"
-		if err != nil || !strings.HasSuffix(resp.GetShards()[1].GetDetail(), want) || strings.Count(wrapper.Output(), "started 1\n") < 2 {
+		const want = "the health check failed: the command exited with status 3; it printed: no heartbeat"
+		if err != nil || !strings.HasSuffix(resp.GetShards()[1].GetError(), want) || resp.GetShards()[1].GetOutput() != "started 1" ||
+			strings.Count(wrapper.Output(), "started 1\n") < 2 {
 			return fmt.Sprint(resp, err)
 		}
 		return ""

@@ -64,3 +64,8 @@ func TestSentenceLeavesNamesAlone(t *testing.T) {
 		require.Equal(t, want, Sentence(clause))
 	}
 }
+
+func TestAnErrorThatIsJoinedWithNilKeepsItsParts(t *testing.T) {
+	err := errors.Join(Errorf("it is full").Next("free some space"), nil)
+	require.Equal(t, Message{Summary: "it is full", NextStep: "free some space"}, Of(err))
+}

@@ -15,7 +15,7 @@ type Explained interface {
 // Of returns the parts of any error. The context that callers have wrapped around an [Explained] error goes before its summary. Any
 // other error is all summary.
 func Of(err error) Message {
-	for inner := err; inner != nil; inner = errors.Unwrap(inner) {
+	for inner := err; inner != nil; inner = unwrap(inner) {
 		m, ok := partsOf(inner)
 		if ok && inner == err { //nolint:errorlint // only the identity matters
 			return m
@@ -104,3 +104,11 @@ func (e *Error) Unwrap() error { return e.inner }
 
 // Parts implements [Explained].
 func (e *Error) Parts() Message { return e.parts }
+
+// unwrap also looks into the result of errors.Join if that holds only one error, as it does when a deferred Close has succeeded.
+func unwrap(err error) error {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) == 1 {
+		return joined.Unwrap()[0]
+	}
+	return errors.Unwrap(err)
+}

@@ -82,6 +82,7 @@ func (s *session) Blocker(ctx context.Context, other replica.Session) (*replica.
 	b.Age = time.Duration(q.number(ctx, transactionAge, b.Session)) * time.Second
 	b.NextStep, b.Statement = replica.EndTransaction, fmt.Sprintf("KILL %d", b.Session)
 	if b.Guessed {
+		b.Statement = "" // the session may be innocent
 		b.NextStep = "End that transaction if it has used the table. Otherwise, find the holder at the sink with SHOW PROCESSLIST."
 	}
 	return b, q.err

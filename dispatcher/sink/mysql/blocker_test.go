@@ -24,14 +24,14 @@ func TestABlockedCallNamesTheLockHolder(t *testing.T) {
 	var id int
 	require.NoError(t, holder.QueryRowContext(t.Context(), "SELECT CONNECTION_ID() FROM t FOR UPDATE").Scan(&id))
 	session := fmt.Sprintf(`session %d \(user "\w+", transaction open for \d+s\)`, id)
-	want := fmt.Sprintf(`^%s holds a lock .* run at the sink: KILL %d$`, session, id)
+	want := fmt.Sprintf(`^%s holds a lock .* at the sink: KILL %d$`, session, id)
 	instrumented := query(t, d, "SELECT @@performance_schema")[0] == "1"
 	if product() == database.MySQL && !instrumented {
 		want = "^another transaction holds a lock .* performance_schema"
 	}
 	require.Regexp(t, want, f.BlockedWrite(w))
 	if !instrumented {
-		want = "oldest transaction is that of " + session + ".* SHOW PROCESSLIST.$"
+		want = "oldest transaction is that of " + session + ".* SHOW PROCESSLIST$"
 	}
 	sinktest.BlockedSchemaChange(t, f, func(text string) {
 		require.NoError(t, holder.Rollback())

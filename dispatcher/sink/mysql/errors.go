@@ -72,17 +72,17 @@ func translateServerError(dbName string, e *mysql.MySQLError, err error) error {
 			NextStep: replica.ValueRemedy,
 		}
 	case is(1288, 1369, 1390, 1471, 1526, 1906, 3105): // a view, partition or generated column that takes no such write
-		return &dispatcher.StopError{
+		return replica.OfSomeTable(&dispatcher.StopError{
 			Reason:   replica.ReasonMismatch,
 			Text:     fmt.Sprintf("a table at the %s rejects rows: %s", dbName, e.Message),
 			NextStep: "correct its definition at the sink",
-		}
+		})
 	case is(1048, 1062, 1364, 1451, 1452, 1586, 3819, 4025): // constraints
-		return &dispatcher.StopError{
+		return replica.OfSomeTable(&dispatcher.StopError{
 			Reason:   replica.ReasonMismatch,
 			Text:     fmt.Sprintf("a table at the %s rejects rows: %s", dbName, e.Message),
 			NextStep: replica.ConstraintRemedy,
-		}
+		})
 	default:
 		return fmt.Errorf("%s: %w", dbName, err)
 	}

@@ -29,7 +29,7 @@ func TestValueAboveMaxAllowedPacket(t *testing.T) {
 	row := sinktest.Put(3, almost+almost)
 	text := sinktest.RejectsValue(t, f, w, row)
 	require.Contains(t, text, "2000000 bytes in column v")
-	_, remedy, _ := strings.Cut(text, "run at the sink: ")
+	_, remedy, _ := strings.Cut(text, "and at once: ")
 	p.Query(t, remedy)
 	require.Eventually(t, func() bool { return f.Write(w, dispatcher.Batch{Changes: []dispatcher.Change{row}}) == nil },
 		time.Minute, time.Millisecond)

@@ -207,7 +207,7 @@ func TestConnectionErrorsNameARemedy(t *testing.T) {
 	}
 	t.Setenv("HOME", t.TempDir())
 	for uri, want := range map[string][2]string{
-		with(func(u *url.URL) { u.Host = "127.0.0.1:1" }):     {replica.ReasonUnreachable, "is unreachable (connection refused). Next step: Check"},
+		with(func(u *url.URL) { u.Host = "127.0.0.1:1" }):     {replica.ReasonUnreachable, "is unreachable (connection refused); check that the database server is running"},
 		with(func(u *url.URL) { u.Path = "/nothing" }):        {replica.ReasonInvalidSink, "does not exist; create it"},
 		with(func(u *url.URL) { u.User = url.User("guest") }): {replica.ReasonDenied, "Access denied for user"},
 		with(func(u *url.URL) { u.RawQuery = "tls=true" }):    {replica.ReasonUnreachable, "TLS"},

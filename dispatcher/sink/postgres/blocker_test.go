@@ -24,11 +24,11 @@ func TestABlockedCallNamesTheLockHolder(t *testing.T) {
 	_, err = holder.Exec(t.Context(), "SET application_name = report; BEGIN; SELECT * FROM t FOR UPDATE").ReadAll()
 	require.NoError(t, err)
 	want := fmt.Sprintf(`^session %d \(user "\w+", application "report", transaction open for \d+s\) holds a lock on table public.t `+
-		`in the database \w+ at \S+ Next step: [\w .,]+ run at the sink: SELECT pg_terminate_backend\(%[1]d\)$`, holder.PID())
+		`in the database \w+ at \S+; [\w .,]+ at the sink: SELECT pg_terminate_backend\(%[1]d\)$`, holder.PID())
 	require.Regexp(t, want, f.BlockedWrite(w))
 	sinktest.BlockedSchemaChange(t, f, func(text string) {
 		require.Regexp(t, want, text)
-		_, statement, _ := strings.Cut(text, "run at the sink: ")
+		_, statement, _ := strings.Cut(text, "client at the sink: ")
 		p.Query(t, statement)
 	})
 }

@@ -108,11 +108,11 @@ func translateServerError(dbName string, e *pgconn.PgError, err error) error {
 	case isPathFailure(e):
 		return pathFailure(dbName, e)
 	case isTableMismatch(e):
-		return &dispatcher.StopError{
+		return replica.OfSomeTable(&dispatcher.StopError{
 			Reason:   replica.ReasonMismatch,
 			Text:     fmt.Sprintf("a table at the %s rejects rows: %s", dbName, message),
 			NextStep: "correct its definition at the sink",
-		}
+		})
 	case class == "23" && !own:
 		return &dispatcher.StopError{
 			Reason:   replica.ReasonMismatch,

@@ -25,7 +25,7 @@ func TestIdentityColumnsGetTheSourcesValues(t *testing.T) {
 	sink, err := New(Config{})
 	require.NoError(t, err)
 	err = sink.CheckTables(t.Context(), p.URI, map[dispatcher.TableName][]string{{Schema: "public", Name: "t"}: {"id", "n", "v"}}, nil)
-	_, remedy, found := strings.Cut(sinktest.Stop(t, err).Text, "run at the sink: ")
+	_, remedy, found := strings.Cut(sinktest.Stop(t, err).NextStep, "at the sink: ")
 	require.True(t, found, err)
 	p.Query(t, remedy)
 

@@ -145,7 +145,7 @@ func TestConnectionErrorsNameARemedy(t *testing.T) {
 		return u.String()
 	}
 	for uri, want := range map[string][2]string{
-		with(func(u *url.URL) { u.Host = "127.0.0.1:1" }):         {replica.ReasonUnreachable, "is unreachable (connection refused). Next step: Check"},
+		with(func(u *url.URL) { u.Host = "127.0.0.1:1" }):         {replica.ReasonUnreachable, "is unreachable (connection refused); check that the database server is running"},
 		with(func(u *url.URL) { u.Path = "/nothing" }):            {replica.ReasonInvalidSink, "does not exist; create it"},
 		with(func(u *url.URL) { u.User = url.User("nobody") }):    {replica.ReasonDenied, `role "nobody" does not exist`},
 		with(func(u *url.URL) { u.User = url.User("guest") }):     {replica.ReasonDenied, "no schema has been selected"},

@@ -65,11 +65,11 @@ func translateError(path string, err error) error {
 	case codes.SQLITE_IOERR:
 		return retryable(ReasonIO, fmt.Sprintf("cannot be read or written (%v)", e), "check the disk")
 	case codes.SQLITE_CONSTRAINT, codes.SQLITE_MISMATCH:
-		return &dispatcher.StopError{
+		return replica.OfSomeTable(&dispatcher.StopError{
 			Reason:   ReasonMismatch,
 			Text:     fmt.Sprintf("a table in sink file %s rejects rows (%v)", path, e),
 			NextStep: "correct its definition at the sink, and resume the changefeed",
-		}
+		})
 	case codes.SQLITE_TOOBIG:
 		return &dispatcher.StopError{
 			Reason:   ReasonValue,
@@ -89,11 +89,11 @@ func translateError(path string, err error) error {
 // retry would fail in the same way.
 func rejectsRows(err error) error {
 	if e, ok := errors.AsType[*driver.Error](err); ok && e.Code()&0xFF == codes.SQLITE_ERROR {
-		return &dispatcher.StopError{
+		return replica.OfSomeTable(&dispatcher.StopError{
 			Reason:   ReasonMismatch,
 			Text:     fmt.Sprintf("SQLite rejects rows (%v)", e),
 			NextStep: "correct the table at the sink",
-		}
+		})
 	}
 	return err
 }

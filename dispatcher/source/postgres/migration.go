@@ -262,7 +262,7 @@ func newStep(from fsm.TableRef, t *table, mode schema.CopyMode) schema.Step {
 	if t.OID == 0 {
 		step.Reason, step.Detail = ReasonUnknownTable, fmt.Sprintf("the source has no table %v", t.ref())
 	} else if p := t.checkPublished(); p != nil {
-		step.Reason, step.Detail = p.Reason, p.Text
+		step.Reason, step.Detail = p.Reason, advice.With(p.Text, p.NextStep).String() // the sink stores it
 	}
 	return step
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/changelog"
 	"github.com/weir-project/weir/internal/replication/verify"
 )
@@ -225,7 +226,7 @@ func (l *repairLookUp) addRows(ctx context.Context, keys [][]string) error {
 
 func (l *repairLookUp) addRow(values [][]byte) (p *changelog.Problem) {
 	if len(values) == 0 {
-		return l.table.reject("has a row that is too large")
+		return l.table.reject(advice.Sayf("has a row that is too large"))
 	}
 	row := make([]dispatcher.Column, len(values))
 	for i, raw := range values {

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // KeyColumn is a column of a primary key.
@@ -87,7 +88,7 @@ func (t *TableSurvey) fill(from *table) {
 	}
 	t.Partitioned = from.Kind == "p"
 	if p := from.checkCopy(); p != nil {
-		t.Reason, t.Trouble = p.Reason, p.Text
+		t.Reason, t.Trouble = p.Reason, advice.With(p.Text, p.NextStep).String()
 	}
 }
 

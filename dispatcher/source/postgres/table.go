@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/changelog"
 	"github.com/weir-project/weir/internal/replication/pgkey"
 	"github.com/weir-project/weir/internal/replication/pgtype"
@@ -169,8 +170,8 @@ func parseTable(row textRow) (*table, error) {
 	return t, err
 }
 
-func (t *table) reject(format string, args ...any) *changelog.Problem {
-	return &changelog.Problem{Reason: ReasonTable, Text: fmt.Sprintf("table %v ", t.ref()) + fmt.Sprintf(format, args...)}
+func (t *table) reject(m advice.Message) *changelog.Problem {
+	return &changelog.Problem{Reason: ReasonTable, Text: fmt.Sprintf("table %v %s", t.ref(), m.Summary), NextStep: m.NextStep}
 }
 
 // check rejects a table whose changes are not all logged.
@@ -180,21 +181,24 @@ func (t *table) check() *changelog.Problem {
 		return &changelog.Problem{Reason: dispatcher.ReasonCopyNeeded, Text: fmt.Sprintf(
 			"table %v was altered by two concurrent transactions, and is copied again", t.ref())}
 	case t.Failure != "":
-		return t.reject("has a change that the event trigger failed to log (%s): run weir source install, then weir table copy", t.Failure)
+		return t.reject(advice.Sayf("has a change that the event trigger failed to log (%s)", t.Failure).
+			Next("run weir source install, then weir table copy"))
 	case t.Kind == "p":
-		return t.reject("is partitioned, and the log names the partitions: replicate those")
+		return t.reject(advice.Sayf("is partitioned, and the log names the partitions").Next("replicate those"))
 	case t.Kind != "r":
-		return t.reject("is a view or a foreign table, whose changes are not in the WAL")
+		return t.reject(advice.Sayf("is a view or a foreign table, whose changes are not in the WAL"))
 	case !t.Logged:
-		return t.reject("is unlogged or temporary, so its changes are not in the WAL: ALTER TABLE %s SET LOGGED", name)
+		return t.reject(advice.Sayf("is unlogged or temporary, so its changes are not in the WAL").Next("run ALTER TABLE %s SET LOGGED", name))
 	case t.Identity == "n":
-		return t.reject("has REPLICA IDENTITY NOTHING, so the log omits updates and deletes: ALTER TABLE %s REPLICA IDENTITY %s, "+
-			"and copy the table again, because omitted changes cannot be recovered", name, t.usableIdentity())
+		return t.reject(advice.Sayf("has REPLICA IDENTITY NOTHING, so the log omits updates and deletes").
+			Next("run ALTER TABLE %s REPLICA IDENTITY %s, and copy the table again, because omitted changes cannot be recovered",
+				name, t.usableIdentity()))
 	case t.DeferrableKey:
-		return t.reject("has a DEFERRABLE primary key, which cannot identify rows in the log: recreate the key as NOT DEFERRABLE")
+		return t.reject(advice.Sayf("has a DEFERRABLE primary key, which cannot identify rows in the log").
+			Next("recreate the key as NOT DEFERRABLE"))
 	case t.Identity == "i" && !t.IdentityIsKey && len(t.Key) > 0:
-		return t.reject("has REPLICA IDENTITY USING INDEX with an index that was dropped or differs from the primary key, "+
-			"so the log does not identify updated and deleted rows by their key: ALTER TABLE %s REPLICA IDENTITY DEFAULT", name)
+		return t.reject(advice.Sayf("has REPLICA IDENTITY USING INDEX with an index that was dropped or differs from the primary key, "+
+			"so the log does not identify updated and deleted rows by their key").Next("run ALTER TABLE %s REPLICA IDENTITY DEFAULT", name))
 	default:
 		return nil
 	}
@@ -213,11 +217,11 @@ func (t *table) checkPublished() *changelog.Problem {
 	for i := range t.Columns {
 		switch c := &t.Columns[i]; {
 		case c.Generated != "" && t.inKey(c):
-			return t.reject("has the generated column %s in its primary key, which pgoutput may omit: "+
-				"choose another key, or add plugin=wal2json to the source URI", c.Name)
+			return t.reject(advice.Sayf("has the generated column %s in its primary key, which pgoutput may omit", c.Name).
+				Next("choose another key, or add plugin=wal2json to the source URI"))
 		case c.Generated == "v" && t.Identity == "f":
-			return t.reject("has REPLICA IDENTITY FULL and the virtual column %s, so publishing it would block its updates: "+
-				"ALTER TABLE %s REPLICA IDENTITY DEFAULT", c.Name, quoteTable(t.ref()))
+			return t.reject(advice.Sayf("has REPLICA IDENTITY FULL and the virtual column %s, so publishing it would block its updates", c.Name).
+				Next("run ALTER TABLE %s REPLICA IDENTITY DEFAULT", quoteTable(t.ref())))
 		}
 	}
 	return nil
@@ -228,8 +232,10 @@ func (t *table) checkRowSecurity() *changelog.Problem {
 	if !t.rowSecurity {
 		return nil
 	}
-	return &changelog.Problem{Reason: ReasonRowSecurity, Text: fmt.Sprintf(
-		"table %v has row-level security that applies to the source's user, so a copy could miss rows: ALTER ROLE USER BYPASSRLS", t.ref())}
+	return &changelog.Problem{
+		Reason: ReasonRowSecurity, NextStep: "run ALTER ROLE USER BYPASSRLS",
+		Text: fmt.Sprintf("table %v has row-level security that applies to the source's user, so a copy could miss rows", t.ref()),
+	}
 }
 
 // selectList returns the quoted column names for a SELECT.

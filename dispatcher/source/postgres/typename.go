@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher/keycode"
+	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/replication/changelog"
 	"github.com/weir-project/weir/internal/replication/pgtype"
 )
@@ -63,8 +64,8 @@ func (c *column) shortType() string {
 func (t *table) checkTypeNames() *changelog.Problem {
 	for i := range t.Columns {
 		if c := &t.Columns[i]; c.isMisleading() {
-			return t.reject("has the column %s of type %s, which wal2json does not tell from a built-in type: "+
-				"rename the type, or run weir changefeed migrate", c.Name, c.Type)
+			return t.reject(advice.Sayf("has the column %s of type %s, which wal2json does not tell from a built-in type", c.Name, c.Type).
+				Next("rename the type, or run weir changefeed migrate"))
 		}
 	}
 	return nil

@@ -51,8 +51,9 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 	} else {
 		w.batches.loads.noteWrite()
 	}
-	// The code that converts a value does not know the table.
-	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok && stop.Reason == ReasonValue {
+	// The code that converts a value, or a database's error, does not know the table.
+	_, unnamed := errors.AsType[unnamedError](err)
+	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok && (unnamed || stop.Reason == ReasonValue) {
 		named := *stop
 		named.Text = "table " + w.table + ": " + stop.Text
 		return &named

@@ -130,3 +130,10 @@ func Stop(reason, format string, args ...any) *advice.Error {
 // ConstraintRemedy is the next step for a row that violates a constraint at the sink.
 const ConstraintRemedy = "drop the constraint, because the source does not guarantee it; if the source has the same unique constraint, " +
 	"merge the table's dispatchers instead"
+
+// OfSomeTable marks an error whose text does not say which table it is about. The table's writer adds that.
+func OfSomeTable(stop *dispatcher.StopError) error { return unnamedError{stop} }
+
+type unnamedError struct{ *dispatcher.StopError }
+
+func (e unnamedError) Unwrap() error { return e.StopError }

@@ -219,7 +219,7 @@ func TestCreateReportsItsFallbackToWal2json(t *testing.T) {
 	create := "changefeed create shop --table a --source " + source + "&ddl=false --sink " + r.sink
 	r.expect(create+" --existing-rows replace", ExitUsage, "NEEDS_PGOUTPUT")
 	r.requireUntouched()
-	r.expect(create, ExitOK, `WAL2JSON_FALLBACK.*User unprivileged may not create a publication.*NaN.*GRANT CREATE ON DATABASE "test_`)
+	r.expect(create, ExitOK, `WAL2JSON_FALLBACK.*user unprivileged may not create a publication.*NaN.*GRANT CREATE ON DATABASE "test_`)
 }
 
 func TestBlockedCreateNamesTheBackend(t *testing.T) {

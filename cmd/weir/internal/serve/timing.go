@@ -1,10 +1,10 @@
 package serve
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/internal/advice"
 )
 
 // timingOf returns a profile's timing, with the times of a leader change scaled by the Raft timing multiplier. A lease other
@@ -17,7 +17,8 @@ func timingOf(profile string, lease time.Duration, multiplier int) (fence.Timing
 	case "fast":
 		t = fence.FastTiming()
 	default:
-		return t, fmt.Errorf("unknown profile %q: use normal (lease 2 s) or fast (lease 1 s; writers may pause at a leader change)", profile)
+		return t, advice.Errorf("unknown profile %q", profile).
+			Next("use normal (lease 2 s) or fast (lease 1 s; writers may pause at a leader change)")
 	}
 	if lease != 0 {
 		t = t.WithLease(lease)
