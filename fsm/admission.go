@@ -35,7 +35,8 @@ const (
 	SlotStop            // stopping because the changefeed was paused or has failed
 	SlotAborting        // any operator that has been cancelled
 	SlotRemove
-	SlotHeld // no operator, absent, a running removal holds (part of) the range
+	SlotHeld        // no operator, absent, a running removal holds (part of) the range
+	SlotMoveWarming // Move, the origin runs while the destination warms up
 )
 
 // String returns the row's name.
@@ -44,6 +45,7 @@ func (s Slot) String() string {
 		SlotFreeAbsent: "free/absent", SlotFreeRunning: "free/running", SlotAdd: "add",
 		SlotMoveOrigin: "move/origin-stopping", SlotMoveDestination: "move/destination-starting", SlotSplit: "split",
 		SlotMerge: "merge", SlotStop: "stop", SlotAborting: "aborting", SlotRemove: "remove", SlotHeld: "held",
+		SlotMoveWarming: "move/destination-warming",
 	}, s)
 }
 
@@ -94,17 +96,18 @@ const (
 
 // admissionTable maps a dispatcher's slot and a request to an action. This table alone enforces that a dispatcher has at most one
 // operator. Request kinds are numbered from 1, so the first cell of each row is unused.
-func admissionTable() [SlotHeld + 1][RequestCancel + 1]rule {
+func admissionTable() [SlotMoveWarming + 1][RequestCancel + 1]rule {
 	const (
 		exists = rejectExists
 		swap   = replaceInSlot
 	)
-	return [SlotHeld + 1][RequestCancel + 1]rule{
+	return [SlotMoveWarming + 1][RequestCancel + 1]rule{
 		//                   add          move          move from    split       merge      remove        drop          cancel
 		//                                              nowhere
 		SlotFreeAbsent:      {0, admitAdd, rejectNotOwn, admitAdd, rejectIdle, mergeable, deleteAtOnce, deleteAtOnce, nothingToStop},
 		SlotFreeRunning:     {0, rejectOwned, admitMove, rejectOwned, admitSplit, mergeable, swap, swap, nothingToStop},
 		SlotAdd:             {0, exists, exists, exists, exists, exists, swap, swap, abortInSlot},
+		SlotMoveWarming:     {0, exists, exists, exists, exists, exists, swap, swap, abortInSlot},
 		SlotMoveOrigin:      {0, exists, exists, exists, exists, exists, swap, swap, abortInSlot},
 		SlotMoveDestination: {0, exists, exists, exists, exists, exists, swap, swap, abortInSlot},
 		SlotSplit:           {0, exists, exists, exists, exists, exists, swap, swap, abortInSlot},
@@ -129,7 +132,7 @@ func (c Cell) String() string { return c.Slot.String() + " x " + c.Ask.String() 
 // AdmissionCells lists every cell of the admission table, for tests that must reach them all.
 func AdmissionCells() []Cell {
 	var cells []Cell
-	for slot := SlotFreeAbsent; slot <= SlotHeld; slot++ {
+	for slot := SlotFreeAbsent; slot <= SlotMoveWarming; slot++ {
 		for request := RequestAdd; request <= RequestCancel; request++ {
 			cells = append(cells, Cell{slot, request})
 		}
@@ -165,6 +168,8 @@ func (s *State) slotOf(row Dispatcher) Slot {
 		return SlotMerge
 	case op.Kind == OpAdd:
 		return SlotAdd
+	case op.Warming:
+		return SlotMoveWarming
 	case row.Phase == Starting:
 		return SlotMoveDestination
 	default:
@@ -431,8 +436,12 @@ func (s *State) startMove(row Dispatcher, a admissionArgs, x entryContext) Verdi
 	}
 	op := s.newOperator(s.describe(Operator{Kind: OpMove, To: a.to.Name, ToIncarnation: a.to.Incarnation}, row), x)
 	op.Epoch = row.Epoch
-	s.setOperator(op)
 	row.Slot = op.ID
+	if a.to.WarmUpMS > 0 {
+		s.beginWarmUp(op, row, &a.to)
+		return accepted(operatorFacts(op))
+	}
+	s.setOperator(op)
 	s.setPhase(row, Stopping, x)
 	return accepted(operatorFacts(op))
 }

@@ -145,6 +145,9 @@ func (f *Changefeed) removingReason() Reason {
 // nothing to do, because the dispatcher is absent, or is already being stopped for good.
 func (s *State) stopForPause(row Dispatcher, reason string, x entryContext) bool {
 	op, inSlot := s.operators.get(row.Slot)
+	if op.Warming {
+		s.abandonWarmUp(op, OpCanceled, endCause{reason: reason, detail: prefixed("by ", x.by)}, x)
+	}
 	switch {
 	case row.Phase == Running:
 		op = s.newOperator(s.describe(Operator{Kind: OpStop, Epoch: row.Epoch}, row), x)

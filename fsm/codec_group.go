@@ -75,16 +75,20 @@ func (p *Parking) code(c *wire.Coder) {
 	wire.Str(c, &p.Detail)
 }
 
-// codeNodeTail codes the fields that level 4 appends to a node's row and to its registration. The row is hashed at every tick,
+// codeNodeTail codes the fields that levels 4 and 5 append to a node's row and to its registration. The row is hashed at every tick,
 // so the fields are coded in place: a copy for [wire.Trailing] would be allocated.
-func codeNodeTail(c *wire.Coder, settings *NodeSettings, group *string) {
+func codeNodeTail(c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32) {
 	if c.Decoding() {
-		*settings, *group = NodeSettings{}, ""
+		*settings, *group, *warmUpMS = NodeSettings{}, "", 0
 	}
-	isSet := func() bool { return *settings != NodeSettings{} || *group != "" }
-	wire.TrailingFields(c, isSet, func() {
+	warms := func() bool { return *warmUpMS != 0 }
+	joins := func() bool { return *group != "" || warms() }
+	wire.TrailingFields(c, func() bool { return *settings != NodeSettings{} || joins() }, func() {
 		settings.code(c)
-		wire.Trailing(c, group, func(name *string, c *wire.Coder) { wire.Str(c, name) })
+		wire.TrailingFields(c, joins, func() {
+			wire.Str(c, group)
+			wire.TrailingFields(c, warms, func() { wire.Uint32(c, warmUpMS) })
+		})
 	})
 }
 

@@ -30,7 +30,7 @@ func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.DrainBy)
 	wire.Uint32(c, &n.DrainFrom)
 	c.Uint64(&n.DrainedAt)
-	codeNodeTail(c, &n.NodeSettings, &n.Group)
+	codeNodeTail(c, &n.NodeSettings, &n.Group, &n.WarmUpMS)
 }
 
 func (s *Server) code(c *wire.Coder) {
@@ -146,6 +146,10 @@ func (o *Operator) code(c *wire.Coder) {
 	})
 	wire.Slice(c, &o.Sources, wire.Uint[DispatcherID])
 	wire.Slice(c, &o.Made, wire.Uint[DispatcherID])
+	if c.Decoding() {
+		o.Warming = false
+	}
+	wire.TrailingFields(c, func() bool { return o.Warming }, func() { c.Bool(&o.Warming) })
 }
 
 func (b *Barrier) code(c *wire.Coder) {

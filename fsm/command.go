@@ -125,6 +125,8 @@ type RegisterNode struct {
 	Declared NodeSettings
 	// Group is the shard group that the node joins, if any. Node must then be a [WorkerName]. Group must be empty below [Level4].
 	Group string
+	// WarmUpMS is how long a move waits for this worker to warm up before it stops the origin. It must be zero below [Level5].
+	WarmUpMS uint32
 }
 
 // PlacementPosition is a placement and the position it reached.
@@ -333,6 +335,8 @@ const (
 	ReportRunning ReportKind = iota + 1
 	ReportStopped
 	ReportStartFailed
+	// ReportWarm says that the destination of a move has warmed up. It has the id of that move in place of an epoch.
+	ReportWarm
 )
 
 // PlacementReport is a node's report on one placement. ReportStopped and ReportStartFailed guarantee that there will be no

@@ -186,8 +186,11 @@ func (d *data) operatorText(op Operator) string {
 	return text
 }
 
-// DescribeWait completes "an operator waits for" with the start or the stop of a dispatcher.
+// DescribeWait completes "an operator waits for" with the start, the stop or the warm-up of a dispatcher.
 func (d *data) DescribeWait(row Dispatcher) string {
+	if op, _ := d.operators.get(row.Slot); op.Warming {
+		return fmt.Sprintf("%s to warm up for %s", op.To.Describe(), d.DescribeDispatcher(row.ID))
+	}
 	n, _ := d.NodeOf(row.Incarnation)
 	verb := "stop"
 	if row.Phase == Starting {

@@ -43,7 +43,7 @@ func (c ChangefeedStatus) String() string {
 
 // String returns the report's name.
 func (k ReportKind) String() string {
-	return enumName([]string{ReportRunning: "running", ReportStopped: "stopped", ReportStartFailed: "start-failed"}, k)
+	return enumName([]string{ReportRunning: "running", ReportStopped: "stopped", ReportStartFailed: "start-failed", ReportWarm: "warm"}, k)
 }
 
 // reason returns the default reason code for a report that has none.
@@ -56,7 +56,7 @@ func (k ReportKind) reason() string {
 
 // String returns the order's name.
 func (k OrderKind) String() string {
-	return enumName([]string{OrderStart: "start", OrderStop: "stop"}, k)
+	return enumName([]string{OrderStart: "start", OrderStop: "stop", OrderWarmUp: "warm-up"}, k)
 }
 
 // String returns the reason's name.

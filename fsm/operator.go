@@ -34,12 +34,17 @@ func (s *State) finish(id OpID, result OpResult, why endCause, x entryContext) {
 func (s *State) end(op Operator, result OpResult, why endCause, x entryContext) {
 	op.Result, op.Reason, op.Detail = result, why.reason, why.detail
 	op.Ended, op.EndedMS = x.index, s.meta.TimeMS
+	op.Warming = false
 	s.setFinished(op)
 }
 
 // abort stops the operator's placements. The operator finishes, leaving its dispatchers absent, only once the stops are
-// confirmed.
+// confirmed. A move that is warming has stopped nothing yet, and ends at once.
 func (s *State) abort(op Operator, result OpResult, why endCause, x entryContext) {
+	if op.Warming {
+		s.abandonWarmUp(op, result, why, x)
+		return
+	}
 	op.Aborting, op.AbortResult, op.Reason, op.Detail = true, result, why.reason, why.detail
 	s.setOperator(op)
 	if op.Kind == OpMerge {

@@ -12,6 +12,8 @@ type OrderKind uint8
 const (
 	OrderStart OrderKind = iota + 1
 	OrderStop
+	// OrderWarmUp tells the destination of a move to prepare. It has no epoch, and confers no ownership.
+	OrderWarmUp
 )
 
 // Order tells a node to start or stop a placement. Orders are not stored: the leader derives them from the state and
@@ -22,7 +24,7 @@ type Order struct {
 	Dispatcher DispatcherID
 	Epoch      Epoch
 	Operator   OpID
-	// Work is set for a start.
+	// Work is set for a start and a warm-up.
 	Work Work
 }
 
@@ -57,7 +59,7 @@ type Work struct {
 }
 
 // Orders yields the incarnation's pending orders by dispatcher id: a start for each placement in Starting and a stop for
-// each in Stopping.
+// each in Stopping. The orders to warm up follow.
 func (d *data) Orders(inc Incarnation) iter.Seq[Order] {
 	return func(yield func(Order) bool) {
 		for id := range d.pending.of(uint64(inc)) {
@@ -66,34 +68,37 @@ func (d *data) Orders(inc Incarnation) iter.Seq[Order] {
 				return
 			}
 		}
+		d.warmUpOrders(inc, yield)
 	}
 }
 
 func (d *data) order(row Dispatcher) Order {
 	o := Order{Kind: OrderStop, Dispatcher: row.ID, Epoch: row.Epoch, Operator: row.Slot}
-	if row.Phase != Starting {
-		return o
+	if row.Phase == Starting {
+		o.Kind, o.Work = OrderStart, d.workOf(row)
 	}
+	return o
+}
+
+func (d *data) workOf(row Dispatcher) Work {
 	table, _ := d.Table(row.Table)
 	feed, _ := d.ChangefeedByID(table.Changefeed)
-	o.Kind = OrderStart
 	if feed.IsGroup() {
-		o.Work = Work{
+		return Work{
 			Group: feed.Name, Shard: table.Name, ShardCount: feed.Group.Count,
 			ChangefeedID: feed.ID, Run: feed.Run, TableID: table.ID, Span: row.Span,
 		}
-		return o
 	}
-	o.Work = Work{
+	work := Work{
 		Changefeed: feed.Name, ChangefeedID: feed.ID, Trigger: table.Trigger, SyncPointEvery: feed.SyncPointEvery,
 		SyncPointAfter: feed.SyncPointAfter, Run: feed.Run, Source: feed.Source, Sink: feed.Sink, SinkFenced: feed.SinkFenced,
 		SinkMaxWriteMS: feed.SinkMaxWriteMS, Schema: table.Schema, Table: table.Name, TableID: table.ID,
 		SourceID: table.Identity.ID, Span: row.Span, Start: row.Position,
 	}
 	if origin, known := d.originOf(feed, table); known && origin.Less(row.Position) {
-		o.Work.Written, o.Work.Origin = true, origin
+		work.Written, work.Origin = true, origin
 	}
-	return o
+	return work
 }
 
 // maxPairsPerOrder bounds the placements listed in a barrier order. A larger order sets All instead.

@@ -62,6 +62,9 @@ func (d *data) IsCurrent(inc Incarnation, p Pair) bool {
 //	stopped       operator failed, -> Absent -> Absent              next phase
 //	start failed  operator failed, -> Absent inert                  next phase
 func (d *data) ReportAnswer(inc Incarnation, r *PlacementReport) Reason {
+	if r.What == ReportWarm {
+		return d.answerWarm(inc, r)
+	}
 	row, ok := d.Dispatcher(r.Dispatcher)
 	if !ok || !matches(row, inc, r.Epoch) {
 		if r.What == ReportRunning {
@@ -85,6 +88,11 @@ func (s *State) applyPlacementReport(n Node, r *PlacementReport, x entryContext)
 		return answer
 	}
 	row, _ := s.Dispatcher(r.Dispatcher)
+	if r.What == ReportWarm {
+		op, _ := s.operators.get(row.Slot)
+		s.endWarmUp(op, x)
+		return ReportCounted
+	}
 	if r.What == ReportRunning {
 		s.placementRuns(row, x)
 		return ReportCounted
@@ -180,12 +188,22 @@ func (s *State) placementEnded(row Dispatcher, why endCause, x entryContext) {
 		if why.failure {
 			s.countFailure(&row)
 		}
-		s.makeAbsent(row, 0, x)
-		if phase == Starting {
-			s.finish(op, OpFailed, why, x)
-		}
+		s.endedUnordered(row, why, x)
 	}
 	s.maybeFailFeed(row, phase == Stopping, why, x)
+}
+
+// endedUnordered continues after the end of a placement that was starting or running.
+func (s *State) endedUnordered(row Dispatcher, why endCause, x entryContext) {
+	op, _ := s.operators.get(row.Slot)
+	if op.Warming {
+		s.originEndedEarly(row, op, x)
+		return
+	}
+	s.makeAbsent(row, 0, x)
+	if row.Phase == Starting {
+		s.finish(op.ID, OpFailed, why, x)
+	}
 }
 
 // maybeFailFeed fails the changefeed after a fatal error or Policy.FailAfter consecutive failures of one dispatcher. An
@@ -234,11 +252,15 @@ func (s *State) startDestination(row Dispatcher, op Operator, x entryContext) {
 	n, ok := s.NodeOf(op.ToIncarnation)
 	if !ok || n.Status != NodeStatusLive {
 		s.makeAbsent(row, 0, x)
-		s.finish(op.ID, OpFailed, endCause{reason: DestinationLost, detail: "the destination " + string(op.To) + " cannot take work any more"}, x)
+		s.finish(op.ID, OpFailed, destinationUnfit(op), x)
 		return
 	}
 	op.Epoch, op.Moved = s.place(row, op.ToIncarnation, op.ID, x), true
 	s.setOperator(op)
+}
+
+func destinationUnfit(op Operator) endCause {
+	return endCause{reason: DestinationLost, detail: "the destination " + string(op.To) + " cannot take work any more"}
 }
 
 // makeAbsent clears the dispatcher's placement. slot is zero except for a source that stays in its Merge.

@@ -173,7 +173,7 @@ func (d *data) PendingCount(inc Incarnation) int {
 
 // HasPending reports whether the incarnation has pending orders.
 func (d *data) HasPending(inc Incarnation) bool {
-	return d.pending.has(uint64(inc))
+	return d.pending.has(uint64(inc)) || d.hasWarmUps(inc)
 }
 
 // HeldBy returns a running removal whose range overlaps the dispatcher's. The dispatcher cannot be placed until that removal

@@ -45,6 +45,8 @@ type Node struct {
 	NodeSettings
 	// Group is the shard group that the incarnation has joined, or empty for a node that runs changefeeds.
 	Group string
+	// WarmUpMS is copied from RegisterNode.
+	WarmUpMS uint32
 }
 
 // Server is a control-plane server as it announced itself.
@@ -217,6 +219,8 @@ type Operator struct {
 	ToIncarnation   Incarnation
 	// Epoch is that of the placement the operator started or, until it starts one, of the placement it is stopping.
 	Epoch Epoch
+	// Warming means that a Move's origin still runs, while its destination warms up. It is false below level 5.
+	Warming bool
 	// Moved means that a Move's origin has stopped and its destination has been ordered to start.
 	Moved bool
 	// Aborting means that the operator will finish with AbortResult, leaving the dispatcher absent, once the stop is

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -73,13 +74,19 @@ func TestEveryReasonIsReached(t *testing.T) {
 func requireAllCellsVisited(t *testing.T, visited map[fsm.Cell]int) {
 	t.Helper()
 	// A dispatcher is held only from its creation, and admits no operator until the hold ends, so there is none to cancel.
-	unreachable := fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.RequestCancel}
-	require.Contains(t, fsm.AdmissionCells(), unreachable)
+	// Only shards warm up, and a request to split, merge or remove one is rejected before the table is consulted.
+	unreachable := []fsm.Cell{
+		{Slot: fsm.SlotHeld, Ask: fsm.RequestCancel},
+		{Slot: fsm.SlotMoveWarming, Ask: fsm.RequestSplit},
+		{Slot: fsm.SlotMoveWarming, Ask: fsm.RequestMerge},
+		{Slot: fsm.SlotMoveWarming, Ask: fsm.RequestRemove},
+	}
+	require.Subset(t, fsm.AdmissionCells(), unreachable)
 	for _, cell := range fsm.AdmissionCells() {
 		switch {
-		case cell == unreachable && visited[cell] != 0:
+		case slices.Contains(unreachable, cell) && visited[cell] != 0:
 			t.Errorf("a script visits %s, which is listed as unreachable", cell)
-		case cell != unreachable && visited[cell] == 0:
+		case !slices.Contains(unreachable, cell) && visited[cell] == 0:
 			t.Errorf("no script of testdata visits %s", cell)
 		}
 	}

@@ -20,8 +20,9 @@ import (
 
 // The defaults of [Config].
 const (
-	DefaultLease     = 10 * time.Second
-	DefaultStopGrace = 10 * time.Second
+	DefaultLease         = 10 * time.Second
+	DefaultStopGrace     = 10 * time.Second
+	DefaultWarmUpTimeout = 15 * time.Second
 )
 
 // TLSFiles are the paths of the cluster's CA bundle, and of a certificate and key from `weir tls issue worker GROUP`.
@@ -65,6 +66,20 @@ type Config struct {
 	// ProgressDeadline is how long a handler may run without calling [Shard.Progress], from its start on. A handler that misses it is
 	// reported as stalled and canceled, and its shard is started again. The default is no deadline.
 	ProgressDeadline time.Duration
+
+	// WarmUp loads a shard's state, which the handler gets from [Shard.Warmed]. In a planned move it is called while the previous owner
+	// still works, and is retried if it fails. It has no token, so it must not write, and the handler must catch up with later writes.
+	// After a failover, it is called just before the handler. ctx ends when the state is no longer needed: the move has been canceled,
+	// or the handler has returned.
+	//
+	// A worker with a WarmUp also keeps working after the context of [Run] has ended, until its successors have warmed up.
+	WarmUp func(ctx context.Context, a Assignment) (any, error)
+	// WarmUpTimeout limits how long a move waits for this worker's WarmUp, and how long this worker's shutdown waits for its
+	// successors. The default is 15 s, and the maximum 10 minutes.
+	WarmUpTimeout time.Duration
+	// ReportsReady means that the handler calls [Shard.Ready]. Until then, health counts the shard as starting, and routers wait.
+	ReportsReady bool
+
 	// Abort replaces the response to a handler that exceeds StopGrace. Go cannot stop a goroutine, so by default all workers of the
 	// [Process] hand over their other shards, and the process exits with status 1.
 	//
@@ -83,6 +98,7 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	c.Lease = cmp.Or(c.Lease, DefaultLease)
 	c.StopGrace = cmp.Or(c.StopGrace, DefaultStopGrace)
+	c.WarmUpTimeout = cmp.Or(c.WarmUpTimeout, DefaultWarmUpTimeout)
 	if c.Name == "" {
 		host, _ := os.Hostname() // an unknown host name is empty
 		c.Name, c.Labels = uniqueName(host), withHostLabel(c.Labels, host)
@@ -105,9 +121,11 @@ func (c Config) Validate() error {
 		return advice.Errorf("the count of shards is %d", c.Count).
 			Next("set it from 0 to %d, or use named shards", fsm.MaxShardsPerCommand)
 	case fsm.CheckShardName(string(fsm.WorkerName(c.Group, c.Name))) != nil:
-		return fmt.Errorf("worker name %q: use printable text, so that GROUP/NAME has at most 128 bytes", c.Name)
+		return advice.Errorf("the worker name %q is invalid", c.Name).Next("use printable text, so that GROUP/NAME has at most 128 bytes")
 	case c.Lease < fence.MinLease || c.Lease > fence.MaxLease:
 		return advice.Errorf("the lease is %v", c.Lease).Next("set it from %v to %v", fence.MinLease, fence.MaxLease)
+	case c.WarmUpTimeout < time.Millisecond || c.WarmUpTimeout > fsm.MaxWarmUpMS*time.Millisecond:
+		return advice.Errorf("the timeout of a warm-up is %v", c.WarmUpTimeout).Next("set it from 1ms to 10m")
 	case c.StopGrace < 0 || c.MaxWrite < 0 || c.ProgressDeadline < 0:
 		return errors.New("the stop grace, the progress deadline and the maximum write time must not be negative")
 	}

@@ -12,7 +12,8 @@
 //  3. [Shard.Token] is higher than the token of every earlier owner. A store that rejects lower tokens also stops a process that
 //     was paused between its check and its write. Package shardsql does this for PostgreSQL, MySQL and SQLite.
 //
-// A [Router] finds the owner of a key, and [DefaultProcess] serves metrics and probes. Package shardstest has an in-process cluster
+// Package service delivers requests to their owners. A [Router] finds the owner of a key,
+// and [DefaultProcess] serves metrics and probes. Package shardstest has an in-process cluster
 // for tests. docs/shards/workers.md is the guide.
 //
 // The package links neither Raft nor a database driver.

@@ -28,7 +28,8 @@ const (
 
 // Run joins a group as a worker, and calls handler on a new goroutine for each shard that the worker is given. When ctx is done, it
 // cancels the handlers, hands over each shard as its handler returns, and returns nil. If the cluster cannot be told of that, Run
-// returns an error, and the shards move when the lease expires.
+// returns an error, and the shards move when the lease expires. With Config.WarmUp, the handlers first keep working until
+// their successors have warmed up.
 //
 // Run retries for as long as the servers are unreachable. It returns early only with an error that retrying cannot fix: an invalid
 // configuration, [ErrCountMismatch], a name that another live worker has, a rejected certificate, a missing permission, or servers
@@ -47,7 +48,17 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	}
 	defer api.Close()
 
-	ctx, shutDown := context.WithCancel(ctx)
+	asked, stopAsking := context.WithCancel(ctx)
+	defer stopAsking()
+	ctx = asked
+	if config.WarmUp != nil {
+		ctx = context.WithoutCancel(asked) // the handover comes first
+	}
+	ctx, endWork := context.WithCancel(ctx)
+	shutDown := func() {
+		endWork()
+		stopAsking()
+	}
 	defer shutDown()
 	failure := make(chan error, 1)
 	group := &groupPresence{config: config, groups: weirv1.NewGroupsClient(api)}
@@ -63,7 +74,14 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	}
 	var watching sync.WaitGroup
 	watching.Go(func() { group.watch(ctx, w) })
-	m := &member{Worker: w, group: config.Group, stopping: ctx.Done(), shutDown: shutDown}
+	if config.WarmUp != nil {
+		watching.Go(func() {
+			<-asked.Done()
+			w.Node.HandOver(ctx.Done(), config.WarmUpTimeout)
+			endWork()
+		})
+	}
+	m := &member{Worker: w, group: config.Group, stopping: asked.Done(), shutDown: shutDown}
 	err = config.Process.run(m, func() error { return w.Node.Run(ctx) })
 	shutDown()
 	watching.Wait()
@@ -94,6 +112,17 @@ func newWorker(ctx context.Context, group *groupPresence, api *client.Client, ha
 			}
 		},
 	}
+	w.ReportsReady = config.ReportsReady
+	var warmUpTimeout time.Duration
+	if config.WarmUp != nil {
+		warmUpTimeout = config.WarmUpTimeout
+		w.WarmUp = func(ctx context.Context, work *fsm.Work) (any, error) {
+			if err := config.checkCount(work.ShardCount); err != nil {
+				return nil, err
+			}
+			return config.WarmUp(ctx, Assignment{Name: work.Shard, Count: int(work.ShardCount)})
+		}
+	}
 	if w.Abort == nil {
 		w.AbortExits = true
 		w.Abort = func(err error) {
@@ -104,7 +133,7 @@ func newWorker(ctx context.Context, group *groupPresence, api *client.Client, ha
 	dialer := &groupDialer{Dialer: api.NodeDialer(), config: config, group: group, fail: fail}
 	timing := config.timing()
 	w.Node, err = noderuntime.New(noderuntime.Config{
-		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight,
+		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight, WarmUp: warmUpTimeout,
 		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, WaitForName: waitForName,
 		Callee: "handler", Logger: config.Logger, Clock: config.Clock,
 		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },

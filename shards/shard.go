@@ -17,6 +17,13 @@ type Handler func(ctx context.Context, s *Shard) error
 // Shard is the ownership of one shard, for one call of a [Handler]. Its methods are safe for concurrent use.
 type Shard worker.Shard
 
+// Assignment names a shard that a worker is about to own; see Config.WarmUp.
+type Assignment struct {
+	// Name and Count are as for a [Shard].
+	Name  string
+	Count int
+}
+
 // ErrNotOwner matches, with [errors.Is], every error of [Shard.Check]. It also matches the [context.Cause] of a handler that was
 // canceled because it had already lost its shard.
 var ErrNotOwner = worker.ErrNotOwner
@@ -45,6 +52,12 @@ func (s *Shard) Token() uint64 { return uint64(s.state().Epoch()) }
 // During a planned stop, Check succeeds until the handler returns, so that the handler can finish its work. Once Check has failed,
 // the handler's context is canceled, and Check never succeeds again.
 func (s *Shard) Check() error { return s.state().Check() }
+
+// Warmed returns the result of Config.WarmUp, or nil if there is no such function.
+func (s *Shard) Warmed() any { return s.state().Warmed() }
+
+// Ready says that the handler can serve requests now; see Config.ReportsReady. Further calls have no effect.
+func (s *Shard) Ready() { s.state().Ready() }
 
 // Remaining returns for how long [Shard.Check] will succeed if the lease is not renewed, or 0 if the ownership has ended.
 func (s *Shard) Remaining() time.Duration { return s.state().Remaining() }

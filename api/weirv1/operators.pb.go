@@ -315,7 +315,9 @@ type Operator struct {
 	IdText    string `protobuf:"bytes,30,opt,name=id_text,json=idText,proto3" json:"id_text,omitempty"`
 	EpochText string `protobuf:"bytes,31,opt,name=epoch_text,json=epochText,proto3" json:"epoch_text,omitempty"`
 	// The dispatcher is a shard: changefeed is the name of its group, and table is its own name.
-	Shard         bool `protobuf:"varint,32,opt,name=shard,proto3" json:"shard,omitempty"`
+	Shard bool `protobuf:"varint,32,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The origin of a Move still works, while the destination warms up.
+	Warming       bool `protobuf:"varint,33,opt,name=warming,proto3" json:"warming,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -570,6 +572,13 @@ func (x *Operator) GetEpochText() string {
 func (x *Operator) GetShard() bool {
 	if x != nil {
 		return x.Shard
+	}
+	return false
+}
+
+func (x *Operator) GetWarming() bool {
+	if x != nil {
+		return x.Warming
 	}
 	return false
 }
@@ -1720,7 +1729,7 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"\x17weir/v1/operators.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"F\n" +
 	"\x0eOperatorTarget\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\x8e\a\n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\xa8\a\n" +
 	"\bOperator\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12)\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x15.weir.v1.OperatorKindR\x04kind\x12\x1e\n" +
@@ -1761,7 +1770,8 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"\aid_text\x18\x1e \x01(\tR\x06idText\x12\x1d\n" +
 	"\n" +
 	"epoch_text\x18\x1f \x01(\tR\tepochText\x12\x14\n" +
-	"\x05shard\x18  \x01(\bR\x05shard\"\xdc\x02\n" +
+	"\x05shard\x18  \x01(\bR\x05shard\x12\x18\n" +
+	"\awarming\x18! \x01(\bR\awarming\"\xdc\x02\n" +
 	"\fOperatorSpec\x12)\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x15.weir.v1.OperatorKindR\x04kind\x12\x1e\n" +
 	"\n" +

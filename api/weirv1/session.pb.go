@@ -33,6 +33,8 @@ const (
 	ReportKind_REPORT_KIND_STOPPED ReportKind = 2
 	// The placement never ran, and no writes can occur under its epoch.
 	ReportKind_REPORT_KIND_START_FAILED ReportKind = 3
+	// The worker has warmed up. In place of an epoch, the report has the operator of the order.
+	ReportKind_REPORT_KIND_WARM ReportKind = 4
 )
 
 // Enum value maps for ReportKind.
@@ -42,12 +44,14 @@ var (
 		1: "REPORT_KIND_RUNNING",
 		2: "REPORT_KIND_STOPPED",
 		3: "REPORT_KIND_START_FAILED",
+		4: "REPORT_KIND_WARM",
 	}
 	ReportKind_value = map[string]int32{
 		"REPORT_KIND_UNSPECIFIED":  0,
 		"REPORT_KIND_RUNNING":      1,
 		"REPORT_KIND_STOPPED":      2,
 		"REPORT_KIND_START_FAILED": 3,
+		"REPORT_KIND_WARM":         4,
 	}
 )
 
@@ -153,6 +157,9 @@ const (
 	OrderKind_ORDER_KIND_START OrderKind = 1
 	// Stop the placement.
 	OrderKind_ORDER_KIND_STOP OrderKind = 2
+	// Prepare for a shard that is being moved here. The order has no epoch, and confers no ownership. Only a worker that has
+	// registered with warm_up_ms gets it.
+	OrderKind_ORDER_KIND_WARM_UP OrderKind = 3
 )
 
 // Enum value maps for OrderKind.
@@ -161,11 +168,13 @@ var (
 		0: "ORDER_KIND_UNSPECIFIED",
 		1: "ORDER_KIND_START",
 		2: "ORDER_KIND_STOP",
+		3: "ORDER_KIND_WARM_UP",
 	}
 	OrderKind_value = map[string]int32{
 		"ORDER_KIND_UNSPECIFIED": 0,
 		"ORDER_KIND_START":       1,
 		"ORDER_KIND_STOP":        2,
+		"ORDER_KIND_WARM_UP":     3,
 	}
 )
 
@@ -372,7 +381,10 @@ type RegisterRequest struct {
 	Weight uint32            `protobuf:"varint,14,opt,name=weight,proto3" json:"weight,omitempty"`
 	// The shard group to join, which need not exist yet. The node's name must then be GROUP/NAME. It gets only that group's shards.
 	// This needs feature level 4.
-	Group         string `protobuf:"bytes,15,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,15,opt,name=group,proto3" json:"group,omitempty"`
+	// How long a move waits for this worker to warm up before it stops the old owner; at most 600000. It is ignored below feature
+	// level 5.
+	WarmUpMs      uint32 `protobuf:"varint,16,opt,name=warm_up_ms,json=warmUpMs,proto3" json:"warm_up_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -510,6 +522,13 @@ func (x *RegisterRequest) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *RegisterRequest) GetWarmUpMs() uint32 {
+	if x != nil {
+		return x.WarmUpMs
+	}
+	return 0
 }
 
 // RegisterResponse holds the incarnation and the lease that it must use.
@@ -1090,7 +1109,9 @@ type Heartbeat struct {
 	// Progress of a bounded number of the dispatchers that changed since the last heartbeat.
 	Progress []*Progress `protobuf:"bytes,10,rep,name=progress,proto3" json:"progress,omitempty"`
 	// One entry per changefeed with a dispatcher in the running set.
-	Crews         []*Crew `protobuf:"bytes,11,rep,name=crews,proto3" json:"crews,omitempty"`
+	Crews []*Crew `protobuf:"bytes,11,rep,name=crews,proto3" json:"crews,omitempty"`
+	// A worker that is about to shut down asks for its shards to be moved away first. It cannot take that back.
+	Leaving       bool `protobuf:"varint,12,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1200,6 +1221,13 @@ func (x *Heartbeat) GetCrews() []*Crew {
 		return x.Crews
 	}
 	return nil
+}
+
+func (x *Heartbeat) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
+	}
+	return false
 }
 
 // PlacementReport reports a state change of one placement.
@@ -1824,7 +1852,9 @@ type Ack struct {
 	// A log index at which the incarnation was live.
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// Time on the leader's clock since it captured the previously acknowledged heartbeat; 0 in a session's first ack.
-	ElapsedNs     uint64 `protobuf:"varint,4,opt,name=elapsed_ns,json=elapsedNs,proto3" json:"elapsed_ns,omitempty"`
+	ElapsedNs uint64 `protobuf:"varint,4,opt,name=elapsed_ns,json=elapsedNs,proto3" json:"elapsed_ns,omitempty"`
+	// For a worker that is leaving: further shards are expected to move, so it should keep working.
+	HandingOver   bool `protobuf:"varint,5,opt,name=handing_over,json=handingOver,proto3" json:"handing_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1885,6 +1915,13 @@ func (x *Ack) GetElapsedNs() uint64 {
 		return x.ElapsedNs
 	}
 	return 0
+}
+
+func (x *Ack) GetHandingOver() bool {
+	if x != nil {
+		return x.HandingOver
+	}
+	return false
 }
 
 // Work is the configuration needed to start a dispatcher.
@@ -2101,7 +2138,7 @@ type Order struct {
 	Dispatcher uint64                 `protobuf:"varint,2,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
 	Epoch      uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Operator   uint64                 `protobuf:"varint,4,opt,name=operator,proto3" json:"operator,omitempty"`
-	// Set for a start.
+	// Set for a start and a warm-up.
 	Work          *Work `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3087,7 +3124,7 @@ var File_weir_v1_session_proto protoreflect.FileDescriptor
 
 const file_weir_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xa4\x04\n" +
+	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xc2\x04\n" +
 	"\x0fRegisterRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3107,7 +3144,9 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x04gone\x18\f \x01(\x04R\x04gone\x12<\n" +
 	"\x06labels\x18\r \x03(\v2$.weir.v1.RegisterRequest.LabelsEntryR\x06labels\x12\x16\n" +
 	"\x06weight\x18\x0e \x01(\rR\x06weight\x12\x14\n" +
-	"\x05group\x18\x0f \x01(\tR\x05group\x1a9\n" +
+	"\x05group\x18\x0f \x01(\tR\x05group\x12\x1c\n" +
+	"\n" +
+	"warm_up_ms\x18\x10 \x01(\rR\bwarmUpMs\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x01\n" +
@@ -3151,7 +3190,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x04Crew\x12#\n" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x19\n" +
 	"\bset_hash\x18\x02 \x01(\x06R\asetHash\x12+\n" +
-	"\aminimum\x18\x03 \x01(\v2\x11.weir.v1.PositionR\aminimum\"\xfe\x02\n" +
+	"\aminimum\x18\x03 \x01(\v2\x11.weir.v1.PositionR\aminimum\"\x98\x03\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\tgate_open\x18\x02 \x01(\bR\bgateOpen\x12\x1f\n" +
@@ -3167,7 +3206,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x12highest_generation\x18\t \x01(\x04R\x11highestGeneration\x12-\n" +
 	"\bprogress\x18\n" +
 	" \x03(\v2\x11.weir.v1.ProgressR\bprogress\x12#\n" +
-	"\x05crews\x18\v \x03(\v2\r.weir.v1.CrewR\x05crews\"\x86\x02\n" +
+	"\x05crews\x18\v \x03(\v2\r.weir.v1.CrewR\x05crews\x12\x18\n" +
+	"\aleaving\x18\f \x01(\bR\aleaving\"\x86\x02\n" +
 	"\x0fPlacementReport\x128\n" +
 	"\tplacement\x18\x01 \x01(\v2\x1a.weir.v1.PlacementPositionR\tplacement\x12'\n" +
 	"\x04what\x18\x02 \x01(\x0e2\x13.weir.v1.ReportKindR\x04what\x12\x16\n" +
@@ -3214,13 +3254,14 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0f.weir.v1.ReportH\x00R\x06report\x12'\n" +
 	"\x04list\x18\x04 \x01(\v2\x11.weir.v1.PairListH\x00R\x04list\x12B\n" +
 	"\x0fbarrier_reports\x18\x05 \x01(\v2\x17.weir.v1.BarrierReportsH\x00R\x0ebarrierReportsB\t\n" +
-	"\amessage\"`\n" +
+	"\amessage\"\x83\x01\n" +
 	"\x03Ack\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
-	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\"\x80\x05\n" +
+	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\x12!\n" +
+	"\fhanding_over\x18\x05 \x01(\bR\vhandingOver\"\x80\x05\n" +
 	"\x04Work\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +
@@ -3320,24 +3361,26 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x0ebarrier_answer\x18\x06 \x01(\v2\x16.weir.v1.BarrierAnswerH\x00R\rbarrierAnswer\x129\n" +
 	"\fask_barriers\x18\a \x01(\v2\x14.weir.v1.AskBarriersH\x00R\vaskBarriers\x12,\n" +
 	"\arelease\x18\b \x01(\v2\x10.weir.v1.ReleaseH\x00R\areleaseB\t\n" +
-	"\amessage*y\n" +
+	"\amessage*\x8f\x01\n" +
 	"\n" +
 	"ReportKind\x12\x1b\n" +
 	"\x17REPORT_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPORT_KIND_RUNNING\x10\x01\x12\x17\n" +
 	"\x13REPORT_KIND_STOPPED\x10\x02\x12\x1c\n" +
-	"\x18REPORT_KIND_START_FAILED\x10\x03*\xae\x01\n" +
+	"\x18REPORT_KIND_START_FAILED\x10\x03\x12\x14\n" +
+	"\x10REPORT_KIND_WARM\x10\x04*\xae\x01\n" +
 	"\vBarrierSaid\x12\x1c\n" +
 	"\x18BARRIER_SAID_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14BARRIER_SAID_WAITING\x10\x01\x12\x18\n" +
 	"\x14BARRIER_SAID_WRITTEN\x10\x02\x12\x17\n" +
 	"\x13BARRIER_SAID_PASSED\x10\x03\x12\x1a\n" +
 	"\x16BARRIER_SAID_NOT_BEGUN\x10\x04\x12\x18\n" +
-	"\x14BARRIER_SAID_UNKNOWN\x10\x05*R\n" +
+	"\x14BARRIER_SAID_UNKNOWN\x10\x05*j\n" +
 	"\tOrderKind\x12\x1a\n" +
 	"\x16ORDER_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ORDER_KIND_START\x10\x01\x12\x13\n" +
-	"\x0fORDER_KIND_STOP\x10\x02*b\n" +
+	"\x0fORDER_KIND_STOP\x10\x02\x12\x16\n" +
+	"\x12ORDER_KIND_WARM_UP\x10\x03*b\n" +
 	"\rBarrierAction\x12\x1e\n" +
 	"\x1aBARRIER_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14BARRIER_ACTION_WRITE\x10\x01\x12\x17\n" +

@@ -22,6 +22,7 @@ type peer struct {
 	schemes      atomic.Pointer[session.Schemes] // of the newest session
 	leaving      atomic.Bool                     // the node has reported that it is shutting down
 	firstChecked atomic.Bool                     // its first checks have been started
+	handover     handover
 
 	mu           sync.Mutex
 	session      *nodeSession // nil while disconnected
@@ -97,7 +98,8 @@ func (c *peer) acknowledge(a fence.Ack, index uint64, captured clock.Reading) bo
 	if k == nil {
 		return false
 	}
-	k.acknowledge(session.Ack{Seq: a.Seq, Term: a.Term, Index: index, ElapsedNS: uint64(a.Elapsed)})
+	_, hopeful := c.handover.state()
+	k.acknowledge(session.Ack{Seq: a.Seq, Term: a.Term, Index: index, ElapsedNS: uint64(a.Elapsed), HandingOver: hopeful})
 	return true
 }
 

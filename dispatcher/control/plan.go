@@ -162,7 +162,7 @@ func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 	loads := r.loads(view, r.cfg.Clock.Now())
 	eligible := r.eligibility(view)
 	return scheduler.Input{
-		View: view, Limits: r.cfg.Limits, Usable: r.usable(view), Packed: costsSlots,
+		View: view, Limits: r.cfg.Limits, Usable: r.usable(view), Leaving: r.isHandingOver, Packed: costsSlots,
 		Loads: loads, Speed: loads.speed, InLongWrite: loads.inLongWrite,
 		// A new leader does not know a node's schemes until the node has sent its Hello. The node is not usable before that, so
 		// unknown schemes are never mistaken for a node that supports everything.

@@ -118,6 +118,9 @@ func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 	// between, and find a reachable node that has reported no stall.
 	k.peer.recordProgress(view, hb.Progress, at)
 	r.health.countTroubles(hb.Progress)
+	if hb.Leaving && node.Group != "" {
+		r.followHandover(k.peer, view, &node, at)
+	}
 	k.peer.recordHeartbeat(hb, at, setEqual, empty)
 	if node.Status == fsm.NodeStatusLive {
 		heard := r.tracker.RecordHeartbeat(fence.Heartbeat{

@@ -208,6 +208,8 @@ func (e *explainer) passedOver(row *fsm.Node) (code, text string) {
 		return "not-live", fmt.Sprintf("it is %v", row.Status)
 	case row.Draining:
 		return "draining", "it is draining"
+	case n != nil && n.number < 0:
+		return "draining", "it is shutting down"
 	case n == nil:
 		return "not-connected", "the leader has not heard from it recently"
 	case pinned && pin != row.Name:

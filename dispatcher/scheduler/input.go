@@ -13,6 +13,8 @@ type Input struct {
 	From Cursor
 	// Usable reports whether a live node should get work. It must be deterministic. Nil accepts every node.
 	Usable func(fsm.Node) bool
+	// Leaving reports whether a live node has asked to be emptied. It is then treated like a draining one. It may be nil.
+	Leaving func(fsm.Node) bool
 	// Supports reports whether a node has the source and the sink of a changefeed; nil means that every node has.
 	Supports func(fsm.Incarnation, fsm.Changefeed) bool
 	// WhyUnsupported, if set, says why Supports is false, for explanations.

@@ -65,6 +65,9 @@ func (r *round) readNodes() {
 			continue
 		}
 		f.fenced = f.fenced || row.Status == fsm.NodeStatusFenced
+		if row.Status == fsm.NodeStatusLive && r.in.Leaving != nil && r.in.Leaving(row) {
+			row.Draining = true
+		}
 		if row.Status != fsm.NodeStatusLive || (!row.Draining && r.in.Usable != nil && !r.in.Usable(row)) {
 			continue
 		}
@@ -144,6 +147,8 @@ func pendingStarts(view *fsm.View, inc fsm.Incarnation, limit int) int {
 			starts++
 		case fsm.OrderStop:
 			stops++
+		case fsm.OrderWarmUp: // these come last, and the caller has counted their moves
+			return starts
 		}
 		if starts >= limit || stops >= limit*stopsPerStart {
 			return limit

@@ -16,6 +16,7 @@ type operatorStats struct {
 	// running are the oldest moves.
 	running []runningMove
 	stuck   []fsm.Operator // oldest first
+	warming []fsm.Operator // the oldest moves whose origin still works
 }
 
 type runningMove struct {
@@ -87,6 +88,9 @@ func (c *operatorStats) addMove(op *fsm.Operator) {
 	if !op.Moved {
 		c.leaving[op.FromIncarnation]++
 		c.change(op.Changefeed, op.FromIncarnation, -1)
+	}
+	if op.Warming && len(c.warming) < movesPerPlan {
+		c.warming = append(c.warming, *op)
 	}
 	if len(c.running) < movesPerPlan {
 		c.running = append(c.running, runningMove{op.Dispatcher, op.FromIncarnation, op.ToIncarnation, op.Moved})

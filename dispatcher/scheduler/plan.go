@@ -29,6 +29,7 @@ func Make(in Input) Plan {
 
 func (p *planner) plan() {
 	p.repair()
+	p.cancelPointlessWarmUps()
 	if p.shardPolicies {
 		p.isolate()
 	}

@@ -29,6 +29,19 @@ func (p *planner) repair() {
 	}
 }
 
+// cancelPointlessWarmUps cancels the moves to a worker that is being emptied, as in a rolling deploy. That interrupts nothing while a
+// move is warming, and lets the shard warm up elsewhere.
+func (p *planner) cancelPointlessWarmUps() {
+	for _, op := range p.ops.warming {
+		if p.left == 0 || (p.in.SkipOperator != nil && p.in.SkipOperator(op)) {
+			continue
+		}
+		if to := p.nodeOf[op.ToIncarnation]; to != nil && to.number < 0 {
+			p.propose(&fsm.CancelOperator{Op: op.ID}, "its destination is draining or shutting down")
+		}
+	}
+}
+
 // cancellable reports whether CancelOperator would have an effect.
 func cancellable(op fsm.Operator) bool {
 	return !op.Aborting && op.Kind != fsm.OpRemove && op.Kind != fsm.OpStop

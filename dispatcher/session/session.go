@@ -59,6 +59,8 @@ type Heartbeat struct {
 	// Crews holds one summary of the running set per changefeed, from which the leader computes watermarks. The field has the
 	// name that it has in the protobuf message.
 	Crews []RunningSet
+	// Leaving asks the leader to move a worker's shards away, because it is about to shut down.
+	Leaving bool
 }
 
 // RunningSet summarizes one changefeed's running set on a node.
@@ -174,6 +176,8 @@ type Ack struct {
 	// ElapsedNS is the time on the leader's clock between its renewal for the previously acknowledged heartbeat and that for
 	// this one, or 0 if there is no previous one. A node that has measured much less knows that its own clock was paused.
 	ElapsedNS uint64
+	// HandingOver tells a worker that is leaving that further shards are expected to move.
+	HandingOver bool
 }
 
 // Orders carries orders, with the term and index of the state from which they were derived.
@@ -276,6 +280,8 @@ type Registration struct {
 	Successor bool
 	// Group is the shard group to join, as in fsm.RegisterNode.
 	Group string
+	// WarmUpMS is as in fsm.RegisterNode.
+	WarmUpMS uint32
 }
 
 // Registered is the response to a Registration, with the lease duration that the node must use.

@@ -8,6 +8,7 @@ func groupMutants() []mutant {
 		caughtBy("groups", "invariant 17", groupIsolationMutants()),
 		caughtBy("group_shards", "held-range", namedShardMutants()),
 		caughtBy("group_failures", "invariant 18", shardFailureMutants()),
+		warmUpMutants(),
 	)
 }
 

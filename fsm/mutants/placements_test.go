@@ -95,8 +95,8 @@ func placementMutants() []mutant {
 			id: "start-failed-revived", rules: []string{"duplicate-start", "invariant 6"},
 			breaks:   "a start that failed is ordered again under the same epoch",
 			file:     file,
-			old:      "\t\tif phase == Starting {\n\t\t\ts.finish(op, OpFailed, why, x)",
-			new:      "\t\tif phase == Starting && !why.failure {\n\t\t\ts.finish(op, OpFailed, why, x)",
+			old:      "if row.Phase == Starting {\n\t\ts.finish(op.ID, OpFailed, why, x)",
+			new:      "if row.Phase == Starting && !why.failure {\n\t\ts.finish(op.ID, OpFailed, why, x)",
 			catchers: []catcher{test("TestHazard_ARepeatedOrLateStartNeverRevivesAPlacement"), invariant("running operators are those in slots")},
 		},
 		{
@@ -170,8 +170,8 @@ func placementMutants() []mutant {
 			id: "stop-ordered-as-start", rules: []string{"invariant 6", "orders"},
 			breaks:   "the origin of a Move gets a start order instead of a stop",
 			file:     "fsm/orders.go",
-			old:      "if row.Phase != Starting {",
-			new:      "if row.Phase == Running {",
+			old:      "if row.Phase == Starting {",
+			new:      "if row.Phase != Running {",
 			catchers: []catcher{script("move"), test("TestHazard_ARepeatedOrLateStartNeverRevivesAPlacement")},
 		},
 		{

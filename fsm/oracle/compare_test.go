@@ -14,7 +14,7 @@ import (
 func nodeRow(n fsm.Node) node {
 	return node{
 		name: n.Name, inc: n.Incarnation, status: n.Status, lastTick: n.LastTick, draining: n.Draining, confirmed: n.DrainedAt != 0,
-		lock: lock{n.BootID, n.LockDevice, n.LockInode}, label: n.Labels, group: n.Group,
+		lock: lock{n.BootID, n.LockDevice, n.LockInode}, label: n.Labels, group: n.Group, warmUpMS: n.WarmUpMS,
 	}
 }
 
@@ -47,7 +47,7 @@ func dispatcherRow(d fsm.Dispatcher) dispatcher {
 
 func operatorRow(o fsm.Operator) operator {
 	row := operator{
-		id: o.ID, kind: o.Kind, dispatcher: o.Dispatcher, to: o.ToIncarnation, moved: o.Moved, aborting: o.Aborting, drop: o.Drop,
+		id: o.ID, kind: o.Kind, dispatcher: o.Dispatcher, to: o.ToIncarnation, warming: o.Warming, moved: o.Moved, aborting: o.Aborting, drop: o.Drop,
 		stuck: o.StuckAt != 0, abortResult: o.AbortResult, result: o.Result, replacedBy: o.ReplacedBy, deadline: o.DeadlineMS,
 		ended: o.Ended, spans: o.Spans, sources: o.Sources, made: o.Made,
 	}
@@ -237,6 +237,19 @@ func (m *model) compareOrders(s *fsm.State, n *node) error {
 			}
 		}
 		want[d.id] = o
+	}
+	for _, op := range m.operators {
+		if n.warmUpMS > 0 && op.kind == fsm.OpMove && op.to == n.inc && !op.moved && !op.aborting {
+			d := m.dispatchers[op.dispatcher]
+			f, t := m.feedOf(d), m.tables[d.table]
+			want[d.id] = &fsm.Order{
+				Kind: fsm.OrderWarmUp, Dispatcher: d.id, Operator: op.id,
+				Work: fsm.Work{Group: f.name, Shard: t.ref.Name, ShardCount: f.count, ChangefeedID: f.id, Run: f.run, TableID: t.id},
+			}
+		}
+	}
+	if s.HasPending(n.inc) != (len(want) > 0) {
+		return fmt.Errorf("%s has %d orders, but HasPending disagrees", n.name, len(want))
 	}
 	if err := differ("order of "+string(n.name)+" for", want, have); err != nil {
 		return err

@@ -77,7 +77,7 @@ func (w *historyChecker) prove(c fsm.Command, v fsm.Verdict) {
 	case *fsm.ReportPlacements:
 		for i, r := range c.Reports {
 			p := fsm.Pair{Dispatcher: r.Dispatcher, Epoch: r.Epoch}
-			if r.What != fsm.ReportRunning && w.alive[p].inc == c.Incarnation && v.Reports[i] == fsm.ReportCounted {
+			if r.What != fsm.ReportRunning && r.What != fsm.ReportWarm && w.alive[p].inc == c.Incarnation && v.Reports[i] == fsm.ReportCounted {
 				delete(w.alive, p)
 			}
 		}

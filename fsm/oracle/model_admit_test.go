@@ -196,7 +196,11 @@ func (m *model) startMove(d *dispatcher, c *fsm.AdmitOperator) modelVerdict {
 	}
 	op := m.open(&operator{kind: fsm.OpMove, dispatcher: d.id, to: n.inc})
 	d.slot = op.id
-	m.enter(d, fsm.Stopping)
+	if n.warmUpMS > 0 {
+		op.warming, op.deadline = true, m.timeMS+uint64(n.warmUpMS)
+	} else {
+		m.enter(d, fsm.Stopping)
+	}
 	return modelVerdict{reason: fsm.Accepted, operator: op.id}
 }
 

@@ -295,6 +295,9 @@ func (m *model) stopAll(f *feed) {
 		op := m.operators[d.slot]
 		switch {
 		case d.phase == fsm.Running:
+			if op != nil {
+				m.abort(op, fsm.OpCanceled)
+			}
 			stop := m.open(&operator{kind: fsm.OpStop, dispatcher: d.id})
 			d.slot = stop.id
 			m.enter(d, fsm.Stopping)

@@ -20,6 +20,9 @@ func (m *model) tick(c *fsm.Tick, e fsm.Entry) modelVerdict {
 		n.lastTick = m.index
 	}
 	m.evictRequests()
+	for _, op := range m.lateWarmUps() {
+		m.warmedUp(op)
+	}
 	for _, op := range m.operators {
 		op.stuck = op.stuck || op.deadline <= m.timeMS
 	}
@@ -74,7 +77,7 @@ func (m *model) register(c *fsm.RegisterNode) modelVerdict {
 		m.removeNode(oldest.name)
 	}
 	m.incarnation++
-	n := &node{name: c.Node, inc: m.incarnation, status: fsm.NodeStatusLive, lastTick: m.index, lock: own, group: c.Group}
+	n := &node{name: c.Node, inc: m.incarnation, status: fsm.NodeStatusLive, lastTick: m.index, lock: own, group: c.Group, warmUpMS: c.WarmUpMS}
 	if old != nil {
 		n.draining, n.label = old.draining, old.label
 	}

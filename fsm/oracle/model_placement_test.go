@@ -46,7 +46,7 @@ func (m *model) leave(d *dispatcher, slot fsm.OpID) {
 }
 
 func (m *model) finish(op *operator, result fsm.OpResult) {
-	op.result, op.ended = result, m.index
+	op.result, op.ended, op.warming = result, m.index, false
 	delete(m.operators, op.id)
 	m.finished[op.id] = op
 	atOnce := 1
@@ -73,6 +73,9 @@ func (m *model) reportPlacements(c *fsm.ReportPlacements) modelVerdict {
 }
 
 func (m *model) report(n *node, r *fsm.PlacementReport) fsm.Reason {
+	if r.What == fsm.ReportWarm {
+		return m.reportWarm(n, r)
+	}
 	d := m.placed(r.Dispatcher, n.inc, r.Epoch)
 	switch {
 	case d == nil && r.What == fsm.ReportRunning:
@@ -124,6 +127,9 @@ func (m *model) placementEnded(d *dispatcher, why end) {
 	}
 	if phase == fsm.Stopping {
 		m.stopConfirmed(d, op)
+	} else if op != nil && op.warming {
+		m.countFailure(d, why)
+		m.originGone(d, op)
 	} else {
 		m.countFailure(d, why)
 		m.leave(d, 0)
@@ -234,6 +240,11 @@ func (m *model) leaveMerge(op *operator) {
 
 // abort ends an operator once its placement has stopped, leaving the dispatcher absent.
 func (m *model) abort(op *operator, result fsm.OpResult) {
+	if op.warming {
+		m.dispatchers[op.dispatcher].slot = 0
+		m.finish(op, result)
+		return
+	}
 	op.aborting, op.abortResult = true, result
 	if op.kind == fsm.OpMerge {
 		m.leaveMerge(op)

@@ -21,6 +21,7 @@ type node struct {
 	lock                lock
 	label               fsm.Labels
 	group               string
+	warmUpMS            uint32
 }
 
 // lock identifies the lock file that a process holds until it exits.
@@ -82,6 +83,7 @@ type operator struct {
 	dispatcher      fsm.DispatcherID
 	to              fsm.Incarnation
 	moved, aborting bool
+	warming         bool
 	drop, stuck     bool
 	abortResult     fsm.OpResult
 	result          fsm.OpResult

@@ -246,7 +246,8 @@ func TestGeneratorCoversAllOutcomes(t *testing.T) {
 	}
 	t.Logf("cells %v\nreasons %v\nreached %v", cells, reasons, reached)
 	for _, c := range fsm.AdmissionCells() {
-		if c != (fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.RequestCancel}) { // there is no operator to cancel
+		if c != (fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.RequestCancel}) && // there is no operator to cancel
+			c.Slot != fsm.SlotMoveWarming { // see TestModelAgreesOnWarmUps
 			assert.NotZero(t, cells[c], "%s", c)
 		}
 	}

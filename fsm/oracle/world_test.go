@@ -20,6 +20,8 @@ type world struct {
 	placementRules bool
 	// groups selects feature level 4, adds shard groups, and makes two of the nodes workers.
 	groups bool
+	// warmUps needs groups. It selects feature level 5, and lets the workers warm up.
+	warmUps bool
 }
 
 const (
@@ -45,6 +47,9 @@ func (w *world) opening() []fsm.Command {
 	level := uint32(1 + w.pick(fsm.HighestLevel))
 	if w.placementRules || w.groups {
 		level = fsm.Level4
+	}
+	if w.warmUps {
+		level = fsm.Level5
 	}
 	cmds := []fsm.Command{
 		&fsm.BeginTerm{Server: "s1"},
@@ -157,6 +162,9 @@ func (w *world) command() fsm.Command {
 	}
 	if w.groups {
 		makers = append(makers, generator{25, w.groupCommand})
+	}
+	if w.warmUps {
+		makers = append(makers, generator{60, w.warmUpCommand})
 	}
 	for _, name := range w.nodeNames() { // keep a node available
 		n := w.m.nodes[name]

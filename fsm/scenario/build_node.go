@@ -23,6 +23,7 @@ func buildRegister(a *args) fsm.Command {
 		Gone:       fsm.Exit{Incarnation: a.incarnation("gone"), WaitedMS: a.waited()},
 		Declared:   fsm.NodeSettings{Labels: a.labels("labels"), Weight: a.weight()},
 		Group:      a.text("group", ""),
+		WarmUpMS:   uint32(a.number("warm-up", 0, 32)),
 	}
 }
 
@@ -73,7 +74,7 @@ func buildConfirmDrain(a *args) fsm.Command {
 }
 
 func reportKind(w string) (fsm.ReportKind, bool) {
-	for _, k := range []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped, fsm.ReportStartFailed} {
+	for _, k := range []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped, fsm.ReportStartFailed, fsm.ReportWarm} {
 		if w == k.String() {
 			return k, true
 		}
@@ -95,6 +96,9 @@ func buildReport(a *args) fsm.Command {
 			continue
 		}
 		r := fsm.PlacementReport{PlacementPosition: a.placement(), What: what}
+		if row, _ := a.world.state.Dispatcher(r.Dispatcher); what == fsm.ReportWarm && r.Epoch == row.Epoch {
+			r.Epoch = fsm.Epoch(row.Slot) // this report names the move
+		}
 		if what != fsm.ReportRunning {
 			r.Reason, r.Detail, r.Fatal = reason, detail, fatal
 		}

@@ -64,6 +64,7 @@ func operatorLine(fm formatter, op fsm.Operator) string {
 	line.addIf(len(op.Targets) > 0, "targets=%s", targetList(fm, op.Targets))
 	line.addIf(op.Drop, "by-drop")
 	line.addIf(op.By != "", "by=%s", quote(op.By))
+	line.addIf(op.Warming, "warming")
 	line.addIf(op.StuckAt != 0, "stuck")
 	switch {
 	case op.Result != 0:
@@ -119,7 +120,7 @@ func abortLine(op fsm.Operator) string {
 func orderLine(fm formatter, o fsm.Order) string {
 	line := fields{o.Kind.String(), formatDispatcher(o.Dispatcher)}
 	line.add("epoch=%s op=%s", fm.epoch(o.Epoch), fm.operator(o.Operator))
-	if o.Kind == fsm.OrderStart {
+	if o.Kind != fsm.OrderStop {
 		w := o.Work
 		if w.Group != "" {
 			line.add("group=%s shard=%s count=%d", w.Group, quote(w.Shard), w.ShardCount)

@@ -89,7 +89,7 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 	}
 	t.Logf("cells %v, reasons %v, results %v", cells, reasons, results)
 	for _, c := range fsm.AdmissionCells() {
-		if c != (fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.RequestCancel}) {
+		if c != (fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.RequestCancel}) && c.Slot != fsm.SlotMoveWarming { // these logs have no groups
 			assert.NotZero(t, cells[c], "%s", c)
 		}
 	}

@@ -40,7 +40,7 @@ func commandVerbs() []verb {
 		{name: "tick", usage: "[MILLISECONDS] [NODE,...|*] [base=INCARNATION bits=01...]", build: buildTick},
 		// Nodes.
 		{name: "register", usage: "NODE [address=] [lease=] [class=] [protocol=] [boot=] [device=] [inode=] " +
-			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=] [group=]", build: buildRegister},
+			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=] [group=] [warm-up=MILLISECONDS]", build: buildRegister},
 		{name: "configure-node", usage: "NODE [labels=KEY=VALUE,...] [remove=KEY,...] [weight=]", build: buildConfigureNode},
 		{name: "remove-node", usage: "NODE", build: buildRemoveNode},
 		{name: "goodbye", usage: "NODE [PLACEMENT...]", build: buildGoodbye},
@@ -50,7 +50,7 @@ func commandVerbs() []verb {
 		{name: "start-drain", usage: "NODE", build: buildStartDrain},
 		{name: "clear-drain", usage: "NODE", build: buildClearDrain},
 		{name: "confirm-drain", usage: "NODE", build: buildConfirmDrain},
-		{name: "report", usage: "NODE (running|stopped|start-failed PLACEMENT...)... " +
+		{name: "report", usage: "NODE (running|stopped|start-failed|warm PLACEMENT...)... " +
 			"[reason=CODE] [detail=TEXT] [fatal=true]", build: buildReport},
 		// Changefeeds and tables.
 		{name: "create-changefeed", usage: "NAME [source=] [sink=] [fenced=] [max-write=] [start=] " +

@@ -483,6 +483,11 @@ var catalog = []section{
 			"Read the message and the worker's log.",
 		},
 		{"HANDLER_STOPPING", "A handler has lost its shard, and has not returned yet.", "Make it honor its context promptly."},
+		{"REQUEST_NOT_EXECUTED", "No owner has received a [service's](shards/services.md) request.", "Retry it, and check `weir group get`."},
+		{
+			"REQUEST_OUTCOME_UNKNOWN", "The connection to the owner broke, so a service's request may have been executed.",
+			"Retry it only if it is idempotent.",
+		},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
 		{
 			"GROUP_HAS_WORKERS",

@@ -21,6 +21,7 @@ const (
 	doSplit                        // D cell target: split at the cell's start; the first child goes to node target-1, if target > 0
 	doMerge                        // D D
 	doCancel                       // O
+	doWarm                         // O: the destination reports that it has warmed up
 	doRegister                     // N
 	doFence                        // N
 	doExpire                       // N
@@ -266,6 +267,10 @@ func (w *World) buildRegister(node int) scriptedCommand {
 	if node < w.Workers {
 		m.Group = feedName
 		line += " group=" + feedName
+	}
+	if w.allows(doWarm) {
+		m.WarmUpMS = fsm.MaxWarmUpMS
+		line += fmt.Sprintf(" warm-up=%d", m.WarmUpMS)
 	}
 	return scriptedCommand{command: m, line: line}
 }

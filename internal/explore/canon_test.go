@@ -29,7 +29,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 	}{
 		{fsm.Node{}, map[string]string{
 			"Name": taken, "Incarnation": number, "Status": taken, "LastTick": when, "RegisteredAt": when, "RegisteredMS": when,
-			"Address": constant, "LeaseMS": constant, "ClockClass": constant, "Protocol": constant, "BootID": constant,
+			"Address": constant, "LeaseMS": constant, "WarmUpMS": constant, "ClockClass": constant, "Protocol": constant, "BootID": constant,
 			"LockDevice": constant, "LockInode": constant, "FenceWhy": shown, "EndedAt": when, "Draining": taken, "DrainSince": when,
 			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken, "Group": constant,
 			"NodeSettings": constant, // no world configures a node
@@ -62,7 +62,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 		}},
 		{fsm.Operator{}, map[string]string{
 			"ID": number, "Kind": taken, "Dispatcher": taken, "Changefeed": shown, "Table": shown, "From": taken, "FromIncarnation": taken,
-			"To": taken, "ToIncarnation": taken, "Epoch": follows, "Moved": taken, "Aborting": taken, "AbortResult": shown, "Drop": taken,
+			"To": taken, "ToIncarnation": taken, "Epoch": follows, "Warming": taken, "Moved": taken, "Aborting": taken, "AbortResult": shown, "Drop": taken,
 			"By": shown, "Since": when, "SinceMS": when, "DeadlineMS": when, "StuckAt": taken, "Spans": taken, "Targets": taken,
 			"Sources": taken, "Made": shown, "Result": shown, "Reason": shown, "Detail": shown, "Ended": when, "EndedMS": when,
 			"ReplacedBy": shown,

@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
@@ -33,6 +34,20 @@ func twoShardsWorld() *World {
 	}
 }
 
+// warmUpWorld has no deadlines. One that passes has the same effect as the destination's report, which can come at any time.
+func warmUpWorld() *World {
+	shard := []fsm.TableSpec{{Name: "a"}}
+	return &World{
+		Short: true,
+		Name:  "warm-up",
+		Bounds: "one named shard; 2 workers that warm up, and are lost, fenced or drained at any time; moves, removals, cancellations, " +
+			"fatal errors, pauses",
+		Nodes: 2, Workers: 2, Cells: []cell{whole("a")}, First: shard, Tables: shard, MaxDispatchers: 1,
+		Requests: []kind{doAdd, doMove, doWarm, doCancel, doPause, doResume, doDropTable, doRegister, doFence, doStartDrain, doClearDrain},
+		Losses:   true,
+	}
+}
+
 // fatalReport is the third operand of a doReport that is fatal. Shards have no positions, which that operand otherwise holds.
 const fatalReport = 255
 
@@ -61,6 +76,11 @@ func (w *World) buildForGroup(sh *shape, a action) (scriptedCommand, bool) {
 		name := sh.tabs[a.a].Name
 		c.command = &fsm.ChangeShards{Group: feedName, Remove: []string{name}}
 		c.line = "change-shards " + feedName + " remove=" + name
+	case a.kind == doWarm:
+		op := &sh.ops[a.a]
+		c = reportOf(cmp.Or(op.To, op.From), cmp.Or(op.ToIncarnation, op.FromIncarnation), fsm.PlacementReport{
+			PlacementPosition: fsm.PlacementPosition{Dispatcher: op.Dispatcher, Epoch: fsm.Epoch(op.ID)}, What: fsm.ReportWarm,
+		})
 	case a.kind == doReport && a.c == fatalReport:
 		row := &sh.rows[a.a]
 		c = reportOf(w.nodeName(row.node), row.Incarnation, fsm.PlacementReport{

@@ -168,7 +168,7 @@ func (w *World) choices(sh *shape, k kind) []action {
 		return w.placements(sh, k)
 	case doRemove:
 		return each(len(sh.rows), k)
-	case doCancel:
+	case doCancel, doWarm:
 		return each(len(sh.ops), k)
 	case doRegister, doFence, doStartDrain, doClearDrain, doConfirmDrain:
 		return each(w.Nodes, k)

@@ -61,6 +61,7 @@ type Config struct {
 	Labels  fsm.Labels
 	Weight  uint32
 	Schemes *session.Schemes
+	WarmUp  time.Duration
 
 	// Clock and Timers default to the system clock.
 	Clock  clock.Clock

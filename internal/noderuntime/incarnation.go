@@ -49,6 +49,7 @@ type Incarnation struct {
 	node      *Node
 	workload  Workload
 	extension Extension
+	handover  handover
 	ackTerm   uint64 // the term of the latest ack; owned by the session's receive goroutine
 
 	fenced  chan struct{} // signalled when the gate is fenced

@@ -144,7 +144,7 @@ func (n *Node) registration() session.Registration {
 		LeaseMS: uint32(n.cfg.Timing.Lease.Milliseconds()), ClockClass: uint8(clock.ClassOf(n.cfg.Clock)),
 		Protocol: session.Protocol, HighestGeneration: n.highestGeneration(),
 		BootID: n.cfg.Lock.BootID, LockDevice: n.cfg.Lock.Device, LockInode: n.cfg.Lock.Inode,
-		Labels: n.cfg.Labels, Weight: n.cfg.Weight, Group: n.cfg.Group,
+		Labels: n.cfg.Labels, Weight: n.cfg.Weight, Group: n.cfg.Group, WarmUpMS: uint32(n.cfg.WarmUp.Milliseconds()),
 	}
 	r.Successor = n.cfg.Lock.Proves() && n.ranges.len() == 0
 	return r

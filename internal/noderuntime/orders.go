@@ -60,6 +60,7 @@ func (inc *Incarnation) applyOrder(o *fsm.Order) *Placement {
 		if inc.table.Stop(pair) {
 			return inc.active[pair]
 		}
+	case fsm.OrderWarmUp: // this is no placement, so the workload's Extension handles it
 	}
 	return nil
 }
@@ -79,6 +80,10 @@ func (inc *Incarnation) start(pair session.Pair, work *fsm.Work) {
 		detail := fmt.Sprintf("range %v of %v is still held on node %s by dispatcher %d under epoch %v, whose %s has not returned; "+
 			"place it on another node, or retry after it has closed",
 			work.Span.String(), resource, inc.node.cfg.Node, uint64(holder.Dispatcher), holder.Epoch.String(), inc.node.cfg.Callee)
+		if work.Group != "" {
+			detail = fmt.Sprintf("worker %s still runs the handler of %v with token %d; use another worker, or retry after it has returned",
+				inc.node.cfg.Node, resource, uint64(holder.Epoch))
+		}
 		inc.table.End(pair, FinalReport{Reason: ReasonClosing, Detail: detail}.placementReport(pair, false))
 		return
 	}

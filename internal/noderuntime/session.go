@@ -170,6 +170,7 @@ func (inc *Incarnation) receive(stream session.NodeStream) error {
 }
 
 func (inc *Incarnation) handleAck(a session.Ack) {
+	inc.handover.observe(a)
 	result := inc.Gate.Acked(fence.Ack{
 		Incarnation: uint64(inc.ID), Seq: a.Seq, Term: a.Term, Elapsed: durationNS(a.ElapsedNS),
 	})
@@ -239,6 +240,7 @@ func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
 	h := session.Heartbeat{
 		Seq: seq, GateOpen: s.State == fence.Open, NewestAck: s.NewestAck, HighestGeneration: inc.node.highestGeneration(),
 	}
+	inc.handover.announce(&h)
 	if !h.GateOpen {
 		h.GateReason = s.Reason.String()
 	}

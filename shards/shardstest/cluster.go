@@ -103,10 +103,28 @@ func (c *Cluster) Move(shard string, to *Worker) {
 	if from == to.node {
 		return
 	}
-	c.apply(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: id, From: from, To: to.node})
+	move := c.beginMove(id, from, to)
+	c.await("the move of shard "+shard+" to end", func(view *fsm.View) bool {
+		row, _ := view.Dispatcher(id)
+		return row.Slot != move
+	})
 	if _, node := c.awaitRunning(to.group, shard); node != to.node {
 		c.t.Fatalf("shardstest: shard %q has failed on %s, and runs on %s", shard, to.node, node)
 	}
+}
+
+// BeginMove begins a move without waiting for it, so that the test can act while the destination warms up. The function that it returns
+// cancels the move.
+func (c *Cluster) BeginMove(shard string, to *Worker) (cancel func()) {
+	c.t.Helper()
+	id, from := c.awaitRunning(to.group, shard)
+	move := c.beginMove(id, from, to)
+	return func() { c.apply(&fsm.CancelOperator{Op: move}) }
+}
+
+func (c *Cluster) beginMove(id fsm.DispatcherID, from fsm.NodeName, to *Worker) fsm.OpID {
+	c.t.Helper()
+	return c.apply(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: id, From: from, To: to.node}).Facts.Operator
 }
 
 func (c *Cluster) awaitRunning(group, shard string) (id fsm.DispatcherID, node fsm.NodeName) {
@@ -139,11 +157,13 @@ func (c *Cluster) dial(ctx context.Context, _ string) (net.Conn, error) {
 	return c.listener.DialContext(ctx)
 }
 
-func (c *Cluster) apply(command fsm.Command) {
+func (c *Cluster) apply(command fsm.Command) fsm.Verdict {
 	c.t.Helper()
-	if v := c.log.Do(command); !v.OK() {
+	v := c.log.Do(command)
+	if !v.OK() {
 		c.t.Fatalf("shardstest: %s", v.Sentence())
 	}
+	return v
 }
 
 func (c *Cluster) must(err error) {

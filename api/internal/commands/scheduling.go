@@ -73,6 +73,9 @@ func registerNode(view *fsm.View, req *weirv1.RegisterRequest) (fsm.Command, err
 		return nil, apierror.Invalid("labels", err)
 	}
 	command.Declared = fsm.NodeSettings{Labels: declared, Weight: req.GetWeight()}
+	if view.Meta().Level < fsm.Level5 { // the worker then warms up after each start, as it does after a failover
+		command.WarmUpMS = 0
+	}
 	if command.Declared == (fsm.NodeSettings{}) && command.Group == "" {
 		return command, nil
 	}

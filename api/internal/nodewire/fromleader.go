@@ -13,7 +13,7 @@ import (
 func FromLeader(m session.FromLeader) (*weirv1.SessionResponse, error) {
 	switch {
 	case m.Ack != nil:
-		a := &weirv1.Ack{Seq: m.Ack.Seq, Term: m.Ack.Term, Index: m.Ack.Index, ElapsedNs: m.Ack.ElapsedNS}
+		a := &weirv1.Ack{Seq: m.Ack.Seq, Term: m.Ack.Term, Index: m.Ack.Index, ElapsedNs: m.Ack.ElapsedNS, HandingOver: m.Ack.HandingOver}
 		return &weirv1.SessionResponse{Message: &weirv1.SessionResponse_Ack{Ack: a}}, nil
 	case m.Orders != nil:
 		o := &weirv1.Orders{
@@ -51,6 +51,7 @@ func ToLeader(m *weirv1.SessionResponse) (session.FromLeader, error) {
 	case *weirv1.SessionResponse_Ack:
 		return session.FromLeader{Ack: &session.Ack{
 			Seq: x.Ack.GetSeq(), Term: x.Ack.GetTerm(), Index: x.Ack.GetIndex(), ElapsedNS: x.Ack.GetElapsedNs(),
+			HandingOver: x.Ack.GetHandingOver(),
 		}}, nil
 	case *weirv1.SessionResponse_Orders:
 		orders, err := toOrders(x.Orders)
@@ -97,7 +98,7 @@ func fromOrder(o fsm.Order) *weirv1.Order {
 	out := &weirv1.Order{
 		Kind: weirv1.OrderKind(o.Kind), Dispatcher: uint64(o.Dispatcher), Epoch: uint64(o.Epoch), Operator: uint64(o.Operator),
 	}
-	if o.Kind == fsm.OrderStart {
+	if o.Kind != fsm.OrderStop {
 		w := &o.Work
 		out.Work = &weirv1.Work{
 			Changefeed: w.Changefeed, Run: w.Run, Source: w.Source, Sink: w.Sink, SinkFenced: w.SinkFenced,
@@ -123,6 +124,8 @@ func toOrder(o *weirv1.Order) (fsm.Order, error) {
 		return out, nil
 	case weirv1.OrderKind_ORDER_KIND_START:
 		out.Kind = fsm.OrderStart
+	case weirv1.OrderKind_ORDER_KIND_WARM_UP:
+		out.Kind = fsm.OrderWarmUp
 	case weirv1.OrderKind_ORDER_KIND_UNSPECIFIED:
 		fallthrough
 	default:

@@ -75,7 +75,7 @@ func fromHeartbeat(h *session.Heartbeat) *weirv1.Heartbeat {
 		Seq: h.Seq, GateOpen: h.GateOpen, GateReason: h.GateReason, NewestAck: h.NewestAck, OrdersTerm: h.OrdersTerm,
 		OrdersIndex: h.OrdersIndex, SetHash: h.SetHash, Dispatchers: h.Dispatchers,
 		HighestGeneration: uint64(h.HighestGeneration), Progress: mapSlice(h.Progress, FromProgress),
-		Crews: mapSlice(h.Crews, fromRunningSet),
+		Crews: mapSlice(h.Crews, fromRunningSet), Leaving: h.Leaving,
 	}
 }
 
@@ -98,7 +98,7 @@ func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {
 		Seq: h.GetSeq(), GateOpen: h.GetGateOpen(), GateReason: h.GetGateReason(), NewestAck: h.GetNewestAck(),
 		OrdersTerm: h.GetOrdersTerm(), OrdersIndex: h.GetOrdersIndex(), SetHash: h.GetSetHash(),
 		Dispatchers: h.GetDispatchers(), HighestGeneration: fsm.Generation(h.GetHighestGeneration()), Progress: progress,
-		Crews: sets,
+		Crews: sets, Leaving: h.GetLeaving(),
 	}, err
 }
 
@@ -134,7 +134,7 @@ func toReport(r *weirv1.PlacementReport) (fsm.PlacementReport, error) {
 }
 
 func toReportKind(k weirv1.ReportKind) (fsm.ReportKind, error) {
-	if k <= weirv1.ReportKind_REPORT_KIND_UNSPECIFIED || k > weirv1.ReportKind_REPORT_KIND_START_FAILED {
+	if k <= weirv1.ReportKind_REPORT_KIND_UNSPECIFIED || k > weirv1.ReportKind_REPORT_KIND_WARM {
 		return 0, fmt.Errorf("unknown report kind %d", k)
 	}
 	return fsm.ReportKind(k), nil

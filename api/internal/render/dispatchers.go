@@ -72,6 +72,7 @@ func Operator(view *fsm.View, o fsm.Operator) *weirv1.Operator {
 		Since: o.Since, SinceMs: o.SinceMS, Result: weirv1.OperatorResult(o.Result), Reason: o.Reason,
 		Detail: ValidText(fsm.DisplayText(o.Detail)),
 		Ended:  o.Ended, EndedMs: o.EndedMS, ReplacedBy: uint64(o.ReplacedBy), WaitsFor: OperatorWaitsFor(view, o), Moved: o.Moved,
+		Warming:    o.Warming,
 		DeadlineMs: o.DeadlineMS, StuckAt: o.StuckAt, IdText: tokenText(o.ID), EpochText: tokenText(o.Epoch), Shard: IsShardOperator(view, &o),
 	}
 	for _, span := range o.Spans {
@@ -95,12 +96,12 @@ func OperatorWaitsFor(view *fsm.View, o fsm.Operator) string {
 		return ""
 	}
 	d, ok := view.WaitsFor(o)
-	if !ok || d.Phase == fsm.Absent || d.Phase == fsm.Running {
+	if !ok || d.Phase == fsm.Absent || d.Phase == fsm.Running && !o.Warming {
 		return ""
 	}
 	node, _ := view.NodeOf(d.Incarnation)
 	text := view.DescribeWait(d)
-	if node.Status == fsm.NodeStatusFenced {
+	if node.Status == fsm.NodeStatusFenced && !o.Warming {
 		text += ", or to expire (it is fenced)"
 	}
 	return text

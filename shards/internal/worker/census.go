@@ -39,7 +39,7 @@ func (w *Worker) Counts() Counts {
 	for _, s := range shards {
 		if _, stalled := s.stalls.oldest(); stalled {
 			counts.Stalled++
-		} else if s.Check() == nil { // it fails once the handler has returned
+		} else if s.ready.Load() && s.Check() == nil { // it fails once the handler has returned
 			counts.Working++
 		}
 	}

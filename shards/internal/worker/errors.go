@@ -26,6 +26,8 @@ var ErrStopping = errors.New("the shard is being moved, paused or removed")
 // ErrNoProgress cancels a handler that has missed its progress deadline.
 var ErrNoProgress = errors.New("the handler has missed its progress deadline")
 
+var errGoexit = errors.New("the function called runtime.Goexit")
+
 // LostError says why an ownership has ended. Unless the handler has already returned, it becomes the placement's final report.
 type LostError struct {
 	Reason, Detail string

@@ -20,10 +20,18 @@ type runner struct {
 	*Shard
 
 	parent context.Context //nolint:containedctx // the runtime's interface cannot pass the worker's context to Run
+	warmUp *warmUp         // nil unless the worker has warmed up for the shard ahead of its start
+}
+
+func newRunner(parent context.Context, w *Worker, inc *noderuntime.Incarnation, p *noderuntime.Placement) *runner {
+	return &runner{Shard: &Shard{worker: w, inc: inc, placement: p}, parent: parent}
 }
 
 // Run implements noderuntime.Runner. The end of the incarnation closes the gate, so the hard context adds nothing.
 func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
+	if r.warmUp != nil {
+		defer r.warmUp.discard()
+	}
 	r.worker.Admit(r.Work())
 	if _, err := r.inc.Gate.WaitOpen(soft); err != nil || soft.Err() != nil || r.parent.Err() != nil {
 		return r.plannedStop()
@@ -40,7 +48,9 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 
 	r.beginProgress()
 	r.worker.census.begin(r.Shard)
-	r.placement.Running()
+	if r.worker.WarmUp == nil && !r.worker.ReportsReady {
+		r.Ready()
+	}
 	returned := make(chan noderuntime.FinalReport, 1)
 	go r.call(ctx, returned) //nolint:contextcheck // a handler inherits the values of the worker's context
 	r.watch(ctx, soft, leased)
@@ -100,10 +110,30 @@ func (r *runner) call(ctx context.Context, returned chan<- noderuntime.FinalRepo
 		r.endProgress(report)
 		returned <- report
 	}()
-	report = r.classify(ctx, r.worker.Handler(ctx, r.Shard))
+	report = r.classify(ctx, r.handle(ctx))
 	if failed(report) {
 		r.placement.Log.Warn("shard failed", "shard", r.Work().Shard, "reason", report.Reason, "error", report.Detail, "fatal", report.Fatal)
 	}
+}
+
+// handle finishes the warm-up, if the worker has one, and calls the handler.
+func (r *runner) handle(ctx context.Context) (err error) {
+	if r.worker.WarmUp == nil {
+		return r.worker.Handler(ctx, r.Shard)
+	}
+	u := r.warmUp
+	if u == nil {
+		u = r.worker.beginWarmUp(r.parent, r.inc, *r.Work(), true) //nolint:contextcheck // the state outlasts the cancellation
+	}
+	defer u.discard()
+	r.warmed, err = u.result(ctx)
+	if err != nil {
+		return err
+	}
+	if !r.worker.ReportsReady {
+		r.Ready()
+	}
+	return r.worker.Handler(ctx, r.Shard)
 }
 
 func failed(report noderuntime.FinalReport) bool {

@@ -23,7 +23,9 @@ type Shard struct {
 	endLasting context.CancelFunc
 	opening    uint64
 	cancel     context.CancelCauseFunc
+	warmed     any
 
+	ready       atomic.Bool
 	lost        atomic.Pointer[LostError]
 	load        atomic.Uint64
 	loadChanged atomic.Bool // the runtime has been told of load that it has not read yet
@@ -50,6 +52,16 @@ func (s *Shard) Log() hclog.Logger { return s.placement.Log }
 // Lasting ends when the ownership is lost, or when a canceled handler has only a fifth of its stop grace left. Calls that the handler
 // makes must then give up, whatever their own contexts, so that it can still return in time.
 func (s *Shard) Lasting() context.Context { return s.lasting }
+
+// Warmed returns the result of the warm-up, or nil.
+func (s *Shard) Warmed() any { return s.warmed }
+
+// Ready reports the shard as running. Only the first call has an effect.
+func (s *Shard) Ready() {
+	if s.lost.Load() == nil && !s.ready.Swap(true) {
+		s.placement.Running()
+	}
+}
 
 // Claims holds package shardsql's state for each database, so that the state lasts exactly as long as the shard.
 func (s *Shard) Claims() *sync.Map { return &s.claims }

@@ -18,6 +18,10 @@ type Worker struct {
 	Name    fsm.NodeName
 	Node    *noderuntime.Node
 	Handler func(context.Context, *Shard) error
+	// WarmUp, if set, is called before each handler, and in a planned move before the worker owns the shard.
+	WarmUp func(context.Context, *fsm.Work) (any, error)
+	// ReportsReady means that a shard counts as running only once its handler has called Shard.Ready.
+	ReportsReady bool
 	// Admit is called before each handler. It may end the worker's context, and the handler is then not called.
 	Admit func(*fsm.Work)
 	// Abort is called for a handler that has not returned StopGrace after its cancellation.
@@ -39,9 +43,10 @@ type Worker struct {
 
 // Workload returns the workload of an incarnation. ctx ends when the worker shuts down, and is the parent of its handlers' contexts.
 func (w *Worker) Workload(ctx context.Context, inc *noderuntime.Incarnation) noderuntime.Workload {
-	return workload(func(p *noderuntime.Placement) noderuntime.Runner {
-		return &runner{Shard: &Shard{worker: w, inc: inc, placement: p}, parent: ctx}
-	})
+	if w.WarmUp != nil {
+		return &warmingWorkload{worker: w, parent: ctx, inc: inc, ahead: map[fsm.DispatcherID]*warmUp{}}
+	}
+	return workload(func(p *noderuntime.Placement) noderuntime.Runner { return newRunner(ctx, w, inc, p) })
 }
 
 type workload func(*noderuntime.Placement) noderuntime.Runner

@@ -1,0 +1,73 @@
+package control
+
+import (
+	"sync"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// A worker that is about to shut down can ask in its heartbeats to be emptied first, so that its successors warm up while it still works.
+// The scheduler then treats it like a draining node. The worker cannot see whether that gets anywhere, so each ack tells it whether
+// waiting is still worthwhile.
+
+// handoverPatience covers the gaps between the moves of a handover, of which the longest is the run of a probe on a new worker.
+const handoverPatience = 4 * time.Second
+
+// handover is the leader's view of one worker's request.
+type handover struct {
+	mu        sync.Mutex
+	requested bool
+	activeAt  clock.Reading // when it was requested, or a move was last seen
+	hopeful   bool
+}
+
+func (h *handover) state() (requested, hopeful bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.requested, h.hopeful
+}
+
+func (h *handover) update(now clock.Reading, moving, hasSuccessor bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if moving || !h.requested {
+		h.requested, h.activeAt = true, now
+	}
+	h.hopeful = moving || hasSuccessor && clock.MinElapsed(h.activeAt, now) < handoverPatience
+}
+
+// followHandover is called for each heartbeat of a worker that is leaving.
+func (r *leaderTerm) followHandover(c *peer, view *fsm.View, n *fsm.Node, now clock.Reading) {
+	moving := false
+	for row := range view.DispatchersOn(n.Incarnation) {
+		if row.Slot != 0 {
+			moving = true
+			break
+		}
+	}
+	c.handover.update(now, moving, moving || r.hasSuccessor(view, n))
+}
+
+// hasSuccessor counts a worker that this leader has not heard yet, because that is the state of all after an election.
+func (r *leaderTerm) hasSuccessor(view *fsm.View, n *fsm.Node) bool {
+	for other := range view.Workers(n.Group) {
+		if other.Name != n.Name && other.Status == fsm.NodeStatusLive && !other.Draining && !r.isHandingOver(other) {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *leaderTerm) isHandingOver(n fsm.Node) bool {
+	if n.Group == "" {
+		return false
+	}
+	c := r.peer(n.Incarnation)
+	if c == nil {
+		return false
+	}
+	requested, _ := c.handover.state()
+	return requested
+}

@@ -1,0 +1,200 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime"
+)
+
+const (
+	// retryWarmUpAfter is the delay before a warm-up that has failed is tried again. The shard works elsewhere meanwhile.
+	retryWarmUpAfter = time.Second
+	// minKeepWarm is a few of the leader's retransmission intervals.
+	minKeepWarm = 2 * time.Second
+	// maxWarmReports limits a message, like one of placement reports.
+	maxWarmReports = 100
+)
+
+// warmUp loads the state of one shard. It begins before the worker owns the shard if it can, and belongs to the runner from the start
+// order on.
+type warmUp struct {
+	discard context.CancelFunc // ends the context of the user's function, which lasts as long as the state is in use
+	adopted chan struct{}      // closed when a runner waits for the result
+	done    chan struct{}      // closed when state and err are set
+	state   any
+	err     error
+
+	// Guarded by the incarnation's lock.
+	move      fsm.OpID
+	orderedAt time.Duration
+	reported  bool // since the latest order
+}
+
+// beginWarmUp retries after a failure until a runner has adopted the warm-up. From then on, a failure is the shard's.
+func (w *Worker) beginWarmUp(parent context.Context, inc *noderuntime.Incarnation, work fsm.Work, adopted bool) *warmUp {
+	ctx, discard := context.WithCancel(context.WithoutCancel(parent)) // a handler may use the state until it returns
+	u := &warmUp{discard: discard, adopted: make(chan struct{}), done: make(chan struct{})}
+	if adopted {
+		close(u.adopted)
+	}
+	go func() {
+		defer inc.Wake()
+		defer close(u.done)
+		u.err = errGoexit
+		for u.attempt(ctx, w, &work) != nil && ctx.Err() == nil && !isClosed(u.adopted) {
+			inc.Log.Warn("cannot warm up; the shard keeps working on its present worker", "shard", work.Shard, "error", u.err)
+			u.pause(ctx, w.Timers)
+			if ctx.Err() != nil {
+				return
+			}
+			u.err = errGoexit
+		}
+	}()
+	go func() {
+		select {
+		case <-inc.Ended():
+			if !isClosed(u.adopted) { // no start order can follow
+				discard()
+			}
+		case <-u.adopted:
+		case <-ctx.Done():
+		}
+	}()
+	return u
+}
+
+// attempt gives a failed call its own context, so that whatever the call has left behind is released.
+func (u *warmUp) attempt(ctx context.Context, w *Worker, work *fsm.Work) (err error) {
+	ctx, release := context.WithCancel(ctx)
+	defer func() {
+		if value := recover(); value != nil {
+			u.err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
+		}
+		err = u.err
+		if err != nil {
+			release()
+		}
+	}()
+	u.state, u.err = w.WarmUp(ctx, work)
+	return u.err
+}
+
+func (u *warmUp) pause(ctx context.Context, timers clock.Timers) {
+	timer := timers.NewTimer(retryWarmUpAfter)
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+	case <-u.adopted:
+	case <-ctx.Done():
+	}
+}
+
+// result waits for the user's function even after ctx has ended, so that a function that hangs is treated like a handler that does.
+func (u *warmUp) result(ctx context.Context) (any, error) {
+	stop := context.AfterFunc(ctx, u.discard)
+	defer stop()
+	<-u.done
+	if u.err != nil {
+		return nil, fmt.Errorf("warm up: %w", u.err)
+	}
+	return u.state, ctx.Err()
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// warmingWorkload is the workload of a worker that warms up. It follows the leader's orders to do so, and reports the results.
+//
+// The leader repeats such an order for as long as the move is on its way here. Each repetition is therefore answered again, which makes
+// acknowledgements unnecessary, and a warm-up whose order has ceased is discarded.
+type warmingWorkload struct {
+	workload
+
+	worker *Worker
+	parent context.Context //nolint:containedctx // the runtime's interface cannot pass it
+	inc    *noderuntime.Incarnation
+	ahead  map[fsm.DispatcherID]*warmUp // guarded by the incarnation's lock
+}
+
+// NewRunner implements noderuntime.Workload. After a failover there has been no order to warm up, so the runner begins with that.
+func (l *warmingWorkload) NewRunner(p *noderuntime.Placement) noderuntime.Runner {
+	r := newRunner(l.parent, l.worker, l.inc, p)
+	r.warmUp = l.ahead[p.Pair.Dispatcher]
+	if r.warmUp != nil {
+		delete(l.ahead, p.Pair.Dispatcher)
+		close(r.warmUp.adopted)
+	}
+	return r
+}
+
+// OrdersAccepted implements noderuntime.Extension.
+func (l *warmingWorkload) OrdersAccepted(orders *session.Orders) {
+	for i := range orders.Orders {
+		o := &orders.Orders[i]
+		if o.Kind != fsm.OrderWarmUp || l.inc.Leaving() {
+			continue
+		}
+		u := l.ahead[o.Dispatcher]
+		if u == nil {
+			u = l.worker.beginWarmUp(l.parent, l.inc, o.Work, false)
+			l.ahead[o.Dispatcher] = u
+		}
+		u.move, u.orderedAt, u.reported = o.Operator, l.worker.Node.Elapsed(), false
+	}
+}
+
+// SessionOpened implements noderuntime.Extension. No order could be repeated while there was no session.
+func (l *warmingWorkload) SessionOpened() {
+	for _, u := range l.ahead {
+		u.orderedAt = l.worker.Node.Elapsed()
+	}
+}
+
+// Flush implements noderuntime.Extension.
+func (l *warmingWorkload) Flush(stream session.NodeStream) (time.Duration, error) {
+	reports := l.due()
+	if len(reports) == 0 {
+		return l.inc.Timing.Heartbeat, nil
+	}
+	return 0, stream.Send(session.FromNode{Report: &session.Report{Reports: reports}})
+}
+
+func (l *warmingWorkload) due() (reports []fsm.PlacementReport) {
+	now := l.worker.Node.Elapsed()
+	l.inc.Lock()
+	defer l.inc.Unlock()
+	for id, u := range l.ahead {
+		switch {
+		case now-u.orderedAt > max(l.worker.Lease, minKeepWarm):
+			u.discard()
+			delete(l.ahead, id)
+		case !u.reported && isClosed(u.done) && u.err == nil && !l.inc.Leaving() && len(reports) < maxWarmReports:
+			u.reported = true
+			reports = append(reports, fsm.PlacementReport{
+				PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: fsm.Epoch(u.move)}, What: fsm.ReportWarm,
+			})
+		}
+	}
+	return reports
+}
+
+// ReportsAcked implements noderuntime.Extension.
+func (*warmingWorkload) ReportsAcked() {}
+
+// PlacementEnded implements noderuntime.Extension.
+func (*warmingWorkload) PlacementEnded(session.Pair) {}
+
+// Receive implements noderuntime.Extension.
+func (*warmingWorkload) Receive(session.FromLeader) {}
