@@ -602,3 +602,9 @@ func TestLeaseTooShortForTheClustersPeriodsIsRejected(t *testing.T) {
 		require.Contains(t, setting.Text, "heartbeat 1.6s")
 	})
 }
+
+// The leader would take such a token for proof that its own state has been rolled back.
+func TestOnlyThisClustersNewerTokenIsReported(t *testing.T) {
+	require.EqualValues(t, 99, exitStatusOf(&FencedError{Found: Token{99, 1}}, "").newerToken)
+	require.Zero(t, exitStatusOf(&FencedError{Found: Token{99, 1}, OtherCluster: true}, "").newerToken)
+}

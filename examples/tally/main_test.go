@@ -84,7 +84,7 @@ func count(ctx context.Context, method, address, name string) string {
 	if err != nil {
 		return err.Error()
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	body, _ := io.ReadAll(response.Body)
 	return strings.TrimSpace(string(body))
 }

@@ -39,7 +39,7 @@ func (t *tally) read(ctx context.Context, query func(context.Context, string, ..
 	if err != nil {
 		return err
 	}
-	defer rows.Close()
+	defer func() { _ = rows.Close() }()
 	for rows.Next() {
 		var name string
 		if err := rows.Scan(&t.last, &name); err != nil {

@@ -125,12 +125,13 @@ func (m *model) placementEnded(d *dispatcher, why end) {
 	if f.group != "" && why.fatal && !leaving {
 		m.park(d)
 	}
-	if phase == fsm.Stopping {
+	switch {
+	case phase == fsm.Stopping:
 		m.stopConfirmed(d, op)
-	} else if op != nil && op.warming {
+	case op != nil && op.warming:
 		m.countFailure(d, why)
 		m.originGone(d, op)
-	} else {
+	default:
 		m.countFailure(d, why)
 		m.leave(d, 0)
 		if op != nil {

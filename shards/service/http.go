@@ -89,7 +89,7 @@ func (c *courier) readBody(r *http.Request) ([]byte, error) {
 	if r.Body == nil {
 		return nil, nil
 	}
-	defer r.Body.Close()
+	defer func() { _ = r.Body.Close() }()
 	if r.ContentLength > c.MaxBody {
 		return nil, fmt.Errorf("%w: %w", ErrNotExecuted, &http.MaxBytesError{Limit: c.MaxBody})
 	}

@@ -2,9 +2,14 @@ package service_test
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
 	"slices"
@@ -19,6 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
@@ -45,6 +51,7 @@ type world struct {
 	grpc    bool
 	options service.Options
 	adjust  func(*shards.Config)
+	secure  *tls.Config // of the servers, or nil
 
 	mu        sync.Mutex
 	listeners map[string]*bufconn.Listener
@@ -106,13 +113,21 @@ func (w *world) start(name string) *member {
 	w.listeners[m.address] = listener
 	w.mu.Unlock()
 	if w.grpc {
-		server := grpc.NewServer(grpc.UnaryInterceptor(m.service.UnaryServerInterceptor(keyOfCall)))
+		security := insecure.NewCredentials()
+		if w.secure != nil {
+			security = credentials.NewTLS(w.secure)
+		}
+		server := grpc.NewServer(grpc.Creds(security), grpc.UnaryInterceptor(m.service.UnaryServerInterceptor(keyOfCall)))
 		healthpb.RegisterHealthServer(server, m)
 		go func() { _ = server.Serve(listener) }()
 		m.crash, m.stop = server.Stop, server.GracefulStop
 	} else {
-		server := &http.Server{Handler: m.service.HTTP(keyOfRequest, m)}
-		go func() { _ = server.Serve(listener) }()
+		server := &http.Server{Handler: m.service.HTTP(keyOfRequest, m), ErrorLog: log.New(w.t.Output(), "", 0)}
+		var accepting net.Listener = listener
+		if w.secure != nil {
+			accepting = tls.NewListener(listener, w.secure)
+		}
+		go func() { _ = server.Serve(accepting) }()
 		m.crash, m.stop = func() { _ = server.Close() }, func() { _ = server.Shutdown(context.Background()) }
 	}
 	w.t.Cleanup(m.service.Close)
@@ -141,13 +156,16 @@ func (m *member) execute(ctx context.Context, key, id string) {
 	switch {
 	case strings.HasPrefix(id, "fail"):
 		owned.Fail(errors.New("the state is in doubt"))
+		return
+	case strings.HasPrefix(id, "drop"):
+		panic(http.ErrAbortHandler)
 	case strings.HasPrefix(id, "hang"):
 		<-ctx.Done()
 		return
 	case strings.HasPrefix(id, "slow"):
 		_ = sleep(ctx, time.Second)
 	}
-	_ = sleep(ctx, perCall)
+	assert.NoError(w.t, sleep(ctx, perCall), "%s was interrupted", id)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	assert.Equal(w.t, w.tokens[owned.Name()], owned.Token(), "a successor has begun before %s had finished", id)
@@ -211,7 +229,7 @@ func (w *world) httpCaller(address string, client *service.Client) caller {
 		case err != nil:
 			return err.Error()
 		}
-		defer response.Body.Close()
+		defer func() { _ = response.Body.Close() }()
 		body, _ := io.ReadAll(response.Body)
 		if response.StatusCode == http.StatusOK && string(body) == sent && response.Header.Get("Id") == id {
 			return "ok"
@@ -245,9 +263,9 @@ func (w *world) executions(id string) []string {
 	return slices.Clone(w.executed[id])
 }
 
-func (w *world) async(call caller, key, id string) <-chan string {
+func (w *world) async(call caller, id string) <-chan string {
 	outcome := make(chan string, 1)
-	go func() { outcome <- call(w.t.Context(), key, id) }()
+	go func() { outcome <- call(w.t.Context(), "k", id) }()
 	return outcome
 }
 
@@ -274,7 +292,7 @@ func TestARollingDeployFailsAndDelaysNoRequest(t *testing.T) {
 		for i, m := range old {
 			w.start(fmt.Sprint("new", i))
 			began := time.Now()
-			assert.NoError(t, m.Stop())
+			require.NoError(t, m.Stop())
 			assert.GreaterOrEqual(t, time.Since(began), warmUp)
 			m.stop()
 		}
@@ -292,9 +310,9 @@ func TestTheOldOwnerFinishesItsRequestsWhileNewOnesAreHeld(t *testing.T) {
 		b := w.start("b")
 		w.BeginMove("0", b.Worker)
 		time.Sleep(warmUp - 300*time.Millisecond)
-		slow := w.async(w.via(b), "k", "slow")
+		slow := w.async(w.via(b), "slow")
 		time.Sleep(600 * time.Millisecond)
-		atOld, atNew := w.async(w.via(a), "k", "at old"), w.async(w.via(b), "k", "at new")
+		atOld, atNew := w.async(w.via(a), "at old"), w.async(w.via(b), "at new")
 		require.Equal(t, []string{"ok", "ok", "ok"}, []string{<-slow, <-atOld, <-atNew})
 		require.Equal(t, map[string][]string{"slow": {"a:80"}, "at old": {"b:80"}, "at new": {"b:80"}}, w.executed)
 	})
@@ -308,13 +326,13 @@ func TestARequestThatMayHaveBeenExecutedIsNotRepeated(t *testing.T) {
 		for _, call := range []caller{forwarding, direct} { // net/http repeats only on a connection that it has used before
 			require.Equal(t, "ok", call(t.Context(), "k", "first"))
 		}
-		lost := []<-chan string{w.async(forwarding, "k", "hang"), w.async(direct, "k", "hang 2")}
+		lost := []<-chan string{w.async(forwarding, "hang"), w.async(direct, "hang 2")}
 		time.Sleep(time.Second)
 		a.crash()
 		require.Equal(t, []string{"unknown", "unknown"}, []string{<-lost[0], <-lost[1]})
 
 		// These cannot reach the dead owner, so they wait for its successor.
-		later := []<-chan string{w.async(forwarding, "k", "later"), w.async(direct, "k", "later 2")}
+		later := []<-chan string{w.async(forwarding, "later"), w.async(direct, "later 2")}
 		a.CutLease()
 		require.Equal(t, []string{"ok", "ok"}, []string{<-later[0], <-later[1]})
 		require.Equal(t, []string{"a:80", "a:80", "b:80"}, slices.Concat(w.executions("hang"), w.executions("hang 2"), w.executions("later")))
@@ -326,7 +344,7 @@ func TestHeldRequestsAreLimitedInNumberAndTime(t *testing.T) {
 		w.options.MaxHeld, w.options.MaxHold = 1, time.Second
 		call := w.via(w.start("a")) // which has no shard until it has warmed up
 		began := time.Now()
-		held := w.async(call, "k", "held")
+		held := w.async(call, "held")
 		synctest.Wait()
 		require.Equal(t, "not-executed", call(t.Context(), "k", "one too many"))
 		require.Zero(t, time.Since(began))
@@ -381,5 +399,38 @@ func TestALargeBodyIsRejectedBeforeItIsExecuted(t *testing.T) {
 		require.Equal(t, "ok", call(t.Context(), "k", "123"))
 		require.Equal(t, "not-executed", call(t.Context(), "k", "12345"))
 		require.Empty(t, w.executions("12345"))
+	})
+}
+
+func TestPeersAreVerifiedWithTheUsersTLSSettings(t *testing.T) {
+	inWorld(t, 1, func(t *testing.T, w *world) {
+		public, private, err := ed25519.GenerateKey(rand.Reader)
+		require.NoError(t, err)
+		template := &x509.Certificate{DNSNames: []string{"a"}, NotAfter: time.Now().Add(time.Hour)}
+		der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+		require.NoError(t, err)
+		w.secure = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}
+		w.start("a")
+		w.Owner("g", "0")
+
+		w.options.PeerTLS, w.options.MaxHold = &tls.Config{RootCAs: x509.NewCertPool()}, time.Second
+		require.Equal(t, "not-executed", w.via(nil)(t.Context(), "k", "untrusted"))
+		certificate, err := x509.ParseCertificate(der)
+		require.NoError(t, err)
+		w.options.PeerTLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		w.options.PeerTLS.RootCAs.AddCert(certificate)
+		require.Equal(t, "ok", w.via(nil)(t.Context(), "k", "trusted"))
+	})
+}
+
+// By itself, net/http sends a GET again if a connection that it has used before is closed without a response.
+func TestAGetIsNotRepeatedAtAnOwnerThatHasDroppedTheConnection(t *testing.T) {
+	inWorld(t, 1, func(t *testing.T, w *world) {
+		w.grpc = false
+		w.start("a")
+		call := w.via(nil)
+		require.Equal(t, "ok", call(t.Context(), "k", "first"))
+		require.Equal(t, "unknown", call(t.Context(), "k", "drop"))
+		require.Len(t, w.executions("drop"), 1)
 	})
 }
