@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
@@ -44,11 +45,15 @@ type Owned[T any] struct {
 
 	requests inFlight
 	fail     context.CancelCauseFunc
+	failed   atomic.Bool
 }
 
 // Fail restarts the shard, so that its state is loaded again. Call it when State may differ from the store, as after
 // shardsql.ErrCommitUnknown. Nothing else that a request does can fail the shard.
-func (o *Owned[T]) Fail(err error) { o.fail(err) }
+func (o *Owned[T]) Fail(err error) {
+	o.failed.Store(true) // the handler notices only later, and no further request may see the state
+	o.fail(err)
+}
 
 // New returns a service without waiting for the servers. The caller must call Run, and then Close.
 func New[T any](config Config[T]) (*Service[T], error) {
@@ -149,7 +154,7 @@ func (s *Service[T]) admit(key string) *Owned[T] {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	owned := s.owned[shards.ShardOf(key, s.shards)]
-	if owned == nil || owned.Check() != nil {
+	if owned == nil || owned.failed.Load() || owned.Check() != nil {
 		return nil
 	}
 	owned.requests.begin()

@@ -165,7 +165,9 @@ func (m *member) execute(ctx context.Context, key, id string) {
 	case strings.HasPrefix(id, "slow"):
 		_ = sleep(ctx, time.Second)
 	}
-	assert.NoError(w.t, sleep(ctx, perCall), "%s was interrupted", id)
+	if sleep(ctx, perCall) != nil {
+		w.t.Errorf("%s was interrupted", id)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	assert.Equal(w.t, w.tokens[owned.Name()], owned.Token(), "a successor has begun before %s had finished", id)
@@ -380,7 +382,8 @@ func TestOnlyFailOrAStuckRequestRestartsTheShard(t *testing.T) {
 		first := token()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		require.NotEqual(t, "ok", call(ctx, "k", "hang"))
+		call(ctx, "k", "hang")
+		require.Len(t, w.executions("hang"), 1)
 		time.Sleep(time.Minute)
 		require.Equal(t, first, token(), "after a caller's timeout, and a minute without requests")
 
