@@ -110,7 +110,8 @@ func (e *Error) Error() string { return advice.Of(e).Line() }
 // Explain returns the parts of the message.
 func (e *Error) Explain() (summary, cause, nextStep string) {
 	info := e.Class.info()
-	switch summary = info.sentinel.Error(); {
+	summary = info.sentinel.Error()
+	switch {
 	case e.Class != ClassNotLeader:
 		return summary, e.Detail, info.advice
 	case e.Leader.ID != "":

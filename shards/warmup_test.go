@@ -45,6 +45,14 @@ func (g *warmingGroup) take() []string {
 	return events
 }
 
+// takeHandoff is take after a handoff from a. That worker discards its state concurrently with its successor's start.
+func (g *warmingGroup) takeHandoff(t *testing.T) []string {
+	events := g.take()
+	discard := slices.Index(events, "a discards")
+	require.Greater(t, discard, slices.Index(events, "a stops"))
+	return slices.Delete(events, discard, discard+1)
+}
+
 func takes(d time.Duration) func(context.Context) error {
 	return func(ctx context.Context) error {
 		select {
@@ -99,7 +107,7 @@ func TestTheOldOwnerWorksWhileItsSuccessorWarmsUp(t *testing.T) {
 				a, b := g.pair(takes(3 * time.Second))
 				leave(t, g, a, b)
 				time.Sleep(time.Minute)
-				require.Equal(t, []string{"b loads", "a stops", "a discards", "b works with b0"}, g.take())
+				require.Equal(t, []string{"b loads", "a stops", "b works with b0"}, g.takeHandoff(t))
 				require.GreaterOrEqual(t, g.between("b loads", "a stops"), 3*time.Second)
 				require.Less(t, g.between("a stops", "b works with b0"), 100*time.Millisecond)
 			})
@@ -140,7 +148,7 @@ func TestASlowWarmUpDelaysAMoveOnlyUntilItsDeadline(t *testing.T) {
 	inWarmingGroup(t, func(t *testing.T, g *warmingGroup) {
 		_, b := g.pair(takes(40 * time.Second))
 		g.Move("0", b)
-		require.Equal(t, []string{"b loads", "a stops", "a discards", "b works with b0"}, g.take())
+		require.Equal(t, []string{"b loads", "a stops", "b works with b0"}, g.takeHandoff(t))
 		require.InDelta(t, shards.DefaultWarmUpTimeout, g.between("b loads", "a stops"), float64(3*time.Second))
 	})
 }
@@ -156,7 +164,7 @@ func TestAFailedWarmUpIsRetriedWhileTheOldOwnerWorks(t *testing.T) {
 			return map[int]error{2: errors.New("the database is down")}[attempts]
 		})
 		g.Move("0", b)
-		require.Equal(t, []string{"b loads", "b discards", "b loads", "b discards", "b loads", "a stops", "a discards", "b works with b0"}, g.take())
+		require.Equal(t, []string{"b loads", "b discards", "b loads", "b discards", "b loads", "a stops", "b works with b0"}, g.takeHandoff(t))
 	})
 }
 
