@@ -475,7 +475,7 @@ describe("the console", { skip }, () => {
     await page.getByRole("navigation").getByRole("link", { name: "Cluster" }).click();
     await region("Agents").getByRole("link", { name: "s1" }).click();
     await prepare("Drain");
-    assert.match(await confirm("Drain"), /Actions need an operator certificate/);
+    assert.match(await confirm("Drain"), /Actions need an administrator's certificate/);
     await page.close();
     await openAs("agent");
     await page.getByRole("alert").getByText("Permission denied.").waitFor();
