@@ -9,11 +9,14 @@ import (
 type inFlight struct {
 	running sync.WaitGroup
 	count   atomic.Int64
+	// begun and finished are totals. A request whose context has ended first does not count as finished.
+	begun, finished atomic.Uint64
 }
 
 func (f *inFlight) begin() {
 	f.running.Add(1)
 	f.count.Add(1)
+	f.begun.Add(1)
 }
 
 func (f *inFlight) end() {

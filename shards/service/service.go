@@ -5,9 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
@@ -113,7 +111,7 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	s.mu.Unlock()
 	shard.Ready() // only now, so that a router never names a worker that has yet to accept requests
 
-	owned.idle(ctx, s.config.Worker.ProgressDeadline)
+	owned.watch(ctx, s.config.Worker.ProgressDeadline)
 	s.mu.Lock()
 	if s.owned[shard.Name()] == owned { // after a lost lease, a later handler of the shard can overlap with this one's end
 		delete(s.owned, shard.Name())
@@ -121,16 +119,6 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	s.mu.Unlock()
 	owned.requests.wait()
 	return context.Cause(ctx)
-}
-
-// idle waits until ctx is done. A shard without requests is not stuck, so it reports progress for it.
-func (o *Owned[T]) idle(ctx context.Context, progressDeadline time.Duration) {
-	for progressDeadline > 0 && clock.Sleep(ctx, clock.SystemTimers{}, progressDeadline/4) == nil {
-		if o.requests.none() {
-			o.Progress()
-		}
-	}
-	<-ctx.Done()
 }
 
 // serve calls execute if this worker owns the key, and otherwise returns false. The context that execute gets also ends when the shard
@@ -146,6 +134,9 @@ func (s *Service[T]) serve(ctx context.Context, key string, execute func(context
 	defer cancel()
 	defer context.AfterFunc((*worker.Shard)(owned.Shard).Lasting(), cancel)() //nolint:contextcheck // the shard's end is a second cause
 	execute(ctx)
+	if ctx.Err() == nil {
+		owned.requests.finished.Add(1)
+	}
 	return true
 }
 

@@ -31,6 +31,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/weir-project/weir/api/weirv1"
 	_ "github.com/weir-project/weir/internal/oneprocessor"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
@@ -435,5 +436,28 @@ func TestAGetIsNotRepeatedAtAnOwnerThatHasDroppedTheConnection(t *testing.T) {
 		require.Equal(t, "ok", call(t.Context(), "k", "first"))
 		require.Equal(t, "unknown", call(t.Context(), "k", "drop"))
 		require.Len(t, w.executions("drop"), 1)
+	})
+}
+
+func TestAShardWhoseCallersAllGiveUpIsNotReportedAsWorking(t *testing.T) {
+	inWorld(t, 1, func(t *testing.T, w *world) {
+		call := w.via(w.start("a"))
+		working := func() bool {
+			found, err := weirv1.NewGroupsClient(w.Client()).GetGroup(t.Context(), &weirv1.GetGroupRequest{Name: "g"})
+			require.NoError(t, err)
+			return found.GetGroup().GetRunning() == 1
+		}
+		require.Equal(t, "ok", call(t.Context(), "k", "first"))
+		token := w.tokens["0"]
+		for range 45 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			call(ctx, "k", "hang")
+			cancel()
+		}
+		require.False(t, working())
+		require.Equal(t, "ok", call(t.Context(), "k", "recovered"))
+		time.Sleep(10 * time.Second)
+		require.True(t, working())
+		require.Equal(t, token, w.tokens["0"], "the shard has not been restarted")
 	})
 }
