@@ -30,8 +30,8 @@ const (
 	SlotAdd
 	SlotMoveOrigin      // Move, the origin is stopping
 	SlotMoveDestination // Move, the destination is starting
-	SlotSplit           // the parent is stopping
-	SlotMerge           // a source, stopping or stopped
+	SlotSplit           // the parent is stopping, or the children are warming up
+	SlotMerge           // a source, stopping or stopped, or the children are warming up
 	SlotStop            // stopping because the changefeed was paused or has failed
 	SlotAborting        // any operator that has been cancelled
 	SlotRemove
@@ -187,6 +187,9 @@ type admissionArgs struct {
 	targets []Destination
 	drop    bool // the removal is part of dropping a table
 	cancel  OpID
+	// reshard is the request if it splits or merges shards, and group is then their group.
+	reshard *Reshard
+	group   *Changefeed
 }
 
 // admit looks up the request's cell and performs its action.
@@ -376,10 +379,13 @@ func (s *State) checkFeedOf(row Dispatcher, request RequestKind) Verdict {
 
 // canTakeWork checks that the hold after a restore has passed, that n is live and not draining, and that the policy's limits
 // allow another placement and operator.
-func (s *State) canTakeWork(n Node) Verdict {
+func (s *State) canTakeWork(n Node) Verdict { return s.canTakeMore(n, 0) }
+
+// canTakeMore is canTakeWork for a node to which the command has already given some placements.
+func (s *State) canTakeMore(n Node, given uint32) Verdict {
 	p := s.meta.Policy
 	incoming, _ := tree.Get(&s.incoming, n.Incarnation)
-	load := s.Load(n.Incarnation).Placements + incoming
+	load := s.Load(n.Incarnation).Placements + incoming + given
 	switch {
 	case s.HoldLeftMS() > 0:
 		return rejected(OldNodesMayWrite, s.holdFacts())
@@ -397,10 +403,8 @@ func (s *State) canTakeWork(n Node) Verdict {
 		f := limitFacts(limitShardsPerWorker, uint64(load), s.Capacity(&n))
 		f.Node = n.Name
 		return rejected(LimitReached, f)
-	case s.operators.len() >= int(p.MaxOperators):
-		return rejected(LimitReached, limitFacts("running operators", uint64(s.operators.len()), uint64(p.MaxOperators)))
 	default:
-		return accepted(Facts{})
+		return s.roomForOperator()
 	}
 }
 
@@ -411,10 +415,14 @@ func (s *State) startAdd(row Dispatcher, a admissionArgs, x entryContext) Verdic
 	if v := s.canTakeWork(a.to); !v.OK() {
 		return v
 	}
-	op := s.newOperator(s.describe(Operator{Kind: a.kind, To: a.to.Name, ToIncarnation: a.to.Incarnation}, row), x)
-	op.Epoch = s.place(row, a.to.Incarnation, op.ID, x)
+	return accepted(operatorFacts(s.beginAdd(row, a.kind, &a.to, x)))
+}
+
+func (s *State) beginAdd(row Dispatcher, kind OperatorKind, to *Node, x entryContext) Operator {
+	op := s.newOperator(s.describe(Operator{Kind: kind, To: to.Name, ToIncarnation: to.Incarnation}, row), x)
+	op.Epoch = s.place(row, to.Incarnation, op.ID, x)
 	s.setOperator(op)
-	return accepted(operatorFacts(op))
+	return op
 }
 
 func (s *State) startMove(row Dispatcher, a admissionArgs, x entryContext) Verdict {

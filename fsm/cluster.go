@@ -12,7 +12,7 @@ const (
 	// Level4 adds shard groups, the replacement of a changefeed's sink, the start positions of tables, stored table patterns,
 	// revocations, the controls of placement (labels, weights, pins and the scheduling policy), and lease renewals outside the log.
 	Level4 = 4
-	// Level5 adds warm-ups and a limit of shards per worker, records the crashes of workers and how long shards have run, and identifies tables by
+	// Level5 adds warm-ups, resizing and a limit of shards per worker, records the crashes of workers and how long shards have run, and identifies tables by
 	// their ids at the source.
 	Level5 = 5
 	// HighestLevel is the highest level that this version understands. Release 0.3.0 froze level 4: changes to Apply go into level 5.

@@ -77,17 +77,20 @@ func (p *Parking) code(c *wire.Coder) {
 
 // codeNodeTail codes the fields that levels 4 and 5 append to a node's row and to its registration. The row is hashed at every tick,
 // so the fields are coded in place: a copy for [wire.Trailing] would be allocated.
-func codeNodeTail(c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32) {
+func codeNodeTail(c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32, resizable *bool) {
 	if c.Decoding() {
-		*settings, *group, *warmUpMS = NodeSettings{}, "", 0
+		*settings, *group, *warmUpMS, *resizable = NodeSettings{}, "", 0, false
 	}
-	warms := func() bool { return *warmUpMS != 0 }
+	warms := func() bool { return *warmUpMS != 0 || *resizable }
 	joins := func() bool { return *group != "" || warms() }
 	wire.TrailingFields(c, func() bool { return *settings != NodeSettings{} || joins() }, func() {
 		settings.code(c)
 		wire.TrailingFields(c, joins, func() {
 			wire.Str(c, group)
-			wire.TrailingFields(c, warms, func() { wire.Uint32(c, warmUpMS) })
+			wire.TrailingFields(c, warms, func() {
+				wire.Uint32(c, warmUpMS)
+				wire.TrailingFields(c, func() bool { return *resizable }, func() { c.Bool(resizable) })
+			})
 		})
 	})
 }
@@ -106,11 +109,14 @@ func (t *shardTail) code(c *wire.Coder) {
 // tableTail5 holds the fields that level 5 appends to a table's row.
 type tableTail5 struct {
 	crashes  ShardCrashes
+	descent  Descent
 	identity Identity
 }
 
 func (t *tableTail5) code(c *wire.Coder) {
 	t.crashes.code(c)
+	wire.Uint32(c, &t.descent.Count)
+	wire.Str(c, &t.descent.Predecessors)
 	wire.Trailing(c, &t.identity, (*Identity).code)
 }
 
@@ -126,6 +132,7 @@ func (s *ShardCrashes) code(c *wire.Coder) {
 type changefeedTail5 struct {
 	maxPerWorker uint32
 	crashes      WorkerCrashes
+	resizing     Resizing
 	catalog      Catalog
 }
 
@@ -140,6 +147,7 @@ func (t *changefeedTail5) code(c *wire.Coder) {
 	wire.Uint32(c, &t.crashes.Alike)
 	c.Uint64(&t.crashes.TypicalMS)
 	wire.Str(c, &t.crashes.Last)
+	t.resizing.code(c)
 	wire.Trailing(c, &t.catalog, (*Catalog).code)
 }
 
@@ -151,5 +159,58 @@ func (r *PlacementRecord) codeShardRun(c *wire.Coder) {
 	wire.TrailingFields(c, func() bool { return r.Group != 0 || r.RanMS != 0 }, func() {
 		wire.Uint(c, &r.Group)
 		c.Uint64(&r.RanMS)
+	})
+}
+
+// Kind implements [Command].
+func (*ResizeGroup) Kind() CommandKind { return KindResizeGroup }
+
+// Code implements [Command].
+func (m *ResizeGroup) Code(c *wire.Coder) {
+	wire.Str(c, &m.Name)
+	wire.Uint32(c, &m.Count)
+	m.Auto.code(c)
+}
+
+// Kind implements [Command].
+func (*Reshard) Kind() CommandKind { return KindReshard }
+
+// Code implements [Command].
+func (m *Reshard) Code(c *wire.Coder) {
+	wire.Slice(c, &m.Sources, wire.Uint[DispatcherID])
+	wire.Uint32(c, &m.Count)
+	wire.Slice(c, &m.Targets, wire.Str[NodeName])
+}
+
+func (a *AutoResize) code(c *wire.Coder) {
+	wire.Uint32(c, &a.MinCount)
+	wire.Uint32(c, &a.MaxCount)
+	wire.Uint32(c, &a.SplitRate)
+	wire.Uint32(c, &a.MergeRate)
+}
+
+func (r *Resizing) code(c *wire.Coder) {
+	wire.Uint32(c, &r.Count)
+	wire.Uint32(c, &r.Left)
+	c.Uint64(&r.ChangedMS)
+	r.Auto.code(c)
+}
+
+// codeTail5 codes the fields that level 5 appends to an operator.
+func (o *Operator) codeTail5(c *wire.Coder) {
+	if c.Decoding() {
+		o.Warming, o.Count, o.Children = false, 0, nil
+	}
+	reshards := func() bool { return o.Count != 0 || len(o.Children) > 0 }
+	wire.TrailingFields(c, func() bool { return o.Warming || reshards() }, func() {
+		c.Bool(&o.Warming)
+		wire.TrailingFields(c, reshards, func() {
+			wire.Uint32(c, &o.Count)
+			wire.Slice(c, &o.Children, func(c *wire.Coder, child *Child) {
+				wire.Uint(c, &child.Dispatcher)
+				wire.Uint32(c, &child.Number)
+				c.Bool(&child.Warming)
+			})
+		})
 	})
 }

@@ -30,7 +30,7 @@ func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.DrainBy)
 	wire.Uint32(c, &n.DrainFrom)
 	c.Uint64(&n.DrainedAt)
-	codeNodeTail(c, &n.NodeSettings, &n.Group, &n.WarmUpMS)
+	codeNodeTail(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable)
 }
 
 func (s *Server) code(c *wire.Coder) {
@@ -64,7 +64,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	level5 := changefeedLagTail{f.LagThresholdMS, changefeedTail5{f.MaxPerWorker, f.WorkerCrashes, f.Catalog}}
+	level5 := changefeedLagTail{f.LagThresholdMS, changefeedTail5{f.MaxPerWorker, f.WorkerCrashes, f.Resizing, f.Catalog}}
 	last := changefeedTail4Last{f.Placement, changefeedGroupTail{f.Group, level5}}
 	level4 := changefeedTail4{f.Scope, changefeedTail4Rest{f.Verification, last}}
 	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, level4}}
@@ -75,7 +75,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 	last = level4.rest.last
 	f.Placement, f.Group, level5 = last.placement, last.rest.group, last.rest.rest
 	f.LagThresholdMS, f.MaxPerWorker, f.WorkerCrashes = level5.lagThresholdMS, level5.rest.maxPerWorker, level5.rest.crashes
-	f.Catalog = level5.rest.catalog
+	f.Resizing, f.Catalog = level5.rest.resizing, level5.rest.catalog
 }
 
 func (t *Table) code(c *wire.Coder) {
@@ -86,12 +86,12 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
-	shard := shardTail{t.Parked, tableTail5{t.Crashes, t.Identity}}
+	shard := shardTail{t.Parked, tableTail5{t.Crashes, t.Descent, t.Identity}}
 	tail := tableTail{t.Start, tableTailRest{t.Origin, tableTailLast{t.Difference, shard}}}
 	wire.Trailing(c, &tail, (*tableTail).code)
 	t.Start, t.Origin = tail.start, tail.rest.origin
 	t.Difference, shard = tail.rest.last.difference, tail.rest.last.shard
-	t.Parked, t.Crashes, t.Identity = shard.parked, shard.rest.crashes, shard.rest.identity
+	t.Parked, t.Crashes, t.Descent, t.Identity = shard.parked, shard.rest.crashes, shard.rest.descent, shard.rest.identity
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {
@@ -146,10 +146,7 @@ func (o *Operator) code(c *wire.Coder) {
 	})
 	wire.Slice(c, &o.Sources, wire.Uint[DispatcherID])
 	wire.Slice(c, &o.Made, wire.Uint[DispatcherID])
-	if c.Decoding() {
-		o.Warming = false
-	}
-	wire.TrailingFields(c, func() bool { return o.Warming }, func() { c.Bool(&o.Warming) })
+	o.codeTail5(c)
 }
 
 func (b *Barrier) code(c *wire.Coder) {

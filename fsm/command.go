@@ -127,6 +127,8 @@ type RegisterNode struct {
 	Group string
 	// WarmUpMS is how long a move waits for this worker to warm up before it stops the origin. It must be zero below [Level5].
 	WarmUpMS uint32
+	// Resizable declares that the worker handles shards of any count. It must be false below [Level5].
+	Resizable bool
 }
 
 // PlacementPosition is a placement and the position it reached.
@@ -335,7 +337,7 @@ const (
 	ReportRunning ReportKind = iota + 1
 	ReportStopped
 	ReportStartFailed
-	// ReportWarm says that the destination of a move has warmed up. It has the id of that move in place of an epoch.
+	// ReportWarm says that the destination of an operator has warmed up. It has the id of that operator in place of an epoch.
 	ReportWarm
 )
 

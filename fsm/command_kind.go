@@ -60,6 +60,8 @@ const (
 	KindSetLagThreshold
 	KindReconcileTables
 	KindRecordStamps
+	KindResizeGroup
+	KindReshard
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -132,6 +134,8 @@ func (k CommandKind) info() kindInfo {
 		KindSetLagThreshold:      {"set-lag-threshold", func() Command { return &SetLagThreshold{} }},
 		KindReconcileTables:      {"reconcile-tables", func() Command { return &ReconcileTables{} }},
 		KindRecordStamps:         {"record-stamps", func() Command { return &RecordStamps{} }},
+		KindResizeGroup:          {"resize-group", func() Command { return &ResizeGroup{} }},
+		KindReshard:              {"reshard", func() Command { return &Reshard{} }},
 	}[k]
 }
 

@@ -174,6 +174,9 @@ func (d *data) operatorText(op Operator) string {
 	if op.Kind == OpMerge {
 		text = fmt.Sprintf("%s %s of dispatchers %v", op.Kind, op.ID, op.Sources)
 	}
+	if op.IsReshard() {
+		text = fmt.Sprintf("%s %s of %s", op.Kind, op.ID, op.DescribeReshard())
+	}
 	if op.Result != 0 {
 		return text + " ended: " + op.Result.String() + prefixed(", ", op.Reason) + prefixed(", ", DisplayText(op.Detail))
 	}
@@ -189,7 +192,11 @@ func (d *data) operatorText(op Operator) string {
 // DescribeWait completes "an operator waits for" with the start, the stop or the warm-up of a dispatcher.
 func (d *data) DescribeWait(row Dispatcher) string {
 	if op, _ := d.operators.get(row.Slot); op.Warming {
-		return fmt.Sprintf("%s to warm up for %s", op.To.Describe(), d.DescribeDispatcher(row.ID))
+		to := op.To
+		if op.IsReshard() {
+			to = op.Targets[op.warmingChild()].Node
+		}
+		return fmt.Sprintf("%s to warm up for %s", to.Describe(), d.DescribeDispatcher(row.ID))
 	}
 	n, _ := d.NodeOf(row.Incarnation)
 	verb := "stop"
@@ -216,7 +223,7 @@ func (d *data) ExplainOperator(id OpID) (e Explanation, ok bool) {
 		at = d.meta.Index
 	}
 	e.addf(at, "", "%s", d.operatorText(op))
-	if len(op.Made) > 0 {
+	if len(op.Made) > 0 && !op.IsReshard() {
 		e.addf(op.Ended, "", "it created dispatchers %v", op.Made)
 	}
 	if op.StuckAt != 0 {

@@ -14,7 +14,7 @@ import (
 //   - Shards share no log position. A group has no trigger, no barriers and no watermark.
 //   - A shard's failure stays local. It never fails the group, and a fatal one parks only that shard (group_failures.go).
 //   - A shard is placed only on a node that has joined its group, and such a node gets nothing else (placement_rules.go).
-//   - A shard is not split or merged. Users key their fence rows by its name, so a changed shard would escape its fence.
+//   - A shard's span is always whole. A split or a merge replaces it by shards of another count (reshard.go).
 //
 // Most code that handles changefeeds would misread a group. Changefeed and Changefeeds therefore omit groups, and a command for
 // changefeeds does not find one. Only the lookups by id, which start from a dispatcher or a table, return both kinds.
@@ -24,14 +24,14 @@ type GroupKind uint8
 
 // The kinds of groups.
 const (
-	GroupCounted GroupKind = iota + 1 // a fixed number of shards, named by their numbers from 0
+	GroupCounted GroupKind = iota + 1 // shards that divide the hashes of keys, named by their numbers
 	GroupNamed                        // shards that users add and remove by name
 )
 
 // GroupSpec is the part of a row that makes it a shard group. It never changes, and is zero for a changefeed.
 type GroupSpec struct {
 	Kind GroupKind
-	// Count is zero unless Kind is GroupCounted.
+	// Count is the first count, and zero unless Kind is GroupCounted; see [Changefeed.ShardCount].
 	Count uint32
 }
 
@@ -163,7 +163,6 @@ func (d *data) checkGroup(group Changefeed) error {
 	for b := range d.Barriers(group.ID) {
 		return violated(independent, "group %s has the barrier %s", group.Name, b.Key)
 	}
-	shards := uint32(0)
 	for t := range d.Tables(group.ID) {
 		whole := false
 		for row := range d.DispatchersOfTable(t.ID) {
@@ -172,10 +171,9 @@ func (d *data) checkGroup(group Changefeed) error {
 		if !whole {
 			return violated("a shard is one dispatcher", "shard %s of group %s", t.Name, group.Name)
 		}
-		shards++
 	}
-	if group.Group.Kind == GroupCounted && group.Status != ChangefeedIsRemoving && shards != group.Group.Count {
-		return violated("a count is fixed", "group %s has %d of %d shards", group.Name, shards, group.Group.Count)
+	if group.Group.Kind == GroupCounted && group.Status != ChangefeedIsRemoving {
+		return d.checkKeys(&group)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ const MaxShardsPerCommand = 10_000
 // CreateGroup creates a shard group. Its shards are initially absent.
 type CreateGroup struct {
 	Name string
-	// Count is the fixed number of shards. Zero creates a group of named shards, which starts with Shards.
+	// Count is the number of shards. Zero creates a group of named shards, which starts with Shards.
 	Count     uint32
 	Shards    []string
 	Placement PlacementRules
@@ -121,6 +121,8 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 	switch {
 	case !v.OK():
 		return v
+	case group.Group.Kind != GroupNamed && s.meta.Level >= Level5:
+		return malformed("group " + group.Name + " has a count, not named shards; change that with: weir group resize " + group.Name + " --shards N")
 	case group.Group.Kind != GroupNamed:
 		return malformed("group " + group.Name + " has a fixed number of shards, on which the routing of keys depends; create another group instead")
 	case len(m.Add)+len(m.Remove) == 0:
@@ -137,8 +139,7 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 		_, exists := s.TableNamed(group, "", name)
 		return exists
 	})
-	// A state that is above a lowered limit must still be able to shrink.
-	if v := s.roomForDispatchers(len(added)); !v.OK() && len(added) > 0 {
+	if v := s.roomForShards(len(added)); !v.OK() {
 		return v
 	}
 	for _, t := range removed {

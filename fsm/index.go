@@ -261,46 +261,65 @@ func (s *State) setOperator(op Operator) {
 
 func (d *derived) indexOperator(op Operator) {
 	d.reserved += op.reserves()
-	if op.ToIncarnation != 0 {
-		d.operatorsByDest.add(uint64(op.ToIncarnation), uint64(op.ID))
-	}
 	if op.StuckAt == 0 {
 		d.operatorsByDeadline.add(op.DeadlineMS, uint64(op.ID))
 	}
-	if op.isIncoming() {
-		n, _ := tree.Get(&d.incoming, op.ToIncarnation)
-		tree.Set(&d.incoming, op.ToIncarnation, n+1)
+	for to := range op.Destinations {
+		d.operatorsByDest.add(uint64(to), uint64(op.ID))
+		if op.isIncoming() {
+			n, _ := tree.Get(&d.incoming, to)
+			tree.Set(&d.incoming, to, n+1)
+		}
 	}
 }
 
 func (d *derived) unindexOperator(op Operator) {
 	d.reserved -= op.reserves()
-	if op.ToIncarnation != 0 {
-		d.operatorsByDest.del(uint64(op.ToIncarnation), uint64(op.ID))
-	}
 	if op.StuckAt == 0 {
 		d.operatorsByDeadline.del(op.DeadlineMS, uint64(op.ID))
 	}
-	if !op.isIncoming() {
+	for to := range op.Destinations {
+		d.operatorsByDest.del(uint64(to), uint64(op.ID))
+		if !op.isIncoming() {
+			continue
+		}
+		if n, _ := tree.Get(&d.incoming, to); n > 1 {
+			tree.Set(&d.incoming, to, n-1)
+		} else {
+			tree.Delete(&d.incoming, to)
+		}
+	}
+}
+
+// Destinations yields the incarnation of each placement that the operator starts or prepares. The targets of a changefeed's Split are
+// only wishes, and do not count.
+func (o *Operator) Destinations(yield func(Incarnation) bool) {
+	if o.ToIncarnation != 0 {
+		yield(o.ToIncarnation)
 		return
 	}
-	if n, _ := tree.Get(&d.incoming, op.ToIncarnation); n > 1 {
-		tree.Set(&d.incoming, op.ToIncarnation, n-1)
-	} else {
-		tree.Delete(&d.incoming, op.ToIncarnation)
+	for _, target := range o.Targets {
+		if o.IsReshard() && target.Incarnation != 0 && !yield(target.Incarnation) {
+			return
+		}
 	}
 }
 
 // reserves returns the number of dispatchers that a running operator will add.
 func (o *Operator) reserves() int {
+	if o.IsReshard() && !o.Aborting {
+		return max(len(o.Children)-max(len(o.Sources), 1), 0)
+	}
 	if o.Kind != OpSplit || o.Aborting {
 		return 0
 	}
 	return len(o.Spans) - 1
 }
 
-// isIncoming reports whether the operator is a Move that has yet to start its destination.
-func (o *Operator) isIncoming() bool { return o.Kind == OpMove && !o.Moved && !o.Aborting }
+// isIncoming reports whether the operator has yet to start its destinations.
+func (o *Operator) isIncoming() bool {
+	return (o.Kind == OpMove || o.IsReshard()) && !o.Moved && !o.Aborting
+}
 
 // setBarrier stores an open barrier, marks it dirty, and indexes it if it is new.
 func (s *State) setBarrier(b Barrier) {

@@ -110,7 +110,7 @@ func (d *data) checkOperators() error {
 func matchesPhase(op Operator, row Dispatcher) bool {
 	switch {
 	case op.Warming:
-		return op.Kind == OpMove && op.Result == 0 && !op.Aborting && !op.Moved && row.Phase == Running && !row.Leaving
+		return op.isIncoming() && op.Result == 0 && row.Phase == Running && !row.Leaving
 	case op.Kind == OpMerge && !op.Aborting && op.Result == 0 && row.Phase == Absent:
 		return !row.Leaving
 	case op.Result != 0 || row.Phase == Absent || row.Phase == Running || row.Leaving != (op.Kind == OpRemove):

@@ -108,6 +108,9 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 	if v := m.checkWarmUp(s); !v.OK() {
 		return v
 	}
+	if v := m.checkResizing(s); !v.OK() {
+		return v
+	}
 	old, known := s.Node(m.Node)
 	settings, valid := s.configured(old, m.Declared, nil)
 	if !valid.OK() {
@@ -130,7 +133,7 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 		RegisteredAt: x.index, RegisteredMS: s.meta.TimeMS, Address: m.Address, LeaseMS: m.LeaseMS,
 		ClockClass: m.ClockClass, Protocol: m.Protocol, BootID: m.BootID, LockDevice: m.LockDevice, LockInode: m.LockInode,
 		Draining: old.Draining, DrainSince: old.DrainSince, DrainBy: old.DrainBy, DrainFrom: old.DrainFrom,
-		NodeSettings: settings, Group: m.Group, WarmUpMS: m.WarmUpMS,
+		NodeSettings: settings, Group: m.Group, WarmUpMS: m.WarmUpMS, Resizable: m.Resizable,
 	}
 	s.setNode(n)
 	return accepted(nodeFacts(n))
@@ -269,7 +272,7 @@ func (m *Goodbye) apply(s *State, x entryContext) Verdict {
 }
 
 // endIncarnation permanently ends an incarnation and its placements, in dispatcher order. Operators that were waiting for it
-// to stop proceed; Moves that have it as their destination are aborted.
+// to stop proceed; Moves, and splits and merges of shards, that have it as a destination are aborted.
 func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryContext) {
 	lost := s.lossOf(n, why)
 	if s.recordsShardRuns(&n) && crashed(&n, why) {

@@ -12,7 +12,7 @@ type OrderKind uint8
 const (
 	OrderStart OrderKind = iota + 1
 	OrderStop
-	// OrderWarmUp tells the destination of a move to prepare. It has no epoch, and confers no ownership.
+	// OrderWarmUp tells the destination of a move, a split or a merge to prepare. It has no epoch, and confers no ownership.
 	OrderWarmUp
 )
 
@@ -53,9 +53,10 @@ type Work struct {
 	Written bool
 	Origin  Position
 	// Group and Shard are set for a shard of a group. Of the other fields, only ChangefeedID, Run, TableID and Span are then set.
-	// ShardCount is the group's count, or zero for named shards.
+	// ShardCount is the shard's own count, or zero for named shards.
 	Group, Shard string
 	ShardCount   uint32
+	Predecessors Predecessors
 }
 
 // Orders yields the incarnation's pending orders by dispatcher id: a start for each placement in Starting and a stop for
@@ -84,10 +85,7 @@ func (d *data) workOf(row Dispatcher) Work {
 	table, _ := d.Table(row.Table)
 	feed, _ := d.ChangefeedByID(table.Changefeed)
 	if feed.IsGroup() {
-		return Work{
-			Group: feed.Name, Shard: table.Name, ShardCount: feed.Group.Count,
-			ChangefeedID: feed.ID, Run: feed.Run, TableID: table.ID, Span: row.Span,
-		}
+		return shardWork(&feed, &table)
 	}
 	work := Work{
 		Changefeed: feed.Name, ChangefeedID: feed.ID, Trigger: table.Trigger, SyncPointEvery: feed.SyncPointEvery,
@@ -99,6 +97,13 @@ func (d *data) workOf(row Dispatcher) Work {
 		work.Written, work.Origin = true, origin
 	}
 	return work
+}
+
+func shardWork(group *Changefeed, shard *Table) Work {
+	return Work{
+		Group: group.Name, Shard: shard.Name, ShardCount: group.KeysOf(shard).Count, Predecessors: shard.Descent.Predecessors,
+		ChangefeedID: group.ID, Run: group.Run, TableID: shard.ID,
+	}
 }
 
 // maxPairsPerOrder bounds the placements listed in a barrier order. A larger order sets All instead.

@@ -87,12 +87,11 @@ func (s *State) applyPlacementReport(n Node, r *PlacementReport, x entryContext)
 	if answer := s.ReportAnswer(n.Incarnation, r); answer != ReportCounted {
 		return answer
 	}
-	row, _ := s.Dispatcher(r.Dispatcher)
 	if r.What == ReportWarm {
-		op, _ := s.operators.get(row.Slot)
-		s.endWarmUp(op, x)
+		s.noteWarm(r, x)
 		return ReportCounted
 	}
+	row, _ := s.Dispatcher(r.Dispatcher)
 	if r.What == ReportRunning {
 		s.placementRuns(row, x)
 		return ReportCounted
@@ -197,7 +196,7 @@ func (s *State) placementEnded(row Dispatcher, why endCause, x entryContext) {
 func (s *State) endedUnordered(row Dispatcher, why endCause, x entryContext) {
 	op, _ := s.operators.get(row.Slot)
 	if op.Warming {
-		s.originEndedEarly(row, op, x)
+		s.originEndedEarly(row, op, why, x)
 		return
 	}
 	s.makeAbsent(row, 0, x)
@@ -252,15 +251,15 @@ func (s *State) startDestination(row Dispatcher, op Operator, x entryContext) {
 	n, ok := s.NodeOf(op.ToIncarnation)
 	if !ok || n.Status != NodeStatusLive {
 		s.makeAbsent(row, 0, x)
-		s.finish(op.ID, OpFailed, destinationUnfit(op), x)
+		s.finish(op.ID, OpFailed, destinationUnfit(op.To), x)
 		return
 	}
 	op.Epoch, op.Moved = s.place(row, op.ToIncarnation, op.ID, x), true
 	s.setOperator(op)
 }
 
-func destinationUnfit(op Operator) endCause {
-	return endCause{reason: DestinationLost, detail: "the destination " + string(op.To) + " cannot take work any more"}
+func destinationUnfit(name NodeName) endCause {
+	return endCause{reason: DestinationLost, detail: "the destination " + string(name) + " cannot take work any more"}
 }
 
 // makeAbsent clears the dispatcher's placement. slot is zero except for a source that stays in its Merge.

@@ -103,8 +103,12 @@ const (
 	ShardParked
 	ShardDispatcher
 	NodeNotEligible
+	ResizeUnsupported
+	ResizeTooLarge
+	GroupResized
+	GroupResizing
 
-	lastReason = NodeNotEligible
+	lastReason = GroupResizing
 )
 
 // String returns the stable code.
@@ -137,6 +141,7 @@ func (r Reason) String() string {
 		DispatcherPinned: "DISPATCHER_PINNED", LabelsMissing: "LABELS_MISSING",
 		UnknownGroup: "UNKNOWN_GROUP", GroupExists: "GROUP_EXISTS", GroupPaused: "GROUP_PAUSED", GroupRemoving: "GROUP_REMOVING",
 		UnknownShard: "UNKNOWN_SHARD", ShardParked: "SHARD_PARKED", ShardDispatcher: "SHARD_DISPATCHER", NodeNotEligible: "NODE_NOT_ELIGIBLE",
+		ResizeUnsupported: "RESIZE_UNSUPPORTED", ResizeTooLarge: "RESIZE_TOO_LARGE", GroupResized: "GROUP_RESIZED", GroupResizing: "GROUP_RESIZING",
 	}, r)
 }
 

@@ -45,8 +45,9 @@ type Node struct {
 	NodeSettings
 	// Group is the shard group that the incarnation has joined, or empty for a node that runs changefeeds.
 	Group string
-	// WarmUpMS is copied from RegisterNode.
-	WarmUpMS uint32
+	// WarmUpMS and Resizable are copied from RegisterNode.
+	WarmUpMS  uint32
+	Resizable bool
 }
 
 // Server is a control-plane server as it announced itself.
@@ -120,6 +121,7 @@ type Changefeed struct {
 	MaxPerWorker  uint32
 	WorkerCrashes WorkerCrashes
 	Catalog       Catalog
+	Resizing      Resizing
 }
 
 // Table is a table of a changefeed, or a shard of a group.
@@ -143,6 +145,7 @@ type Table struct {
 	Parked     Parking
 	Crashes    ShardCrashes
 	Identity   Identity
+	Descent    Descent
 }
 
 // Phase is the state of a dispatcher's placement.
@@ -219,7 +222,7 @@ type Operator struct {
 	ToIncarnation   Incarnation
 	// Epoch is that of the placement the operator started or, until it starts one, of the placement it is stopping.
 	Epoch Epoch
-	// Warming means that a Move's origin still runs, while its destination warms up. It is false below level 5.
+	// Warming means that the operator has stopped nothing yet, because a destination warms up. It is false below level 5.
 	Warming bool
 	// Moved means that a Move's origin has stopped and its destination has been ordered to start.
 	Moved bool
@@ -252,6 +255,9 @@ type Operator struct {
 	Sources []DispatcherID
 	// Made are the dispatchers that a Split or a Merge has created.
 	Made []DispatcherID
+	// Count and Children describe the new shards of a Split or a Merge in a group. They are zero below level 5.
+	Count    uint32
+	Children []Child
 }
 
 // Barrier is an open barrier or the record of an ended one.

@@ -28,7 +28,7 @@ func (v Verdict) explain() explanation {
 	}
 	for _, table := range []map[Reason]func(Facts) explanation{
 		commonSentences(), generationSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(),
-		spanSentences(), barrierSentences(), revocationSentences(), placementSentences(), groupSentences(),
+		spanSentences(), barrierSentences(), revocationSentences(), placementSentences(), groupSentences(), resizeSentences(),
 	} {
 		if format, ok := table[v.Reason]; ok {
 			return format(v.Facts)

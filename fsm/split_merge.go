@@ -1,10 +1,5 @@
 package fsm
 
-import (
-	"cmp"
-	"slices"
-)
-
 // A Split replaces one dispatcher by several that cover its span, and a Merge replaces adjacent dispatchers by one. The spans of
 // a table must never overlap, and no change may be skipped. Both operators therefore work in two steps:
 //
@@ -21,6 +16,9 @@ const maxSpans = 256
 
 // startSplit stops the parent. completeSplit creates the children.
 func (s *State) startSplit(row Dispatcher, a admissionArgs, x entryContext) Verdict {
+	if a.reshard != nil {
+		return s.startReshard([]Dispatcher{row}, a, x)
+	}
 	if !Tile(row.Span, a.spans) || len(a.spans) < 2 {
 		return rejected(SpansDoNotTile, Facts{Dispatcher: row.ID, Detail: row.Span.String()})
 	}
@@ -45,9 +43,12 @@ func (s *State) roomFor(more int) Verdict {
 	if v := s.roomForDispatchers(more); !v.OK() {
 		return v
 	}
-	p := s.meta.Policy
-	if s.operators.len() >= int(p.MaxOperators) {
-		return rejected(LimitReached, limitFacts("running operators", uint64(s.operators.len()), uint64(p.MaxOperators)))
+	return s.roomForOperator()
+}
+
+func (s *State) roomForOperator() Verdict {
+	if limit := s.meta.Policy.MaxOperators; s.operators.len() >= int(limit) {
+		return rejected(LimitReached, limitFacts("running operators", uint64(s.operators.len()), uint64(limit)))
 	}
 	return accepted(Facts{})
 }
@@ -55,6 +56,10 @@ func (s *State) roomFor(more int) Verdict {
 // completeSplit replaces the stopped parent with its children. A child whose target can take work gets its own Add, so its
 // start has a deadline and can be cancelled. The other children stay absent.
 func (s *State) completeSplit(row Dispatcher, op Operator, x entryContext) {
+	if op.IsReshard() {
+		s.completeReshard([]Dispatcher{row}, op, x)
+		return
+	}
 	inherited, _ := s.pins.get(row.ID)
 	at := s.startOf(row)
 	s.dropDispatcher(row)
@@ -116,23 +121,7 @@ func (s *State) mergeSources(m *AdmitOperator) ([]Dispatcher, Verdict) {
 	if len(m.Sources) < 2 || len(m.Sources) > maxSpans {
 		return nil, malformed("a merge needs between 2 and 256 dispatchers")
 	}
-	rows := make([]Dispatcher, len(m.Sources))
-	for i, id := range m.Sources {
-		row, ok := s.Dispatcher(id)
-		if !ok {
-			return nil, rejected(UnknownDispatcher, Facts{Dispatcher: id})
-		}
-		rows[i] = row
-	}
-	slices.SortFunc(rows, func(a, b Dispatcher) int {
-		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Span.Start, b.Span.Start), cmp.Compare(a.ID, b.ID))
-	})
-	for i := 1; i < len(rows); i++ {
-		if rows[i].ID == rows[i-1].ID {
-			return nil, malformed("a dispatcher is named twice")
-		}
-	}
-	return rows, accepted(Facts{})
+	return s.distinctDispatchers(m.Sources)
 }
 
 // checkMerge requires the sources to be adjacent in one table and to hold no write permission.
@@ -160,14 +149,22 @@ func (s *State) startMerge(rows []Dispatcher, x entryContext) Verdict {
 	s.setOperator(op)
 	for _, row := range rows {
 		row.Slot = op.ID
-		if row.Phase == Running {
+		s.setDispatcher(row)
+	}
+	s.stopSubjects(op, x)
+	return accepted(operatorFacts(op))
+}
+
+// stopSubjects orders the running dispatchers in an operator's slots to stop.
+func (s *State) stopSubjects(op Operator, x entryContext) {
+	for _, id := range op.Subjects() {
+		if row, _ := s.Dispatcher(id); row.Phase == Running {
 			s.setPhase(row, Stopping, x)
-		} else {
-			s.setDispatcher(row)
 		}
 	}
-	s.mergeIfStopped(op, x)
-	return accepted(operatorFacts(op))
+	if op.Kind == OpMerge {
+		s.mergeIfStopped(op, x)
+	}
 }
 
 // sourcesIn lists the sources that are still in the Merge's slot.
@@ -198,6 +195,10 @@ func (s *State) mergeIfStopped(op Operator, x entryContext) {
 		if from := s.startOf(row); from.Less(at) {
 			at = from
 		}
+	}
+	if op.IsReshard() {
+		s.completeReshard(rows, op, x)
+		return
 	}
 	span := Span{Start: rows[0].Span.Start, End: rows[len(rows)-1].Span.End}
 	inherited, _ := s.pins.get(rows[0].ID)

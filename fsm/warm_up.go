@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/weir-project/weir/fsm/internal/tree"
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm/internal/tree"
+)
 
 // A worker that keeps state for its shards needs time to load it. If a move stopped the origin first, the shard would do no work for that
 // long. A worker can therefore ask to warm up, and a move to it then begins with one more phase:
@@ -10,6 +14,8 @@ import "github.com/weir-project/weir/fsm/internal/tree"
 // While a move is warming, the origin's placement is untouched, and the destination has none. It thus has no epoch to write with, and
 // the phase needs no proof of its own that owners do not overlap. For the same reason, a move that is aborted in this phase just ends,
 // and the shard keeps running where it is.
+//
+// A split or a merge of shards has the same phase. It lasts until the destinations of all its new shards are warm.
 //
 // The destination's order is derived from the operator, and lasts until the start order replaces it. No order ends a warm-up: a worker
 // discards its state when the order is no longer repeated.
@@ -35,23 +41,69 @@ func (s *State) beginWarmUp(op Operator, row Dispatcher, to *Node) {
 	s.setDispatcher(row)
 }
 
-// answerWarm returns the answer to a report of the kind ReportWarm, whose epoch is the id of a move.
+// beginWarmUpOfChildren stores a split or a merge that has a reason to warm up, and otherwise returns false. It has none if a source is
+// absent, because those keys are already waiting.
+func (s *State) beginWarmUpOfChildren(op *Operator, sources []Dispatcher) bool {
+	if slices.ContainsFunc(sources, func(row Dispatcher) bool { return row.Phase != Running }) {
+		return false
+	}
+	longest := uint32(0)
+	for i, target := range op.Targets {
+		n, _ := s.NodeOf(target.Incarnation)
+		op.Children[i].Warming = n.WarmUpMS > 0
+		longest = max(longest, n.WarmUpMS)
+	}
+	if longest > 0 {
+		op.Warming, op.DeadlineMS = true, s.deadlineAfter(uint64(longest))
+		s.setOperator(*op)
+	}
+	return op.Warming
+}
+
+// answerWarm returns the answer to a report of the kind ReportWarm, whose epoch is the id of an operator.
 func (d *data) answerWarm(inc Incarnation, r *PlacementReport) Reason {
-	if op, _ := d.operators.get(OpID(r.Epoch)); op.Warming && op.ToIncarnation == inc && op.Dispatcher == r.Dispatcher {
+	op, _ := d.operators.get(OpID(r.Epoch))
+	if op.Warming && op.ToIncarnation == inc && op.Dispatcher == r.Dispatcher {
+		return ReportCounted
+	}
+	if i := op.childIndex(r.Dispatcher); op.Warming && i >= 0 && op.Children[i].Warming && op.Targets[i].Incarnation == inc {
 		return ReportCounted
 	}
 	return ReportInert
 }
 
-// endWarmUp orders the origin to stop, unless the destination has been fenced and so could not take over.
+func (o *Operator) childIndex(id DispatcherID) int {
+	return slices.IndexFunc(o.Children, func(c Child) bool { return c.Dispatcher == id })
+}
+
+// warmingChild returns the index of the first child that the operator waits for, or -1.
+func (o *Operator) warmingChild() int {
+	return slices.IndexFunc(o.Children, func(c Child) bool { return c.Warming })
+}
+
+// noteWarm applies a report that counts.
+func (s *State) noteWarm(r *PlacementReport, x entryContext) {
+	op, _ := s.operators.get(OpID(r.Epoch))
+	if op.IsReshard() {
+		op.Children = slices.Clone(op.Children) // earlier views share the array
+		op.Children[op.childIndex(r.Dispatcher)].Warming = false
+		s.setOperator(op)
+	}
+	if op.warmingChild() < 0 {
+		s.endWarmUp(op, x)
+	}
+}
+
+// endWarmUp orders the origins to stop, unless a destination has been fenced and so could not take over.
 func (s *State) endWarmUp(op Operator, x entryContext) {
-	if to, _ := s.NodeOf(op.ToIncarnation); to.Status != NodeStatusLive {
-		s.abandonWarmUp(op, OpFailed, destinationUnfit(op), x)
-		return
+	for inc := range op.Destinations {
+		if to, _ := s.NodeOf(inc); to.Status != NodeStatusLive {
+			s.abandonWarmUp(op, OpFailed, destinationUnfit(to.Name), x)
+			return
+		}
 	}
 	s.leaveWarmUp(&op)
-	row, _ := s.Dispatcher(op.Dispatcher)
-	s.setPhase(row, Stopping, x)
+	s.stopSubjects(op, x)
 }
 
 func (s *State) leaveWarmUp(op *Operator) {
@@ -59,17 +111,25 @@ func (s *State) leaveWarmUp(op *Operator) {
 	s.setOperator(*op)
 }
 
-// abandonWarmUp ends a warming move, and leaves the shard running at its origin.
+// abandonWarmUp ends a warming operator, and leaves its shards running where they are.
 func (s *State) abandonWarmUp(op Operator, result OpResult, why endCause, x entryContext) {
-	row, _ := s.Dispatcher(op.Dispatcher)
-	row.Slot = 0
-	s.setDispatcher(row)
+	for _, id := range op.Subjects() {
+		if row, _ := s.Dispatcher(id); row.Slot == op.ID { // a removal may have taken one of a merge's slots
+			row.Slot = 0
+			s.setDispatcher(row)
+		}
+	}
 	s.end(op, result, why, x)
 }
 
 // originEndedEarly continues a warming move whose origin has failed or been lost. No other worker is closer to being ready, so the
-// destination starts at once.
-func (s *State) originEndedEarly(row Dispatcher, op Operator, x entryContext) {
+// destination starts at once. A split or a merge fails instead: its other shards work, and the failure stays with the shard that had it.
+func (s *State) originEndedEarly(row Dispatcher, op Operator, why endCause, x entryContext) {
+	if op.IsReshard() {
+		s.makeAbsent(row, 0, x)
+		s.abandonWarmUp(op, OpFailed, why, x)
+		return
+	}
 	if t, _ := s.Table(row.Table); t.IsParked() {
 		s.makeAbsent(row, 0, x)
 		s.end(op, OpCanceled, endCause{reason: ShardParked.String()}, x)
@@ -97,9 +157,35 @@ func (d *data) warmUpOrders(inc Incarnation, yield func(Order) bool) {
 		if !op.isIncoming() {
 			continue
 		}
+		if op.IsReshard() {
+			if !d.warmUpOrdersOfChildren(&op, inc, yield) {
+				return
+			}
+			continue
+		}
 		row, _ := d.Dispatcher(op.Dispatcher)
 		if !yield(Order{Kind: OrderWarmUp, Dispatcher: row.ID, Operator: op.ID, Work: d.workOf(row)}) {
 			return
 		}
 	}
+}
+
+func (d *data) warmUpOrdersOfChildren(op *Operator, inc Incarnation, yield func(Order) bool) bool {
+	var rows []Dispatcher
+	for _, id := range op.Subjects() {
+		row, _ := d.Dispatcher(id)
+		rows = append(rows, row)
+	}
+	group, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(rows[0])))
+	heirs := newSuccession(d.keysOf(&group, rows), op.Count)
+	for i, child := range op.Children {
+		if op.Targets[i].Incarnation != inc {
+			continue
+		}
+		work := shardWork(&group, &Table{Name: decimal(child.Number), Descent: heirs.descentOf(child.Number)})
+		if !yield(Order{Kind: OrderWarmUp, Dispatcher: child.Dispatcher, Operator: op.ID, Work: work}) {
+			return false
+		}
+	}
+	return true
 }

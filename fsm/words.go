@@ -112,7 +112,14 @@ func shardSentences() map[Reason]func(f Facts, shard, arguments string) explanat
 		SameNode: func(f Facts, shard, _ string) explanation {
 			return says("%s runs on %s already", shard, f.Node.Describe()).next("choose another worker")
 		},
+		NotRunning: func(_ Facts, shard, arguments string) explanation {
+			return says("%s is not running, so it cannot be split", shard).next("see why with: weir group explain %s", arguments)
+		},
 		DispatcherPinned: func(f Facts, shard, arguments string) explanation {
+			if f.OperatorKind == OpMerge {
+				return says("%s is pinned to %s, and a shard that it would merge with is not", shard, f.Node.Describe()).
+					next("run: weir group unpin %s", arguments)
+			}
 			return says("%s is pinned to %s", shard, f.Node.Describe()).next("pin it to the new worker, or run: weir group unpin %s", arguments)
 		},
 	}
@@ -124,4 +131,16 @@ func (n NodeName) EndDrainCommand() string {
 		return "weir group drain --cancel " + GroupArguments(group, worker)
 	}
 	return "weir node clear " + quoteArgument(string(n))
+}
+
+// DescribeReshard says what a split or a merge of shards replaces, and by what. It does not need those shards to exist any more.
+func (o *Operator) DescribeReshard() string {
+	old, heirs := "shard "+o.Table, "shard "+decimal(o.Children[0].Number)
+	if len(o.Sources) > 1 {
+		old += fmt.Sprintf(" and %d more", len(o.Sources)-1)
+	}
+	if len(o.Children) > 1 {
+		heirs = fmt.Sprintf("%d shards", len(o.Children))
+	}
+	return fmt.Sprintf("%s of group %s into %s with a count of %d", old, o.Changefeed, heirs, o.Count)
 }

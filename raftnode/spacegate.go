@@ -36,6 +36,10 @@ func isNewWork(p fsm.Proposal) bool {
 		return true
 	case *fsm.ChangeShards:
 		return len(c.Add) > 0
+	case *fsm.ResizeGroup:
+		return c.Count != 0
+	case *fsm.Reshard:
+		return p.Request != ""
 	case *fsm.AdmitOperator:
 		return p.Request != "" && rebalances(*c)
 	case *fsm.AdmitMany:

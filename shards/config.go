@@ -35,6 +35,9 @@ type Config struct {
 	// Count is the group's number of shards. A starting worker creates a missing group with it, and fails with [ErrCountMismatch] if
 	// the group has another. With 0, the worker accepts any count or named shards, and waits for a missing group.
 	Count int
+	// Resizable declares that the handler works with whatever count each shard has; see [Shard.Keys]. The group can then be resized while
+	// it runs, and Count is used only to create it. Once a group has been resized, workers without this are rejected.
+	Resizable bool
 
 	// Servers are the cluster's addresses, as HOST:PORT. The default is that of the weir command: WEIR_SERVERS, or else the
 	// `weir dev` that runs in WEIR_DIR, or else the default ports of `weir dev`.

@@ -69,7 +69,7 @@ func permanent(err error) bool {
 		return false
 	}
 	switch e.Reason {
-	case "PERMISSION_DENIED", "WRONG_CLUSTER", reasonFeatureLevel, fsm.ChangefeedExists.String():
+	case "PERMISSION_DENIED", "WRONG_CLUSTER", reasonFeatureLevel, fsm.ChangefeedExists.String(), fsm.GroupResized.String():
 		return true
 	}
 	oldServer := e.Class == client.Fault && status.Code(e.Err) == codes.Unimplemented

@@ -107,14 +107,13 @@ func (d *groupDialer) Open(ctx context.Context, hello session.Hello) (session.No
 
 func (c Config) checkCount(actual uint32) error {
 	switch {
-	case c.Count == 0 || c.Count == int(actual):
+	case c.Count == 0 || c.Count == int(actual) || (c.Resizable && actual != 0):
 		return nil
 	case actual == 0:
 		return advice.Errorf("%w: the group has named shards, but this process expects a count of %d", ErrCountMismatch, c.Count).
 			Next("omit the count")
 	default:
 		return advice.Errorf("%w: the group has a count of %d, but this process expects %d", ErrCountMismatch, actual, c.Count).
-			Next("correct the process, or change the count: stop all workers, run weir group remove %s, "+
-				"and start them with the new count", c.Group)
+			Next("correct the process, or declare that it supports resizing and run: weir group resize %s --shards %d", c.Group, c.Count)
 	}
 }

@@ -36,6 +36,8 @@ type Owner struct {
 	// Node is the worker's name as GROUP/NAME, and Address its Config.Address.
 	Node, Address string
 	Token         uint64
+	// Count is as for a [Shard].
+	Count int
 }
 
 // Router maps keys to their owners. It keeps a copy of the group's routing table up to date in the background, and continues to use
@@ -46,15 +48,14 @@ type Router struct {
 	done   chan struct{}
 
 	mu                sync.RWMutex
-	owners            map[string]Owner // nil before the first snapshot; a shard that is not running has the token 0
-	count             uint32
+	owners            *shardkey.Index[Owner] // nil before the first snapshot; a shard that is not running has the token 0
 	generation, index uint64
 	err               error         // fails all lookups, until the next update
 	changed           chan struct{} // closed and replaced at each change
 }
 
 // NewRouter returns a router for config.Group, without waiting for the servers. It uses the connection settings and the Logger, and
-// checks Count unless that is 0. It neither joins nor creates the group. The caller must call Close.
+// checks Count unless that is 0 or Resizable is set. It neither joins nor creates the group. The caller must call Close.
 func NewRouter(config Config) (*Router, error) {
 	config = config.withDefaults()
 	if err := config.Validate(); err != nil {
@@ -110,15 +111,17 @@ func (r *Router) OwnerAfter(ctx context.Context, key string, token uint64) (Owne
 func (r *Router) lookup(key string) (Owner, <-chan struct{}, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	owner, exists := r.owners[shardkey.ShardOf(key, r.count)]
 	err := r.err
-	if err == nil && !exists && r.owners != nil {
+	if err == nil && r.owners == nil {
+		return Owner{}, r.changed, nil
+	}
+	if err == nil {
+		for owner := range r.owners.Find(key) {
+			return owner, r.changed, nil
+		}
 		err = ErrUnknownShard
 	}
-	if err != nil {
-		return Owner{}, nil, fmt.Errorf("route %q in group %s: %w", key, r.config.Group, err)
-	}
-	return owner, r.changed, nil
+	return Owner{}, nil, fmt.Errorf("route %q in group %s: %w", key, r.config.Group, err)
 }
 
 // follow watches until ctx is done. It continues after every error, because a group can be created, and a certificate replaced.
@@ -137,7 +140,7 @@ func (r *Router) follow(ctx context.Context, api *client.Client) {
 }
 
 func (r *Router) watch(ctx context.Context, api *client.Client) error {
-	for update, err := range api.WatchOwners(ctx, r.config.Group) {
+	for update, err := range api.WatchResizableOwners(ctx, r.config.Group) {
 		if err == nil {
 			err = r.apply(update)
 		}
@@ -155,21 +158,33 @@ func (r *Router) apply(update *weirv1.WatchOwnersResponse) error {
 	if cmp.Or(cmp.Compare(update.GetGeneration(), r.generation), cmp.Compare(update.GetIndex(), r.index)) < 0 {
 		return errors.New("the server's state is older than the router's")
 	}
-	if update.GetSnapshot() {
-		if err := r.config.checkCount(update.GetCount()); err != nil {
-			return err
-		}
-		r.owners, r.count = make(map[string]Owner, len(update.GetOwners())), update.GetCount()
+	if err := r.checkCounts(update); err != nil {
+		return err
 	}
+	if update.GetSnapshot() {
+		r.owners = &shardkey.Index[Owner]{}
+	}
+	always := func(Owner) bool { return true }
 	for _, name := range update.GetRemoved() {
-		delete(r.owners, name)
+		r.owners.Delete(name, always)
 	}
 	for _, o := range update.GetOwners() {
-		r.owners[o.GetShard()] = Owner{Shard: o.GetShard(), Node: o.GetNode(), Address: o.GetAddress(), Token: o.GetToken()}
+		count := cmp.Or(o.GetCount(), update.GetCount())
+		r.owners.Delete(o.GetShard(), always) // a split or a merge reuses a name with another count
+		r.owners.Put(o.GetShard(), count, Owner{Shard: o.GetShard(), Node: o.GetNode(), Address: o.GetAddress(), Token: o.GetToken(), Count: int(count)})
 	}
 	r.generation, r.index, r.err = update.GetGeneration(), update.GetIndex(), nil
 	r.wakeLookups()
 	return nil
+}
+
+func (r *Router) checkCounts(update *weirv1.WatchOwnersResponse) error {
+	for _, o := range update.GetOwners() {
+		if err := r.config.checkCount(cmp.Or(o.GetCount(), update.GetCount())); err != nil {
+			return err
+		}
+	}
+	return r.config.checkCount(update.GetCount())
 }
 
 func (r *Router) fail(err error) {

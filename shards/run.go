@@ -32,7 +32,7 @@ const (
 // their successors have warmed up.
 //
 // Run retries for as long as the servers are unreachable. It returns early only with an error that retrying cannot fix: an invalid
-// configuration, [ErrCountMismatch], a name that another live worker has, a rejected certificate, a missing permission, or servers
+// configuration, [ErrCountMismatch], a resized group without Config.Resizable, a name that another live worker has, a rejected certificate, a missing permission, or servers
 // that do not support groups.
 func Run(ctx context.Context, config Config, handler Handler) error {
 	if handler == nil {
@@ -120,7 +120,7 @@ func newWorker(ctx context.Context, group *groupPresence, api *client.Client, ha
 			if err := config.checkCount(work.ShardCount); err != nil {
 				return nil, err
 			}
-			return config.WarmUp(ctx, Assignment{Name: work.Shard, Count: int(work.ShardCount)})
+			return config.WarmUp(ctx, Assignment{Name: work.Shard, Count: int(work.ShardCount), predecessors: work.Predecessors})
 		}
 	}
 	if w.Abort == nil {
@@ -134,7 +134,8 @@ func newWorker(ctx context.Context, group *groupPresence, api *client.Client, ha
 	timing := config.timing()
 	w.Node, err = noderuntime.New(noderuntime.Config{
 		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight, WarmUp: warmUpTimeout,
-		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, WaitForName: waitForName,
+		Resizable: config.Resizable,
+		Dialer:    dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, WaitForName: waitForName,
 		Callee: "handler", Logger: config.Logger, Clock: config.Clock,
 		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },
 		Limits: noderuntime.Limits{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
@@ -22,7 +23,15 @@ type Assignment struct {
 	// Name and Count are as for a [Shard].
 	Name  string
 	Count int
+
+	predecessors fsm.Predecessors
 }
+
+// Keys is as for a [Shard].
+func (a Assignment) Keys() Keys { return keysOf(a.Name, a.Count) }
+
+// Predecessors is as for a [Shard].
+func (a Assignment) Predecessors() []Keys { return predecessorsOf(a.Keys(), a.predecessors) }
 
 // ErrNotOwner matches, with [errors.Is], every error of [Shard.Check]. It also matches the [context.Cause] of a handler that was
 // canceled because it had already lost its shard.
@@ -39,10 +48,18 @@ func (s *Shard) Group() string { return s.state().Work().Group }
 // Name returns the shard's name. In a group with a count, that is its number in decimal, from "0".
 func (s *Shard) Name() string { return s.state().Work().Shard }
 
-// Count returns the group's number of shards, or 0 for a group of named shards.
+// Count returns the shard's count, or 0 for a named shard. It is the group's number of shards, except that a resizable group can have
+// shards of several counts at once.
 func (s *Shard) Count() int { return int(s.state().Work().ShardCount) }
 
-// Token returns the fencing token, which is higher than that of every earlier owner of the shard. It fits a signed 64-bit integer,
+// Keys returns the keys that the shard owns. They never change: a split or a merge ends the shard, and starts others.
+func (s *Shard) Keys() Keys { return keysOf(s.Name(), s.Count()) }
+
+// Predecessors returns the shards that had these keys before the split or merge that created this one, and otherwise nothing. They have
+// all stopped, but need not ever have run.
+func (s *Shard) Predecessors() []Keys { return predecessorsOf(s.Keys(), s.state().Work().Predecessors) }
+
+// Token returns the fencing token, which is higher than that of every earlier owner of its keys. It fits a signed 64-bit integer,
 // but not a float64, so encode it as a string in JSON.
 func (s *Shard) Token() uint64 { return uint64(s.state().Epoch()) }
 

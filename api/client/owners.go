@@ -21,11 +21,21 @@ import (
 // Iteration stops without an error when the context is done, and otherwise after yielding one: UNKNOWN_GROUP if the group does not
 // exist or has been removed, or the last failure if no server accepts the watch within Config.Call.
 func (c *Client) WatchOwners(ctx context.Context, group string) iter.Seq2[*weirv1.WatchOwnersResponse, error] {
+	return c.watchOwners(ctx, &weirv1.WatchOwnersRequest{Group: group})
+}
+
+// WatchResizableOwners is [Client.WatchOwners] for a caller that routes by the count of each owner. WatchOwners itself ends with
+// GROUP_RESIZED when the group is resized.
+func (c *Client) WatchResizableOwners(ctx context.Context, group string) iter.Seq2[*weirv1.WatchOwnersResponse, error] {
+	return c.watchOwners(ctx, &weirv1.WatchOwnersRequest{Group: group, Resizable: true})
+}
+
+func (c *Client) watchOwners(ctx context.Context, req *weirv1.WatchOwnersRequest) iter.Seq2[*weirv1.WatchOwnersResponse, error] {
 	return func(yield func(*weirv1.WatchOwnersResponse, error) bool) {
-		w := &ownerWatch{group: group}
+		w := &ownerWatch{group: req.GetGroup()}
 		w.client = c
 		w.start = func(ctx context.Context, cc *conns.Conn) (grpc.ServerStreamingClient[weirv1.WatchOwnersResponse], error) {
-			return weirv1.NewGroupsClient(cc).WatchOwners(ctx, &weirv1.WatchOwnersRequest{Group: group})
+			return weirv1.NewGroupsClient(cc).WatchOwners(ctx, req)
 		}
 		if e := w.run(ctx, yield); e != nil && ctx.Err() == nil {
 			yield(nil, e)

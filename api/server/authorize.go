@@ -35,7 +35,7 @@ func (t permissionTable) grant(p permission, service string, methods ...string) 
 
 func (t permissionTable) grantGroups(read, operate permission) {
 	t.grant(read, "weir.v1.Groups", "ListGroups")
-	t.grant(operate, "weir.v1.Groups", "UpdateGroup", "ChangeShards", "PauseGroup", "ResumeGroup", "RemoveGroup")
+	t.grant(operate, "weir.v1.Groups", "UpdateGroup", "ChangeShards", "ResizeGroup", "Reshard", "PauseGroup", "ResumeGroup", "RemoveGroup")
 	t.grant(read.andWorkers(), "weir.v1.Groups", "GetGroup", "ListShards", "GetOwner", "WatchOwners")
 	t.grant(operate.andWorkers(), "weir.v1.Groups", "CreateGroup")
 }

@@ -34,6 +34,24 @@ func (s *Server) ChangeShards(ctx context.Context, req *weirv1.ChangeShardsReque
 	return &weirv1.ChangeShardsResponse{Header: s.verdictHeader(v), Added: v.Facts.Shards()}, nil
 }
 
+// ResizeGroup implements weir.v1.
+func (s *Server) ResizeGroup(ctx context.Context, req *weirv1.ResizeGroupRequest) (*weirv1.ResizeGroupResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.ResizeGroupResponse{Header: s.verdictHeader(v)}, nil
+}
+
+// Reshard implements weir.v1.
+func (s *Server) Reshard(ctx context.Context, req *weirv1.ReshardRequest) (*weirv1.ReshardResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.ReshardResponse{Header: s.verdictHeader(v), Operator: uint64(v.Facts.Operator)}, nil
+}
+
 // PauseGroup implements weir.v1.
 func (s *Server) PauseGroup(ctx context.Context, req *weirv1.PauseGroupRequest) (*weirv1.PauseGroupResponse, error) {
 	v, err := s.mutate(ctx, req)

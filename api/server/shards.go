@@ -125,7 +125,7 @@ func (s *Server) GetOwner(ctx context.Context, req *weirv1.GetOwnerRequest) (*we
 	}
 	name := req.GetShard()
 	if _, byKey := req.GetSubject().(*weirv1.GetOwnerRequest_Key); byKey {
-		name = shardkey.ShardOf(req.GetKey(), group.Group.Count)
+		name = shardOfKey(view, &group, req.GetKey())
 	}
 	t, d, ok := view.Shard(group, name)
 	if !ok {
@@ -134,11 +134,26 @@ func (s *Server) GetOwner(ctx context.Context, req *weirv1.GetOwnerRequest) (*we
 	return &weirv1.GetOwnerResponse{Header: header, Owner: render.Owner(view, t, d)}, nil
 }
 
+// shardOfKey reads the whole group only while the key's shard has another count than the group.
+func shardOfKey(view *fsm.View, group *fsm.Changefeed, key string) string {
+	name := shardkey.ShardOf(key, group.ShardCount())
+	if t, ok := view.TableNamed(*group, "", name); !group.IsResized() || (ok && group.KeysOf(&t).Count == group.ShardCount()) {
+		return name
+	}
+	hash := shardkey.Hash(key)
+	for t := range view.Tables(group.ID) {
+		if keys := group.KeysOf(&t); hash%uint64(keys.Count) == uint64(keys.Number) {
+			return t.Name
+		}
+	}
+	return name // the group is being removed
+}
+
 // WatchOwners implements weir.v1.
 func (s *Server) WatchOwners(req *weirv1.WatchOwnersRequest, stream grpc.ServerStreamingServer[weirv1.WatchOwnersResponse]) error {
 	err := s.requireLog()
 	if err == nil {
-		err = s.watches.ServeOwners(stream.Context(), req.GetGroup(), s.accountOf(stream.Context()).Query, stream.Send)
+		err = s.watches.ServeOwners(stream.Context(), req, s.accountOf(stream.Context()).Query, stream.Send)
 	}
 	return s.toStatus(err, false).Err()
 }

@@ -901,6 +901,8 @@ type DryRunRequest struct {
 	//	*DryRunRequest_ResumeGroup
 	//	*DryRunRequest_RemoveGroup
 	//	*DryRunRequest_SetLagThreshold
+	//	*DryRunRequest_ResizeGroup
+	//	*DryRunRequest_Reshard
 	Request       isDryRunRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1245,6 +1247,24 @@ func (x *DryRunRequest) GetSetLagThreshold() *SetLagThresholdRequest {
 	return nil
 }
 
+func (x *DryRunRequest) GetResizeGroup() *ResizeGroupRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_ResizeGroup); ok {
+			return x.ResizeGroup
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetReshard() *ReshardRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_Reshard); ok {
+			return x.Reshard
+		}
+	}
+	return nil
+}
+
 type isDryRunRequest_Request interface {
 	isDryRunRequest_Request()
 }
@@ -1377,6 +1397,14 @@ type DryRunRequest_SetLagThreshold struct {
 	SetLagThreshold *SetLagThresholdRequest `protobuf:"bytes,34,opt,name=set_lag_threshold,json=setLagThreshold,proto3,oneof"`
 }
 
+type DryRunRequest_ResizeGroup struct {
+	ResizeGroup *ResizeGroupRequest `protobuf:"bytes,35,opt,name=resize_group,json=resizeGroup,proto3,oneof"`
+}
+
+type DryRunRequest_Reshard struct {
+	Reshard *ReshardRequest `protobuf:"bytes,36,opt,name=reshard,proto3,oneof"`
+}
+
 func (*DryRunRequest_CreateChangefeed) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_UpdateChangefeed) isDryRunRequest_Request() {}
@@ -1440,6 +1468,10 @@ func (*DryRunRequest_ResumeGroup) isDryRunRequest_Request() {}
 func (*DryRunRequest_RemoveGroup) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_SetLagThreshold) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_ResizeGroup) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_Reshard) isDryRunRequest_Request() {}
 
 // DryRunResponse holds the verdict that the request would get.
 type DryRunResponse struct {
@@ -1916,7 +1948,7 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\x0frequest_time_ms\x18\x03 \x01(\x04R\rrequestTimeMs\x12\x1f\n" +
 	"\vanswered_ms\x18\x04 \x01(\x04R\n" +
 	"answeredMs\x12/\n" +
-	"\x13fingerprint_matches\x18\x05 \x01(\bR\x12fingerprintMatches\"\xa0\x12\n" +
+	"\x13fingerprint_matches\x18\x05 \x01(\bR\x12fingerprintMatches\"\x97\x13\n" +
 	"\rDryRunRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x19\n" +
 	"\bat_index\x18\x02 \x01(\x04R\aatIndex\x12O\n" +
@@ -1962,7 +1994,9 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"pauseGroup\x12@\n" +
 	"\fresume_group\x18  \x01(\v2\x1b.weir.v1.ResumeGroupRequestH\x00R\vresumeGroup\x12@\n" +
 	"\fremove_group\x18! \x01(\v2\x1b.weir.v1.RemoveGroupRequestH\x00R\vremoveGroup\x12M\n" +
-	"\x11set_lag_threshold\x18\" \x01(\v2\x1f.weir.v1.SetLagThresholdRequestH\x00R\x0fsetLagThresholdB\t\n" +
+	"\x11set_lag_threshold\x18\" \x01(\v2\x1f.weir.v1.SetLagThresholdRequestH\x00R\x0fsetLagThreshold\x12@\n" +
+	"\fresize_group\x18# \x01(\v2\x1b.weir.v1.ResizeGroupRequestH\x00R\vresizeGroup\x123\n" +
+	"\areshard\x18$ \x01(\v2\x17.weir.v1.ReshardRequestH\x00R\areshardB\t\n" +
 	"\arequest\"\x88\x01\n" +
 	"\x0eDryRunResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x19\n" +
@@ -2080,8 +2114,10 @@ var file_weir_v1_explain_proto_goTypes = []any{
 	(*ResumeGroupRequest)(nil),          // 51: weir.v1.ResumeGroupRequest
 	(*RemoveGroupRequest)(nil),          // 52: weir.v1.RemoveGroupRequest
 	(*SetLagThresholdRequest)(nil),      // 53: weir.v1.SetLagThresholdRequest
-	(*Digest)(nil),                      // 54: weir.v1.Digest
-	(*Group)(nil),                       // 55: weir.v1.Group
+	(*ResizeGroupRequest)(nil),          // 54: weir.v1.ResizeGroupRequest
+	(*ReshardRequest)(nil),              // 55: weir.v1.ReshardRequest
+	(*Digest)(nil),                      // 56: weir.v1.Digest
+	(*Group)(nil),                       // 57: weir.v1.Group
 }
 var file_weir_v1_explain_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Explanation.lines:type_name -> weir.v1.ExplanationLine
@@ -2135,30 +2171,32 @@ var file_weir_v1_explain_proto_depIdxs = []int32{
 	51, // 48: weir.v1.DryRunRequest.resume_group:type_name -> weir.v1.ResumeGroupRequest
 	52, // 49: weir.v1.DryRunRequest.remove_group:type_name -> weir.v1.RemoveGroupRequest
 	53, // 50: weir.v1.DryRunRequest.set_lag_threshold:type_name -> weir.v1.SetLagThresholdRequest
-	20, // 51: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
-	11, // 52: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
-	19, // 53: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
-	54, // 54: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
-	55, // 55: weir.v1.StateSummary.groups:type_name -> weir.v1.Group
-	20, // 56: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
-	16, // 57: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
-	2,  // 58: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
-	6,  // 59: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
-	8,  // 60: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
-	10, // 61: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
-	13, // 62: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
-	15, // 63: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
-	3,  // 64: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
-	7,  // 65: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
-	9,  // 66: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
-	12, // 67: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
-	14, // 68: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
-	17, // 69: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
-	64, // [64:70] is the sub-list for method output_type
-	58, // [58:64] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	54, // 51: weir.v1.DryRunRequest.resize_group:type_name -> weir.v1.ResizeGroupRequest
+	55, // 52: weir.v1.DryRunRequest.reshard:type_name -> weir.v1.ReshardRequest
+	20, // 53: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
+	11, // 54: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
+	19, // 55: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
+	56, // 56: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
+	57, // 57: weir.v1.StateSummary.groups:type_name -> weir.v1.Group
+	20, // 58: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
+	16, // 59: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
+	2,  // 60: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
+	6,  // 61: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
+	8,  // 62: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
+	10, // 63: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
+	13, // 64: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
+	15, // 65: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
+	3,  // 66: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
+	7,  // 67: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
+	9,  // 68: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
+	12, // 69: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
+	14, // 70: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
+	17, // 71: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
+	66, // [66:72] is the sub-list for method output_type
+	60, // [60:66] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_explain_proto_init() }
@@ -2211,6 +2249,8 @@ func file_weir_v1_explain_proto_init() {
 		(*DryRunRequest_ResumeGroup)(nil),
 		(*DryRunRequest_RemoveGroup)(nil),
 		(*DryRunRequest_SetLagThreshold)(nil),
+		(*DryRunRequest_ResizeGroup)(nil),
+		(*DryRunRequest_Reshard)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -84,7 +84,8 @@ type Group struct {
 	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Status GroupStatus            `protobuf:"varint,3,opt,name=status,proto3,enum=weir.v1.GroupStatus" json:"status,omitempty"`
-	// The fixed number of shards, which are named "0" to count-1. It is 0 for a group of named shards.
+	// The count with which the group was created or last resized; 0 for a group of named shards. Unless resized is set, the shards
+	// are named "0" to count-1.
 	Count     uint32          `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
 	Placement *PlacementRules `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
 	// Log index of its creation.
@@ -103,8 +104,14 @@ type Group struct {
 	Concerns []*Concern `protobuf:"bytes,12,rep,name=concerns,proto3" json:"concerns,omitempty"`
 	// The most shards that one worker may have; 0 for no limit.
 	MaxShardsPerWorker uint32 `protobuf:"varint,13,opt,name=max_shards_per_worker,json=maxShardsPerWorker,proto3" json:"max_shards_per_worker,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Resizing has been used, so each shard has its own count, and only workers that support that can join.
+	Resized bool `protobuf:"varint,14,opt,name=resized,proto3" json:"resized,omitempty"`
+	// Number of shards that a resize has yet to replace.
+	ResizeLeft uint32 `protobuf:"varint,15,opt,name=resize_left,json=resizeLeft,proto3" json:"resize_left,omitempty"`
+	// Not set while it is off.
+	AutoResize    *AutoResize `protobuf:"bytes,16,opt,name=auto_resize,json=autoResize,proto3" json:"auto_resize,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -228,6 +235,99 @@ func (x *Group) GetMaxShardsPerWorker() uint32 {
 	return 0
 }
 
+func (x *Group) GetResized() bool {
+	if x != nil {
+		return x.Resized
+	}
+	return false
+}
+
+func (x *Group) GetResizeLeft() uint32 {
+	if x != nil {
+		return x.ResizeLeft
+	}
+	return 0
+}
+
+func (x *Group) GetAutoResize() *AutoResize {
+	if x != nil {
+		return x.AutoResize
+	}
+	return nil
+}
+
+// AutoResize lets the scheduler split and merge shards by their load per second, averaged over the policy's load window.
+type AutoResize struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The bounds of each shard's count, and thereby of the number of shards.
+	MinCount uint32 `protobuf:"varint,1,opt,name=min_count,json=minCount,proto3" json:"min_count,omitempty"`
+	MaxCount uint32 `protobuf:"varint,2,opt,name=max_count,json=maxCount,proto3" json:"max_count,omitempty"`
+	// A shard with at least this load is halved.
+	SplitLoad uint32 `protobuf:"varint,3,opt,name=split_load,json=splitLoad,proto3" json:"split_load,omitempty"`
+	// Two halves with at most this load together are merged. split_load must be at least four times as high.
+	MergeLoad     uint32 `protobuf:"varint,4,opt,name=merge_load,json=mergeLoad,proto3" json:"merge_load,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AutoResize) Reset() {
+	*x = AutoResize{}
+	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AutoResize) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AutoResize) ProtoMessage() {}
+
+func (x *AutoResize) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AutoResize.ProtoReflect.Descriptor instead.
+func (*AutoResize) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *AutoResize) GetMinCount() uint32 {
+	if x != nil {
+		return x.MinCount
+	}
+	return 0
+}
+
+func (x *AutoResize) GetMaxCount() uint32 {
+	if x != nil {
+		return x.MaxCount
+	}
+	return 0
+}
+
+func (x *AutoResize) GetSplitLoad() uint32 {
+	if x != nil {
+		return x.SplitLoad
+	}
+	return 0
+}
+
+func (x *AutoResize) GetMergeLoad() uint32 {
+	if x != nil {
+		return x.MergeLoad
+	}
+	return 0
+}
+
 // Owner says where a shard runs. It is a hint for routing: the receiver must check that it still owns the shard.
 type Owner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -239,14 +339,16 @@ type Owner struct {
 	// The fencing token, which is the placement's epoch.
 	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	// The id by which operators, history and explanations refer to the shard.
-	Dispatcher    uint64 `protobuf:"varint,5,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
+	Dispatcher uint64 `protobuf:"varint,5,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
+	// The shard has the keys whose hash, modulo this count, is its name. It is 0 for a named shard, and from servers up to release 0.3.0.
+	Count         uint32 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	mi := &file_weir_v1_groups_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -258,7 +360,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	mi := &file_weir_v1_groups_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -271,7 +373,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Owner) GetShard() string {
@@ -309,6 +411,13 @@ func (x *Owner) GetDispatcher() uint64 {
 	return 0
 }
 
+func (x *Owner) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // Shard is the status of one shard.
 type Shard struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -338,14 +447,17 @@ type Shard struct {
 	// or if the responding server is not the leader.
 	NextAttemptUnixMs int64 `protobuf:"varint,15,opt,name=next_attempt_unix_ms,json=nextAttemptUnixMs,proto3" json:"next_attempt_unix_ms,omitempty"`
 	// The only worker on which it may run; empty unless it is pinned.
-	PinnedNode    string `protobuf:"bytes,16,opt,name=pinned_node,json=pinnedNode,proto3" json:"pinned_node,omitempty"`
+	PinnedNode string `protobuf:"bytes,16,opt,name=pinned_node,json=pinnedNode,proto3" json:"pinned_node,omitempty"`
+	// As in Owner and Work.
+	Count         uint32 `protobuf:"varint,17,opt,name=count,proto3" json:"count,omitempty"`
+	Predecessors  string `protobuf:"bytes,18,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_weir_v1_groups_proto_msgTypes[2]
+	mi := &file_weir_v1_groups_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -357,7 +469,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[2]
+	mi := &file_weir_v1_groups_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -370,7 +482,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Shard) GetName() string {
@@ -485,13 +597,27 @@ func (x *Shard) GetPinnedNode() string {
 	return ""
 }
 
+func (x *Shard) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Shard) GetPredecessors() string {
+	if x != nil {
+		return x.Predecessors
+	}
+	return ""
+}
+
 // CreateGroupRequest describes a new group.
 type CreateGroupRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	// 1 to 63 lowercase letters, digits, hyphens and underscores, beginning and ending with a letter or digit.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// The number of shards, at most 10,000. It cannot be changed. 0 creates a group of named shards.
+	// The number of shards, at most 10,000. 0 creates a group of named shards.
 	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// The first named shards, as in ChangeShardsRequest.add.
 	Shards    []string        `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
@@ -504,7 +630,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	mi := &file_weir_v1_groups_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -516,7 +642,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	mi := &file_weir_v1_groups_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -529,7 +655,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CreateGroupRequest) GetHeader() *RequestHeader {
@@ -585,7 +711,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[4]
+	mi := &file_weir_v1_groups_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -597,7 +723,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[4]
+	mi := &file_weir_v1_groups_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -610,7 +736,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreateGroupResponse) GetHeader() *ResponseHeader {
@@ -638,7 +764,7 @@ type GetGroupRequest struct {
 
 func (x *GetGroupRequest) Reset() {
 	*x = GetGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[5]
+	mi := &file_weir_v1_groups_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +776,7 @@ func (x *GetGroupRequest) String() string {
 func (*GetGroupRequest) ProtoMessage() {}
 
 func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[5]
+	mi := &file_weir_v1_groups_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +789,7 @@ func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetGroupRequest) GetRead() *ReadOptions {
@@ -691,7 +817,7 @@ type GetGroupResponse struct {
 
 func (x *GetGroupResponse) Reset() {
 	*x = GetGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[6]
+	mi := &file_weir_v1_groups_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +829,7 @@ func (x *GetGroupResponse) String() string {
 func (*GetGroupResponse) ProtoMessage() {}
 
 func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[6]
+	mi := &file_weir_v1_groups_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +842,7 @@ func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetGroupResponse) GetHeader() *ResponseHeader {
@@ -747,7 +873,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[7]
+	mi := &file_weir_v1_groups_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +885,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[7]
+	mi := &file_weir_v1_groups_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +898,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListGroupsRequest) GetRead() *ReadOptions {
@@ -809,7 +935,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[8]
+	mi := &file_weir_v1_groups_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -821,7 +947,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[8]
+	mi := &file_weir_v1_groups_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -834,7 +960,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListGroupsResponse) GetHeader() *ResponseHeader {
@@ -876,7 +1002,7 @@ type UpdateGroupRequest struct {
 
 func (x *UpdateGroupRequest) Reset() {
 	*x = UpdateGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[9]
+	mi := &file_weir_v1_groups_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +1014,7 @@ func (x *UpdateGroupRequest) String() string {
 func (*UpdateGroupRequest) ProtoMessage() {}
 
 func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[9]
+	mi := &file_weir_v1_groups_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +1027,7 @@ func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupRequest.ProtoReflect.Descriptor instead.
 func (*UpdateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UpdateGroupRequest) GetHeader() *RequestHeader {
@@ -949,7 +1075,7 @@ type UpdateGroupResponse struct {
 
 func (x *UpdateGroupResponse) Reset() {
 	*x = UpdateGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[10]
+	mi := &file_weir_v1_groups_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1087,7 @@ func (x *UpdateGroupResponse) String() string {
 func (*UpdateGroupResponse) ProtoMessage() {}
 
 func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[10]
+	mi := &file_weir_v1_groups_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1100,7 @@ func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupResponse.ProtoReflect.Descriptor instead.
 func (*UpdateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateGroupResponse) GetHeader() *ResponseHeader {
@@ -999,7 +1125,7 @@ type ChangeShardsRequest struct {
 
 func (x *ChangeShardsRequest) Reset() {
 	*x = ChangeShardsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[11]
+	mi := &file_weir_v1_groups_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1137,7 @@ func (x *ChangeShardsRequest) String() string {
 func (*ChangeShardsRequest) ProtoMessage() {}
 
 func (x *ChangeShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[11]
+	mi := &file_weir_v1_groups_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1150,7 @@ func (x *ChangeShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShardsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeShardsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ChangeShardsRequest) GetHeader() *RequestHeader {
@@ -1067,7 +1193,7 @@ type ChangeShardsResponse struct {
 
 func (x *ChangeShardsResponse) Reset() {
 	*x = ChangeShardsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[12]
+	mi := &file_weir_v1_groups_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1205,7 @@ func (x *ChangeShardsResponse) String() string {
 func (*ChangeShardsResponse) ProtoMessage() {}
 
 func (x *ChangeShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[12]
+	mi := &file_weir_v1_groups_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1218,7 @@ func (x *ChangeShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShardsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeShardsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ChangeShardsResponse) GetHeader() *ResponseHeader {
@@ -1109,6 +1235,237 @@ func (x *ChangeShardsResponse) GetAdded() uint64 {
 	return 0
 }
 
+// ResizeGroupRequest names a group and its new count.
+type ResizeGroupRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// At most 10,000; 0 keeps the shards as they are.
+	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// Replaces the group's setting, so leaving it out turns automatic resizing off.
+	AutoResize    *AutoResize `protobuf:"bytes,4,opt,name=auto_resize,json=autoResize,proto3" json:"auto_resize,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResizeGroupRequest) Reset() {
+	*x = ResizeGroupRequest{}
+	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResizeGroupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResizeGroupRequest) ProtoMessage() {}
+
+func (x *ResizeGroupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResizeGroupRequest.ProtoReflect.Descriptor instead.
+func (*ResizeGroupRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ResizeGroupRequest) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *ResizeGroupRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ResizeGroupRequest) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ResizeGroupRequest) GetAutoResize() *AutoResize {
+	if x != nil {
+		return x.AutoResize
+	}
+	return nil
+}
+
+// ResizeGroupResponse confirms that the resize has begun. It is complete when Group.resize_left is 0.
+type ResizeGroupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResizeGroupResponse) Reset() {
+	*x = ResizeGroupResponse{}
+	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResizeGroupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResizeGroupResponse) ProtoMessage() {}
+
+func (x *ResizeGroupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResizeGroupResponse.ProtoReflect.Descriptor instead.
+func (*ResizeGroupResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ResizeGroupResponse) GetHeader() *ResponseHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+// ReshardRequest names shards of one group, and the count of those that replace them.
+type ReshardRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	// 1 to 256 shards. Up to 256 shards of the new count must have exactly the same keys.
+	Dispatchers   []uint64 `protobuf:"varint,2,rep,packed,name=dispatchers,proto3" json:"dispatchers,omitempty"`
+	Count         uint32   `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReshardRequest) Reset() {
+	*x = ReshardRequest{}
+	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReshardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReshardRequest) ProtoMessage() {}
+
+func (x *ReshardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReshardRequest.ProtoReflect.Descriptor instead.
+func (*ReshardRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ReshardRequest) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *ReshardRequest) GetDispatchers() []uint64 {
+	if x != nil {
+		return x.Dispatchers
+	}
+	return nil
+}
+
+func (x *ReshardRequest) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+// ReshardResponse names the operator, which is a split for one shard and otherwise a merge.
+type ReshardResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Operator      uint64                 `protobuf:"varint,2,opt,name=operator,proto3" json:"operator,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReshardResponse) Reset() {
+	*x = ReshardResponse{}
+	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReshardResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReshardResponse) ProtoMessage() {}
+
+func (x *ReshardResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReshardResponse.ProtoReflect.Descriptor instead.
+func (*ReshardResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ReshardResponse) GetHeader() *ResponseHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *ReshardResponse) GetOperator() uint64 {
+	if x != nil {
+		return x.Operator
+	}
+	return 0
+}
+
 // PauseGroupRequest names a group.
 type PauseGroupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1120,7 +1477,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[13]
+	mi := &file_weir_v1_groups_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1489,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[13]
+	mi := &file_weir_v1_groups_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1502,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PauseGroupRequest) GetHeader() *RequestHeader {
@@ -1172,7 +1529,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	mi := &file_weir_v1_groups_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1541,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	mi := &file_weir_v1_groups_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1554,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PauseGroupResponse) GetHeader() *ResponseHeader {
@@ -1221,7 +1578,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	mi := &file_weir_v1_groups_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1590,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	mi := &file_weir_v1_groups_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1603,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ResumeGroupRequest) GetHeader() *RequestHeader {
@@ -1282,7 +1639,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	mi := &file_weir_v1_groups_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1651,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	mi := &file_weir_v1_groups_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1664,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeGroupResponse) GetHeader() *ResponseHeader {
@@ -1335,7 +1692,7 @@ type RemoveGroupRequest struct {
 
 func (x *RemoveGroupRequest) Reset() {
 	*x = RemoveGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	mi := &file_weir_v1_groups_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1704,7 @@ func (x *RemoveGroupRequest) String() string {
 func (*RemoveGroupRequest) ProtoMessage() {}
 
 func (x *RemoveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	mi := &file_weir_v1_groups_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1717,7 @@ func (x *RemoveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroupRequest.ProtoReflect.Descriptor instead.
 func (*RemoveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RemoveGroupRequest) GetHeader() *RequestHeader {
@@ -1387,7 +1744,7 @@ type RemoveGroupResponse struct {
 
 func (x *RemoveGroupResponse) Reset() {
 	*x = RemoveGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	mi := &file_weir_v1_groups_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1756,7 @@ func (x *RemoveGroupResponse) String() string {
 func (*RemoveGroupResponse) ProtoMessage() {}
 
 func (x *RemoveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	mi := &file_weir_v1_groups_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1769,7 @@ func (x *RemoveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroupResponse.ProtoReflect.Descriptor instead.
 func (*RemoveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveGroupResponse) GetHeader() *ResponseHeader {
@@ -1441,7 +1798,7 @@ type ListShardsRequest struct {
 
 func (x *ListShardsRequest) Reset() {
 	*x = ListShardsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[19]
+	mi := &file_weir_v1_groups_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1810,7 @@ func (x *ListShardsRequest) String() string {
 func (*ListShardsRequest) ProtoMessage() {}
 
 func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[19]
+	mi := &file_weir_v1_groups_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1823,7 @@ func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsRequest.ProtoReflect.Descriptor instead.
 func (*ListShardsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListShardsRequest) GetRead() *ReadOptions {
@@ -1524,7 +1881,7 @@ type ListShardsResponse struct {
 
 func (x *ListShardsResponse) Reset() {
 	*x = ListShardsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[20]
+	mi := &file_weir_v1_groups_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1536,7 +1893,7 @@ func (x *ListShardsResponse) String() string {
 func (*ListShardsResponse) ProtoMessage() {}
 
 func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[20]
+	mi := &file_weir_v1_groups_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1549,7 +1906,7 @@ func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsResponse.ProtoReflect.Descriptor instead.
 func (*ListShardsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListShardsResponse) GetHeader() *ResponseHeader {
@@ -1589,7 +1946,7 @@ type GetOwnerRequest struct {
 
 func (x *GetOwnerRequest) Reset() {
 	*x = GetOwnerRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[21]
+	mi := &file_weir_v1_groups_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1958,7 @@ func (x *GetOwnerRequest) String() string {
 func (*GetOwnerRequest) ProtoMessage() {}
 
 func (x *GetOwnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[21]
+	mi := &file_weir_v1_groups_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1971,7 @@ func (x *GetOwnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOwnerRequest.ProtoReflect.Descriptor instead.
 func (*GetOwnerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetOwnerRequest) GetRead() *ReadOptions {
@@ -1662,7 +2019,8 @@ type isGetOwnerRequest_Subject interface {
 
 type GetOwnerRequest_Key struct {
 	// In a group with a count, a key belongs to the shard whose number is the first eight bytes of the key's SHA-256, read as a
-	// big-endian integer, modulo the count. In a group of named shards, it belongs to the shard of that name.
+	// big-endian integer, modulo that shard's count.
+	// In a group of named shards, it belongs to the shard of that name.
 	Key string `protobuf:"bytes,3,opt,name=key,proto3,oneof"`
 }
 
@@ -1685,7 +2043,7 @@ type GetOwnerResponse struct {
 
 func (x *GetOwnerResponse) Reset() {
 	*x = GetOwnerResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[22]
+	mi := &file_weir_v1_groups_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1697,7 +2055,7 @@ func (x *GetOwnerResponse) String() string {
 func (*GetOwnerResponse) ProtoMessage() {}
 
 func (x *GetOwnerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[22]
+	mi := &file_weir_v1_groups_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1710,7 +2068,7 @@ func (x *GetOwnerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOwnerResponse.ProtoReflect.Descriptor instead.
 func (*GetOwnerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetOwnerResponse) GetHeader() *ResponseHeader {
@@ -1729,15 +2087,17 @@ func (x *GetOwnerResponse) GetOwner() *Owner {
 
 // WatchOwnersRequest names a group.
 type WatchOwnersRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The client routes by Owner.count. Without this, the stream of a resized group ends with GROUP_RESIZED.
+	Resizable     bool `protobuf:"varint,2,opt,name=resizable,proto3" json:"resizable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchOwnersRequest) Reset() {
 	*x = WatchOwnersRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[23]
+	mi := &file_weir_v1_groups_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +2109,7 @@ func (x *WatchOwnersRequest) String() string {
 func (*WatchOwnersRequest) ProtoMessage() {}
 
 func (x *WatchOwnersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[23]
+	mi := &file_weir_v1_groups_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +2122,7 @@ func (x *WatchOwnersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOwnersRequest.ProtoReflect.Descriptor instead.
 func (*WatchOwnersRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WatchOwnersRequest) GetGroup() string {
@@ -1770,6 +2130,13 @@ func (x *WatchOwnersRequest) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *WatchOwnersRequest) GetResizable() bool {
+	if x != nil {
+		return x.Resizable
+	}
+	return false
 }
 
 // WatchOwnersResponse is an update of a group's routing table. The first update of a stream has every shard. An idle stream gets
@@ -1795,7 +2162,7 @@ type WatchOwnersResponse struct {
 
 func (x *WatchOwnersResponse) Reset() {
 	*x = WatchOwnersResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[24]
+	mi := &file_weir_v1_groups_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +2174,7 @@ func (x *WatchOwnersResponse) String() string {
 func (*WatchOwnersResponse) ProtoMessage() {}
 
 func (x *WatchOwnersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[24]
+	mi := &file_weir_v1_groups_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +2187,7 @@ func (x *WatchOwnersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOwnersResponse.ProtoReflect.Descriptor instead.
 func (*WatchOwnersResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WatchOwnersResponse) GetGeneration() uint64 {
@@ -1876,7 +2243,7 @@ var File_weir_v1_groups_proto protoreflect.FileDescriptor
 
 const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\xa2\x03\n" +
+	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\x93\x04\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -1892,7 +2259,20 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	" \x01(\rR\aworkers\x12\x16\n" +
 	"\x06health\x18\v \x01(\tR\x06health\x12,\n" +
 	"\bconcerns\x18\f \x03(\v2\x10.weir.v1.ConcernR\bconcerns\x121\n" +
-	"\x15max_shards_per_worker\x18\r \x01(\rR\x12maxShardsPerWorker\"\x81\x01\n" +
+	"\x15max_shards_per_worker\x18\r \x01(\rR\x12maxShardsPerWorker\x12\x18\n" +
+	"\aresized\x18\x0e \x01(\bR\aresized\x12\x1f\n" +
+	"\vresize_left\x18\x0f \x01(\rR\n" +
+	"resizeLeft\x124\n" +
+	"\vauto_resize\x18\x10 \x01(\v2\x13.weir.v1.AutoResizeR\n" +
+	"autoResize\"\x84\x01\n" +
+	"\n" +
+	"AutoResize\x12\x1b\n" +
+	"\tmin_count\x18\x01 \x01(\rR\bminCount\x12\x1b\n" +
+	"\tmax_count\x18\x02 \x01(\rR\bmaxCount\x12\x1d\n" +
+	"\n" +
+	"split_load\x18\x03 \x01(\rR\tsplitLoad\x12\x1d\n" +
+	"\n" +
+	"merge_load\x18\x04 \x01(\rR\tmergeLoad\"\x97\x01\n" +
 	"\x05Owner\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -1900,7 +2280,8 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x05 \x01(\x04R\n" +
-	"dispatcher\"\xc1\x03\n" +
+	"dispatcher\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\rR\x05count\"\xfb\x03\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -1921,7 +2302,9 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\rsince_unix_ms\x18\x0e \x01(\x03R\vsinceUnixMs\x12/\n" +
 	"\x14next_attempt_unix_ms\x18\x0f \x01(\x03R\x11nextAttemptUnixMs\x12\x1f\n" +
 	"\vpinned_node\x18\x10 \x01(\tR\n" +
-	"pinnedNode\"\xf0\x01\n" +
+	"pinnedNode\x12\x14\n" +
+	"\x05count\x18\x11 \x01(\rR\x05count\x12\"\n" +
+	"\fpredecessors\x18\x12 \x01(\tR\fpredecessors\"\xf0\x01\n" +
 	"\x12CreateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1962,7 +2345,22 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x06remove\x18\x04 \x03(\tR\x06remove\"]\n" +
 	"\x14ChangeShardsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x14\n" +
-	"\x05added\x18\x02 \x01(\x04R\x05added\"W\n" +
+	"\x05added\x18\x02 \x01(\x04R\x05added\"\xa4\x01\n" +
+	"\x12ResizeGroupRequest\x12.\n" +
+	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\x124\n" +
+	"\vauto_resize\x18\x04 \x01(\v2\x13.weir.v1.AutoResizeR\n" +
+	"autoResize\"F\n" +
+	"\x13ResizeGroupResponse\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"x\n" +
+	"\x0eReshardRequest\x12.\n" +
+	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12 \n" +
+	"\vdispatchers\x18\x02 \x03(\x04R\vdispatchers\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\"^\n" +
+	"\x0fReshardResponse\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x1a\n" +
+	"\boperator\x18\x02 \x01(\x04R\boperator\"W\n" +
 	"\x11PauseGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"E\n" +
@@ -2001,9 +2399,10 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\asubject\"i\n" +
 	"\x10GetOwnerResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12$\n" +
-	"\x05owner\x18\x02 \x01(\v2\x0e.weir.v1.OwnerR\x05owner\"*\n" +
+	"\x05owner\x18\x02 \x01(\v2\x0e.weir.v1.OwnerR\x05owner\"H\n" +
 	"\x12WatchOwnersRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\"\xdb\x01\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1c\n" +
+	"\tresizable\x18\x02 \x01(\bR\tresizable\"\xdb\x01\n" +
 	"\x13WatchOwnersResponse\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2018,14 +2417,16 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x18GROUP_STATUS_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14GROUP_STATUS_RUNNING\x10\x01\x12\x17\n" +
 	"\x13GROUP_STATUS_PAUSED\x10\x02\x12\x19\n" +
-	"\x15GROUP_STATUS_REMOVING\x10\x032\xa0\x06\n" +
+	"\x15GROUP_STATUS_REMOVING\x10\x032\xa8\a\n" +
 	"\x06Groups\x12H\n" +
 	"\vCreateGroup\x12\x1b.weir.v1.CreateGroupRequest\x1a\x1c.weir.v1.CreateGroupResponse\x12?\n" +
 	"\bGetGroup\x12\x18.weir.v1.GetGroupRequest\x1a\x19.weir.v1.GetGroupResponse\x12E\n" +
 	"\n" +
 	"ListGroups\x12\x1a.weir.v1.ListGroupsRequest\x1a\x1b.weir.v1.ListGroupsResponse\x12H\n" +
 	"\vUpdateGroup\x12\x1b.weir.v1.UpdateGroupRequest\x1a\x1c.weir.v1.UpdateGroupResponse\x12K\n" +
-	"\fChangeShards\x12\x1c.weir.v1.ChangeShardsRequest\x1a\x1d.weir.v1.ChangeShardsResponse\x12E\n" +
+	"\fChangeShards\x12\x1c.weir.v1.ChangeShardsRequest\x1a\x1d.weir.v1.ChangeShardsResponse\x12H\n" +
+	"\vResizeGroup\x12\x1b.weir.v1.ResizeGroupRequest\x1a\x1c.weir.v1.ResizeGroupResponse\x12<\n" +
+	"\aReshard\x12\x17.weir.v1.ReshardRequest\x1a\x18.weir.v1.ReshardResponse\x12E\n" +
 	"\n" +
 	"PauseGroup\x12\x1a.weir.v1.PauseGroupRequest\x1a\x1b.weir.v1.PauseGroupResponse\x12H\n" +
 	"\vResumeGroup\x12\x1b.weir.v1.ResumeGroupRequest\x1a\x1c.weir.v1.ResumeGroupResponse\x12H\n" +
@@ -2048,100 +2449,115 @@ func file_weir_v1_groups_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_weir_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_weir_v1_groups_proto_goTypes = []any{
 	(GroupStatus)(0),             // 0: weir.v1.GroupStatus
 	(*Group)(nil),                // 1: weir.v1.Group
-	(*Owner)(nil),                // 2: weir.v1.Owner
-	(*Shard)(nil),                // 3: weir.v1.Shard
-	(*CreateGroupRequest)(nil),   // 4: weir.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),  // 5: weir.v1.CreateGroupResponse
-	(*GetGroupRequest)(nil),      // 6: weir.v1.GetGroupRequest
-	(*GetGroupResponse)(nil),     // 7: weir.v1.GetGroupResponse
-	(*ListGroupsRequest)(nil),    // 8: weir.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),   // 9: weir.v1.ListGroupsResponse
-	(*UpdateGroupRequest)(nil),   // 10: weir.v1.UpdateGroupRequest
-	(*UpdateGroupResponse)(nil),  // 11: weir.v1.UpdateGroupResponse
-	(*ChangeShardsRequest)(nil),  // 12: weir.v1.ChangeShardsRequest
-	(*ChangeShardsResponse)(nil), // 13: weir.v1.ChangeShardsResponse
-	(*PauseGroupRequest)(nil),    // 14: weir.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),   // 15: weir.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),   // 16: weir.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),  // 17: weir.v1.ResumeGroupResponse
-	(*RemoveGroupRequest)(nil),   // 18: weir.v1.RemoveGroupRequest
-	(*RemoveGroupResponse)(nil),  // 19: weir.v1.RemoveGroupResponse
-	(*ListShardsRequest)(nil),    // 20: weir.v1.ListShardsRequest
-	(*ListShardsResponse)(nil),   // 21: weir.v1.ListShardsResponse
-	(*GetOwnerRequest)(nil),      // 22: weir.v1.GetOwnerRequest
-	(*GetOwnerResponse)(nil),     // 23: weir.v1.GetOwnerResponse
-	(*WatchOwnersRequest)(nil),   // 24: weir.v1.WatchOwnersRequest
-	(*WatchOwnersResponse)(nil),  // 25: weir.v1.WatchOwnersResponse
-	(*PlacementRules)(nil),       // 26: weir.v1.PlacementRules
-	(*Concern)(nil),              // 27: weir.v1.Concern
-	(Phase)(0),                   // 28: weir.v1.Phase
-	(*RequestHeader)(nil),        // 29: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),       // 30: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),          // 31: weir.v1.ReadOptions
+	(*AutoResize)(nil),           // 2: weir.v1.AutoResize
+	(*Owner)(nil),                // 3: weir.v1.Owner
+	(*Shard)(nil),                // 4: weir.v1.Shard
+	(*CreateGroupRequest)(nil),   // 5: weir.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),  // 6: weir.v1.CreateGroupResponse
+	(*GetGroupRequest)(nil),      // 7: weir.v1.GetGroupRequest
+	(*GetGroupResponse)(nil),     // 8: weir.v1.GetGroupResponse
+	(*ListGroupsRequest)(nil),    // 9: weir.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),   // 10: weir.v1.ListGroupsResponse
+	(*UpdateGroupRequest)(nil),   // 11: weir.v1.UpdateGroupRequest
+	(*UpdateGroupResponse)(nil),  // 12: weir.v1.UpdateGroupResponse
+	(*ChangeShardsRequest)(nil),  // 13: weir.v1.ChangeShardsRequest
+	(*ChangeShardsResponse)(nil), // 14: weir.v1.ChangeShardsResponse
+	(*ResizeGroupRequest)(nil),   // 15: weir.v1.ResizeGroupRequest
+	(*ResizeGroupResponse)(nil),  // 16: weir.v1.ResizeGroupResponse
+	(*ReshardRequest)(nil),       // 17: weir.v1.ReshardRequest
+	(*ReshardResponse)(nil),      // 18: weir.v1.ReshardResponse
+	(*PauseGroupRequest)(nil),    // 19: weir.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),   // 20: weir.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),   // 21: weir.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),  // 22: weir.v1.ResumeGroupResponse
+	(*RemoveGroupRequest)(nil),   // 23: weir.v1.RemoveGroupRequest
+	(*RemoveGroupResponse)(nil),  // 24: weir.v1.RemoveGroupResponse
+	(*ListShardsRequest)(nil),    // 25: weir.v1.ListShardsRequest
+	(*ListShardsResponse)(nil),   // 26: weir.v1.ListShardsResponse
+	(*GetOwnerRequest)(nil),      // 27: weir.v1.GetOwnerRequest
+	(*GetOwnerResponse)(nil),     // 28: weir.v1.GetOwnerResponse
+	(*WatchOwnersRequest)(nil),   // 29: weir.v1.WatchOwnersRequest
+	(*WatchOwnersResponse)(nil),  // 30: weir.v1.WatchOwnersResponse
+	(*PlacementRules)(nil),       // 31: weir.v1.PlacementRules
+	(*Concern)(nil),              // 32: weir.v1.Concern
+	(Phase)(0),                   // 33: weir.v1.Phase
+	(*RequestHeader)(nil),        // 34: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),       // 35: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),          // 36: weir.v1.ReadOptions
 }
 var file_weir_v1_groups_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Group.status:type_name -> weir.v1.GroupStatus
-	26, // 1: weir.v1.Group.placement:type_name -> weir.v1.PlacementRules
-	27, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
-	28, // 3: weir.v1.Shard.phase:type_name -> weir.v1.Phase
-	29, // 4: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	26, // 5: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	30, // 6: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	31, // 7: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
-	30, // 8: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 9: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
-	31, // 10: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
-	30, // 11: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 12: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
-	29, // 13: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	26, // 14: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	30, // 15: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	29, // 16: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
-	30, // 17: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	29, // 18: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
-	30, // 19: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	29, // 20: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	30, // 21: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	29, // 22: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
-	30, // 23: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	31, // 24: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
-	30, // 25: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	3,  // 26: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
-	31, // 27: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
-	30, // 28: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 29: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
-	2,  // 30: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
-	4,  // 31: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
-	6,  // 32: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
-	8,  // 33: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
-	10, // 34: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
-	12, // 35: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
-	14, // 36: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
-	16, // 37: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
-	18, // 38: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
-	20, // 39: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
-	22, // 40: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
-	24, // 41: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
-	5,  // 42: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
-	7,  // 43: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
-	9,  // 44: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
-	11, // 45: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
-	13, // 46: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
-	15, // 47: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
-	17, // 48: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
-	19, // 49: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
-	21, // 50: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
-	23, // 51: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
-	25, // 52: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
-	42, // [42:53] is the sub-list for method output_type
-	31, // [31:42] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	31, // 1: weir.v1.Group.placement:type_name -> weir.v1.PlacementRules
+	32, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
+	2,  // 3: weir.v1.Group.auto_resize:type_name -> weir.v1.AutoResize
+	33, // 4: weir.v1.Shard.phase:type_name -> weir.v1.Phase
+	34, // 5: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	31, // 6: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	35, // 7: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 8: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
+	35, // 9: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 10: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
+	36, // 11: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
+	35, // 12: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 13: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
+	34, // 14: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	31, // 15: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	35, // 16: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	34, // 17: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
+	35, // 18: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	34, // 19: weir.v1.ResizeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	2,  // 20: weir.v1.ResizeGroupRequest.auto_resize:type_name -> weir.v1.AutoResize
+	35, // 21: weir.v1.ResizeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	34, // 22: weir.v1.ReshardRequest.header:type_name -> weir.v1.RequestHeader
+	35, // 23: weir.v1.ReshardResponse.header:type_name -> weir.v1.ResponseHeader
+	34, // 24: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
+	35, // 25: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	34, // 26: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	35, // 27: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	34, // 28: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
+	35, // 29: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 30: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
+	35, // 31: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 32: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
+	36, // 33: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
+	35, // 34: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
+	3,  // 35: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
+	3,  // 36: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
+	5,  // 37: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
+	7,  // 38: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
+	9,  // 39: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
+	11, // 40: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
+	13, // 41: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
+	15, // 42: weir.v1.Groups.ResizeGroup:input_type -> weir.v1.ResizeGroupRequest
+	17, // 43: weir.v1.Groups.Reshard:input_type -> weir.v1.ReshardRequest
+	19, // 44: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
+	21, // 45: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
+	23, // 46: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
+	25, // 47: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
+	27, // 48: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
+	29, // 49: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
+	6,  // 50: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
+	8,  // 51: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
+	10, // 52: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
+	12, // 53: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
+	14, // 54: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
+	16, // 55: weir.v1.Groups.ResizeGroup:output_type -> weir.v1.ResizeGroupResponse
+	18, // 56: weir.v1.Groups.Reshard:output_type -> weir.v1.ReshardResponse
+	20, // 57: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
+	22, // 58: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
+	24, // 59: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
+	26, // 60: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
+	28, // 61: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
+	30, // 62: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
+	50, // [50:63] is the sub-list for method output_type
+	37, // [37:50] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_groups_proto_init() }
@@ -2153,7 +2569,7 @@ func file_weir_v1_groups_proto_init() {
 	file_weir_v1_common_proto_init()
 	file_weir_v1_dispatchers_proto_init()
 	file_weir_v1_overview_proto_init()
-	file_weir_v1_groups_proto_msgTypes[21].OneofWrappers = []any{
+	file_weir_v1_groups_proto_msgTypes[26].OneofWrappers = []any{
 		(*GetOwnerRequest_Key)(nil),
 		(*GetOwnerRequest_Shard)(nil),
 	}
@@ -2163,7 +2579,7 @@ func file_weir_v1_groups_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_groups_proto_rawDesc), len(file_weir_v1_groups_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   25,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

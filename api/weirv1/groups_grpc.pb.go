@@ -24,6 +24,8 @@ const (
 	Groups_ListGroups_FullMethodName   = "/weir.v1.Groups/ListGroups"
 	Groups_UpdateGroup_FullMethodName  = "/weir.v1.Groups/UpdateGroup"
 	Groups_ChangeShards_FullMethodName = "/weir.v1.Groups/ChangeShards"
+	Groups_ResizeGroup_FullMethodName  = "/weir.v1.Groups/ResizeGroup"
+	Groups_Reshard_FullMethodName      = "/weir.v1.Groups/Reshard"
 	Groups_PauseGroup_FullMethodName   = "/weir.v1.Groups/PauseGroup"
 	Groups_ResumeGroup_FullMethodName  = "/weir.v1.Groups/ResumeGroup"
 	Groups_RemoveGroup_FullMethodName  = "/weir.v1.Groups/RemoveGroup"
@@ -50,6 +52,11 @@ type GroupsClient interface {
 	UpdateGroup(ctx context.Context, in *UpdateGroupRequest, opts ...grpc.CallOption) (*UpdateGroupResponse, error)
 	// ChangeShards adds and removes named shards.
 	ChangeShards(ctx context.Context, in *ChangeShardsRequest, opts ...grpc.CallOption) (*ChangeShardsResponse, error)
+	// ResizeGroup changes the count of a group, or its automatic resizing. The scheduler then splits and merges the shards while the
+	// others keep working. It needs feature level 5, and workers that have declared RegisterRequest.resizable.
+	ResizeGroup(ctx context.Context, in *ResizeGroupRequest, opts ...grpc.CallOption) (*ResizeGroupResponse, error)
+	// Reshard splits one shard or merges several, under the same conditions.
+	Reshard(ctx context.Context, in *ReshardRequest, opts ...grpc.CallOption) (*ReshardResponse, error)
 	// PauseGroup stops every shard of a group.
 	PauseGroup(ctx context.Context, in *PauseGroupRequest, opts ...grpc.CallOption) (*PauseGroupResponse, error)
 	// ResumeGroup lets the shards of a paused group, and parked shards, be placed again.
@@ -117,6 +124,26 @@ func (c *groupsClient) ChangeShards(ctx context.Context, in *ChangeShardsRequest
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ChangeShardsResponse)
 	err := c.cc.Invoke(ctx, Groups_ChangeShards_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) ResizeGroup(ctx context.Context, in *ResizeGroupRequest, opts ...grpc.CallOption) (*ResizeGroupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResizeGroupResponse)
+	err := c.cc.Invoke(ctx, Groups_ResizeGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) Reshard(ctx context.Context, in *ReshardRequest, opts ...grpc.CallOption) (*ReshardResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReshardResponse)
+	err := c.cc.Invoke(ctx, Groups_Reshard_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -210,6 +237,11 @@ type GroupsServer interface {
 	UpdateGroup(context.Context, *UpdateGroupRequest) (*UpdateGroupResponse, error)
 	// ChangeShards adds and removes named shards.
 	ChangeShards(context.Context, *ChangeShardsRequest) (*ChangeShardsResponse, error)
+	// ResizeGroup changes the count of a group, or its automatic resizing. The scheduler then splits and merges the shards while the
+	// others keep working. It needs feature level 5, and workers that have declared RegisterRequest.resizable.
+	ResizeGroup(context.Context, *ResizeGroupRequest) (*ResizeGroupResponse, error)
+	// Reshard splits one shard or merges several, under the same conditions.
+	Reshard(context.Context, *ReshardRequest) (*ReshardResponse, error)
 	// PauseGroup stops every shard of a group.
 	PauseGroup(context.Context, *PauseGroupRequest) (*PauseGroupResponse, error)
 	// ResumeGroup lets the shards of a paused group, and parked shards, be placed again.
@@ -247,6 +279,12 @@ func (UnimplementedGroupsServer) UpdateGroup(context.Context, *UpdateGroupReques
 }
 func (UnimplementedGroupsServer) ChangeShards(context.Context, *ChangeShardsRequest) (*ChangeShardsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeShards not implemented")
+}
+func (UnimplementedGroupsServer) ResizeGroup(context.Context, *ResizeGroupRequest) (*ResizeGroupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResizeGroup not implemented")
+}
+func (UnimplementedGroupsServer) Reshard(context.Context, *ReshardRequest) (*ReshardResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Reshard not implemented")
 }
 func (UnimplementedGroupsServer) PauseGroup(context.Context, *PauseGroupRequest) (*PauseGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseGroup not implemented")
@@ -373,6 +411,42 @@ func _Groups_ChangeShards_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(GroupsServer).ChangeShards(ctx, req.(*ChangeShardsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_ResizeGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResizeGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).ResizeGroup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_ResizeGroup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).ResizeGroup(ctx, req.(*ResizeGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_Reshard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReshardRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).Reshard(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_Reshard_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).Reshard(ctx, req.(*ReshardRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -504,6 +578,14 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ChangeShards",
 			Handler:    _Groups_ChangeShards_Handler,
+		},
+		{
+			MethodName: "ResizeGroup",
+			Handler:    _Groups_ResizeGroup_Handler,
+		},
+		{
+			MethodName: "Reshard",
+			Handler:    _Groups_Reshard_Handler,
 		},
 		{
 			MethodName: "PauseGroup",

@@ -316,8 +316,11 @@ type Operator struct {
 	EpochText string `protobuf:"bytes,31,opt,name=epoch_text,json=epochText,proto3" json:"epoch_text,omitempty"`
 	// The dispatcher is a shard: changefeed is the name of its group, and table is its own name.
 	Shard bool `protobuf:"varint,32,opt,name=shard,proto3" json:"shard,omitempty"`
-	// The origin of a Move still works, while the destination warms up.
-	Warming       bool `protobuf:"varint,33,opt,name=warming,proto3" json:"warming,omitempty"`
+	// The operator has stopped nothing yet, because a destination warms up.
+	Warming bool `protobuf:"varint,33,opt,name=warming,proto3" json:"warming,omitempty"`
+	// For a split or a merge in a group, the count and the names of the new shards.
+	ShardCount    uint32   `protobuf:"varint,34,opt,name=shard_count,json=shardCount,proto3" json:"shard_count,omitempty"`
+	NewShards     []string `protobuf:"bytes,35,rep,name=new_shards,json=newShards,proto3" json:"new_shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -581,6 +584,20 @@ func (x *Operator) GetWarming() bool {
 		return x.Warming
 	}
 	return false
+}
+
+func (x *Operator) GetShardCount() uint32 {
+	if x != nil {
+		return x.ShardCount
+	}
+	return 0
+}
+
+func (x *Operator) GetNewShards() []string {
+	if x != nil {
+		return x.NewShards
+	}
+	return nil
 }
 
 // OperatorSpec describes a requested operator.
@@ -1729,7 +1746,7 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"\x17weir/v1/operators.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"F\n" +
 	"\x0eOperatorTarget\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\xa8\a\n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\xe8\a\n" +
 	"\bOperator\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12)\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x15.weir.v1.OperatorKindR\x04kind\x12\x1e\n" +
@@ -1771,7 +1788,11 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"\n" +
 	"epoch_text\x18\x1f \x01(\tR\tepochText\x12\x14\n" +
 	"\x05shard\x18  \x01(\bR\x05shard\x12\x18\n" +
-	"\awarming\x18! \x01(\bR\awarming\"\xdc\x02\n" +
+	"\awarming\x18! \x01(\bR\awarming\x12\x1f\n" +
+	"\vshard_count\x18\" \x01(\rR\n" +
+	"shardCount\x12\x1d\n" +
+	"\n" +
+	"new_shards\x18# \x03(\tR\tnewShards\"\xdc\x02\n" +
 	"\fOperatorSpec\x12)\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x15.weir.v1.OperatorKindR\x04kind\x12\x1e\n" +
 	"\n" +

@@ -384,7 +384,10 @@ type RegisterRequest struct {
 	Group string `protobuf:"bytes,15,opt,name=group,proto3" json:"group,omitempty"`
 	// How long a move waits for this worker to warm up before it stops the old owner; at most 600000. It is ignored below feature
 	// level 5.
-	WarmUpMs      uint32 `protobuf:"varint,16,opt,name=warm_up_ms,json=warmUpMs,proto3" json:"warm_up_ms,omitempty"`
+	WarmUpMs uint32 `protobuf:"varint,16,opt,name=warm_up_ms,json=warmUpMs,proto3" json:"warm_up_ms,omitempty"`
+	// The worker uses each shard's own count, so its group may be resized. A group that has been resized rejects any other worker with
+	// GROUP_RESIZED. It is ignored below feature level 5.
+	Resizable     bool `protobuf:"varint,17,opt,name=resizable,proto3" json:"resizable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -529,6 +532,13 @@ func (x *RegisterRequest) GetWarmUpMs() uint32 {
 		return x.WarmUpMs
 	}
 	return 0
+}
+
+func (x *RegisterRequest) GetResizable() bool {
+	if x != nil {
+		return x.Resizable
+	}
+	return false
 }
 
 // RegisterResponse holds the incarnation and the lease that it must use.
@@ -1953,10 +1963,13 @@ type Work struct {
 	// Set for a shard of a group, whose worker needs none of the fields above.
 	Group string `protobuf:"bytes,17,opt,name=group,proto3" json:"group,omitempty"`
 	Shard string `protobuf:"bytes,18,opt,name=shard,proto3" json:"shard,omitempty"`
-	// The group's count; 0 for named shards.
+	// The shard has the keys whose hash, modulo this count, is its name; 0 for named shards.
 	ShardCount uint32 `protobuf:"varint,19,opt,name=shard_count,json=shardCount,proto3" json:"shard_count,omitempty"`
 	// The table's id at the source, which at PostgreSQL is its oid; 0 if the cluster does not know it.
-	SourceId      uint32 `protobuf:"varint,20,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
+	SourceId uint32 `protobuf:"varint,20,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
+	// The shards that had these keys before the split or merge that created this one, as words of the form NAME/COUNT. The word
+	// */COUNT stands for every shard of that count that shares keys with this one.
+	Predecessors  string `protobuf:"bytes,21,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2129,6 +2142,13 @@ func (x *Work) GetSourceId() uint32 {
 		return x.SourceId
 	}
 	return 0
+}
+
+func (x *Work) GetPredecessors() string {
+	if x != nil {
+		return x.Predecessors
+	}
+	return ""
 }
 
 // Order tells a node to start or stop one placement. The leader retransmits it until the state changes.
@@ -3124,7 +3144,7 @@ var File_weir_v1_session_proto protoreflect.FileDescriptor
 
 const file_weir_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xc2\x04\n" +
+	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xe0\x04\n" +
 	"\x0fRegisterRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3146,7 +3166,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x06weight\x18\x0e \x01(\rR\x06weight\x12\x14\n" +
 	"\x05group\x18\x0f \x01(\tR\x05group\x12\x1c\n" +
 	"\n" +
-	"warm_up_ms\x18\x10 \x01(\rR\bwarmUpMs\x1a9\n" +
+	"warm_up_ms\x18\x10 \x01(\rR\bwarmUpMs\x12\x1c\n" +
+	"\tresizable\x18\x11 \x01(\bR\tresizable\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x01\n" +
@@ -3261,7 +3282,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
 	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\x12!\n" +
-	"\fhanding_over\x18\x05 \x01(\bR\vhandingOver\"\x80\x05\n" +
+	"\fhanding_over\x18\x05 \x01(\bR\vhandingOver\"\xa4\x05\n" +
 	"\x04Work\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +
@@ -3287,7 +3308,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05shard\x18\x12 \x01(\tR\x05shard\x12\x1f\n" +
 	"\vshard_count\x18\x13 \x01(\rR\n" +
 	"shardCount\x12\x1b\n" +
-	"\tsource_id\x18\x14 \x01(\rR\bsourceId\"\xa4\x01\n" +
+	"\tsource_id\x18\x14 \x01(\rR\bsourceId\x12\"\n" +
+	"\fpredecessors\x18\x15 \x01(\tR\fpredecessors\"\xa4\x01\n" +
 	"\x05Order\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.weir.v1.OrderKindR\x04kind\x12\x1e\n" +
 	"\n" +

@@ -29,11 +29,11 @@ func newAverages(end clock.Reading) *averages {
 	return &averages{end: end, spans: make(map[session.Pair]average), busiest: make(map[fsm.Incarnation][]scheduler.Busy)}
 }
 
-// updateAverages ends the load window if it is due. It returns nil if the policy disables splits and merges.
+// updateAverages ends the load window if it is due. It returns nil if nothing is split or merged by load.
 func (r *leaderTerm) updateAverages(view *fsm.View) *averages {
 	policy, last, now := view.Meta().Policy.Spans, r.planning.averages, r.cfg.Clock.Now()
 	switch {
-	case policy.SplitRate == 0 && policy.MergeRate == 0:
+	case !resizesSpans(view) && !resizesShards(view):
 		r.planning.averages = nil
 		return nil
 	case last == nil:
@@ -44,11 +44,41 @@ func (r *leaderTerm) updateAverages(view *fsm.View) *averages {
 	next, windowMS := newAverages(now), clock.MinElapsed(last.end, now).Milliseconds()
 	for n := range view.Nodes() {
 		if c := r.peer(n.Incarnation); c != nil && c.alive(now, leaseOf(n)) {
-			next.busiest[n.Incarnation] = next.measure(last, windowMS, c.allProgress(view, now), r.cfg.SplitKeys == nil)
+			progress := c.allProgress(view, now)
+			if n.Group != "" {
+				next.measureShards(last, windowMS, progress)
+			} else {
+				next.busiest[n.Incarnation] = next.measure(last, windowMS, progress, r.cfg.SplitKeys == nil)
+			}
 		}
 	}
 	r.planning.averages = next
 	return next
+}
+
+func resizesSpans(view *fsm.View) bool {
+	policy := view.Meta().Policy.Spans
+	return policy.SplitRate != 0 || policy.MergeRate != 0
+}
+
+func resizesShards(view *fsm.View) bool {
+	for group := range view.Groups() {
+		if group.Resizing.Auto != (fsm.AutoResize{}) {
+			return true
+		}
+	}
+	return false
+}
+
+// measureShards is measure for a worker. A stalled shard has no rate, because it is not idle.
+func (a *averages) measureShards(last *averages, windowMS int64, progress []session.Progress) {
+	for _, p := range progress {
+		pair, shard := session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, average{rows: p.Rows}
+		if before, ok := last.spans[pair]; ok && p.StallReason == "" && p.Rows >= before.rows {
+			shard.rate, shard.keptUp = (p.Rows-before.rows)*1_000/uint64(windowMS), true
+		}
+		a.spans[pair] = shard
+	}
 }
 
 // measure records one node's placements and returns the busiest candidates for a split. Only a placement that streamed

@@ -17,7 +17,7 @@ import (
 type planning struct {
 	next     scheduler.Cursor
 	rejected map[subject]rejection
-	averages *averages // nil while the policy disables splits and merges
+	averages *averages // nil while nothing is split or merged by load
 }
 
 // subject is the target of a scheduler command. Exactly one field is set.
@@ -90,14 +90,20 @@ func subjectsOf(c fsm.Command) []subject {
 		if c.Op != fsm.OpMerge {
 			return []subject{{dispatcher: c.Dispatcher}}
 		}
-		out := make([]subject, len(c.Sources))
-		for i, id := range c.Sources {
-			out[i] = subject{dispatcher: id}
-		}
-		return out
+		return dispatcherSubjects(c.Sources)
+	case *fsm.Reshard:
+		return dispatcherSubjects(c.Sources)
 	default:
 		return nil
 	}
+}
+
+func dispatcherSubjects(ids []fsm.DispatcherID) []subject {
+	out := make([]subject, len(ids))
+	for i, id := range ids {
+		out[i] = subject{dispatcher: id}
+	}
+	return out
 }
 
 func (r *leaderTerm) scheduleLoop(ctx context.Context) error {
@@ -191,7 +197,11 @@ func (r *leaderTerm) planningInput(view *fsm.View) scheduler.Input {
 	}
 	in.SplitKeys = r.cfg.SplitKeys
 	in.Averages = in.Loads
-	if a := r.updateAverages(view); a != nil {
+	a := r.updateAverages(view)
+	if a != nil {
+		in.ShardAverages = a
+	}
+	if resizesSpans(view) {
 		in.Averages = a
 		if in.SplitKeys == nil {
 			in.SplitKeys = a.splitKeys

@@ -42,6 +42,8 @@ type Input struct {
 	InLongWrite func(fsm.Dispatcher) bool
 	// Averages provides the long-term rates that decide splits and merges. Nil selects Loads.
 	Averages Rates
+	// ShardAverages provides the long-term rates by which groups are resized automatically. Nil disables that.
+	ShardAverages Rates
 	// SplitKeys returns the ascending keys at which to split a dispatcher, or false if there are none. Nil disables
 	// splitting, because the scheduler does not know a table's key distribution.
 	SplitKeys func(fsm.Dispatcher) ([]string, bool)
@@ -98,6 +100,8 @@ type Cursor struct {
 	// RestUntilMS is the state-machine time before which plans do not search for optimizations.
 	RestUntilMS uint64
 
+	// ResizeAtMS is the state-machine time before which plans do not compare a group's loads with its limits again.
+	ResizeAtMS uint64
 	// The fields above belong to the changefeeds. The cursors of the groups are behind a pointer so that Cursor stays comparable.
 	groups *groupCursors
 }

@@ -9,6 +9,7 @@ type operatorStats struct {
 	moves     int
 	splits    int
 	merges    int
+	reshards  int                     // splits and merges of shards, which the two fields above leave out
 	movesFrom map[fsm.NodeName]int    // moves by origin, including those that have already stopped there
 	leaving   map[fsm.Incarnation]int // placements that are being stopped, removed or moved away
 	// changes holds, by changefeed name, how many running placements each node will gain or lose.
@@ -16,7 +17,7 @@ type operatorStats struct {
 	// running are the oldest moves.
 	running []runningMove
 	stuck   []fsm.Operator // oldest first
-	warming []fsm.Operator // the oldest moves whose origin still works
+	warming []fsm.Operator // the oldest operators whose origins still work
 }
 
 type runningMove struct {
@@ -42,7 +43,7 @@ func (r *round) scanOperators() {
 			name, f = op.Changefeed, r.fleetOf(op.Changefeed)
 		}
 		if f.ops.count < r.in.Limits.Operators {
-			f.ops.add(&op)
+			f.ops.add(r.in.View, &op)
 			continue
 		}
 		f.ops.overflow = true
@@ -59,11 +60,21 @@ func (c *operatorStats) countMoveFrom(name fsm.NodeName) {
 	c.movesFrom[name]++
 }
 
-func (c *operatorStats) add(op *fsm.Operator) {
+func (c *operatorStats) add(view *fsm.View, op *fsm.Operator) {
 	if c.count == 0 {
 		c.leaving, c.changes = make(map[fsm.Incarnation]int), make(map[string]map[fsm.Incarnation]int)
 	}
 	c.count++
+	if op.Warming && len(c.warming) < movesPerPlan {
+		c.warming = append(c.warming, *op)
+	}
+	if op.StuckAt != 0 && len(c.stuck) < stuckPerPlan {
+		c.stuck = append(c.stuck, *op)
+	}
+	if op.IsReshard() {
+		c.addReshard(view, op)
+		return
+	}
 	switch op.Kind {
 	case fsm.OpMove:
 		c.addMove(op)
@@ -76,8 +87,18 @@ func (c *operatorStats) add(op *fsm.Operator) {
 	case fsm.OpAdd:
 		c.change(op.Changefeed, op.ToIncarnation, 1)
 	}
-	if op.StuckAt != 0 && len(c.stuck) < stuckPerPlan {
-		c.stuck = append(c.stuck, *op)
+}
+
+func (c *operatorStats) addReshard(view *fsm.View, op *fsm.Operator) {
+	c.reshards++
+	for _, id := range op.Subjects() {
+		if row, _ := view.Dispatcher(id); row.Slot == op.ID && row.Phase != fsm.Absent {
+			c.leaving[row.Incarnation]++
+			c.change(op.Changefeed, row.Incarnation, -1)
+		}
+	}
+	for to := range op.Destinations {
+		c.change(op.Changefeed, to, 1)
 	}
 }
 
@@ -88,9 +109,6 @@ func (c *operatorStats) addMove(op *fsm.Operator) {
 	if !op.Moved {
 		c.leaving[op.FromIncarnation]++
 		c.change(op.Changefeed, op.FromIncarnation, -1)
-	}
-	if op.Warming && len(c.warming) < movesPerPlan {
-		c.warming = append(c.warming, *op)
 	}
 	if len(c.running) < movesPerPlan {
 		c.running = append(c.running, runningMove{op.Dispatcher, op.FromIncarnation, op.ToIncarnation, op.Moved})

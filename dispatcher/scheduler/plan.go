@@ -38,8 +38,12 @@ func (p *planner) plan() {
 		return
 	}
 	p.evacuate()
-	p.optimize()
-	if !p.isGroup() {
+	if p.ops.reshards == 0 { // the loads are about to change
+		p.optimize()
+	}
+	if p.isGroup() {
+		p.resize()
+	} else {
 		p.split()
 		p.merge()
 	}

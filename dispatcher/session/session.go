@@ -280,8 +280,9 @@ type Registration struct {
 	Successor bool
 	// Group is the shard group to join, as in fsm.RegisterNode.
 	Group string
-	// WarmUpMS is as in fsm.RegisterNode.
-	WarmUpMS uint32
+	// WarmUpMS and Resizable are as in fsm.RegisterNode.
+	WarmUpMS  uint32
+	Resizable bool
 }
 
 // Registered is the response to a Registration, with the lease duration that the node must use.

@@ -28,3 +28,15 @@ func buildResumeGroup(a *args) fsm.Command {
 }
 
 func buildRemoveGroup(a *args) fsm.Command { return &fsm.RemoveGroup{Name: a.word("a group")} }
+
+func buildResizeGroup(a *args) fsm.Command {
+	number := func(key string) uint32 { return uint32(a.number(key, 0, 32)) }
+	return &fsm.ResizeGroup{
+		Name: a.word("a group"), Count: number("count"),
+		Auto: fsm.AutoResize{MinCount: number("min"), MaxCount: number("max"), SplitRate: number("split-rate"), MergeRate: number("merge-rate")},
+	}
+}
+
+func buildReshard(a *args) fsm.Command {
+	return &fsm.Reshard{Sources: a.dispatchers(), Count: uint32(a.number("count", 0, 32)), Targets: a.targets()}
+}

@@ -1,6 +1,11 @@
 package scenario
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
 
 // Defaults for a node's registration.
 const (
@@ -23,6 +28,7 @@ func buildRegister(a *args) fsm.Command {
 		Gone:       fsm.Exit{Incarnation: a.incarnation("gone"), WaitedMS: a.waited()},
 		Declared:   fsm.NodeSettings{Labels: a.labels("labels"), Weight: a.weight()},
 		Group:      a.text("group", ""),
+		Resizable:  a.boolean("resizable", false),
 		WarmUpMS:   uint32(a.number("warm-up", 0, 32)),
 	}
 }
@@ -97,7 +103,7 @@ func buildReport(a *args) fsm.Command {
 		}
 		r := fsm.PlacementReport{PlacementPosition: a.placement(), What: what}
 		if row, _ := a.world.state.Dispatcher(r.Dispatcher); what == fsm.ReportWarm && r.Epoch == row.Epoch {
-			r.Epoch = fsm.Epoch(row.Slot) // this report names the move
+			r.Epoch = fsm.Epoch(cmp.Or(row.Slot, creatorOf(a.world.state, r.Dispatcher))) // this report names the operator
 		}
 		if what != fsm.ReportRunning {
 			r.Reason, r.Detail, r.Fatal = reason, detail, fatal
@@ -105,4 +111,14 @@ func buildReport(a *args) fsm.Command {
 		m.Reports = append(m.Reports, r)
 	}
 	return m
+}
+
+// creatorOf returns the running operator that is going to create a shard, or 0.
+func creatorOf(s *fsm.State, id fsm.DispatcherID) fsm.OpID {
+	for op := range s.Operators() {
+		if slices.ContainsFunc(op.Children, func(c fsm.Child) bool { return c.Dispatcher == id }) {
+			return op.ID
+		}
+	}
+	return 0
 }

@@ -73,22 +73,31 @@ func buildSplit(a *args) fsm.Command {
 			m.Spans = append(m.Spans, fsm.Span{Start: start, End: end})
 		}
 	}
-	targets, _ := a.list("targets")
-	for _, w := range targets {
-		if w == "-" {
-			w = ""
-		}
-		m.Targets = append(m.Targets, fsm.NodeName(w))
-	}
+	m.Targets = a.targets()
 	return m
 }
 
-func buildMerge(a *args) fsm.Command {
-	m := &fsm.AdmitOperator{Op: fsm.OpMerge, ExpectEpoch: a.epoch()}
-	for w := range strings.SplitSeq(a.word("dispatchers, d1,d2"), ",") {
-		m.Sources = append(m.Sources, a.asDispatcher(w))
+// targets reads a list of nodes in which "-" stands for none.
+func (a *args) targets() (names []fsm.NodeName) {
+	words, _ := a.list("targets")
+	for _, w := range words {
+		if w == "-" {
+			w = ""
+		}
+		names = append(names, fsm.NodeName(w))
 	}
-	return m
+	return names
+}
+
+func (a *args) dispatchers() (ids []fsm.DispatcherID) {
+	for w := range strings.SplitSeq(a.word("dispatchers, d1,d2"), ",") {
+		ids = append(ids, a.asDispatcher(w))
+	}
+	return ids
+}
+
+func buildMerge(a *args) fsm.Command {
+	return &fsm.AdmitOperator{Op: fsm.OpMerge, ExpectEpoch: a.epoch(), Sources: a.dispatchers()}
 }
 
 // buildAdmitMany takes its items from the lines below it.

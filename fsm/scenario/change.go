@@ -180,6 +180,9 @@ func printFeedFacts(p *printer, was, is fsm.Changefeed) {
 	if was.SyncPointEvery != is.SyncPointEvery {
 		p.line("  changefeed %s: sync-points %d -> %d", name, was.SyncPointEvery, is.SyncPointEvery)
 	}
+	if was.ShardCount() != is.ShardCount() || was.Resizing.Left != is.Resizing.Left {
+		p.line("  group %s: count=%d left=%d", name, is.ShardCount(), is.Resizing.Left)
+	}
 	if was.Placement != is.Placement {
 		p.line("  %s %s: %s", is.Noun(), name, cmp.Or(rulesLine(is.Placement), "no placement rules"))
 	}

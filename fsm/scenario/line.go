@@ -61,6 +61,9 @@ func operatorLine(fm formatter, op fsm.Operator) string {
 	line.addIf(op.To != "" || op.ToIncarnation != 0, "to=%s", fm.node(op.To, op.ToIncarnation))
 	line.addIf(op.Epoch != 0, "epoch=%s", fm.epoch(op.Epoch))
 	line.addIf(len(op.Spans) > 0, "spans=%s", spanList(op.Spans))
+	for _, child := range op.Children {
+		line.add("%s=%s", formatDispatcher(child.Dispatcher), fsm.ShardKeys{Number: child.Number, Count: op.Count})
+	}
 	line.addIf(len(op.Targets) > 0, "targets=%s", targetList(fm, op.Targets))
 	line.addIf(op.Drop, "by-drop")
 	line.addIf(op.By != "", "by=%s", quote(op.By))
@@ -124,6 +127,7 @@ func orderLine(fm formatter, o fsm.Order) string {
 		w := o.Work
 		if w.Group != "" {
 			line.add("group=%s shard=%s count=%d", w.Group, quote(w.Shard), w.ShardCount)
+			line.addIf(w.Predecessors != "", "predecessors=%s", quote(string(w.Predecessors)))
 			return line.String()
 		}
 		if w.Trigger {

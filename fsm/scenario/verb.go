@@ -40,7 +40,7 @@ func commandVerbs() []verb {
 		{name: "tick", usage: "[MILLISECONDS] [NODE,...|*] [base=INCARNATION bits=01...]", build: buildTick},
 		// Nodes.
 		{name: "register", usage: "NODE [address=] [lease=] [class=] [protocol=] [boot=] [device=] [inode=] " +
-			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=] [group=] [warm-up=MILLISECONDS]", build: buildRegister},
+			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=] [group=] [warm-up=MILLISECONDS] [resizable=]", build: buildRegister},
 		{name: "configure-node", usage: "NODE [labels=KEY=VALUE,...] [remove=KEY,...] [weight=]", build: buildConfigureNode},
 		{name: "remove-node", usage: "NODE", build: buildRemoveNode},
 		{name: "goodbye", usage: "NODE [PLACEMENT...]", build: buildGoodbye},
@@ -69,6 +69,8 @@ func commandVerbs() []verb {
 		{name: "create-group", usage: "NAME [count=] [shards=NAME,...] [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=]", build: buildCreateGroup},
 		{name: "change-shards", usage: "GROUP [add=NAME,...] [remove=NAME,...]", build: buildChangeShards},
 		{name: "update-group", usage: "GROUP [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=]", build: buildUpdateGroup},
+		{name: "resize-group", usage: "GROUP [count=] [min=] [max=] [split-rate=] [merge-rate=]", build: buildResizeGroup},
+		{name: "reshard", usage: "DISPATCHER,... count= [targets=NODE,...]", build: buildReshard},
 		{name: "pause-group", usage: "GROUP", build: buildPauseGroup},
 		{name: "resume-group", usage: "GROUP [shards=NAME,...]", build: buildResumeGroup},
 		{name: "remove-group", usage: "GROUP", build: buildRemoveGroup},

@@ -52,7 +52,13 @@ var catalog = []section{
 		{"GROUP_PAUSED", "The group is paused.", "Run `weir group resume`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
 		{"SHARD_PARKED", "A worker has reported a fatal error for the shard.", "Fix the cause, then run `weir group resume`."},
-		{"SHARD_DISPATCHER", "An operator cannot split, merge or remove a shard.", "Remove a named shard with `weir group drop`."},
+		{"SHARD_DISPATCHER", "The commands for dispatchers cannot split, merge or remove a shard.", "Use `weir group split`, `merge` or `drop`."},
+		{
+			"RESIZE_UNSUPPORTED GROUP_RESIZED", "A worker or a router has not declared that it supports resizing.",
+			"Make it use each shard's own count, and set `Config.Resizable` or `weir run --resizable`.",
+		},
+		{"GROUP_RESIZING", "The group is being resized to another count.", "Wait for that, or resize it again."},
+		{"RESIZE_TOO_LARGE", "One step of the resize would involve more than 256 shards.", "Go through a nearer count, or pause the group first."},
 		{"LABELS_MISSING", "The node, or every available one, lacks a required label.", "Label a node with `weir node set`, or choose another."},
 		{
 			"RANGE_REMOVING CHANGEFEED_REMOVING CHANGEFEED_STOPPING NOT_CANCELLABLE",
@@ -405,6 +411,7 @@ var catalog = []section{
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly.", "Retry transient errors inside the handler, or fix their cause."},
 		{"SHARD_ISOLATED", "A shard kills its workers, and is retried apart from the others.", "Fix the crash, and run `weir group resume`."},
+		{"RESIZE_WAITING", "A resize has replaced no shard for a minute.", "Fix the shard or the limit that the concern names."},
 		{"SHARD_CAPACITY", "A shard has no owner, because every worker is at its limit.", "Start a worker, or raise `--max-shards-per-worker`."},
 		{"WORKERS_CRASHING", "A group's workers keep dying soon after their start.", "Read their logs, and roll back a bad release."},
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operate/membership.md#replace-a-server)."},

@@ -36,6 +36,7 @@ const (
 	ReasonShardRestarting = "SHARD_RESTARTING"
 	ReasonShardIsolated   = "SHARD_ISOLATED"
 	ReasonShardCapacity   = "SHARD_CAPACITY"
+	ReasonResizeWaiting   = "RESIZE_WAITING"
 	ReasonWorkersCrashing = "WORKERS_CRASHING"
 )
 

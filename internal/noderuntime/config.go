@@ -56,12 +56,13 @@ type Config struct {
 	Cluster string
 	// The following fields describe the node to the cluster. The runtime only passes them on, in [session.Registration] and
 	// [session.Hello].
-	Address string
-	Lock    LockIdentity
-	Labels  fsm.Labels
-	Weight  uint32
-	Schemes *session.Schemes
-	WarmUp  time.Duration
+	Address   string
+	Lock      LockIdentity
+	Labels    fsm.Labels
+	Weight    uint32
+	Schemes   *session.Schemes
+	WarmUp    time.Duration
+	Resizable bool
 
 	// Clock and Timers default to the system clock.
 	Clock  clock.Clock

@@ -4,6 +4,7 @@ package shardkey
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"iter"
 	"strconv"
 )
 
@@ -13,6 +14,57 @@ func ShardOf(key string, count uint32) string {
 	if count == 0 {
 		return key
 	}
+	return nameOf(Hash(key), count)
+}
+
+// Hash returns the number whose remainder selects a key's shard.
+func Hash(key string) uint64 {
 	sum := sha256.Sum256([]byte(key))
-	return strconv.FormatUint(binary.BigEndian.Uint64(sum[:8])%uint64(count), 10)
+	return binary.BigEndian.Uint64(sum[:8])
+}
+
+func nameOf(hash uint64, count uint32) string { return strconv.FormatUint(hash%uint64(count), 10) }
+
+// Index finds the shard of a key among shards that can have different counts. The zero value is empty.
+type Index[V any] struct {
+	byCount map[uint32]map[string]V
+}
+
+// Put adds or replaces a shard.
+func (x *Index[V]) Put(name string, count uint32, value V) {
+	if x.byCount == nil {
+		x.byCount = map[uint32]map[string]V{}
+	}
+	if x.byCount[count] == nil {
+		x.byCount[count] = map[string]V{}
+	}
+	x.byCount[count][name] = value
+}
+
+// Delete removes the shards with that name, of any count, for which remove returns true.
+func (x *Index[V]) Delete(name string, remove func(V) bool) {
+	for count, shards := range x.byCount {
+		if value, ok := shards[name]; ok && remove(value) {
+			delete(shards, name)
+		}
+		if len(shards) == 0 {
+			delete(x.byCount, count)
+		}
+	}
+}
+
+// Find yields the shards that have the key. There are several only if the caller has put overlapping ones.
+func (x *Index[V]) Find(key string) iter.Seq[V] {
+	return func(yield func(V) bool) {
+		hash := Hash(key)
+		for count, shards := range x.byCount {
+			name := key
+			if count > 0 {
+				name = nameOf(hash, count)
+			}
+			if value, ok := shards[name]; ok && !yield(value) {
+				return
+			}
+		}
+	}
 }

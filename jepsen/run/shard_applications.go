@@ -16,14 +16,14 @@ import (
 // so no election excuses a gap. Each fault outlasts the time in which Weir has to react to it.
 func (f *shardFaults) applicationKinds() []*fault.Kind {
 	killMost := leases("kill-agent", 3, 4)
-	killMost.Name, killMost.Aim = "kill-workers", f.someWorkers(len(kindOfNode)-1)
+	killMost.Name, killMost.Aim = "kill-workers", f.someWorkers(len(f.kindOf)-1)
 	return []*fault.Kind{
 		killMost,
 		{
-			Name: "random-errors", Family: fault.Work, Least: 3 * shardLease, Most: 5 * shardLease, Aim: f.someWorkers(len(kindOfNode)),
+			Name: "random-errors", Family: fault.Work, Least: 3 * shardLease, Most: 5 * shardLease, Aim: f.someWorkers(len(f.kindOf)),
 			Begin: f.failAtRandom,
 		},
-		{Name: "crash-loop", Family: fault.Processes, Aim: f.someWorkers(len(kindOfNode) / 2), Begin: crashLoop},
+		{Name: "crash-loop", Family: fault.Processes, Aim: f.someWorkers(len(f.kindOf) / 2), Begin: crashLoop},
 	}
 }
 

@@ -36,6 +36,7 @@ type interval = availability.Interval
 
 // groupRecords is what a run has recorded about its group. Times are CLOCK_BOOTTIME in nanoseconds.
 type groupRecords struct {
+	*shardSetup
 	// span is the time that is checked. Its start is the origin of all intervals.
 	span    checker.Window
 	lives   []cluster.Incarnation
@@ -65,7 +66,7 @@ func (g *groupRecords) check(s *Summary) {
 	for i := range run.Outages {
 		run.Outages[i].To += availability.Election + availability.Slack
 	}
-	checked, length := availability.Measure(run).Owed/shardCount, run.Span.Length()
+	checked, length := availability.Measure(run).Owed/time.Duration(g.keys), run.Span.Length()
 	s.note("availability was checked for %.0f s of %.0f s; times count from %d", checked.Seconds(), length.Seconds(), g.span.From)
 	minimum := minChecked * (length - g.restore().Length()).Seconds()
 	s.count("seconds in which availability was checked", checked.Seconds(), minimum)
@@ -73,7 +74,11 @@ func (g *groupRecords) check(s *Summary) {
 	for _, report := range run.Reports {
 		samples[report.Source]++
 	}
-	for _, source := range []string{fromAPI, fromMetrics} {
+	sources := []string{fromAPI, fromMetrics}
+	if g.resizes {
+		sources = []string{fromAPI}
+	}
+	for _, source := range sources {
 		s.count("samples of "+source, samples[source], minimum/reportPeriod.Seconds())
 	}
 }
@@ -85,11 +90,11 @@ func (g *groupRecords) run() availability.Run {
 		Outages: g.outages(),
 	}
 	for _, life := range g.lives {
-		if kindOfNode[life.Process] != "" {
+		if g.kindOf[life.Process] != "" {
 			run.Workers = append(run.Workers, g.worker(life))
 		}
 	}
-	run.Shards = make([]availability.Shard, shardCount)
+	run.Shards = make([]availability.Shard, g.keys)
 	placements := g.placements()
 	for i := range run.Shards {
 		shard := &run.Shards[i]
@@ -117,7 +122,7 @@ func (g *groupRecords) outages() (outages []interval) {
 			outages = append(outages, g.restore())
 		case r.Majority || r.Kind == "halves": // the record does not say which workers were with the minority
 			outages = append(outages, interval{From: begun, To: mended})
-		case kindOfNode[r.Targets[0]] == "":
+		case g.kindOf[r.Targets[0]] == "":
 			outages = append(outages, interval{From: begun, To: g.at(r.Injected)})
 		}
 	}
@@ -164,12 +169,12 @@ func (g *groupRecords) worker(life cluster.Incarnation) availability.Worker {
 func (g *groupRecords) placements() map[string][][]evidence.Call {
 	calls := slices.Clone(g.calls)
 	slices.SortFunc(calls, func(a, b evidence.Call) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Begun, b.Begun))
+		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Table, b.Table), cmp.Compare(a.Begun, b.Begun))
 	})
 	placements := map[string][][]evidence.Call{}
 	for len(calls) > 0 {
 		n := 1
-		for n < len(calls) && calls[n].Epoch == calls[0].Epoch {
+		for n < len(calls) && calls[n].Epoch == calls[0].Epoch && calls[n].Table == calls[0].Table {
 			n++
 		}
 		placements[calls[0].Table] = append(placements[calls[0].Table], calls[:n])
@@ -209,7 +214,7 @@ func (g *groupRecords) write(c *evidence.Call, w *availability.Worker) interval 
 	switch {
 	case c.Outcome != "":
 		return interval{From: g.at(c.Begun), To: g.at(c.Returned)}
-	case kindOfNode[c.Node] == wrappedWorker: // the command was killed, but its worker may live on
+	case g.kindOf[c.Node] == wrappedWorker: // the command was killed, but its worker may live on
 		return interval{From: g.at(c.Begun), To: g.at(max(c.Begun, c.Waited))}
 	default:
 		return interval{From: g.at(c.Begun), To: w.Alive.To}

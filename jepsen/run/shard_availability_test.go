@@ -20,7 +20,7 @@ func bootSecond(s int) int64 { return int64(time.Hour + time.Duration(s)*time.Se
 // interruptedGroup returns 100 s in which n1 has all shards but the first, which is on n2 until second 20 and on n1 from the given
 // second on. Weir reports that truthfully.
 func interruptedGroup(resumes int, faults ...fault.Record) *groupRecords {
-	g := &groupRecords{span: checker.Window{From: bootSecond(0), To: bootSecond(100)}, faults: faults}
+	g := &groupRecords{shardSetup: mixedWorkers, span: checker.Window{From: bootSecond(0), To: bootSecond(100)}, faults: faults}
 	for pid, name := range []string{"n1", "n2"} {
 		g.lives = append(g.lives, cluster.Incarnation{Process: name, PID: pid, Started: bootSecond(-9), Gone: bootSecond(101), Status: "exit status 0"})
 	}

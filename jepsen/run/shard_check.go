@@ -25,6 +25,7 @@ const (
 
 // shardEvidence is what the workers and the database have recorded.
 type shardEvidence struct {
+	*shardSetup
 	agents *evidence.Agents
 	writes []evidence.Entry
 	byKind map[workerKind]*workerTally
@@ -40,18 +41,25 @@ type workerTally struct {
 	successors map[workerKind]int
 }
 
-func readShardEvidence(dir string) (*shardEvidence, error) {
+func (u *shardSetup) readEvidence(dir string) (*shardEvidence, error) {
 	agents, ledgerErr := ledgersOf(dir)
 	writes, err := jsonfile.ReadLines[evidence.Entry](filepath.Join(dir, commitsFile))
 	if err := errors.Join(ledgerErr, err); err != nil {
 		return nil, err
 	}
-	return newShardEvidence(agents, writes), nil
+	return u.newEvidence(agents, writes), nil
 }
 
-func newShardEvidence(agents *evidence.Agents, writes []evidence.Entry) *shardEvidence {
-	e := &shardEvidence{agents: agents, writes: writes, byKind: map[workerKind]*workerTally{}}
-	for _, kind := range workerKinds {
+func (u *shardSetup) newEvidence(agents *evidence.Agents, writes []evidence.Entry) *shardEvidence {
+	var calls []evidence.Call
+	for _, call := range agents.Calls {
+		for _, call.Table = range keysOf(call.Table) {
+			calls = append(calls, call)
+		}
+	}
+	agents.Calls = calls
+	e := &shardEvidence{shardSetup: u, agents: agents, writes: writes, byKind: map[workerKind]*workerTally{}}
+	for _, kind := range e.kinds() {
 		e.byKind[kind] = &workerTally{successors: map[workerKind]int{}}
 	}
 	for i := range agents.Calls {
@@ -71,7 +79,7 @@ func newShardEvidence(agents *evidence.Agents, writes []evidence.Entry) *shardEv
 	return e
 }
 
-func (e *shardEvidence) tally(node string) *workerTally { return e.byKind[kindOfNode[node]] }
+func (e *shardEvidence) tally(node string) *workerTally { return e.byKind[e.kindOf[node]] }
 
 func (e *shardEvidence) tallyWrites() {
 	newest := map[string]evidence.Epoch{}
@@ -89,7 +97,7 @@ func (e *shardEvidence) tallyPlacements() {
 	for _, next := range checker.OwnershipIntervals(e.agents, nil) {
 		e.tally(next.Node).placements++
 		if before := previous[next.Table]; before != nil {
-			e.tally(before.Node).successors[kindOfNode[next.Node]]++
+			e.tally(before.Node).successors[e.kindOf[next.Node]]++
 			if before.To >= next.From {
 				e.tally(before.Node).overstayed++
 			}
@@ -101,15 +109,15 @@ func (e *shardEvidence) tallyPlacements() {
 func (e *shardEvidence) noteTable(s *Summary) {
 	const row = "%-8v %11v %9v %9v %15v %15v"
 	s.note(row, "worker", "placements", "writes", "overlaps", "stale accepted", "stale rejected")
-	for _, kind := range workerKinds {
+	for _, kind := range e.kinds() {
 		t := e.byKind[kind]
 		s.note(row, kind, t.placements, t.committed, t.overstayed, t.staleAccepted, t.staleRejected)
 	}
 }
 
-// checkShards is the checker of the run with fencing.
-func checkShards(_ context.Context, dir string, s *Summary) error {
-	e, evidenceErr := readShardEvidence(dir)
+// check is the checker of the run with fencing.
+func (u *shardSetup) check(_ context.Context, dir string, s *Summary) error {
+	e, evidenceErr := u.readEvidence(dir)
 	setting, settingErr := ReadSetting(dir)
 	records, faultsErr := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
 	reports, reportsErr := jsonfile.ReadLines[groupReport](filepath.Join(dir, reportsFile))
@@ -118,30 +126,30 @@ func checkShards(_ context.Context, dir string, s *Summary) error {
 	if err := errors.Join(evidenceErr, settingErr, faultsErr, reportsErr, windowsErr); err != nil {
 		return err
 	}
-	var names []string
-	for i := range shardCount {
-		names = append(names, strconv.Itoa(i))
-	}
 	checkSameClock(s, setting, e.agents)
 	s.add(
 		checker.Owners(e.agents, nil), checker.SinkOrder("PostgreSQL", e.writes), checker.ShardEvidence(e.agents, e.writes),
-		checker.ShardProgress(names, e.writes, windows, shardStallBound),
-		checker.FaultEffects(shardFaultEffects(records), e.agents, setting.Lives, shardLease),
+		checker.ShardProgress(u.keyNames(), e.writes, windows, shardStallBound),
+		checker.FaultEffects(u.faultEffects(records), e.agents, setting.Lives, shardLease),
 	)
 	span := checker.Window{From: windows[0].From, To: setting.Mended}
-	(&groupRecords{span: span, lives: setting.Lives, calls: e.agents.Calls, faults: records, reports: reports}).check(s)
+	(&groupRecords{shardSetup: u, span: span, lives: setting.Lives, calls: e.agents.Calls, faults: records, reports: reports}).check(s)
 	e.noteTable(s)
-	e.countCoverage(s, float64(max(1, int(setting.Seconds/slowestRound.Seconds()))))
+	rounds := float64(max(1, int(setting.Seconds/slowestRound.Seconds())))
+	e.countCoverage(s, rounds)
+	if u.resizes {
+		return checkDeliveries(dir, s, rounds)
+	}
 	return nil
 }
 
 // countCoverage sets the minimum counts for each kind of worker.
 func (e *shardEvidence) countCoverage(s *Summary, rounds float64) {
-	for _, kind := range workerKinds {
+	for _, kind := range e.kinds() {
 		t := e.byKind[kind]
 		s.count(fmt.Sprintf("%s: committed writes", kind), float64(t.committed), 300*rounds)
 		s.count(fmt.Sprintf("%s: shards failed while broken", kind), float64(t.broken), rounds)
-		for _, next := range workerKinds {
+		for _, next := range e.kinds() {
 			s.count(fmt.Sprintf("%s: handoffs to %s", kind, next), float64(t.successors[next]), rounds)
 		}
 	}
@@ -155,14 +163,14 @@ func (e *shardEvidence) countCoverage(s *Summary, rounds float64) {
 // actionOf returns the name of a fault without its target, such as "pause" for pause-python.
 func actionOf(r *fault.Record) string { return r.Kind[:max(0, strings.LastIndex(r.Kind, "-"))] }
 
-// shardFaultEffects lists the processes that had to die, and the workers that had to stop writing within a lease.
-func shardFaultEffects(records []fault.Record) (effects []checker.FaultEffect) {
+// faultEffects lists the processes that had to die, and the workers that had to stop writing within a lease.
+func (u *shardSetup) faultEffects(records []fault.Record) (effects []checker.FaultEffect) {
 	for i := range records {
 		r := &records[i]
 		action := actionOf(r)
 		for _, target := range r.Targets {
 			effect := checker.FaultEffect{N: r.N, Kind: r.Kind, Target: target, Begun: r.Begun, Mended: r.Mended, Kills: action == "kill"}
-			if kindOfNode[target] != "" && slices.Contains([]string{"pause", "isolate", "one-way"}, action) {
+			if u.kindOf[target] != "" && slices.Contains([]string{"pause", "isolate", "one-way"}, action) {
 				effect.Silences = true
 				effect.Begun = r.Injected
 			}
@@ -172,10 +180,10 @@ func shardFaultEffects(records []fault.Record) (effects []checker.FaultEffect) {
 	return effects
 }
 
-// checkShardControl is the checker of the control run. The checkers' findings are minimum counts there, except on the shards that
+// checkControl is the checker of the control run. The checkers' findings are minimum counts there, except on the shards that
 // still check tokens.
-func checkShardControl(_ context.Context, dir string, s *Summary) error {
-	e, err := readShardEvidence(dir)
+func (u *shardSetup) checkControl(_ context.Context, dir string, s *Summary) error {
+	e, err := u.readEvidence(dir)
 	if err != nil {
 		return err
 	}
@@ -193,10 +201,10 @@ func checkShardControl(_ context.Context, dir string, s *Summary) error {
 func (e *shardEvidence) countAnomalies(s *Summary) {
 	s.count("overlaps that the ownership checker found", float64(checker.Owners(e.agents, nil).Figures[checker.Overlaps]), 1)
 	s.count("stale writes that the token checker found", float64(checker.SinkOrder("PostgreSQL", e.writes).Count), 1)
-	for _, kind := range workerKinds {
+	for _, kind := range e.kinds() {
 		t := e.byKind[kind]
 		s.count(fmt.Sprintf("%s: overlaps", kind), float64(t.overstayed), 1)
-		s.count(fmt.Sprintf("%s: stale writes accepted without a token check", kind), float64(t.staleAccepted), 1)
+		s.count(fmt.Sprintf("%s: stale writes accepted without a full token check", kind), float64(t.staleAccepted), 1)
 		s.count(fmt.Sprintf("%s: stale writes rejected by the token check", kind), float64(t.staleRejected), 1)
 	}
 }

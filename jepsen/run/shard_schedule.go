@@ -60,7 +60,7 @@ func (s *shardSchedule) rounds(ctx context.Context, until time.Time) bool {
 	defer func() { s.windows = append(s.windows, checker.Window{From: from, To: history.Now()}) }()
 	for s.once(ctx, s.overlapping, 3) && s.converged(ctx) && s.once(ctx, s.alone, 1) && s.converged(ctx) {
 		s.completed++
-		s.options.printf("round %d: all %d shards are written by their owners; %d moves so far", s.completed, shardCount, s.moves.Load())
+		s.options.printf("round %d: all shards are written by their owners; %d moves so far", s.completed, s.moves.Load())
 		if time.Now().After(until) {
 			return true
 		}
@@ -110,11 +110,11 @@ func (f *shardFaults) injectControl(ctx context.Context, faults *fault.Scheduler
 		writes, err := f.commits(ctx, 0)
 		trial := &Summary{}
 		if ledgerErr == nil && err == nil { // the final check reports the errors
-			newShardEvidence(agents, writes).countAnomalies(trial)
+			f.newEvidence(agents, writes).countAnomalies(trial)
 		}
-		return len(trial.MissedMinimums()) > 0
+		return len(trial.MissedMinimums()) > 0 || (f.resizes && !f.hasRepeatedEvent(ctx))
 	}}
-	for _, kind := range workerKinds {
+	for _, kind := range f.kinds() {
 		q.Goals = append(q.Goals, fault.Goal{Kind: f.against(kind, "one-way", leases("one-way-agent", 2.5, 3)), Count: 1})
 	}
 	f.fill(ctx, faults, q, 4*time.Minute)
@@ -131,9 +131,12 @@ func (f *shardFaults) overlappingKinds() []*fault.Kind {
 	kinds := []*fault.Kind{
 		fault.Named("kill-leader"), fault.Named("kill-follower"), fault.Named("kill-servers"),
 		fault.Named("pause-leader"), fault.Named("isolate-leader"), fault.Named("halves"),
-		f.against(wrappedWorker, "kill-watchdog", &fault.Kind{Family: fault.Processes, Least: time.Second, Most: time.Second, Begin: killChild}),
 	}
-	for _, kind := range workerKinds {
+	if slices.Contains(f.kinds(), wrappedWorker) {
+		kinds = append(kinds,
+			f.against(wrappedWorker, "kill-watchdog", &fault.Kind{Family: fault.Processes, Least: time.Second, Most: time.Second, Begin: killChild}))
+	}
+	for _, kind := range f.kinds() {
 		kinds = append(kinds,
 			f.against(kind, "kill", leases("kill-agent", 0.01, 2)),
 			f.against(kind, "pause", leases("pause-agent", 1.5, 3)),
@@ -154,7 +157,7 @@ func (f *shardFaults) loneKinds() []*fault.Kind {
 		},
 	}}
 	kinds = append(kinds, f.applicationKinds()...)
-	for _, kind := range workerKinds {
+	for _, kind := range f.kinds() {
 		kinds = append(kinds, f.against(kind, "broken", &fault.Kind{Family: fault.Work, Least: time.Second, Most: shardLease, Begin: f.breakWorker}))
 	}
 	return kinds
@@ -165,7 +168,7 @@ func (f *shardFaults) against(kind workerKind, name string, k *fault.Kind) *faul
 	k.Name = name + "-" + string(kind)
 	k.Aim = func(_ context.Context, _ *fault.Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 		for _, i := range r.Perm(len(free)) {
-			if kindOfNode[free[i].Name] == kind && f.isWriting(free[i]) {
+			if f.kindOf[free[i].Name] == kind && f.isWriting(free[i]) {
 				return []*cluster.Process{free[i]}
 			}
 		}

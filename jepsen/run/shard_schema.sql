@@ -1,4 +1,4 @@
--- The database of the workload shard-faults.
+-- The database of the workloads shard-faults and shard-resize.
 
 CREATE TABLE writes (shard text, token bigint, worker text);
 
@@ -42,3 +42,21 @@ BEGIN
 	INSERT INTO writes VALUES (shard, token, worker);
 	RETURN true;
 END $$;
+
+-- The outbox of the workload shard-resize. One producer adds the events, so their ids commit in order.
+CREATE TABLE produced (id bigserial PRIMARY KEY, key int);
+CREATE TABLE outbox (id bigint PRIMARY KEY, key int);
+CREATE TABLE delivered (n bigserial PRIMARY KEY, id bigint, key int);
+
+CREATE FUNCTION produce(keys int) RETURNS void LANGUAGE sql AS $$
+	WITH events AS (INSERT INTO produced (key) SELECT generate_series(0, keys - 1) RETURNING id, key)
+	INSERT INTO outbox SELECT id, key FROM events
+$$;
+
+-- relay delivers the batch that the owner's previous transaction has read, and returns the next. It does not look whether the events
+-- are still due, so only the fence keeps a stale owner from repeating them.
+CREATE FUNCTION relay(batch jsonb, shard_number int, shard_count int) RETURNS jsonb LANGUAGE sql AS $$
+	INSERT INTO delivered (id, key) SELECT id, key FROM jsonb_to_recordset(batch) AS e(id bigint, key int) ORDER BY id;
+	DELETE FROM outbox WHERE id IN (SELECT id FROM jsonb_to_recordset(batch) AS e(id bigint));
+	SELECT coalesce(jsonb_agg(next), '[]') FROM (SELECT id, key FROM outbox WHERE key % shard_count = shard_number ORDER BY id LIMIT 200) next;
+$$;

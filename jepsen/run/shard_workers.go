@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,17 +30,48 @@ const (
 	wrappedWorker workerKind = "run"
 )
 
+// shardSetup is what the two workloads for shards differ in.
+type shardSetup struct {
+	name, does string
+	kindOf     map[string]workerKind // by node
+	// keys is the number of units by which the evidence is checked. Unless the group resizes, those are its shards.
+	keys    int
+	resizes bool
+}
+
 var (
-	workerKinds = []workerKind{goWorker, pythonWorker, wrappedWorker}
-	kindOfNode  = map[string]workerKind{
-		"n1": goWorker, "n2": goWorker, "n3": pythonWorker, "n4": pythonWorker, "n5": wrappedWorker, "n6": wrappedWorker,
+	mixedWorkers = &shardSetup{
+		name: "shard-faults", keys: shardCount,
+		does: "Go workers, Python workers and weir run share a shard group and write to PostgreSQL, through faults and a restore",
+		kindOf: map[string]workerKind{
+			"n1": goWorker, "n2": goWorker, "n3": pythonWorker, "n4": pythonWorker, "n5": wrappedWorker, "n6": wrappedWorker,
+		},
+	}
+	resizedOutbox = &shardSetup{
+		name: "shard-resize", keys: outboxKeys, resizes: true,
+		does:   "Go workers relay an outbox in PostgreSQL while their group is resized, through faults and a restore",
+		kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": goWorker, "n5": goWorker, "n6": goWorker},
 	}
 )
 
+func (u *shardSetup) kinds() []workerKind {
+	return slices.Compact(slices.Sorted(maps.Values(u.kindOf)))
+}
+
+func (u *shardSetup) keyNames() (names []string) {
+	for i := range u.keys {
+		names = append(names, strconv.Itoa(i))
+	}
+	return names
+}
+
 // installWorkers builds the programs in jepsen/internal/shardworker, and makes them the cluster's agents.
-func installWorkers(ctx context.Context, o *Options, cfg *cluster.Config, control bool) error {
+func (u *shardSetup) installWorkers(ctx context.Context, o *Options, cfg *cluster.Config, control bool) (err error) {
 	const source = "jepsen/internal/shardworker"
-	script, err := python.Command(ctx, cfg.Dir, source+"/worker.py", "psycopg2")
+	var script []string
+	if slices.Contains(u.kinds(), pythonWorker) {
+		script, err = python.Command(ctx, cfg.Dir, source+"/worker.py", "psycopg2")
+	}
 	if err != nil {
 		return err
 	}
@@ -49,6 +81,8 @@ func installWorkers(ctx context.Context, o *Options, cfg *cluster.Config, contro
 		tags = "weirfault"
 		flags = append(flags, "--control")
 		cfg.Env = []string{"WEIR_ACCEPT_PLANTED_FAULT=yes"}
+	}
+	if control && slices.Contains(u.kinds(), wrappedWorker) {
 		wrapper, err = brokenBuild(ctx, o)
 		if err != nil {
 			return err
@@ -64,22 +98,29 @@ func installWorkers(ctx context.Context, o *Options, cfg *cluster.Config, contro
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the worker: %w\n%s", err, out)
 	}
-	cfg.Group, cfg.Agents = shardGroup, len(kindOfNode)
+	cfg.Group, cfg.Agents = shardGroup, len(u.kindOf)
 	cfg.Worker = func(name string) []string {
-		namespace := "always"
-		if name == "n6" { // as for a user without privileges
-			namespace = "never"
-		}
-		commands := map[workerKind][]string{
-			goWorker:     {program},
-			pythonWorker: script,
-			// The writer is the command's child, in a session of its own, so killing the command or its process group misses it.
-			wrappedWorker: {
-				wrapper, "run", shardGroup, "--shards", strconv.Itoa(shardCount), "--name", name, "--lease", shardLease.String(),
-				"--stop-grace", "1s", "--pid-namespace", namespace, "--", "sh", "-c", `setsid "$@" & wait $!`, "sh", program,
-			},
-		}
-		return slices.Concat(commands[kindOfNode[name]], flags, []string{"--name", name})
+		return slices.Concat(u.command(name, program, wrapper, script), flags, []string{"--name", name})
 	}
 	return nil
+}
+
+func (u *shardSetup) command(name, program, wrapper string, script []string) []string {
+	namespace := "always"
+	if name == "n6" { // as for a user without privileges
+		namespace = "never"
+	}
+	switch kind := u.kindOf[name]; {
+	case u.resizes: // operators then have destinations of both kinds
+		return []string{program, "--outbox", strconv.Itoa(shardCount), "--warm-up=" + strconv.FormatBool(name <= "n4")}
+	case kind == goWorker:
+		return []string{program}
+	case kind == pythonWorker:
+		return script
+	default: // the writer is the command's child, in a session of its own, so killing the command or its process group misses it
+		return []string{
+			wrapper, "run", shardGroup, "--shards", strconv.Itoa(shardCount), "--name", name, "--lease", shardLease.String(),
+			"--stop-grace", "1s", "--pid-namespace", namespace, "--", "sh", "-c", `setsid "$@" & wait $!`, "sh", program,
+		}
+	}
 }

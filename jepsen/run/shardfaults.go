@@ -22,8 +22,6 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
-const shardFaultsName = "shard-faults"
-
 //go:embed shard_schema.sql
 var shardSchema string
 
@@ -32,13 +30,15 @@ var shardSchema string
 //
 // A short control run comes first. Its workers ignore the end of their leases, and half of its shards check no tokens. The same
 // checkers must find overlaps and stale writes there.
-func ShardFaults(ctx context.Context, o *Options) error {
+func ShardFaults(ctx context.Context, o *Options) error { return mixedWorkers.run(ctx, o) }
+
+func (u *shardSetup) run(ctx context.Context, o *Options) error {
 	if !hosts.Isolated() {
-		return errors.New(shardFaultsName + " needs network namespaces; run it as root, with iproute2 and /dev/net/tun")
+		return errors.New(u.name + " needs network namespaces; run it as root, with iproute2 and /dev/net/tun")
 	}
 	control := *o
-	control.rerun = o.Rerun(shardFaultsName)
-	err := compose(ctx, &control, shardWorkload(true))
+	control.rerun = o.Rerun(u.name)
+	err := compose(ctx, &control, u.workload(true))
 	if err != nil && !errors.Is(err, ErrFailed) {
 		return err
 	}
@@ -46,25 +46,28 @@ func ShardFaults(ctx context.Context, o *Options) error {
 	if err != nil {
 		defer o.printf("the control run has failed; see its summary above")
 	}
-	return errors.Join(err, compose(ctx, o, shardWorkload(false)))
+	return errors.Join(err, compose(ctx, o, u.workload(false)))
 }
 
-func shardWorkload(control bool) *Workload {
-	name, check := shardFaultsName, checkShards
+func (u *shardSetup) workload(control bool) *Workload {
+	name, check := u.name, u.check
 	if control {
-		name, check = shardFaultsName+"-open", checkShardControl
+		name, check = u.name+"-open", u.checkControl
+	}
+	if control && u.resizes {
+		check = u.checkResizeControl
 	}
 	return &Workload{
-		Name: name, Does: "Go workers, Python workers and weir run share a shard group and write to PostgreSQL, through faults and a restore",
+		Name: name, Does: u.does,
 		Tune: func(c *cluster.Config) {
 			c.Profile, c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = "fast", 1000, time.Second, 256
 			c.Metrics = true
 		},
 		New: func(env *Environment) (Execution, error) {
-			return &shardFaults{Environment: env, control: control, sampler: groupSampler{env: env}}, nil
+			return &shardFaults{Environment: env, shardSetup: u, control: control, sampler: groupSampler{env: env}}, nil
 		},
 		install: func(ctx context.Context, o *Options, c *cluster.Config) error {
-			return installWorkers(ctx, o, c, control)
+			return u.installWorkers(ctx, o, c, control)
 		},
 		Checks: []Check{check, checkHashes, checkAvailability}, scripted: true, failStop: true, isolated: true,
 	}
@@ -72,6 +75,7 @@ func shardWorkload(control bool) *Workload {
 
 type shardFaults struct {
 	*Environment
+	*shardSetup
 	control bool
 	store   testDatabase
 	sampler groupSampler
@@ -82,7 +86,7 @@ type shardFaults struct {
 	holdMoves atomic.Bool
 }
 
-// Prepare starts the database, for which the workers are waiting. `weir run` has created the group.
+// Prepare starts the database, for which the workers are waiting. One of them has created the group.
 func (f *shardFaults) Prepare(ctx context.Context) (err error) {
 	// Shards move every few seconds here. By default they would never run long enough for their failures to be forgotten, and
 	// would spend most of the run in the longest backoff.
@@ -104,14 +108,18 @@ func (f *shardFaults) Prepare(ctx context.Context) (err error) {
 	if err := errors.Join(os.WriteFile(file+".new", []byte(url), 0o600), os.Rename(file+".new", file)); err != nil {
 		return err
 	}
-	f.options.printf("n1 and n2 are Go workers, n3 and n4 Python workers, and n5 and n6 are weir run")
+	f.options.printf("the workers are of these kinds: %v", f.kindOf)
 	return f.converge(ctx, "")
 }
 
 // Load moves shards, and samples what Weir says about them. The workers generate the writes.
 func (f *shardFaults) Load(ctx context.Context) error {
 	r := rand.New(rand.NewPCG(f.Seed, 0x54a2d))
-	return concurrently(ctx, f.sampler.run, every(700*time.Millisecond, func(ctx context.Context) { f.move(ctx, r) }))
+	moves := every(700*time.Millisecond, func(ctx context.Context) { f.move(ctx, r) })
+	if f.resizes { // the metrics count shards, and do not say how many keys those have
+		return concurrently(ctx, append(f.resizeTasks(), moves, f.sampler.repeat(f.sampleByKey))...)
+	}
+	return concurrently(ctx, f.sampler.run, moves)
 }
 
 func (f *shardFaults) shards(ctx context.Context) ([]*weirv1.Shard, error) {
@@ -156,7 +164,7 @@ func (f *shardFaults) converge(ctx context.Context, avoid string) error {
 		}
 		shards, listErr := f.shards(ctx)
 		writes, err := f.commits(ctx, before)
-		if err != nil || len(shards) != shardCount {
+		if err != nil || len(shards) == 0 || (len(shards) != f.keys && !f.resizes) {
 			return errors.Join(fmt.Errorf("%d shards are listed", len(shards)), listErr, err)
 		}
 		latest := map[string]evidence.Entry{}
@@ -183,14 +191,16 @@ func (f *shardFaults) commits(ctx context.Context, after int64) (list []evidence
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	boot, previous := time.Now().UnixNano()-history.Now(), int64(0)
 	for rows.Next() {
-		e := evidence.Entry{Op: "write"}
+		e, shard := evidence.Entry{Op: "write"}, ""
 		var at time.Time
-		if err := rows.Scan(&e.ID, &e.Table, &e.Epoch, &e.Session, &at); err != nil {
+		if err := rows.Scan(&e.ID, &shard, &e.Epoch, &e.Session, &at); err != nil {
 			return nil, err
 		}
 		e.At = max(at.UnixNano()-boot, previous+1) // the database has only a wall clock, which can step back
 		previous = e.At
-		list = append(list, e)
+		for _, e.Table = range keysOf(shard) {
+			list = append(list, e)
+		}
 	}
 	return list, rows.Err()
 }
@@ -199,6 +209,9 @@ func (f *shardFaults) commits(ctx context.Context, after int64) (list []evidence
 func (f *shardFaults) Settle(ctx context.Context) error {
 	if err := f.converge(ctx, ""); err != nil {
 		f.summary.violate("the shards did not converge after the faults: %v", err)
+	}
+	if err := f.awaitEmptyOutbox(ctx); err != nil {
+		f.summary.violate("the outbox was not relayed after the faults: %v", err)
 	}
 	return ctx.Err()
 }
@@ -214,6 +227,6 @@ func (f *shardFaults) verify(ctx context.Context, _ *evidence.Agents) error {
 	}
 	return errors.Join(
 		jsonfile.WriteLines(f.path(commitsFile), writes), jsonfile.Write(f.path(windowsFile), f.windows),
-		jsonfile.WriteLines(f.path(reportsFile), f.sampler.reports),
+		jsonfile.WriteLines(f.path(reportsFile), f.sampler.reports), f.saveDeliveries(ctx),
 	)
 }

@@ -71,7 +71,8 @@ func Workloads() []*Workload {
 // scriptedWorkloads returns the workloads that have their own fault schedule.
 func scriptedWorkloads() []*Workload {
 	return []*Workload{
-		killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload(), shardWorkload(false),
+		killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload(), mixedWorkers.workload(false),
+		resizedOutbox.workload(false),
 		badWorkerWorkload(),
 	}
 }
@@ -83,7 +84,7 @@ func Scripted(name string) bool {
 
 // workloadNamed finds a workload.
 func workloadNamed(name string) (*Workload, error) {
-	all := append(slices.Concat(Workloads(), scriptedWorkloads()), fenceWorkload(true), shardWorkload(true))
+	all := append(slices.Concat(Workloads(), scriptedWorkloads()), fenceWorkload(true), mixedWorkers.workload(true), resizedOutbox.workload(true))
 	at := slices.IndexFunc(all, func(w *Workload) bool { return w.Name == name })
 	if at < 0 {
 		return nil, fmt.Errorf("unknown workload %q; see `jepsen list`", name)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/weir-project/weir/internal/shardkey"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
@@ -29,9 +30,8 @@ type Service[T any] struct {
 	config  Config[T]
 	courier *courier
 
-	mu     sync.RWMutex
-	owned  map[string]*Owned[T] // the shards that accept requests
-	shards int                  // the group's count
+	mu    sync.RWMutex
+	owned shardkey.Index[*Owned[T]] // the shards that accept requests
 }
 
 // Owned is a shard that this worker serves.
@@ -68,7 +68,7 @@ func New[T any](config Config[T]) (*Service[T], error) {
 		return nil, err
 	}
 	c.self = config.Worker.Address
-	return &Service[T]{config: config, courier: c, owned: map[string]*Owned[T]{}}, nil
+	return &Service[T]{config: config, courier: c}, nil
 }
 
 // Run is [shards.Run] for the service. Keep the middleware's listener open until it has returned, because the shards work until their
@@ -107,15 +107,14 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	}
 	owned := &Owned[T]{Shard: shard, State: *state, fail: fail}
 	s.mu.Lock()
-	s.owned[shard.Name()], s.shards = owned, shard.Count()
+	s.owned.Put(shard.Name(), uint32(shard.Count()), owned)
 	s.mu.Unlock()
 	shard.Ready() // only now, so that a router never names a worker that has yet to accept requests
 
 	owned.watch(ctx, s.config.Worker.ProgressDeadline)
 	s.mu.Lock()
-	if s.owned[shard.Name()] == owned { // after a lost lease, a later handler of the shard can overlap with this one's end
-		delete(s.owned, shard.Name())
-	}
+	// After a lost lease, a later handler of the shard can overlap with this one's end.
+	s.owned.Delete(shard.Name(), func(o *Owned[T]) bool { return o == owned })
 	s.mu.Unlock()
 	owned.requests.wait()
 	return context.Cause(ctx)
@@ -144,10 +143,11 @@ func (s *Service[T]) serve(ctx context.Context, key string, execute func(context
 func (s *Service[T]) admit(key string) *Owned[T] {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	owned := s.owned[shards.ShardOf(key, s.shards)]
-	if owned == nil || owned.failed.Load() || owned.Check() != nil {
-		return nil
+	for owned := range s.owned.Find(key) {
+		if !owned.failed.Load() && owned.Check() == nil {
+			owned.requests.begin()
+			return owned
+		}
 	}
-	owned.requests.begin()
-	return owned
+	return nil
 }

@@ -16,6 +16,8 @@ import (
 // Such a row has no count. It may belong to a live peer during a deploy, which must keep working, or to an owner of other keys from
 // before the group was created again, which must not. The floor, the lowest token that the cluster still has in use for the group, tells
 // them apart. A process sweeps once for each group and pool, and asks the cluster only if it finds such rows.
+//
+// No worker of 0.3.0 can be in a resized group. A shard that a split or a merge has created therefore sweeps again, below its own token.
 type sweep struct {
 	fetching semaphore
 	floor    atomic.Uint64
@@ -27,6 +29,7 @@ type groupID struct {
 	cluster    string
 	generation uint64
 	id         fsm.ChangefeedID
+	resized    bool
 }
 
 // errNeedFloor tells a claim to release its connection and call fetchFloor, which may have to wait for an election.
@@ -34,7 +37,14 @@ var errNeedFloor = errors.New("the group's lowest token is not known")
 
 func (d *database) sweepOf(shard *worker.Shard) *sweep {
 	key := groupID{cluster: shard.Incarnation().Cluster, generation: uint64(shard.Epoch().Generation()), id: shard.Work().ChangefeedID}
-	s, _ := loadOrCreate(&d.sweeps, key, func() *sweep { return &sweep{fetching: make(semaphore, 1)} })
+	key.resized = shard.Work().Predecessors != ""
+	s, _ := loadOrCreate(&d.sweeps, key, func() *sweep {
+		s := &sweep{fetching: make(semaphore, 1)}
+		if key.resized {
+			s.floor.Store(uint64(shard.Epoch()))
+		}
+		return s
+	})
 	return s
 }
 

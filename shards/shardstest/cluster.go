@@ -127,6 +127,48 @@ func (c *Cluster) beginMove(id fsm.DispatcherID, from fsm.NodeName, to *Worker) 
 	return c.apply(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: id, From: from, To: to.node}).Facts.Operator
 }
 
+// Resize changes a group's count, and waits until all its new shards run. Its workers need Config.Resizable.
+func (c *Cluster) Resize(group string, count int) {
+	c.t.Helper()
+	c.BeginResize(group, count)
+	c.awaitShards(group)
+}
+
+// BeginResize begins a resize without waiting for it, so that the test can act while the new shards warm up.
+func (c *Cluster) BeginResize(group string, count int) {
+	c.t.Helper()
+	c.apply(&fsm.ResizeGroup{Name: group, Count: uint32(count)})
+}
+
+// Reshard replaces some running shards by those of another count that have the same keys, and waits until all shards run. In a group of
+// 4, Reshard(group, 8, "1") splits shard 1 into 1 and 5, and Reshard(group, 2, "1", "3") merges those two into 1.
+func (c *Cluster) Reshard(group string, count int, names ...string) {
+	c.t.Helper()
+	command := &fsm.Reshard{Count: uint32(count)}
+	for _, name := range names {
+		id, _ := c.awaitRunning(group, name)
+		command.Sources = append(command.Sources, id)
+	}
+	id := c.apply(command).Facts.Operator
+	c.awaitShards(group)
+	if op, _ := c.log.View().Operator(id); op.Result != fsm.OpDone {
+		c.t.Fatalf("shardstest: the %s has ended as %s: %s", op.Kind, op.Result, op.Reason)
+	}
+}
+
+func (c *Cluster) awaitShards(group string) {
+	c.t.Helper()
+	c.await("the shards of group "+group+" to be replaced and run", func(view *fsm.View) bool {
+		g, _ := view.Group(group)
+		for _, row := range view.Shards(g.ID) {
+			if row.Phase != fsm.Running || row.Slot != 0 {
+				return false
+			}
+		}
+		return g.Resizing.Left == 0
+	})
+}
+
 func (c *Cluster) awaitRunning(group, shard string) (id fsm.DispatcherID, node fsm.NodeName) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("shard %q of group %s to run", shard, group), func(view *fsm.View) bool {

@@ -60,6 +60,7 @@ func limits() map[string]Limit {
 	set(Limit{Bytes: 64, Count: 64}, `Hello.source_schemes Hello.sink_schemes .capabilities`)
 	set(Limit{Bytes: nameBytes, Count: shortList}, `.update_fields .kinds ListSeriesRequest.names ConfigureNodeRequest.remove_labels
 		ConfigureNodeRequest.set_labels RegisterRequest.labels PlacementRules.require OperatorSpec.targets OperatorSpec.sources
+		ReshardRequest.dispatchers
 		OperatorSpec.spans OperatorSpec.split_at`)
 	set(Limit{Bytes: keyBytes, Count: shortList}, `Key.values OperatorSpec.split_keys`)
 	set(Limit{Bytes: keyBytes, Count: tableList}, `TableSpec.split_keys TableSpec.split_at`)

@@ -21,6 +21,17 @@ func groupCommandOf(view *fsm.View, req Request) (command fsm.Command, err error
 		command, err = updateGroup(view, r)
 	case *weirv1.ChangeShardsRequest:
 		command = &fsm.ChangeShards{Group: r.GetGroup(), Add: r.GetAdd(), Remove: r.GetRemove()}
+	case *weirv1.ResizeGroupRequest:
+		auto := r.GetAutoResize()
+		command, err = &fsm.ResizeGroup{Name: r.GetName(), Count: r.GetCount(), Auto: fsm.AutoResize{
+			MinCount: auto.GetMinCount(), MaxCount: auto.GetMaxCount(), SplitRate: auto.GetSplitLoad(), MergeRate: auto.GetMergeLoad(),
+		}}, requireLevel(view, fsm.Level5)
+	case *weirv1.ReshardRequest:
+		reshard := &fsm.Reshard{Count: r.GetCount()}
+		for _, id := range r.GetDispatchers() {
+			reshard.Sources = append(reshard.Sources, fsm.DispatcherID(id))
+		}
+		command, err = reshard, requireLevel(view, fsm.Level5)
 	case *weirv1.PauseGroupRequest:
 		command = &fsm.PauseGroup{Name: r.GetName()}
 	case *weirv1.ResumeGroupRequest:

@@ -74,7 +74,7 @@ func registerNode(view *fsm.View, req *weirv1.RegisterRequest) (fsm.Command, err
 	}
 	command.Declared = fsm.NodeSettings{Labels: declared, Weight: req.GetWeight()}
 	if view.Meta().Level < fsm.Level5 { // the worker then warms up after each start, as it does after a failover
-		command.WarmUpMS = 0
+		command.WarmUpMS, command.Resizable = 0, false
 	}
 	if command.Declared == (fsm.NodeSettings{}) && command.Group == "" {
 		return command, nil

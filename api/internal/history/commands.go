@@ -22,7 +22,7 @@ const (
 // No event quotes the URI of a source or sink.
 func describeCommand(p *fsm.Proposal, f *fsm.Facts, previousMS int64) routedEvent {
 	switch c := p.Command.(type) {
-	case *fsm.AdmitOperator, *fsm.AdmitMany, *fsm.ReportPlacements, *fsm.ReportBarrier:
+	case *fsm.AdmitOperator, *fsm.AdmitMany, *fsm.Reshard, *fsm.ReportPlacements, *fsm.ReportBarrier:
 		return routedEvent{} // see outcomes.go
 	case *fsm.Tick, *fsm.AdvanceCheckpoint, *fsm.AnnounceServer, *fsm.ReserveChangefeed, *fsm.AdvanceCleanup, *fsm.RecordVerdict,
 		*fsm.RecordComparison, *fsm.RecordStamps:
@@ -155,6 +155,11 @@ func describeGroupOrNodeRequest(command fsm.Command) *event {
 		return aboutGroup(c.Group, "changed its shards"+settings(c, "group"))
 	case *fsm.UpdateGroup:
 		return aboutGroup(c.Name, "got new placement rules"+settings(c, "name"))
+	case *fsm.ResizeGroup:
+		if c.Count == 0 {
+			return aboutGroup(c.Name, "got new settings for automatic resizing"+settings(c, "name"))
+		}
+		return aboutGroup(c.Name, "began a resize to "+plural(int(c.Count), "shard"))
 	case *fsm.PauseGroup:
 		return aboutGroup(c.Name, "was paused")
 	case *fsm.ResumeGroup:

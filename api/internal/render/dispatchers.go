@@ -72,7 +72,7 @@ func Operator(view *fsm.View, o fsm.Operator) *weirv1.Operator {
 		Since: o.Since, SinceMs: o.SinceMS, Result: weirv1.OperatorResult(o.Result), Reason: o.Reason,
 		Detail: ValidText(fsm.DisplayText(o.Detail)),
 		Ended:  o.Ended, EndedMs: o.EndedMS, ReplacedBy: uint64(o.ReplacedBy), WaitsFor: OperatorWaitsFor(view, o), Moved: o.Moved,
-		Warming:    o.Warming,
+		Warming: o.Warming, ShardCount: o.Count,
 		DeadlineMs: o.DeadlineMS, StuckAt: o.StuckAt, IdText: tokenText(o.ID), EpochText: tokenText(o.Epoch), Shard: IsShardOperator(view, &o),
 	}
 	for _, span := range o.Spans {
@@ -83,6 +83,9 @@ func Operator(view *fsm.View, o fsm.Operator) *weirv1.Operator {
 	}
 	for _, id := range o.Sources {
 		row.Sources = append(row.Sources, uint64(id))
+	}
+	for _, child := range o.Children {
+		row.NewShards = append(row.NewShards, fsm.ShardKeys{Number: child.Number}.Name())
 	}
 	for _, id := range o.Made {
 		row.Made = append(row.Made, uint64(id))

@@ -18,10 +18,19 @@ func Group(g fsm.Changefeed) *weirv1.Group {
 	case fsm.ChangefeedIsRemoving:
 		status = weirv1.GroupStatus_GROUP_STATUS_REMOVING
 	}
-	return &weirv1.Group{
-		Id: uint64(g.ID), Name: g.Name, Status: status, Count: g.Group.Count, Placement: placementRules(g.Placement), CreatedAt: g.CreatedAt,
-		MaxShardsPerWorker: g.MaxPerWorker,
+	out := &weirv1.Group{
+		Id: uint64(g.ID), Name: g.Name, Status: status, Count: g.ShardCount(), Placement: placementRules(g.Placement), CreatedAt: g.CreatedAt,
+		MaxShardsPerWorker: g.MaxPerWorker, Resized: g.IsResized(), ResizeLeft: g.Resizing.Left,
 	}
+	if a := g.Resizing.Auto; a != (fsm.AutoResize{}) {
+		out.AutoResize = &weirv1.AutoResize{MinCount: a.MinCount, MaxCount: a.MaxCount, SplitLoad: a.SplitRate, MergeLoad: a.MergeRate}
+	}
+	return out
+}
+
+func countOf(view *fsm.View, shard *fsm.Table) uint32 {
+	group, _ := view.ChangefeedByID(shard.Changefeed)
+	return group.KeysOf(shard).Count
 }
 
 // Shard renders a shard without its load.
@@ -31,7 +40,8 @@ func Shard(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Shard {
 	pinned, _ := view.Pin(d.ID)
 	shard := &weirv1.Shard{
 		Name: t.Name, Dispatcher: uint64(d.ID), Phase: weirv1.Phase(d.Phase), Node: string(node.Name), Token: uint64(d.Epoch),
-		Failures: d.Failures, Parked: t.IsParked(), PinnedNode: string(pinned),
+		Failures: d.Failures, Parked: t.IsParked(), PinnedNode: string(pinned), Count: countOf(view, &t),
+		Predecessors: string(t.Descent.Predecessors),
 	}
 	SetProblem(shard, reason, detail)
 	return shard
@@ -45,7 +55,7 @@ func SetProblem(shard *weirv1.Shard, reason, detail string) {
 
 // Owner renders the route to a shard. A worker that is starting or stopping the shard would reject a request, so it is not named.
 func Owner(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Owner {
-	out := &weirv1.Owner{Shard: t.Name, Dispatcher: uint64(d.ID)}
+	out := &weirv1.Owner{Shard: t.Name, Dispatcher: uint64(d.ID), Count: countOf(view, &t)}
 	if d.Phase == fsm.Running {
 		node, _ := view.NodeOf(d.Incarnation)
 		out.Node, out.Address, out.Token = string(node.Name), node.Address, uint64(d.Epoch)
@@ -56,6 +66,9 @@ func Owner(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Owner {
 // IsShardOperator reports whether an operator acts on a shard. The record of a finished operator can outlive its group, whose name
 // may even have been reused. It is then recognized by its node, because a worker's name begins with that of its group.
 func IsShardOperator(view *fsm.View, op *fsm.Operator) bool {
+	if op.IsReshard() {
+		return true
+	}
 	if feed, ok := view.ChangefeedOrGroup(op.Changefeed); ok && feed.CreatedAt <= op.Since {
 		return feed.IsGroup()
 	}

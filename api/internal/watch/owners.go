@@ -25,7 +25,10 @@ const ownersPerResponse = 16 << 10
 type Turn func(context.Context) (done func(), err error)
 
 // ServeOwners sends the owners of a group's shards and then their changes. It always returns an error.
-func (e *Engine) ServeOwners(ctx context.Context, name string, turn Turn, send func(*weirv1.WatchOwnersResponse) error) error {
+func (e *Engine) ServeOwners(
+	ctx context.Context, req *weirv1.WatchOwnersRequest, turn Turn, send func(*weirv1.WatchOwnersResponse) error,
+) error {
+	name := req.GetGroup()
 	view, err := e.viewInContact()
 	if err != nil {
 		return err
@@ -42,7 +45,10 @@ func (e *Engine) ServeOwners(ctx context.Context, name string, turn Turn, send f
 		}
 	}
 	defer e.routers.remove(name)
-	w := &ownerWatcher{engine: e, group: group, send: send, view: view}
+	w := &ownerWatcher{engine: e, group: group, send: send, view: view, resizable: req.GetResizable()}
+	if err := w.follow(view); err != nil {
+		return err
+	}
 	w.turn = func() (func(), error) { return turn(ctx) }
 	if err := w.inTurn(w.sendSnapshot); err != nil {
 		return err
@@ -60,10 +66,11 @@ func (e *Engine) viewInContact() (*fsm.View, error) {
 
 // ownerWatcher sends one client the updates of one group.
 type ownerWatcher struct {
-	engine *Engine
-	group  fsm.Changefeed
-	send   func(*weirv1.WatchOwnersResponse) error
-	turn   func() (done func(), err error)
+	engine    *Engine
+	group     fsm.Changefeed
+	resizable bool
+	send      func(*weirv1.WatchOwnersResponse) error
+	turn      func() (done func(), err error)
 	// endTurn is nil while the watcher does not have its turn.
 	endTurn func()
 
@@ -131,8 +138,8 @@ func (w *ownerWatcher) sendChanges(progressDue bool) error {
 	if err != nil {
 		return err
 	}
-	if group, _ := now.Group(w.group.Name); group.ID != w.group.ID {
-		return apierror.UnknownGroup(now, w.group.Name)
+	if err := w.follow(now); err != nil {
+		return err
 	}
 	diff := fsm.Diff{Before: w.view, After: now}
 	w.view = now
@@ -156,6 +163,20 @@ func (w *ownerWatcher) sendChanges(progressDue bool) error {
 		return nil
 	}
 	return w.flush(false)
+}
+
+// follow reads the group again. A client that routes by one count would send keys to the wrong shards after a resize.
+func (w *ownerWatcher) follow(view *fsm.View) error {
+	group, _ := view.Group(w.group.Name)
+	switch {
+	case group.ID != w.group.ID:
+		return apierror.UnknownGroup(view, w.group.Name)
+	case group.IsResized() && !w.resizable:
+		return apierror.RejectedAt(fsm.GroupResized, fsm.Facts{Changefeed: group.Name}, view.Meta().Index)
+	default:
+		w.group = group
+		return nil
+	}
 }
 
 // ownerIn returns nil if the view has no such shard.
@@ -185,7 +206,7 @@ func (w *ownerWatcher) add(shard string, owner *weirv1.Owner) error {
 // flush ends the watcher's turn, because a send can block. It waits for the next turn if more fragments follow.
 func (w *ownerWatcher) flush(fragment bool) (err error) {
 	resp, m := w.pending, w.view.Meta()
-	resp.Generation, resp.Index, resp.Count, resp.Fragment = uint64(m.Generation), m.Index, w.group.Group.Count, fragment
+	resp.Generation, resp.Index, resp.Count, resp.Fragment = uint64(m.Generation), m.Index, w.group.ShardCount(), fragment
 	w.pending, w.pendingSize = &weirv1.WatchOwnersResponse{Snapshot: fragment && resp.GetSnapshot()}, 0
 	w.yield()
 	if err := w.send(resp); err != nil || !fragment {

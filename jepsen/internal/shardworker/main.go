@@ -1,5 +1,5 @@
-// Shardworker is the application of the workload shard-faults. It is a worker that uses package shards or, under `weir run`, the
-// command for one shard. It writes to PostgreSQL without a break, and records each write in a ledger like that of an agent.
+// Shardworker is the application of the workloads shard-faults and shard-resize. It is a worker that uses package shards or, under
+// `weir run`, the command for one shard. It writes to PostgreSQL without a break, and records each write in a ledger like that of an agent.
 //
 // It runs in the directory of the run. The harness provides the file database.url there, NAME.broken while the worker is to
 // fail all its shards, and the file flaky while all workers are to fail some writes at random.
@@ -43,6 +43,8 @@ var (
 	name    = flag.String("name", "", "the worker's name")
 	leaseMS = flag.Int("lease-ms", 0, "the lease")
 	control = flag.Bool("control", false, "write the shards with even numbers without checking tokens")
+	outbox  = flag.Int("outbox", 0, "relay the outbox in a resizable group, and create that with this count")
+	warms   = flag.Bool("warm-up", false, "warm up before owning a shard")
 
 	errBroken = errors.New("this worker is broken")
 	errFlaky  = errors.New("this write fails at random")
@@ -65,8 +67,16 @@ func run(ctx context.Context) error {
 	}
 	if os.Getenv("WEIR_SHARD") == "" {
 		config := shards.Config{Group: *group, Name: *name, Lease: time.Duration(*leaseMS) * time.Millisecond, StopGrace: stopGrace}
+		config.Count, config.Resizable = *outbox, *outbox > 0
+		if *warms {
+			config.WarmUp, config.WarmUpTimeout = warmUp, 2*time.Second
+		}
 		return shards.Run(ctx, config, func(ctx context.Context, s *shards.Shard) error {
-			return (&owner{ledger: ledger, shard: s.Name(), token: s.Token(), handle: s}).work(ctx)
+			o := &owner{ledger: ledger, shard: s.Name(), token: s.Token(), handle: s}
+			if config.Resizable {
+				o.shard, o.batch = s.Keys().String(), "[]"
+			}
+			return o.work(ctx)
 		})
 	}
 	token, err := strconv.ParseUint(os.Getenv("WEIR_TOKEN"), 10, 64)
@@ -79,6 +89,11 @@ func run(ctx context.Context) error {
 	return (&owner{ledger: ledger, shard: os.Getenv("WEIR_SHARD"), token: token}).work(ctx)
 }
 
+func warmUp(ctx context.Context, _ shards.Assignment) (any, error) {
+	time.Sleep(2 * workTime)
+	return struct{}{}, ctx.Err()
+}
+
 // owner is one placement.
 type owner struct {
 	ledger *os.File
@@ -87,6 +102,8 @@ type owner struct {
 	token  uint64
 	// handle is nil under `weir run`. A command has no lease check, so it counts as an owner for as long as it runs.
 	handle *shards.Shard
+	// batch holds the events that the next write delivers, in JSON. It is empty unless the worker relays the outbox.
+	batch string
 }
 
 func (o *owner) work(ctx context.Context) error {
@@ -187,11 +204,8 @@ func (o *owner) write(ctx context.Context) error {
 	if _, err := os.Stat("flaky"); err == nil && rand.Float64() < flakyShare {
 		return errFlaky
 	}
-	number, err := strconv.Atoi(o.shard)
-	if err != nil {
-		return err
-	}
-	fenced := !*control || number%2 == 1
+	number, _ := strconv.Atoi(o.shard)
+	fenced := !*control || number%2 == 1 || o.batch != ""
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 8*time.Second)
 	defer cancel()
 	if o.handle != nil && fenced {
@@ -200,12 +214,15 @@ func (o *owner) write(ctx context.Context) error {
 			time.Sleep(workTime / 2) // so that faults also hit open transactions
 			o.handle.AddLoad(1)
 			_, err := tx.ExecContext(ctx, query, *group, o.shard, o.token, *name, false)
+			if keys := o.handle.Keys(); err == nil && o.batch != "" { // any error ends the ownership, so the batch is never stale
+				err = tx.QueryRowContext(ctx, "SELECT relay($1, $2, $3)", o.batch, keys.Number, keys.Count).Scan(&o.batch)
+			}
 			return err
 		})
 	}
 	time.Sleep(workTime)
 	var accepted bool
-	err = o.db.QueryRowContext(ctx, query, *group, o.shard, o.token, *name, fenced).Scan(&accepted)
+	err := o.db.QueryRowContext(ctx, query, *group, o.shard, o.token, *name, fenced).Scan(&accepted)
 	if err == nil && !accepted {
 		return errFenced
 	}

@@ -110,7 +110,7 @@ func (s store) overlapsOf(ctx context.Context, modulus uint64) (found []overlap,
 		if err != nil {
 			return nil, err
 		}
-		if s.overlaps(keys) {
+		if s.overlaps(keys) && fencesOtherCounts {
 			found = append(found, overlap{Row: r, Keys: keys})
 		}
 	}

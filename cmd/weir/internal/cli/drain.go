@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -65,41 +66,27 @@ const drainPoll = 500 * time.Millisecond
 
 // waitDrained waits until the node confirms that it has no dispatchers. It prints progress on standard error.
 func waitDrained(x *call, name string, limit time.Duration) error {
-	api, err := x.connect()
-	if err != nil {
+	node, last := fsm.NodeName(name), ""
+	var row *show.Node
+	err := x.poll(limit, func(ctx context.Context, api *client.Client) (_ string, err error) {
+		row, err = drainOnce(ctx, api, name)
+		if err != nil || row.Drain == nil || row.Drain.Complete() {
+			return "", err
+		}
+		last = row.Drain.Summary()
+		return node.Describe() + ": " + last, nil
+	})
+	switch {
+	case errors.Is(err, errPollTimeout):
+		return failed("%s is not drained after %s", node.Describe(), limit).
+			Because("%s", show.Dash(last)).
+			Next("wait longer with --for, or cancel with: %s", node.EndDrainCommand())
+	case err != nil:
 		return err
-	}
-	ctx, cancel := context.WithTimeout(x.Context, limit)
-	defer cancel()
-	ticker := time.NewTicker(drainPoll)
-	defer ticker.Stop()
-	printed, last, node := "", "", fsm.NodeName(name)
-	for {
-		row, err := drainOnce(ctx, api, name)
-		switch {
-		case err == nil && row.Drain == nil:
-			return failed("the drain of %s was cleared", node.Describe()).Next("to restart it, repeat this command")
-		case err == nil && row.Drain.Complete():
-			return x.printDrained(row)
-		case err == nil:
-			last = row.Drain.Summary()
-			x.progress(&printed, node.Describe()+": "+last)
-		case ctx.Err() != nil:
-		case classify(err).Class == client.NotProposed:
-			x.progress(&printed, "cluster unavailable: "+classify(err).Error())
-		default:
-			return err
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			if x.Err() != nil {
-				return x.Err()
-			}
-			return failed("%s is not drained after %s", node.Describe(), limit).
-				Because("%s", show.Dash(last)).
-				Next("wait longer with --for, or cancel with: %s", node.EndDrainCommand())
-		}
+	case row.Drain == nil:
+		return failed("the drain of %s was cleared", node.Describe()).Next("to restart it, repeat this command")
+	default:
+		return x.printDrained(row)
 	}
 }
 

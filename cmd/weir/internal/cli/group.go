@@ -13,7 +13,7 @@ import (
 type groupCommands struct {
 	Connection
 
-	Create  groupCreate  `cmd:"" help:"Create a group with a fixed number of shards, or with named shards."`
+	Create  groupCreate  `cmd:"" help:"Create a group with a number of shards, or with named shards."`
 	List    groupList    `cmd:"" help:"List the groups."`
 	Get     groupGet     `cmd:"" help:"Show a group's health and workers."`
 	Shards  groupShards  `cmd:"" help:"List a group's shards with their owners and fencing tokens."`
@@ -24,6 +24,9 @@ type groupCommands struct {
 	Drain   groupDrain   `cmd:"" help:"Move all shards off a worker, and give it no new ones."`
 	Pin     groupPin     `cmd:"" help:"Run a shard only on the given worker."`
 	Unpin   groupUnpin   `cmd:"" help:"Let the scheduler choose a shard's worker again."`
+	Resize  groupResize  `cmd:"" help:"Change a running group's number of shards, or let that follow its load."`
+	Split   groupSplit   `cmd:"" help:"Replace a shard by its two halves."`
+	Merge   groupMerge   `cmd:"" help:"Merge a shard with its other half."`
 	Add     groupAdd     `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
 	Drop    groupDrop    `cmd:"" help:"Stop and remove named shards."`
 	Update  groupUpdate  `cmd:"" help:"Change a group's placement rules, or its limit of shards per worker."`
@@ -49,7 +52,7 @@ type groupCreate struct {
 	Mutation
 
 	Name   string `arg:"" help:"Name of the new group: lowercase letters, digits, hyphens and underscores."`
-	Shards uint32 `xor:"kind" placeholder:"N" help:"Create the shards 0 to N-1, at most 10000. The number cannot be changed."`
+	Shards uint32 `xor:"kind" placeholder:"N" help:"Create the shards 0 to N-1, at most 10000."`
 	Named  bool   `xor:"kind" help:"Create a group whose shards you add and drop by name."`
 
 	PlacementFlags

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -74,6 +75,7 @@ func (x *call) printGroup(row *show.Group) error {
 		{"status", row.Status},
 		{"health", row.Health},
 		{"shards", fmt.Sprintf("%d %s: %d running, %d parked", row.Shards, row.Kind(), row.Running, row.Parked)},
+		{"resize", row.Resize()},
 		{"workers", number(uint64(row.Workers))},
 		{"requires", show.Labels(row.Require)},
 		{"spread by", row.SpreadBy},
@@ -129,6 +131,9 @@ func (c *groupShards) Run(x *call) error {
 		}
 		if x.asJSON() {
 			return x.json(map[string]any{"shards": rows, "more": more})
+		}
+		if slices.ContainsFunc(rows, func(row show.Shard) bool { return row.Predecessors != "" }) {
+			g.AddColumnIfUsed("COUNT", func(i int) string { return unlessZero(uint64(rows[i].Count)) })
 		}
 		g.AddColumnIfUsed("LOAD", func(i int) string { return unlessZero(rows[i].Load) })
 		g.AddColumnIfUsed("PROBLEM", func(i int) string { return rows[i].Problem() })

@@ -22,11 +22,12 @@ type runCmd struct {
 	Group   string   `arg:"" help:"Name of the shard group."`
 	Command []string `arg:"" help:"The program and its arguments, after --."`
 
-	Shards  int      `placeholder:"N" help:"Number of shards. A missing group is created with it, and an existing one must have it. Default: any, and 1 for a new group."`
-	Name    string   `placeholder:"NAME" help:"Name of this worker within the group. Default: the host name with a random suffix, and the label host."`
-	Address string   `placeholder:"HOST:PORT" help:"Address that weir group owner and routers return for this worker."`
-	Label   []string `placeholder:"KEY=VALUE" help:"Label of this worker; repeat it, or separate with commas."`
-	Weight  *uint32  `placeholder:"N" help:"Capacity relative to the other workers, 1 to 10000. Default: 100."`
+	Shards    int      `placeholder:"N" help:"Number of shards. A missing group is created with it, and an existing one must have it. Default: any, and 1 for a new group."`
+	Resizable bool     `help:"The command uses each shard's own WEIR_SHARD_COUNT, so the group may be resized. --shards then only creates it."`
+	Name      string   `placeholder:"NAME" help:"Name of this worker within the group. Default: the host name with a random suffix, and the label host."`
+	Address   string   `placeholder:"HOST:PORT" help:"Address that weir group owner and routers return for this worker."`
+	Label     []string `placeholder:"KEY=VALUE" help:"Label of this worker; repeat it, or separate with commas."`
+	Weight    *uint32  `placeholder:"N" help:"Capacity relative to the other workers, 1 to 10000. Default: 100."`
 
 	Lease        time.Duration `default:"10s" help:"How long commands may run without contact to the cluster, 1s to 30s. A failover takes as long."`
 	StopGrace    time.Duration `default:"10s" help:"Time from SIGTERM to SIGKILL in a planned stop."`
@@ -121,7 +122,7 @@ func (c *runCmd) config() (config shards.Config, err error) {
 	}
 	config = shards.Config{
 		Group: c.Group, Count: cmp.Or(c.Shards, 1), Name: c.Name, Address: c.Address, TLS: shards.TLSFiles(c.files()),
-		Lease: c.Lease, StopGrace: c.StopGrace + killAllowance, MaxWrite: c.MaxWrite,
+		Lease: c.Lease, StopGrace: c.StopGrace + killAllowance, MaxWrite: c.MaxWrite, Resizable: c.Resizable,
 	}
 	if c.MaxWrite > c.Lease/2 {
 		return config, usage("--max-write %v is invalid", c.MaxWrite).Next("use at most half of --lease, which is %v", c.Lease)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -67,10 +68,14 @@ func (c *Command) Handle(ctx context.Context, s *shards.Shard) error {
 func (c *Command) killMargin() time.Duration { return min(c.Lease/5, time.Second) }
 
 func (c *Command) process(s *shards.Shard, args []string) proctree.Command {
+	var predecessors []string
+	for _, keys := range s.Predecessors() {
+		predecessors = append(predecessors, keys.String())
+	}
 	return proctree.Command{
 		Args: args,
 		Env: append(os.Environ(), "WEIR_GROUP="+s.Group(), "WEIR_SHARD="+s.Name(), "WEIR_SHARD_COUNT="+strconv.Itoa(s.Count()),
-			"WEIR_TOKEN="+strconv.FormatUint(s.Token(), 10)),
+			"WEIR_TOKEN="+strconv.FormatUint(s.Token(), 10), "WEIR_PREDECESSORS="+strings.Join(predecessors, " ")),
 		Remaining: func() time.Duration { return s.Remaining() - c.killMargin() },
 		Poll:      c.killMargin() / 4,
 	}

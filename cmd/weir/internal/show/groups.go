@@ -2,6 +2,7 @@ package show
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -24,8 +25,31 @@ type Group struct {
 	Workers            uint32            `json:"workers"`
 	Health             string            `json:"health"`
 	Concerns           []Concern         `json:"concerns"`
+	Resized            bool              `json:"resized,omitempty"`
+	ResizeLeft         uint32            `json:"resize_left,omitempty"`
+	AutoResize         *AutoResize       `json:"auto_resize,omitempty"`
 	// Nodes are the workers that have not ended. They are omitted in lists.
 	Nodes []Node `json:"nodes,omitempty"`
+}
+
+// AutoResize holds the limits within which a group follows its load.
+type AutoResize struct {
+	Min       uint32 `json:"min"`
+	Max       uint32 `json:"max"`
+	SplitLoad uint32 `json:"split_load"`
+	MergeLoad uint32 `json:"merge_load"`
+}
+
+// Resize describes a resize that is under way, or else resizing by load.
+func (g *Group) Resize() string {
+	switch a := g.AutoResize; {
+	case g.ResizeLeft > 0:
+		return fmt.Sprintf("to %d shards; %d left to replace", g.Count, g.ResizeLeft)
+	case a != nil:
+		return fmt.Sprintf("from %d to %d shards; splits at a load of %d per second, merges at %d", a.Min, a.Max, a.SplitLoad, a.MergeLoad)
+	default:
+		return ""
+	}
 }
 
 // GroupRow converts an API group.
@@ -34,7 +58,10 @@ func GroupRow(g *weirv1.Group) Group {
 		ID: g.GetId(), Name: g.GetName(), Status: Word(g.GetStatus().String(), "GROUP_STATUS_"), Count: g.GetCount(),
 		Require: g.GetPlacement().GetRequire(), SpreadBy: g.GetPlacement().GetSpreadBy(), CreatedAt: g.GetCreatedAt(),
 		Shards: g.GetShards(), Running: g.GetRunning(), Parked: g.GetParked(), Workers: g.GetWorkers(), Health: g.GetHealth(),
-		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Concerns: []Concern{},
+		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Concerns: []Concern{}, Resized: g.GetResized(), ResizeLeft: g.GetResizeLeft(),
+	}
+	if a := g.GetAutoResize(); a != nil {
+		row.AutoResize = &AutoResize{Min: a.GetMinCount(), Max: a.GetMaxCount(), SplitLoad: a.GetSplitLoad(), MergeLoad: a.GetMergeLoad()}
 	}
 	for _, c := range g.GetConcerns() {
 		row.Concerns = append(row.Concerns, ConcernRow(c))
@@ -64,11 +91,13 @@ type Shard struct {
 	Reason     string `json:"reason"`
 	Detail     string `json:"detail"`
 	// Error and Output are the parts of Detail. Since and NextAttempt are in RFC 3339 format.
-	Error       string `json:"error,omitempty"`
-	Output      string `json:"output,omitempty"`
-	Since       string `json:"since,omitempty"`
-	NextAttempt string `json:"next_attempt,omitempty"`
-	PinnedNode  string `json:"pinned_node,omitempty"`
+	Error        string `json:"error,omitempty"`
+	Output       string `json:"output,omitempty"`
+	Since        string `json:"since,omitempty"`
+	NextAttempt  string `json:"next_attempt,omitempty"`
+	PinnedNode   string `json:"pinned_node,omitempty"`
+	Count        uint32 `json:"count,omitempty"`
+	Predecessors string `json:"predecessors,omitempty"`
 }
 
 // ShardRow converts an API shard.
@@ -77,7 +106,8 @@ func ShardRow(s *weirv1.Shard) Shard {
 		Name: s.GetName(), Dispatcher: s.GetDispatcher(), Phase: Phase(s.GetPhase()), Node: s.GetNode(), Token: FencingToken(s.GetToken()),
 		Load: s.GetLoad(), Failures: s.GetFailures(), Parked: s.GetParked(), Reason: s.GetReason(), Detail: s.GetDetail(),
 		Working: s.GetWorking(), Error: s.GetError(), Output: s.GetOutput(), PinnedNode: s.GetPinnedNode(),
-		Since: EventTime(s.GetSinceUnixMs()), NextAttempt: EventTime(s.GetNextAttemptUnixMs()),
+		Since: EventTime(s.GetSinceUnixMs()), NextAttempt: EventTime(s.GetNextAttemptUnixMs()), Count: s.GetCount(),
+		Predecessors: s.GetPredecessors(),
 	}
 }
 

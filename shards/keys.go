@@ -1,0 +1,47 @@
+package shards
+
+import (
+	"strconv"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/shardkey"
+)
+
+// Keys is the set of keys whose hash, modulo Count, is Number. It is zero for a named shard, whose keys only the application knows.
+//
+// Routers use the hash of [ShardOf]. An application that needs no routing can use any other, or an integer id, as in the SQL condition
+// "id % $Count = $Number": shards with different keys never select the same number.
+type Keys struct{ Number, Count int }
+
+// Contains reports whether the key is in the set, by the hash of [ShardOf].
+func (k Keys) Contains(key string) bool {
+	return k.Count > 0 && Hash(key)%uint64(k.Count) == uint64(k.Number)
+}
+
+// Overlaps reports whether a key can be in both sets.
+func (k Keys) Overlaps(other Keys) bool { return k.internal().Overlaps(other.internal()) }
+
+// String returns NUMBER/COUNT.
+func (k Keys) String() string { return k.internal().String() }
+
+// Hash returns the hash of [ShardOf]. Store it with a row, instead of a shard's name, to select rows under any count.
+func Hash(key string) uint64 { return shardkey.Hash(key) }
+
+func (k Keys) internal() fsm.ShardKeys {
+	return fsm.ShardKeys{Number: uint32(k.Number), Count: uint32(k.Count)}
+}
+
+func keysOf(name string, count int) Keys {
+	if count == 0 {
+		return Keys{}
+	}
+	number, _ := strconv.Atoi(name) // the cluster names such shards by their numbers
+	return Keys{Number: number, Count: count}
+}
+
+func predecessorsOf(heir Keys, listed fsm.Predecessors) (all []Keys) {
+	for _, k := range listed.Of(heir.internal()) {
+		all = append(all, Keys{Number: int(k.Number), Count: int(k.Count)})
+	}
+	return all
+}
