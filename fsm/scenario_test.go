@@ -74,11 +74,9 @@ func TestEveryReasonIsReached(t *testing.T) {
 func requireAllCellsVisited(t *testing.T, visited map[fsm.Cell]int) {
 	t.Helper()
 	// A dispatcher is held only from its creation, and admits no operator until the hold ends, so there is none to cancel.
-	// Only shards warm up, and a request to split, merge or remove one is rejected before the table is consulted.
+	// Only shards warm up, and a request to remove one is rejected before the table is consulted.
 	unreachable := []fsm.Cell{
 		{Slot: fsm.SlotHeld, Ask: fsm.RequestCancel},
-		{Slot: fsm.SlotMoveWarming, Ask: fsm.RequestSplit},
-		{Slot: fsm.SlotMoveWarming, Ask: fsm.RequestMerge},
 		{Slot: fsm.SlotMoveWarming, Ask: fsm.RequestRemove},
 	}
 	require.Subset(t, fsm.AdmissionCells(), unreachable)

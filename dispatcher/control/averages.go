@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"iter"
 
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/dispatcher/session"
@@ -46,7 +47,7 @@ func (r *leaderTerm) updateAverages(view *fsm.View) *averages {
 		if c := r.peer(n.Incarnation); c != nil && c.alive(now, leaseOf(n)) {
 			progress := c.allProgress(view, now)
 			if n.Group != "" {
-				next.measureShards(last, windowMS, progress)
+				next.measureShards(last, windowMS, view.DispatchersOn(n.Incarnation), progress)
 			} else {
 				next.busiest[n.Incarnation] = next.measure(last, windowMS, progress, r.cfg.SplitKeys == nil)
 			}
@@ -70,11 +71,17 @@ func resizesShards(view *fsm.View) bool {
 	return false
 }
 
-// measureShards is measure for a worker. A stalled shard has no rate, because it is not idle.
-func (a *averages) measureShards(last *averages, windowMS int64, progress []session.Progress) {
+// measureShards is measure for a worker. A stalled shard has no rate, because it is not idle. A shard without any load reports nothing.
+// Neither may a busy one have reported to a new leader, so the window in which a first report arrives gives no rate.
+func (a *averages) measureShards(last *averages, windowMS int64, rows iter.Seq[fsm.Dispatcher], progress []session.Progress) {
+	reported := make(map[fsm.DispatcherID]session.Progress, len(progress))
 	for _, p := range progress {
-		pair, shard := session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, average{rows: p.Rows}
-		if before, ok := last.spans[pair]; ok && p.StallReason == "" && p.Rows >= before.rows {
+		reported[p.Dispatcher] = p
+	}
+	for row := range rows {
+		p, pair := reported[row.ID], session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}
+		shard := average{rows: p.Rows}
+		if before, ok := last.spans[pair]; ok && p.StallReason == "" && p.Rows >= before.rows && (before.rows > 0 || p.Rows == 0) {
 			shard.rate, shard.keptUp = (p.Rows-before.rows)*1_000/uint64(windowMS), true
 		}
 		a.spans[pair] = shard

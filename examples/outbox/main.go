@@ -16,10 +16,10 @@ import (
 func main() {
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	db := openDatabase(ctx)
-	err := shards.Run(ctx, shards.Config{Group: "outbox", Count: shardCount}, func(ctx context.Context, s *shards.Shard) error {
+	err := shards.Run(ctx, shards.Config{Group: "outbox", Count: 16, Resizable: true}, func(ctx context.Context, s *shards.Shard) error {
 		// An error that Poll cannot retry fails only this shard, which starts again after a backoff.
 		return shardsql.Poll(ctx, db, s, func(ctx context.Context, tx *sql.Tx) (int, error) {
-			return relay(ctx, tx, s.Name(), s.Check)
+			return relay(ctx, tx, s.Keys().Number, s.Keys().Count, s.Check)
 		}, shardsql.PollInterval(pollEvery))
 	})
 	if err != nil {

@@ -97,7 +97,7 @@ func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.busy()
 }
 
-func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
+func TestRelaysDeliverEachEventInOrderAcrossAHandoffAndResizes(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "relay")
 	runGo(t, ".", "build", "-o", program)
 	at := database.New(t, database.PostgreSQL)
@@ -107,7 +107,8 @@ func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
 	_, err = db.Exec(read(t, "schema.sql") + "INSERT INTO outbox (key, payload) SELECT i % 100, '{}' FROM generate_series(1, 5000) i")
 	require.NoError(t, err)
 
-	servers := expose(t, shardstest.New(t))
+	cluster := shardstest.New(t)
+	servers := expose(t, cluster)
 	firstRelay := make(chan *process.Process, 1)
 	hook := &webhook{busy: sync.OnceFunc(func() {
 		assert.NoError(t, (<-firstRelay).Signal(syscall.SIGTERM)) //nolint:testifylint // not the test's goroutine
@@ -129,6 +130,11 @@ func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
 	first.RequireExit(t, 0)
 	require.False(t, drained())
 	second := start()
+	for _, count := range []int{24, 3} {
+		_, err = db.Exec("INSERT INTO outbox (key, payload) SELECT i % 100, '{}' FROM generate_series(1, 5000) i")
+		require.NoError(t, err)
+		cluster.Resize("outbox", count)
+	}
 	require.Eventually(t, drained, time.Minute, 20*time.Millisecond)
 	require.NoError(t, second.Signal(syscall.SIGTERM))
 	second.RequireExit(t, 0)
@@ -137,7 +143,7 @@ func TestRelaysDeliverEachEventInOrderAcrossAHandoff(t *testing.T) {
 	defer hook.mu.Unlock()
 	require.Len(t, hook.ids, 100)
 	for _, ids := range hook.ids {
-		require.Len(t, ids, 50)
+		require.Len(t, ids, 150)
 		require.IsIncreasing(t, ids)
 	}
 }

@@ -14,16 +14,15 @@ import (
 )
 
 const (
-	shardCount = 16 // as in schema.sql
-	batchSize  = 100
-	pollEvery  = 200 * time.Millisecond
+	batchSize = 100
+	pollEvery = 200 * time.Millisecond
 	// publishTimeout is below half of the stop grace, so that a batch that is under way during a move can still commit.
 	publishTimeout = 4 * time.Second
 )
 
 // takeBatch deletes events instead of remembering the last id, because a transaction with a lower id can commit later.
 const takeBatch = `WITH batch AS (
-	DELETE FROM outbox WHERE id IN (SELECT id FROM outbox WHERE shard = $1 ORDER BY id LIMIT $2) RETURNING id, key, payload
+	DELETE FROM outbox WHERE id IN (SELECT id FROM outbox WHERE hash % $2 = $1 ORDER BY id LIMIT $3) RETURNING id, key, payload
 ) SELECT count(*), jsonb_agg(batch ORDER BY id) FROM batch`
 
 // openDatabase exits the process if the outbox cannot be read.
@@ -45,9 +44,9 @@ func openDatabase(ctx context.Context) *sql.DB {
 }
 
 // relay publishes the oldest events of a shard, if allow succeeds. They leave the outbox only when tx commits.
-func relay(ctx context.Context, tx *sql.Tx, shard string, allow func() error) (sent int, err error) {
+func relay(ctx context.Context, tx *sql.Tx, shard, count int, allow func() error) (sent int, err error) {
 	var events []byte
-	if err := tx.QueryRowContext(ctx, takeBatch, shard, batchSize).Scan(&sent, &events); err != nil || sent == 0 {
+	if err := tx.QueryRowContext(ctx, takeBatch, shard, count, batchSize).Scan(&sent, &events); err != nil || sent == 0 {
 		return 0, err
 	}
 	if err := allow(); err != nil {

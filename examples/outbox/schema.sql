@@ -1,8 +1,7 @@
--- All events of a key have the same shard. The modulus must equal shardCount in relay.go.
+-- A shard relays the events whose hash, modulo its count, is its number. All events of a key thus have one shard, whatever the counts.
 CREATE TABLE outbox (
     id      bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
     key     text NOT NULL,
     payload jsonb NOT NULL,
-    shard   int GENERATED ALWAYS AS (get_byte(decode(md5(key), 'hex'), 0) % 16) STORED
+    hash    int GENERATED ALWAYS AS (('x' || left(md5(key), 7))::bit(28)::int) STORED
 );
-CREATE INDEX ON outbox (shard, id);

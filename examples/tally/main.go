@@ -1,20 +1,15 @@
-// Command tally is a stateful HTTP service that counts votes; see docs/shards/services.md. This file has all the code that uses Weir's
-// routing, and tally.go the business logic.
+// Command tally is a stateful HTTP service that counts votes; see docs/shards/services.md. tally.go has its business logic.
 package main
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"log"
-	"net"
 	"net/http"
 	"os"
 	"os/signal"
 	"syscall"
 	"time"
-
-	_ "github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
@@ -22,32 +17,21 @@ import (
 
 func main() {
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	if err := run(ctx, os.Getenv("ADDRESS"), os.Getenv("DATABASE_URL")); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func run(ctx context.Context, address, databaseURL string) error {
-	db, err := sql.Open("pgx", databaseURL)
-	if err != nil {
-		return err
-	}
-	db.SetMaxOpenConns(8)
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
-	if err != nil {
-		return err
-	}
+	db, address := openStore(), os.Getenv("ADDRESS")
 	svc, err := service.New(service.Config[*tally]{
-		Worker:  shards.Config{Group: "tally", Count: 32, Address: listener.Addr().String()},
-		Load:    func(ctx context.Context, a shards.Assignment) (*tally, error) { return load(ctx, db, a.Name) },
-		CatchUp: func(ctx context.Context, s *shards.Shard, t *tally) error { return t.catchUp(ctx, db, s) },
+		Worker: shards.Config{Group: "tally", Count: 32, Resizable: true, Address: address}, Load: db.load, CatchUp: db.catchUp,
 	})
 	if err != nil {
-		return err
+		log.Fatal(err)
 	}
-	defer svc.Close()
-	votes := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serve(w, r, db, svc.Owned(r.Context())) })
-	server := &http.Server{Handler: svc.HTTP(candidate, votes), ReadHeaderTimeout: 5 * time.Second}
-	go func() { log.Print(server.Serve(listener)) }()
-	return errors.Join(svc.Run(ctx), server.Shutdown(context.WithoutCancel(ctx))) // in this order
+	votes := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { db.serve(w, r, svc.Owned(r.Context())) })
+	server := &http.Server{Addr: address, Handler: svc.HTTP(candidate, votes), ReadHeaderTimeout: 5 * time.Second}
+	go func() {
+		if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
+			log.Fatal(err)
+		}
+	}()
+	if err := errors.Join(svc.Run(ctx), server.Shutdown(context.Background())); err != nil { // in this order
+		log.Fatal(err)
+	}
 }

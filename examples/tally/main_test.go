@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,7 +26,10 @@ import (
 func TestMain(m *testing.M) { os.Exit(process.Main(m, 1)) }
 
 // Each voter has its own candidate, so a vote that is lost, repeated or missed by a new owner shows in its next response.
-func TestEveryVoteCountsOnceThroughARollingDeploy(t *testing.T) {
+func TestEveryVoteCountsOnceThroughDeploysAndResizes(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "tally")
+	out, err := exec.Command("go", "build", "-o", program).CombinedOutput()
+	require.NoError(t, err, "%s", out)
 	at := database.New(t, database.PostgreSQL)
 	db, err := at.Open()
 	require.NoError(t, err)
@@ -41,16 +46,15 @@ func TestEveryVoteCountsOnceThroughARollingDeploy(t *testing.T) {
 		cluster.RequireExit(t, 0)
 	}()
 	require.Eventually(t, func() bool { return strings.Contains(cluster.Output(), "stays up") }, process.WaitLimit, 50*time.Millisecond)
-	t.Setenv("WEIR_DIR", dir)
 	addresses := process.FreeAddresses(t, 5)
 	start := func(address string) (stop func()) {
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error, 1)
-		go func() { done <- run(ctx, address, at.URL()) }()
+		cmd := exec.CommandContext(t.Context(), program)
+		cmd.Env = []string{"WEIR_DIR=" + dir, "ADDRESS=" + address, "DATABASE_URL=" + at.URL(), "LOAD_TIME=300ms"}
+		worker := process.Launch(t, cmd)
 		require.Eventually(t, func() bool { return count(t.Context(), http.MethodGet, address, "nobody") == "0" }, process.WaitLimit, 50*time.Millisecond)
 		return func() {
-			cancel()
-			assert.NoError(t, <-done)
+			require.NoError(t, worker.Signal(os.Interrupt))
+			worker.RequireExit(t, 0)
 		}
 	}
 	old := []func(){start(addresses[1]), start(addresses[2])}
@@ -70,7 +74,7 @@ func TestEveryVoteCountsOnceThroughARollingDeploy(t *testing.T) {
 	}
 	for i, stop := range old {
 		defer start(addresses[3+i])()
-		time.Sleep(time.Second)
+		process.Launch(t, process.Command(t, "group", "resize", "tally", "--shards", []string{"48", "6"}[i], "--wait", "--dir", dir)).RequireExit(t, 0)
 		stop()
 	}
 	stopVoting()

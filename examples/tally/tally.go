@@ -1,64 +1,108 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"log"
 	"net/http"
+	"os"
+	"strconv"
 	"sync"
+	"time"
+
+	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
+const (
+	readVotes = "SELECT candidate, count FROM votes WHERE hash % $1 = $2 AND changed_in >= $3::text::xid8"
+	addVote   = `INSERT INTO votes VALUES ($1, $2::text::numeric, 1, pg_current_xact_id())
+		ON CONFLICT (candidate) DO UPDATE SET count = votes.count + 1, changed_in = pg_current_xact_id()`
+)
+
+// store is the database of votes.
+type store struct {
+	*sql.DB
+
+	// loadTime stands in for a state that is slow to load.
+	loadTime time.Duration
+}
+
 // tally holds the counts of one shard's candidates, so that reads need no database.
 type tally struct {
-	// mu also makes the shard's votes commit in the order of their ids, so a reader of the table misses none below the last that it saw.
 	mu     sync.Mutex
 	counts map[string]int
-	last   int64 // the id of the last vote that was read
+	// since is the oldest transaction whose votes may be missing. A last id would not do: before a merge, several owners commit at once.
+	since string
 }
 
 func candidate(r *http.Request) string { return r.URL.Path }
 
-// load reads the shard's votes so far. Its previous owner may still be adding some.
-func load(ctx context.Context, db *sql.DB, shard string) (*tally, error) {
+// openStore exits the process if the settings are invalid.
+func openStore() *store {
+	db, openErr := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	loadTime, timeErr := time.ParseDuration(cmp.Or(os.Getenv("LOAD_TIME"), "0s"))
+	if err := errors.Join(openErr, timeErr); err != nil {
+		log.Fatal(err)
+	}
+	db.SetMaxOpenConns(8)
+	db.SetMaxIdleConns(8)
+	return &store{db, loadTime}
+}
+
+// load reads the votes so far. The previous owners of the keys may still be adding some.
+func (db *store) load(ctx context.Context, a shards.Assignment) (*tally, error) {
 	t := &tally{counts: map[string]int{}}
-	return t, t.read(ctx, db.QueryContext, shard)
+	if err := db.QueryRowContext(ctx, "SELECT pg_snapshot_xmin(pg_current_snapshot())::text").Scan(&t.since); err != nil {
+		return nil, err
+	}
+	if err := t.read(db.QueryContext(ctx, readVotes, a.Keys().Count, a.Keys().Number, "0")); err != nil {
+		return nil, err
+	}
+	select {
+	case <-time.After(db.loadTime):
+	case <-ctx.Done():
+	}
+	return t, ctx.Err()
 }
 
-// catchUp reads the rest. Its transaction is fenced, so the previous owner can commit nothing after it.
-func (t *tally) catchUp(ctx context.Context, db *sql.DB, s *shards.Shard) error {
-	return shardsql.Do(ctx, db, s, func(ctx context.Context, tx *sql.Tx) error { return t.read(ctx, tx.QueryContext, s.Name()) })
+// catchUp reads the rest. Its transaction is fenced, so no previous owner can commit anything after it.
+func (db *store) catchUp(ctx context.Context, s *shards.Shard, t *tally) error {
+	return shardsql.Do(ctx, db.DB, s, func(ctx context.Context, tx *sql.Tx) error {
+		return t.read(tx.QueryContext(ctx, readVotes, s.Keys().Count, s.Keys().Number, t.since))
+	})
 }
 
-func (t *tally) read(ctx context.Context, query func(context.Context, string, ...any) (*sql.Rows, error), shard string) error {
-	rows, err := query(ctx, "SELECT id, candidate FROM votes WHERE shard = $1 AND id > $2 ORDER BY id", shard, t.last)
+func (t *tally) read(rows *sql.Rows, err error) error {
 	if err != nil {
 		return err
 	}
 	defer func() { _ = rows.Close() }()
 	for rows.Next() {
-		var name string
-		if err := rows.Scan(&t.last, &name); err != nil {
+		name, count := "", 0
+		if err := rows.Scan(&name, &count); err != nil {
 			return err
 		}
-		t.counts[name]++
+		t.counts[name] = count
 	}
 	return rows.Err()
 }
 
 // serve responds with the candidate's count, after adding a vote if the request is a POST.
-func serve(w http.ResponseWriter, r *http.Request, db *sql.DB, owned *service.Owned[*tally]) {
+func (db *store) serve(w http.ResponseWriter, r *http.Request, owned *service.Owned[*tally]) {
 	t, name := owned.State, candidate(r)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if r.Method == http.MethodPost {
 		// A caller that hangs up must not leave the commit in doubt.
-		err := shardsql.Do(context.WithoutCancel(r.Context()), db, owned.Shard, func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, "INSERT INTO votes (shard, candidate) VALUES ($1, $2)", owned.Name(), name)
+		err := shardsql.Do(context.WithoutCancel(r.Context()), db.DB, owned.Shard, func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, addVote, name, strconv.FormatUint(shards.Hash(name), 10))
 			return err
 		})
 		if errors.Is(err, shardsql.ErrCommitUnknown) {

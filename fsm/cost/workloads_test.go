@@ -330,6 +330,12 @@ func clusterWorkloads() []workload {
 func groupWorkloads() []workload {
 	const most = fsm.MaxShardsPerCommand
 	names := func(prefix string, n int) []string { return times(n, func(i int) string { return name(prefix, i) }) }
+	resizable := func(w *world, n int) {
+		worker := registration("g/a")
+		worker.Group, worker.Resizable = "g", true
+		w.apply(worker)
+		w.apply(&fsm.CreateGroup{Name: "g", Count: uint32(n)})
+	}
 	onPlaced := func(command func(n int) fsm.Command) func(*world, int) fsm.Command {
 		return func(w *world, n int) fsm.Command {
 			worker := registration("g/a")
@@ -347,6 +353,15 @@ func groupWorkloads() []workload {
 		{"change-shards", most / 2, onPlaced(func(n int) fsm.Command {
 			return &fsm.ChangeShards{Group: "g", Add: names("t", n), Remove: names("s", n)}
 		})},
+		{"resize-group", most, func(w *world, n int) fsm.Command {
+			resizable(w, n)
+			w.apply(&fsm.PauseGroup{Name: "g"})
+			return &fsm.ResizeGroup{Name: "g", Count: uint32(n - 1)}
+		}},
+		{"reshard", 256, func(w *world, n int) fsm.Command {
+			resizable(w, n)
+			return &fsm.Reshard{Sources: times(n, func(i int) fsm.DispatcherID { return fsm.DispatcherID(i + 1) }), Count: uint32(n - 1)}
+		}},
 		{"update-group", 0, onPlaced(func(int) fsm.Command { return &fsm.UpdateGroup{Name: "g"} })},
 		{"pause-group", manyRows, onPlaced(func(int) fsm.Command { return &fsm.PauseGroup{Name: "g"} })},
 		{"resume-shards", most, onPlaced(func(n int) fsm.Command { return &fsm.ResumeGroup{Name: "g", Shards: names("s", n)} })},

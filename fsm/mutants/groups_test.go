@@ -9,6 +9,7 @@ func groupMutants() []mutant {
 		caughtBy("group_shards", "held-range", namedShardMutants()),
 		caughtBy("group_failures", "invariant 18", shardFailureMutants()),
 		warmUpMutants(),
+		resizeMutants(),
 	)
 }
 

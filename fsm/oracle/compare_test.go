@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -14,7 +15,7 @@ import (
 func nodeRow(n fsm.Node) node {
 	return node{
 		name: n.Name, inc: n.Incarnation, status: n.Status, lastTick: n.LastTick, draining: n.Draining, confirmed: n.DrainedAt != 0,
-		lock: lock{n.BootID, n.LockDevice, n.LockInode}, label: n.Labels, group: n.Group, warmUpMS: n.WarmUpMS,
+		lock: lock{n.BootID, n.LockDevice, n.LockInode}, label: n.Labels, group: n.Group, warmUpMS: n.WarmUpMS, resizable: n.Resizable,
 	}
 }
 
@@ -25,7 +26,7 @@ func feedRow(f fsm.Changefeed) feed {
 	return feed{
 		id: f.ID, name: f.Name, sink: f.Sink, source: f.Source, status: f.Status, run: f.Run, every: f.SyncPointEvery,
 		after: f.SyncPointAfter, watermark: f.Watermark, chain: f.Chain, granted: f.Granted, trigger: f.Trigger, failedBy: f.FailedBy,
-		advancedAt: f.WatermarkAt, group: f.WorkerGroup(), count: f.Group.Count,
+		advancedAt: f.WatermarkAt, group: f.WorkerGroup(), count: f.Group.Count, resized: f.Resizing.Count, left: f.Resizing.Left,
 		fenced: f.SinkFenced, maxWrite: f.SinkMaxWriteMS, statusAt: f.StatusAt, required: f.Placement.Require,
 	}
 }
@@ -33,7 +34,7 @@ func feedRow(f fsm.Changefeed) feed {
 func tableRow(t fsm.Table) table {
 	return table{
 		id: t.ID, feed: t.Changefeed, ref: fsm.TableRef{Schema: t.Schema, Name: t.Name}, trigger: t.Trigger, dropping: t.Dropping,
-		start: t.Start, parked: t.IsParked(),
+		start: t.Start, parked: t.IsParked(), count: t.Descent.Count, predecessors: t.Descent.Predecessors,
 	}
 }
 
@@ -49,7 +50,7 @@ func operatorRow(o fsm.Operator) operator {
 	row := operator{
 		id: o.ID, kind: o.Kind, dispatcher: o.Dispatcher, to: o.ToIncarnation, warming: o.Warming, moved: o.Moved, aborting: o.Aborting, drop: o.Drop,
 		stuck: o.StuckAt != 0, abortResult: o.AbortResult, result: o.Result, replacedBy: o.ReplacedBy, deadline: o.DeadlineMS,
-		ended: o.Ended, spans: o.Spans, sources: o.Sources, made: o.Made,
+		ended: o.Ended, spans: o.Spans, sources: o.Sources, made: o.Made, count: o.Count, children: o.Children,
 	}
 	for _, t := range o.Targets {
 		row.targets = append(row.targets, t.Incarnation)
@@ -233,18 +234,19 @@ func (m *model) compareOrders(s *fsm.State, n *node) error {
 				Schema: t.ref.Schema, Table: t.ref.Name, TableID: t.id, Span: d.span, Start: d.at,
 			}
 			if f.group != "" {
-				o.Work = fsm.Work{Group: f.name, Shard: t.ref.Name, ShardCount: f.count, ChangefeedID: f.id, Run: f.run, TableID: t.id}
+				o.Work = shardWork(f, t)
 			}
 		}
 		want[d.id] = o
 	}
 	for _, op := range m.operators {
+		m.childOrders(n, op, want)
 		if n.warmUpMS > 0 && op.kind == fsm.OpMove && op.to == n.inc && !op.moved && !op.aborting {
 			d := m.dispatchers[op.dispatcher]
 			f, t := m.feedOf(d), m.tables[d.table]
 			want[d.id] = &fsm.Order{
 				Kind: fsm.OrderWarmUp, Dispatcher: d.id, Operator: op.id,
-				Work: fsm.Work{Group: f.name, Shard: t.ref.Name, ShardCount: f.count, ChangefeedID: f.id, Run: f.run, TableID: t.id},
+				Work: shardWork(f, t),
 			}
 		}
 	}
@@ -261,6 +263,12 @@ func (m *model) compareOrders(s *fsm.State, n *node) error {
 		}
 	}
 	return m.compareBarrierOrders(s, n)
+}
+
+func shardWork(g *feed, t *table) fsm.Work {
+	return fsm.Work{
+		Group: g.name, Shard: t.ref.Name, ShardCount: cmp.Or(t.count, g.count), Predecessors: t.predecessors, ChangefeedID: g.id, Run: g.run, TableID: t.id,
+	}
 }
 
 // compareBarrierOrders checks that the permission holder has a write order, and that dispatchers at a written barrier have

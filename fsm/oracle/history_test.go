@@ -463,11 +463,23 @@ func (w *historyChecker) checkDestinations(before, after *fsm.View) error {
 			continue
 		}
 		n, _ := before.Node(op.To)
-		if n.Incarnation != op.ToIncarnation || n.Status != fsm.NodeStatusLive || n.Draining {
+		if n.Incarnation != op.ToIncarnation || n.Status != fsm.NodeStatusLive || (n.Draining && !wasIncoming(before, &op)) {
 			return fmt.Errorf("%s %s goes to %s, which is %s (draining %t)", op.Kind, op.ID, op.To, n.Status, n.Draining)
 		}
 	}
 	return nil
+}
+
+// wasIncoming reports whether the operator starts a new shard at the destination that an earlier split or merge had been admitted for.
+func wasIncoming(before *fsm.View, add *fsm.Operator) bool {
+	for op := range before.Operators() {
+		for i, child := range op.Children {
+			if child.Dispatcher == add.Dispatcher && op.Targets[i].Incarnation == add.ToIncarnation {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // checkChildren checks that a split or merge result starts no later than its sources' stored or reported positions.

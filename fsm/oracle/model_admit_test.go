@@ -210,7 +210,9 @@ func (m *model) withinLimit(more int) bool {
 			return true
 		}
 		for _, op := range m.operators {
-			if op.kind == fsm.OpSplit && !op.aborting {
+			if op.count != 0 && !op.aborting {
+				more += max(len(op.children)-len(m.subjects(op)), 0)
+			} else if op.kind == fsm.OpSplit && !op.aborting {
 				more += len(op.spans) - 1
 			}
 		}

@@ -55,6 +55,10 @@ func (m *model) groupCommand(c fsm.Command) modelVerdict {
 		return m.withGroup(c.Name, func(g *feed) modelVerdict { return m.resumeGroup(g, c.Shards) })
 	case *fsm.RemoveGroup:
 		return m.withGroup(c.Name, m.removeFeed)
+	case *fsm.ResizeGroup:
+		return m.withGroup(c.Name, func(g *feed) modelVerdict { return m.resize(g, c.Count) })
+	case *fsm.Reshard:
+		return m.reshard(c)
 	default:
 		panic("a command that the model does not know")
 	}
@@ -143,7 +147,7 @@ func (m *model) resumeGroup(g *feed, only []string) modelVerdict {
 // park also cancels a move that was about to start the shard elsewhere.
 func (m *model) park(d *dispatcher) {
 	m.tables[d.table].parked = true
-	if op := m.operators[d.slot]; d.phase == fsm.Stopping && op.kind == fsm.OpMove && !op.aborting {
+	if op := m.operators[d.slot]; d.phase == fsm.Stopping && (op.kind == fsm.OpMove || op.count != 0) && !op.aborting {
 		m.abort(op, fsm.OpCanceled)
 	}
 }

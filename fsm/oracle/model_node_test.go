@@ -1,6 +1,10 @@
 package oracle
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
 
 func (m *model) tick(c *fsm.Tick, e fsm.Entry) modelVerdict {
 	if m.tickedTerm == e.Term {
@@ -54,6 +58,9 @@ func (m *model) register(c *fsm.RegisterNode) modelVerdict {
 	if c.Node == "" || c.LeaseMS < 200 || c.LeaseMS > 30_000 || badClock || c.Protocol == 0 {
 		return reject(fsm.Malformed)
 	}
+	if g := m.feedNamed(c.Group); g != nil && g.resized != 0 && g.status != fsm.ChangefeedIsRemoving && !c.Resizable {
+		return reject(fsm.GroupResized)
+	}
 	old := m.nodes[c.Node]
 	own := lock{c.BootID, c.LockDevice, c.LockInode}
 	if old != nil && !old.ended() {
@@ -78,6 +85,7 @@ func (m *model) register(c *fsm.RegisterNode) modelVerdict {
 	}
 	m.incarnation++
 	n := &node{name: c.Node, inc: m.incarnation, status: fsm.NodeStatusLive, lastTick: m.index, lock: own, group: c.Group, warmUpMS: c.WarmUpMS}
+	n.resizable = c.Resizable
 	if old != nil {
 		n.draining, n.label = old.draining, old.label
 	}
@@ -170,7 +178,7 @@ func (m *model) end(n *node, status fsm.NodeStatus, lost bool) {
 	n.status = status
 	var going []fsm.OpID
 	for _, op := range inOrder(m.operators) {
-		if op.to == n.inc {
+		if slices.Contains(op.destinations(), n.inc) {
 			going = append(going, op.id)
 		}
 	}
@@ -233,8 +241,8 @@ func (m *model) loadOf(inc fsm.Incarnation) int {
 		}
 	}
 	for _, op := range m.operators {
-		if op.kind == fsm.OpMove && op.to == inc && !op.moved && !op.aborting {
-			count++
+		if (op.kind == fsm.OpMove || op.count != 0) && !op.moved && !op.aborting {
+			count += occurrences(op.destinations(), inc)
 		}
 	}
 	return count

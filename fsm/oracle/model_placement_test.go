@@ -169,6 +169,8 @@ func (m *model) stopConfirmed(d *dispatcher, op *operator) {
 		}
 		op.moved = true
 		m.place(d, op.to, op.id)
+	case op.count != 0:
+		m.completeReshard(op)
 	case op.kind == fsm.OpSplit:
 		m.splitUp(d, op)
 	case op.kind == fsm.OpStop:
@@ -217,6 +219,10 @@ func (m *model) mergeIfStopped(op *operator) {
 			at = from
 		}
 	}
+	if op.count != 0 {
+		m.completeReshard(op)
+		return
+	}
 	for _, d := range rows {
 		delete(m.dispatchers, d.id)
 	}
@@ -242,7 +248,9 @@ func (m *model) leaveMerge(op *operator) {
 // abort ends an operator once its placement has stopped, leaving the dispatcher absent.
 func (m *model) abort(op *operator, result fsm.OpResult) {
 	if op.warming {
-		m.dispatchers[op.dispatcher].slot = 0
+		for _, d := range m.subjects(op) {
+			d.slot = 0
+		}
 		m.finish(op, result)
 		return
 	}

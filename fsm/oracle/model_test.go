@@ -22,6 +22,7 @@ type node struct {
 	label               fsm.Labels
 	group               string
 	warmUpMS            uint32
+	resizable           bool
 }
 
 // lock identifies the lock file that a process holds until it exits.
@@ -46,7 +47,7 @@ type feed struct {
 	maxWrite                         uint32
 	required                         fsm.Labels
 	group                            string // its name, if it is a shard group
-	count                            uint32
+	count, resized, left             uint32
 }
 
 func (f *feed) stopped() bool {
@@ -59,6 +60,8 @@ type table struct {
 	ref               fsm.TableRef
 	trigger, dropping bool
 	parked            bool
+	count             uint32
+	predecessors      fsm.Predecessors
 	start             fsm.Position // zero unless it joined an existing changefeed at level 4
 }
 
@@ -92,6 +95,8 @@ type operator struct {
 	spans           []fsm.Span
 	targets         []fsm.Incarnation
 	sources, made   []fsm.DispatcherID
+	count           uint32
+	children        []fsm.Child
 }
 
 type barrier struct {

@@ -14,6 +14,9 @@ import (
 
 func (m *model) reportWarm(n *node, r *fsm.PlacementReport) fsm.Reason {
 	op := m.operators[fsm.OpID(r.Epoch)]
+	if op != nil && op.warming && op.count != 0 {
+		return m.childWarm(n, op, r.Dispatcher)
+	}
 	if op == nil || !op.warming || op.to != n.inc || op.dispatcher != r.Dispatcher {
 		return fsm.ReportInert
 	}
@@ -28,16 +31,21 @@ func (m *model) lateWarmUps() []*operator {
 }
 
 func (m *model) warmedUp(op *operator) {
-	if m.nodeOf(op.to).status != fsm.NodeStatusLive {
+	if slices.ContainsFunc(op.destinations(), func(inc fsm.Incarnation) bool { return m.nodeOf(inc).status != fsm.NodeStatusLive }) {
 		m.abort(op, fsm.OpFailed)
 		return
 	}
 	op.warming, op.deadline = false, m.timeMS+m.policy.OperatorDeadlineMS
-	m.enter(m.dispatchers[op.dispatcher], fsm.Stopping)
+	m.stopSubjects(op)
 }
 
 // originGone treats the end of a warming move's origin as its stop.
 func (m *model) originGone(d *dispatcher, op *operator) {
+	if op.count != 0 {
+		m.abort(op, fsm.OpFailed)
+		m.leave(d, 0)
+		return
+	}
 	if m.tables[d.table].parked {
 		m.leave(d, 0)
 		m.finish(op, fsm.OpCanceled)

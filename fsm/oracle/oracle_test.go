@@ -253,7 +253,7 @@ func TestGeneratorCoversAllOutcomes(t *testing.T) {
 	}
 	for _, r := range fsm.Reasons() {
 		// The first entry starts the cluster, and placement rules and groups have logs of their own.
-		if r != fsm.NotBootstrapped && (r < fsm.DispatcherPinned || r > fsm.NodeNotEligible) {
+		if r != fsm.NotBootstrapped && r < fsm.DispatcherPinned {
 			assert.NotZero(t, reasons[r], "%s", r)
 		}
 	}

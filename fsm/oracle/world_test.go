@@ -22,6 +22,8 @@ type world struct {
 	groups bool
 	// warmUps needs groups. It selects feature level 5, and lets the workers warm up.
 	warmUps bool
+	// resizes is like warmUps, and also splits and merges shards.
+	resizes bool
 }
 
 const (
@@ -48,7 +50,7 @@ func (w *world) opening() []fsm.Command {
 	if w.placementRules || w.groups {
 		level = fsm.Level4
 	}
-	if w.warmUps {
+	if w.warmUps || w.resizes {
 		level = fsm.Level5
 	}
 	cmds := []fsm.Command{
@@ -162,6 +164,9 @@ func (w *world) command() fsm.Command {
 	}
 	if w.groups {
 		makers = append(makers, generator{25, w.groupCommand})
+	}
+	if w.resizes {
+		makers = append(makers, generator{250, w.resizeCommand}, generator{3, w.clusterCommand}, generator{3, w.drain})
 	}
 	if w.warmUps {
 		makers = append(makers, generator{60, w.warmUpCommand})

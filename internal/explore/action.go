@@ -13,24 +13,27 @@ type kind uint8
 // The action kinds, with their operands: N is a node; D, T and O are a dispatcher, table and operator by rank; B is an index
 // into World.Barriers; "1:" describes a flag. Kinds up to lastCommand are log commands.
 const (
-	doAdd          kind = iota + 1 // D N
-	doMove                         // D N: from any owner
-	doMoveFrom                     // D N N: from the first to the second
-	doMoveNowhere                  // D N: requires D to be absent
-	doRemove                       // D
-	doSplit                        // D cell target: split at the cell's start; the first child goes to node target-1, if target > 0
-	doMerge                        // D D
-	doCancel                       // O
-	doWarm                         // O: the destination reports that it has warmed up
-	doRegister                     // N
-	doFence                        // N
-	doExpire                       // N
-	doGoodbye                      // N
-	doSucceed                      // N, 1: the leader has waited. A successor that holds the exited process's lock registers
-	doExited                       // N, 1: the leader has waited. The parent process reports the exit
-	doStartDrain                   // N
-	doClearDrain                   // N
-	doConfirmDrain                 // N
+	doAdd         kind = iota + 1 // D N
+	doMove                        // D N: from any owner
+	doMoveFrom                    // D N N: from the first to the second
+	doMoveNowhere                 // D N: requires D to be absent
+	doRemove                      // D
+	doSplit                       // D cell target: split at the cell's start; the first child goes to node target-1, if target > 0
+	doMerge                       // D D
+	doCancel                      // O
+	doWarm                        // O child: the destination reports that it has warmed up
+	doReshard                     // N: split the only shard or merge the two, toward that node
+	doResize                      // count - 1
+	doRemoveGroup
+	doRegister     // N
+	doFence        // N
+	doExpire       // N
+	doGoodbye      // N
+	doSucceed      // N, 1: the leader has waited. A successor that holds the exited process's lock registers
+	doExited       // N, 1: the leader has waited. The parent process reports the exit
+	doStartDrain   // N
+	doClearDrain   // N
+	doConfirmDrain // N
 	doPause
 	doResume
 	doAddTable      // index into World.Tables
@@ -267,6 +270,10 @@ func (w *World) buildRegister(node int) scriptedCommand {
 	if node < w.Workers {
 		m.Group = feedName
 		line += " group=" + feedName
+	}
+	if w.Resizable {
+		m.Resizable = true
+		line += " resizable=true"
 	}
 	if w.allows(doWarm) {
 		m.WarmUpMS = fsm.MaxWarmUpMS

@@ -71,6 +71,8 @@ func (c *canon) feed(sh *shape, f *fsm.Changefeed) {
 	c.num(sh.rank(f.Trigger))
 	c.num(int(f.SyncPointEvery))
 	c.position(f.SyncPointAfter)
+	c.num(int(f.Resizing.Count))
+	c.num(int(f.Resizing.Left))
 }
 
 func (c *canon) table(t *tableShape) {
@@ -80,6 +82,7 @@ func (c *canon) table(t *tableShape) {
 	c.bool(t.Trigger)
 	c.bool(t.IsParked())
 	c.position(t.Start)
+	c.num(int(t.Descent.Count))
 }
 
 func (c *canon) operator(sh *shape, op *fsm.Operator) {
@@ -100,6 +103,10 @@ func (c *canon) operator(sh *shape, op *fsm.Operator) {
 	c.num(len(op.Targets))
 	for _, to := range op.Targets {
 		c.incarnation(sh, to.Node, to.Incarnation)
+	}
+	c.num(int(op.Count))
+	for _, child := range op.Children {
+		c.bool(child.Warming)
 	}
 	c.num(len(op.Sources))
 	for _, id := range op.Sources {

@@ -31,7 +31,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Name": taken, "Incarnation": number, "Status": taken, "LastTick": when, "RegisteredAt": when, "RegisteredMS": when,
 			"Address": constant, "LeaseMS": constant, "WarmUpMS": constant, "ClockClass": constant, "Protocol": constant, "BootID": constant,
 			"LockDevice": constant, "LockInode": constant, "FenceWhy": shown, "EndedAt": when, "Draining": taken, "DrainSince": when,
-			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken, "Group": constant,
+			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken, "Group": constant, "Resizable": constant,
 			"NodeSettings": constant, // no world configures a node
 		}},
 		{fsm.Changefeed{}, map[string]string{
@@ -48,10 +48,11 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"LagThresholdMS": shown,
 			"MaxPerWorker":   constant, // no world has a limit
 			"WorkerCrashes":  backoff,
+			"Resizing":       taken,
 		}},
 		{fsm.Table{}, map[string]string{
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,
-			"Start": taken, "Origin": shown, "Parked": taken, "Crashes": backoff,
+			"Start": taken, "Origin": shown, "Parked": taken, "Crashes": backoff, "Descent": taken,
 			"Difference": constant, // no world verifies its sink
 			"Identity":   constant, // no world has a source with ids
 		}},
@@ -65,7 +66,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"To": taken, "ToIncarnation": taken, "Epoch": follows, "Warming": taken, "Moved": taken, "Aborting": taken, "AbortResult": shown, "Drop": taken,
 			"By": shown, "Since": when, "SinceMS": when, "DeadlineMS": when, "StuckAt": taken, "Spans": taken, "Targets": taken,
 			"Sources": taken, "Made": shown, "Result": shown, "Reason": shown, "Detail": shown, "Ended": when, "EndedMS": when,
-			"ReplacedBy": shown,
+			"ReplacedBy": shown, "Count": taken, "Children": taken,
 		}},
 		{fsm.Barrier{}, map[string]string{
 			"Key": taken, "Spec": constant, "Status": taken, "Result": taken, "TriggerSaid": taken, "Permission": number,

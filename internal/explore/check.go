@@ -152,7 +152,7 @@ func checkPositions(before, after *shape, a action, e *edge) error {
 			return violation("a position is raised by a report of its placement", "dispatcher %d from %s to %s", was.ID, was.Position, is.Position)
 		}
 	}
-	if before.feeds[0].ID == after.feeds[0].ID && after.feeds[0].Watermark.Less(before.feeds[0].Watermark) {
+	if len(after.feeds) > 0 && before.feeds[0].ID == after.feeds[0].ID && after.feeds[0].Watermark.Less(before.feeds[0].Watermark) {
 		return violation("the watermark never goes back", "from %s to %s", before.feeds[0].Watermark, after.feeds[0].Watermark)
 	}
 	return nil

@@ -1,7 +1,7 @@
 package explore
 
 import (
-	"cmp"
+	"fmt"
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
@@ -52,6 +52,9 @@ func warmUpWorld() *World {
 const fatalReport = 255
 
 func (w *World) groupCreation() scriptedCommand {
+	if w.Resizable {
+		return scriptedCommand{command: &fsm.CreateGroup{Name: feedName, Count: 1}, line: "create-group " + feedName + " count=1"}
+	}
 	m := &fsm.CreateGroup{Name: feedName}
 	for _, shard := range w.First {
 		m.Shards = append(m.Shards, shard.Name)
@@ -77,10 +80,14 @@ func (w *World) buildForGroup(sh *shape, a action) (scriptedCommand, bool) {
 		c.command = &fsm.ChangeShards{Group: feedName, Remove: []string{name}}
 		c.line = "change-shards " + feedName + " remove=" + name
 	case a.kind == doWarm:
-		op := &sh.ops[a.a]
-		c = reportOf(cmp.Or(op.To, op.From), cmp.Or(op.ToIncarnation, op.FromIncarnation), fsm.PlacementReport{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: op.Dispatcher, Epoch: fsm.Epoch(op.ID)}, What: fsm.ReportWarm,
-		})
+		c = buildWarm(&sh.ops[a.a], a.b)
+	case a.kind == doReshard:
+		c = w.buildReshard(sh, a)
+	case a.kind == doResize:
+		c.command = &fsm.ResizeGroup{Name: feedName, Count: uint32(a.a) + 1}
+		c.line = fmt.Sprintf("resize-group %s count=%d", feedName, a.a+1)
+	case a.kind == doRemoveGroup:
+		c = scriptedCommand{command: &fsm.RemoveGroup{Name: feedName}, line: "remove-group " + feedName}
 	case a.kind == doReport && a.c == fatalReport:
 		row := &sh.rows[a.a]
 		c = reportOf(w.nodeName(row.node), row.Incarnation, fsm.PlacementReport{
@@ -101,7 +108,7 @@ func (w *World) checkGroup(before, after *shape, a action) error {
 		if row.placed() && row.node >= w.Workers {
 			return violation("a shard runs only on its group's workers", "dispatcher %d is on %s", row.ID, w.nodeName(row.node))
 		}
-		if was := before.rank(row.ID); a.kind == doReport && was != int(a.a) && before.rows[was].Phase != row.Phase {
+		if was := before.rank(row.ID); a.kind == doReport && was >= 0 && was != int(a.a) && before.rows[was].Phase != row.Phase {
 			return violation("a shard's failure stays local", "dispatcher %d is now %s", row.ID, row.Phase)
 		}
 	}

@@ -153,6 +153,9 @@ func (w *World) rowShapeOf(s *fsm.State, sh *shape, row fsm.Dispatcher) rowShape
 		if sh.tabs[i].ID == row.Table {
 			r.table = i
 			r.cells = w.cellsOf(sh.tabs[i].Name, row.Span)
+			if w.Resizable {
+				r.cells = w.cellsOfShard(sh.feeds[0].KeysOf(&sh.tabs[i].Table))
+			}
 		}
 	}
 	for i := range sh.ops {

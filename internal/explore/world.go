@@ -21,6 +21,8 @@ type World struct {
 	Nodes int
 	// Workers, if not zero, selects a shard group, which the first Workers nodes join; see group.go.
 	Workers int
+	// Resizable gives the group a count; see resize.go.
+	Resizable bool
 	// Cells are the smallest pieces of key space: no two dispatchers may write one at once.
 	Cells []cell
 	// First holds the changefeed's initial tables, and Tables those that may be added or re-added.
@@ -168,8 +170,14 @@ func (w *World) choices(sh *shape, k kind) []action {
 		return w.placements(sh, k)
 	case doRemove:
 		return each(len(sh.rows), k)
-	case doCancel, doWarm:
+	case doCancel:
 		return each(len(sh.ops), k)
+	case doWarm:
+		return warmUps(sh)
+	case doReshard:
+		return each(w.Nodes*min(len(sh.rows), 1), k)
+	case doResize:
+		return each(len(w.Cells), k)
 	case doRegister, doFence, doStartDrain, doClearDrain, doConfirmDrain:
 		return each(w.Nodes, k)
 	case doAdvance: // depends on the nodes; see watermarkActions
@@ -182,7 +190,7 @@ func (w *World) choices(sh *shape, k kind) []action {
 		return w.splits(sh)
 	case doMerge:
 		return w.merges(sh)
-	default: // doPause, doResume
+	default: // doPause, doResume, doRemoveGroup
 		return each(1, k)
 	}
 }

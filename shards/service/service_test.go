@@ -57,7 +57,7 @@ type world struct {
 	mu        sync.Mutex
 	listeners map[string]*bufconn.Listener
 	executed  map[string][]string // the workers, by id
-	tokens    map[string]uint64   // the highest that has been used, by shard
+	tokens    map[string]uint64   // the highest that has been used, by key
 }
 
 type member struct {
@@ -101,12 +101,14 @@ func keyOfCall(_ context.Context, _ string, request any) (string, bool) {
 
 func (w *world) start(name string) *member {
 	m := &member{w: w, address: name + ":80"}
-	config := w.Config(shards.Config{Group: "g", Count: w.count, Name: name, Address: m.address})
+	config := w.Config(shards.Config{Group: "g", Count: w.count, Resizable: true, Name: name, Address: m.address})
 	w.adjust(&config)
 	var err error
 	m.service, err = service.New(service.Config[string]{
 		Worker: config, Options: w.options,
-		Load: func(ctx context.Context, a shards.Assignment) (string, error) { return a.Name, sleep(ctx, warmUp) },
+		Load: func(ctx context.Context, a shards.Assignment) (string, error) {
+			return a.Keys().String(), sleep(ctx, warmUp)
+		},
 	})
 	require.NoError(w.t, err)
 	listener := bufconn.Listen(1 << 16)
@@ -149,10 +151,10 @@ func sleep(ctx context.Context, d time.Duration) error {
 // execute takes a second for an id that begins with "slow", and does not end by itself for one that begins with "hang".
 func (m *member) execute(ctx context.Context, key, id string) {
 	w, owned := m.w, m.service.Owned(ctx)
-	assert.Equal(w.t, shards.ShardOf(key, w.count), owned.State)
+	assert.Equal(w.t, fmt.Sprintf("%s/%d", shards.ShardOf(key, owned.Count()), owned.Count()), owned.State)
 	w.mu.Lock()
 	w.executed[id] = append(w.executed[id], m.address)
-	w.tokens[owned.Name()] = max(w.tokens[owned.Name()], owned.Token())
+	w.tokens[key] = max(w.tokens[key], owned.Token())
 	w.mu.Unlock()
 	switch {
 	case strings.HasPrefix(id, "fail"):
@@ -171,7 +173,7 @@ func (m *member) execute(ctx context.Context, key, id string) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	assert.Equal(w.t, w.tokens[owned.Name()], owned.Token(), "a successor has begun before %s had finished", id)
+	assert.Equal(w.t, w.tokens[key], owned.Token(), "a successor has begun before %s had finished", id)
 }
 
 func (m *member) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -272,7 +274,7 @@ func (w *world) async(call caller, id string) <-chan string {
 	return outcome
 }
 
-func TestARollingDeployFailsAndDelaysNoRequest(t *testing.T) {
+func TestDeploysAndResizesFailAndDelayNoRequest(t *testing.T) {
 	inWorld(t, 8, func(t *testing.T, w *world) {
 		old := []*member{w.start("a"), w.start("b")}
 		for shard := range 8 {
@@ -286,7 +288,7 @@ func TestARollingDeployFailsAndDelaysNoRequest(t *testing.T) {
 			for i := 0; sleep(ctx, 20*time.Millisecond) == nil; i++ {
 				requests.Go(func() {
 					id, began := fmt.Sprint("r", i), time.Now()
-					assert.Equal(t, "ok", callers[i%2](t.Context(), fmt.Sprint("key", i), id), id)
+					assert.Equal(t, "ok", callers[i%2](t.Context(), fmt.Sprint("key", i%50), id), id)
 					assert.Less(t, time.Since(began), 250*time.Millisecond, id)
 					assert.Len(t, w.executions(id), 1, id)
 				})
@@ -298,6 +300,7 @@ func TestARollingDeployFailsAndDelaysNoRequest(t *testing.T) {
 			require.NoError(t, m.Stop())
 			assert.GreaterOrEqual(t, time.Since(began), warmUp)
 			m.stop()
+			w.Resize("g", []int{12, 3}[i])
 		}
 		time.Sleep(time.Second)
 		stop()
@@ -378,7 +381,7 @@ func TestOnlyFailOrAStuckRequestRestartsTheShard(t *testing.T) {
 		call := w.via(w.start("a"))
 		token := func() uint64 {
 			require.Equal(t, "ok", call(t.Context(), "k", "probe"))
-			return w.tokens["0"]
+			return w.tokens["k"]
 		}
 		first := token()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -448,7 +451,7 @@ func TestAShardWhoseCallersAllGiveUpIsNotReportedAsWorking(t *testing.T) {
 			return found.GetGroup().GetRunning() == 1
 		}
 		require.Equal(t, "ok", call(t.Context(), "k", "first"))
-		token := w.tokens["0"]
+		token := w.tokens["k"]
 		for range 45 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			call(ctx, "k", "hang")
@@ -458,6 +461,6 @@ func TestAShardWhoseCallersAllGiveUpIsNotReportedAsWorking(t *testing.T) {
 		require.Equal(t, "ok", call(t.Context(), "k", "recovered"))
 		time.Sleep(10 * time.Second)
 		require.True(t, working())
-		require.Equal(t, token, w.tokens["0"], "the shard has not been restarted")
+		require.Equal(t, token, w.tokens["k"], "the shard has not been restarted")
 	})
 }

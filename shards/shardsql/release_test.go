@@ -104,6 +104,29 @@ func TestNewCountFencesOwnersOfTheOldRelease(t *testing.T) {
 	})
 }
 
+// Between the stale owner and the split, the shard has an owner that never writes, and so claims nothing.
+func TestASplitFencesOwnersOfTheOldRelease(t *testing.T) {
+	eachDatabase(t, func(t *testing.T, r *rig) {
+		stale, depose := r.own("old", 2)
+		depose()
+		next, _ := r.worker("new", 2)
+		owned := map[string]*shards.Shard{}
+		receive := func() {
+			s := next()
+			owned[s.Keys().String()] = s
+		}
+		receive()
+		receive()
+		require.NoError(t, r.write(r.db, owned["1/2"])) // the process's first sweep
+		old := r.claimAsOldRelease(r.pool(2), stale[0])
+		r.Reshard("g", 4, "0")
+		receive()
+		receive()
+		require.NoError(t, r.write(r.db, owned["2/4"]))
+		require.ErrorAs(t, old.tx(nothing), new(*sqltoken.StaleError))
+	})
+}
+
 func TestNoMoreRoundTripsThanTheOldRelease(t *testing.T) {
 	each(t, servers, func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 2)

@@ -168,6 +168,7 @@ func insert(tx *sql.Tx, s *shards.Shard) error {
 // its clock has stopped. Only the database can then reject it.
 func (r *rig) worker(name string, count int) (next func() *shards.Shard, depose func()) {
 	config := r.Config(shards.Config{Group: "g", Count: count, Name: name, Lease: fence.MaxLease, Logger: hclog.NewNullLogger()})
+	config.Resizable = true
 	connected, partition := context.WithCancel(context.Background())
 	clk := &stoppableClock{Clock: config.Clock}
 	config.Clock = clk

@@ -100,7 +100,7 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.NotAdjacent, fsm.OtherChangefeed, fsm.TriggerDispatcher, fsm.BarrierWriting, fsm.ItemRefused,
 		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved,
 		fsm.RevocationUnsafe, fsm.DispatcherPinned, fsm.LabelsMissing, fsm.GroupPaused, fsm.GroupRemoving, fsm.ShardParked,
-		fsm.ShardDispatcher, fsm.NodeNotEligible:
+		fsm.ShardDispatcher, fsm.NodeNotEligible, fsm.ResizeUnsupported, fsm.ResizeTooLarge, fsm.GroupResized, fsm.GroupResizing:
 		return codes.FailedPrecondition
 	default:
 		return codes.Internal

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -35,8 +36,9 @@ import (
 type cluster struct {
 	*apitest.Cluster
 
-	ca   identitytest.CA
-	http map[fsm.ServerID]*bufconn.Listener
+	ca     identitytest.CA
+	http   map[fsm.ServerID]*bufconn.Listener
+	shards fsm.DispatcherID // the last of withShards
 }
 
 const brokenURI = "postgres://u@broken/db"
@@ -188,4 +190,15 @@ func overJSON(t *testing.T, c *cluster, name string, to fsm.ServerID) caller {
 		}
 		return a
 	}
+}
+
+// withShards creates a resizable group when a row first names its two shards, so that it does not change the ids of earlier rows.
+func (c *cluster) withShards(t *testing.T, fields string) string {
+	if _, exists := c.Log.View().Group("counted"); !exists && strings.Contains(fields, "$SHARD") {
+		c.Log.MustApply(t, &fsm.SetFeatureLevel{Level: fsm.Level5})
+		c.Log.MustApply(t, &fsm.RegisterNode{Node: "counted/w", Group: "counted", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Resizable: true})
+		c.Log.MustApply(t, &fsm.CreateGroup{Name: "counted", Count: 2})
+		c.shards = c.Log.View().Meta().LastDispatcher
+	}
+	return strings.NewReplacer("$SHARD", fmt.Sprint(c.shards-1), "$OTHER", fmt.Sprint(c.shards)).Replace(fields)
 }

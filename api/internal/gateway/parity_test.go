@@ -121,6 +121,8 @@ var rows = []row{
 	{"Groups/UpdateGroup", `"name": "g", "placement": {"spread_by": "zone"}`, `"name": "g", "update_fields": ["x"]`, "MALFORMED"},
 	{"Groups/PauseGroup", `"name": "g"`, `"name": "feed"`, "UNKNOWN_GROUP"},
 	{"Groups/GetGroup", `"name": "g"`, `"name": "feed"`, "UNKNOWN_GROUP"},
+	{"Groups/Reshard", `"dispatchers": [$SHARD, $OTHER], "count": 1`, `"dispatchers": [1], "count": 2`, "MALFORMED"},
+	{"Groups/ResizeGroup", `"name": "counted", "count": 3`, `"name": "counted", "count": 10001`, "MALFORMED"},
 	{"Groups/ListGroups", ``, `"page_token": "!"`, "MALFORMED"},
 	{"Groups/ListShards", `"group": "g"`, `"group": "x"`, "UNKNOWN_GROUP"},
 	{"Groups/GetOwner", `"group": "g", "key": "b"`, `"group": "g"`, "MALFORMED"},
@@ -178,6 +180,7 @@ func runRows(t *testing.T, connect protocol) (steps []step) {
 				for op := range c.Log.View().Operators() {
 					newest = max(newest, uint64(op.ID))
 				}
+				fields = c.withShards(t, fields)
 				a := as(t, method, "{"+strings.ReplaceAll(fields, "$OP", fmt.Sprint(newest))+"}", streamLimit)
 				synctest.Wait()
 				steps = append(steps, step{a, r.method + ", " + kind})

@@ -22,6 +22,9 @@ type appConfig struct {
 	progressDeadline time.Duration
 	// step is how long one unit of work takes, and stop how long a canceled handler takes to return.
 	step, stop time.Duration
+	// count, if set, makes the group resizable. It is the first count, and shards is then the number of keys.
+	count  int
+	warmUp time.Duration
 	// fixedNames makes a restarted worker keep its name. With freshHosts it changes its host too, as a pod may.
 	fixedNames, freshHosts bool
 }
@@ -54,6 +57,8 @@ type symptoms struct {
 	// stuck is a shard whose handler hangs, once. With deaf, it ignores its cancellation too.
 	stuck string
 	deaf  bool
+	// hotKey gives its shard a load of 100 for each step.
+	hotKey string
 }
 
 // release is the build that a worker runs. The zero value is a good one.
@@ -82,7 +87,7 @@ func (s *site) launch(config appConfig) *app {
 	config.stopGrace = cmp.Or(config.stopGrace, shards.DefaultStopGrace)
 	config.step = cmp.Or(config.step, 500*time.Millisecond)
 	s.request(func(ctx context.Context) error {
-		_, err := s.admin.CreateGroup(ctx, &weirv1.CreateGroupRequest{Name: config.name, Count: uint32(config.shards)})
+		_, err := s.admin.CreateGroup(ctx, &weirv1.CreateGroupRequest{Name: config.name, Count: uint32(cmp.Or(config.count, config.shards))})
 		return err
 	})
 	a := &app{appConfig: config, site: s, began: s.now(), lastSaid: map[string]string{}}
@@ -179,8 +184,10 @@ func (a *app) record() availability.Run {
 	for _, p := range a.processes {
 		run.Workers = append(run.Workers, p.record)
 		for _, h := range p.held {
-			shard := &run.Shards[h.shard]
-			shard.Ownerships = append(slices.Clip(shard.Ownerships), h.until(s.now()))
+			for _, key := range h.keys {
+				shard := &run.Shards[key]
+				shard.Ownerships = append(slices.Clip(shard.Ownerships), h.until(s.now()))
+			}
 		}
 	}
 	return run

@@ -47,7 +47,8 @@ type process struct {
 // holding is an ownership that has not ended.
 type holding struct {
 	availability.Ownership
-	shard   int
+	shard   *shards.Shard
+	keys    []int // indexes of the records
 	working bool
 }
 
@@ -91,7 +92,10 @@ func (a *app) start(sl *slot) *process {
 	config := shards.Config{
 		Group: a.name, Name: name, Labels: map[string]string{"host": host, "zone": strconv.Itoa(a.hostOf(sl) % zones)},
 		Servers: s.Addresses(), Dial: p.dial, Lease: a.lease, StopGrace: a.stopGrace,
-		Logger: logger(p.id), Clock: clock.NewBubble(),
+		Logger: logger(p.id), Clock: clock.NewBubble(), Resizable: a.count > 0,
+	}
+	if a.warmUp > 0 {
+		config.WarmUp = p.warmUp
 	}
 	p.watchProgress(&config)
 	s.goroutines.Go(func() { p.run(ctx, config) })
@@ -199,20 +203,25 @@ func (p *process) end(how string, mark func(*availability.Worker)) {
 func (p *process) endOwnership(h *holding) {
 	if i := slices.Index(p.held, h); i >= 0 {
 		p.held = slices.Delete(p.held, i, i+1)
-		shard := &p.app.records[h.shard]
-		shard.Ownerships = append(shard.Ownerships, h.until(p.app.site.now()))
+		for _, key := range h.keys {
+			shard := &p.app.records[key]
+			shard.Ownerships = append(shard.Ownerships, h.until(p.app.site.now()))
+		}
 	}
 }
 
 // handle is the application's handler. It records one interval of work, and nothing for each step.
 func (p *process) handle(ctx context.Context, shard *shards.Shard) (err error) {
 	a, s := p.app, p.app.site
-	index, err := strconv.Atoi(shard.Name())
-	if err != nil || p.hasEnded() {
-		return err
+	if p.hasEnded() {
+		return nil
 	}
-	h := &holding{shard: index, Ownership: availability.Ownership{Worker: p.id, Held: availability.Interval{From: s.now()}}}
-	a.change(func() { p.held = append(p.held, h) })
+	h := &holding{shard: shard, keys: a.keysOf(shard.Name(), shard.Count())}
+	h.Ownership = availability.Ownership{Worker: p.id, Held: availability.Interval{From: s.now()}}
+	a.change(func() {
+		p.requireSoleOwner(h)
+		p.held = append(p.held, h)
+	})
 	defer a.change(func() {
 		h.Failed = err != nil
 		p.endOwnership(h)
@@ -235,6 +244,8 @@ func (p *process) handle(ctx context.Context, shard *shards.Shard) (err error) {
 		case now.stuck == shard.Name():
 			p.hang(ctx, h, now.deaf)
 			return nil
+		case slices.ContainsFunc(h.keys, func(key int) bool { return strconv.Itoa(key) == now.hotKey }):
+			shard.AddLoad(100)
 		}
 		noteProgress(shard)
 		steps.Reset(a.step)

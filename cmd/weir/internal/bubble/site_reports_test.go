@@ -51,9 +51,14 @@ func (s *site) askAPI() {
 		for _, c := range g.GetConcerns() {
 			concerns = append(concerns, c.GetReason())
 		}
-		s.report(g.GetName(), availability.Report{
-			Source: "ListGroups", Health: g.GetHealth(), Running: int(g.GetRunning()), Workers: int(g.GetWorkers()),
-		}, concerns)
+		r := availability.Report{Source: "ListGroups", Health: g.GetHealth(), Running: int(g.GetRunning()), Workers: int(g.GetWorkers())}
+		if a := s.resizable(g.GetName()); a != nil {
+			r.Running, err = a.workingKeys(ctx)
+		}
+		if err != nil {
+			return
+		}
+		s.report(g.GetName(), r, concerns)
 	}
 }
 
@@ -107,7 +112,9 @@ func (s *site) scrape(collector prometheus.Collector) {
 		}
 	}
 	for group, r := range reports {
-		s.report(group, r, nil)
+		if s.resizable(group) == nil { // the metrics do not say how many keys the running shards have
+			s.report(group, r, nil)
+		}
 	}
 }
 

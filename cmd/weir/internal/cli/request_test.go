@@ -150,6 +150,11 @@ func repeatEveryMutation(t *testing.T, level uint32) {
 	} {
 		do(ExitOK, line)
 	}
+	r.apply(&fsm.RegisterNode{Node: "h/w", Group: "h", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Resizable: true})
+	for _, line := range []string{"group create h --shards 1", "group move h 0 --to w", "group split h 0", "group merge h 1", "group resize h --shards 3"} {
+		do(ExitOK, line)
+		r.settle()
+	}
 	repeatAll()
 
 	parser, err := newParser(&call{}, nil)
