@@ -33,12 +33,16 @@ type row struct {
 	measure func(context.Context, *bench) ([]result, error)
 }
 
+// serviceRow is the last row. It measures milliseconds, so it waits until the others have ended.
+const serviceRow = "service"
+
 var rows = []row{
 	{"deaths", measureDeaths},
 	{"errors", measureErrors},
 	{"poison", measurePoison},
 	{"outage", measureOutage},
 	{"neighbor", measureNeighbor},
+	{serviceRow, measureService},
 }
 
 func main() {
@@ -63,7 +67,7 @@ func run(ctx context.Context) error {
 		names = append(names, r.name)
 	}
 	weir := flag.String("weir", "", "the weir binary")
-	only := flag.String("only", strings.Join(names, ","), "the rows to measure, all at the same time")
+	only := flag.String("only", strings.Join(names, ","), "the rows to measure")
 	keep := flag.Bool("keep", false, "keep the logs and records even if all targets are met")
 	flag.DurationVar(&b.duration, "duration", fullDuration, "the length of the longest rows; the others shrink in proportion")
 	flag.Parse()
@@ -100,6 +104,9 @@ func (b *bench) measure(ctx context.Context, chosen []int) ([]result, error) {
 	results, errs := make([][]result, len(rows)), make([]error, len(rows))
 	var running sync.WaitGroup
 	for _, i := range chosen {
+		if rows[i].name == serviceRow {
+			running.Wait()
+		}
 		running.Go(func() {
 			var err error
 			results[i], err = rows[i].measure(ctx, b)

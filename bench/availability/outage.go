@@ -18,7 +18,7 @@ func measureOutage(ctx context.Context, b *bench) (results []result, err error) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, server.Stop()) }()
-	direct, err := createTable(ctx, server)
+	direct, err := createDatabase(ctx, server, "CREATE TABLE steps (shard text)")
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func measureOutage(ctx context.Context, b *bench) (results []result, err error) 
 	return results, err
 }
 
-func createTable(ctx context.Context, server *database.Server) (database.Database, error) {
+func createDatabase(ctx context.Context, server *database.Server, schema string) (database.Database, error) {
 	created, err := server.Create(ctx, "bench")
 	if err != nil {
 		return created, err
@@ -68,7 +68,7 @@ func createTable(ctx context.Context, server *database.Server) (database.Databas
 	if err != nil {
 		return created, err
 	}
-	_, err = db.ExecContext(ctx, "CREATE TABLE steps (shard text)")
+	_, err = db.ExecContext(ctx, schema)
 	return created, errors.Join(err, db.Close())
 }
 

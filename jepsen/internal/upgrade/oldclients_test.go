@@ -28,7 +28,7 @@ func TestOldClientsBesideAGroup(t *testing.T) {
 	old, err := release.All[1].Build(t.Context())
 	require.NoError(t, err)
 	c := startWithOldAgent(t, old)
-	starts := c.runGroup("tenants", 4)
+	starts := c.runWorker(shards.Config{Group: "tenants", Count: 4})
 	cli := func(line string) (string, error) {
 		args := append(strings.Fields(line), "-o", "json", "--timeout", "1m", "--servers", c.Addresses()[0])
 		output, err := exec.CommandContext(t.Context(), old, args...).CombinedOutput()
@@ -72,6 +72,44 @@ func TestOldClientsBesideAGroup(t *testing.T) {
 	}
 }
 
+// The worker of release 0.3.0 shares its group with one that warms up and could be resized.
+func TestOldClientsKeepAGroupFromBeingResized(t *testing.T) {
+	old, err := release.All[2].Build(t.Context())
+	require.NoError(t, err)
+	c := startWithOldAgent(t, old)
+	startOld := func() *process.Process {
+		cmd := exec.CommandContext(t.Context(), old, "run", "g", "--name", "old", "--servers", c.Addresses()[0], "--",
+			"sh", "-c", `echo "runs $WEIR_SHARD/$WEIR_SHARD_COUNT" >&2; exec sleep 600`)
+		return process.Launch(t, cmd)
+	}
+	c.runWorker(shards.Config{Group: "g", Count: 2, Resizable: true, WarmUp: func(context.Context, shards.Assignment) (any, error) { return 0, nil }})
+	worker := startOld()
+	weir := func(line string) *process.Process {
+		return process.Launch(t, process.Command(t, append(strings.Fields(line), "--servers", c.Addresses()[0])...))
+	}
+	worker.AwaitOutput(t, "runs ")
+	for _, to := range []string{"old", "w1", "old"} {
+		weir("group pin g 0 "+to).RequireExit(t, 0)
+		c.eventually(func(ctx context.Context, t *assert.CollectT) {
+			owner, err := c.api.Owner(ctx, &weirv1.GetOwnerRequest{Group: "g", Subject: &weirv1.GetOwnerRequest_Shard{Shard: "0"}})
+			require.NoError(t, err)
+			require.Equal(t, "g/"+to, owner.GetNode())
+		})
+	}
+	worker.AwaitOutput(t, "runs 0/2")
+	weir("group resize g --shards 4").AwaitOutput(t, "RESIZE_UNSUPPORTED")
+	weir("group unpin g 0").RequireExit(t, 0)
+	c.awaitHealthy("g")
+
+	require.NoError(t, worker.Signal(os.Interrupt))
+	worker.RequireExit(t, 0)
+	weir("group resize g --shards 4 --wait").RequireExit(t, 0)
+	late := startOld()
+	late.AwaitOutput(t, "GROUP_RESIZED")
+	c.awaitHealthy("g")
+	require.NotContains(t, late.Output(), "runs ")
+}
+
 const oneTransaction = `{"action":"B","nextlsn":"0/1000"}
 {"action":"I","schema":"public","table":"t","columns":[{"name":"id","type":"integer","value":1}],"pk":[{"name":"id","type":"integer"}]}
 {"action":"C","nextlsn":"0/1000"}
@@ -94,11 +132,11 @@ func startWithOldAgent(t *testing.T, old string) *testCluster {
 	return c
 }
 
-// runGroup runs all shards of a new group on one worker until the test ends. It returns the number of calls of the handler.
-func (c *testCluster) runGroup(name string, count int) *atomic.Int64 {
+// runWorker runs all shards of a new group on one worker until the test ends. It returns the number of calls of the handler.
+func (c *testCluster) runWorker(config shards.Config) *atomic.Int64 {
 	starts, done := new(atomic.Int64), make(chan error)
+	config.Name, config.Servers = "w1", c.Addresses()
 	go func() {
-		config := shards.Config{Group: name, Count: count, Name: "w1", Servers: c.Addresses()}
 		done <- shards.Run(c.t.Context(), config, func(ctx context.Context, _ *shards.Shard) error {
 			starts.Add(1)
 			<-ctx.Done()
@@ -106,7 +144,7 @@ func (c *testCluster) runGroup(name string, count int) *atomic.Int64 {
 		})
 	}()
 	c.t.Cleanup(func() { require.NoError(c.t, <-done) })
-	c.awaitHealthy(name)
+	c.awaitHealthy(config.Group)
 	return starts
 }
 

@@ -27,7 +27,7 @@ const (
 	recoveryLimit = 2 * time.Minute
 )
 
-// shardDemo kills and pauses the workers of a shard group. It learns the owners from the workers' database, and not from Weir.
+// shardDemo kills and pauses the workers of a shard group, and resizes it. It learns the owners from the workers' database, and not from Weir.
 type shardDemo struct {
 	cfg   *Config
 	fleet *fleet
@@ -37,6 +37,7 @@ type shardDemo struct {
 
 	db     *sql.DB
 	jobs   []job
+	shards int
 	owners map[string][]string // the shards of each worker
 }
 
@@ -44,7 +45,8 @@ func (d *shardDemo) logf(format string, args ...any) {
 	d.out.line("%5.1fs  "+format, append([]any{time.Since(d.began).Seconds()}, args...)...)
 }
 
-func (d *shardDemo) shardCount() int { return shardsPerWorker * d.cfg.Agents }
+// queues is also the count that the group is resized to.
+func (d *shardDemo) queues() int { return 2 * shardsPerWorker * d.cfg.Agents }
 
 func (d *shardDemo) run(ctx context.Context) (err error) {
 	d.db, err = openJobs(d.fleet.dir)
@@ -75,12 +77,18 @@ func (d *shardDemo) perform(ctx context.Context) error {
 	if _, err := d.db.ExecContext(ctx, jobsSchema); err != nil {
 		return err
 	}
-	create := &weirv1.CreateGroupRequest{Name: demoGroup, Count: uint32(d.shardCount())}
+	for queue := range d.queues() {
+		if _, err := d.db.ExecContext(ctx, "INSERT INTO fence (queue) VALUES (?)", queue); err != nil {
+			return err
+		}
+	}
+	d.shards = d.queues() / 2
+	create := &weirv1.CreateGroupRequest{Name: demoGroup, Count: uint32(d.shards)}
 	if _, err := weirv1.NewGroupsClient(d.api).CreateGroup(ctx, create); err != nil {
 		return err
 	}
-	d.out.line("\n%d workers share the %d shards of the group %s, with a lease of %s. Each shard's owner writes numbered jobs to\n%s\n",
-		d.cfg.Agents, d.shardCount(), demoGroup, demoLease, filepath.Join(d.fleet.dir, jobsFile))
+	d.out.line("\n%d workers share the %d shards of the group %s, with a lease of %s. Each shard has 2 queues, whose numbered jobs\nits owner writes to %s\n",
+		d.cfg.Agents, d.shards, demoGroup, demoLease, filepath.Join(d.fleet.dir, jobsFile))
 	r := rand.New(rand.NewPCG(uint64(d.cfg.Seed), 0))
 	faults := []func(context.Context, *child) error{d.kill, d.pause, d.killLeader}
 	if err := d.awaitOwners(ctx, ""); err != nil {
@@ -95,7 +103,24 @@ func (d *shardDemo) perform(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := d.resize(ctx); err != nil {
+		return err
+	}
 	return d.verify(ctx)
+}
+
+func (d *shardDemo) resize(ctx context.Context) error {
+	d.shards = d.queues()
+	d.logf("weir group resize %s --shards %d; each shard is split in two while the others work", demoGroup, d.shards)
+	request := &weirv1.ResizeGroupRequest{Name: demoGroup, Count: uint32(d.shards)}
+	if _, err := weirv1.NewGroupsClient(d.api).ResizeGroup(ctx, request); err != nil {
+		return err
+	}
+	err := d.await(ctx, "the resize", func() (bool, error) {
+		group, err := d.api.Group(ctx, demoGroup, nil)
+		return group.GetResizeLeft() == 0, err
+	})
+	return errors.Join(err, d.awaitOwners(ctx, ""))
 }
 
 func (d *shardDemo) kill(ctx context.Context, worker *child) error {
@@ -117,16 +142,16 @@ func (d *shardDemo) pause(ctx context.Context, worker *child) error {
 	d.logf("kill -CONT %s; it still believes that its lease check has passed, and writes", worker.name)
 	var stale job
 	err := d.await(ctx, "the database to reject the stale write", func() (bool, error) {
-		err := d.db.QueryRowContext(ctx, "SELECT shard, job, token FROM rejected WHERE worker = ?", worker.name).
-			Scan(&stale.shard, &stale.number, &stale.token)
+		err := d.db.QueryRowContext(ctx, "SELECT queue, job, token FROM rejected WHERE worker = ?", worker.name).
+			Scan(&stale.queue, &stale.number, &stale.token)
 		if errors.Is(err, sql.ErrNoRows) {
 			return false, nil
 		}
 		return true, err
 	})
 	if err == nil {
-		d.logf("the database rejected job %d of shard %s from %s: token %d is older than %d",
-			stale.number, stale.shard, worker.name, stale.token, auditJobs(d.jobs)[stale.shard].token)
+		d.logf("the database rejected job %d of queue %s from %s: token %d is older than %d",
+			stale.number, stale.queue, worker.name, stale.token, auditJobs(d.jobs)[stale.queue].token)
 	}
 	return err
 }
@@ -166,7 +191,7 @@ func (d *shardDemo) killLeader(ctx context.Context, _ *child) error {
 	return d.fleet.start(leader)
 }
 
-// awaitOwners waits until every shard has a new job from another worker than absent, and prints the owners if they have changed.
+// awaitOwners waits until every queue has a new job from another worker than absent, and prints the owners if they have changed.
 func (d *shardDemo) awaitOwners(ctx context.Context, absent string) error {
 	if err := d.readNewJobs(ctx); err != nil {
 		return err
@@ -176,14 +201,14 @@ func (d *shardDemo) awaitOwners(ctx context.Context, absent string) error {
 		err := d.readNewJobs(ctx)
 		for _, j := range d.jobs[seen:] {
 			if j.worker != absent {
-				writers[j.shard] = j.worker
+				writers[j.queue] = j.worker
 			}
 		}
-		return len(writers) == d.shardCount(), err
+		return len(writers) == d.queues(), err
 	})
 	owners := map[string][]string{}
-	for i := range d.shardCount() {
-		shard := strconv.Itoa(i)
+	for i := range d.shards {
+		shard := strconv.Itoa(i) // also the name of its first queue
 		owners[writers[shard]] = append(owners[writers[shard]], shard)
 	}
 	if err != nil || maps.EqualFunc(owners, d.owners, slices.Equal) {
@@ -216,17 +241,17 @@ func (d *shardDemo) await(ctx context.Context, what string, done func() (bool, e
 	return fmt.Errorf("waited %s for %s", recoveryLimit, what)
 }
 
-// verify prints what the database shows about each shard.
+// verify prints what the database shows about each queue.
 func (d *shardDemo) verify(ctx context.Context) error {
 	err := d.readNewJobs(ctx)
 	audits := auditJobs(d.jobs)
-	g := show.NewGrid("SHARD", "JOBS", "REPEATED", "SKIPPED", "STALE", "OWNERS")
-	for i := range d.shardCount() {
+	g := show.NewGrid("QUEUE", "JOBS", "REPEATED", "SKIPPED", "STALE", "OWNERS")
+	for i := range d.queues() {
 		a := audits[strconv.Itoa(i)]
 		g.Add(strconv.Itoa(i), strconv.Itoa(a.jobs), strconv.Itoa(a.repeated), strconv.Itoa(a.skipped), strconv.Itoa(a.stale),
 			strings.Join(a.owners, " > "))
 		if a.repeated+a.skipped+a.stale > 0 {
-			err = errors.Join(err, fmt.Errorf("shard %d has repeated, skipped or stale jobs", i))
+			err = errors.Join(err, fmt.Errorf("queue %d has repeated, skipped or stale jobs", i))
 		}
 	}
 	d.out.line("")

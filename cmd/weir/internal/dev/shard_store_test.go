@@ -7,7 +7,7 @@ import (
 )
 
 func TestAuditFindsRepeatedSkippedAndStaleJobs(t *testing.T) {
-	require.Equal(t, map[string]shardAudit{
+	require.Equal(t, map[string]queueAudit{
 		"clean":   {jobs: 2, token: 6, owners: []string{"w1", "w2"}},
 		"doubled": {jobs: 1, repeated: 1, stale: 1, token: 8, owners: []string{"w2"}},
 		"gap":     {jobs: 3, skipped: 2, token: 9, owners: []string{"w1"}},

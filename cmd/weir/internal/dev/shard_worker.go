@@ -17,7 +17,7 @@ const (
 	jobPeriod = 100 * time.Millisecond
 )
 
-// RunWorker is a worker process of the demo "shards". It writes the numbered jobs of each shard that it owns to the database in dir.
+// RunWorker is a worker process of the demo "shards". It writes the numbered jobs of the queues that it owns to the database in dir.
 //
 // It checks tokens with its own SQL instead of package shardsql. That package would notice a pause by itself, and the demo is to
 // show the database rejecting the write.
@@ -27,7 +27,8 @@ func RunWorker(ctx context.Context, dir, name string, servers []string) error {
 		return err
 	}
 	w := &demoWorker{name: name, db: db, trap: trapOf(dir, name)}
-	return errors.Join(shards.Run(ctx, shards.Config{Group: demoGroup, Name: name, Servers: servers, Lease: demoLease}, w.handle), db.Close())
+	config := shards.Config{Group: demoGroup, Name: name, Servers: servers, Lease: demoLease, Resizable: true}
+	return errors.Join(shards.Run(ctx, config, w.handle), db.Close())
 }
 
 type demoWorker struct {
@@ -37,18 +38,20 @@ type demoWorker struct {
 }
 
 func (w *demoWorker) handle(ctx context.Context, s *shards.Shard) error {
-	j := job{shard: s.Name(), token: s.Token(), worker: w.name}
 	uncanceled := context.WithoutCancel(ctx) // like a request that has left the process, a write cannot be recalled
-	if err := j.claim(uncanceled, w.db); err != nil {
+	jobs, err := claimQueues(uncanceled, w.db, s, w.name)
+	if err != nil {
 		return err
 	}
-	for ; sleep(ctx, jobPeriod) == nil; j.number++ {
+	for turn := 0; sleep(ctx, jobPeriod) == nil; turn++ {
 		if err := s.Check(); err != nil {
 			return err
 		}
+		j := &jobs[turn%len(jobs)]
 		if err := errors.Join(w.trap.wait(uncanceled, w.db), j.write(uncanceled, w.db)); err != nil {
 			return err
 		}
+		j.number++
 	}
 	return nil
 }

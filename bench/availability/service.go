@@ -1,0 +1,196 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/weir-project/weir/internal/testing/process"
+	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/database"
+)
+
+const (
+	examplePackage = "github.com/weir-project/weir/examples/tally"
+	serviceWarmUp  = 3 * time.Second
+	// serviceSettle is how long each stage is left to its load after its changes, so that the balancing that follows is measured too.
+	serviceSettle = 15 * time.Second
+)
+
+// deployment runs examples/tally behind a load balancer that picks a random ready worker.
+type deployment struct {
+	*bench
+
+	program, servers string
+	database         database.Database
+	started          int
+
+	mu    sync.Mutex
+	ready []*replica // oldest first
+}
+
+type replica struct {
+	*process.Process
+
+	address string
+	// requests counts those that the balancer has sent here and not seen the end of.
+	requests sync.WaitGroup
+}
+
+// measureService sends votes to the example while it is deployed, scaled and resized.
+func measureService(ctx context.Context, b *bench) (results []result, err error) {
+	server, err := database.Start(ctx, database.PostgreSQL)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, server.Stop()) }()
+	d := &deployment{bench: b, program: filepath.Join(b.dir, "tally")}
+	if err := d.install(ctx, server); err != nil {
+		return nil, err
+	}
+	c, err := cluster.New(cluster.Config{Dir: b.dir, Binary: b.weir, Servers: 3})
+	if err != nil {
+		return nil, err
+	}
+	defer c.Stop(time.Second)
+	d.servers = strings.Join(c.Addresses(), ",")
+	defer func() { err = errors.Join(err, d.scaleTo(ctx, 0)) }()
+	if err := errors.Join(c.Start(), d.scaleTo(ctx, 2)); err != nil {
+		return nil, err
+	}
+	sleep(ctx, serviceSettle)
+	votes := newVoting(d)
+	err = votes.during(ctx, d.stages)
+	results, verifyErr := votes.results(ctx)
+	return results, errors.Join(err, verifyErr)
+}
+
+func (d *deployment) install(ctx context.Context, server *database.Server) error {
+	if out, err := exec.CommandContext(ctx, "go", "build", "-o", d.program, examplePackage).CombinedOutput(); err != nil {
+		return fmt.Errorf("build the example: %w\n%s", err, out)
+	}
+	dir, err := exec.CommandContext(ctx, "go", "list", "-f", "{{.Dir}}", examplePackage).Output()
+	if err != nil {
+		return err
+	}
+	schema, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(dir)), "schema.sql"))
+	if err != nil {
+		return err
+	}
+	d.database, err = createDatabase(ctx, server, string(schema))
+	return err
+}
+
+func (d *deployment) stages(ctx context.Context) error {
+	resize := func(count string) error {
+		out, err := exec.CommandContext(ctx, d.weir, "group", "resize", "tally", "--shards", count, "--wait", "--servers", d.servers).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	}
+	for _, stage := range []struct {
+		name string
+		run  func() error
+	}{
+		{"a rolling deploy", func() error {
+			return errors.Join(d.scaleTo(ctx, 3), d.scaleTo(ctx, 2), d.scaleTo(ctx, 3), d.scaleTo(ctx, 2))
+		}},
+		{"scaling to 10 workers", func() error { return d.scaleTo(ctx, 10) }},
+		{"scaling to 2 workers", func() error { return d.scaleTo(ctx, 2) }},
+		{"resizing to 128 shards", func() error { return resize("128") }},
+		{"resizing to 16 shards", func() error { return resize("16") }},
+	} {
+		began := time.Now()
+		if err := stage.run(); err != nil {
+			return fmt.Errorf("%s: %w", stage.name, err)
+		}
+		fmt.Fprintf(os.Stderr, "service: %s took %.1f s\n", stage.name, time.Since(began).Seconds())
+		sleep(ctx, serviceSettle)
+	}
+	return ctx.Err()
+}
+
+// scaleTo starts workers, or shuts down the oldest ones together. As in a real deployment, those first leave the load balancer.
+func (d *deployment) scaleTo(ctx context.Context, workers int) (err error) {
+	for len(d.ready) < workers && err == nil {
+		err = d.start(ctx)
+	}
+	d.mu.Lock()
+	leaving := slices.Clone(d.ready[:max(len(d.ready)-workers, 0)])
+	d.ready = d.ready[len(leaving):]
+	d.mu.Unlock()
+	for _, r := range leaving {
+		r.requests.Wait()
+		err = errors.Join(err, r.Signal(syscall.SIGTERM))
+	}
+	for _, r := range leaving {
+		err = errors.Join(err, r.Wait())
+	}
+	return err
+}
+
+func (d *deployment) start(ctx context.Context) error {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	r := &replica{address: listener.Addr().String()}
+	cmd := exec.CommandContext(ctx, d.program)
+	cmd.Env = []string{"WEIR_SERVERS=" + d.servers, "DATABASE_URL=" + d.database.URL(), "ADDRESS=" + r.address, "LOAD_TIME=" + serviceWarmUp.String()}
+	d.started++
+	if err := listener.Close(); err != nil {
+		return err
+	}
+	r.Process, err = process.StartLogged(cmd, filepath.Join(d.dir, fmt.Sprintf("tally%d.log", d.started)))
+	if err != nil {
+		return err
+	}
+	for ; r.Running(); sleep(ctx, 50*time.Millisecond) {
+		if _, err := r.count(ctx, http.MethodGet, "nobody"); err == nil {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.ready = append(d.ready, r)
+			return nil
+		}
+	}
+	return fmt.Errorf("worker %d has exited: %w", d.started, r.Wait())
+}
+
+func (d *deployment) vote(ctx context.Context, candidate string) (int, error) {
+	d.mu.Lock()
+	r := d.ready[rand.IntN(len(d.ready))]
+	r.requests.Add(1)
+	d.mu.Unlock()
+	defer r.requests.Done()
+	return r.count(ctx, http.MethodPost, candidate)
+}
+
+func (r *replica) count(ctx context.Context, method, candidate string) (int, error) {
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+r.address+"/"+candidate, http.NoBody)
+	if err != nil {
+		return 0, err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return 0, err
+	}
+	body, err := io.ReadAll(response.Body)
+	if err := errors.Join(err, response.Body.Close()); err != nil || response.StatusCode != http.StatusOK {
+		return 0, errors.Join(err, fmt.Errorf("%s: %s", response.Status, body))
+	}
+	return strconv.Atoi(strings.TrimSpace(string(body)))
+}
