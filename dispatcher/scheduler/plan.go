@@ -81,17 +81,18 @@ func (p *planner) optimize() {
 type planner struct {
 	*round
 	*fleet
-	from    Cursor
-	left    int // proposals that still fit into the round
-	slots   int // operators that may still be admitted
-	past    *past
-	spread  spread
-	feeds   map[fsm.ChangefeedID]*feed
-	tables  map[fsm.TableID]*feed
-	taken   map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits, merges or places out of turn
-	next    Cursor
-	scanned int // absent dispatchers scanned
-	skipped int // dispatchers and changefeeds that dispatchersOf has passed over
+	from     Cursor
+	left     int // proposals that still fit into the round
+	slots    int // operators that may still be admitted
+	past     *past
+	spread   spread
+	feeds    map[fsm.ChangefeedID]*feed
+	tables   map[fsm.TableID]*feed
+	taken    map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits, merges or places out of turn
+	next     Cursor
+	scanned  int // absent dispatchers scanned
+	children int // shards that the plan's splits and merges create
+	skipped  int // dispatchers and changefeeds that dispatchersOf has passed over
 	// shardPolicies is the result of hasShardPolicies, and absent the number of absent shards, or 0 until it is first needed.
 	shardPolicies bool
 	absent        uint64

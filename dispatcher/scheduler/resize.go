@@ -9,6 +9,9 @@ import (
 const (
 	// reshardsAtOnce limits a group's running splits and merges. Each keeps the state of its keys twice while it warms up.
 	reshardsAtOnce = 16
+	// New shards that start together queue for their store, and their requests wait meanwhile. A plan therefore stops after the step that
+	// brings it to minChildrenPerPlan of them, or in a large group to one in childShare.
+	minChildrenPerPlan, childShare = 4, 64
 	// autoResizeEveryMS paces the search for hot and cold shards, which reads the whole group.
 	autoResizeEveryMS = 1_000
 )
@@ -97,5 +100,6 @@ func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 	p.propose(command, why)
 	p.slots--
 	p.ops.reshards++
-	return p.hasReshardRoom()
+	p.children += step.Children
+	return p.hasReshardRoom() && p.children < max(minChildrenPerPlan, int(count)/childShare)
 }
