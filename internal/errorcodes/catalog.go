@@ -504,7 +504,7 @@ var catalog = []section{
 		{
 			"SHARD_COUNT_MISMATCH",
 			"A process expects another count than its group has.",
-			"Correct the process, or [change the count](shards/manage.md#change-the-count).",
+			"Correct the process, or [resize the group](shards/resize.md).",
 		},
 		{
 			"SHARD_CLAIMED_BY_OTHER",
