@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/exitproof"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
@@ -37,7 +38,7 @@ type LockIdentity struct {
 }
 
 // Proves reports whether holding the lock proves that no other process holds it.
-func (l LockIdentity) Proves() bool { return noderuntime.LockIdentity(l).Proves() }
+func (l LockIdentity) Proves() bool { return exitproof.Identity(l).Proves() }
 
 // Config configures a Node. Node, Dialer, Sources and Sinks are required. The other fields have defaults that suit a worker
 // on one machine.
@@ -184,7 +185,7 @@ func (c *Config) schemes() *session.Schemes {
 func (c *Config) runtimeConfig(declared fsm.Labels, newWorkload func(*noderuntime.Incarnation) noderuntime.Workload) noderuntime.Config {
 	r := noderuntime.Config{
 		Node: c.Node, Dialer: c.Dialer, NewWorkload: newWorkload, Callee: "sink",
-		Cluster: c.Cluster, Address: c.Address, Lock: noderuntime.LockIdentity(c.Lock),
+		Cluster: c.Cluster, Address: c.Address, Lock: exitproof.Identity(c.Lock),
 		Labels: declared, Weight: c.Weight, Schemes: c.schemes(),
 		Clock: c.Clock, Timers: c.Timers, Timing: c.Timing, Logger: c.Logger,
 		Reason: c.Reason, WaitForName: c.WaitForName, Abort: c.Abort,

@@ -6,7 +6,7 @@ package fsm
 //
 //   - the successor, which holds the lock on the data directory. A process holds that lock until it exits, and registers
 //     with the host's boot id and the lock file's device and inode. No two live processes can present the same triple.
-//   - the parent, which has reaped the process on the same host.
+//   - a witness on the same host: an agent's parent, which has reaped the process, or a worker that finds another's lock free.
 //
 // Both proofs name the incarnation that has exited, so a delayed proof never ends a later incarnation.
 //
@@ -20,13 +20,16 @@ type Exit struct {
 	Incarnation Incarnation
 	// WaitedMS is how long the leader has waited since it learned of the exit. The proposer sets it, and request
 	// deduplication ignores it.
+	//
+	// A group has no sink to wait for; its witness does the waiting. For a worker, the field therefore dates the crash: it is the
+	// time since the leader lost sight of the worker.
 	WaitedMS uint32
 }
 
-// ReportExit ends an incarnation whose exit was observed by its parent process.
+// ReportExit ends an incarnation whose exit was observed by a witness.
 type ReportExit struct {
 	Node   NodeName
-	BootID string // of the parent's host
+	BootID string // with which the node has registered
 	Exit   Exit
 }
 
@@ -36,6 +39,7 @@ const (
 
 	seenBySuccessor = "its process has ended: the next one holds its lock"
 	seenByParent    = "its process has ended: its parent has waited for it"
+	seenByWitness   = "its process has exited, as another one on its machine has reported"
 )
 
 // EffectMS returns how long an incarnation's in-flight writes may take effect after its process exits: the largest
@@ -82,7 +86,11 @@ func (m *ReportExit) apply(s *State, x entryContext) Verdict {
 	}
 	v = s.checkExitWait(n, m.Exit)
 	if v.OK() {
-		s.endIncarnation(n, NodeStatusExited, endCause{reason: EndedByExit, detail: seenByParent}, x)
+		why := endCause{reason: EndedByExit, detail: seenByParent}
+		if s.recordsShardRuns(&n) {
+			why.detail, why.agoMS = seenByWitness, min(m.Exit.WaitedMS, n.LeaseMS)
+		}
+		s.endIncarnation(n, NodeStatusExited, why, x)
 	}
 	return v
 }

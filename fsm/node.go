@@ -162,7 +162,7 @@ func (s *State) maxWorkers() int { return (int(s.meta.Policy.MaxNodes) + 1) / 2 
 
 // hasLiveWorkers reports whether a group has at least that many workers that have not ended. It is false below [Level5].
 func (s *State) hasLiveWorkers(group string, count int) bool {
-	if group == "" || s.meta.Level < Level5 || s.nodes.len()-tree.Len(&s.endedNodes) < count {
+	if group == "" || s.meta.Level < Level5 || s.ActiveNodeCount() < count {
 		return false
 	}
 	for n := range s.Workers(group) {

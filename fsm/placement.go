@@ -29,6 +29,8 @@ type endCause struct {
 	unproven bool
 	// fatal means that a new placement cannot help.
 	fatal bool
+	// agoMS is how long before its report a worker has exited.
+	agoMS uint32
 }
 
 // matches reports whether (inc, epoch) is the dispatcher's current placement.

@@ -111,6 +111,7 @@ type workerCrash struct {
 	// usualAge means that the worker has died at the usual age of its group's workers, and together that another worker was lost at
 	// the same time. Both suggest another cause, so the evidence against an isolated shard does not grow.
 	usualAge, together bool
+	expired            bool
 }
 
 // blameShards records a worker's crash for each of its shards. It returns true if one of them was isolated already, and so
@@ -123,7 +124,7 @@ func (s *State) blameShards(n Node, crash workerCrash) (explained bool) {
 			continue
 		}
 		// A worker is silent for a whole lease before it expires, and renews that several times in half a lease.
-		if row.Phase == Starting && s.meta.TimeMS-row.PhaseMS < (crash.undetectedMS-crash.slackMS)/2 {
+		if crash.expired && row.Phase == Starting && s.meta.TimeMS-row.PhaseMS < (crash.undetectedMS-crash.slackMS)/2 {
 			continue // it was placed on a worker that was dead already
 		}
 		t, _ := s.Table(row.Table)

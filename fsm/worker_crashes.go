@@ -86,7 +86,7 @@ func alike(ms, referenceMS uint64) bool {
 // that it did makes runs look too short rather than too long, so that an election cannot clear a guilty shard.
 func (s *State) undetectedMS(n *Node, why endCause) (atMostMS, slackMS uint64) {
 	if why.reason != EndedByExpiry {
-		return 0, 0
+		return uint64(why.agoMS), 0
 	}
 	if n.LastTick <= s.meta.BeganAt {
 		slackMS = uint64(n.LeaseMS) + proofMarginMS
@@ -94,12 +94,20 @@ func (s *State) undetectedMS(n *Node, why endCause) (atMostMS, slackMS uint64) {
 	return uint64(n.LeaseMS) + slackMS, slackMS
 }
 
-// justLostWorker reports whether the group's latest placement to end was lost with its worker a moment ago.
-func (d *data) justLostWorker(group ChangefeedID) bool {
+// justLostWorker reports whether the group's latest placement to end was lost with its worker a moment ago, independently of the
+// loss of n. With proofs of exit, a moment is enough for a shard to move from that worker to n, and to kill it too.
+func (d *data) justLostWorker(group ChangefeedID, n *Node, why endCause) bool {
+	lost := false
 	for r := range d.RecentPlacementsOf(group) {
-		return r.Lost() && d.meta.TimeMS-r.EndedMS <= proofMarginMS
+		if !r.Lost() || d.meta.TimeMS-r.EndedMS > proofMarginMS {
+			break
+		}
+		if row, _ := d.Dispatcher(r.Dispatcher); why.reason == EndedByExit && row.Incarnation == n.Incarnation {
+			return false
+		}
+		lost = true
 	}
-	return false
+	return lost
 }
 
 // recordCrash is called for a live worker that has expired or exited, before its placements end.
@@ -120,7 +128,8 @@ func (s *State) recordCrash(n Node, why endCause) {
 		return 0
 	})
 	crash := workerCrash{
-		undetectedMS: undetectedMS, slackMS: slackMS, together: s.justLostWorker(group.ID),
+		undetectedMS: undetectedMS, slackMS: slackMS, together: s.justLostWorker(group.ID, &n, why),
+		expired:  why.reason == EndedByExpiry,
 		usualAge: lifeMS < c.UsualEndMS(nowMS) && !c.IsEarly(lifeMS+slackMS),
 	}
 	explained := lifeMS >= c.DoomedMS(nowMS) && s.blameShards(n, crash)

@@ -48,7 +48,7 @@ type Config struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 
 	// Name must be unique among the group's live workers. The cluster lists the worker as the node GROUP/NAME. The default is the
-	// host name with a random suffix. After a crash, a worker with the same name waits for its predecessor's lease to expire.
+	// host name with a random suffix. After a crash, a worker with the same name waits until its predecessor's shards are free.
 	Name string
 	// Address is what routers return for this worker's shards. Weir never connects to it.
 	Address string
@@ -59,12 +59,17 @@ type Config struct {
 	Weight uint32
 
 	// Lease is how long the worker keeps its shards without reaching the cluster's leader, and therefore also how long the shards
-	// of a crashed worker have no owner. The default is 10 s, and the maximum 30 s.
+	// of a lost worker have no owner, unless its exit can be proved. The default is 10 s, and the maximum 30 s.
 	Lease time.Duration
+	// LockDir is a local directory in which the worker holds a file lock until it and its child processes have exited. Another worker
+	// of the group that shares the directory, or the restarted worker, then reports the exit, and the shards move at once.
+	// The default is WEIR_LOCK_DIR, or else both /dev/shm and the temporary directory. With Dial or Clock, it is [NoLockDir].
+	LockDir string
 	// StopGrace is how long a handler may take to return after its context is canceled. The default is 10 s.
 	StopGrace time.Duration
 	// MaxWrite is for stores that check no tokens: the longest time from [Shard.Check] until the write takes effect. Check then
-	// fails that long before the lease ends, and a successor starts no sooner than that long after the handler has returned.
+	// fails that long before the lease ends, and a successor starts no sooner than that long after the handler has returned,
+	// or its process has exited.
 	MaxWrite time.Duration
 	// ProgressDeadline is how long a handler may run without calling [Shard.Progress], from its start on. A handler that misses it is
 	// reported as stalled and canceled, and its shard is started again. The default is no deadline.
@@ -140,4 +145,14 @@ func (c Config) timing() fence.Timing {
 	timing := fence.DefaultTiming().WithLease(c.Lease)
 	timing.Heartbeat = max(timing.Heartbeat, min((c.Lease-c.MaxWrite)/10, time.Second))
 	return timing
+}
+
+// maxHeartbeat returns how far the leader of a large fleet may space the heartbeats, or zero if the lease is too short for that. Two
+// thirds of the usable lease, and at least 5 s, remain to outlast an election.
+func (c Config) maxHeartbeat() time.Duration {
+	usable := c.Lease - c.MaxWrite
+	if longest := min(usable/3, usable-5*time.Second); longest > time.Second {
+		return longest
+	}
+	return 0
 }

@@ -16,17 +16,8 @@ import (
 	"github.com/weir-project/weir/internal/identity"
 )
 
-// connect returns a client for the configured cluster.
-func (c Config) connect() (*client.Client, error) {
-	config, err := c.clientConfig(os.Getenv)
-	if err != nil {
-		return nil, err
-	}
-	return client.New(config)
-}
-
 func (c Config) clientConfig(getenv func(string) string) (config client.Config, err error) {
-	config = client.Config{Addresses: c.Servers, TLS: c.TLS, Dial: c.Dial, Logger: c.Logger, By: string(fsm.WorkerName(c.Group, c.Name))}
+	config = client.Config{Addresses: c.Servers, TLS: c.TLS, Dial: c.Dial, Logger: c.Logger}
 	if c.TLS == (TLSFiles{}) && c.Dial == nil {
 		config.TLS = TLSFiles{CA: getenv("WEIR_TLS_CA"), Cert: getenv("WEIR_TLS_CERT"), Key: getenv("WEIR_TLS_KEY")}
 	}

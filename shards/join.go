@@ -3,6 +3,7 @@ package shards
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/weir-project/weir/api/client"
@@ -29,11 +30,13 @@ const (
 type groupDialer struct {
 	noderuntime.Dialer
 
+	api     *connection
+	proof   *exitProof
 	config  Config
 	group   *groupPresence
 	node    *noderuntime.Node
-	fail    func(error)
-	cluster string // of the first registration; the tokens of another cluster would not be comparable
+	fail    func(error) // ends the worker with a permanent error
+	cluster string      // of the first registration; the tokens of another cluster would not be comparable
 	// generation is that of the latest registration. A restore begins a new one.
 	generation fsm.Generation
 	// levelDeadline is the node's elapsed time at which waitForLevel ends, or zero if that wait has not begun.
@@ -42,7 +45,14 @@ type groupDialer struct {
 
 // Register implements noderuntime.Dialer.
 func (d *groupDialer) Register(ctx context.Context, r session.Registration) (session.Registered, error) {
+	if err := d.api.registering.acquire(ctx); err != nil {
+		return session.Registered{}, fmt.Errorf("wait for the registrations of this process's other workers: %w", err)
+	}
+	defer d.api.registering.release()
 	registered, err := d.join(ctx, r)
+	if err == nil {
+		d.proof.record(r.Node, registered.Incarnation)
+	}
 	if permanent(err) && !d.levelMayRise(err) && (d.generation == 0 || !isCertificateError(err)) {
 		d.fail(err)
 	}
@@ -98,6 +108,10 @@ func (d *groupDialer) join(ctx context.Context, r session.Registration) (session
 
 // Open implements noderuntime.Dialer. While the lease lasts, no error is permanent: it may come from one misconfigured server.
 func (d *groupDialer) Open(ctx context.Context, hello session.Hello) (session.NodeStream, error) {
+	if err := d.api.opening.acquire(ctx); err != nil {
+		return nil, fmt.Errorf("wait for the sessions of this process's other workers: %w", err)
+	}
+	defer d.api.opening.release()
 	stream, err := d.Dialer.Open(ctx, hello)
 	if permanent(err) && !isCertificateError(err) && d.node.Current().Gate.Allow(0) != nil {
 		d.fail(err)

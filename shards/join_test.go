@@ -99,7 +99,10 @@ func (c *restorable) CreateGroup(context.Context, *weirv1.CreateGroupRequest, ..
 
 func TestWorkerCreatesItsGroupOnlyAtFirstAndAfterARestore(t *testing.T) {
 	cluster, config := &restorable{}, Config{Group: "g", Count: 1, Logger: hclog.NewNullLogger()}
-	dialer := &groupDialer{Dialer: cluster, config: config, group: &groupPresence{config: config, groups: cluster}}
+	dialer := &groupDialer{
+		Dialer: cluster, config: config, group: &groupPresence{config: config, groups: cluster},
+		api: &connection{registering: make(slots, 1)}, proof: &exitProof{},
+	}
 	for _, step := range []struct {
 		name       string
 		generation uint64

@@ -37,7 +37,10 @@ func (g *groupPresence) ensure(ctx context.Context, create bool) (exists bool, e
 			g.config.Logger.Warn("the group does not exist; waiting for weir group create", "group", g.config.Group)
 			return false, nil
 		}
-		_, err = g.groups.CreateGroup(ctx, &weirv1.CreateGroupRequest{Name: g.config.Group, Count: uint32(g.config.Count)})
+		_, err = g.groups.CreateGroup(ctx, &weirv1.CreateGroupRequest{
+			Header: &weirv1.RequestHeader{By: string(fsm.WorkerName(g.config.Group, g.config.Name))},
+			Name:   g.config.Group, Count: uint32(g.config.Count),
+		})
 		if err == nil {
 			g.notePresence()
 			return true, nil

@@ -7,17 +7,22 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/weir-project/weir/internal/exitproof"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
 // Process is the set of workers that end together, because they run in one operating system process. When a handler of one of them
 // hangs, all hand over their other shards before the process exits. A Process is also the HTTP handler for their metrics and probes.
+// Its workers and routers share a connection if they have the same servers and certificate.
 //
 // Most programs need only [DefaultProcess]. A test that simulates several processes gives each its own. The zero value is ready to use.
 type Process struct {
 	// Exit ends the process after a handler has exceeded its stop grace, and all other shards have been handed over. The default prints
 	// the error and exits with status 1. Set it before the first call of [Run]. If it returns, each Run of the process returns the error.
 	Exit func(error)
+
+	connections connections
+	exits       exitproof.Process
 
 	mu      sync.Mutex
 	members map[*member]struct{}

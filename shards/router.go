@@ -61,7 +61,7 @@ func NewRouter(config Config) (*Router, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
 	}
-	api, err := config.connect()
+	api, release, err := config.connect()
 	if err != nil {
 		return nil, err
 	}
@@ -69,8 +69,8 @@ func NewRouter(config Config) (*Router, error) {
 	r := &Router{config: config, cancel: cancel, done: make(chan struct{}), changed: make(chan struct{})}
 	go func() {
 		defer close(r.done)
-		defer api.Close()
-		r.follow(ctx, api)
+		defer release()
+		r.follow(ctx, api.Client)
 		r.fail(ErrRouterClosed)
 	}()
 	return r, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/exitproof"
 	"github.com/weir-project/weir/internal/labels"
 	"github.com/weir-project/weir/internal/noderuntime"
 	"github.com/weir-project/weir/shards/internal/worker"
@@ -42,12 +43,19 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	if err := config.Validate(); err != nil {
 		return err
 	}
-	api, err := config.connect() //nolint:contextcheck // the client outlives ctx, to send the goodbye
+	api, release, err := config.connect() //nolint:contextcheck // the client outlives ctx, to send the goodbye
 	if err != nil {
 		return err
 	}
-	defer api.Close()
+	defer release()
+	proof := newExitProof(config, api)
+	err = work(ctx, config, api, proof, handler)
+	proof.member.Leave(err == nil)
+	return err
+}
 
+// work is Run once the worker has its connection.
+func work(ctx context.Context, config Config, api *connection, proof *exitProof, handler Handler) error {
 	asked, stopAsking := context.WithCancel(ctx)
 	defer stopAsking()
 	ctx = asked
@@ -62,13 +70,15 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	defer shutDown()
 	failure := make(chan error, 1)
 	group := &groupPresence{config: config, groups: weirv1.NewGroupsClient(api)}
-	w, err := newWorker(ctx, group, api, handler, func(err error) {
+	dialer := &groupDialer{Dialer: api.NodeDialer(), api: api, config: config, group: group, proof: proof}
+	dialer.fail = func(err error) {
 		select {
 		case failure <- err:
 		default:
 		}
 		shutDown()
-	})
+	}
+	w, err := newWorker(ctx, dialer, handler)
 	if err != nil {
 		return err
 	}
@@ -93,9 +103,9 @@ func Run(ctx context.Context, config Config, handler Handler) error {
 	}
 }
 
-// newWorker connects the handler to a node runtime. fail ends ctx with a permanent error.
-func newWorker(ctx context.Context, group *groupPresence, api *client.Client, handler Handler, fail func(error)) (*worker.Worker, error) {
-	config := group.config
+// newWorker connects the handler to a node runtime.
+func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*worker.Worker, error) {
+	config := dialer.config
 	declared, err := labels.FromMap(config.Labels)
 	if err != nil {
 		return nil, err
@@ -103,12 +113,12 @@ func newWorker(ctx context.Context, group *groupPresence, api *client.Client, ha
 	w := &worker.Worker{
 		Name: fsm.WorkerName(config.Group, config.Name), Timers: clock.SystemTimers{}, Emptied: make(chan struct{}, 1),
 		Lease: config.Lease, StopGrace: config.StopGrace, MaxWrite: config.MaxWrite, ProgressDeadline: config.ProgressDeadline, Abort: config.Abort,
-		LowestToken: func(ctx context.Context) (uint64, error) { return lowestToken(ctx, api, config.Group) },
+		LowestToken: func(ctx context.Context) (uint64, error) { return lowestToken(ctx, dialer.api.Client, config.Group) },
 		Handler:     func(ctx context.Context, s *worker.Shard) error { return handler(ctx, (*Shard)(s)) },
 		Admit: func(work *fsm.Work) { // the group may have been removed and created again since the registration
-			group.notePresence()
+			dialer.group.notePresence()
 			if err := config.checkCount(work.ShardCount); err != nil {
-				fail(err)
+				dialer.fail(err)
 			}
 		},
 	}
@@ -130,12 +140,11 @@ func newWorker(ctx context.Context, group *groupPresence, api *client.Client, ha
 			config.Logger.Error("a handler is hung; handing over all other shards, and then exiting", "error", err)
 		}
 	}
-	dialer := &groupDialer{Dialer: api.NodeDialer(), config: config, group: group, fail: fail}
 	timing := config.timing()
 	w.Node, err = noderuntime.New(noderuntime.Config{
 		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight, WarmUp: warmUpTimeout,
-		Resizable: config.Resizable,
-		Dialer:    dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, WaitForName: waitForName,
+		Resizable: config.Resizable, Lock: exitproof.Identity{BootID: dialer.proof.bootID},
+		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, MaxHeartbeat: config.maxHeartbeat(), WaitForName: waitForName,
 		Callee: "handler", Logger: config.Logger, Clock: config.Clock,
 		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },
 		Limits: noderuntime.Limits{

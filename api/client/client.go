@@ -101,6 +101,7 @@ type Client struct {
 	logTime logTimeCache
 	retries *retryLimit
 
+	knownMembers  knownMembers
 	discovering   sync.Once
 	stopDiscovery func() // set by discovering
 

@@ -4,12 +4,15 @@ import (
 	"context"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 )
 
@@ -46,6 +49,23 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (string, err
 // promotes a new server, so the client knows a server by about the time that it can lead.
 const discoveryPeriod = 2 * time.Second
 
+// knownMembers spares a node the polls for as long as its acks confirm the addresses that it knows.
+type knownMembers struct {
+	hash atomic.Uint64 // zero before the first list
+	skip atomic.Int64  // polls
+}
+
+// confirm takes the hash from an ack. A match lasts for the longest time between heartbeats.
+func (k *knownMembers) confirm(hash uint64) {
+	skip := int64(0)
+	if hash != 0 && hash == k.hash.Load() {
+		skip = int64(fence.MaxLease/3/discoveryPeriod) + 1
+	}
+	k.skip.Store(skip)
+}
+
+func (k *knownMembers) due() bool { return k.skip.Add(-1) < 0 }
+
 // recordSuccess records a server that works, and starts discovery at the first one.
 func (c *Client) recordSuccess(address string) {
 	c.finder.succeeded(address)
@@ -60,7 +80,9 @@ func (c *Client) recordSuccess(address string) {
 		go func() {
 			defer close(done)
 			for clock.Sleep(ctx, clock.SystemTimers{}, discoveryPeriod) == nil {
-				c.discover(ctx)
+				if c.knownMembers.due() {
+					c.discover(ctx)
+				}
 			}
 		}()
 	})
@@ -97,6 +119,7 @@ func (c *Client) learnMembers(from string, members []*weirv1.MemberState) {
 		}
 	}
 	c.finder.setAdvertised(advertised)
+	c.knownMembers.hash.Store(nodewire.MembersHash(advertised))
 	c.conns.Prefetch(addresses)
 	if direct {
 		c.finder.replace(addresses, c.config.Addresses)

@@ -56,8 +56,8 @@ func (d *NodeDialer) Register(ctx context.Context, r session.Registration) (sess
 	return d.register(ctx, r, fsm.Incarnation(holder))
 }
 
-// ReportExit reports that an incarnation's process has exited. Only the parent that reaped the process may call it. It
-// retries until it has a verdict or the context is done.
+// ReportExit reports that an incarnation's process has exited. The caller must have proof of that, as the parent that has
+// reaped the process does. It retries until it has a verdict or the context is done.
 func (d *NodeDialer) ReportExit(ctx context.Context, node fsm.NodeName, inc fsm.Incarnation, bootID string) error {
 	_, err := d.client.sessions.ReportExit(ctx, &weirv1.ReportExitRequest{
 		Header: d.newHeader(node), Node: string(node), Incarnation: uint64(inc), BootId: bootID,

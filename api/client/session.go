@@ -117,7 +117,7 @@ func (c *Client) handshake(ctx context.Context, cc *conns.Conn, hello session.He
 	if err != nil {
 		return nil, broken(err)
 	}
-	s := &nodeStream{stream: stream}
+	s := &nodeStream{stream: stream, members: &c.knownMembers}
 	if err := s.Send(session.FromNode{Hello: &hello}); err != nil && !errors.Is(err, io.EOF) { // on EOF, Recv returns the status
 		return nil, broken(err)
 	}
@@ -156,8 +156,9 @@ func sessionCloseError(closed *session.Close) *Error {
 
 // nodeStream implements session.NodeStream over gRPC.
 type nodeStream struct {
-	stream grpc.BidiStreamingClient[weirv1.SessionRequest, weirv1.SessionResponse]
-	cancel context.CancelFunc
+	stream  grpc.BidiStreamingClient[weirv1.SessionRequest, weirv1.SessionResponse]
+	cancel  context.CancelFunc
+	members *knownMembers
 }
 
 // Send implements session.NodeStream.
@@ -174,6 +175,9 @@ func (s *nodeStream) Recv() (session.FromLeader, error) {
 	m, err := s.stream.Recv()
 	if err != nil {
 		return session.FromLeader{}, err
+	}
+	if ack := m.GetAck(); ack != nil {
+		s.members.confirm(ack.GetMembersHash())
 	}
 	in, err := nodewire.ToLeader(m)
 	if err != nil {

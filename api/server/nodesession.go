@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -104,12 +105,10 @@ func (s *Server) claimHedge(handle *sessionHandle, hedge string) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for other := range s.sessions {
-		if other.hedge == hedge {
-			return false
-		}
+	if s.hedges[hedge] {
+		return false
 	}
-	handle.hedge = hedge
+	handle.hedge, s.hedges[hedge] = hedge, true
 	return true
 }
 
@@ -142,9 +141,10 @@ func (s *Server) Session(
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.sessions, handle)
+		delete(s.hedges, handle.hedge)
 	}()
 
-	leader := newLeaderStream(ctx, stream)
+	leader := newLeaderStream(ctx, stream, &s.membersHash)
 	hello, err := s.awaitHello(ctx, leader)
 	if err != nil {
 		return s.toStatus(err, false).Err()
@@ -253,9 +253,10 @@ func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *se
 
 // leaderStream implements session.LeaderStream over gRPC. It receives in a separate goroutine so that Recv can be canceled.
 type leaderStream struct {
-	ctx      context.Context //nolint:containedctx // scoped to the stream
-	stream   grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse]
-	received chan received
+	ctx         context.Context //nolint:containedctx // scoped to the stream
+	stream      grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse]
+	received    chan received
+	membersHash *atomic.Uint64
 }
 
 type received struct {
@@ -264,9 +265,9 @@ type received struct {
 }
 
 func newLeaderStream(
-	ctx context.Context, stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse],
+	ctx context.Context, stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse], membersHash *atomic.Uint64,
 ) *leaderStream {
-	l := &leaderStream{ctx: ctx, stream: stream, received: make(chan received)}
+	l := &leaderStream{ctx: ctx, stream: stream, received: make(chan received), membersHash: membersHash}
 	go l.recvLoop()
 	return l
 }
@@ -298,6 +299,9 @@ func (l *leaderStream) Send(m session.FromLeader) error {
 	out, err := nodewire.FromLeader(m)
 	if err != nil {
 		return fmt.Errorf("send to node: %w", err)
+	}
+	if ack := out.GetAck(); ack != nil {
+		ack.MembersHash = l.membersHash.Load()
 	}
 	if err := l.stream.Context().Err(); err != nil { // the stream must not be used after the handler returns
 		return err

@@ -1,6 +1,10 @@
 package server
 
-import "time"
+import (
+	"time"
+
+	"github.com/weir-project/weir/api/internal/nodewire"
+)
 
 // connectPeriod is how often a server checks its connections to the other members.
 const connectPeriod = 2 * time.Second
@@ -19,4 +23,13 @@ func (s *Server) connectToMembers() {
 	if s.certificates != nil { // only a certificate marks a worker
 		s.workerLanes.keepConnected(addresses)
 	}
+}
+
+// hashMembers updates the hash that acks carry, so that thousands of nodes need not poll for a change of the members.
+func (s *Server) hashMembers() {
+	var addresses []string
+	for _, m := range s.replica.Members() {
+		addresses = append(addresses, s.host.AddressOf(m.ID))
+	}
+	s.membersHash.Store(nodewire.MembersHash(addresses))
 }

@@ -80,6 +80,7 @@ type Server struct {
 
 	permissions  map[string]permission
 	streams      openStreams
+	membersHash  atomic.Uint64
 	bounds       *bounds.Checker
 	quotas       *quota.Table
 	certificates *identity.Store // nil without TLS
@@ -106,6 +107,7 @@ type Server struct {
 
 	mu       sync.Mutex // guards sessions
 	sessions map[*sessionHandle]struct{}
+	hedges   map[string]bool // of the sessions
 }
 
 // New returns a server. Call [Server.Run] to start it.
@@ -119,7 +121,7 @@ func New(config Config) (*Server, error) {
 		health: health.NewServer(),
 		peers:  conns.New(dialing),
 		quotas: quota.NewTable(), certificates: grpctls.StoreOf(config.Credentials),
-		sessions: map[*sessionHandle]struct{}{},
+		hedges: map[string]bool{}, sessions: map[*sessionHandle]struct{}{},
 	}
 	s.lanes, s.workerLanes = newLanes(s.peers, dialing, s.limits.Streams), newLanes(conns.New(dialing), dialing, s.limits.Streams)
 	s.assemble()
@@ -350,6 +352,9 @@ func (s *Server) syncWithLeadership() {
 	s.setHealth(HealthReady, contact && (lead.Leading || (lead.Leader != "" && lead.Leader != s.config.ID)))
 	s.setHealth(HealthLeader, contact && lead.Leading)
 	serves := lead.Leading && s.acceptsSessions()
+	if serves {
+		s.hashMembers()
+	}
 	s.endSessions(func(term uint64) bool { return !serves || lead.Term != term })
 }
 

@@ -1864,7 +1864,11 @@ type Ack struct {
 	// Time on the leader's clock since it captured the previously acknowledged heartbeat; 0 in a session's first ack.
 	ElapsedNs uint64 `protobuf:"varint,4,opt,name=elapsed_ns,json=elapsedNs,proto3" json:"elapsed_ns,omitempty"`
 	// For a worker that is leaving: further shards are expected to move, so it should keep working.
-	HandingOver   bool `protobuf:"varint,5,opt,name=handing_over,json=handingOver,proto3" json:"handing_over,omitempty"`
+	HandingOver bool `protobuf:"varint,5,opt,name=handing_over,json=handingOver,proto3" json:"handing_over,omitempty"`
+	// When the leader would like the next heartbeat, counted from this ack; 0 if it has no preference. A node may ignore it.
+	NextHeartbeatMs uint32 `protobuf:"varint,6,opt,name=next_heartbeat_ms,json=nextHeartbeatMs,proto3" json:"next_heartbeat_ms,omitempty"`
+	// A hash of the servers' addresses; 0 if unknown. While it stays the same, the node need not poll ListMembers.
+	MembersHash   uint64 `protobuf:"fixed64,7,opt,name=members_hash,json=membersHash,proto3" json:"members_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1932,6 +1936,20 @@ func (x *Ack) GetHandingOver() bool {
 		return x.HandingOver
 	}
 	return false
+}
+
+func (x *Ack) GetNextHeartbeatMs() uint32 {
+	if x != nil {
+		return x.NextHeartbeatMs
+	}
+	return 0
+}
+
+func (x *Ack) GetMembersHash() uint64 {
+	if x != nil {
+		return x.MembersHash
+	}
+	return 0
 }
 
 // Work is the configuration needed to start a dispatcher.
@@ -3275,14 +3293,16 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0f.weir.v1.ReportH\x00R\x06report\x12'\n" +
 	"\x04list\x18\x04 \x01(\v2\x11.weir.v1.PairListH\x00R\x04list\x12B\n" +
 	"\x0fbarrier_reports\x18\x05 \x01(\v2\x17.weir.v1.BarrierReportsH\x00R\x0ebarrierReportsB\t\n" +
-	"\amessage\"\x83\x01\n" +
+	"\amessage\"\xd2\x01\n" +
 	"\x03Ack\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
 	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\x12!\n" +
-	"\fhanding_over\x18\x05 \x01(\bR\vhandingOver\"\xa4\x05\n" +
+	"\fhanding_over\x18\x05 \x01(\bR\vhandingOver\x12*\n" +
+	"\x11next_heartbeat_ms\x18\x06 \x01(\rR\x0fnextHeartbeatMs\x12!\n" +
+	"\fmembers_hash\x18\a \x01(\x06R\vmembersHash\"\xa4\x05\n" +
 	"\x04Work\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +

@@ -78,7 +78,9 @@ func work(ctx context.Context, args []string) (err error) {
 		}
 		w.db.SetMaxIdleConns(*count)
 	}
-	return shards.Run(ctx, shards.Config{Group: *group, Count: *count, Labels: map[string]string{"host": *host}}, w.handle)
+	// The workers stand for separate machines, so none may prove another's exit.
+	config := shards.Config{Group: *group, Count: *count, Labels: map[string]string{"host": *host}, LockDir: shards.NoLockDir}
+	return shards.Run(ctx, config, w.handle)
 }
 
 func recordsFile(host string) string { return host + ".jsonl" }

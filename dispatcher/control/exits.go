@@ -13,7 +13,8 @@ import (
 // write that the process has sent to an unfenced sink can still take effect, so AwaitEffects waits for the longest maximum
 // write time of those sinks. The wait counts from when this leader first learned of the exit, so a retry does not restart it.
 //
-// The result is a lower bound on the real time since then. The error is ErrTermOver or the context's cause.
+// The result is a lower bound on the real time since then. For a worker, it is the time for which the worker has been gone; see
+// [fsm.Exit]. The error is ErrTermOver or the context's cause.
 func (l *Leader) AwaitEffects(ctx context.Context, inc fsm.Incarnation) (time.Duration, error) {
 	r := l.current()
 	if r == nil {
@@ -30,7 +31,7 @@ func (r *leaderTerm) awaitEffects(ctx context.Context, inc fsm.Incarnation) (tim
 		waited := clock.MinElapsed(since, r.cfg.Clock.Now())
 		left := fence.EffectWait(longest, class) - waited
 		if left <= 0 {
-			return max(longest, clock.ScaleDown(waited, clock.Million, clock.Million+class.Drift())), nil
+			return max(longest, clock.ScaleDown(waited, clock.Million, clock.Million+class.Drift()), r.workerGoneFor(inc)), nil
 		}
 		if err := clock.Sleep(ctx, r.cfg.Timers, left); err != nil {
 			return 0, err
@@ -57,4 +58,19 @@ func (r *leaderTerm) recordExit(inc fsm.Incarnation) clock.Reading {
 	}
 	r.exits[inc] = now
 	return now
+}
+
+// workerGoneFor estimates how long ago a worker has exited, and returns zero for an agent. The report may come from a process that
+// was restarted only seconds later. A worker that this leader has never heard may have been gone for all of its lease.
+func (r *leaderTerm) workerGoneFor(inc fsm.Incarnation) time.Duration {
+	n, known := r.fresh().NodeOf(inc)
+	if !known || n.Group == "" {
+		return 0
+	}
+	if c := r.peer(inc); c != nil {
+		if gone, seen := c.sinceLastSeen(r.cfg.Clock.Now()); seen {
+			return min(gone, leaseOf(n))
+		}
+	}
+	return leaseOf(n)
 }

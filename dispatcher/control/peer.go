@@ -31,6 +31,8 @@ type peer struct {
 	firstHeardAt clock.Reading
 	acked        bool
 	ackedAt      clock.Reading // when the latest acknowledged heartbeat was captured
+	period       time.Duration // between heartbeats, as that ack has requested
+	closedAt     clock.Reading // when the latest session ended
 	gateOpen     bool
 	gateReason   string
 	setEqual     bool
@@ -74,12 +76,28 @@ func (c *peer) connect(k *nodeSession) (old *nodeSession) {
 	return old
 }
 
-func (c *peer) disconnect(k *nodeSession) {
+func (c *peer) disconnect(k *nodeSession, now clock.Reading) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.session == k {
-		c.session = nil
+		c.session, c.closedAt = nil, now
 	}
+}
+
+// sinceLastSeen returns the time since the session ended, or since the latest heartbeat if the session seems to be open.
+func (c *peer) sinceLastSeen(now clock.Reading) (time.Duration, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.session == nil {
+		return clock.MinElapsed(c.closedAt, now), true
+	}
+	return clock.MinElapsed(c.heardAt, now), c.heard
+}
+
+func (c *peer) heartbeatPeriod() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.period
 }
 
 func (c *peer) connected() *nodeSession {
@@ -90,16 +108,19 @@ func (c *peer) connected() *nodeSession {
 
 // acknowledge queues an ack on the current session, even if the heartbeat arrived on an earlier one. It returns false if the
 // node is disconnected.
-func (c *peer) acknowledge(a fence.Ack, index uint64, captured clock.Reading) bool {
+func (c *peer) acknowledge(a fence.Ack, index uint64, captured clock.Reading, pace heartbeatPace) bool {
 	c.mu.Lock()
 	k := c.session
-	c.acked, c.ackedAt = true, captured
+	c.acked, c.ackedAt, c.period = true, captured, pace.period
 	c.mu.Unlock()
 	if k == nil {
 		return false
 	}
 	_, hopeful := c.handover.state()
-	k.acknowledge(session.Ack{Seq: a.Seq, Term: a.Term, Index: index, ElapsedNS: uint64(a.Elapsed), HandingOver: hopeful})
+	k.acknowledge(session.Ack{
+		Seq: a.Seq, Term: a.Term, Index: index, ElapsedNS: uint64(a.Elapsed), HandingOver: hopeful,
+		NextHeartbeatMS: uint32(pace.next.Milliseconds()),
+	})
 	return true
 }
 

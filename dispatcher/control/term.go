@@ -168,7 +168,7 @@ func (r *leaderTerm) addSession(k *nodeSession) bool {
 }
 
 func (r *leaderTerm) removeSession(k *nodeSession) {
-	k.peer.disconnect(k)
+	k.peer.disconnect(k, r.cfg.Clock.Now())
 	r.served.Done()
 }
 

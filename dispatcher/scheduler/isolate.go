@@ -279,7 +279,7 @@ func (i *isolation) minAgeMS(c fsm.ShardCrashes, to *member) (ageMS uint64) {
 	case workers.IsEarly(to.ageMS + c.RanMS + registrationMS):
 		return 0
 	default:
-		return max(ageMS, workers.TypicalMS+workers.TypicalMS/8+2*registrationMS)
+		return max(ageMS, workers.UsualEndMS(i.nowMS))
 	}
 }
 

@@ -178,6 +178,8 @@ type Ack struct {
 	ElapsedNS uint64
 	// HandingOver tells a worker that is leaving that further shards are expected to move.
 	HandingOver bool
+	// NextHeartbeatMS is when the leader would like a worker's next heartbeat, counted from this ack. Zero keeps the usual period.
+	NextHeartbeatMS uint32
 }
 
 // Orders carries orders, with the term and index of the state from which they were derived.

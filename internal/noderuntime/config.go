@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/exitproof"
 )
 
 // Dialer connects a node to the leader. Each call must locate the current leader, and must return when its context is done
@@ -26,16 +27,6 @@ type Dialer interface {
 	// Goodbye ends an incarnation. It is called once per graceful shutdown, and retries until the context is done.
 	Goodbye(ctx context.Context, g fsm.Goodbye) error
 }
-
-// LockIdentity identifies a file lock that a process holds until it exits. By acquiring the same lock, a successor proves
-// that the process has exited. Inode is zero if the lock proves nothing, as on a network file system.
-type LockIdentity struct {
-	BootID        string
-	Device, Inode uint64
-}
-
-// Proves reports whether holding the lock proves that no other process holds it.
-func (l LockIdentity) Proves() bool { return l.BootID != "" && l.Inode != 0 }
 
 // Config configures a [Node]. Node, Dialer and NewWorkload are required.
 type Config struct {
@@ -51,13 +42,15 @@ type Config struct {
 	Group string
 	// MinHeartbeat lengthens the heartbeat period that the cluster recommends, which suits the default lease.
 	MinHeartbeat time.Duration
+	// MaxHeartbeat is the longest time between heartbeats that the leader may ask for. With zero, its requests are ignored.
+	MaxHeartbeat time.Duration
 
 	// Cluster is the id of the cluster to join. Empty accepts any cluster.
 	Cluster string
 	// The following fields describe the node to the cluster. The runtime only passes them on, in [session.Registration] and
 	// [session.Hello].
 	Address   string
-	Lock      LockIdentity
+	Lock      exitproof.Identity
 	Labels    fsm.Labels
 	Weight    uint32
 	Schemes   *session.Schemes

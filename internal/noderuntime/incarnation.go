@@ -50,6 +50,7 @@ type Incarnation struct {
 	workload  Workload
 	extension Extension
 	handover  handover
+	pace      *pace
 	ackTerm   uint64 // the term of the latest ack; owned by the session's receive goroutine
 
 	fenced  chan struct{} // signalled when the gate is fenced
@@ -84,6 +85,7 @@ func newIncarnation(n *Node, reg session.Registered) (*Incarnation, error) {
 		fenced: make(chan struct{}, 1), wake: make(chan struct{}, 1), drained: make(chan struct{}), ended: make(chan struct{}),
 		table: placement.NewTable(), active: make(map[session.Pair]*Placement), unreported: make(map[session.Pair]int),
 		urgent: make(chan struct{}, 1), settled: make(chan struct{}, 1), abandoned: make(map[session.Pair]bool),
+		pace: &pace{period: timing.Heartbeat, longest: n.cfg.MaxHeartbeat, changed: make(chan struct{}, 1)},
 	}
 	gate, err := fence.NewGate(fence.GateConfig{
 		Lease:  fence.LeaseConfig{Incarnation: uint64(reg.Incarnation), Lease: timing.Lease, Class: clock.ClassOf(n.cfg.Clock)},

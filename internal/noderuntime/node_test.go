@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/exitproof"
 	_ "github.com/weir-project/weir/internal/oneprocessor"
 )
 
@@ -154,7 +155,7 @@ func newRig(t *testing.T) *rig {
 	r := &rig{result: make(chan error, 1)}
 	var err error
 	r.node, err = New(Config{
-		Node: "n1", Dialer: r, Clock: clock.NewBubble(), Lock: LockIdentity{BootID: "boot", Inode: 1},
+		Node: "n1", Dialer: r, Clock: clock.NewBubble(), Lock: exitproof.Identity{BootID: "boot", Inode: 1},
 		NewWorkload: func(inc *Incarnation) Workload { return counting{inc: inc, rig: r} },
 		Abort:       func(reason string) { r.locked(func() { r.aborts = append(r.aborts, reason) }) },
 	})

@@ -67,6 +67,7 @@ func (inc *Incarnation) sessionLoop(ctx context.Context) {
 		inc.Log.Warn("session ended; reconnecting", "error", err, "attempt", attempt)
 		limits := &inc.node.cfg.Limits
 		wait := Backoff(string(inc.node.cfg.Node), attempt, limits.BackoffMin, min(limits.BackoffMax, maxSessionBackoff))
+		wait = max(wait, inc.pace.reconnectIn(string(inc.node.cfg.Node), attempt, inc.node.Elapsed()))
 		if clock.Sleep(ctx, inc.node.cfg.Timers, wait) != nil {
 			return
 		}
@@ -171,6 +172,7 @@ func (inc *Incarnation) receive(stream session.NodeStream) error {
 
 func (inc *Incarnation) handleAck(a session.Ack) {
 	inc.handover.observe(a)
+	inc.pace.observe(a, inc.node.Elapsed())
 	result := inc.Gate.Acked(fence.Ack{
 		Incarnation: uint64(inc.ID), Seq: a.Seq, Term: a.Term, Elapsed: durationNS(a.ElapsedNS),
 	})
@@ -192,7 +194,7 @@ func (inc *Incarnation) handleAck(a session.Ack) {
 
 // send sends periodic heartbeats, and reports and lists as they become due.
 func (inc *Incarnation) send(ctx context.Context, stream session.NodeStream) error {
-	heartbeats := inc.node.cfg.Timers.NewTicker(inc.Timing.Heartbeat)
+	heartbeats := inc.node.cfg.Timers.NewTimer(inc.pace.next())
 	defer heartbeats.Stop()
 	flushTimer := inc.node.cfg.Timers.NewTimer(inc.Timing.Heartbeat)
 	defer flushTimer.Stop()
@@ -215,6 +217,9 @@ func (inc *Incarnation) send(ctx context.Context, stream session.NodeStream) err
 				return context.Cause(ctx)
 			case <-heartbeats.C():
 				due = true
+				heartbeats.Reset(inc.pace.next())
+			case <-inc.pace.changed:
+				heartbeats.Reset(inc.pace.requested(inc.node.Elapsed()))
 			case <-inc.opened:
 				due = true
 			case <-urgent:
@@ -236,6 +241,7 @@ func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
 	if err != nil {
 		return err
 	}
+	inc.pace.sent(seq, inc.node.Elapsed())
 	s := inc.Gate.State()
 	h := session.Heartbeat{
 		Seq: seq, GateOpen: s.State == fence.Open, NewestAck: s.NewestAck, HighestGeneration: inc.node.highestGeneration(),

@@ -132,6 +132,7 @@ func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 	}
 	for _, file := range []protoreflect.FileDescriptor{
 		weirv1.File_weir_v1_session_proto, weirv1.File_weir_v1_common_proto, weirv1.File_weir_v1_barriers_proto,
+		(&weirv1.WatchOwnersRequest{}).ProtoReflect().Descriptor().ParentFile(),
 	} {
 		session := file == weirv1.File_weir_v1_session_proto
 		for i := range file.Messages().Len() {

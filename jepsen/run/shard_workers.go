@@ -100,9 +100,18 @@ func (u *shardSetup) installWorkers(ctx context.Context, o *Options, cfg *cluste
 	}
 	cfg.Group, cfg.Agents = shardGroup, len(u.kindOf)
 	cfg.Worker = func(name string) []string {
-		return slices.Concat(u.command(name, program, wrapper, script), flags, []string{"--name", name})
+		return slices.Concat([]string{"env", "WEIR_LOCK_DIR=" + lockDirOf(name, cfg.Dir)}, u.command(name, program, wrapper, script), flags, []string{"--name", name})
 	}
 	return nil
+}
+
+// lockDirOf lets most workers prove each other's exits, as on one machine. The shards of n2 always wait for its lease, like those of
+// the Python workers.
+func lockDirOf(name, dir string) string {
+	if name == "n2" {
+		return "off"
+	}
+	return dir
 }
 
 func (u *shardSetup) command(name, program, wrapper string, script []string) []string {

@@ -26,6 +26,7 @@ func TestScriptedWorkloadsNeverExcuseACrash(t *testing.T) {
 		for _, status := range []string{"exit status 0", "exit status 1", "exit status 2", "signal: segmentation fault"} {
 			require.False(t, w.expectsExit(status, duringFault), "%s: %s", w.Name, status)
 		}
-		require.Equal(t, strings.Contains(w.Name, "-faults"), w.expectsExit("exit status 73", duringFault), w.Name)
+		injectsAllFaults := strings.Contains(w.Name, "-faults") || w.Name == resizedOutbox.name
+		require.Equal(t, injectsAllFaults, w.expectsExit("exit status 73", duringFault), w.Name)
 	}
 }

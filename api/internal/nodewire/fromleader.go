@@ -13,7 +13,10 @@ import (
 func FromLeader(m session.FromLeader) (*weirv1.SessionResponse, error) {
 	switch {
 	case m.Ack != nil:
-		a := &weirv1.Ack{Seq: m.Ack.Seq, Term: m.Ack.Term, Index: m.Ack.Index, ElapsedNs: m.Ack.ElapsedNS, HandingOver: m.Ack.HandingOver}
+		a := &weirv1.Ack{
+			Seq: m.Ack.Seq, Term: m.Ack.Term, Index: m.Ack.Index, ElapsedNs: m.Ack.ElapsedNS, HandingOver: m.Ack.HandingOver,
+			NextHeartbeatMs: m.Ack.NextHeartbeatMS,
+		}
 		return &weirv1.SessionResponse{Message: &weirv1.SessionResponse_Ack{Ack: a}}, nil
 	case m.Orders != nil:
 		o := &weirv1.Orders{
@@ -51,7 +54,7 @@ func ToLeader(m *weirv1.SessionResponse) (session.FromLeader, error) {
 	case *weirv1.SessionResponse_Ack:
 		return session.FromLeader{Ack: &session.Ack{
 			Seq: x.Ack.GetSeq(), Term: x.Ack.GetTerm(), Index: x.Ack.GetIndex(), ElapsedNS: x.Ack.GetElapsedNs(),
-			HandingOver: x.Ack.GetHandingOver(),
+			HandingOver: x.Ack.GetHandingOver(), NextHeartbeatMS: x.Ack.GetNextHeartbeatMs(),
 		}}, nil
 	case *weirv1.SessionResponse_Orders:
 		orders, err := toOrders(x.Orders)

@@ -14,6 +14,8 @@ import (
 
 // appConfig describes an application. Only name, shards and workers are required.
 type appConfig struct {
+	// provesExit is how long after a crash a witness reports it. With zero, there is no witness.
+	provesExit      time.Duration
 	name            string
 	shards, workers int
 	// firstHost is the host of the first worker. Each further worker has the next one.

@@ -164,3 +164,23 @@ func TestWorld_SingletonsSpreadOverHosts(t *testing.T) {
 		require.Equal(s.t, []int{4, 4, 4}, byHost)
 	})
 }
+
+// With proofs of exit, a shard can kill one worker after another within moments, and a late proof makes its runs look longer.
+func TestWorld_PoisonShardIsIsolatedWithProofsOfExit(t *testing.T) {
+	for _, provesExit := range []time.Duration{150 * time.Millisecond, 6 * time.Second} {
+		t.Run(fmt.Sprint("after ", provesExit), func(t *testing.T) {
+			onSite(t, testflag.Seed(), func(s *site) {
+				a := s.launch(appConfig{name: "poisoned", shards: 32, workers: 3, provesExit: provesExit})
+				a.poisonShard(seconds(10, 150), 7, 0)
+				s.runUntil(150 * time.Second)
+				s.requireAvailable()
+				require.GreaterOrEqual(s.t, a.measure(seconds(70, 150)).Share(), 0.99)
+				require.Less(s.t, len(a.processes), 20, "the shard's retries do not back off")
+				group, _ := s.AwaitLeader().View().Group(a.name)
+				for shard := range s.AwaitLeader().View().IsolatedShards(group.ID) {
+					require.True(s.t, shard.Crashes.Prompt(), "%+v", shard.Crashes)
+				}
+			})
+		})
+	}
+}

@@ -197,6 +197,9 @@ func (p *process) end(how string, mark func(*availability.Worker)) {
 	p.cancel()
 	s.notef(a.name, "%s %s", p.id, how)
 	s.at(s.now()+restartDelay, func() { a.supervise(p.slot) })
+	if a.provesExit > 0 && !silent {
+		p.reportExit()
+	}
 }
 
 // endOwnership records the end of an ownership, unless the end of the process has done so. The caller holds the site's mutex.

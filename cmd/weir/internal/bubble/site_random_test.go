@@ -86,6 +86,8 @@ func (s *site) launchRandom(name string, shards int, trouble appTrouble) time.Du
 	if s.rand.IntN(2) == 0 {
 		config.progressDeadline = s.between(3*time.Second, 8*time.Second)
 	}
+	// This takes no random number, so that the other worlds of a seed stay the same.
+	config.provesExit = []time.Duration{0, 150 * time.Millisecond, 0, restartDelay, 3 * time.Second}[(s.seed+uint64(len(s.apps)))%5]
 	if trouble.prepare != nil {
 		trouble.prepare(s, &config)
 	}

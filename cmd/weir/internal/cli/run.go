@@ -112,7 +112,7 @@ func (c *runCmd) Run(x *call) error {
 		case <-signals:
 		}
 	}
-	return failed("forced shutdown; the commands are killed, and their shards are reassigned when the lease expires")
+	return failed("forced shutdown; the commands are killed, and their shards are reassigned when the lease expires, at the latest")
 }
 
 func (c *runCmd) config() (config shards.Config, err error) {

@@ -124,7 +124,7 @@ func (d *shardDemo) resize(ctx context.Context) error {
 }
 
 func (d *shardDemo) kill(ctx context.Context, worker *child) error {
-	d.logf("kill -9 %s (pid %d); its shards move when its lease has expired", worker.name, worker.pid())
+	d.logf("kill -9 %s (pid %d); its shards move when another worker has reported its exit, or its lease has expired", worker.name, worker.pid())
 	if !worker.kill() {
 		return fmt.Errorf("%s had already exited", worker.name)
 	}

@@ -127,7 +127,13 @@ func (*tree) signal(s syscall.Signal) {
 
 func (t *tree) kill() {
 	if os.Getpid() == 1 {
-		return // the kernel kills the namespace's other processes, and reports this one's exit only when they are gone
+		// The kernel would kill the namespace's other processes too, but only after it has closed this one's files. One of those is
+		// the wrapper's lock, which must not be free while the command runs.
+		repeatUntil(func() bool {
+			_ = syscall.Kill(-1, syscall.SIGKILL) // all processes of this namespace
+			return t.reap()
+		})
+		return
 	}
 	if t.exit == nil { // until root is reaped, no other process group can have its id
 		_ = syscall.Kill(-t.root, syscall.SIGKILL) // usually the whole tree, and faster than reading /proc

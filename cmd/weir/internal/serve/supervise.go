@@ -19,6 +19,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/exitproof"
 )
 
 // SuperviseConfig configures `weir agent --supervise`.
@@ -46,7 +47,7 @@ func Supervise(cfg SuperviseConfig) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	boot, err := bootID()
+	boot, err := exitproof.BootID()
 	if err != nil {
 		return 0, err
 	}

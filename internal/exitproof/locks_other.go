@@ -1,6 +1,6 @@
 //go:build !linux
 
-package serve
+package exitproof
 
 // keepsLocks conservatively trusts no file system on this platform.
 func keepsLocks(int) (bool, error) { return false, nil }

@@ -1,0 +1,30 @@
+package control
+
+import (
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// Heartbeats are most of an idle leader's work, so each ack tells a worker when to send the next. In a small fleet, the quorum checks
+// cost more than the heartbeats, and the leader has all workers send at the same moment of each second. In a large fleet, it
+// lengthens the period instead. A worker follows only as far as its lease allows, and older workers and agents do not follow at all.
+
+// heartbeatsPerSecond is the rate beyond which the leader asks for longer periods.
+const heartbeatsPerSecond = 500
+
+// heartbeatPace is the timing that the leader asks for.
+type heartbeatPace struct {
+	period time.Duration
+	next   time.Duration // from now
+}
+
+func (r *leaderTerm) heartbeatPace(view *fsm.View, now clock.Reading) heartbeatPace {
+	if period := time.Duration(view.ActiveNodeCount()) * time.Second / heartbeatsPerSecond; period > workerHeartbeat {
+		return heartbeatPace{period: period, next: period}
+	}
+	// Renewals happen at multiples of the tick period. Heartbeats that are sent between two of them all make the second.
+	phase := (clock.MinElapsed(r.began, now) + r.cfg.Timing.Tick/2) % workerHeartbeat
+	return heartbeatPace{period: workerHeartbeat, next: max(workerHeartbeat-phase, time.Millisecond)}
+}

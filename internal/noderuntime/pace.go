@@ -1,0 +1,74 @@
+package noderuntime
+
+import (
+	"sync"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+)
+
+// pace times a node's heartbeats. A leader can say in each ack when it would like the next one. It uses that to renew a small fleet
+// with one quorum check, and to hear less often from a large one. A late heartbeat can only shorten the lease, so any timing is safe.
+type pace struct {
+	// period applies until a leader asks for another. longest is Config.MaxHeartbeat.
+	period, longest time.Duration
+	changed         chan struct{}
+
+	mu     sync.Mutex
+	seq    uint64        // of the latest heartbeat
+	sentAt time.Duration // of that heartbeat
+	dueAt  time.Duration
+	// interval is the one that the leader has last asked for. It also applies while acks are missing, because the leader may be overloaded.
+	interval time.Duration
+}
+
+// sent is called for every heartbeat.
+func (p *pace) sent(seq uint64, now time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.seq, p.sentAt = seq, now
+}
+
+// next returns the time from one periodic heartbeat to the next, unless an ack changes it.
+func (p *pace) next() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return max(p.period, p.interval)
+}
+
+// observe reads the request in an ack.
+func (p *pace) observe(a session.Ack, now time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.longest == 0 || a.Seq != p.seq {
+		return
+	}
+	if a.NextHeartbeatMS == 0 {
+		p.interval = 0
+		return
+	}
+	p.interval = min(now-p.sentAt+time.Duration(a.NextHeartbeatMS)*time.Millisecond, p.longest)
+	p.dueAt = p.sentAt + p.interval
+	signal(p.changed)
+}
+
+// requested returns the time until the heartbeat that the leader has asked for.
+func (p *pace) requested(now time.Duration) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return max(0, p.dueAt-now)
+}
+
+// reconnectIn returns the least delay before an attempt to open a session. After an election, a large fleet must not arrive all at
+// once. Its heartbeats are spread over their long period already, so each node first tries when its next one is due.
+func (p *pace) reconnectIn(key string, attempt int, now time.Duration) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.interval < p.period*3/2 {
+		return 0
+	}
+	if attempt == 1 {
+		return p.sentAt + p.interval - now
+	}
+	return Backoff(key, attempt, p.interval/4, p.interval/4)
+}
