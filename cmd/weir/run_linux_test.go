@@ -147,6 +147,9 @@ func (f runFault) run(t *testing.T, server singleServer, user *syscall.Credentia
 		return ""
 	})
 	require.NotContains(t, first.Output()+second.Output(), "OVERLAP")
+	if f.processGroup == syscall.SIGKILL { // the successor has not waited for the lease
+		second.AwaitOutput(t, "reported the exit of another worker")
+	}
 }
 
 func TestRunStartsOneCommandPerShard(t *testing.T) {

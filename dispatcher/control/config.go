@@ -109,6 +109,11 @@ const (
 	// planEvery is the scheduler's period. perProposal limits the commands per Propose call.
 	planEvery   = 200 * time.Millisecond
 	perProposal = 256
+	// A round in which backlogStarts placements begin is likely to have left more.
+	backlogStarts = 128
+	// maxPlanRest and maxExpiryRest limit how much later the scheduler and expiries react in a large fleet; see thrift.
+	maxPlanRest   = 2 * time.Second
+	maxExpiryRest = 500 * time.Millisecond
 	// reportsPerEntry and reportBytes limit one log entry. maxQueuedReports limits a node's inbox; the node retransmits
 	// reports that are dropped.
 	reportsPerEntry  = 500

@@ -30,7 +30,11 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 	}
 	now := r.cfg.Clock.Now()
 	r.listen(now) // after a pause, this loop may be the first to run
+	if !r.expiryScans.begin(r.cfg.Clock, view, maxExpiryRest) {
+		return nil
+	}
 	due := r.tracker.Due(now, leased(view))
+	r.expiryScans.end(r.cfg.Clock, view)
 	r.listening.noteDue(due)
 	due = slices.DeleteFunc(due, func(e fence.Expirable) bool { return r.graceLeft(now, e.Incarnation, e.ExpectTick, e.Fenced) > 0 })
 	for batch := range slices.Chunk(due, perProposal) {
@@ -40,7 +44,8 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 }
 
 // leased returns the incarnations that can hold a lease.
-func leased(view *fsm.View) (nodes []fence.Node) {
+func leased(view *fsm.View) []fence.Node {
+	nodes := make([]fence.Node, 0, view.ActiveNodeCount())
 	for n := range view.Nodes() {
 		if !ended(n.Status) {
 			nodes = append(nodes, leaseHolder(n))
@@ -89,5 +94,5 @@ func (r *leaderTerm) proposeExpiries(ctx context.Context, view *fsm.View, batch 
 		r.log.Info("node expired", "node", v.Facts.Node, "incarnation", v.Facts.Incarnation, "silent", silent[i], "index", v.Index)
 	}
 	r.kick()
-	signal(r.planDue) // with a short lease, the scheduler's period would be a large part of a failover
+	r.requestPlan() // with a short lease, the scheduler's period would be a large part of a failover
 }

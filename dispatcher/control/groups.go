@@ -39,7 +39,7 @@ func (r *leaderTerm) planForNewShards(view *fsm.View) {
 		}
 		for range view.AbsentDispatchers(group.ID) {
 			early.counts[group.ID]++
-			signal(r.planDue)
+			r.requestPlan()
 			break
 		}
 	}

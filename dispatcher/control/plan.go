@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/dispatcher/scheduler"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -17,6 +18,9 @@ import (
 type planning struct {
 	next     scheduler.Cursor
 	rejected map[subject]rejection
+	scans    thrift
+	// placedAt is when a round has last placed a backlog.
+	placedAt clock.Reading
 	averages *averages // nil while nothing is split or merged by load
 }
 
@@ -110,9 +114,17 @@ func (r *leaderTerm) scheduleLoop(ctx context.Context) error {
 	return r.everyOrWhen(ctx, planEvery, r.planDue, r.plan)
 }
 
+// requestPlan starts a round now, even if the scheduler is resting.
+func (r *leaderTerm) requestPlan() {
+	r.planRequested.Store(true)
+	signal(r.planDue)
+}
+
 func (r *leaderTerm) plan(ctx context.Context) error {
+	requested := r.planRequested.Swap(false)
 	view := r.fresh()
-	if !r.owns(view) {
+	due := r.planning.scans.begin(r.cfg.Clock, view, maxPlanRest)
+	if !r.owns(view) || !due && !requested {
 		return nil
 	}
 	if len(r.planning.rejected) >= maxRejections/2 {
@@ -123,13 +135,30 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 	}
 	plan := scheduler.Make(r.planningInput(view))
 	r.planning.next = plan.Next
+	r.planning.scans.end(r.cfg.Clock, view)
+	if len(plan.Proposals) > 0 || view.OperatorCount() > 0 {
+		r.planning.scans = thrift{} // one step often leads to the next
+	}
 	r.checks.request(plan.Checks)
 	for batch := range slices.Chunk(plan.Proposals, perProposal) {
 		if !r.proposePlan(ctx, view, batch) {
 			return nil
 		}
 	}
+	r.followBacklog(view, len(plan.Proposals))
 	return nil
+}
+
+// followBacklog plans without a pause while there is a backlog to place. A round is limited, and so are the starts in flight on a
+// node. The next round is therefore due at once, and again whenever reports have made room. before is the view of this round.
+func (r *leaderTerm) followBacklog(before *fsm.View, proposals int) {
+	if proposals >= backlogStarts && r.fresh().Meta().LastEpoch-before.Meta().LastEpoch >= backlogStarts {
+		r.planning.placedAt = r.cfg.Clock.Now()
+		r.placingBacklog.Store(true)
+		r.requestPlan()
+	} else if r.placingBacklog.Load() && clock.MaxElapsed(r.planning.placedAt, r.cfg.Clock.Now()) >= planEvery {
+		r.placingBacklog.Store(false)
+	}
 }
 
 // ExplainPlacement says why a dispatcher is on its node. It returns false if the dispatcher does not exist, or if this server

@@ -147,6 +147,9 @@ func (r *leaderTerm) proposeReports(ctx context.Context, k *nodeSession, view *f
 		}
 	}
 	r.ackReports(k, done, v.Index)
+	if r.placingBacklog.Load() {
+		r.requestPlan()
+	}
 	r.kick()
 }
 

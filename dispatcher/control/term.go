@@ -17,24 +17,27 @@ import (
 
 // leaderTerm holds the leader's in-memory state. It is discarded when leadership is lost.
 type leaderTerm struct {
-	cfg        *Config
-	counters   *counters
-	term       uint64
-	log        hclog.Logger
-	tracker    *fence.Tracker
-	planning   planning       // owned by scheduleLoop
-	earlyPlans earlyPlans     // owned by reconcileLoop
-	kicked     chan struct{}  // wakes reconcileLoop
-	planDue    chan struct{}  // wakes scheduleLoop before its period has passed
-	served     sync.WaitGroup // sessions
-	view       atomic.Pointer[fsm.View]
-	began      clock.Reading
-	health     healthResults
-	demands    demands
-	watchdog   watchdog
-	checks     *checkResults
-	logTime    logTime
-	listening  listening
+	cfg         *Config
+	counters    *counters
+	term        uint64
+	log         hclog.Logger
+	tracker     *fence.Tracker
+	planning    planning       // owned by scheduleLoop
+	earlyPlans  earlyPlans     // owned by reconcileLoop
+	kicked      chan struct{}  // wakes reconcileLoop
+	planDue     chan struct{}  // wakes scheduleLoop before its period has passed
+	served      sync.WaitGroup // sessions
+	view        atomic.Pointer[fsm.View]
+	began       clock.Reading
+	health      healthResults
+	demands     demands
+	watchdog    watchdog
+	checks      *checkResults
+	logTime     logTime
+	listening   listening
+	expiryScans thrift // owned by expiryLoop
+	// See requestPlan and followBacklog.
+	planRequested, placingBacklog atomic.Bool
 	// quorumInDoubt is set when a tick or a quorum check has failed. It calls for a tick, which either commits or makes the leader
 	// step down.
 	quorumInDoubt atomic.Bool

@@ -69,8 +69,7 @@ type Limits struct {
 	MergeRate                 uint64
 }
 
-// DefaultLimits returns limits that place about 5,000 dispatchers per second at five plans per second. Splitting and merging
-// are left to fsm.SpanPolicy.
+// DefaultLimits returns the limits that servers use. Splitting and merging are left to fsm.SpanPolicy.
 func DefaultLimits() Limits {
 	return Limits{
 		Round:          1_024,

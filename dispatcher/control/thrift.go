@@ -1,0 +1,39 @@
+package control
+
+import (
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// thrift bounds the cost of a periodic scan of all nodes. With thousands of them, the scan would take most of its period, so it is
+// repeated less often instead. The zero value is due at once.
+type thrift struct {
+	began, ended   clock.Reading
+	took, previous time.Duration
+}
+
+const (
+	// restFactor is how many times as long as a scan the rest after it lasts.
+	restFactor = 100
+	// manyNodes is the size of the smallest fleet whose scans are worth timing.
+	manyNodes = 200
+)
+
+// begin reports whether a scan is due. One slow scan causes no rest, because the process may have been paused in it.
+func (t *thrift) begin(c clock.Clock, view *fsm.View, longestRest time.Duration) bool {
+	if view.ActiveNodeCount() < manyNodes {
+		return true
+	}
+	t.began = c.Now()
+	return clock.MaxElapsed(t.ended, t.began) >= min(restFactor*min(t.took, t.previous), longestRest)
+}
+
+// end is called after a scan of the same view, and before its proposals.
+func (t *thrift) end(c clock.Clock, view *fsm.View) {
+	if view.ActiveNodeCount() >= manyNodes {
+		t.ended = c.Now()
+		t.previous, t.took = t.took, clock.MinElapsed(t.began, t.ended)
+	}
+}
