@@ -261,6 +261,10 @@ func (d *data) checkKeys(group *Changefeed) error {
 	if !haveShare(all, 1, 1) || (group.Resizing.Left != 0 && group.Resizing.Left != left) {
 		return violated(rule, "group %s has %d shards, of which %d are left to resize, and records %d", group.Name, len(all), left, group.Resizing.Left)
 	}
+	return d.checkWorkersResizable(group)
+}
+
+func (d *data) checkWorkersResizable(group *Changefeed) error {
 	for n := range d.Workers(group.Name) {
 		if group.IsResized() && !n.Resizable && !n.ended() {
 			return violated("workers of a resized group support that", "worker %s", n.Name)

@@ -27,7 +27,7 @@ type groupPresence struct {
 
 // ensure compares the counts if the group exists. Otherwise it creates the group, if create is set and the worker has a count.
 func (g *groupPresence) ensure(ctx context.Context, create bool) (exists bool, err error) {
-	get := &weirv1.GetGroupRequest{Name: g.config.Group}
+	get := &weirv1.GetGroupRequest{Name: g.config.Group, SettingsOnly: true}
 	found, err := g.groups.GetGroup(ctx, get)
 	if client.Reason(err) == fsm.UnknownGroup.String() {
 		if !create {
@@ -103,7 +103,7 @@ func (g *groupPresence) check(ctx context.Context, w *worker.Worker) {
 	}
 	call, cancel := context.WithTimeout(ctx, g.config.Lease)
 	defer cancel()
-	found, err := g.groups.GetGroup(call, &weirv1.GetGroupRequest{Name: g.config.Group})
+	found, err := g.groups.GetGroup(call, &weirv1.GetGroupRequest{Name: g.config.Group, SettingsOnly: true})
 	switch {
 	case isRemoving(found) || client.Reason(err) == fsm.UnknownGroup.String():
 		g.noteRemoval()

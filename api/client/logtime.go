@@ -59,7 +59,8 @@ func (c *Client) fetchRequestTime(ctx context.Context) (uint64, *Error) {
 	defer cancel()
 	resp := &weirv1.GetStatusResponse{}
 	k := &call{
-		client: c, method: weirv1.Cluster_GetStatus_FullMethodName, req: &weirv1.GetStatusRequest{}, resp: resp, attemptTimeout: c.config.Try,
+		client: c, method: weirv1.Cluster_GetStatus_FullMethodName, req: &weirv1.GetStatusRequest{SkipCounts: true}, resp: resp,
+		attemptTimeout: c.config.Try,
 	}
 	if e := k.run(ctx); e != nil {
 		return 0, e

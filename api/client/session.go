@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/internal/dialer"
 )
 
 // Open finds the leader and opens a session. The context bounds only the handshake; the stream lasts until it is closed or
@@ -28,6 +29,8 @@ func (d *NodeDialer) Open(ctx context.Context, hello session.Hello) (session.Nod
 	defer cancel()
 	wait := c.backoff()
 	wait.maxDelay = min(wait.maxDelay, c.config.OpenTry) // the lease is running out, so a new leader must be found promptly
+	patience := dialer.Patience(ctx)
+	wait.delay, wait.maxDelay = max(wait.delay, patience), max(wait.maxDelay, patience)
 	var stream *nodeStream
 	if e := c.tryServers(ctx, wait, func(address string) (string, *Error) {
 		r := h.try(ctx, address)
@@ -70,7 +73,7 @@ func (h *handshakes) try(ctx context.Context, address string) handshakeResult {
 			h.results <- handshakeResult{address, cc, stream, e}
 		}()
 	}
-	wait, cancel := context.WithTimeout(ctx, h.client.config.OpenTry)
+	wait, cancel := context.WithTimeout(ctx, max(h.client.config.OpenTry, dialer.Patience(ctx)))
 	defer cancel()
 	select {
 	case r := <-h.results:

@@ -44,7 +44,9 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	if _, worker := workerOf(ctx); worker { // it needs only the servers and the log time
 		return resp, nil
 	}
-	countWork(view, resp)
+	if !req.GetSkipCounts() {
+		countWork(view, resp)
+	}
 	if req.GetProbeMembers() {
 		s.probe(ctx, resp)
 	}

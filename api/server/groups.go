@@ -5,6 +5,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/grouphealth"
 )
 
 // CreateGroup implements weir.v1.
@@ -89,6 +90,9 @@ func (s *Server) GetGroup(ctx context.Context, req *weirv1.GetGroupRequest) (*we
 	group, ok := view.Group(req.GetName())
 	if !ok {
 		return nil, apierror.UnknownGroup(view, req.GetName())
+	}
+	if req.GetSettingsOnly() {
+		return &weirv1.GetGroupResponse{Header: header, Group: countedGroup(group, &grouphealth.Health{})}, nil
 	}
 	return &weirv1.GetGroupResponse{Header: header, Group: s.renderGroup(view, group)}, nil
 }

@@ -397,7 +397,9 @@ type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
 	// Query each member for its role, applied index and state hash. Takes up to a second if a member is unresponsive.
-	ProbeMembers  bool `protobuf:"varint,2,opt,name=probe_members,json=probeMembers,proto3" json:"probe_members,omitempty"`
+	ProbeMembers bool `protobuf:"varint,2,opt,name=probe_members,json=probeMembers,proto3" json:"probe_members,omitempty"`
+	// Leave out the numbers of nodes and their work, whose cost grows with the cluster.
+	SkipCounts    bool `protobuf:"varint,3,opt,name=skip_counts,json=skipCounts,proto3" json:"skip_counts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -442,6 +444,13 @@ func (x *GetStatusRequest) GetRead() *ReadOptions {
 func (x *GetStatusRequest) GetProbeMembers() bool {
 	if x != nil {
 		return x.ProbeMembers
+	}
+	return false
+}
+
+func (x *GetStatusRequest) GetSkipCounts() bool {
+	if x != nil {
+		return x.SkipCounts
 	}
 	return false
 }
@@ -1598,10 +1607,12 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"free_bytes\x18\x02 \x01(\x04R\tfreeBytes\x12%\n" +
 	"\x0erequired_bytes\x18\x03 \x01(\x04R\rrequiredBytes\x12\x18\n" +
-	"\arepairs\x18\x04 \x01(\x04R\arepairs\"a\n" +
+	"\arepairs\x18\x04 \x01(\x04R\arepairs\"\x82\x01\n" +
 	"\x10GetStatusRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12#\n" +
-	"\rprobe_members\x18\x02 \x01(\bR\fprobeMembers\"\xb0\x04\n" +
+	"\rprobe_members\x18\x02 \x01(\bR\fprobeMembers\x12\x1f\n" +
+	"\vskip_counts\x18\x03 \x01(\bR\n" +
+	"skipCounts\"\xb0\x04\n" +
 	"\x11GetStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +

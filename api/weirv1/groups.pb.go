@@ -755,9 +755,11 @@ func (x *CreateGroupResponse) GetId() uint64 {
 
 // GetGroupRequest names a group.
 type GetGroupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Read          *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
+	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Leave out the health, the concerns, and the numbers of shards and workers, whose cost grows with the group.
+	SettingsOnly  bool `protobuf:"varint,3,opt,name=settings_only,json=settingsOnly,proto3" json:"settings_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -804,6 +806,13 @@ func (x *GetGroupRequest) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *GetGroupRequest) GetSettingsOnly() bool {
+	if x != nil {
+		return x.SettingsOnly
+	}
+	return false
 }
 
 // GetGroupResponse holds the group.
@@ -2314,10 +2323,11 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x15max_shards_per_worker\x18\x06 \x01(\rR\x12maxShardsPerWorker\"V\n" +
 	"\x13CreateGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\x04R\x02id\"O\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\"t\n" +
 	"\x0fGetGroupRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"i\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12#\n" +
+	"\rsettings_only\x18\x03 \x01(\bR\fsettingsOnly\"i\n" +
 	"\x10GetGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12$\n" +
 	"\x05group\x18\x02 \x01(\v2\x0e.weir.v1.GroupR\x05group\"y\n" +

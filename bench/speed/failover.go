@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/weir-project/weir/bench/internal/results"
 )
 
 const (
@@ -13,23 +15,25 @@ const (
 	failoverShards    = 20
 )
 
+var shortFailover = cost("failover with a 500 ms lease, against etcd's shortest", "s", 0.5)
+
 func weirFailover(ctx context.Context, b *bench) error {
 	return b.withWeir(ctx, nil, func(w *weirCluster) error {
 		if err := w.createNamedGroup(ctx, "ready"); err != nil {
 			return err
 		}
-		return w.measureFailover(ctx, w.shardWorker(failoverShards, shortLease))
+		return w.measureFailover(ctx, shortFailover, w.shardWorker(failoverShards, shortLease))
 	})
 }
 
 func etcdFailover(ctx context.Context, b *bench) error {
 	return b.withEtcd(ctx, func(e *etcdCluster) error {
-		return e.measureFailover(ctx, e.shardWorker(failoverShards, shortestEtcdLease))
+		return e.measureFailover(ctx, shortFailover, e.shardWorker(failoverShards, shortestEtcdLease))
 	})
 }
 
 // measureFailover measures the time from the loss of a worker until others own its shards.
-func (c *cluster) measureFailover(ctx context.Context, work func(context.Context, *shardWorker) error) error {
+func (c *cluster) measureFailover(ctx context.Context, spec results.Spec, work func(context.Context, *shardWorker) error) error {
 	return withShardWorkers(ctx, work, func(workers []*shardWorker, owners *ownerTable) error {
 		if err := owners.await(ctx, failoverShards); err != nil {
 			return err
@@ -40,7 +44,7 @@ func (c *cluster) measureFailover(ctx context.Context, work func(context.Context
 		if err := owners.await(ctx, failoverShards, lost); err != nil {
 			return err
 		}
-		c.record(cost("failover with a 500 ms lease, against etcd's shortest", "s", 0.5), time.Since(began).Seconds())
+		c.record(spec, time.Since(began).Seconds())
 		return nil
 	})
 }

@@ -32,8 +32,12 @@ var workloads = []workload{
 	{"reads", weirReads, etcdReads},
 	{"nodes", weirNodes, etcdNodes},
 	{"failover", weirFailover, etcdFailover},
+	{"exit", weirExit, etcdExit},
 	{"shards", weirShards, etcdShards},
 	{"many-shards", weirManyShards, nil},
+	{"million-shards", weirMillionShards, nil},
+	{"groups", weirGroups, nil},
+	{"fleet", weirFleet, etcdFleet},
 	{"restart", weirRestart, etcdRestart},
 	{"watch", weirWatch, nil},
 	{"idle", weirIdle, nil},
@@ -43,15 +47,17 @@ var workloads = []workload{
 
 // bench holds the settings and the results.
 type bench struct {
-	weir, etcd string // the binaries
-	weirFlags  []string
-	dir        string
-	duration   time.Duration
-	size       int
-	clients    int // 0: all levels of concurrency
-	rounds     int
-	scaled     bool // the scaling workload has run
-	report     *results.Report
+	weir, etcd    string // the binaries
+	weirFlags     []string
+	dir           string
+	duration      time.Duration
+	size          int
+	clients       int // 0: all levels of concurrency
+	rounds        int
+	perConnection int // workers of the fleet
+	profiles      bool
+	scaled        bool // the scaling workload has run
+	report        *results.Report
 }
 
 func main() {
@@ -66,6 +72,9 @@ func main() {
 }
 
 func run(ctx context.Context) error {
+	if group := os.Getenv(workerEnv); group != "" {
+		return runWorker(ctx, group)
+	}
 	b := &bench{report: results.New("speed", "etcd "+version.Version)}
 	var names []string
 	for _, w := range workloads {
@@ -77,6 +86,8 @@ func run(ctx context.Context) error {
 	flag.DurationVar(&b.duration, "duration", time.Second, "the length of one measurement under load; idle ones take twice as long")
 	flag.IntVar(&b.clients, "clients", 0, "measure admissions only with 1, 16, 64 or 256 clients, for profiling")
 	flag.IntVar(&b.size, "size", 1_000_000, "dispatchers and keys in the restart and scaling workloads")
+	flag.IntVar(&b.perConnection, "per-connection", 10, "workers that share a connection in the fleet workload")
+	flag.BoolVar(&b.profiles, "profiles", false, "have the servers of Weir serve profiles, two ports above their API")
 	weirFlags := flag.String("weir-flags", "", "further flags for weir server")
 	only := flag.String("only", strings.Join(names, ","), "the workloads to run")
 	flag.IntVar(&b.rounds, "rounds", 5, "the number of rounds")

@@ -16,7 +16,7 @@ import (
 // node is a worker that speaks the protocol on its own connection but replicates nothing. It reports each order as done at
 // once. It neither reconnects nor retransmits.
 type node struct {
-	name        string
+	name, group string
 	incarnation uint64
 	acks        atomic.Int64
 
@@ -51,9 +51,17 @@ func (p pair) hash() uint64 {
 
 // startNodes starts n more nodes, which run until the context ends.
 func (w *weirCluster) startNodes(ctx context.Context, n int, leaseMS uint32) ([]*node, error) {
+	return w.startNodesIn(ctx, "", n, leaseMS)
+}
+
+// startNodesIn starts workers of a group, or agents if that is empty.
+func (w *weirCluster) startNodesIn(ctx context.Context, group string, n int, leaseMS uint32) ([]*node, error) {
 	nodes := make([]*node, n)
 	for i := range nodes {
 		nodes[i] = &node{name: fmt.Sprintf("n%d", w.requests.Add(1)), placements: map[pair]*placement{}, hashes: map[uint64]uint64{}}
+		if group != "" {
+			nodes[i].name, nodes[i].group = group+"/"+nodes[i].name, group
+		}
 		if err := nodes[i].start(ctx, w, leaseMS); err != nil {
 			return nil, fmt.Errorf("start node %s: %w", nodes[i].name, err)
 		}
@@ -68,7 +76,9 @@ func (n *node) start(ctx context.Context, w *weirCluster, leaseMS uint32) error 
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	sessions := weirv1.NewNodeSessionClient(conn)
-	r, err := sessions.Register(ctx, &weirv1.RegisterRequest{Header: w.header(), Node: n.name, LeaseMs: leaseMS, ClockClass: 1, Protocol: 1})
+	r, err := sessions.Register(ctx, &weirv1.RegisterRequest{
+		Header: w.header(), Node: n.name, Group: n.group, LeaseMs: leaseMS, ClockClass: 1, Protocol: 1,
+	})
 	if err != nil {
 		return err
 	}
@@ -112,7 +122,9 @@ func (n *node) heartbeat() {
 	}
 	for changefeed, hash := range n.hashes {
 		h.SetHash += hash
-		h.Crews = append(h.Crews, &weirv1.Crew{ChangefeedId: changefeed, SetHash: hash, Minimum: &weirv1.Position{Ts: 1}})
+		if n.group == "" {
+			h.Crews = append(h.Crews, &weirv1.Crew{ChangefeedId: changefeed, SetHash: hash, Minimum: &weirv1.Position{Ts: 1}})
+		}
 	}
 	n.mu.Unlock()
 	n.send(&weirv1.SessionRequest{Message: &weirv1.SessionRequest_Heartbeat{Heartbeat: h}})

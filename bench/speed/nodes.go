@@ -21,11 +21,15 @@ const (
 
 // cpuPercents returns the percentage of a core that each process uses during one measurement.
 func (b *bench) cpuPercents(processes ...*process.Process) []float64 {
+	return cpuPercentsDuring(2*b.duration, processes...)
+}
+
+func cpuPercentsDuring(d time.Duration, processes ...*process.Process) []float64 {
 	percents, before, began := make([]float64, len(processes)), make([]time.Duration, len(processes)), time.Now()
 	for i, p := range processes {
 		before[i] = cpuTime(p)
 	}
-	time.Sleep(2 * b.duration)
+	time.Sleep(d)
 	for i, p := range processes {
 		percents[i] = 100 * float64(cpuTime(p)-before[i]) / float64(time.Since(began))
 	}

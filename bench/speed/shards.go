@@ -149,7 +149,7 @@ func (c *cluster) measureShards(ctx context.Context, work func(context.Context, 
 		c.record(cost("shards: busiest worker against the mean", "times", 0), float64(slices.Max(counts[:]))*shardWorkers/shardCount)
 		time.Sleep(untilIdle)
 		idle := 0.0
-		for _, percent := range c.cpuPercents(c.processes...) {
+		for _, percent := range cpuPercentsDuring(shardLease, c.processes...) { // long enough to include the exchange of history
 			idle += percent
 		}
 		c.record(cpuPercent("shards: idle CPU of all servers", 1), idle)

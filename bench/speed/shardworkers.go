@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
-	"runtime/debug"
 	"strconv"
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/hashicorp/go-hclog"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
@@ -52,47 +51,115 @@ func weirShards(ctx context.Context, b *bench) error {
 	})
 }
 
-// weirManyShards creates named shards as fast as one client can. Its workers have an agent's short lease, which none may lose.
+// weirManyShards creates named shards as fast as one client can.
 func weirManyShards(ctx context.Context, b *bench) error {
-	const total, lease = 100_000, 2 * time.Second
-	// All workers share this process. A garbage collection would scan the stacks of all their shards, which can take as long as the
-	// lease, whereas a real worker scans only its own.
-	runtime.GC()
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	const total = 100_000
 	return b.withWeir(ctx, nil, func(w *weirCluster) error {
 		if err := w.createNamedGroup(ctx, "bench"); err != nil {
 			return err
 		}
-		return withShardWorkers(ctx, w.shardWorker(0, lease), func(_ []*shardWorker, owners *ownerTable) error {
+		return withShardWorkers(ctx, w.shardWorker(0, shardLease), func(_ []*shardWorker, owners *ownerTable) error {
 			time.Sleep(time.Second)
 			began := time.Now()
-			for first := 0; first < total; first += fsm.MaxShardsPerCommand {
-				request := &weirv1.ChangeShardsRequest{Group: "bench", Add: shardNames(first, fsm.MaxShardsPerCommand)}
-				if _, err := weirv1.NewGroupsClient(w.admin).ChangeShards(ctx, request); err != nil {
-					return err
-				}
+			if err := w.addShards(ctx, total); err != nil {
+				return err
 			}
 			w.record(cost("shards: create 100,000", "s", 0), time.Since(began).Seconds())
 			if err := owners.await(ctx, total); err != nil {
 				return err
 			}
-			w.record(cost("shards: create and place 100,000", "s", 0), time.Since(began).Seconds())
-			time.Sleep(2 * lease) // an expiry that the last placements have caused would come only now
-			return w.requireFirstIncarnations(ctx)
+			w.record(cost("shards: create and place 100,000", "s", 5), time.Since(began).Seconds())
+			return w.requireNoExpiry(ctx)
 		})
 	})
 }
 
-// requireFirstIncarnations fails if a worker has expired, whether or not it has registered again.
-func (w *weirCluster) requireFirstIncarnations(ctx context.Context) error {
-	for i := range shardWorkers {
-		name := string(fsm.WorkerName("bench", strconv.Itoa(i)))
-		r, err := weirv1.NewNodesClient(w.admin).GetNode(ctx, &weirv1.GetNodeRequest{Name: name})
+func (w *weirCluster) addShards(ctx context.Context, total int) error {
+	for first := 0; first < total; first += fsm.MaxShardsPerCommand {
+		request := &weirv1.ChangeShardsRequest{Group: "bench", Add: shardNames(first, min(total-first, fsm.MaxShardsPerCommand))}
+		if _, err := weirv1.NewGroupsClient(w.admin).ChangeShards(ctx, request); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// weirMillionShards compares two sizes. Its workers only speak the protocol, because a million handlers would not fit into this process.
+func weirMillionShards(ctx context.Context, b *bench) error {
+	var took []float64
+	for _, total := range []int{b.size / 10, b.size} {
+		err := b.withWeir(ctx, nil, func(w *weirCluster) error {
+			placed, err := w.placeOnLightWorkers(ctx, total)
+			took = append(took, placed.Seconds())
+			if err == nil && total == b.size {
+				size := humanize.Comma(int64(total))
+				w.record(cost("shards: create and place "+size+" on light workers", "s", 0), placed.Seconds())
+				w.record(cost("shards: the same against a tenth as many", "times", 12), took[1]/took[0])
+			}
+			return err
+		})
 		if err != nil {
 			return err
 		}
-		if n := r.GetNode(); n.GetStatus() != weirv1.NodeStatus_NODE_STATUS_LIVE || n.GetIncarnation()%(1<<fsm.SequenceBits) > shardWorkers {
-			return fmt.Errorf("worker %s has expired: incarnation %s is %v", name, n.GetIncarnationText(), n.GetStatus())
+	}
+	return nil
+}
+
+func (w *weirCluster) placeOnLightWorkers(ctx context.Context, total int) (time.Duration, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if err := w.createNamedGroup(ctx, "bench"); err != nil {
+		return 0, err
+	}
+	nodes, err := w.startNodesIn(ctx, "bench", shardWorkers, uint32(shardLease.Milliseconds()))
+	if err != nil {
+		return 0, err
+	}
+	time.Sleep(time.Second)
+	began := time.Now()
+	if err := w.addShards(ctx, total); err != nil {
+		return 0, err
+	}
+	if err := awaitRunning(ctx, nodes, total); err != nil {
+		return 0, err
+	}
+	placed := time.Since(began)
+	return placed, w.requireNoExpiry(ctx)
+}
+
+// awaitRunning waits for as long as the nodes' number of placements keeps changing.
+func awaitRunning(ctx context.Context, nodes []*node, want int) error {
+	for last, changed := -1, time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		running := 0
+		for _, n := range nodes {
+			running += n.running()
+		}
+		switch {
+		case running == want:
+			return nil
+		case running != last:
+			last, changed = running, time.Now()
+		case time.Since(changed) > 3*shardLease:
+			return fmt.Errorf("%d placements are running instead of %d", running, want)
+		}
+	}
+	return ctx.Err()
+}
+
+// requireNoExpiry fails if a worker has expired or is about to, whether or not it has registered again.
+func (w *weirCluster) requireNoExpiry(ctx context.Context) error {
+	time.Sleep(shardLease)
+	return w.requireFirstIncarnations(ctx)
+}
+
+func (w *weirCluster) requireFirstIncarnations(ctx context.Context) error {
+	nodes, err := w.admin.Nodes(ctx, nil)
+	if err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if n.GetStatus() != weirv1.NodeStatus_NODE_STATUS_LIVE || n.GetIncarnation()%(1<<fsm.SequenceBits) > shardWorkers {
+			return fmt.Errorf("worker %s has expired: incarnation %s is %v", n.GetName(), n.GetIncarnationText(), n.GetStatus())
 		}
 	}
 	return nil

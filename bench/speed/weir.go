@@ -40,6 +40,9 @@ func (b *bench) withWeir(ctx context.Context, flags []string, use func(*weirClus
 	for i := range servers {
 		id := fmt.Sprintf("s%d", i)
 		command := []string{b.weir, "server", "--id", id, "--data", filepath.Join(c.dir, id), "--peer", strings.Join(peers, ",")}
+		if b.profiles {
+			command = append(command, "--metrics", address(i, 2))
+		}
 		c.commands = append(c.commands, slices.Concat(command, flags, b.weirFlags))
 	}
 	w := &weirCluster{cluster: c}

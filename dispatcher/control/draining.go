@@ -9,25 +9,33 @@ import (
 // drainLoop confirms a drain once the state has no placements on the node, and a later heartbeat shows that the node has no
 // dispatchers and has applied all its orders.
 func (r *leaderTerm) drainLoop(ctx context.Context) error {
+	var scans thrift
 	return r.every(ctx, drainsEvery, func(ctx context.Context) error {
 		view := r.fresh()
-		if !r.owns(view) {
+		if !r.owns(view) || !scans.begin(r.cfg.Clock, view, maxPlanRest) {
 			return nil
 		}
-		for n := range view.Nodes() {
-			if !n.Draining || n.DrainedAt != 0 || n.Status != fsm.NodeStatusLive || view.DrainLeft(n) > 0 {
-				continue
-			}
-			c := r.peer(n.Incarnation)
-			if c == nil {
-				continue
-			}
-			if empty, _ := c.drainState(); empty {
-				r.confirmDrain(ctx, n)
-			}
+		drained := r.drainedNodes(view)
+		scans.end(r.cfg.Clock, view)
+		for _, n := range drained {
+			r.confirmDrain(ctx, n)
 		}
 		return nil
 	})
+}
+
+func (r *leaderTerm) drainedNodes(view *fsm.View) (drained []fsm.Node) {
+	for n := range view.Nodes() {
+		if !n.Draining || n.DrainedAt != 0 || n.Status != fsm.NodeStatusLive || view.DrainLeft(n) > 0 {
+			continue
+		}
+		if c := r.peer(n.Incarnation); c != nil {
+			if empty, _ := c.drainState(); empty {
+				drained = append(drained, n)
+			}
+		}
+	}
+	return drained
 }
 
 func (r *leaderTerm) confirmDrain(ctx context.Context, n fsm.Node) {

@@ -33,7 +33,9 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 	if !r.expiryScans.begin(r.cfg.Clock, view, maxExpiryRest) {
 		return nil
 	}
-	due := r.tracker.Due(now, leased(view))
+	nodes := leased(view)
+	r.noteLeases(nodes)
+	due := r.tracker.Due(now, nodes)
 	r.expiryScans.end(r.cfg.Clock, view)
 	r.listening.noteDue(due)
 	due = slices.DeleteFunc(due, func(e fence.Expirable) bool { return r.graceLeft(now, e.Incarnation, e.ExpectTick, e.Fenced) > 0 })

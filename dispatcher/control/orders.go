@@ -7,6 +7,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
@@ -42,7 +43,11 @@ func (r *leaderTerm) reconcileLoop(ctx context.Context) error {
 		}
 		ended := r.cfg.Clock.Now()
 		r.awaitRound(ctx, t, changed, ended)
-		if rest := idleFactor*clock.MaxElapsed(began, ended) - clock.MaxElapsed(ended, r.cfg.Clock.Now()); rest > 0 {
+		factor := time.Duration(idleFactor)
+		if r.recent().ActiveNodeCount() >= manyNodes { // every round visits them all
+			factor *= idleFactor
+		}
+		if rest := min(factor*clock.MaxElapsed(began, ended), maxPlanRest) - clock.MaxElapsed(ended, r.cfg.Clock.Now()); rest > 0 {
 			_ = clock.Sleep(ctx, r.cfg.Timers, rest)
 		}
 	}

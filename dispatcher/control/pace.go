@@ -1,8 +1,11 @@
 package control
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
+	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
@@ -27,4 +30,19 @@ func (r *leaderTerm) heartbeatPace(view *fsm.View, now clock.Reading) heartbeatP
 	// Renewals happen at multiples of the tick period. Heartbeats that are sent between two of them all make the second.
 	phase := (clock.MinElapsed(r.began, now) + r.cfg.Timing.Tick/2) % workerHeartbeat
 	return heartbeatPace{period: workerHeartbeat, next: max(workerHeartbeat-phase, time.Millisecond)}
+}
+
+// commitTimeout returns how long a proposal or a quorum check may take before the leader gives up on it. That is normally half of the
+// servers' own lease. The leader of a large fleet can be that slow merely because it is busy, and a successor would be busier still,
+// with every worker reconnecting. It therefore waits for a third of the fleet's shortest lease, if that is longer.
+func (r *leaderTerm) commitTimeout() time.Duration {
+	return max(r.cfg.Timing.StepDownAfter(), time.Duration(r.shortestLease.Load())/3)
+}
+
+func (r *leaderTerm) noteLeases(nodes []fence.Node) {
+	var shortest time.Duration
+	if len(nodes) > heartbeatsPerSecond {
+		shortest = slices.MinFunc(nodes, func(a, b fence.Node) int { return cmp.Compare(a.Lease, b.Lease) }).Lease
+	}
+	r.shortestLease.Store(int64(min(shortest, stuckAfter)))
 }

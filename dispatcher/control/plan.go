@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fence/clock"
@@ -136,6 +137,7 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 	plan := scheduler.Make(r.planningInput(view))
 	r.planning.next = plan.Next
 	r.planning.scans.end(r.cfg.Clock, view)
+	defer r.yield(ctx, r.planning.scans.took)
 	if len(plan.Proposals) > 0 || view.OperatorCount() > 0 {
 		r.planning.scans = thrift{} // one step often leads to the next
 	}
@@ -147,6 +149,13 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 	}
 	r.followBacklog(view, len(plan.Proposals))
 	return nil
+}
+
+// yield leaves the CPU to the renewals after a round in a large fleet, however urgent the next round is.
+func (r *leaderTerm) yield(ctx context.Context, took time.Duration) {
+	if took > 0 {
+		_ = clock.Sleep(ctx, r.cfg.Timers, min(idleFactor*took, maxPlanRest))
+	}
 }
 
 // followBacklog plans without a pause while there is a backlog to place. A round is limited, and so are the starts in flight on a

@@ -29,7 +29,7 @@ func (r *leaderTerm) renew(ctx context.Context) error {
 	if len(incarnations) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.StepDownAfter())
+	ctx, cancel := context.WithTimeout(ctx, r.commitTimeout())
 	defer cancel()
 	if err := r.cfg.Confirm(ctx, r.term); err != nil {
 		r.quorumInDoubt.Store(true)

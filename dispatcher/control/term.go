@@ -17,25 +17,26 @@ import (
 
 // leaderTerm holds the leader's in-memory state. It is discarded when leadership is lost.
 type leaderTerm struct {
-	cfg         *Config
-	counters    *counters
-	term        uint64
-	log         hclog.Logger
-	tracker     *fence.Tracker
-	planning    planning       // owned by scheduleLoop
-	earlyPlans  earlyPlans     // owned by reconcileLoop
-	kicked      chan struct{}  // wakes reconcileLoop
-	planDue     chan struct{}  // wakes scheduleLoop before its period has passed
-	served      sync.WaitGroup // sessions
-	view        atomic.Pointer[fsm.View]
-	began       clock.Reading
-	health      healthResults
-	demands     demands
-	watchdog    watchdog
-	checks      *checkResults
-	logTime     logTime
-	listening   listening
-	expiryScans thrift // owned by expiryLoop
+	cfg           *Config
+	counters      *counters
+	term          uint64
+	log           hclog.Logger
+	tracker       *fence.Tracker
+	planning      planning       // owned by scheduleLoop
+	earlyPlans    earlyPlans     // owned by reconcileLoop
+	kicked        chan struct{}  // wakes reconcileLoop
+	planDue       chan struct{}  // wakes scheduleLoop before its period has passed
+	served        sync.WaitGroup // sessions
+	view          atomic.Pointer[fsm.View]
+	began         clock.Reading
+	health        healthResults
+	demands       demands
+	watchdog      watchdog
+	checks        *checkResults
+	logTime       logTime
+	listening     listening
+	shortestLease atomic.Int64 // a time.Duration; see commitTimeout
+	expiryScans   thrift       // owned by expiryLoop
 	// See requestPlan and followBacklog.
 	planRequested, placingBacklog atomic.Bool
 	// quorumInDoubt is set when a tick or a quorum check has failed. It calls for a tick, which either commits or makes the leader
@@ -243,7 +244,7 @@ func (r *leaderTerm) owns(v *fsm.View) bool { return v.Meta().Term == r.term }
 
 // propose proposes commands under this term. It returns ErrTermOver if the term is closed.
 func (r *leaderTerm) propose(ctx context.Context, by string, commands ...fsm.Command) ([]fsm.Verdict, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.StepDownAfter())
+	ctx, cancel := context.WithTimeout(ctx, r.commitTimeout())
 	defer cancel()
 	defer loopOf(ctx).progress() // a round may make many proposals, each of which may time out
 	if r.isClosed() {

@@ -24,6 +24,7 @@ const (
 // begin reports whether a scan is due. One slow scan causes no rest, because the process may have been paused in it.
 func (t *thrift) begin(c clock.Clock, view *fsm.View, longestRest time.Duration) bool {
 	if view.ActiveNodeCount() < manyNodes {
+		*t = thrift{}
 		return true
 	}
 	t.began = c.Now()

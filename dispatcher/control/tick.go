@@ -47,7 +47,7 @@ func (r *leaderTerm) tickLoop(ctx context.Context) error {
 
 // tick proposes a batch of heartbeats that was captured at now, and acknowledges those that the verdict accepts.
 func (r *leaderTerm) tick(ctx context.Context, batch *fence.Batch, now clock.Reading) {
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.StepDownAfter())
+	ctx, cancel := context.WithTimeout(ctx, r.commitTimeout())
 	defer cancel()
 	if r.isClosed() {
 		return
@@ -149,20 +149,20 @@ func (r *leaderTerm) noteCommitted(at clock.Reading) {
 	r.committed = at
 }
 
-// stepDownLoop steps down when a tick has been due for half a lease, which leaves a new leader the other half.
+// stepDownLoop steps down when a tick has been due for commitTimeout, which leaves a new leader the rest of the leases.
 func (r *leaderTerm) stepDownLoop(ctx context.Context) error {
 	return r.every(ctx, r.cfg.Timing.Tick, func(context.Context) error {
 		r.mu.Lock()
 		last := r.committed
 		r.mu.Unlock()
-		now, limit := r.cfg.Clock.Now(), r.cfg.Timing.StepDownAfter()
+		now, limit := r.cfg.Clock.Now(), r.commitTimeout()
 		stuck := clock.MaxElapsed(last, now)
 		if stuck < limit {
 			return nil
 		}
-		r.noteCommitted(now) // retry after another half lease
+		r.noteCommitted(now) // retry after another timeout
 		r.counters.stepDowns.Add(1)
-		reason := fmt.Sprintf("no tick of term %d has been applied here for %v, more than half a lease (%v): "+
+		reason := fmt.Sprintf("no tick of term %d has been applied here for %v, more than the limit of %v: "+
 			"stepping down before the nodes' leases expire", r.term, stuck, limit)
 		r.log.Warn(reason)
 		r.cfg.StepDown(reason)

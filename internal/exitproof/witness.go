@@ -115,7 +115,7 @@ func (w *witness) startReport(scope, path string, free Identity) {
 
 // report locks the record, so that only one of the witnesses in its directory sends a request.
 func (w *witness) report(m *Member, path string, free Identity) {
-	f, err := os.Open(path) //nolint:gosec // only this user can write to the directory
+	f, err := os.Open(path)
 	if err != nil {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -51,7 +52,8 @@ type Incarnation struct {
 	extension Extension
 	handover  handover
 	pace      *pace
-	ackTerm   uint64 // the term of the latest ack; owned by the session's receive goroutine
+	ackedAt   atomic.Int64 // Node.Elapsed at the latest new ack
+	ackTerm   uint64       // the term of the latest ack; owned by the session's receive goroutine
 
 	fenced  chan struct{} // signalled when the gate is fenced
 	opened  chan struct{} // signalled when the gate opens, if heartbeats are infrequent

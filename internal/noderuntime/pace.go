@@ -59,16 +59,21 @@ func (p *pace) requested(now time.Duration) time.Duration {
 	return max(0, p.dueAt-now)
 }
 
+// patience returns the least time between attempts to reach a server, which is zero unless the fleet is large.
+func (p *pace) patience() time.Duration {
+	if interval := p.next(); interval >= p.period*3/2 {
+		return interval / 2
+	}
+	return 0
+}
+
 // reconnectIn returns the least delay before an attempt to open a session. After an election, a large fleet must not arrive all at
 // once. Its heartbeats are spread over their long period already, so each node first tries when its next one is due.
-func (p *pace) reconnectIn(key string, attempt int, now time.Duration) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.interval < p.period*3/2 {
+func (p *pace) reconnectIn(now time.Duration) time.Duration {
+	if p.patience() == 0 {
 		return 0
 	}
-	if attempt == 1 {
-		return p.sentAt + p.interval - now
-	}
-	return Backoff(key, attempt, p.interval/4, p.interval/4)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.sentAt + p.interval - now
 }

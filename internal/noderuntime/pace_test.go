@@ -28,7 +28,7 @@ func TestPaceFollowsTheLeaderOnlyAsFarAsTheLeaseAllows(t *testing.T) {
 			p.sent(5, 7000*ms)
 			p.observe(c.ack, 7100*ms)
 			require.Equal(t, c.next, p.next())
-			require.Equal(t, c.reconnect, p.reconnectIn("n1", 1, 7500*ms))
+			require.Equal(t, c.reconnect, p.reconnectIn(7500*ms))
 			if len(p.changed) > 0 {
 				require.Equal(t, c.next-100*ms, p.requested(7100*ms))
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/dialer"
 	"github.com/weir-project/weir/internal/noderuntime/placement"
 	"github.com/weir-project/weir/internal/version"
 )
@@ -67,7 +68,7 @@ func (inc *Incarnation) sessionLoop(ctx context.Context) {
 		inc.Log.Warn("session ended; reconnecting", "error", err, "attempt", attempt)
 		limits := &inc.node.cfg.Limits
 		wait := Backoff(string(inc.node.cfg.Node), attempt, limits.BackoffMin, min(limits.BackoffMax, maxSessionBackoff))
-		wait = max(wait, inc.pace.reconnectIn(string(inc.node.cfg.Node), attempt, inc.node.Elapsed()))
+		wait = max(wait, inc.pace.reconnectIn(inc.node.Elapsed()))
 		if clock.Sleep(ctx, inc.node.cfg.Timers, wait) != nil {
 			return
 		}
@@ -76,7 +77,8 @@ func (inc *Incarnation) sessionLoop(ctx context.Context) {
 
 // runSession opens a session and serves it until it fails. It returns after all of the session's goroutines have exited.
 func (inc *Incarnation) runSession(ctx context.Context, openTimeout time.Duration) error {
-	call, cancel := context.WithTimeout(ctx, openTimeout)
+	patience := inc.pace.patience()
+	call, cancel := context.WithTimeout(dialer.WithPatience(ctx, patience), openTimeout+2*patience)
 	stream, err := inc.node.cfg.Dialer.Open(call, session.Hello{
 		Cluster: inc.Cluster, Node: inc.node.cfg.Node, Incarnation: inc.ID, Protocol: session.Protocol, Schemes: inc.node.cfg.Schemes,
 		Version: version.OfLibrary(),
@@ -115,25 +117,22 @@ func (inc *Incarnation) fenceIfExpired(code string) {
 	}
 }
 
-// watchAcks ends the session after half a lease without an ack, which leaves the other half to reach another leader. It
-// checks once per heartbeat period.
+// watchAcks ends the session after half a lease without an ack, which leaves the other half to reach another leader.
 func (inc *Incarnation) watchAcks(ctx context.Context) error {
-	newest, since := inc.Gate.State().NewestAck, inc.node.cfg.Clock.Now()
-	ticker := inc.node.cfg.Timers.NewTicker(inc.Timing.Heartbeat)
-	defer ticker.Stop()
+	limit, opened := inc.Timing.TimeoutLease()/2, inc.node.Elapsed()
+	timer := inc.node.cfg.Timers.NewTimer(limit)
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-ticker.C():
+		case <-timer.C():
 		}
-		now := inc.node.cfg.Clock.Now()
-		if ack := inc.Gate.State().NewestAck; ack != newest {
-			newest, since = ack, now
-		}
-		if clock.MaxElapsed(since, now) >= inc.Timing.TimeoutLease()/2 {
+		quiet := inc.node.Elapsed() - max(opened, time.Duration(inc.ackedAt.Load()))
+		if quiet >= limit {
 			return errQuiet
 		}
+		timer.Reset(limit - quiet)
 	}
 }
 
@@ -172,10 +171,14 @@ func (inc *Incarnation) receive(stream session.NodeStream) error {
 
 func (inc *Incarnation) handleAck(a session.Ack) {
 	inc.handover.observe(a)
-	inc.pace.observe(a, inc.node.Elapsed())
+	now, newest := inc.node.Elapsed(), inc.Gate.State().NewestAck
+	inc.pace.observe(a, now)
 	result := inc.Gate.Acked(fence.Ack{
 		Incarnation: uint64(inc.ID), Seq: a.Seq, Term: a.Term, Elapsed: durationNS(a.ElapsedNS),
 	})
+	if inc.Gate.State().NewestAck != newest {
+		inc.ackedAt.Store(int64(now))
+	}
 	switch result {
 	case fence.AckOpened:
 		inc.recordAckTerm(a.Term, true)
@@ -278,7 +281,16 @@ func (inc *Incarnation) flush(stream session.NodeStream) (wait time.Duration, er
 	if err != nil {
 		return 0, err
 	}
+	if wait >= inc.Timing.Heartbeat && !inc.awaitsReportAcks() {
+		wait = max(wait, 2*inc.pace.next()) // the next heartbeat is followed by a flush anyway
+	}
 	return wait, inc.flushList(stream)
+}
+
+func (inc *Incarnation) awaitsReportAcks() bool {
+	inc.mu.Lock()
+	defer inc.mu.Unlock()
+	return inc.table.HasReports()
 }
 
 func (inc *Incarnation) flushReports(stream session.NodeStream) error {

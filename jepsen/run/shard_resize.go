@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
@@ -93,9 +92,10 @@ func (f *shardFaults) reshard(ctx context.Context, r *rand.Rand) {
 	request := &weirv1.ReshardRequest{Dispatchers: []uint64{shard.GetDispatcher()}, Count: 2 * shard.GetCount()}
 	if outboxKeys%request.GetCount() != 0 || r.IntN(2) == 0 {
 		number, _ := strconv.ParseUint(shard.GetName(), 10, 32)
-		half, _ := fsm.ShardKeys{Number: uint32(number), Count: shard.GetCount()}.Sibling()
-		i := slices.IndexFunc(shards, func(s *weirv1.Shard) bool { return s.GetName() == half.Name() && s.GetCount() == half.Count })
-		if i < 0 || (!f.control && !(shard.GetWorking() && shards[i].GetWorking())) { // the working half would wait for the other
+		count := shard.GetCount()
+		other := strconv.FormatUint((number+uint64(count/2))%uint64(count), 10)
+		i := slices.IndexFunc(shards, func(s *weirv1.Shard) bool { return count%2 == 0 && s.GetName() == other && s.GetCount() == count })
+		if i < 0 || (!f.control && (!shard.GetWorking() || !shards[i].GetWorking())) { // the working half would wait for the other
 			return
 		}
 		request.Dispatchers, request.Count = append(request.GetDispatchers(), shards[i].GetDispatcher()), shard.GetCount()/2

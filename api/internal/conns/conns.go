@@ -165,7 +165,8 @@ func Ready(ctx context.Context, cc *Conn) error {
 		case connectivity.TransientFailure:
 			failure := cc.Failure(ErrNoResponse)
 			// Reconnect at once, unless a certificate was rejected. That would fail again, and handshakes are expensive.
-			if _, rejected := errors.AsType[*identity.Error](failure); !rejected {
+			// A large fleet leaves it to gRPC's backoff too, or its attempts at a dead leader would be most of its work.
+			if _, rejected := errors.AsType[*identity.Error](failure); !rejected && dialer.Patience(ctx) == 0 {
 				cc.ResetConnectBackoff()
 			}
 			return failure

@@ -259,6 +259,9 @@ func (t *Table) Due(now, repeat time.Duration, limit int) []fsm.PlacementReport 
 	return out
 }
 
+// HasReports reports whether any report is unacknowledged.
+func (t *Table) HasReports() bool { return len(t.outbox) > 0 }
+
 // Resend makes every report due, because those sent in an earlier session may be lost.
 func (t *Table) Resend() {
 	for _, e := range t.outbox {

@@ -98,13 +98,18 @@ func (b *Board) ChecksAccess(inc fsm.Incarnation) (checks, known bool) {
 	return b.can(inc, capability.CheckAccess), b.polls[inc]
 }
 
+const manyNodes = 200
+
 // ForgetEnded drops the incarnations that are no longer live.
 func (b *Board) ForgetEnded(view *fsm.View) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	ended := func(inc fsm.Incarnation) bool { return inc <= view.Meta().LastIncarnation && !isLive(view, inc) }
 	maps.DeleteFunc(b.polls, func(inc fsm.Incarnation, _ bool) bool { return ended(inc) })
-	maps.DeleteFunc(b.declared, func(inc fsm.Incarnation, _ Declaration) bool { return ended(inc) })
+	// Every worker has a declaration. Among thousands, a few that have ended are not worth a scan.
+	if active := view.ActiveNodeCount(); active < manyNodes || len(b.declared) > active+active/4 {
+		maps.DeleteFunc(b.declared, func(inc fsm.Incarnation, _ Declaration) bool { return ended(inc) })
+	}
 }
 
 func isLive(view *fsm.View, inc fsm.Incarnation) bool {

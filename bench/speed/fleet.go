@@ -1,0 +1,254 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/shards"
+)
+
+const (
+	fleetSize  = 10_000
+	fleetGroup = 100 // workers and shards of each group
+)
+
+var fleetCPU = cpuPercent("leader CPU with 10,000 idle workers", 1)
+
+// fleet is many workers of package shards inside this process.
+type fleet struct {
+	*weirCluster
+	running sync.WaitGroup
+	// The handlers that are running, have started, and have been canceled.
+	owned, starts, stops atomic.Int64
+	failed               atomic.Pointer[error]
+}
+
+// withFleet ends the workers after use. It kills the servers first, which spares everyone thousands of goodbyes.
+func (b *bench) withFleet(ctx context.Context, use func(context.Context, *fleet) error) error {
+	return b.withWeir(ctx, nil, func(w *weirCluster) error {
+		if err := w.createNamedGroup(ctx, "ready"); err != nil {
+			return err
+		}
+		f := &fleet{weirCluster: w}
+		ctx, cancel := context.WithCancel(ctx)
+		defer f.running.Wait()
+		defer cancel()
+		defer w.kill()
+		return use(ctx, f)
+	})
+}
+
+func (f *fleet) start(ctx context.Context, process *shards.Process, group string, count int) {
+	config := shards.Config{
+		Group: group, Count: count, Name: strconv.FormatUint(f.requests.Add(1), 10), Servers: f.addresses,
+		Process: process, LockDir: shards.NoLockDir, Logger: hclog.NewNullLogger(),
+	}
+	f.running.Go(func() {
+		err := shards.Run(ctx, config, func(ctx context.Context, _ *shards.Shard) error {
+			f.owned.Add(1)
+			f.starts.Add(1)
+			<-ctx.Done()
+			f.owned.Add(-1)
+			f.stops.Add(1)
+			return nil
+		})
+		f.failed.CompareAndSwap(nil, &err)
+	})
+}
+
+// awaitOwned waits until at least n shards have a handler.
+func (f *fleet) awaitOwned(ctx context.Context, n int) error {
+	for began := time.Now(); f.owned.Load() < int64(n); time.Sleep(10 * time.Millisecond) {
+		if err := f.failed.Load(); err != nil {
+			return errors.Join(errors.New("a worker has ended"), *err, ctx.Err())
+		}
+		if time.Since(began) > 2*time.Minute {
+			return fmt.Errorf("%d of %d shards have a handler", f.owned.Load(), n)
+		}
+	}
+	return nil
+}
+
+func (w *weirCluster) term(ctx context.Context) (uint64, error) {
+	status, err := w.admin.Status(ctx, false, nil)
+	return status.GetHeader().GetTerm(), err
+}
+
+// weirGroups starts three processes at once, of which each joins 2,000 groups.
+func weirGroups(ctx context.Context, b *bench) error {
+	const groups, count = 2000, 4
+	return b.withFleet(ctx, func(ctx context.Context, f *fleet) error {
+		before, err := f.term(ctx)
+		if err != nil {
+			return err
+		}
+		began := time.Now()
+		for range 3 {
+			process := new(shards.Process)
+			for group := range groups {
+				f.start(ctx, process, fmt.Sprint("g", group), count)
+			}
+		}
+		if err := f.awaitOwned(ctx, groups*count); err != nil {
+			return err
+		}
+		f.record(cost("cold start of 2,000 groups with 3 workers each", "s", 30), time.Since(began).Seconds())
+		after, err := f.term(ctx)
+		if err == nil && after != before {
+			err = fmt.Errorf("the cold start has raised the term from %d to %d", before, after)
+		}
+		return err
+	})
+}
+
+// weirFleet adds the shards after the workers have joined, so that no balancing precedes the idle time.
+func weirFleet(ctx context.Context, b *bench) error {
+	return b.withFleet(ctx, func(ctx context.Context, f *fleet) error {
+		if err := f.join(ctx); err != nil {
+			return err
+		}
+		for group := range fleetSize / fleetGroup {
+			request := &weirv1.ChangeShardsRequest{Group: fmt.Sprint("g", group), Add: shardNames(0, fleetGroup)}
+			if _, err := weirv1.NewGroupsClient(f.admin).ChangeShards(ctx, request); err != nil {
+				return err
+			}
+			if err := f.awaitOwned(ctx, (group-10)*fleetGroup); err != nil {
+				return err
+			}
+		}
+		if err := f.awaitOwned(ctx, fleetSize); err != nil {
+			return err
+		}
+		if err := f.awaitQuiet(ctx); err != nil {
+			return err
+		}
+		f.record(fleetCPU, f.fleetLeaderCPU())
+		f.loseLeader()
+		return nil
+	})
+}
+
+// join starts the workers of one group after another, as fast as they get their leases.
+func (f *fleet) join(ctx context.Context) error {
+	began := time.Now()
+	for group := range fleetSize / fleetGroup {
+		if err := f.createNamedGroup(ctx, fmt.Sprint("g", group)); err != nil {
+			return err
+		}
+	}
+	var processes []*shards.Process
+	const joiningAtOnce = 200
+	for i, joined := 0, 0; joined < (fleetSize+f.perConnection-1)/f.perConnection; {
+		switch {
+		case i < fleetSize && (i < joined*f.perConnection+joiningAtOnce || i%f.perConnection != 0):
+			if i%f.perConnection == 0 {
+				processes = append(processes, new(shards.Process))
+			}
+			f.start(ctx, processes[len(processes)-1], fmt.Sprint("g", i/fleetGroup), 0)
+			i++
+		case isReady(ctx, processes[joined]):
+			joined++
+		case time.Since(began) > time.Minute || ctx.Err() != nil:
+			return fmt.Errorf("only %d workers have joined", joined*f.perConnection)
+		default:
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+	f.record(cost("10,000 workers join", "s", 0), time.Since(began).Seconds())
+	time.Sleep(time.Second)
+	return nil
+}
+
+func isReady(ctx context.Context, process *shards.Process) bool {
+	response := httptest.NewRecorder()
+	process.ServeHTTP(response, httptest.NewRequestWithContext(ctx, http.MethodGet, "/readyz", nil))
+	return response.Code == http.StatusOK
+}
+
+// awaitQuiet waits until balancing has ended, and the leader has slowed its ticks.
+func (f *fleet) awaitQuiet(ctx context.Context) error {
+	for last, began := int64(-1), time.Now(); last != f.starts.Load(); time.Sleep(untilIdle) {
+		last = f.starts.Load()
+		if time.Since(began) > 3*time.Minute {
+			return errors.New("shards keep moving")
+		}
+	}
+	return retry(ctx, "find the leader", f.findLeader)
+}
+
+// fleetLeaderCPU measures for a whole lease, because the heartbeats come in waves.
+func (c *cluster) fleetLeaderCPU() float64 {
+	return cpuPercentsDuring(shardLease, c.processes[c.leader])[0]
+}
+
+// loseLeader kills the leader, and counts the handlers that stop until every lease from before has ended. Each worker has one.
+func (f *fleet) loseLeader() {
+	before := f.stops.Load()
+	_ = f.processes[f.leader].Signal(os.Kill)
+	time.Sleep(shardLease + 2*time.Second)
+	f.record(cost("leases that lapse in an election with 10,000 workers", "of 10,000", 0.5), float64(f.stops.Load()-before))
+}
+
+// etcdFleet renews each lease as etcd's client does by itself, which is three times per lease.
+func etcdFleet(ctx context.Context, b *bench) error {
+	return b.withEtcd(ctx, func(e *etcdCluster) error {
+		ctx, cancel := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		var lost atomic.Int64
+		for batch := range slices.Chunk(make([]struct{}, fleetSize), b.perConnection) {
+			client, err := dialEtcd(e.addresses[e.leader])
+			if err != nil {
+				return err
+			}
+			e.clients = append(e.clients, client)
+			failures := make([]error, len(batch))
+			var granting sync.WaitGroup
+			for i := range batch {
+				granting.Go(func() { failures[i] = holdLease(ctx, client, &running, &lost) })
+			}
+			granting.Wait()
+			if err := errors.Join(failures...); err != nil {
+				return err
+			}
+		}
+		time.Sleep(untilIdle)
+		e.record(fleetCPU, e.fleetLeaderCPU())
+		if n := lost.Load(); n > 0 {
+			return fmt.Errorf("%d leases have expired", n)
+		}
+		return nil
+	})
+}
+
+func holdLease(ctx context.Context, client *clientv3.Client, running *sync.WaitGroup, lost *atomic.Int64) error {
+	lease, err := client.Grant(ctx, int64(shardLease.Seconds()))
+	if err != nil {
+		return err
+	}
+	renewals, err := client.KeepAlive(ctx, lease.ID)
+	if err != nil {
+		return err
+	}
+	running.Go(func() {
+		for open := true; open; {
+			_, open = <-renewals
+		}
+		lost.Add(1)
+	})
+	return nil
+}
