@@ -30,7 +30,8 @@ func (c Config) lockDirs(getenv func(string) string) []string {
 	if c.Dial != nil || c.Clock != nil { // several simulated processes, or servers whose addresses say nothing
 		dir = cmp.Or(dir, NoLockDir)
 	}
-	switch dir = cmp.Or(dir, getenv("WEIR_LOCK_DIR")); dir {
+	dir = cmp.Or(dir, getenv("WEIR_LOCK_DIR"))
+	switch dir {
 	case NoLockDir:
 		return nil
 	case "":
