@@ -33,8 +33,8 @@ const (
 // their successors have warmed up.
 //
 // Run retries for as long as the servers are unreachable. It returns early only with an error that retrying cannot fix: an invalid
-// configuration, [ErrCountMismatch], a resized group without Config.Resizable, a name that another live worker has, a rejected certificate, a missing permission, or servers
-// that do not support groups.
+// configuration, [ErrCountMismatch], a resized group without Config.Resizable, a name that another live worker has, a rejected
+// certificate, a missing permission, or servers that do not support groups.
 func Run(ctx context.Context, config Config, handler Handler) error {
 	if handler == nil {
 		return errors.New("shards.Run needs a handler")

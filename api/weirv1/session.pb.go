@@ -813,7 +813,7 @@ func (x *GoodbyeResponse) GetHeader() *ResponseHeader {
 	return nil
 }
 
-// ReportExitRequest is a supervisor's report that a node's process has exited.
+// ReportExitRequest is a witness's report that a node's process has exited.
 type ReportExitRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Header      *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`

@@ -35,8 +35,9 @@ type NodeSessionClient interface {
 	Register(ctx context.Context, in *RegisterRequest, opts ...grpc.CallOption) (*RegisterResponse, error)
 	// Goodbye ends an incarnation gracefully. Call it only when no write can start and all sink calls have returned.
 	Goodbye(ctx context.Context, in *GoodbyeRequest, opts ...grpc.CallOption) (*GoodbyeResponse, error)
-	// ReportExit ends an incarnation whose process has exited, without waiting for its lease. Only the parent that reaped the
-	// process may call it. The response is delayed until the process's in-flight writes can no longer take effect.
+	// ReportExit ends an incarnation whose process has exited, without waiting for its lease. The caller must have proof: it
+	// has reaped the process, or found its file lock free. For an agent, the response is delayed until the process's in-flight
+	// writes can no longer take effect. The servers do not know a worker's maximum write time, so the caller waits for that first.
 	ReportExit(ctx context.Context, in *ReportExitRequest, opts ...grpc.CallOption) (*ReportExitResponse, error)
 	// Session carries heartbeats, reports, acks and orders. Only the leader accepts a session, by sending the header
 	// "weir-session: accepted". Other servers send one Close with reason NOT_LEADER and the leader's address, if known.
@@ -104,8 +105,9 @@ type NodeSessionServer interface {
 	Register(context.Context, *RegisterRequest) (*RegisterResponse, error)
 	// Goodbye ends an incarnation gracefully. Call it only when no write can start and all sink calls have returned.
 	Goodbye(context.Context, *GoodbyeRequest) (*GoodbyeResponse, error)
-	// ReportExit ends an incarnation whose process has exited, without waiting for its lease. Only the parent that reaped the
-	// process may call it. The response is delayed until the process's in-flight writes can no longer take effect.
+	// ReportExit ends an incarnation whose process has exited, without waiting for its lease. The caller must have proof: it
+	// has reaped the process, or found its file lock free. For an agent, the response is delayed until the process's in-flight
+	// writes can no longer take effect. The servers do not know a worker's maximum write time, so the caller waits for that first.
 	ReportExit(context.Context, *ReportExitRequest) (*ReportExitResponse, error)
 	// Session carries heartbeats, reports, acks and orders. Only the leader accepts a session, by sending the header
 	// "weir-session: accepted". Other servers send one Close with reason NOT_LEADER and the leader's address, if known.

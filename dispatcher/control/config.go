@@ -111,7 +111,7 @@ const (
 	perProposal = 256
 	// A round in which backlogStarts placements begin is likely to have left more.
 	backlogStarts = 128
-	// maxPlanRest and maxExpiryRest limit how much later the scheduler and expiries react in a large fleet; see thrift.
+	// maxPlanRest and maxExpiryRest limit how much later the scheduler and expiries react in a large fleet; see scanLimiter.
 	maxPlanRest   = 2 * time.Second
 	maxExpiryRest = 500 * time.Millisecond
 	// reportsPerEntry and reportBytes limit one log entry. maxQueuedReports limits a node's inbox; the node retransmits

@@ -9,7 +9,7 @@ import (
 // drainLoop confirms a drain once the state has no placements on the node, and a later heartbeat shows that the node has no
 // dispatchers and has applied all its orders.
 func (r *leaderTerm) drainLoop(ctx context.Context) error {
-	var scans thrift
+	var scans scanLimiter
 	return r.every(ctx, drainsEvery, func(ctx context.Context) error {
 		view := r.fresh()
 		if !r.owns(view) || !scans.begin(r.cfg.Clock, view, maxPlanRest) {

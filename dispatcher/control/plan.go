@@ -19,7 +19,7 @@ import (
 type planning struct {
 	next     scheduler.Cursor
 	rejected map[subject]rejection
-	scans    thrift
+	scans    scanLimiter
 	// placedAt is when a round has last placed a backlog.
 	placedAt clock.Reading
 	averages *averages // nil while nothing is split or merged by load
@@ -139,7 +139,7 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 	r.planning.scans.end(r.cfg.Clock, view)
 	defer r.yield(ctx, r.planning.scans.took)
 	if len(plan.Proposals) > 0 || view.OperatorCount() > 0 {
-		r.planning.scans = thrift{} // one step often leads to the next
+		r.planning.scans = scanLimiter{} // one step often leads to the next
 	}
 	r.checks.request(plan.Checks)
 	for batch := range slices.Chunk(plan.Proposals, perProposal) {

@@ -36,7 +36,7 @@ type leaderTerm struct {
 	logTime       logTime
 	listening     listening
 	shortestLease atomic.Int64 // a time.Duration; see commitTimeout
-	expiryScans   thrift       // owned by expiryLoop
+	expiryScans   scanLimiter  // owned by expiryLoop
 	// See requestPlan and followBacklog.
 	planRequested, placingBacklog atomic.Bool
 	// quorumInDoubt is set when a tick or a quorum check has failed. It calls for a tick, which either commits or makes the leader

@@ -7,9 +7,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// thrift bounds the cost of a periodic scan of all nodes. With thousands of them, the scan would take most of its period, so it is
+// scanLimiter bounds the cost of a periodic scan of all nodes. With thousands of them, the scan would take most of its period, so it is
 // repeated less often instead. The zero value is due at once.
-type thrift struct {
+type scanLimiter struct {
 	began, ended   clock.Reading
 	took, previous time.Duration
 }
@@ -22,9 +22,9 @@ const (
 )
 
 // begin reports whether a scan is due. One slow scan causes no rest, because the process may have been paused in it.
-func (t *thrift) begin(c clock.Clock, view *fsm.View, longestRest time.Duration) bool {
+func (t *scanLimiter) begin(c clock.Clock, view *fsm.View, longestRest time.Duration) bool {
 	if view.ActiveNodeCount() < manyNodes {
-		*t = thrift{}
+		*t = scanLimiter{}
 		return true
 	}
 	t.began = c.Now()
@@ -32,7 +32,7 @@ func (t *thrift) begin(c clock.Clock, view *fsm.View, longestRest time.Duration)
 }
 
 // end is called after a scan of the same view, and before its proposals.
-func (t *thrift) end(c clock.Clock, view *fsm.View) {
+func (t *scanLimiter) end(c clock.Clock, view *fsm.View) {
 	if view.ActiveNodeCount() >= manyNodes {
 		t.ended = c.Now()
 		t.previous, t.took = t.took, clock.MinElapsed(t.began, t.ended)
