@@ -172,7 +172,7 @@ const transactionBytes, changeBytes, columnBytes = 128, 128, 56
 func (t *Transaction) memory() int {
 	n := transactionBytes
 	if t.Raw != nil {
-		n += cap(t.Raw.Text)
+		n += cap(t.Raw.Text) + cap(t.Raw.Binary)
 	}
 	for i := range t.Changes {
 		c := &t.Changes[i]

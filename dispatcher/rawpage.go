@@ -1,5 +1,7 @@
 package dispatcher
 
+import "errors"
+
 // RawPage holds the rows of one page of a copy in the text format of PostgreSQL's COPY. A sink that loads this format can pass
 // it on as it is, which saves building a [Change] for each row.
 //
@@ -9,10 +11,13 @@ type RawPage struct {
 	// Text is valid UTF-8 with one line for each of Rows rows, and is never empty. All rows lie within the page's gap. Booleans
 	// are spelled true and false, and bytes are in the hex format of bytea.
 	Text []byte
-	Rows int
-	// Sample is one of the rows. All have its columns and types, in the same order.
+	// Binary replaces Text if a [BinaryPageWriter] has asked for it. It has the rows in COPY's binary format, without the header and
+	// the trailer.
+	Binary []byte
+	Rows   int
+	// Sample is one of the rows, or with Binary, a row of an earlier page. All have its columns and types, in the same order.
 	Sample Change
-	// Decode returns the rows as changes, for a sink that cannot load this page.
+	// Decode returns the rows as changes, for a sink that cannot load this page. With Binary, it returns [ErrBinaryPage].
 	Decode func() ([]Change, error)
 }
 
@@ -28,6 +33,22 @@ type RawPageWriter interface {
 	AcceptsRawPages() bool
 }
 
+// BinaryPageReader is a [RawPageReader] that can also deliver [RawPage.Binary].
+type BinaryPageReader interface {
+	// AllowBinaryPages is called before the first Next. The reader may deliver a binary page whenever wanted has returned true.
+	AllowBinaryPages(wanted func() bool)
+}
+
+// BinaryPageWriter is a [RawPageWriter] that may accept [RawPage.Binary].
+type BinaryPageWriter interface {
+	// WantsBinaryPages reports whether the writer expects that it could load a binary page now. It is called concurrently with the
+	// other methods. It must return false after a Write has failed with [ErrBinaryPage].
+	WantsBinaryPages() bool
+}
+
+// ErrBinaryPage is the error of a Write that cannot load a binary page. The dispatcher then reads the page again.
+var ErrBinaryPage = errors.New("a page in the binary format cannot be decoded")
+
 // rowCount accepts a nil page.
 func (p *RawPage) rowCount() int {
 	if p == nil {
@@ -40,7 +61,13 @@ func (p *RawPage) rowCount() int {
 func (c *spanCopy) negotiateRawPages(reader Reader) {
 	from, reads := reader.(RawPageReader)
 	to, writes := c.tracker.(RawPageWriter)
-	if reads && writes && to.AcceptsRawPages() {
-		from.AllowRawPages()
+	if !reads || !writes || !to.AcceptsRawPages() {
+		return
+	}
+	from.AllowRawPages()
+	binaryFrom, reads := reader.(BinaryPageReader)
+	binaryTo, writes := c.tracker.(BinaryPageWriter)
+	if reads && writes {
+		binaryFrom.AllowBinaryPages(binaryTo.WantsBinaryPages)
 	}
 }

@@ -172,6 +172,10 @@ func (r *replicator) write(hard, soft context.Context) *exitStatus {
 			r.markWritten(batch, streamed)
 			continue
 		}
+		if c.result == resultRetry && errors.Is(c.err, ErrBinaryPage) {
+			r.sink.opening = 0 // the next claim reopens the source
+			continue
+		}
 		if end := r.sink.handleFailure(soft, CallWrite, c); end != nil {
 			// A write touches one table, so its failure leaves the others alone, unless the whole sink is the wrong database.
 			end.ofTable = end.reason != ReasonSinkIsSource

@@ -126,9 +126,22 @@ func (d *dataset) initialCopy(ctx context.Context, b *testbed, r replicator, sin
 	}
 	f := figures{}
 	return f, b.withReplicator(ctx, r, d.source, sink, func(to *db) error {
+		w, isWeir := r.(*weir)
+		creates := isWeir && w.createsTables
+		if creates {
+			if err := to.dropTables(ctx); err != nil {
+				return err
+			}
+		}
 		began := time.Now()
 		if err := r.start(ctx); err != nil {
 			return err
+		}
+		// The time includes building the keys, without which each look for a row would also scan its table.
+		for n := 0; creates && n < to.tables; n++ {
+			if err := to.await(ctx, "EXISTS (SELECT FROM pg_index WHERE indisprimary AND indrelid = to_regclass('"+tableName(n)+"'))"); err != nil {
+				return err
+			}
 		}
 		for _, condition := range d.arrived {
 			if err := to.await(ctx, condition); err != nil {
@@ -136,7 +149,7 @@ func (d *dataset) initialCopy(ctx context.Context, b *testbed, r replicator, sin
 			}
 		}
 		f["time"] = time.Since(began).Seconds()
-		if w, ok := r.(*weir); ok {
+		if isWeir {
 			if err := w.checkStarts(); err != nil {
 				return err
 			}

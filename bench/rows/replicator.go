@@ -87,6 +87,8 @@ type weir struct {
 	agents, changefeeds int
 	// split is appended to each --table.
 	split string
+	// createsTables makes a copy begin with an empty sink, which a subscription cannot do.
+	createsTables bool
 
 	from, to *db
 	dir      string

@@ -105,11 +105,15 @@ func (d *db) exec(ctx context.Context, statements ...string) error {
 }
 
 // discard drops the tables, so that no later trial pays for flushing or vacuuming them.
-func (d *db) discard(ctx context.Context) (err error) {
+func (d *db) discard(ctx context.Context) error {
+	return errors.Join(d.dropTables(ctx), d.pool.Close())
+}
+
+func (d *db) dropTables(ctx context.Context) (err error) {
 	for n := 0; n < d.tables && err == nil; n++ {
-		err = d.exec(ctx, "DROP TABLE "+tableName(n))
+		err = d.exec(ctx, "DROP TABLE IF EXISTS "+tableName(n))
 	}
-	return errors.Join(err, d.pool.Close())
+	return err
 }
 
 // checksum returns each table's row count and the sum of its rows' hashes. It is the same in both products.

@@ -32,6 +32,7 @@ func plan(o *options) (trials []trial, lines []comparison) {
 		{"copy/mariadb", narrow.initialCopy, &weir{}, mariadbSink},
 		{"copy-mixed/postgres", mixed.initialCopy, &subscription{}, postgresSink},
 		{"copy-mixed/weir", mixed.initialCopy, &weir{}, postgresSink},
+		{"copy-mixed/weir-creates", mixed.initialCopy, &weir{createsTables: true}, postgresSink},
 		{"copy-uuid/postgres", wide.initialCopy, &subscription{}, postgresSink},
 		{"copy-uuid/weir", wide.initialCopy, &weir{split: wide.split()}, postgresSink},
 		{"copy-tables/postgres", few.initialCopy, &subscription{}, postgresSink},
@@ -54,7 +55,8 @@ func plan(o *options) (trials []trial, lines []comparison) {
 	}
 	add("copy", "s", 1, "time", "copy/weir", "copy/postgres")
 	add("copy in four spans", "s", 0.7, "time", "copy/weir-spans", "copy/postgres")
-	add("mixed copy", "s", 1.2, "time", "copy-mixed/weir", "copy-mixed/postgres")
+	add("mixed copy", "s", 1, "time", "copy-mixed/weir", "copy-mixed/postgres")
+	add("mixed copy into tables that Weir creates", "s", 0.8, "time", "copy-mixed/weir-creates", "copy-mixed/postgres")
 	add("copy of a uuid table in eight spans", "s", 0, "time", "copy-uuid/weir", "copy-uuid/postgres")
 	add(fmt.Sprintf("copy of %d tables", o.tables), "s", 1, "time", "copy-tables/weir", "copy-tables/postgres")
 	add(fmt.Sprintf("copy of %d tables, against Weir with %d", 10*o.tables, o.tables), "s", 12, "time", "copy-more-tables/weir", "copy-tables/weir")

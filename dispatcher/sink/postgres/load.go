@@ -12,13 +12,14 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/replication/copybinary"
 	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // Load implements [replica.Loader] with COPY.
 func (r rows) Load(ctx context.Context, s replica.Session, tbl *replica.Layout, changes []dispatcher.Change) error {
 	text := &copyText{changes: changes}
-	err := r.copyFrom(ctx, s, tbl, changes[0].Columns, text)
+	err := r.copyFrom(ctx, s, tbl, changes[0].Columns, textFormat.options, text)
 	if _, responded := errors.AsType[*pgconn.PgError](err); responded && text.tooLarge.Load() {
 		return replica.ErrFallBack
 	}
@@ -31,15 +32,36 @@ const (
 	rawPartBytes = 3 << 20
 )
 
+// copyFormat is one of the formats of COPY.
+type copyFormat struct {
+	options string
+	// rowsEnd returns the length of the fewest leading rows that are longer than size, or of all rows.
+	rowsEnd func(rows []byte, size int) int
+	file    func(rows []byte) io.Reader
+}
+
+var (
+	textFormat   = copyFormat{rowsEnd: linesEnd, file: func(rows []byte) io.Reader { return bytes.NewReader(rows) }}
+	binaryFormat = copyFormat{options: " (FORMAT binary)", rowsEnd: copybinary.RowsEnd, file: copybinary.File}
+)
+
+func linesEnd(rows []byte, size int) int {
+	if i := bytes.IndexByte(rows[min(size, len(rows)):], '\n'); i >= 0 {
+		return size + i + 1
+	}
+	return len(rows)
+}
+
 // LoadRaw implements [replica.RawLoader].
 func (r rows) LoadRaw(ctx context.Context, s replica.Session, tbl *replica.Layout, page *dispatcher.RawPage, proceed func() error) error {
-	size := min(len(page.Text)/(page.Rows/rawPartRows+1), rawPartBytes)
-	for rest := page.Text; len(rest) > 0; {
-		end := len(rest)
-		if i := bytes.IndexByte(rest[min(size, end):], '\n'); i >= 0 {
-			end = size + i + 1
-		}
-		if err := r.copyFrom(ctx, s, tbl, page.Sample.Columns, bytes.NewReader(rest[:end])); err != nil {
+	rest, format := page.Text, textFormat
+	if page.Binary != nil {
+		rest, format = page.Binary, binaryFormat
+	}
+	size := min(len(rest)/(page.Rows/rawPartRows+1), rawPartBytes)
+	for len(rest) > 0 {
+		end := format.rowsEnd(rest, size)
+		if err := r.copyFrom(ctx, s, tbl, page.Sample.Columns, format.options, format.file(rest[:end])); err != nil {
 			return markRejected(err)
 		}
 		rest = rest[end:]
@@ -53,12 +75,15 @@ func (r rows) LoadRaw(ctx context.Context, s replica.Session, tbl *replica.Layou
 	return nil
 }
 
-func (r rows) copyFrom(ctx context.Context, s replica.Session, tbl *replica.Layout, columns []dispatcher.Column, text io.Reader) error {
+func (r rows) copyFrom(
+	ctx context.Context, s replica.Session, tbl *replica.Layout, columns []dispatcher.Column, options string, input io.Reader,
+) error {
 	own, err := ownSession(s)
 	if err != nil {
 		return err
 	}
-	_, err = own.Conn.Conn().PgConn().CopyFrom(ctx, text, "COPY "+quoteTable(tbl.Name)+" ("+r.db.List(replica.Names(columns))+") FROM STDIN")
+	statement := "COPY " + quoteTable(tbl.Name) + " (" + r.db.List(replica.Names(columns)) + ") FROM STDIN" + options
+	_, err = own.Conn.Conn().PgConn().CopyFrom(ctx, input, statement)
 	return err
 }
 

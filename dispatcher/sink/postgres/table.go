@@ -17,6 +17,8 @@ import (
 // tables implements [replica.Tables].
 type tables struct{}
 
+const isSourceCondition = "EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'weir_ddl')"
+
 // install creates the fence and metadata tables.
 func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
 	last, statements := replica.SyncPointTable, slices.Concat(sqltoken.PostgreSQL().Schema, metadataTables(), []string{createBarriers})
@@ -30,7 +32,7 @@ func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
 	// A sink that release 0.1.0 set up lacks the barrier table. Add it, unless the database is also a source: the
 	// creation of a table with a reserved name would stop the changefeeds that read it.
 	var isSource bool
-	err := conn.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'weir_ddl')").Scan(&isSource)
+	err := conn.QueryRowContext(ctx, "SELECT "+isSourceCondition).Scan(&isSource)
 	if err != nil || isSource {
 		return err
 	}
@@ -122,12 +124,13 @@ func readLayout(ctx context.Context, tx sqltoken.Tx, table, structureQuery strin
 	coalesce(k.operators, ''), coalesce(k.operand, ''),
 	coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum) - 1, -1),
 	(a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = '',
-	a.attgenerated <> '', a.attidentity = 'a', a.attnotnull, r.relkind = 'r', r.relpersistence = 'u',
+	a.attgenerated <> '', a.attidentity = 'a', a.attnotnull, r.relkind = 'r', r.relpersistence = 'u', i.indpred IS NOT NULL,
 	NOT (has_schema_privilege(r.relnamespace, 'USAGE') AND has_any_column_privilege(r.oid, 'SELECT')) OR row_security_active(r.oid),
 	(SELECT min(u.indexrelid::regclass::text) FROM pg_index u WHERE u.indrelid = r.oid AND (u.indisexclusion
 		OR u.indisunique AND NOT (u.indkey::int2[])[0:u.indnkeyatts - 1] @> (i.indkey::int2[])[0:i.indnkeyatts - 1]))
 FROM pg_attribute a JOIN pg_class r ON r.oid = a.attrelid JOIN pg_type t ON t.oid = a.atttypid JOIN pg_namespace n ON n.oid = t.typnamespace
-	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND (i.indisprimary OR r.relkind = 'r' AND i.indexrelid = (`+pgkey.IndexQuery(oid)+`))
+	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND (i.indisprimary OR r.relkind = 'r' AND i.indexrelid = coalesce((`+pgkey.IndexQuery(oid)+`),
+		(`+placeholderQuery+`)))
 	LEFT JOIN LATERAL (`+keyOperatorsQuery+`) AS k ON true
 WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, schema, name)
 	if err != nil {
@@ -142,7 +145,7 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 		var plain bool
 		var structure, unique sql.NullString
 		err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &structure, &col.Nondeterministic, &col.Operators, &col.Operand, &place,
-			&col.Required, &col.Generated, &col.Identity, &col.NotNull, &plain, &found.Unlogged, &found.Unreadable, &unique)
+			&col.Required, &col.Generated, &col.Identity, &col.NotNull, &plain, &found.Unlogged, &found.KeyDeferred, &found.Unreadable, &unique)
 		if err != nil {
 			return nil, err
 		}
@@ -184,7 +187,11 @@ func (tables) Create(ctx context.Context, tx sqltoken.Tx, want *replica.Layout) 
 	if err := ensureSchema(ctx, tx, schema); err != nil {
 		return err
 	}
-	return replica.Exec(ctx, tx, want.CreateSQL(want.Name, func(c *replica.Column) string { return c.Declared }))
+	err := replica.Exec(ctx, tx, want.CreateSQL(want.Name, func(c *replica.Column) string { return c.Declared }))
+	if err != nil || !want.KeyDeferred {
+		return err
+	}
+	return createPlaceholder(ctx, tx, want)
 }
 
 func ensureSchema(ctx context.Context, tx sqltoken.Tx, schema string) error {

@@ -30,7 +30,7 @@ type sizeLimiter struct {
 	keep  int // bytes of the plug-in's output; truncatedBytes if zero
 
 	// A read can time out at any byte and is then retried, so the parser keeps all of its state in these fields.
-	buffer  [16 << 10]byte
+	buffer  [64 << 10]byte
 	unread  []byte // the part of buffer that has not been parsed
 	header  [7]byte
 	filled  int    // bytes of header that have been read

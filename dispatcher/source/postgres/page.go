@@ -6,18 +6,24 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/internal/replication/copybinary"
 	"github.com/weir-project/weir/internal/replication/copytext"
 )
 
 // A page collects its rows either as changes, or as the text that a PostgreSQL sink would make of those changes for COPY (see
 // [dispatcher.RawPage]). Both come from the same query, and the sink's server receives the same bytes, so the replica does not
-// depend on the form. The binary format would not allow that: it needs identical column types at both ends.
+// depend on the form. A raw page turns into changes at the first row that is very large or invalid, so only one path has to handle
+// those.
 //
-// A raw page turns into changes at the first row that is very large or invalid, so only one path has to handle those.
+// If the sink asks for it, a raw page has the server's binary values instead, which neither server has to print or parse. Such a
+// page cannot turn into changes, so it is abandoned at a very large row. Its query selects the key a second time, as text, for the
+// cursor and the span.
 
 const (
 	// rowsPerBlock is how many rows share the allocation of their columns.
@@ -34,6 +40,8 @@ type page struct {
 	shape *rowShape
 	span  fsm.Span // of the gap
 	raw   bool
+	// binary is set if lines has the binary format. abandoned says that such a page has met a row that it cannot hold.
+	binary, abandoned bool
 
 	// The rows within span are in lines if raw is set, and otherwise in changes. kept counts them.
 	lines   []byte
@@ -51,14 +59,23 @@ type page struct {
 
 // add reads a row, and keeps it if it lies within the span.
 func (p *page) add(values [][]byte) *changelog.Problem {
+	row := values[:len(p.shape.columns)]
 	size := 0
-	for _, value := range values {
+	for _, value := range row {
 		size += len(value)
 	}
 	p.rows++
-	decoded := changeOverhead + len(values)*columnOverhead + size
+	decoded := changeOverhead + len(row)*columnOverhead + size
 	for i, at := range p.shape.key {
+		if p.binary {
+			at = len(row) + i
+		}
 		p.lastKey[i] = append(p.lastKey[i][:0], values[at]...)
+	}
+	if p.binary {
+		p.abandoned = size > maxRawRow || !p.addBinary(row)
+		p.bytes += max(size+4*len(row), decoded/rawGrowth)
+		return nil
 	}
 	if p.raw {
 		if size <= maxRawRow && p.addLine(values) {
@@ -100,11 +117,8 @@ func (p *page) addChange(values [][]byte) (problem *changelog.Problem) {
 
 // addLine is addChange for a raw page. It returns false, and adds nothing, if the row is invalid.
 func (p *page) addLine(values [][]byte) bool {
-	if p.span != fsm.WholeTable() {
-		key, problem := p.keyOf(values)
-		if problem != nil || !p.span.Contains(key.Bytes) {
-			return problem == nil
-		}
+	if inSpan, valid := p.placeLastKey(); !inSpan {
+		return valid
 	}
 	lines := p.lines
 	for i, value := range values {
@@ -127,15 +141,49 @@ func (p *page) addLine(values [][]byte) bool {
 	return true
 }
 
-func (p *page) keyOf(values [][]byte) (_ changelog.Key, problem *changelog.Problem) {
-	key := p.allocate(len(p.shape.key))
+// addBinary is addLine for a binary page. The sink's server checks the encoding of its text.
+func (p *page) addBinary(values [][]byte) bool {
+	if inSpan, valid := p.placeLastKey(); !inSpan {
+		return valid
+	}
+	p.lines = copybinary.AppendRow(p.lines, values)
+	p.kept++
+	return true
+}
+
+// placeLastKey reports whether the last row read lies within the span.
+func (p *page) placeLastKey() (inSpan, valid bool) {
+	if p.span == fsm.WholeTable() {
+		return true, true
+	}
+	columns := p.allocate(len(p.shape.key))
 	for i, at := range p.shape.key {
-		key[i], problem = p.shape.value(at, values[at], &p.text)
+		printed := p.lastKey[i]
+		if printed == nil { // an empty string, because a key has no NULL
+			printed = []byte{}
+		}
+		var problem *changelog.Problem
+		columns[i], problem = p.shape.value(at, printed, &p.text)
 		if problem != nil {
-			return changelog.Key{}, problem
+			return false, false
 		}
 	}
-	return changelog.KeyOf(p.shape.table, key)
+	key, problem := changelog.KeyOf(p.shape.table, columns)
+	return problem == nil && p.span.Contains(key.Bytes), problem == nil
+}
+
+// selection returns the select list of the page's query, and the format of each of its results.
+func (p *page) selection(t *table) (list string, formats []int16) {
+	if !p.binary {
+		return selectList(t.Columns), nil
+	}
+	formats = slices.Repeat([]int16{pgx.BinaryFormatCode}, len(t.Columns))
+	columns := slices.Clone(t.Columns)
+	for _, at := range p.shape.key {
+		columns = append(columns, t.Columns[at])
+		formats = append(formats, pgx.TextFormatCode)
+	}
+	return selectList(columns), formats
 }
 
 // decodeLines turns a raw page into one with changes.
@@ -157,10 +205,15 @@ func (p *page) decodeLines() *changelog.Problem {
 	return nil
 }
 
-// rawPage returns nil unless the page has rows in raw form.
-func (p *page) rawPage() (*dispatcher.RawPage, error) {
+// rawPage returns nil unless the page has rows in raw form. A binary page needs the sample of an earlier one.
+func (p *page) rawPage(sample *dispatcher.Change) (*dispatcher.RawPage, error) {
 	if len(p.lines) == 0 {
 		return nil, nil
+	}
+	if p.binary {
+		return &dispatcher.RawPage{
+			Binary: p.lines, Rows: p.kept, Sample: *sample, Decode: func() ([]dispatcher.Change, error) { return nil, dispatcher.ErrBinaryPage },
+		}, nil
 	}
 	decode := func(lines []byte, rows int) ([]dispatcher.Change, error) {
 		decoded := page{shape: p.shape, span: p.span, lines: lines, kept: rows}

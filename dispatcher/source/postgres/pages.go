@@ -73,9 +73,13 @@ type pagedCopy struct {
 	table      *table
 	definition *schema.Table
 
-	raw       bool // pages may be raw; see page.go
+	raw bool // pages may be raw; see page.go
+	// wantsBinary is nil if pages must not be binary. sample is a row of the first raw page, or nil.
+	wantsBinary func() bool
+	sample      *dispatcher.Change
+
 	inSpan    bool // the previous page had rows of gaps[0]
-	lineBytes int  // raw text per row of the previous page
+	lineBytes int  // raw bytes per row of the previous page
 	limit     int
 	total     copyTotal // of gaps[0]
 }
@@ -151,6 +155,10 @@ func (c *pagedCopy) next(ctx context.Context) (tx dispatcher.Transaction, err er
 			return copyNeeded(c.access.name, "has changed during its copy")
 		}
 		p, err = c.read(ctx, conn, &gap, after.Key)
+		if err == nil && p.abandoned {
+			c.wantsBinary = nil // more rows are likely to be as large, and each would have its page read twice
+			p, err = c.read(ctx, conn, &gap, after.Key)
+		}
 		if err == nil && p.done {
 			p.readUpTo, err = insertPosition(ctx, conn)
 		}
@@ -159,15 +167,24 @@ func (c *pagedCopy) next(ctx context.Context) (tx dispatcher.Transaction, err er
 	if err != nil {
 		return tx, err
 	}
-	tx.Raw, err = p.rawPage()
+	tx.Raw, err = p.rawPage(c.sample)
 	if err != nil {
 		return tx, err
+	}
+	if tx.Raw != nil && c.sample == nil {
+		c.sample = new(tx.Raw.Sample)
 	}
 	cursor, _ := json.Marshal(pageCursor{Key: p.cursorKey(c.table), Base: c.base}) // it cannot fail
 	gap.After = string(cursor)
 	gap.Rows += uint64(p.kept)
 	tx.Changes, tx.Copied = p.changes, true
 	tx.Copy = &dispatcher.CopyProgress{Gap: gap, Done: p.done, ReadUpTo: p.readUpTo, Table: c.definition, Total: c.total.after(gap.Rows, p.done)}
+	c.advance(gap, p)
+	return tx, nil
+}
+
+// advance prepares for the page after p. gap is as of p's last row.
+func (c *pagedCopy) advance(gap dispatcher.Gap, p *page) {
 	most := maxPageRows
 	if p.raw {
 		most *= rawGrowth
@@ -181,12 +198,12 @@ func (c *pagedCopy) next(ctx context.Context) (tx dispatcher.Transaction, err er
 		c.total = copyTotal{}
 		c.limit = minPageRows
 	}
-	return tx, nil
 }
 
 // newPage returns an empty page with room for the rows that are expected.
 func (c *pagedCopy) newPage(gap *dispatcher.Gap) *page {
 	p := &page{shape: shapeOfTable(c.table), span: gap.Span, raw: c.raw, lastKey: make([][]byte, len(c.table.Key))}
+	p.binary = c.sample != nil && c.wantsBinary != nil && c.wantsBinary()
 	if c.raw {
 		p.lines = make([]byte, 0, c.limit*c.lineBytes*9/8)
 	} else {
@@ -225,10 +242,11 @@ func (c *pagedCopy) read(ctx context.Context, conn *pgconn.PgConn, gap *dispatch
 	}
 	var problem *changelog.Problem
 	p := c.newPage(gap)
-	hasRoom := func() bool { return problem == nil && p.rows < c.limit && p.bytes < 2*pageBytes }
+	hasRoom := func() bool { return problem == nil && !p.abandoned && p.rows < c.limit && p.bytes < 2*pageBytes }
+	list, formats := p.selection(c.table)
 	for i := 0; i < len(ranges) && hasRoom(); i++ {
-		result := conn.ExecParams(ctx, "SELECT "+selectList(c.table.Columns)+" FROM ONLY "+quoteTable(c.table.ref())+within(ranges[i])+
-			" ORDER BY "+selectList(c.table.indexKey())+" LIMIT "+strconv.Itoa(c.limit-p.rows), nil, nil, nil, nil)
+		result := conn.ExecParams(ctx, "SELECT "+list+" FROM ONLY "+quoteTable(c.table.ref())+within(ranges[i])+
+			" ORDER BY "+selectList(c.table.indexKey())+" LIMIT "+strconv.Itoa(c.limit-p.rows), nil, nil, nil, formats)
 		for hasRoom() && result.NextRow() {
 			if len(result.Values()) == 0 { // see sizeLimiter
 				problem = c.access.upstream.loc.rowTooLarge(c.access.name)
@@ -244,7 +262,7 @@ func (c *pagedCopy) read(ctx context.Context, conn *pgconn.PgConn, gap *dispatch
 		return nil, skipAt(problem)
 	}
 	p.done = hasRoom()
-	if p.done {
+	if p.done || p.abandoned {
 		return p, nil
 	}
 	return p, c.total.update(ctx, conn, c.table, within(strings.Join(ranges, " OR ")), gap.Rows, p)

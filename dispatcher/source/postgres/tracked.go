@@ -506,6 +506,13 @@ func (r *trackedReader) AllowRawPages() {
 	}
 }
 
+// AllowBinaryPages implements [dispatcher.BinaryPageReader].
+func (r *trackedReader) AllowBinaryPages(wanted func() bool) {
+	if r.copy != nil {
+		r.copy.wantsBinary = wanted
+	}
+}
+
 // RequestCopy implements [dispatcher.CopyRequester]. It requests a copy for [dispatcher.ReasonCopyNeeded]. For
 // SCHEMA_MISMATCH it does so only with ddl=recopy, because the copy would alter a sink table that the user may have
 // created.

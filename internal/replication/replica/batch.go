@@ -28,8 +28,9 @@ type batchWriter struct {
 	loss   *lossCheck
 	checks *tableCheck
 
-	loads loadBackoff
-	pace  pace
+	loads  loadBackoff
+	binary binaryPages
+	pace   pace
 	// inOrder is set while a batch is written one change at a time; see write.
 	inOrder bool
 }
@@ -133,7 +134,7 @@ func (bw *batchWriter) prepareBatch(ctx context.Context, tx sqltoken.Tx, batch *
 	case table != nil && bw.staged:
 		return bw.checks.checkStaleReplica(ctx, tx, table)
 	case table != nil:
-		return bw.checks.prepareCopy(ctx, tx, table)
+		return bw.checks.prepareCopy(ctx, tx, batch)
 	case bw.inOrder && d.DeferConstraints != "": // a constraint that the source defers need not hold after each row
 		return Exec(ctx, tx, d.DeferConstraints)
 	default:
@@ -188,6 +189,9 @@ func (bw *batchWriter) writeChanges(ctx context.Context, tx sqltoken.Tx, changes
 		if loaded || err != nil {
 			return err
 		}
+	}
+	if err := d.buildKey(ctx, tx, tbl); err != nil {
+		return err
 	}
 	return bw.writeChunks(ctx, tx, tbl, changes, allow)
 }

@@ -90,6 +90,8 @@ type Database struct {
 	Tables  Tables
 	Columns Columns
 	Rows    Rows
+
+	buildsKeys bool // see buildingKeys
 }
 
 // Tables inspects, creates, drops and renames tables. Every method runs in the given transaction.
@@ -173,8 +175,15 @@ func (d *Database) layout(ctx context.Context, tx sqltoken.Tx, table string) (*L
 	if err != nil {
 		return nil, fmt.Errorf("read layout of table %s: %w", table, err)
 	}
-	if tbl != nil {
-		tbl.db = d
+	if tbl == nil {
+		return nil, nil
+	}
+	tbl.db = d
+	if d.buildsKeys {
+		if err := d.buildKey(ctx, tx, tbl); err != nil {
+			return nil, err
+		}
+		tbl.KeyDeferred = false
 	}
 	return tbl, nil
 }

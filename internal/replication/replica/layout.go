@@ -28,6 +28,8 @@ type Layout struct {
 	Unreadable bool
 	// Unlogged is set if a crash of the server empties the table.
 	Unlogged bool
+	// KeyDeferred is set if the primary key has no index yet; see deferredkey.go.
+	KeyDeferred bool
 
 	db *Database
 }
@@ -106,12 +108,15 @@ func (l *Layout) CreateSQL(name string, each func(*Column) string) string {
 			b.WriteString(" NOT NULL")
 		}
 	}
-	if len(l.Key) > 0 {
-		b.WriteString(",\n\tPRIMARY KEY (" + l.db.List(l.Key) + ")")
+	if len(l.Key) > 0 && !l.KeyDeferred {
+		b.WriteString(",\n\tPRIMARY KEY (" + l.KeyList() + ")")
 	}
 	b.WriteString("\n)")
 	return b.String()
 }
+
+// KeyList is [Database.List] for the primary key.
+func (l *Layout) KeyList() string { return l.db.List(l.Key) }
 
 // List returns a comma-separated list of quoted column names.
 func (d *Database) List(names []string) string {

@@ -103,7 +103,7 @@ func (bw *batchWriter) record(ctx context.Context, p Pipeliner, batch *dispatche
 	if len(batch.Changes) == 0 {
 		return nil, true
 	}
-	if bw.staged || !bw.checks.checked.covers(batch.Changes) {
+	if bw.staged || !bw.checks.checked.covers(batch.Changes) || bw.checks.checked.layout.KeyDeferred {
 		return nil, false
 	}
 	tbl, r := bw.checks.checked.layout, &recorder{statements: []sqltoken.Statement{p.RequireVersion(bw.table, bw.checks.checked.version)}}

@@ -112,6 +112,9 @@ func (d *Database) deleteSpan(ctx context.Context, tx sqltoken.Tx, table string,
 		n, err := result.RowsAffected()
 		return int(n), err
 	}
+	if err := d.buildKey(ctx, tx, tbl); err != nil {
+		return 0, err
+	}
 	return d.deleteByKey(ctx, tx, tbl, span)
 }
 

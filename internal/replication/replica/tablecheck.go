@@ -46,14 +46,15 @@ func (tc *tableCheck) checkRows(ctx context.Context, tx sqltoken.Tx, changes []d
 // prepareCopy makes the table ready for a page of a copy. It creates a missing table, if that can be done in a transaction. It compares
 // the table with the source's definition, and attaches it if it is a partition. Finally it records the table's key, which marks the
 // table as this changefeed's replica.
-func (tc *tableCheck) prepareCopy(ctx context.Context, tx sqltoken.Tx, table *schema.Table) error {
-	d := tc.cfg.Database
+func (tc *tableCheck) prepareCopy(ctx context.Context, tx sqltoken.Tx, batch *dispatcher.Batch) error {
+	d, table := tc.cfg.Database, batch.Copy.Table
 	tbl, err := d.layout(ctx, tx, tc.table)
-	if tbl == nil && err == nil {
-		err = tc.checkNeverWritten(ctx, tx)
-	}
-	if tbl == nil && err == nil && tc.cfg.Exclusive == nil {
-		err = d.createFrom(ctx, tx, tc.table, table)
+	switch {
+	case err != nil:
+	case tbl != nil:
+		err = d.buildKeyIfDue(ctx, tx, tbl, batch)
+	default:
+		err = tc.createForCopy(ctx, tx, batch.Copy)
 	}
 	if err != nil {
 		return err
@@ -66,6 +67,22 @@ func (tc *tableCheck) prepareCopy(ctx context.Context, tx sqltoken.Tx, table *sc
 		return err
 	}
 	return d.storeRegistration(ctx, tx, tc.table, registration{key: keyOf(table), record: d.recordOf(table, nil)})
+}
+
+func (tc *tableCheck) createForCopy(ctx context.Context, tx sqltoken.Tx, page *dispatcher.CopyProgress) error {
+	d := tc.cfg.Database
+	if err := tc.checkNeverWritten(ctx, tx); err != nil || tc.cfg.Exclusive != nil {
+		return err
+	}
+	want, err := d.layoutOf(tc.table, page.Table)
+	if err != nil {
+		return err
+	}
+	want.KeyDeferred, err = d.defersKey(ctx, tx, page)
+	if err != nil {
+		return err
+	}
+	return d.create(ctx, tx, want)
 }
 
 // ensureTable creates a missing table before a batch is written, on a database without transactional DDL. There, CREATE

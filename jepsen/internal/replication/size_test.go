@@ -98,3 +98,16 @@ func TestCopyResumes(t *testing.T) {
 	t.Logf("%d rows; peak agent memory %d MiB", rows, c.notePeak(t))
 	require.Less(t, c.peak, memoryLimit)
 }
+
+// A binary page that meets an existing row must be read again as text.
+func TestCopyMergesWithARowInALaterPage(t *testing.T) {
+	t.Parallel()
+	const create = "CREATE TABLE big (id int PRIMARY KEY, v text)"
+	c := sharedCluster(t)
+	source, sink := c.install(t, newDB(t, postgres15)), newDB(t, postgres)
+	source.exec(t, create, "INSERT INTO big SELECT n, md5(n::text) FROM generate_series(1, 4000) n")
+	sink.exec(t, create, "INSERT INTO big VALUES (3500, 'old')")
+	f := c.create(t, source, sink, "--table", "big", "--existing-rows", "merge")
+	f.awaitWatermark(t)
+	f.awaitEqual(t)
+}

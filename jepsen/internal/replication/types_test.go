@@ -202,3 +202,25 @@ func removeUnstorable(t *testing.T, feeds []*feed, tables []valueTable) {
 		f.awaitEqual(t)
 	}
 }
+
+// Only the later pages of a copy are binary, so each value follows enough plain rows. The sources and the sink have different versions.
+func TestTypeMatrixInLaterPages(t *testing.T) {
+	t.Parallel()
+	for _, version := range sized(allSources[len(allSources)-1:], allSources) {
+		t.Run(string(version), func(t *testing.T) {
+			source := sharedCluster(t).install(t, newDB(t, version))
+			source.exec(t, typeDefinitions)
+			for i, c := range typeCases {
+				source.exec(t, fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY, v %s); INSERT INTO t%[1]d SELECT -n, %[3]s FROM generate_series(1, 2000) n",
+					i, c.typ, c.plain))
+				for id, value := range strings.Split(strings.TrimSuffix("NULL | "+c.special+" | "+c.notInMySQL, " | "), " | ") {
+					source.exec(t, fmt.Sprintf("INSERT INTO t%d VALUES (%d, %s)", i, id, value))
+				}
+			}
+			f := sharedCluster(t).create(t, source, newDB(t, postgres), "--table", "public.*")
+			f.awaitWatermark(t)
+			f.awaitEqual(t)
+			f.run(t, "changefeed", "verify", f.name)
+		})
+	}
+}
