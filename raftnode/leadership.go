@@ -97,9 +97,14 @@ func (l *leadership) run(ctx context.Context) {
 // not a stalled state machine or followers that respond to heartbeats without storing entries.
 func (l *leadership) checkCommitProgress(ctx context.Context) {
 	limit := l.commitLimit()
-	if age := l.n.proposer.oldestInFlight(l.n.cfg.Clock.Now()); age > limit && l.current.Load() != nil && !l.waitsForSpace() {
+	if age := l.n.proposer.oldestInFlight(l.n.cfg.Clock.Now()); age > limit && l.current.Load() != nil && !l.isDelayExcused() {
 		l.resign(ctx, fmt.Sprintf("an entry has not been committed and applied for %v", age))
 	}
+}
+
+// isDelayExcused reports whether entries are late for a cause that a successor could not avoid.
+func (l *leadership) isDelayExcused() bool {
+	return l.waitsForSpace() || l.n.SinceBulk() <= l.commitLimit()
 }
 
 // waitsForSpace reports whether a full disk explains why a single server does not commit. It then keeps its term.
@@ -123,7 +128,7 @@ func (l *leadership) stepDownTimeout() time.Duration { return 3 * l.n.cfg.Timing
 // establish starts a leader term: it applies BeginTerm, begins a generation if one is needed, and calls Config.Lead.
 func (l *leadership) establish(ctx context.Context) {
 	term, err := l.beginTerm(ctx)
-	for err != nil && ctx.Err() == nil && l.n.raft.State() == raft.Leader && l.waitsForSpace() {
+	for err != nil && ctx.Err() == nil && l.n.raft.State() == raft.Leader && l.isDelayExcused() {
 		term, err = l.beginTerm(ctx)
 	}
 	if err != nil {

@@ -40,6 +40,8 @@ type machine struct {
 	// view caches a view of state until the next change. It is created on demand, because a view makes the following Apply
 	// copy every tree node that it writes.
 	view atomic.Pointer[fsm.View]
+	// bulkBegan is when the bulk entry that is being applied began, and bulkEnded when the last long one ended. Both may be nil.
+	bulkBegan, bulkEnded atomic.Pointer[clock.Reading]
 
 	mu      sync.Mutex
 	state   *fsm.State
@@ -104,7 +106,7 @@ func (m *machine) applyEntry(e fsm.Entry) (verdicts []fsm.Verdict, fault *FaultE
 			})
 		}
 	}()
-	verdicts = m.state.Apply(e)
+	verdicts = m.applyToState(e)
 	if fault := m.checkCluster(); fault != nil {
 		return nil, m.latch.report(fault)
 	}
@@ -222,10 +224,15 @@ func (m *machine) View() (*fsm.View, *FaultError) {
 	if f := m.latch.get(); f != nil {
 		return nil, f
 	}
+	return m.cacheView(), nil
+}
+
+// cacheView returns a view of the current state. Requires m.mu.
+func (m *machine) cacheView() *fsm.View {
 	if m.view.Load() == nil {
 		m.view.Store(m.state.View())
 	}
-	return m.view.Load(), nil
+	return m.view.Load()
 }
 
 // Applied returns the last applied index.

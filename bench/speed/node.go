@@ -29,6 +29,8 @@ type node struct {
 	placements  map[pair]*placement
 	hashes      map[uint64]uint64 // of the running placements, by changefeed
 	count       uint32
+	lastAck     time.Time
+	silence     time.Duration // the longest between two acks
 }
 
 type pair struct{ dispatcher, epoch uint64 }
@@ -149,6 +151,10 @@ func (n *node) handle(m *weirv1.SessionResponse) (responses []*weirv1.SessionReq
 	case *weirv1.SessionResponse_Ack:
 		n.acked = max(n.acked, m.Ack.GetSeq())
 		n.acks.Add(1)
+		if !n.lastAck.IsZero() {
+			n.silence = max(n.silence, time.Since(n.lastAck))
+		}
+		n.lastAck = time.Now()
 	case *weirv1.SessionResponse_Orders:
 		for reports := range slices.Chunk(n.execute(m.Orders), 500) {
 			responses = append(responses, &weirv1.SessionRequest{Message: &weirv1.SessionRequest_Report{Report: &weirv1.Report{Reports: reports}}})
@@ -212,4 +218,13 @@ func (n *node) running() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return int(n.count)
+}
+
+// longestSilence returns the longest time without an ack since the previous call.
+func (n *node) longestSilence() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	silence := max(n.silence, time.Since(n.lastAck))
+	n.silence = 0
+	return silence
 }

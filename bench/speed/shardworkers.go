@@ -124,7 +124,33 @@ func (w *weirCluster) placeOnLightWorkers(ctx context.Context, total int) (time.
 		return 0, err
 	}
 	placed := time.Since(began)
+	if total == w.size {
+		if err := w.pauseLightWorkers(ctx, nodes); err != nil {
+			return 0, err
+		}
+	}
 	return placed, w.requireNoExpiry(ctx)
+}
+
+// pauseLightWorkers also fails if the leader changes, because light workers do not reconnect.
+func (w *weirCluster) pauseLightWorkers(ctx context.Context, nodes []*node) error {
+	began := time.Now()
+	for _, n := range nodes {
+		n.longestSilence()
+	}
+	if _, err := weirv1.NewGroupsClient(w.admin).PauseGroup(ctx, &weirv1.PauseGroupRequest{Name: "bench"}); err != nil {
+		return fmt.Errorf("pause the group: %w", err)
+	}
+	if err := awaitRunning(ctx, nodes, 0); err != nil {
+		return err
+	}
+	w.record(cost("shards: pause "+humanize.Comma(int64(w.size))+" until all have stopped", "s", 0), time.Since(began).Seconds())
+	var silence time.Duration
+	for _, n := range nodes {
+		silence = max(silence, n.longestSilence())
+	}
+	w.record(cost("shards: longest time between two renewals in that pause", "s", shardLease.Seconds()), silence.Seconds())
+	return nil
 }
 
 // awaitRunning waits for as long as the nodes' number of placements keeps changing.

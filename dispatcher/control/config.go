@@ -41,6 +41,9 @@ type Config struct {
 	// HasQuorum reports whether a majority of the voters has responded lately. While it is false, the leader serves no sessions. It
 	// must not block, nor depend on a disk, since Confirm does not. Nil means always.
 	HasQuorum func() bool
+	// SinceBulk returns how long ago the state machine was last busy with an entry that takes long on every server. The leader does
+	// not count that time towards stepping down. It must not block. Nil means never.
+	SinceBulk func() time.Duration
 	// Changed returns a channel that is closed when the next entry is applied. If it is nil, the leader polls the Viewer.
 	Changed func() <-chan struct{}
 	// Appends holds when this process received log entries; it outlives terms.

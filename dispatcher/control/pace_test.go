@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fsm"
 )
 
 func TestOnlyTheLeaderOfALargeFleetWithLongLeasesWaitsLongerForACommit(t *testing.T) {
@@ -26,4 +28,25 @@ func TestOnlyTheLeaderOfALargeFleetWithLongLeasesWaitsLongerForACommit(t *testin
 		r.noteLeases(c.nodes)
 		require.Equal(t, c.want, r.commitTimeout())
 	}
+}
+
+func TestABulkEntryDoesNotMakeTheLeaderStepDown(t *testing.T) {
+	var bulkEnds time.Time
+	inBubble(t, func(h *harness) {
+		h.createGroup(1)
+		n := h.join("n1")
+		h.pass(time.Second)
+		h.log.hook(hooks{delay: func(fsm.Proposal) time.Duration { return time.Hour }})
+		h.pass(15 * time.Second)
+		n.forget()
+		h.pass(time.Second)
+		require.NotEmpty(h.t, n.got(isAck))
+		require.Empty(h.t, h.gaveUp())
+		h.pass(10 * time.Second)
+		require.NotEmpty(h.t, h.gaveUp(), "ticks are still not applied after the entry")
+	}, func(c *Config) {
+		bulkEnds = time.Now().Add(20 * time.Second)
+		c.SinceBulk = func() time.Duration { return max(time.Since(bulkEnds), 0) }
+		c.Confirm = func(context.Context, uint64) error { return nil }
+	})
 }

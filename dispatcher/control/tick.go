@@ -157,6 +157,9 @@ func (r *leaderTerm) stepDownLoop(ctx context.Context) error {
 		r.mu.Unlock()
 		now, limit := r.cfg.Clock.Now(), r.commitTimeout()
 		stuck := clock.MaxElapsed(last, now)
+		if r.cfg.SinceBulk != nil && r.renewsByQuorum(r.recent()) { // leases then need no tick
+			stuck = min(stuck, r.cfg.SinceBulk())
+		}
 		if stuck < limit {
 			return nil
 		}

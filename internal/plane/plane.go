@@ -72,6 +72,7 @@ func New(cfg Config) (*Plane, error) {
 		Checker:       taskChecker{p},
 		Confirm:       func(ctx context.Context, term uint64) error { return p.Node.Confirm(ctx, term) },
 		HasQuorum:     func() bool { return p.Node.HasQuorum() },
+		SinceBulk:     func() time.Duration { return p.Node.SinceBulk() },
 		Changed:       func() <-chan struct{} { return p.Node.Changed() },
 		StepDown:      func(reason string) { p.Node.StepDown(reason) },
 		LeaderAddress: func() string { return p.Node.LeaderHint().GRPCAddress },
