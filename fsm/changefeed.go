@@ -1,5 +1,7 @@
 package fsm
 
+import "iter"
+
 func (m *CreateChangefeed) apply(s *State, x entryContext) Verdict {
 	if v := m.admissible(s, 0); !v.OK() {
 		return v
@@ -101,8 +103,8 @@ func (s *State) pause(feed Changefeed, x entryContext) Verdict {
 // stopFeed stores the changefeed, stops its dispatchers, and returns how many are being stopped.
 func (s *State) stopFeed(feed Changefeed, reason string, x entryContext) (stopping uint64) {
 	s.setChangefeed(feed)
-	for _, row := range s.dispatchersOfFeed(feed.ID) {
-		if now, ok := s.Dispatcher(row.ID); ok && s.stopForPause(now, reason, x) {
+	for _, id := range s.dispatcherIDsOfFeed(feed.ID) {
+		if now, ok := s.Dispatcher(id); ok && s.stopForPause(now, reason, x) {
 			stopping++
 		}
 	}
@@ -163,13 +165,26 @@ func (s *State) stopForPause(row Dispatcher, reason string, x entryContext) bool
 	}
 }
 
-// dispatchersOfFeed returns a copy of a changefeed's dispatchers, so the caller can update rows while iterating.
-func (s *State) dispatchersOfFeed(id ChangefeedID) []Dispatcher {
-	var rows []Dispatcher
-	for t := range s.Tables(id) {
-		rows = append(rows, s.dispatchersOfTable(t.ID)...)
+// dispatchersOfFeed yields a changefeed's dispatchers. The caller must not change them meanwhile.
+func (s *State) dispatchersOfFeed(id ChangefeedID) iter.Seq[Dispatcher] {
+	return func(yield func(Dispatcher) bool) {
+		for t := range s.Tables(id) {
+			for row := range s.DispatchersOfTable(t.ID) {
+				if !yield(row) {
+					return
+				}
+			}
+		}
 	}
-	return rows
+}
+
+// dispatcherIDsOfFeed is for a caller that updates the rows. Growing a slice of a million whole rows could not be preempted, and
+// would hold up Raft's heartbeats.
+func (s *State) dispatcherIDsOfFeed(id ChangefeedID) (ids []DispatcherID) {
+	for row := range s.dispatchersOfFeed(id) {
+		ids = append(ids, row.ID)
+	}
+	return ids
 }
 
 func (s *State) dispatchersOfTable(id TableID) []Dispatcher {
@@ -230,7 +245,7 @@ func (s *State) resumeFeed(feed Changefeed, x entryContext) Verdict {
 
 // checkAllStopped rejects the command if a dispatcher of the changefeed still has a placement.
 func (s *State) checkAllStopped(feed Changefeed) Verdict {
-	for _, row := range s.dispatchersOfFeed(feed.ID) {
+	for row := range s.dispatchersOfFeed(feed.ID) {
 		if row.Phase != Absent {
 			op, _ := s.operators.get(row.Slot)
 			return rejected(ChangefeedStopping, operatorFacts(op))

@@ -64,7 +64,7 @@ func (s *State) endSyncPoints(feed Changefeed, x entryContext) Changefeed {
 		feed.Chain = row.Position
 	}
 	feed.SyncPointAfter = feed.Watermark
-	for _, row := range s.dispatchersOfFeed(feed.ID) {
+	for row := range s.dispatchersOfFeed(feed.ID) {
 		feed.SyncPointAfter = feed.SyncPointAfter.Max(row.Position)
 	}
 	return feed

@@ -34,7 +34,7 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 		return nil
 	}
 	nodes := leased(view)
-	r.noteLeases(nodes)
+	r.noteLeases(nodes, view.DispatcherCount())
 	due := r.tracker.Due(now, nodes)
 	r.expiryScans.end(r.cfg.Clock, view)
 	r.listening.noteDue(due)

@@ -33,15 +33,18 @@ func (r *leaderTerm) heartbeatPace(view *fsm.View, now clock.Reading) heartbeatP
 }
 
 // commitTimeout returns how long a proposal or a quorum check may take before the leader gives up on it. That is normally half of the
-// servers' own lease. The leader of a large fleet can be that slow merely because it is busy, and a successor would be busier still,
-// with every worker reconnecting. It therefore waits for a third of the fleet's shortest lease, if that is longer.
+// servers' own lease. With many nodes or dispatchers, the leader can be that slow merely because it is busy, and a successor would be
+// busier still, with every worker reconnecting. It therefore waits for a third of the fleet's shortest lease, if that is longer.
 func (r *leaderTerm) commitTimeout() time.Duration {
 	return max(r.cfg.Timing.StepDownAfter(), time.Duration(r.shortestLease.Load())/3)
 }
 
-func (r *leaderTerm) noteLeases(nodes []fence.Node) {
+// manyDispatchers is the size of a state whose garbage collection alone can delay a commit by a good part of a second.
+const manyDispatchers = 100_000
+
+func (r *leaderTerm) noteLeases(nodes []fence.Node, dispatchers int) {
 	var shortest time.Duration
-	if len(nodes) > heartbeatsPerSecond {
+	if len(nodes) > heartbeatsPerSecond || (len(nodes) > 0 && dispatchers > manyDispatchers) {
 		shortest = slices.MinFunc(nodes, func(a, b fence.Node) int { return cmp.Compare(a.Lease, b.Lease) }).Lease
 	}
 	r.shortestLease.Store(int64(min(shortest, stuckAfter)))

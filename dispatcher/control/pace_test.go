@@ -25,9 +25,13 @@ func TestOnlyTheLeaderOfALargeFleetWithLongLeasesWaitsLongerForACommit(t *testin
 		{append(workers(1000, 9*time.Second), fence.Node{Lease: 2 * time.Second}), time.Second},
 		{workers(100, 9*time.Second), time.Second},
 	} {
-		r.noteLeases(c.nodes)
+		r.noteLeases(c.nodes, manyDispatchers)
 		require.Equal(t, c.want, r.commitTimeout())
 	}
+	r.noteLeases(workers(1, 9*time.Second), manyDispatchers+1)
+	require.Equal(t, 3*time.Second, r.commitTimeout())
+	r.noteLeases(nil, manyDispatchers+1)
+	require.Equal(t, time.Second, r.commitTimeout())
 }
 
 func TestABulkEntryDoesNotMakeTheLeaderStepDown(t *testing.T) {
