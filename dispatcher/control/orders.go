@@ -121,6 +121,7 @@ type orderQueue struct {
 	due          uint64     // index of the latest batch; 0 if no order is outstanding
 	newest       uint64     // index of the latest batch; never reset
 	seen         uint64     // index of the last view processed
+	floor        uint64     // the node rejects orders from below this index
 	dirty        bool       // forces derive to run even if the state is unchanged
 	oldest       sendRecord // the next to be retransmitted; its round is 0 if there is none
 	round        uint64     // counts the runs of derive; a record from an earlier round is no longer called for
@@ -166,7 +167,7 @@ func (g *orderQueue) addOrphans(pairs []session.Pair) (added int) {
 func (g *orderQueue) derive(view *fsm.View, inc fsm.Incarnation, now clock.Reading) int {
 	index := view.Meta().Index
 	repeat := g.oldest.round != 0 && clock.MinElapsed(g.oldest.at, now) >= retransmitEvery
-	if index == g.seen && !g.dirty && !repeat {
+	if index < g.floor || (index == g.seen && !g.dirty && !repeat) {
 		return 0
 	}
 	g.discardUnsent()
@@ -190,6 +191,17 @@ func (g *orderQueue) derive(view *fsm.View, inc fsm.Incarnation, now clock.Readi
 	}
 	g.prune(p.found)
 	return g.seal(view.Meta(), len(barrierOrders)+g.pack(view.Meta(), p.chosen(), now))
+}
+
+// noteAck records an acknowledgement that is being sent. Once a node has that of a final report, it rejects orders from older states.
+// Sending those would only make them wait for their retransmission, so they are left to the next round.
+func (g *orderQueue) noteAck(ack *session.ReportAck) {
+	if slices.ContainsFunc(ack.Pairs, func(p session.ReportedPair) bool { return p.What != fsm.ReportRunning }) {
+		g.floor = max(g.floor, ack.Index)
+	}
+	if g.seen < g.floor {
+		g.discardUnsent()
+	}
 }
 
 // wanted yields the stop orders for orphans, and then the state's orders.

@@ -1,12 +1,14 @@
 package control
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -263,5 +265,33 @@ func TestReportResultsFromTheViewAgreeWithApply(t *testing.T) {
 				require.Equal(t, want, found, "%v reported in %v", what, phase)
 			}
 		}
+	})
+}
+
+func TestOrdersThatAFinalAcknowledgementOvertakesAreDerivedAgainAtOnce(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.log.hook(noScheduler())
+		h.feed("a", 1)
+		n := h.join("n1")
+		n.with(func() { n.ignoreOrders = true })
+		h.place(1, "n1")
+		old := h.log.View()
+		h.feed("b", 1)
+		current, now := h.log.View(), clock.Reading{}
+		ack := session.ReportAck{Index: current.Meta().Index, Pairs: []session.ReportedPair{{What: fsm.ReportStopped}}}
+
+		k := newNodeSession(nil, session.Hello{Incarnation: n.inc})
+		require.Positive(h.t, k.deriveOrders(old, now))
+		k.acknowledgeReports(ack)
+		m, _ := k.next()
+		require.NotNil(h.t, m.ReportAck)
+		k.addOrphans(session.Pair{Dispatcher: 9, Epoch: 9})
+		k.deriveOrders(old, now)
+		_, sent := k.next()
+		require.False(h.t, sent, "the node would reject these orders")
+
+		k.deriveOrders(current, now)
+		m, _ = k.next()
+		require.True(h.t, slices.ContainsFunc(m.Orders.Orders, func(o fsm.Order) bool { return o.Dispatcher == 1 && o.Kind == fsm.OrderStart }))
 	})
 }

@@ -100,6 +100,7 @@ func (k *nodeSession) next() (session.FromLeader, bool) {
 		first := k.acks[0]
 		m.ReportAck, k.acks = &first, k.acks[1:]
 		k.ackedN -= len(first.Pairs)
+		k.orders.noteAck(&first)
 	case len(k.responses) > 0:
 		first := k.responses[0]
 		m.Barrier, k.responses = &first, k.responses[1:]
