@@ -39,8 +39,8 @@ func replicaBugs() []seededBug {
 			mutant: mutant{
 				id: "own-clock-in-apply", breaks: "a server applies entries with its own wall clock",
 				file: "raftnode/machine.go",
-				old:  "verdicts = m.state.Apply(e)",
-				new:  "for i := range e.Proposals {\n\t\te.Proposals[i].WallMS = int64(m.clock.Now().Boot)\n\t}\n\tverdicts = m.state.Apply(e)",
+				old:  "verdicts = m.applyToState(e)",
+				new:  "for i := range e.Proposals {\n\t\te.Proposals[i].WallMS = int64(m.clock.Now().Boot)\n\t}\n\tverdicts = m.applyToState(e)",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("state"),
 		},
@@ -48,9 +48,9 @@ func replicaBugs() []seededBug {
 			mutant: mutant{
 				id: "order-of-a-map", breaks: "the commands of an entry are applied in the order of a map",
 				file: "raftnode/machine.go",
-				old:  "verdicts = m.state.Apply(e)",
+				old:  "verdicts = m.applyToState(e)",
 				new: "some := map[int]fsm.Proposal{}\n\tfor i, p := range e.Proposals {\n\t\tsome[i] = p\n\t}\n\te.Proposals = e.Proposals[:0]\n" +
-					"\tfor _, p := range some {\n\t\te.Proposals = append(e.Proposals, p)\n\t}\n\tverdicts = m.state.Apply(e)",
+					"\tfor _, p := range some {\n\t\te.Proposals = append(e.Proposals, p)\n\t}\n\tverdicts = m.applyToState(e)",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("state"),
 		},
