@@ -137,16 +137,8 @@ func (d *dataset) initialCopy(ctx context.Context, b *testbed, r replicator, sin
 		if err := r.start(ctx); err != nil {
 			return err
 		}
-		// The time includes building the keys, without which each look for a row would also scan its table.
-		for n := 0; creates && n < to.tables; n++ {
-			if err := to.await(ctx, "EXISTS (SELECT FROM pg_index WHERE indisprimary AND indrelid = to_regclass('"+tableName(n)+"'))"); err != nil {
-				return err
-			}
-		}
-		for _, condition := range d.arrived {
-			if err := to.await(ctx, condition); err != nil {
-				return err
-			}
+		if err := d.awaitCopy(ctx, to, creates); err != nil {
+			return err
 		}
 		f["time"] = time.Since(began).Seconds()
 		if isWeir {
@@ -156,4 +148,18 @@ func (d *dataset) initialCopy(ctx context.Context, b *testbed, r replicator, sin
 		}
 		return to.verify(ctx, d.checksum)
 	})
+}
+
+// awaitCopy also waits for the keys of tables that Weir creates. Without them, each look for a row would scan its table.
+func (d *dataset) awaitCopy(ctx context.Context, to *db, creates bool) error {
+	var keys []string
+	for n := 0; creates && n < to.tables; n++ {
+		keys = append(keys, "EXISTS (SELECT FROM pg_index WHERE indisprimary AND indrelid = to_regclass('"+tableName(n)+"'))")
+	}
+	for _, condition := range append(keys, d.arrived...) {
+		if err := to.await(ctx, condition); err != nil {
+			return err
+		}
+	}
+	return nil
 }

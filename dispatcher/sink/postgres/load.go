@@ -40,6 +40,7 @@ type copyFormat struct {
 	file    func(rows []byte) io.Reader
 }
 
+//nolint:gochecknoglobals // read-only
 var (
 	textFormat   = copyFormat{rowsEnd: linesEnd, file: func(rows []byte) io.Reader { return bytes.NewReader(rows) }}
 	binaryFormat = copyFormat{options: " (FORMAT binary)", rowsEnd: copybinary.RowsEnd, file: copybinary.File}

@@ -62,6 +62,8 @@ func File(rows []byte) io.Reader {
 
 // portable has the types whose binary format is the same in all supported versions. It lacks interval, because a server before
 // version 17 reads the infinite intervals of a later one as finite. Other types are left out because they are rare.
+//
+//nolint:gochecknoglobals // read-only
 var portable = []string{
 	"smallint", "integer", "bigint", "numeric", "real", "double precision", "boolean",
 	"text", "character varying", "character", "bytea", "uuid", "json", "jsonb", "inet", "cidr", "macaddr",
