@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"errors"
+	"os"
+	"strings"
+
+	"github.com/weir-project/weir/cmd/weir/internal/conformance"
+)
+
+type conformanceCmd struct {
+	offline
+
+	Command  []string `arg:"" help:"The worker and its arguments, after --."`
+	Only     []string `placeholder:"CHECK" help:"Run only these checks; repeat it, or separate with commas."`
+	Parallel int      `default:"6" placeholder:"N" help:"How many checks run at once, each with its own copy of the worker. Default: 6."`
+}
+
+// Help describes the worker that the test needs.
+func (*conformanceCmd) Help() string {
+	return `Each check starts the command, and plays the cluster at the address in WEIR_SERVERS. The worker must join the group ` +
+		conformance.Group + `, preferably with a lease of 2 s. Its handler prints "start SHARD TOKEN" once. Then it checks the lease and ` +
+		`prints "write SHARD TOKEN" about every 20 ms, without buffering.`
+}
+
+// Run fails unless the worker passes every check.
+func (c *conformanceCmd) Run(x *call) (err error) {
+	x.flags = &Connection{Output: c.Output}
+	config := conformance.Config{Command: c.Command, Env: os.Environ(), Only: c.Only, Parallel: c.Parallel}
+	if err := config.Validate(); err != nil {
+		return usage("%v", err)
+	}
+	var results []conformance.Result
+	failed := 0
+	conformance.Run(x, config, func(r conformance.Result) {
+		results = append(results, r)
+		if r.Problem != "" {
+			failed++
+		}
+		if !x.asJSON() {
+			err = errors.Join(err, printCheck(x, &r))
+		}
+	})
+	if x.asJSON() {
+		err = x.json(map[string]any{"checks": results})
+	} else {
+		err = errors.Join(err, x.printLine("%d of %d checks passed", len(results)-failed, len(results)))
+	}
+	if err == nil && failed > 0 {
+		return exited{1}
+	}
+	return err
+}
+
+func printCheck(x *call, r *conformance.Result) error {
+	if r.Problem == "" {
+		return x.printLine("ok    %-16s %s", r.Name, r.Rule)
+	}
+	err := x.printLine("FAIL  %-16s %s\n      %s", r.Name, r.Rule, r.Problem)
+	for line := range strings.Lines(r.Output) {
+		err = errors.Join(err, x.printLine("      | %s", strings.TrimRight(line, "\n")))
+	}
+	return err
+}
