@@ -147,7 +147,7 @@ func (c *remoteCluster) slots() string {
 func TestPythonClientLeavesNoSlot(t *testing.T) {
 	c := startRemoteCluster(t)
 	generated, err := exec.Command("../../examples/python/generate", filepath.Join(c.dir, "generated")).CombinedOutput()
-	require.NoError(t, err, "%s; examples/python/README.md lists the packages", generated)
+	require.NoError(t, err, "%s", generated)
 	create := func(code int, table string) string {
 		return c.python(code, "create", "shop", c.source, c.sink, table, "4")()
 	}

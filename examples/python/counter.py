@@ -5,7 +5,7 @@ import sqlite3
 import sys
 from contextlib import closing
 
-from weir_worker import Config, Fenced, Shard, run
+from weir import Config, Fenced, Shard, run
 
 SCHEMA = "CREATE TABLE IF NOT EXISTS counters (shard TEXT PRIMARY KEY, token INTEGER, value INTEGER)"
 # The row keeps the newest token, so the statement changes nothing once a later owner has written.

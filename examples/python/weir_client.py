@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import grpc
 
-from status_details_pb2 import ErrorInfo, Status
+import weir
 from weir.v1 import changefeeds_pb2, dispatchers_pb2, operators_pb2, tables_pb2
 from weir.v1.changefeeds_pb2_grpc import ChangefeedsStub
 from weir.v1.common_pb2 import RequestHeader
@@ -26,15 +26,11 @@ class WeirError(Exception):
     """A failed call. `reason` is a stable code, or empty if no server responded."""
 
     def __init__(self, error: grpc.RpcError) -> None:
-        info = ErrorInfo()
-        trailers = dict(error.trailing_metadata() or ())
-        for detail in Status.FromString(trailers.get("grpc-status-details-bin", b"")).details:
-            if detail.type_url.endswith("/google.rpc.ErrorInfo"):
-                info.ParseFromString(detail.value)
-        super().__init__(f"{info.reason or error.code().name}: {error.details()}")
-        self.reason = info.reason
-        self.facts = dict(info.metadata)
-        if info.reason:
+        decoded = weir.error_of(error)
+        self.reason = "" if "grpc_code" in decoded.facts else decoded.reason
+        self.facts = decoded.facts if self.reason else {}
+        super().__init__(f"{self.reason or error.code().name}: {error.details()}")
+        if self.reason:
             self.retryable = self.facts.get("class") in ("not_proposed", "unknown")
         else:
             self.retryable = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)

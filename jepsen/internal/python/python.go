@@ -1,4 +1,4 @@
-// Package python prepares programs that use the modules in examples/python.
+// Package python prepares programs that use the package in sdk/python. Its tests install and test that package.
 package python
 
 import (
@@ -14,19 +14,14 @@ import (
 const interpreter = "/usr/bin/python3"
 
 // ErrMissing means that a package is not installed.
-var ErrMissing = errors.New("a package for Python is missing; see examples/python/README.md and jepsen/README.md")
+var ErrMissing = errors.New("a package for Python is missing; .ci/run lists the Debian packages")
 
-// Command generates the protobuf modules in dir, and returns the command line that runs a script. The script's path is relative
-// to the repository. modules are its third-party imports other than gRPC.
+// Command copies the package to dir, as for programs of release 0.3.0, and returns the command line that runs a script.
+// The script's path is relative to the repository. modules are its third-party imports other than gRPC.
 func Command(ctx context.Context, dir, script string, modules ...string) ([]string, error) {
 	imports := strings.Join(append([]string{"import grpc, google.protobuf"}, modules...), ", ")
 	if out, err := exec.CommandContext(ctx, interpreter, "-c", imports).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%w: %w: %s", ErrMissing, err, out)
-	}
-	for _, program := range []string{"protoc", "grpc_python_plugin", "protoc-gen-mypy"} {
-		if _, err := exec.LookPath(program); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrMissing, err)
-		}
 	}
 	goMod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
 	if err != nil {
@@ -35,7 +30,7 @@ func Command(ctx context.Context, dir, script string, modules ...string) ([]stri
 	root := filepath.Dir(string(goMod))
 	example, generated := filepath.Join(root, "examples", "python"), filepath.Join(dir, "generated")
 	if out, err := exec.CommandContext(ctx, filepath.Join(example, "generate"), generated).CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("generate the Python modules: %w: %s", err, out)
+		return nil, fmt.Errorf("copy the Python package: %w: %s", err, out)
 	}
 	return []string{"env", "PYTHONPATH=" + generated + ":" + example, interpreter, "-B", filepath.Join(root, script)}, nil
 }

@@ -1,0 +1,49 @@
+"""The relay of examples/outbox in Python. Both can share one table and one group."""
+
+import logging
+import os
+import urllib.request
+from typing import Any
+
+import psycopg2
+
+import weir
+import weir.sql
+
+TAKE_BATCH = """WITH batch AS (
+    DELETE FROM outbox WHERE id IN (SELECT id FROM outbox WHERE hash %% %s = %s ORDER BY id LIMIT 100)
+    RETURNING id, key, payload
+) SELECT count(*), jsonb_agg(batch ORDER BY id)::text FROM batch"""
+
+db = weir.sql.Database(lambda: psycopg2.connect(os.environ["DATABASE_URL"], connect_timeout=2, tcp_user_timeout=5000))
+
+
+def publish(events: str) -> None:
+    if url := os.environ.get("WEBHOOK_URL"):
+        request = urllib.request.Request(url, events.encode(), {"Content-Type": "application/json"})
+        with urllib.request.urlopen(request, timeout=4) as response:
+            if response.url != url:  # urllib has followed a redirect with an empty GET
+                raise RuntimeError(f"the webhook has redirected to {response.url}")
+    else:
+        print(events, flush=True)
+
+
+def handle(shard: weir.Shard) -> None:
+    def relay(cursor: Any) -> int:
+        cursor.execute(TAKE_BATCH, (shard.keys.count, shard.keys.number))
+        sent, events = cursor.fetchone()
+        if sent:
+            shard.check()
+            publish(events)
+        return int(sent)
+
+    db.poll(shard, relay, interval=0.2)
+
+
+if __name__ == "__main__":
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
+    if port := os.environ.get("PROBES_PORT"):
+        weir.serve_probes(int(port))
+    place = {"host": os.environ.get("NODE_NAME"), "zone": os.environ.get("ZONE")}
+    labels = {label: value for label, value in place.items() if value}
+    weir.run(weir.Config(group="outbox", count=16, resizable=True, labels=labels), handle)

@@ -1,0 +1,150 @@
+//go:build full
+
+package python
+
+import (
+	"bufio"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/process"
+	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/database"
+)
+
+func TestMain(m *testing.M) { os.Exit(process.Main(m, 3)) }
+
+func sdkDir(t *testing.T) string {
+	const modules = "import grpc, google.protobuf, setuptools, pip, wheel, pytest, psycopg2, psycopg, pymysql, sqlalchemy"
+	if out, err := exec.Command(interpreter, "-c", modules).CombinedOutput(); err != nil {
+		testenv.Missing(t, ErrMissing.Error()+": "+string(out))
+	}
+	dir, err := filepath.Abs("../../../sdk/python")
+	require.NoError(t, err)
+	return dir
+}
+
+func command(t *testing.T, dir string, line ...string) *exec.Cmd {
+	cmd := exec.CommandContext(t.Context(), line[0], line[1:]...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "PYTHONPATH=", "PYTHONDONTWRITEBYTECODE=1")
+	return cmd
+}
+
+func run(t *testing.T, dir string, line ...string) {
+	out, err := command(t, dir, line...).CombinedOutput()
+	require.NoError(t, err, "%v: %s", line, out)
+}
+
+// install returns the interpreter of a new virtual environment outside the checkout, into which pip has installed the package from a
+// wheel or a Git URL. The dependencies are the system's, so that no package index is needed.
+func install(t *testing.T, fromGit bool) string {
+	dir, sdk := t.TempDir(), sdkDir(t)
+	require.NoError(t, os.CopyFS(filepath.Join(dir, "repository/sdk/python"), os.DirFS(sdk)))
+	run(t, dir, interpreter, "-m", "venv", "--system-site-packages", "--without-pip", "venv")
+	python := filepath.Join(dir, "venv/bin/python")
+	pip := func(verb string, arguments ...string) {
+		run(t, dir, append([]string{python, "-m", "pip", "--isolated", verb, "--no-index", "--no-build-isolation"}, arguments...)...)
+	}
+	if fromGit {
+		run(t, dir+"/repository", "sh", "-ec", "git init -q; git add .; git -c user.name=test -c user.email=test@example.com commit -qm test")
+		pip("install", "git+file://"+dir+"/repository#subdirectory=sdk/python")
+	} else {
+		pip("wheel", "--no-deps", "--wheel-dir", "wheels", "./repository/sdk/python")
+		pip("install", "--find-links", "wheels", "weir-shards")
+	}
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, "repository")))
+	return python
+}
+
+// requireReadmeWorks runs the README's worker until it has worked on every shard.
+func requireReadmeWorks(t *testing.T, python string) {
+	readme, err := os.ReadFile(filepath.Join(sdkDir(t), "README.md"))
+	require.NoError(t, err)
+	script := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(string(readme))[1]
+	require.LessOrEqual(t, strings.Count(script, "\n"), 15)
+	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: process.Weir(t), Servers: 1})
+	require.NoError(t, err)
+	defer c.Stop(time.Second)
+	require.NoError(t, c.Start())
+
+	worker := command(t, t.TempDir(), python, "-c", script)
+	worker.Env, worker.Stderr = append(worker.Env, "WEIR_SERVERS="+c.Addresses()[0]), t.Output()
+	output, err := worker.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, worker.Start())
+	defer time.AfterFunc(time.Minute, func() { _ = worker.Process.Kill() }).Stop()
+	lines := map[string]bool{}
+	for scanner := bufio.NewScanner(output); len(lines) < 4 && scanner.Scan(); {
+		for _, line := range regexp.MustCompile(`working on shard \d with`).FindAllString(scanner.Text(), -1) {
+			lines[line] = true
+		}
+	}
+	require.Len(t, lines, 4)
+	require.NoError(t, worker.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, worker.Wait())
+}
+
+func TestThePackageInstallsFromGit(t *testing.T) { requireReadmeWorks(t, install(t, true)) }
+
+func TestThePackageInstallsFromAWheelAndPassesItsTests(t *testing.T) {
+	python := install(t, false)
+	requireReadmeWorks(t, python)
+	pytest := command(t, t.TempDir(), python, "-m", "pytest", "-q", "-p", "no:cacheprovider", filepath.Join(sdkDir(t), "tests"))
+	pytest.Env = append(pytest.Env, "WEIR_BINARY="+process.Weir(t),
+		"POSTGRES_URL="+database.New(t, database.PostgreSQL).URL(), "MYSQL_URL="+database.New(t, database.MariaDB).URL())
+	pytest.Stdout, pytest.Stderr = t.Output(), t.Output()
+	require.NoError(t, pytest.Run())
+}
+
+// problemsOf runs the conformance test, and returns the problem of each check that has failed.
+func problemsOf(t *testing.T, variant string, flags ...string) map[string]string {
+	sdk := sdkDir(t)
+	line := append([]string{process.Weir(t), "conformance", "--output", "json"}, flags...)
+	cmd := command(t, sdk, append(line, "--", interpreter, "tests/conformance_worker.py", variant)...)
+	cmd.Env = append(cmd.Env, "PYTHONPATH=src")
+	out, failed := cmd.Output()
+	var report struct {
+		Checks []struct{ Name, Problem, Output string }
+	}
+	require.NoError(t, json.Unmarshal(out, &report), "%s", out)
+	require.NotEmpty(t, report.Checks)
+	problems := map[string]string{}
+	for _, check := range report.Checks {
+		if check.Problem != "" {
+			problems[check.Name] = check.Problem + "\n" + check.Output
+		}
+	}
+	require.Equal(t, len(problems) > 0, failed != nil, "the exit status")
+	return problems
+}
+
+func TestBothStylesOfThePackageConform(t *testing.T) {
+	require.Empty(t, problemsOf(t, "threads"))
+	require.Empty(t, problemsOf(t, "asyncio"))
+}
+
+func TestBrokenWorkersDoNotConform(t *testing.T) {
+	for _, c := range []struct{ bug, check, problem string }{
+		{"gate-never-closes", "lapse", "after its lease had ended"},
+		{"lease-from-the-ack", "late-ack", "after its lease had ended"},
+		{"acks-of-any-term", "deposed-leader", "after its lease had ended"},
+		{"orders-of-any-index", "late-order", "started twice"},
+		{"report-before-the-return", "stop", "after its final report"},
+	} {
+		t.Run(c.bug, func(t *testing.T) {
+			t.Parallel()
+			require.Contains(t, problemsOf(t, c.bug, "--only", c.check)[c.check], c.problem)
+		})
+	}
+}

@@ -1,0 +1,148 @@
+"""Connections and calls to the servers: "Connect" in docs/reference/protocol.md."""
+
+import itertools
+import time
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, TypeVar
+
+import grpc
+
+from weir._config import Config
+from weir._errors import WeirError
+from weir.v1.common_pb2 import RequestHeader
+
+T = TypeVar("T")
+
+ATTEMPT_SECONDS = 2.0
+OPTIONS = [
+    ("grpc.use_local_subchannel_pool", 1),  # or else a new channel would inherit the backoff of a failed one
+    ("grpc.enable_http_proxy", 0),
+    ("grpc.max_receive_message_length", 64 << 20),
+]
+# The servers report some errors with this class. Those without a reason code come from the transport.
+RETRYABLE_CLASSES = ("not_proposed", "unknown")
+
+
+def new_header() -> RequestHeader:
+    """Identifies one request. Its retries must use the same header until the cluster has decided it."""
+    return RequestHeader(request_id=str(uuid.uuid4()))
+
+
+def is_retryable(error: WeirError) -> bool:
+    return error.facts.get("class") in RETRYABLE_CLASSES
+
+
+def error_of(cause: grpc.RpcError) -> WeirError:
+    """Decodes the error of a call with the stubs of `weir.v1`.
+
+    If no server has given a reason, the error has the fact `grpc_code`.
+    """
+    status = dict(cause.trailing_metadata() or ()).get("grpc-status-details-bin", b"")
+    for detail in _fields(status, 3):
+        if b"".join(_fields(detail, 1)).endswith(b"/google.rpc.ErrorInfo"):
+            info = b"".join(_fields(detail, 2))
+            facts = {_text(entry, 1): _text(entry, 2) for entry in _fields(info, 3)}
+            return WeirError(_text(info, 1), cause.details(), facts)
+    facts = {"grpc_code": cause.code().name}
+    if cause.code() == grpc.StatusCode.UNIMPLEMENTED:
+        return WeirError("FEATURE_LEVEL", "the servers do not support shard groups; upgrade them", facts)
+    return WeirError("UNREACHABLE", cause.details() or cause.code().name, {**facts, "class": "unknown"})
+
+
+def _fields(message: bytes, number: int) -> Iterator[bytes]:
+    """Yields the values of a string or message field. This spares users the package googleapis-common-protos."""
+    position = 0
+
+    def varint() -> int:
+        nonlocal position
+        value = 0
+        for shift in range(0, 70, 7):
+            byte = message[position] if position < len(message) else 0
+            position += 1
+            value |= (byte & 0x7F) << shift
+            if byte < 0x80:
+                break
+        return value
+
+    while position < len(message):
+        field, wire_type = divmod(varint(), 8)
+        if wire_type not in (0, 2):  # those messages have no other
+            return
+        size = varint()
+        if wire_type == 2:
+            position += size
+            if field == number:
+                yield message[position - size:position]
+
+
+def _text(message: bytes, number: int) -> str:
+    return b"".join(_fields(message, number)).decode(errors="replace")
+
+
+class Servers:
+    """Knows the cluster's addresses. Any thread may use it."""
+
+    def __init__(self, config: Config) -> None:
+        self._config = config
+        self._addresses = list(config.servers)
+        self._turns = itertools.count()
+        self._responsive = ""
+        self._credentials: grpc.ChannelCredentials | None = None
+        self._read_credentials()
+
+    def learn(self, members: list[str]) -> None:
+        """Adds the members' addresses, so that the process outlasts the replacement of all that it was given."""
+        self._addresses = list(dict.fromkeys([*self._config.servers, *filter(None, members)]))
+
+    def next_address(self) -> str:
+        addresses = self._addresses
+        return addresses[next(self._turns) % len(addresses)]
+
+    def _read_credentials(self) -> None:
+        if not self._config.tls:
+            return
+        try:
+            ca, cert, key = (Path(path).read_bytes() for path in self._config.tls)
+        except OSError as error:
+            if self._credentials is None:  # later, a file may be missing only while it is being replaced
+                raise WeirError("TLS_FILE_INVALID", f"cannot read a TLS file: {error}; correct its path") from error
+            return
+        self._credentials = grpc.ssl_channel_credentials(ca, key, cert)
+
+    def connect(self, address: str) -> grpc.Channel:
+        self._read_credentials()
+        if self._credentials is None:
+            return grpc.insecure_channel(address, OPTIONS)
+        options = [*OPTIONS, ("grpc.ssl_target_name_override", "server.weir")]
+        return grpc.secure_channel(address, self._credentials, options)
+
+    def call(self, method: str, request: Any, response_type: type[T]) -> T:
+        """Tries each server once, and raises the last error if none has decided. `method` is SERVICE/METHOD."""
+        decode = getattr(response_type, "FromString")
+        error = WeirError("UNREACHABLE", "no server is known")
+        for address in sorted(self._addresses, key=lambda address: address != self._responsive):
+            try:
+                with self.connect(address) as channel:
+                    send = channel.unary_unary(f"/weir.v1.{method}", type(request).SerializeToString, decode)
+                    response: T = send(request, timeout=ATTEMPT_SECONDS)
+            except grpc.RpcError as cause:
+                error = error_of(cause)
+                if not is_retryable(error) and error.reason != "GENERATION_TOO_OLD":
+                    break
+            else:
+                self._responsive = address
+                return response
+        raise error
+
+    def insist(self, method: str, request: Any, response_type: type[T], seconds: float) -> T:
+        """Repeats `call` for some time, as an election needs."""
+        deadline = time.monotonic() + seconds
+        while True:
+            try:
+                return self.call(method, request, response_type)
+            except WeirError as error:
+                if not is_retryable(error) or time.monotonic() >= deadline:
+                    raise
+            time.sleep(0.1)

@@ -1,0 +1,119 @@
+"""Calls the user's functions: ordinary ones in a thread each, and coroutine functions as tasks of an event loop."""
+
+import asyncio
+import inspect
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from weir._lease import now
+from weir._shard import Assignment
+
+# How often an event loop is asked whether it runs.
+PING_EVERY = 0.5
+
+
+def is_async(function: object) -> bool:
+    return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(getattr(function, "__call__", None))
+
+
+class Call:
+    """One call of a handler or a warm-up. `result` and `error` may be read once `done` is set."""
+
+    def __init__(self, argument: Assignment, wake: Callable[[], None], on_return: Callable[["Call"], None]) -> None:
+        self.argument = argument
+        self.done = False
+        self.result: object = None
+        self.error: BaseException | None = None
+        self.loop: asyncio.AbstractEventLoop | None = None
+        self._task: asyncio.Task[None] | None = None
+        self._wake = wake
+        self._on_return = on_return
+
+    def cancel(self) -> None:
+        """Tells the function to return. Only the first call has an effect, so that a task's cleanup can finish."""
+        if self.argument.stopping.is_set():
+            return
+        self.argument.stopping.set()
+        if self.loop and not self.done:
+            _post(self.loop, lambda: self._task and self._task.cancel())
+
+    def run_in_thread(self, function: Callable[[Any], object]) -> None:
+        def run() -> None:
+            try:
+                self.result = function(self.argument)
+                if inspect.isawaitable(self.result):
+                    raise TypeError("the function has returned an awaitable; declare it with async def")
+            except BaseException as error:  # includes sys.exit(), which would end the thread unnoticed
+                self.error = error
+            self._finish()
+
+        try:
+            threading.Thread(target=run, name=f"weir shard {self.argument.name}", daemon=True).start()
+        except RuntimeError as error:  # the process may have no more threads
+            self.error = error
+            self._finish()
+
+    def run_in_loop(self, loop: asyncio.AbstractEventLoop, function: Callable[[Any], Any]) -> None:
+        async def run() -> None:
+            try:
+                self.result = await function(self.argument)
+            except BaseException as error:  # includes sys.exit(), which would stop the loop
+                self.error = error
+
+        def start() -> None:
+            self._task = loop.create_task(run(), name=f"weir shard {self.argument.name}")
+            self._task.add_done_callback(lambda _: self._finish())  # also if it is cancelled before its first step
+
+        self.loop = loop
+        if not _post(loop, start):
+            self.error = RuntimeError("the event loop is closed")
+            self._finish()
+
+    def _finish(self) -> None:
+        self._on_return(self)
+        self.done = True
+        self._wake()
+
+
+def _post(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> bool:
+    try:
+        loop.call_soon_threadsafe(callback)
+    except RuntimeError:
+        return False
+    return True
+
+
+class Caller:
+    """Starts the calls of one worker, and watches its event loop."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop | None, wake: Callable[[], None]) -> None:
+        self._loop = loop
+        self._wake = wake
+        self._pinged_at = now()
+        self._waiting = False
+
+    def start(
+        self, function: Callable[[Any], object], argument: Assignment,
+        on_return: Callable[[Call], None] = lambda _: None,
+    ) -> Call:
+        call = Call(argument, self._wake, on_return)
+        if self._loop and is_async(function):
+            call.run_in_loop(self._loop, function)
+        else:
+            call.run_in_thread(function)
+        return call
+
+    def loop_blocked_since(self) -> float | None:
+        """Returns when the event loop was given a callback that it has yet to run.
+
+        The lease is renewed by another thread, so nothing else would show that no task of a blocked loop works.
+        """
+        if self._loop and not self._waiting and now() - self._pinged_at >= PING_EVERY:
+            self._pinged_at = now()
+            self._waiting = True
+            _post(self._loop, self._respond)
+        return self._pinged_at if self._waiting else None
+
+    def _respond(self) -> None:
+        self._waiting = False

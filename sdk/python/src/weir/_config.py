@@ -1,0 +1,121 @@
+"""The settings of a worker or a router."""
+
+import hashlib
+import json
+import os
+import re
+import secrets
+import socket
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
+
+from weir._errors import CountMismatch
+from weir._shard import Assignment
+
+MAX_COUNT = 10_000
+MAX_LABEL_LENGTH = 63
+
+
+class TLS(NamedTuple):
+    """The cluster's CA bundle, and the files from `weir tls issue worker GROUP`. Each new connection reads them."""
+
+    ca: str | os.PathLike[str]
+    cert: str | os.PathLike[str]
+    key: str | os.PathLike[str]
+
+
+def _default_servers() -> list[str]:
+    """Finds the servers as the weir command does."""
+    if listed := os.environ.get("WEIR_SERVERS"):
+        return listed.replace(",", " ").split()
+    if directory := os.environ.get("WEIR_DIR"):
+        return list(json.loads(Path(directory, "weir-dev.json").read_text())["servers"])
+    return ["127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"]
+
+
+def _default_tls() -> TLS | None:
+    paths = [os.environ.get(name, "") for name in ("WEIR_TLS_CA", "WEIR_TLS_CERT", "WEIR_TLS_KEY")]
+    if any(paths) and not all(paths):
+        raise ValueError("set all of WEIR_TLS_CA, WEIR_TLS_CERT and WEIR_TLS_KEY, or none")
+    return TLS(*paths) if all(paths) else None
+
+
+@dataclass(frozen=True)
+class Config:
+    """The settings of a worker or a router. Only `group` is required. Times are in seconds."""
+
+    group: str
+    name: str = ""
+    """Unique among the group's live workers. The default is the host name with a random suffix."""
+    servers: Sequence[str] = field(default_factory=_default_servers)
+    """The cluster's addresses, as HOST:PORT. The default is WEIR_SERVERS, or else the `weir dev` in WEIR_DIR."""
+    tls: Sequence[str | os.PathLike[str]] | None = field(default_factory=_default_tls)
+    """A `TLS`. The default comes from WEIR_TLS_CA, WEIR_TLS_CERT and WEIR_TLS_KEY."""
+    lease: float = 10.0
+    """How long shards keep running without the cluster, and how long those of a lost worker wait."""
+    stop_grace: float = 10.0
+    """How long a handler may take to stop. The process then hands over its other shards, and exits with status 1."""
+    address: str = ""
+    """What routers return for this worker's shards."""
+    labels: Mapping[str, str] = field(default_factory=dict)
+    """Matched against the group's placement rules. A worker without a name also gets the label `host`."""
+    weight: int = 100
+    count: int = 0
+    """Creates a missing group, and must match an existing one. With 0, the worker joins any group, or waits for it."""
+    resizable: bool = False
+    """Declares that the handler works with whatever count each shard has, so that the group can be resized."""
+    max_write: float = 0.0
+    """For a store that checks no tokens: the longest time from `Shard.check` until the write takes effect."""
+    progress_deadline: float | None = None
+    """How long a handler may run without `Shard.progress`. It is then reported as stuck, and stopped."""
+    warm_up: Callable[[Assignment], object] | None = None
+    """Loads a shard's state for `Shard.warmed`, in a move while the old owner still works. It must not write."""
+    warm_up_timeout: float = 15.0
+    """How long a move waits for this worker's warm-up, and its own shutdown for those of its successors."""
+    reports_ready: bool = False
+    """The handler calls `Shard.ready`. Until then the shard counts as starting, and routers wait."""
+    lock_dir: str = field(default_factory=lambda: os.environ.get("WEIR_LOCK_DIR", ""))
+    """Where workers prove each other's exits, or "off". The default is /dev/shm and the temporary directory."""
+
+    def __post_init__(self) -> None:
+        rules = [
+            (bool(self.group) and "/" not in self.group, "group needs a name without a slash"),
+            (len(self.servers) > 0 and not isinstance(self.servers, str), "servers must be a list of HOST:PORT"),
+            (not self.tls or len(self.tls) == 3, "tls must have the CA, certificate and key files"),
+            (0 <= self.count <= MAX_COUNT, f"count must be from 0 to {MAX_COUNT}"),
+            (0.2 <= self.lease <= 30, "lease must be from 0.2 to 30 s"),
+            (0 <= self.max_write < self.lease * 0.75, "max_write must be below three quarters of the lease"),
+            (self.stop_grace > 0, "stop_grace must be positive"),
+            (self.progress_deadline is None or self.progress_deadline > 0, "progress_deadline must be positive"),
+            (0.001 <= self.warm_up_timeout <= 600, "warm_up_timeout must be from 0.001 to 600 s"),
+        ]
+        for holds, rule in rules:
+            if not holds:
+                raise ValueError(rule)
+
+
+def check_count(config: Config, actual: int) -> None:
+    """Raises unless the process can work with a group or shard of that count."""
+    if config.count in (0, actual) or (config.resizable and actual != 0):
+        return
+    found = f"a count of {actual}" if actual else "named shards"
+    raise CountMismatch(
+        "SHARD_COUNT_MISMATCH",
+        f"group {config.group} has {found}, but this process expects a count of {config.count}; "
+        "correct the count, or set resizable and run weir group resize",
+    )
+
+
+def identify(config: Config) -> tuple[str, dict[str, str]]:
+    """Returns the node name and the labels of a new worker."""
+    if config.name:
+        return f"{config.group}/{config.name}", dict(config.labels)
+    host = socket.gethostname() or "worker"
+    valid = re.sub(r"[^A-Za-z0-9._/-]", "-", host)
+    label = valid
+    if valid != host or len(host) > MAX_LABEL_LENGTH:  # a hash keeps different hosts apart
+        suffix = hashlib.sha256(host.encode(errors="replace")).hexdigest()[:8]
+        label = f"{valid[:MAX_LABEL_LENGTH - 9]}-{suffix}"
+    return f"{config.group}/{valid[:55]}-{secrets.token_hex(4)}", {"host": label, **config.labels}

@@ -1,0 +1,50 @@
+"""The exceptions of the package."""
+
+from collections.abc import Mapping
+
+
+class WeirError(Exception):
+    """An error with a stable reason code, which docs/reference/errors.md explains."""
+
+    def __init__(self, reason: str, message: str, facts: Mapping[str, str] | None = None) -> None:
+        super().__init__(reason, message, facts)
+        self.reason = reason
+        self.message = message
+        self.facts = dict(facts or {})
+
+    def __str__(self) -> str:
+        return f"{self.reason}: {self.message}"
+
+
+class CountMismatch(WeirError):
+    """`Config.count` differs from the group's count, so this process would map keys to other shards than its peers."""
+
+
+class NotOwner(Exception):
+    """The ownership of the shard has ended. Another worker may own it by now."""
+
+
+class Fenced(NotOwner):
+    """A handler raises this when its store rejects the shard's token. `newer_token` is the store's, if known."""
+
+    def __init__(self, message: str = "the store has rejected the token", newer_token: int = 0) -> None:
+        super().__init__(message)
+        self.newer_token = newer_token
+
+
+class Fatal(Exception):
+    """A handler raises this if no retry and no other worker can help. The shard is parked until `weir group resume`."""
+
+
+def describe(error: BaseException) -> str:
+    """Returns one line about an exception, even if its `__str__` fails."""
+    try:
+        text = str(error)
+    except Exception:
+        text = ""
+    return f"{type(error).__name__}: {text}" if text else type(error).__name__
+
+
+def clip(text: str, size: int) -> str:
+    """Returns at most `size` bytes of valid UTF-8. Protobuf rejects a lone surrogate, and the leader a long field."""
+    return text[:size].encode(errors="replace")[:size].decode(errors="ignore")

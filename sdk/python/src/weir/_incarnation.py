@@ -1,0 +1,233 @@
+"""Runs one registration of a worker, through any number of sessions."""
+
+import logging
+import math
+import queue
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+
+from weir._api import Servers
+from weir._errors import WeirError
+from weir._lease import IncarnationEnded, Lease, now
+from weir._placements import Placements
+from weir._runner import GOODBYE, Handlers
+from weir._session import Session
+from weir._shard import LAPSE, Tenure
+from weir._version import VERSION
+from weir.v1 import session_pb2 as pb
+from weir.v1.members_pb2 import ListMembersRequest, ListMembersResponse
+
+log = logging.getLogger("weir")
+
+PROTOCOL = 1
+GENERATION_SHIFT = 36
+POLL_SECONDS = 0.05
+RECONNECT_AFTER = 0.05
+# A stall is sent early, because the handler of a crash loop may end before the next heartbeat is due.
+EARLY_HEARTBEAT_GAP = 0.25
+REPORTS_PER_MESSAGE = 100
+# How long a process with a hung handler waits for the leader to acknowledge the handover of its other shards.
+HANDOVER_SECONDS = 3.0
+
+
+class Waker:
+    """Wakes the worker's loop. Unlike an Event, a SimpleQueue may be used in a signal handler."""
+
+    def __init__(self) -> None:
+        self._wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
+
+    def wake(self) -> None:
+        self._wakes.put(None)
+
+    def sleep(self, seconds: float) -> None:
+        with suppress(queue.Empty):
+            self._wakes.get(timeout=seconds)
+            while True:
+                self._wakes.get_nowait()
+
+
+class HandlerHung(Exception):
+    """Everything has been handed over but the shards of hung handlers."""
+
+
+class Incarnation:
+    """One thread owns this state. It runs no code of the user's, so that a handler cannot delay a renewal."""
+
+    def __init__(
+        self, registered: pb.RegisterResponse, tenure: Tenure, handlers: Handlers, servers: Servers, waker: Waker,
+    ) -> None:
+        self.lease = Lease(tenure.lease)
+        self.placements = Placements(handlers, tenure)
+        self.lapses = 0
+        self._registered = registered
+        self._node = tenure.node
+        self._config = handlers.config
+        self._servers = servers
+        self._waker = waker
+        usable = tenure.lease - tenure.max_write
+        self._period: float = max(registered.heartbeat_ms / 1000, min(usable / 10, 1.0))
+        # A leader may lengthen the period as long as two thirds of the lease, and 5 s, remain to outlast an election.
+        self._longest_period = min(usable / 3, usable - 5)
+        self._heartbeat_at = -math.inf
+        self._heartbeat_due = 0.0
+        self._session: Session | None = None
+        self._leader = ""
+        self._reconnect_at = 0.0
+        self._failures = 0  # sessions that have ended since the last ack
+        self._timeouts = 0  # those of them that never responded
+        self._members_hash = 0
+        self._was_valid = False
+        self._leaving_from = math.inf  # the first heartbeat that asks for a handover
+        self._stop_at = math.inf
+        self._hung_since = math.inf
+
+    def highest_generation(self) -> int:
+        newest: int = max(self._registered.incarnation, self.placements.newest_token)
+        return newest >> GENERATION_SHIFT
+
+    def run(self, stop_requested: Callable[[], bool]) -> None:
+        """Returns after a shutdown, or raises. Unless it raises HandlerHung, every handler has returned."""
+        try:
+            while not (now() >= self._stop_at and self.placements.all_ended()):
+                self._step(stop_requested())
+                self._waker.sleep(POLL_SECONDS)
+        finally:
+            self.lease.revoke()
+            if self._session:
+                self._session.close()
+            self._drain()
+
+    def _drain(self) -> None:
+        self.placements.stop_all(LAPSE.reason)
+        self.placements.advance(self.lease.period)
+        while runners := self.placements.runners():
+            if all(runner.hung for runner in runners):
+                raise HandlerHung
+            self._waker.sleep(POLL_SECONDS)
+            self.placements.advance(self.lease.period)
+
+    def _step(self, stop_requested: bool) -> None:
+        self._note_lapse()
+        self._receive()
+        if stop_requested:
+            self._shut_down()
+        self.placements.advance(self.lease.period)
+        if not self._session and now() >= self._reconnect_at:
+            self._open()
+        if self._session:
+            self._send(self._session)
+
+    def _note_lapse(self) -> None:
+        valid = self.lease.period.valid()
+        if self._was_valid and not valid:
+            self.lapses += 1
+            log.warning("the lease of %s has lapsed; stopping all shards", self._node)
+        self._was_valid = valid
+
+    def _shut_down(self) -> None:
+        if self._stop_at == math.inf:
+            # A worker that warms up keeps working until its successors have.
+            self._stop_at = now() + (self._config.warm_up_timeout if self._config.warm_up else 0)
+            self._heartbeat_due = 0.0
+            self.placements.leave()
+        runners = self.placements.runners()
+        if not runners or not self.lease.period.valid() or any(runner.hung for runner in runners):
+            self._stop_at = 0.0
+        if now() >= self._stop_at:
+            self.placements.stop_all(GOODBYE)
+        if runners and all(runner.hung for runner in runners):
+            self._hung_since = min(self._hung_since, now())
+            if self.placements.only_hung_remain() or now() - self._hung_since > HANDOVER_SECONDS:
+                raise HandlerHung
+
+    def _open(self) -> None:
+        self._session = Session(self._servers.connect(self._leader or self._servers.next_address()), self._waker.wake)
+        self._session.send(pb.SessionRequest(hello=pb.Hello(
+            cluster=self._registered.cluster, node=self._node, incarnation=self._registered.incarnation,
+            protocol=PROTOCOL, version=f"python {VERSION}",
+        )))
+        self._heartbeat_due = 0.0
+        self.placements.on_new_session()
+
+    def _receive(self) -> None:
+        while (session := self._session) and not session.inbox.empty():
+            message = session.inbox.get()
+            match message.WhichOneof("message"):
+                case "ack":
+                    self._on_ack(session, message.ack)
+                case "orders":
+                    self.lease.saw_term(message.orders.term)
+                    self.placements.on_orders(message.orders)
+                case "report_ack":
+                    self.placements.on_report_ack(message.report_ack)
+                case "ask_list":
+                    session.send(pb.SessionRequest(list=self.placements.pairs()))
+                case "close":
+                    self._on_close(session, message.close)
+        if session and now() - session.heard_at > self._patience(session):
+            self._timeouts += not session.renewed
+            self._on_close(session, pb.Close(text="the server has not responded in time"))
+
+    def _patience(self, session: Session) -> float:
+        """A lost machine sends no reset, so a new session gets little time. That grows, for a leader that is slow."""
+        half = self.lease.seconds / 2
+        return half if session.renewed else min(max(half / 5, 0.5) * (1 + self._timeouts // 2), half)
+
+    def _on_ack(self, session: Session, ack: pb.Ack) -> None:
+        if not self.lease.renew(ack):
+            return
+        session.heard_at = now()
+        session.renewed = True
+        self._failures = 0
+        self._timeouts = 0
+        if ack.seq >= self._leaving_from and not ack.handing_over:
+            self._stop_at = 0.0
+        if ack.next_heartbeat_ms and self._longest_period > self._period and not self.placements.leaving:
+            self._heartbeat_due = min(now() + ack.next_heartbeat_ms / 1000, self._heartbeat_at + self._longest_period)
+        if ack.members_hash != self._members_hash:
+            self._members_hash = ack.members_hash
+            threading.Thread(target=self._learn_members, name="weir members", daemon=True).start()
+
+    def _learn_members(self) -> None:
+        try:
+            listed = self._servers.insist("Members/ListMembers", ListMembersRequest(), ListMembersResponse, 5.0)
+        except WeirError as error:
+            log.info("cannot list the servers: %s", error)
+            self._members_hash = 0
+        else:
+            self._servers.learn([member.address for member in listed.members])
+
+    def _on_close(self, session: Session, close: pb.Close) -> None:
+        if close.reason == "STALE_INCARNATION":
+            raise IncarnationEnded(close.text)
+        if close.reason in ("WRONG_CLUSTER", "PROTOCOL_UNKNOWN"):
+            raise WeirError(close.reason, close.text)
+        self._failures += 1
+        if self._failures % 100 == 20:  # a change of leader takes a few attempts, and an outage must not flood the log
+            log.warning("%s cannot reach the leader; retrying: %s", self._node, close.text)
+        session.close()
+        self._session = None
+        self._leader = "" if self._leader == close.leader else close.leader
+        self._reconnect_at = now() + min(RECONNECT_AFTER * (1 + self._failures // 10), self.lease.seconds / 20)
+
+    def _send(self, session: Session) -> None:
+        may_be_early = now() - self._heartbeat_at >= EARLY_HEARTBEAT_GAP
+        if now() >= self._heartbeat_due or (may_be_early and self.placements.have_new_stalls()):
+            self._heartbeat_at = now()
+            self._heartbeat_due = now() + self._period
+            session.send(pb.SessionRequest(heartbeat=self._heartbeat()))
+        reports = self.placements.due_reports()
+        for first in range(0, len(reports), REPORTS_PER_MESSAGE):
+            session.send(pb.SessionRequest(report=pb.Report(reports=reports[first:first + REPORTS_PER_MESSAGE])))
+
+    def _heartbeat(self) -> pb.Heartbeat:
+        heartbeat = pb.Heartbeat(
+            seq=self.lease.next_heartbeat(), gate_open=self.lease.period.valid(), newest_ack=self.lease.newest_ack,
+            highest_generation=self.highest_generation(),
+            leaving=self.placements.leaving and self._config.warm_up is not None,
+        )
+        if heartbeat.leaving:
+            self._leaving_from = min(self._leaving_from, heartbeat.seq)
+        self.placements.describe(heartbeat)
+        return heartbeat

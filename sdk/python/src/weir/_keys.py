@@ -1,0 +1,48 @@
+"""The mapping from keys to shards. It is the same in every language, and never changes."""
+
+import hashlib
+import math
+from dataclasses import dataclass
+
+
+def key_hash(key: str | bytes) -> int:
+    """Returns the first eight bytes of the key's SHA-256. Store it with a row, to select rows under any count."""
+    data = key.encode() if isinstance(key, str) else key
+    return int.from_bytes(hashlib.sha256(data).digest()[:8], "big")
+
+
+def shard_of(key: str, count: int) -> str:
+    """Returns the name of the key's shard. For named shards, whose count is 0, that is the key itself."""
+    return str(key_hash(key) % count) if count > 0 else key
+
+
+@dataclass(frozen=True)
+class Keys:
+    """The keys whose hash, modulo `count`, is `number`. Both are 0 for a named shard."""
+
+    number: int = 0
+    count: int = 0
+
+    def __contains__(self, key: str | bytes) -> bool:
+        return self.count > 0 and key_hash(key) % self.count == self.number
+
+    def overlaps(self, other: "Keys") -> bool:
+        """Reports whether a key can be in both sets. Only the application knows the keys of a named shard."""
+        if self.count == 0 or other.count == 0:
+            return True
+        return (self.number - other.number) % math.gcd(self.count, other.count) == 0
+
+    def __str__(self) -> str:
+        return f"{self.number}/{self.count}"
+
+
+def parse_predecessors(words: str, heir: Keys) -> list[Keys]:
+    """Expands `Work.predecessors`, in which */COUNT stands for every shard of that count that overlaps the heir."""
+    found = []
+    for word in words.split():
+        number, _, text = word.partition("/")
+        count = int(text)
+        stride = max(math.gcd(heir.count, count), 1)
+        numbers = range(heir.number % stride, count, stride) if number == "*" else [int(number)]
+        found += [Keys(n, count) for n in numbers]
+    return found

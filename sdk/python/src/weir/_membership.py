@@ -1,0 +1,140 @@
+"""A worker's calls about itself and its group: "Register" in docs/reference/protocol.md."""
+
+import logging
+import math
+from collections.abc import Callable
+
+from weir._api import Servers, is_retryable, new_header
+from weir._config import Config, check_count, identify
+from weir._errors import WeirError
+from weir._incarnation import GENERATION_SHIFT, PROTOCOL
+from weir._lease import CLOCK_CLASS, now
+from weir.v1 import groups_pb2 as groups
+from weir.v1 import session_pb2 as pb
+
+log = logging.getLogger("weir")
+
+# For how long these rejections are retried. A new cluster serves requests before it has raised its feature level, and
+# the name of a crashed predecessor is free after at most the longest lease.
+PATIENCE = {"FEATURE_LEVEL": 15.0, "NODE_LIVE": 60.0, "GENERATION_TOO_OLD": math.inf, "GROUP_REMOVING": math.inf}
+WARN_EVERY = 10.0
+GOODBYE_SECONDS = 2.0
+LIST_SECONDS = 5.0
+
+
+class Membership:
+    """Registers the incarnations of one worker, and ends them."""
+
+    def __init__(self, config: Config, servers: Servers, boot_id: str) -> None:
+        self.node, labels = identify(config)
+        self._config = config
+        self._servers = servers
+        self._generation = 0  # of the latest registration
+        self._removed = False
+        self._request = pb.RegisterRequest(
+            group=config.group, node=self.node, protocol=PROTOCOL, clock_class=CLOCK_CLASS, boot_id=boot_id,
+            lease_ms=round(config.lease * 1000), address=config.address, labels=labels, resizable=config.resizable,
+            weight=config.weight, warm_up_ms=round(config.warm_up_timeout * 1000) if config.warm_up else 0,
+        )
+
+    def observe_generation(self, generation: int) -> None:
+        self._request.highest_generation = max(self._request.highest_generation, generation)
+
+    def register(
+        self, stop_requested: Callable[[], bool], sleep: Callable[[float], None],
+    ) -> pb.RegisterResponse | None:
+        """Returns a new incarnation, or None if the worker is stopped first. It raises if retrying cannot help."""
+        self._request.header.CopyFrom(new_header())
+        rejected_since: dict[str, float] = {}
+        warned_at = -math.inf
+        while not stop_requested():
+            try:
+                return self._join()
+            except WeirError as error:
+                self._tolerate(error, rejected_since)
+                if now() - warned_at >= WARN_EVERY:
+                    warned_at = now()
+                    log.warning("%s cannot register; retrying: %s", self.node, error)
+            sleep(0.2)
+        return None
+
+    def _tolerate(self, error: WeirError, rejected_since: dict[str, float]) -> None:
+        if is_retryable(error):
+            return
+        self._request.header.CopyFrom(new_header())  # the old id would get the same rejection
+        if "holder_silent" in error.facts:  # a crashed predecessor, whose expiry elections can postpone
+            rejected_since.clear()
+        # A worker that has joined once waits for a rejected certificate to be renewed.
+        elif not (self._generation and error.reason.startswith("TLS_")):
+            if now() - rejected_since.setdefault(error.reason, now()) >= PATIENCE.get(error.reason, 0.0):
+                raise error
+
+    def _join(self) -> pb.RegisterResponse:
+        """Creates a missing group at the first registration. Later, it was removed on purpose, or lost in a restore.
+
+        Only the registration's generation tells those two apart, so it has to come first.
+        """
+        exists = self._ensure_group(create=not self._generation)
+        registered = self._servers.call("NodeSession/Register", self._request, pb.RegisterResponse)
+        if registered.group != self._config.group:
+            self.goodbye(registered)  # the server has registered an ordinary node, and would send it changefeeds
+            raise WeirError("FEATURE_LEVEL", "the servers do not support shard groups; upgrade them")
+        generation = registered.incarnation >> GENERATION_SHIFT
+        if exists or generation == self._generation:
+            self._removed = not exists
+        elif self._generation and not self._removed:
+            self._ensure_group(create=True)
+        self._generation = generation
+        self._request.cluster = registered.cluster
+        self.observe_generation(generation)
+        return registered
+
+    def _ensure_group(self, create: bool) -> bool:
+        """Reports whether the group exists, and compares its count."""
+        request = groups.GetGroupRequest(name=self._config.group, settings_only=True)
+        try:
+            group = self._servers.call("Groups/GetGroup", request, groups.GetGroupResponse).group
+        except WeirError as error:
+            if error.reason != "UNKNOWN_GROUP":
+                raise
+            if not create or not self._config.count:
+                log.warning("group %s does not exist; waiting for weir group create", self._config.group)
+                return False
+            self._create_group()
+            return self._ensure_group(create=False)  # another worker may have won the race, with another count
+        if group.status != groups.GROUP_STATUS_REMOVING:
+            check_count(self._config, group.count)
+            return True
+        if create and self._config.count:
+            raise WeirError("GROUP_REMOVING", "the group is created again when its removal has finished")
+        return False
+
+    def _create_group(self) -> None:
+        request = groups.CreateGroupRequest(header=new_header(), name=self._config.group, count=self._config.count)
+        try:
+            self._servers.call("Groups/CreateGroup", request, groups.CreateGroupResponse)
+        except WeirError as error:
+            if error.reason != "GROUP_EXISTS":
+                raise
+
+    def goodbye(self, registered: pb.RegisterResponse) -> bool:
+        """Ends an incarnation whose handlers have all returned, and reports whether the cluster knows that."""
+        request = pb.GoodbyeRequest(header=new_header(), node=self.node, incarnation=registered.incarnation)
+        try:
+            self._servers.insist("NodeSession/Goodbye", request, pb.GoodbyeResponse, GOODBYE_SECONDS)
+        except WeirError as error:
+            if error.reason not in ("STALE_INCARNATION", "NODE_EXPIRED"):
+                log.warning("%s cannot say goodbye, so its shards move when its lease expires: %s", self.node, error)
+                return False
+        return True
+
+    def lowest_token(self) -> int:
+        """Returns the lowest token that any shard of the group has now. Any thread may call it."""
+        request = groups.ListShardsRequest(group=self._config.group, page_size=5000)
+        lowest = 2**63 - 1
+        while True:
+            page = self._servers.insist("Groups/ListShards", request, groups.ListShardsResponse, LIST_SECONDS)
+            lowest = min([lowest, *(shard.token for shard in page.shards if shard.token)])
+            if not page.next_page_token:
+                return lowest
+            request.page_token = page.next_page_token

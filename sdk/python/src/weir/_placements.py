@@ -1,0 +1,212 @@
+"""The shards of one incarnation: "Orders" and "The running set" in docs/reference/protocol.md."""
+
+from dataclasses import dataclass
+
+from weir._config import check_count
+from weir._lease import Period, now
+from weir._runner import Handlers, Runner
+from weir._shard import Ownership, Shard, Tenure, ownership_of
+from weir._warmup import WarmUps
+from weir.v1 import session_pb2 as pb
+
+MASK = 2**64 - 1
+MAX_PROGRESS_ENTRIES = 256
+RETRANSMIT_EVERY = 0.5
+
+
+def pair_hash(dispatcher: int, epoch: int) -> int:
+    def fold(a: int, b: int) -> int:
+        return (a * b >> 64) ^ (a * b & MASK)
+
+    x = fold(dispatcher ^ 0x6A09E667F3BCC909, 0xBB67AE8584CAA73B)
+    return fold(x ^ epoch, 0x3C6EF372FE94F82B) ^ fold((epoch + 0xA54FF53A5F1D36F1) & MASK, x | 1)
+
+
+@dataclass
+class Placement:
+    """A pair, from its first order until its final report is acknowledged."""
+
+    dispatcher: int
+    epoch: int
+    work: pb.Work
+    runner: Runner | None = None  # set until the final report
+    stop_reason: str | None = None
+    reported_running: bool = False
+    ended: bool = False
+    report: pb.PlacementReport | None = None  # not yet acknowledged
+    report_due: float = 0.0
+    in_running_set: bool = False
+    progress_sent: tuple[int, str, str] | None = None
+    progress_sent_at: float = 0.0
+
+    def stop(self, reason: str) -> None:
+        if self.stop_reason is None:
+            self.stop_reason = reason
+        if self.runner:
+            self.runner.stop(reason)
+
+    def set_report(self, report: pb.PlacementReport) -> None:
+        report.placement.dispatcher = self.dispatcher
+        report.placement.epoch = self.epoch
+        self.report = report
+        self.report_due = 0.0
+        self.ended = report.what != pb.REPORT_KIND_RUNNING
+
+    def has_new_stall(self) -> bool:
+        """Reports whether a stall has begun or ended since the last heartbeat."""
+        if not self.runner or not self.in_running_set:
+            return False
+        stall = ownership_of(self.runner.shard).stall()
+        return (stall.reason if stall else "") != (self.progress_sent[1] if self.progress_sent else "")
+
+    def describe(self, shard: Shard, heartbeat: pb.Heartbeat) -> None:
+        """Adds the load and the stall to a heartbeat, if they have changed."""
+        stall = ownership_of(shard).stall()
+        load = shard.load & MASK
+        state = (load, stall.reason, stall.detail) if stall else (load, "", "")
+        if state == self.progress_sent:
+            return
+        self.progress_sent = state
+        self.progress_sent_at = now()
+        heartbeat.progress.add(
+            dispatcher=self.dispatcher, epoch=self.epoch, rows=load, lag_ms=-1, stall_reason=state[1],
+            stall_detail=state[2], state_age_ms=int((now() - stall.since) * 1000) if stall else 0,
+        )
+
+
+class Placements:
+    """Turns orders into handlers, and their results into reports."""
+
+    def __init__(self, handlers: Handlers, tenure: Tenure) -> None:
+        self._handlers = handlers
+        self._tenure = tenure
+        warm_up = handlers.config.warm_up
+        self._warm_ups = WarmUps(warm_up, handlers.caller, tenure.lease) if warm_up else None
+        self._tracked: dict[tuple[int, int], Placement] = {}
+        self._busy: set[str] = set()  # the names of the shards that have a runner
+        self._min_term = 0
+        self._min_index = 0
+        self._applied = (0, 0)
+        self.leaving = False
+        self.newest_token = 0  # that a store has reported
+
+    def on_orders(self, orders: pb.Orders) -> None:
+        if orders.term < self._min_term or orders.index < self._min_index:
+            return
+        self._min_term = orders.term
+        self._min_index = orders.index
+        for order in orders.orders:
+            self._on_order(order)
+        if not orders.more:
+            self._applied = (orders.term, orders.index)
+
+    def _on_order(self, order: pb.Order) -> None:
+        if order.kind in (pb.ORDER_KIND_START, pb.ORDER_KIND_WARM_UP):
+            check_count(self._handlers.config, order.work.shard_count)  # the group may have been created again
+        if order.kind == pb.ORDER_KIND_WARM_UP and self._warm_ups and not self.leaving:
+            self._warm_ups.on_order(order)
+        if order.kind in (pb.ORDER_KIND_START, pb.ORDER_KIND_STOP):
+            pair = (order.dispatcher, order.epoch)
+            placement = self._tracked.setdefault(pair, Placement(*pair, order.work))
+            if order.kind == pb.ORDER_KIND_STOP:
+                placement.stop("")
+
+    def on_report_ack(self, ack: pb.ReportAck) -> None:
+        for reported in ack.pairs:
+            pair = (reported.pair.dispatcher, reported.pair.epoch)
+            placement = self._tracked.get(pair)
+            if placement is None:
+                continue
+            if reported.what == pb.REPORT_KIND_RUNNING:
+                placement.in_running_set = True
+            if placement.report is None or placement.report.what != reported.what:
+                continue
+            placement.report = None
+            if placement.ended:
+                del self._tracked[pair]
+                self._min_term = max(self._min_term, ack.term)
+                self._min_index = max(self._min_index, ack.index)
+
+    def on_new_session(self) -> None:
+        for placement in self._tracked.values():
+            placement.report_due = 0.0
+            placement.progress_sent = None
+        if self._warm_ups:
+            self._warm_ups.on_new_session()
+
+    def leave(self) -> None:
+        """Gives up the shards that are on their way here."""
+        self.leaving = True
+        if self._warm_ups:
+            self._warm_ups.discard_all()
+
+    def stop_all(self, reason: str) -> None:
+        self.leave()
+        for placement in self._tracked.values():
+            placement.stop(reason)
+
+    def runners(self) -> list[Runner]:
+        """Any thread may call this."""
+        return [runner for placement in self._tracked.copy().values() if (runner := placement.runner)]
+
+    def all_ended(self) -> bool:
+        return all(placement.ended for placement in self._tracked.values())
+
+    def only_hung_remain(self) -> bool:
+        """Reports whether all that can be handed over has been."""
+        remaining = self._tracked.values()
+        return bool(remaining) and all(placement.runner and placement.runner.hung for placement in remaining)
+
+    def advance(self, period: Period) -> None:
+        """Starts the placements that may start, and ends those whose handlers have returned."""
+        for placement in self._tracked.values():
+            if not placement.ended and not placement.runner:
+                self._start(placement, period)
+            if placement.runner:
+                self._follow(placement, placement.runner)
+
+    def _start(self, placement: Placement, period: Period) -> None:
+        work = placement.work
+        if placement.stop_reason is not None:
+            placement.set_report(pb.PlacementReport(what=pb.REPORT_KIND_STOPPED, reason=placement.stop_reason))
+        elif work.shard in self._busy:
+            placement.set_report(pb.PlacementReport(what=pb.REPORT_KIND_START_FAILED, reason="CLOSING"))
+        elif period.valid(self._tenure.max_write):
+            shard = Shard(work, placement.epoch, Ownership(self._tenure, period, work.changefeed_id))
+            warm_up = self._warm_ups.adopt(placement.dispatcher, work) if self._warm_ups else None
+            placement.runner = Runner(self._handlers, shard, warm_up)
+            self._busy.add(work.shard)
+
+    def _follow(self, placement: Placement, runner: Runner) -> None:
+        if report := runner.advance():
+            placement.runner = None
+            self._busy.remove(placement.work.shard)
+            self.newest_token = max(self.newest_token, report.newer_token)
+            placement.set_report(report)
+        elif ownership_of(runner.shard).is_ready and not placement.reported_running:
+            placement.reported_running = True
+            placement.set_report(pb.PlacementReport(what=pb.REPORT_KIND_RUNNING))
+
+    def due_reports(self) -> list[pb.PlacementReport]:
+        reports = self._warm_ups.advance() if self._warm_ups else []
+        for placement in self._tracked.values():
+            if placement.report and placement.report_due <= now():
+                placement.report_due = now() + RETRANSMIT_EVERY
+                reports.append(placement.report)
+        return reports
+
+    def pairs(self) -> pb.PairList:
+        return pb.PairList(pairs=[pb.Pair(dispatcher=dispatcher, epoch=epoch) for dispatcher, epoch in self._tracked])
+
+    def have_new_stalls(self) -> bool:
+        return any(placement.has_new_stall() for placement in self._tracked.values())
+
+    def describe(self, heartbeat: pb.Heartbeat) -> None:
+        """Adds the applied orders, the running set, the loads and the stalls to a heartbeat."""
+        running = [placement for placement in self._tracked.values() if placement.in_running_set]
+        heartbeat.orders_term, heartbeat.orders_index = self._applied
+        heartbeat.dispatchers = len(running)
+        heartbeat.set_hash = sum(pair_hash(p.dispatcher, p.epoch) for p in running) & MASK
+        for placement in sorted(running, key=lambda p: p.progress_sent_at):
+            if placement.runner and len(heartbeat.progress) < MAX_PROGRESS_ENTRIES:
+                placement.describe(placement.runner.shard, heartbeat)

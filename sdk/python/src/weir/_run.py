@@ -1,0 +1,81 @@
+"""The entry points that run a worker in the foreground."""
+
+import asyncio
+import os
+import signal
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import wait
+from contextlib import contextmanager, suppress
+
+from weir._calls import is_async
+from weir._config import Config
+from weir._worker import Handler, Worker
+
+POLL_SECONDS = 0.05
+
+
+def run(config: Config, handler: Handler, shutdown: threading.Event | None = None) -> None:
+    """Joins a group, and calls `handler` for each shard that the worker is given.
+
+    An ordinary function runs in a thread for each shard, and must return when `shard.stopping` is set. A coroutine
+    function runs as a task in a new event loop, and is cancelled.
+
+    SIGTERM and Ctrl-C, or `shutdown` if it is given, hand over the shards and make `run` return. It retries for as long
+    as the servers are unreachable, and raises `WeirError` if retrying cannot help.
+    """
+    if is_async(handler) or is_async(config.warm_up):
+        asyncio.run(_run_in_loop(config, handler, shutdown))
+        return
+    worker = Worker(config, handler)
+    with _stopped_by_signals(worker.stop, enabled=shutdown is None), worker:
+        while not wait([worker.ended], POLL_SECONDS).done and not (shutdown and shutdown.is_set()):
+            pass
+
+
+async def _run_in_loop(config: Config, handler: Handler, shutdown: threading.Event | None) -> None:
+    worker = Worker(config, handler)
+    with _stopped_by_signals(worker.stop, enabled=shutdown is None):
+        await _await_end(worker.start(), shutdown)
+
+
+async def serve(config: Config, handler: Handler) -> None:
+    """Like `run`, but as a task of the running event loop. Cancel that task to hand over the shards."""
+    await _await_end(Worker(config, handler).start(), None)
+
+
+async def _await_end(worker: Worker, shutdown: threading.Event | None) -> None:
+    ended = asyncio.wrap_future(worker.ended)
+    try:
+        while not ended.done() and not (shutdown and shutdown.is_set()):
+            await asyncio.wait([ended], timeout=POLL_SECONDS if shutdown else None)
+    finally:
+        worker.stop()
+        while not ended.done():  # the handlers need the loop until they have returned
+            with suppress(asyncio.CancelledError):
+                await asyncio.wait([ended])
+    ended.result()
+
+
+@contextmanager
+def _stopped_by_signals(stop: Callable[[], None], enabled: bool) -> Iterator[None]:
+    if not enabled:
+        yield
+        return
+    pid = os.getpid()
+    received = False
+
+    def on_signal(number: int, _: object) -> None:
+        nonlocal received
+        if received or os.getpid() != pid:  # a second signal ends the process, and a forked child has no worker
+            signal.signal(number, signal.SIG_DFL)
+            signal.raise_signal(number)
+        received = True
+        stop()
+
+    previous = {number: signal.signal(number, on_signal) for number in (signal.SIGTERM, signal.SIGINT)}
+    try:
+        yield
+    finally:
+        for number, action in previous.items():
+            signal.signal(number, action)

@@ -1,0 +1,225 @@
+"""Supervises the handler of one placement, and turns its result into the final report."""
+
+import logging
+import math
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from weir._calls import Call, Caller
+from weir._config import Config
+from weir._errors import Fatal, Fenced, NotOwner, clip, describe
+from weir._lease import DRIFT, now
+from weir._shard import LAPSE, RETRYING, Loss, Shard, ownership_of
+from weir.v1 import session_pb2 as pb
+
+log = logging.getLogger("weir")
+
+GOODBYE = "NODE_GOODBYE"
+RETURNED = Loss("HANDLER_RETURNED", "the shard's handler has returned, so this worker no longer owns the shard")
+MAX_DETAIL = 1000
+# How long a handler that has lost its shard may linger, and an event loop be blocked, before the leader is told.
+LINGER_AFTER = 0.5
+LOOP_BLOCKED_AFTER = 3.0
+# A run without progress is held against its shard for this long. The shard may try other workers before it returns.
+FRUITLESS_MEMORY = 600.0
+MIN_RETRY_STALL = 60.0
+
+
+class FruitlessRun(NamedTuple):
+    """A handler that has failed without making progress. `since` is when the first of a series of them began."""
+
+    since: float
+    ended: float
+    took: float
+    detail: str
+
+
+@dataclass
+class Handlers:
+    """What the runners of one worker share, across its incarnations. Only the worker's loop changes it."""
+
+    config: Config
+    function: Callable[[Shard], object]
+    caller: Caller
+    on_hung: Callable[[str], None]
+    starts: int = 0
+    load: int = 0
+    failures: Counter[str] = field(default_factory=Counter)
+    # Until some handler has reported progress, the lack of progress means nothing.
+    progress_seen: bool = False
+    fruitless: dict[str, FruitlessRun] = field(default_factory=dict)
+
+    def last_fruitless(self, shard: str) -> FruitlessRun | None:
+        while self.fruitless:  # they are in the order of their ends
+            name, oldest = next(iter(self.fruitless.items()))
+            if now() - oldest.ended < FRUITLESS_MEMORY:
+                break
+            del self.fruitless[name]
+        return self.fruitless.get(shard)
+
+
+class Runner:
+    """Finishes the shard's warm-up, if there is one, and calls the handler. The worker's loop calls all methods."""
+
+    def __init__(self, handlers: Handlers, shard: Shard, warm_up: Call | None) -> None:
+        self.shard = shard
+        self.hung = False
+        self._handlers = handlers
+        self._config = handlers.config
+        self._ownership = ownership_of(shard)
+        self._warm_up = warm_up
+        self._call: Call | None = None
+        self._began = now()
+        self._stop_reason: str | None = None
+        self._stuck = False
+        self._counted_load = 0
+        self._cancelled_at = math.inf
+        self._report: pb.PlacementReport | None = None
+        self._report_at = math.inf
+        handlers.starts += 1
+        self._doubt_if_retrying()
+
+    def stop(self, reason: str) -> None:
+        """Begins a planned stop, during which the handler still owns its shard."""
+        if self._stop_reason is None:
+            self._stop_reason = reason
+        self._cancel()
+
+    def _cancel(self) -> None:
+        self._cancelled_at = min(self._cancelled_at, now())
+        if call := self._call or self._warm_up:
+            call.cancel()
+
+    def advance(self) -> pb.PlacementReport | None:
+        """Returns the final report once no write of the handler can take effect any more."""
+        load = self.shard.load
+        self._handlers.load += load - self._counted_load
+        self._counted_load = load
+        if self._report is None:
+            self._start_handler()
+            call = self._call or self._warm_up
+            if call is not None and not call.done:
+                self._supervise(call)
+                return None
+            self._report = self._finish(call)
+            self._report_at = now() + self._config.max_write * DRIFT
+        return self._report if now() >= self._report_at else None
+
+    def _start_handler(self) -> None:
+        if self._call or self._cancelled_at < math.inf or self._ownership.loss():
+            return
+        if self._warm_up:
+            if not self._warm_up.done or self._warm_up.error:
+                return
+            self.shard.warmed = self._warm_up.result
+        self._ownership.is_ready = not self._config.reports_ready
+        # Threads and tasks that the handler leaves behind must fail their checks from its return on.
+        self._call = self._handlers.caller.start(self._handlers.function, self.shard, self._end_ownership)
+
+    def _end_ownership(self, _: Call | None) -> None:
+        if not self._ownership.loss():
+            self._ownership.lose(RETURNED)
+
+    def _supervise(self, call: Call) -> None:
+        ownership = self._ownership
+        self._handlers.progress_seen |= ownership.progressed_at is not None
+        self._watch_event_loop(call)
+        loss = ownership.loss()
+        if loss and loss != RETURNED:
+            self._cancel()
+            # The leader has ordered no stop, so nothing else would show that the shard does no work.
+            detail = f"the handler has not returned since it lost the shard: {loss.detail}"
+            ownership.set_stall("lost", "HANDLER_STOPPING", detail, self._cancelled_at, LINGER_AFTER)
+        last = ownership.progressed_at or self._began
+        if self._cancelled_at == math.inf and now() - last >= (self._config.progress_deadline or math.inf):
+            self._stuck = True
+            ownership.set_stall(self, "HANDLER_STUCK", self._stuck_detail(), last)
+            self._cancel()
+        if not self.hung and now() - self._cancelled_at > self._config.stop_grace:
+            self._declare_hung()
+
+    def _watch_event_loop(self, call: Call) -> None:
+        since = self._handlers.caller.loop_blocked_since() if call.loop else None
+        if since is None:
+            self._ownership.clear_stall("loop")
+            return
+        detail = "the event loop runs no task; move blocking calls to asyncio.to_thread"
+        self._ownership.set_stall("loop", "HANDLER_STUCK", detail, since, LOOP_BLOCKED_AFTER)
+
+    def _stuck_detail(self) -> str:
+        return f"the handler made no progress for {self._config.progress_deadline:g} s and was cancelled"
+
+    def _declare_hung(self) -> None:
+        self.hung = True
+        detail = (
+            f"the handler of shard {self.shard.name!r} has not returned {self._config.stop_grace:g} s after it was "
+            "told to stop; make it honor shard.stopping or its cancellation, or raise stop_grace"
+        )
+        stall = self._ownership.stall()
+        for source in ("lost", RETRYING):
+            self._ownership.clear_stall(source)
+        self._ownership.set_stall(self, "HANDLER_HUNG", detail, stall.since if stall else now())
+        self._handlers.on_hung(detail)
+
+    def _finish(self, call: Call | None) -> pb.PlacementReport:
+        self._end_ownership(call)
+        if self._warm_up:
+            self._warm_up.cancel()  # its state is no longer needed
+        error = call.error if call else None
+        report = self._classify(error)
+        report.detail = clip(report.detail, MAX_DETAIL)
+        failed = report.reason not in ("", GOODBYE, LAPSE.reason)
+        if failed:
+            self._handlers.failures[report.reason] += 1
+            log.warning("shard %r failed: %s: %s", self.shard.name, report.reason, report.detail, exc_info=error)
+        report.what = pb.REPORT_KIND_START_FAILED if failed and not self._ownership.is_ready else pb.REPORT_KIND_STOPPED
+        self._remember(failed, report.detail)
+        return report
+
+    def _classify(self, error: BaseException | None) -> pb.PlacementReport:
+        """Cancellation makes libraries raise errors of their own, so an error that follows it is no failure.
+
+        Nor may a worker that has lost its shard park it: the loss is the likely cause of its error.
+        """
+        loss = self._ownership.loss()
+        if self._stuck:
+            return pb.PlacementReport(reason="HANDLER_STUCK", detail=self._stuck_detail())
+        if loss and loss != RETURNED:
+            return pb.PlacementReport(reason=loss.reason, detail=loss.detail, newer_token=loss.newer_token)
+        if self._stop_reason is not None and not isinstance(error, Fatal):
+            return pb.PlacementReport(reason=self._stop_reason)
+        if error is None:
+            return pb.PlacementReport(reason=RETURNED.reason, detail="the handler returned before it was told to stop")
+        detail = clip(describe(error), MAX_DETAIL)
+        if isinstance(error, Fenced):
+            return pb.PlacementReport(reason="FENCED", detail=detail, newer_token=error.newer_token)
+        if isinstance(error, NotOwner):  # from a check with a margin
+            return pb.PlacementReport(reason=LAPSE.reason, detail=detail)
+        return pb.PlacementReport(reason="HANDLER_FAILED", detail=detail, fatal=isinstance(error, Fatal))
+
+    def _doubt_if_retrying(self) -> None:
+        """A handler that blocks for seconds before each failure would otherwise look like one that works.
+
+        Without a deadline, a healthy handler may be silent while its shard is idle, so the doubt then ends by itself.
+        """
+        previous = self._handlers.last_fruitless(self.shard.name)
+        deadline = self._config.progress_deadline
+        if previous and (deadline or self._handlers.progress_seen):
+            until = math.inf if deadline else now() + max(MIN_RETRY_STALL, 2 * previous.took)
+            detail = f"the handler has made no progress since this failure: {previous.detail}"
+            self._ownership.set_stall(RETRYING, "HANDLER_RETRYING", detail, previous.since, until=until)
+
+    def _remember(self, failed: bool, detail: str) -> None:
+        """A handler that has worked, but fails while it is stalled, was fruitless since the stall began."""
+        previous = self._handlers.fruitless.pop(self.shard.name, None)
+        since = previous.since if previous else self._began
+        if self._ownership.progressed_at is not None:
+            self._handlers.progress_seen = True
+            stall = self._ownership.stall()
+            if stall is None:
+                return
+            since = stall.since
+        if failed:
+            self._handlers.fruitless[self.shard.name] = FruitlessRun(since, now(), now() - self._began, detail)

@@ -1,0 +1,178 @@
+"""What a handler sees of the shard that it owns."""
+
+import math
+import os
+import threading
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from weir._errors import NotOwner, clip
+from weir._keys import Keys, parse_predecessors
+from weir._lease import Period, now
+from weir.v1.session_pb2 import Work
+
+# A heartbeat can carry the stalls of hundreds of shards.
+MAX_STALL_DETAIL = 512
+
+
+class Assignment:
+    """Names a shard and its keys. It confers no ownership."""
+
+    def __init__(self, work: Work) -> None:
+        self.group: str = work.group
+        self.name: str = work.shard
+        self.count: int = work.shard_count
+        """The shard's count, or 0 for a named shard. A resizable group can have shards of several counts."""
+        self.keys = Keys(int(work.shard), work.shard_count) if work.shard_count else Keys()
+        self.predecessors = parse_predecessors(work.predecessors, self.keys)
+        """The shards that had these keys before the split or merge that created this one. They have all stopped."""
+        self.stopping = threading.Event()
+        """Set when the function that was given this object must return. An asyncio task is also cancelled."""
+
+
+class Loss(NamedTuple):
+    """Why an ownership has ended."""
+
+    reason: str
+    detail: str
+    newer_token: int = 0
+
+
+LAPSE = Loss("LEASE_LAPSED", "the worker's lease was not renewed in time, so it no longer owns the shard")
+
+
+class Stall(NamedTuple):
+    """Why a shard cannot work. The leader is told of it from `shown_from` until `shown_until`."""
+
+    since: float
+    reason: str
+    detail: str
+    shown_from: float
+    shown_until: float
+
+
+@dataclass(frozen=True)
+class Tenure:
+    """What the shards of one incarnation have in common."""
+
+    cluster: str
+    node: str
+    lease: float
+    max_write: float
+    progress_deadline: float | None
+    wake: Callable[[], None]
+    lowest_token: Callable[[], int]
+
+
+class Ownership:
+    """The state of one shard under one token, which its handler shares with the worker's loop.
+
+    No method takes a lock, because a forked child would inherit it locked. Each step is atomic in the interpreter.
+    """
+
+    def __init__(self, tenure: Tenure, period: Period, group_id: int) -> None:
+        self.tenure = tenure
+        self.period = period
+        self.group_id = group_id
+        self.is_ready = False
+        self.progressed_at: float | None = None
+        self.attachments: dict[Hashable, Any] = {}  # such as a claim at a database
+        self._pid = os.getpid()
+        self._losses: list[Loss] = []
+        self._stalls: dict[Hashable, Stall] = {}
+
+    def loss(self) -> Loss | None:
+        """Returns None if a write may start now. A period can be extended after it has refused one, so this is kept."""
+        if os.getpid() != self._pid:
+            return Loss(LAPSE.reason, "a forked process owns no shard, because it would not learn of a stop")
+        if not self._losses and not self.period.valid(self.tenure.max_write):
+            self.lose(LAPSE)
+        return self._losses[0] if self._losses else None
+
+    def lose(self, loss: Loss) -> NotOwner:
+        """Ends the ownership, and returns the exception for the first cause."""
+        if not self._losses:
+            self._losses.append(loss)
+            self.tenure.wake()
+        return NotOwner(f"{self._losses[0].reason}: {self._losses[0].detail}")
+
+    def set_stall(
+        self, source: Hashable, reason: str, detail: str, since: float, delay: float = 0.0, until: float = math.inf,
+    ) -> None:
+        """Reports that the shard has not worked since a time, once that has lasted for `delay`."""
+        self._stalls[source] = Stall(since, reason, clip(detail, MAX_STALL_DETAIL), since + delay, until)
+
+    def clear_stall(self, source: Hashable) -> None:
+        self._stalls.pop(source, None)
+
+    def stall(self) -> Stall | None:
+        """Returns the oldest stall, which is the likely cause of the others."""
+        return min((s for s in self._stalls.copy().values() if s.shown_from <= now() < s.shown_until), default=None)
+
+
+# The source of the stall HANDLER_RETRYING, which the first progress ends.
+RETRYING = "retrying"
+
+
+class Shard(Assignment):
+    """The ownership of one shard, for one call of a handler. Any thread of the worker's process may use it."""
+
+    def __init__(self, work: Work, token: int, ownership: Ownership) -> None:
+        super().__init__(work)
+        self.token = token
+        """The fencing token. It is higher than that of every earlier owner of the keys, and too large for a float."""
+        self.warmed: Any = None
+        """The result of `Config.warm_up`."""
+        self._ownership = ownership
+        self._load = 0
+
+    def check(self, margin: float = 0.0) -> None:
+        """Raises `NotOwner` unless the worker owns the shard now, and will for `margin` more seconds.
+
+        Call it immediately before each side effect. It reads the local clock, and sends no message. During a planned
+        stop it succeeds until the handler returns. Once the ownership has ended, it never succeeds again.
+        """
+        if loss := self._ownership.loss():
+            raise NotOwner(f"{loss.reason}: {loss.detail}")
+        if margin and self.remaining <= margin:
+            raise NotOwner(f"{LAPSE.reason}: less than {margin:g} s of the lease are left")
+
+    def owned(self, margin: float = 0.0) -> bool:
+        """Reports whether `check` would succeed."""
+        return self.remaining > margin
+
+    @property
+    def remaining(self) -> float:
+        """For how many seconds `check` succeeds if the lease is not renewed."""
+        left = self._ownership.period.remaining() - self._ownership.tenure.max_write
+        return 0.0 if self._ownership.loss() else max(left, 0.0)
+
+    def progress(self) -> None:
+        """Says that the handler is not stuck. Call it after each step, including one that has found no work."""
+        self._ownership.progressed_at = now()
+        self._ownership.clear_stall(RETRYING)
+
+    @property
+    def load(self) -> int:
+        """The work done so far, in any unit. Add to it, and Weir balances shards by the rate. That is also progress."""
+        return self._load
+
+    @load.setter
+    def load(self, total: int) -> None:
+        if total > self._load:
+            self._load = int(total)
+            self.progress()
+
+    def ready(self) -> None:
+        """Says that the handler can serve requests now; see `Config.reports_ready`."""
+        self._ownership.is_ready = True
+        self._ownership.tenure.wake()
+
+    def __repr__(self) -> str:
+        return f"<Shard {self.name!r} of {self.group}, token {self.token}>"
+
+
+def ownership_of(shard: Shard) -> Ownership:
+    """Gives the other modules of the package the state behind a shard."""
+    return shard._ownership

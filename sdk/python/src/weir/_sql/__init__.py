@@ -1,0 +1,1 @@
+"""The SQL fence of docs/reference/sql-fence.md, for any DB-API connection."""

@@ -1,0 +1,179 @@
+"""Takes a shard's rows from its earlier owners: "Claim" in docs/reference/sql-fence.md."""
+
+import math
+from contextlib import suppress
+
+from weir._errors import NotOwner, WeirError, describe
+from weir._keys import Keys
+from weir._shard import Loss, ownership_of
+from weir._sql import statements as sql
+from weir._sql.dialects import Link, Row
+from weir._sql.failures import Failure, classify
+
+# How many rows one statement names.
+BATCH = 500
+
+
+def _after(prefix: str) -> str:
+    """Returns the lowest name that follows all names with a prefix that ends in a slash or a colon."""
+    return prefix[:-1] + chr(ord(prefix[-1]) + 1)
+
+
+class Claimer:
+    """Runs the steps of a claim. Each step can be repeated, also on another connection."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+        self._shard = link.shard
+        self._ownership = ownership_of(link.shard)
+        self._token = link.shard.token
+        self._key_row = f"{self._shard.group}:{self._shard.count}/{self._shard.name}"
+
+    def claim(self) -> list[Row]:
+        """Returns the rows that transactions have locked. With none, no earlier owner of a known count can commit."""
+        locked: list[Row] = []
+        while not locked:
+            own, overlaps, ordered = self._survey()
+            if any(row.token < self._token for row in own):
+                locked = self._publish(own)
+            elif overlaps:
+                locked = self._revoke(overlaps)
+            elif not ordered:  # the search for overlaps would then silently miss other owners
+                raise WeirError("SHARD_FENCE_UNAVAILABLE", f"{sql.TABLE}.table_name is not sorted by bytes; give it "
+                                "the collation of docs/reference/sql-fence.md")
+            else:
+                break
+        return locked
+
+    def explain(self) -> Exception:
+        """Says why a transaction has not found its token in the owner row."""
+        (_, owner), _, _ = self._survey()
+        if owner.token < self._token:
+            return self._ownership.lose(Loss("SHARD_CLAIM_LOST", "the database no longer has this owner's claim, as "
+                                             "after a restore or a failover; the shard starts again with a new token"))
+        return WeirError("SHARD_DATABASE_WAIT", f"another transaction of the shard holds its row in {sql.TABLE}")
+
+    def unknown(self, below: int) -> list[Row]:
+        """Returns some owner rows that release 0.3.0 has written. They do not say which keys their owners have."""
+        return self._read(f"{self._has_prefix(self._shard.group + '/')} AND {self._revocable(0, below)} LIMIT {BATCH}")
+
+    def revoke_unknown(self, below: int) -> list[Row]:
+        while rows := self.unknown(below):
+            if locked := self._update([row.name for row in rows], self._revocable(0, below), sql.REVOKE_ASSIGNMENT):
+                return locked
+        return []
+
+    def _read(self, condition: str) -> list[Row]:
+        return [Row(*values) for values in self._link.query(sql.READ_ROWS, condition=condition)]
+
+    def _read_or_create(self, condition: str) -> list[Row]:
+        """Creates the tables only on demand, so that an account without that privilege can use existing ones."""
+        for attempt in range(2):
+            try:
+                return self._read(condition)
+            except Exception as error:
+                if classify(error) != Failure.REFUSED:
+                    raise
+                failure = error
+            for statement in self._link.tables if attempt == 0 else ():
+                with suppress(Exception):  # the loser of a race gets an error, so only the next read decides
+                    self._link.execute(statement)
+        raise WeirError("SHARD_FENCE_UNAVAILABLE", f"this account can neither read nor create the table {sql.TABLE} "
+                        f"({describe(failure)}); create it and grant access as in docs/reference/sql-fence.md")
+
+    def _has_prefix(self, prefix: str) -> str:
+        return f"table_name >= {self._link.literal(prefix)} AND table_name < {self._link.literal(_after(prefix))}"
+
+    def _is_one_of(self, names: list[str]) -> str:
+        return f"table_name IN ({self._link.literals(names)})"
+
+    def _revocable(self, layout: int, below: int) -> str:
+        return self._link.expand(sql.REVOKE_CONDITION, other_layout=layout, below=below)
+
+    def _survey(self) -> tuple[list[Row], list[Row], bool]:
+        """Returns the key row and the owner row, the overlapping key rows, and whether the table is sorted.
+
+        It reads its own rows first. If those have its token, every overlapping claim that it misses will see them.
+        """
+        names = [self._key_row, self._link.owner_row]
+        found = {row.name: row for row in self._read_or_create(self._is_one_of(names))}
+        overlaps, ordered = self._read_overlaps()
+        if rejection := self._rejection([*found.values(), *overlaps]):
+            raise rejection
+        return [found.get(name, Row(name)) for name in names], overlaps, ordered
+
+    def _rejection(self, rows: list[Row]) -> NotOwner | None:
+        """Ends the ownership, so that a handler that only logs errors keeps no shard for which it can do nothing."""
+        for row in rows:  # first, because the tokens of another cluster are not comparable
+            if row.cluster != self._ownership.tenure.cluster:
+                return self._ownership.lose(Loss(
+                    "SHARD_CLAIMED_BY_OTHER",
+                    f"a worker of cluster {row.cluster!r} has claimed the shard in this database; if that cluster is "
+                    f"gone for good, run: DELETE FROM {sql.TABLE} WHERE changefeed = '{self._shard.group}'",
+                ))
+        for row in rows:
+            if row.token > self._token:
+                loss = Loss("FENCED", f"the database has a newer token of {row.worker}", row.token)
+                return self._ownership.lose(loss)
+            if row.token == self._token and row.revoked:
+                return self._ownership.lose(Loss("FENCED", "a later owner of the keys has revoked the token"))
+        return None
+
+    def _parse_key_row(self, name: str) -> tuple[int, str]:
+        count, slash, shard = name[len(self._shard.group) + 1:].partition("/")
+        if not slash or not count.isdecimal() or count != str(int(count)) or (int(count) and not shard.isdecimal()):
+            raise WeirError("SHARD_FENCE_UNAVAILABLE", f"the row {name!r} is not named GROUP:COUNT/SHARD; delete it")
+        return int(count), shard
+
+    def _read_overlaps(self) -> tuple[list[Row], bool]:
+        """Jumps from one count to the next in the index, so that a claim does not read the rows of all shards."""
+        prefix = f"{self._shard.group}:"
+        found: list[Row] = []
+        start, ordered = prefix, False
+        while True:
+            bounds = {"from": self._link.literal(start), "to": self._link.literal(_after(prefix))}
+            following = self._link.query(sql.READ_NEXT_LAYOUT, **bounds)
+            if not following or following[0][0] < start:
+                return found, ordered
+            count, _ = self._parse_key_row(following[0][0])
+            if count == self._shard.count:
+                ordered = True
+            else:
+                found += self._overlaps_of(count)
+            start = _after(f"{prefix}{count}/")
+
+    def _overlaps_of(self, count: int) -> list[Row]:
+        keys, prefix = self._shard.keys, f"{self._shard.group}:{count}/"
+        candidates = self._has_prefix(prefix)
+        stride = math.gcd(keys.count, count)
+        if keys.count and count and count // stride <= BATCH:
+            candidates = self._is_one_of([f"{prefix}{n}" for n in range(keys.number % stride, count, stride)])
+        rows = self._read(f"{candidates} AND (claim = 0 OR epoch > {self._token})")
+        return [row for row in rows if not count or keys.overlaps(Keys(int(self._parse_key_row(row.name)[1]), count))]
+
+    def _update(self, names: list[str], condition: str, assignment: str) -> list[Row]:
+        """Returns the locked rows instead of waiting: claims that waited could occupy every connection of a pool."""
+        self._link.update(self._link.literals(names), condition, assignment)
+        return self._read(f"{self._is_one_of(names)} AND {condition}")
+
+    def _publish(self, rows: list[Row]) -> list[Row]:
+        link = self._link
+        for row in rows:
+            if not row.cluster:
+                link.execute(sql.INSERT_ROW + link.unless_present, row=link.literal(row.name))
+            elif row.token < self._token:
+                condition, assignment = link.expand(sql.PUBLISH_CONDITION), link.expand(sql.PUBLISH_ASSIGNMENT)
+                if locked := self._update([row.name], condition, assignment):
+                    return locked
+        return []
+
+    def _revoke(self, overlaps: list[Row]) -> list[Row]:
+        """A key row is marked only after its owner row, because later claims skip it from then on."""
+        count, _ = self._parse_key_row(overlaps[0].name)
+        parsed = [self._parse_key_row(row.name) for row in overlaps]
+        shards = [shard for other, shard in parsed if other == count][:BATCH]
+        for prefix in (f"{self._shard.group}/", f"{self._shard.group}:{count}/"):
+            names = [prefix + shard for shard in shards]
+            if locked := self._update(names, self._revocable(count + 1, self._token), sql.REVOKE_ASSIGNMENT):
+                return locked
+        return []

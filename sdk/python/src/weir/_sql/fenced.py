@@ -1,0 +1,216 @@
+"""Fenced transactions, on any source of connections."""
+
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar
+
+from weir._errors import WeirError, describe
+from weir._lease import now
+from weir._shard import Shard, ownership_of
+from weir._sql.claim import Claimer
+from weir._sql.dialects import Link, Row, link_for
+from weir._sql.failures import CommitUnknown, Failure, RolledBack, classify, is_certain
+
+H = TypeVar("H")
+T = TypeVar("T")
+
+# An earlier owner has already lost the shard, so a claim waits only for a commit that is under way.
+PREEMPT_AFTER = 0.1
+# A claim that stays blocked fails. The shard then moves to another worker, whose account may have more privileges.
+CLAIM_TIMEOUT = 30.0
+# After how long a blocked claim, failing transactions, a wait for the database and a long block count as stalls.
+CLAIM_STALL, FAILING_STALL, WAIT_STALL, BLOCK_STALL = 1.0, 2.0, 3.0, 30.0
+# An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
+OUTAGE_MEMORY = 60.0
+TRANSIENT = (Failure.CONFLICT, Failure.DISCONNECTED)
+
+
+@dataclass
+class Loan(Generic[H]):
+    """A borrowed connection. `enter` yields what the user's code gets, once the transaction holds the shard's row."""
+
+    connection: Any
+    enter: Callable[[], AbstractContextManager[H]]
+    broken: bool = False
+
+
+@dataclass
+class _State:
+    """One owner's state at one database."""
+
+    claim_began: float
+    claimed: bool = False
+    failing_since: float | None = None
+
+
+class Fence(ABC, Generic[H]):
+    """The methods that `weir.sql.Database` and `weir.sqlalchemy.Database` share. Any thread may call them."""
+
+    def __init__(self, idle_timeout: float | None) -> None:
+        self._idle_timeout = idle_timeout
+        self._swept: set[tuple[str, int, int, bool]] = set()
+
+    @abstractmethod
+    def _borrow(self, shard: Shard) -> AbstractContextManager[Loan[H]]:
+        """Lends a connection that is in no transaction, and discards it afterwards if it is broken."""
+
+    @contextmanager
+    def transaction(self, shard: Shard) -> Iterator[H]:
+        """Runs a block in a transaction that only the shard's current owner can commit. It does not retry.
+
+        The transaction commits when the block ends, and rolls back if it raises. The block must do neither itself.
+        """
+        ownership = ownership_of(shard)
+        shard.check()
+        state: _State = ownership.attachments.setdefault(self, _State(now()))
+        call, began = object(), now()
+        try:
+            if not state.claimed:
+                self._claim(shard, state, call)
+            with self._fenced(shard, call) as handle:
+                yield handle
+        except Exception as error:
+            if classify(error) in TRANSIENT or isinstance(error, (CommitUnknown, RolledBack)):
+                state.failing_since = state.failing_since or began
+                detail = f"its transactions fail, most recently with this error: {describe(error)}"
+                ownership.set_stall(
+                    self, "SHARD_DATABASE_WAIT", detail, state.failing_since, FAILING_STALL, now() + OUTAGE_MEMORY,
+                )
+            raise
+        finally:
+            ownership.clear_stall(call)
+        state.failing_since = None
+        ownership.clear_stall(self)
+        shard.progress()
+
+    def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0) -> T:
+        """Calls `function` in a transaction, and repeats both after a conflict or a lost connection."""
+        deadline, pause = None, 0.01
+        while True:
+            try:
+                with self.transaction(shard) as handle:
+                    result = function(handle)
+                return result
+            except Exception as error:
+                deadline = deadline or now() + retry_for
+                if classify(error) not in TRANSIENT or now() >= deadline or shard.stopping.wait(pause):
+                    raise
+            pause = min(2 * pause, 1.0)
+
+    def poll(self, shard: Shard, function: Callable[[H], int], interval: float = 1.0) -> None:
+        """Repeats `run` until the shard is stopped. `function` returns its number of items, which count as load.
+
+        While that is 0, the calls are up to `interval` seconds apart.
+        """
+        interval = min(interval, (ownership_of(shard).tenure.progress_deadline or 4 * interval) / 4)
+        pause = 0.0
+        while not shard.stopping.wait(pause):
+            items = self.run(shard, function)
+            shard.load += items
+            pause = 0.0 if items else min(max(2 * pause, 0.01), interval)
+
+    @staticmethod
+    def _expect_response(shard: Shard, call: object) -> None:
+        ownership_of(shard).set_stall(call, "SHARD_DATABASE_WAIT", "a call waits for the database", now(), WAIT_STALL)
+
+    @contextmanager
+    def _fenced(self, shard: Shard, call: object) -> Iterator[H]:
+        ownership = ownership_of(shard)
+        self._expect_response(shard, call)
+        with self._borrow(shard) as loan:
+            link = link_for(loan.connection, shard)
+            # The user's handle ends last, because SQLAlchemy ends its transaction with it.
+            with ExitStack() as handles, link.transacting(), _rolled_back_on_error(link, loan):
+                idle = ownership.tenure.lease + 1 if self._idle_timeout is None else self._idle_timeout
+                if held := link.hold(idle):
+                    ownership.set_stall(call, "SHARD_DATABASE_WAIT", "a transaction has not ended", now(), BLOCK_STALL)
+                    yield handles.enter_context(loan.enter())
+                    self._expect_response(shard, call)
+                    _commit(link)
+                else:
+                    link.rollback()
+            if not held:
+                with link.claiming():
+                    raise Claimer(link).explain()
+
+    def _claim(self, shard: Shard, state: _State, call: object) -> None:
+        """Repeats the claim until nothing blocks it. It holds no connection while it waits."""
+        ownership = ownership_of(shard)
+        deadline, pause = now() + CLAIM_TIMEOUT, 0.01
+        while True:
+            shard.check()
+            self._expect_response(shard, call)
+            with self._borrow(shard) as loan:
+                try:
+                    link = link_for(loan.connection, shard)
+                    with link.claiming():
+                        blocker = self._try_claim(link, preempt=now() - state.claim_began >= PREEMPT_AFTER)
+                except BaseException:
+                    loan.broken = True  # it may still have the claim's settings
+                    raise
+            if not blocker:
+                state.claimed = True
+                ownership.clear_stall((self, "claim"))
+                return
+            ownership.set_stall((self, "claim"), "SHARD_CLAIM_BLOCKED", blocker, state.claim_began, CLAIM_STALL)
+            if now() >= deadline or shard.stopping.is_set():
+                raise WeirError("SHARD_CLAIM_BLOCKED", blocker)
+            time.sleep(pause)
+            pause = min(1.5 * pause, 0.5)
+
+    def _try_claim(self, link: Link, preempt: bool) -> str:
+        """Returns what blocks the claim, or nothing once it is complete."""
+        claimer = Claimer(link)
+        locked = claimer.claim() or self._sweep(claimer, link.shard)
+        if not locked:
+            return ""
+        if not preempt:
+            return f"the earlier owner {locked[0].worker} has an open transaction"
+        return [link.preempt(row) for row in locked][0]
+
+    def _sweep(self, claimer: Claimer, shard: Shard) -> list[Row]:
+        """Revokes the rows that workers of release 0.3.0 have left from an earlier group of the same name.
+
+        Such a row may also belong to a live peer. The lowest token that the group still has in use tells them apart.
+        No such peer can be in a resized group.
+        """
+        ownership = ownership_of(shard)
+        group = (ownership.tenure.cluster, shard.token >> 36, ownership.group_id, bool(shard.predecessors))
+        if group not in self._swept and claimer.unknown(shard.token):
+            floor = shard.token if shard.predecessors else min(shard.token, ownership.tenure.lowest_token())
+            if locked := claimer.revoke_unknown(floor):
+                return locked
+        self._swept.add(group)
+        return []
+
+
+@contextmanager
+def _rolled_back_on_error(link: Link, loan: Loan[Any]) -> Iterator[None]:
+    try:
+        yield
+    except BaseException as error:
+        loan.broken = classify(error) == Failure.DISCONNECTED or isinstance(error, CommitUnknown)
+        try:
+            link.rollback()
+        except Exception:
+            loan.broken = True
+        raise
+
+
+def _commit(link: Link) -> None:
+    link.shard.check()
+    if not link.is_intact():
+        raise RolledBack(
+            "SHARD_TX_ROLLED_BACK",
+            "the transaction had ended or failed before its commit; let the errors of statements leave the block, and "
+            "do not commit or roll back inside it",
+        )
+    try:
+        link.commit()
+    except Exception as error:
+        if is_certain(error):
+            raise
+        raise CommitUnknown("SHARD_COMMIT_UNKNOWN", f"the transaction may have committed: {describe(error)}") from error

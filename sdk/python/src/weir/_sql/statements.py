@@ -1,0 +1,77 @@
+"""The statements of the fence. They are its format, and a test compares them with docs/reference/sql-fence.md."""
+
+TABLE = "weir_shard_fence"
+
+READ_ROWS = "SELECT table_name, epoch, claim, run, cluster, session FROM weir_shard_fence WHERE ${condition}"
+READ_NEXT_LAYOUT = """SELECT table_name FROM weir_shard_fence WHERE table_name >= ${from} AND table_name < ${to}
+ORDER BY table_name LIMIT 1"""
+INSERT_ROW = """INSERT INTO weir_shard_fence
+  (table_name, start_key, epoch, claim, cluster, changefeed, run, resume_ts, resume_stage, session, released)
+VALUES (${row}, ${empty}, ${token}, 0, ${cluster}, ${group}, ${layout}, '0', 0, ${worker}, 0)"""
+PUBLISH_CONDITION = "cluster = ${cluster} AND epoch < ${token}"
+PUBLISH_ASSIGNMENT = "epoch = ${token}, claim = 0, run = ${layout}, session = ${worker}, released = 0"
+REVOKE_CONDITION = "cluster = ${cluster} AND run = ${other_layout} AND epoch < ${below} AND claim = 0"
+REVOKE_ASSIGNMENT = "claim = 1"
+OWN_ROW = """table_name = ${owner_row} AND start_key = ${empty} AND cluster = ${cluster} AND epoch = ${token}
+AND claim = 0 AND released = 0"""
+
+POSTGRES_TABLES = (
+    'CREATE TABLE IF NOT EXISTS weir_shard_fence_lock (table_name TEXT COLLATE "C" NOT NULL PRIMARY KEY)',
+    """CREATE TABLE IF NOT EXISTS weir_shard_fence (
+  table_name TEXT COLLATE "C" NOT NULL, start_key BYTEA NOT NULL, end_key BYTEA, epoch BIGINT NOT NULL,
+  claim BIGINT NOT NULL, cluster TEXT NOT NULL, changefeed TEXT NOT NULL, run BIGINT NOT NULL, resume_ts TEXT NOT NULL,
+  resume_stage SMALLINT NOT NULL, session TEXT NOT NULL, released SMALLINT NOT NULL, PRIMARY KEY (table_name, start_key)
+)""",
+)
+POSTGRES_HOLD = """SELECT pg_try_advisory_xact_lock_shared(hashtextextended(table_name, tableoid::bigint)),
+  set_config('idle_in_transaction_session_timeout', ${idle}, true)
+FROM weir_shard_fence WHERE ${own} FOR SHARE"""
+POSTGRES_UPDATE = """UPDATE weir_shard_fence SET ${assignment} WHERE table_name = ANY (ARRAY(
+  SELECT table_name FROM weir_shard_fence WHERE table_name IN (${rows}) AND ${condition} FOR UPDATE SKIP LOCKED))"""
+POSTGRES_FENCED_SESSIONS = """SELECT pid, virtualtransaction FROM pg_locks
+WHERE locktype = 'advisory' AND objsubid = 1
+  AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+  AND (classid::bigint << 32 | objid::bigint) = hashtextextended(${row}, 'weir_shard_fence'::regclass::oid::bigint)"""
+POSTGRES_TERMINATE = """SELECT pg_terminate_backend(pid) FROM pg_locks
+WHERE pid = ${pid} AND virtualxid = ${transaction}
+  AND EXISTS (SELECT FROM weir_shard_fence WHERE table_name = ${row} AND epoch = ${epoch})"""
+
+MYSQL_TABLES = (
+    """CREATE TABLE IF NOT EXISTS weir_shard_fence_lock (table_name VARCHAR(255) CHARACTER SET utf8mb4
+  COLLATE utf8mb4_bin NOT NULL PRIMARY KEY) ENGINE = InnoDB ROW_FORMAT = DYNAMIC""",
+    """CREATE TABLE IF NOT EXISTS weir_shard_fence (
+  table_name VARCHAR(255) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL, start_key VARBINARY(2000) NOT NULL,
+  end_key VARBINARY(2000), epoch BIGINT NOT NULL, claim BIGINT NOT NULL,
+  cluster TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL,
+  changefeed TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL, run BIGINT NOT NULL,
+  resume_ts VARCHAR(20) NOT NULL, resume_stage SMALLINT NOT NULL,
+  session TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL, released SMALLINT NOT NULL,
+  backend BIGINT UNSIGNED NOT NULL DEFAULT 0, PRIMARY KEY (table_name, start_key)
+) ENGINE = InnoDB ROW_FORMAT = DYNAMIC""",
+)
+MYSQL_LOCK = "SHA2(CONCAT(CAST(DATABASE() AS BINARY), '/', ${row}, '/', ${epoch}), 256)"
+MYSQL_ENTER = """SET @weir_autocommit = @@autocommit, @weir_completion = @@completion_type,
+  @weir_timeout = @@wait_timeout,
+  @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout), autocommit = 0, completion_type = 'RELEASE',
+  wait_timeout = CAST(IF(EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} FOR UPDATE), ${idle}, 1) AS UNSIGNED)"""
+MYSQL_HOLD = "UPDATE weir_shard_fence SET backend = CONNECTION_ID(), resume_ts = ${nonce} WHERE ${own} AND @weir_locked"
+MYSQL_VERIFY = "SELECT count(*) FROM weir_shard_fence WHERE ${own} AND resume_ts = ${nonce}"
+MYSQL_ROLLBACK = "ROLLBACK AND NO CHAIN NO RELEASE"
+MYSQL_LEAVE = """SET @weir_locked = RELEASE_LOCK(${lock}),
+  autocommit = @weir_autocommit, completion_type = @weir_completion, wait_timeout = @weir_timeout"""
+MYSQL_UNLOCKED_ROWS = """SELECT table_name FROM weir_shard_fence FORCE INDEX (PRIMARY)
+WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} FOR UPDATE SKIP LOCKED"""
+MYSQL_UPDATE = """UPDATE weir_shard_fence FORCE INDEX (PRIMARY) SET ${assignment}
+WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} AND IS_FREE_LOCK(${lock})"""
+MYSQL_TERMINATE = "KILL IS_USED_LOCK(${lock})"
+
+SQLITE_TABLES = (
+    "CREATE TABLE IF NOT EXISTS weir_shard_fence_lock (table_name TEXT NOT NULL PRIMARY KEY)",
+    """CREATE TABLE IF NOT EXISTS weir_shard_fence (
+  table_name TEXT NOT NULL, start_key BLOB NOT NULL, end_key BLOB, epoch INTEGER NOT NULL, claim INTEGER NOT NULL,
+  cluster TEXT NOT NULL, changefeed TEXT NOT NULL, run INTEGER NOT NULL, resume_ts TEXT NOT NULL,
+  resume_stage INTEGER NOT NULL, session TEXT NOT NULL, released INTEGER NOT NULL, PRIMARY KEY (table_name, start_key)
+)""",
+)
+SQLITE_HOLD = "UPDATE weir_shard_fence SET claim = 0 WHERE ${own}"
+SQLITE_UPDATE = "UPDATE weir_shard_fence SET ${assignment} WHERE table_name IN (${rows}) AND ${condition}"

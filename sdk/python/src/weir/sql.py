@@ -1,0 +1,60 @@
+"""Transactions that only the current owner of a shard can commit, with psycopg 2 or 3, PyMySQL or sqlite3.
+
+They use the same fence as the Go package shardsql, so workers of both languages can share a group.
+"""
+
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
+from typing import Any
+
+from weir._shard import Shard
+from weir._sql.failures import CommitUnknown, RolledBack
+from weir._sql.fenced import Fence, Loan
+
+__all__ = ["CommitUnknown", "Database", "RolledBack"]
+
+
+class Database(Fence[Any]):
+    """Runs fenced transactions on connections from `connect`, and gives your code a cursor.
+
+    It keeps up to `max_connections` open for all shards, so a SQLite connection needs `check_same_thread=False`. The
+    server ends a transaction that sends no statement for `idle_timeout` seconds: by default the lease plus 1.
+    """
+
+    def __init__(self, connect: Callable[[], Any], max_connections: int = 8, idle_timeout: float | None = None) -> None:
+        super().__init__(idle_timeout)
+        self._connect = connect
+        self._room = threading.Semaphore(max_connections)
+        self._idle: list[Any] = []
+
+    def close(self) -> None:
+        """Closes the connections that are not in use."""
+        with suppress(IndexError):
+            while True:
+                _discard(self._idle.pop())
+
+    @contextmanager
+    def _borrow(self, shard: Shard) -> Iterator[Loan[Any]]:
+        while not self._room.acquire(timeout=0.1):
+            shard.check()
+        try:
+            try:
+                connection = self._idle.pop()
+            except IndexError:
+                connection = self._connect()
+            loan = Loan(connection, lambda: closing(connection.cursor()))
+            try:
+                yield loan
+            finally:
+                if loan.broken:
+                    _discard(connection)
+                else:
+                    self._idle.append(connection)
+        finally:
+            self._room.release()
+
+
+def _discard(connection: Any) -> None:
+    with suppress(Exception):
+        connection.close()

@@ -1,0 +1,117 @@
+"""A local cluster for tests. With the package installed, pytest has the fixture `weir_cluster`."""
+
+import json
+import os
+import shutil
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any, TypeVar
+
+import pytest
+
+from weir._config import Config
+from weir._worker import Handler, Worker
+
+__all__ = ["Cluster", "eventually", "weir_cluster", "weir_servers"]
+
+T = TypeVar("T")
+
+TIMEOUT = 30.0
+
+
+def eventually(condition: Callable[[], T], timeout: float = TIMEOUT) -> T:
+    """Returns the first true result of `condition`."""
+    deadline = time.monotonic() + timeout
+    while not (result := condition()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"the condition has not come true within {timeout:g} s")
+        time.sleep(0.02)
+    return result
+
+
+def _binary() -> str:
+    binary = os.environ.get("WEIR_BINARY") or shutil.which("weir")
+    if not binary:
+        raise FileNotFoundError("the weir command is missing; put it in the PATH, or set WEIR_BINARY")
+    return binary
+
+
+def _environment() -> dict[str, str]:
+    """Leaves out the settings for the developer's real cluster."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("WEIR_")}
+
+
+class Cluster:
+    """One test's use of a real server on loopback. Its workers are stopped and its groups removed afterwards."""
+
+    def __init__(self, servers: list[str]) -> None:
+        self.servers = servers
+        self._workers: list[Worker] = []
+
+    def config(self, group: str, **settings: Any) -> Config:
+        """Returns the settings for a worker or a router of this cluster."""
+        settings = {"servers": self.servers, "tls": None, **settings}
+        return Config(group, **settings)
+
+    def start(self, handler: Handler, group: str, **settings: Any) -> Worker:
+        """Starts a worker in the background. `settings` are further fields of `Config`."""
+        worker = Worker(self.config(group, **settings), handler).start()
+        self._workers.append(worker)
+        return worker
+
+    def command(self, *arguments: str) -> Any:
+        """Runs the weir command, such as `command("group", "pause", "outbox")`, and returns its JSON output."""
+        line = [_binary(), *arguments, "--servers", ",".join(self.servers), "--output", "json"]
+        result = subprocess.run(line, capture_output=True, text=True, env=_environment())
+        if result.returncode:
+            raise RuntimeError(f"weir {' '.join(arguments)} has failed: {result.stderr}{result.stdout}")
+        return json.loads(result.stdout)
+
+    def move(self, shard: str, to: Worker) -> None:
+        """Moves a shard to a worker, and waits until it runs there."""
+        eventually(lambda: to.ready)
+        self.command("group", "move", to.group, shard, "--to", to.node, "--wait", "--for", f"{TIMEOUT:g}s")
+
+    def close(self) -> None:
+        for worker in self._workers:
+            worker.stop()
+        for worker in self._workers:
+            worker.ended.exception(TIMEOUT)
+        for group in self.command("group", "list").get("groups", []):
+            self.command("group", "remove", group["name"])
+        eventually(lambda: not self.command("group", "list").get("groups"))
+
+
+def _await_servers(directory: Path, process: "subprocess.Popen[bytes]") -> list[str]:
+    def listed() -> list[str]:
+        if process.poll() is not None:
+            raise RuntimeError(f"weir dev has exited: {(directory.parent / 'log').read_text()}")
+        state = directory / "weir-dev.json"
+        return list(json.loads(state.read_text())["servers"]) if state.exists() else []
+
+    servers = eventually(listed)
+    Cluster(servers).command("cluster", "upgrade", "--timeout", f"{TIMEOUT:g}s")
+    return servers
+
+
+@pytest.fixture(scope="session")
+def weir_servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[str]]:
+    """Starts `weir dev` with one server for all tests, and yields its address."""
+    directory = tmp_path_factory.mktemp("weir")
+    line = [_binary(), "dev", "--dir", str(directory / "cluster"), "--servers", "1", "--agents", "0", "--port", "0"]
+    with (directory / "log").open("wb") as log:
+        with subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment()) as process:
+            try:
+                yield _await_servers(directory / "cluster", process)
+            finally:
+                process.terminate()
+
+
+@pytest.fixture
+def weir_cluster(weir_servers: list[str]) -> Iterator[Cluster]:
+    """A cluster without groups."""
+    cluster = Cluster(weir_servers)
+    yield cluster
+    cluster.close()

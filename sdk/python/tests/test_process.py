@@ -1,0 +1,106 @@
+"""What happens to a whole worker process."""
+
+import os
+import signal
+import subprocess
+import sys
+import textwrap
+
+import pytest
+
+from weir.testing import eventually
+
+
+@pytest.fixture
+def start(weir_cluster, tmp_path):
+    """Starts a command as a worker. All of them share a lock directory."""
+    processes = []
+    environment = {**os.environ, "WEIR_SERVERS": ",".join(weir_cluster.servers), "WEIR_LOCK_DIR": str(tmp_path)}
+
+    def start(*command):
+        processes.append(subprocess.Popen(
+            command, env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True,
+        ))
+        return processes[-1]
+
+    yield start
+    for process in processes:
+        process.terminate()
+        process.wait(30)
+
+
+def python(body, **settings):
+    body = textwrap.indent(textwrap.dedent(body), "    ")
+    script = f"import ctypes, os, time, weir\ndef handle(shard):\n{body}\n"
+    script += f"weir.run(weir.Config('g', **{settings}), handle)"
+    return sys.executable, "-u", "-c", script
+
+
+ANNOUNCE = "print('start', os.getpid()); shard.stopping.wait()"
+
+
+def owners(cluster):
+    return [shard.get("node") for shard in cluster.command("group", "shards", "g")["shards"]]
+
+
+def workers(cluster):
+    return cluster.command("group", "list")["groups"][0].get("workers")
+
+
+def test_a_busy_interpreter_loses_the_lease_and_knows_it(start):
+    worker = start(*python("""
+        ctypes.PyDLL(None).sleep(2)  # holds the interpreter's lock
+        print(shard.owned())
+        shard.stopping.wait()
+    """, count=1, lease=1))
+    assert worker.stdout.readline() == "False\n"
+    worker.kill()
+
+
+def test_a_forked_child_owns_nothing_and_delays_the_proof_of_exit(start, weir_cluster):
+    parent = start(*python("""
+        if os.fork() == 0:
+            print(shard.owned(), os.getpid())
+            time.sleep(60)
+        shard.stopping.wait()
+    """, count=1, lease=30, name="parent"))
+    owned, child = parent.stdout.readline().split()
+    assert owned == "False"
+    witness = start(*python(ANNOUNCE, count=1, name="witness"))
+    eventually(lambda: workers(weir_cluster) == 2)
+    parent.kill()
+    with pytest.raises(TimeoutError):
+        eventually(lambda: owners(weir_cluster) != ["g/parent"], timeout=1)
+    os.kill(int(child), signal.SIGTERM)  # the worker's signal handler must not shield it
+    eventually(lambda: owners(weir_cluster) == ["g/witness"], timeout=15)
+    assert witness.stdout.readline().startswith("start")
+
+
+@pytest.mark.parametrize("victim", ["python", "go"])
+def test_workers_of_both_languages_prove_each_others_exits(start, weir_cluster, victim):
+    commands = {
+        "python": python(ANNOUNCE, count=1, lease=30, name="python"),
+        "go": [os.environ["WEIR_BINARY"], "run", "g", "--lease", "30s", "--name", "go", "--",
+               "sh", "-c", "echo start; exec sleep 60"],
+    }
+    first = start(*commands.pop(victim))
+    assert first.stdout.readline().startswith("start")
+    (witness, command), = commands.items()
+    start(*command)
+    eventually(lambda: workers(weir_cluster) == 2)
+    first.send_signal(signal.SIGSTOP)
+    with pytest.raises(TimeoutError):
+        eventually(lambda: owners(weir_cluster) != [f"g/{victim}"], timeout=0.5)
+    first.kill()
+    eventually(lambda: owners(weir_cluster) == [f"g/{witness}"], timeout=15)
+
+
+def test_a_hung_handler_ends_the_process_after_the_other_shards_are_handed_over(start, weir_cluster):
+    worker = start(*python("""
+        print("start")
+        time.sleep(60) if shard.name == "0" else shard.stopping.wait()
+    """, count=2, stop_grace=0.5, lease=3, name="a", lock_dir="off"))
+    assert [worker.stdout.readline() for _ in range(2)] == ["start\n"] * 2
+    worker.terminate()
+    assert worker.wait(30) == 1
+    assert [bool(owner) for owner in owners(weir_cluster)] == [True, False]
