@@ -69,11 +69,13 @@ fmt: ## run gofumpt, goimports and buf format
 
 # Generate into a scratch directory first, so that a failure keeps the old code and obsolete files are removed.
 .PHONY: generate
-generate: ## generate Go code and the OpenAPI document from the protobuf files, and the reference pages from the code
+generate: ## generate Go and Python code and the OpenAPI document from the protobuf files, and the reference pages from the code
 	rm -rf tmp/_generated
 	$(TOOL) buf generate --output tmp/_generated
 	rm -f api/weirv1/*.pb.go
 	cp -R tmp/_generated/api .
+	sdk/python/generate
+	cp deploy/monitoring/alerts.yaml deploy/helm/weir/
 	go run ./internal/errorcodes/generate
 	go test ./api/server ./cmd/weir/internal/cli ./cmd/weir/internal/serve -run '^TestReferenceOf' -update
 
@@ -109,6 +111,10 @@ jepsen: build ## run real processes under faults for a minute (as root; ARGS=--h
 .PHONY: upgrade
 upgrade: build ## upgrade a working cluster from the newest release, roll back and upgrade again (as root)
 	.ci/test upgrade
+
+.PHONY: kubernetes-test
+kubernetes-test: ## take the Helm chart and workers through the guides on a one-node Kubernetes (as root; needs micromamba)
+	deploy/kubernetes-test/run $(ARGS)
 
 .PHONY: nightly
 nightly: build ## run the long checks, for hours; resumes after an interruption (as root; ONLY=STEP, ARGS=--status)
@@ -160,6 +166,6 @@ bench: build ## run a benchmark of docs/internals/performance.md (ONLY=speed, ro
 	$(call part) $(ARGS)
 
 .PHONY: packages
-packages: ## build .deb, .rpm, tarballs and SBOMs for amd64 and arm64 in dist/ (VERSION=, ARCHES=, FORMATS=)
+packages: ## build .deb, .rpm, tarballs, images and SBOMs for amd64 and arm64 in dist/ (VERSION=, ARCHES=, FORMATS=, IMAGE=)
 	rm -rf dist
 	deploy/packages/build dist

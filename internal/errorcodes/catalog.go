@@ -122,6 +122,8 @@ var catalog = []section{
 		},
 		{"SCENARIO_DIFFERS", "A scenario's output is unexpected.", "Read the printed diff."},
 		{"CONFIG_INVALID", "A [setting](operate/configuration.md) cannot be read.", "Correct the named line or variable."},
+		{"CHART_SERVERS_INVALID", "The chart's list of servers reuses an id, or keeps no server.", "[Correct it](operate/kubernetes.md#change-the-servers)."},
+		{"CHART_CA_MISSING", "The Secret with the chart's CA has been deleted.", "Restore it."},
 		{"BACKUP_INVALID", "The file is damaged or not a backup.", "Use another copy."},
 		{
 			"BACKUP_OF_OTHER_CLUSTER",

@@ -19,7 +19,7 @@ func TestEveryPackageWithNightlyTestsHasAStep(t *testing.T) {
 		require.NoError(t, err)
 		return string(text)
 	}
-	steps := read(".ci/nightly-steps") + read("Makefile")
+	steps := read(".ci/nightly-steps") + read("Makefile") + read("deploy/kubernetes-test/run")
 	var missing []string
 	require.NoError(t, fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {

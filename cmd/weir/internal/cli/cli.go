@@ -41,14 +41,17 @@ type commands struct {
 	TLS      tlsGroup      `cmd:"" name:"tls" group:"cluster" help:"Create and revoke certificates for mutual TLS."`
 	Backup   backupGroup   `cmd:"" group:"cluster" help:"Create and verify backups. Restore one with weir server restore."`
 
-	Log        logGroup      `cmd:"" group:"tools" help:"Inspect and replay the Raft log."`
-	Debug      debugGroup    `cmd:"" group:"tools" help:"Collect information for a bug report."`
-	Scenario   scenarioGroup `cmd:"" group:"tools" help:"Run scripts against the state machine."`
-	Completion completionCmd `cmd:"" group:"tools" help:"Print a completion script for a shell."`
-	Version    versionCmd    `cmd:"" group:"tools" help:"Print the version."`
-	Help       helpCmd       `cmd:"" group:"tools" help:"Show the help of a command."`
-	Manual     manualCmd     `cmd:"" hidden:"" help:"Write the man pages."`
-	DemoWorker demoWorkerCmd `cmd:"" hidden:"" help:"Run a worker of the demo shards."`
+	Kubernetes kubernetesGroup `cmd:"" group:"cluster" help:"Helpers for the Helm chart, and for workers in pods."`
+
+	Log         logGroup       `cmd:"" group:"tools" help:"Inspect and replay the Raft log."`
+	Debug       debugGroup     `cmd:"" group:"tools" help:"Collect information for a bug report."`
+	Scenario    scenarioGroup  `cmd:"" group:"tools" help:"Run scripts against the state machine."`
+	Conformance conformanceCmd `cmd:"" group:"tools" help:"Check that a worker in any language follows the protocol."`
+	Completion  completionCmd  `cmd:"" group:"tools" help:"Print a completion script for a shell."`
+	Version     versionCmd     `cmd:"" group:"tools" help:"Print the version."`
+	Help        helpCmd        `cmd:"" group:"tools" help:"Show the help of a command."`
+	Manual      manualCmd      `cmd:"" hidden:"" help:"Write the man pages."`
+	DemoWorker  demoWorkerCmd  `cmd:"" hidden:"" help:"Run a worker of the demo shards."`
 }
 
 const description = "Weir assigns shards of work to workers and ensures that each shard has at most one writer.\n\n" +

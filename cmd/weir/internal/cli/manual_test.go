@@ -33,7 +33,10 @@ func TestManualHasEveryCommandAndFlag(t *testing.T) {
 		require.NoError(t, kong.Visit(command, func(v kong.Visitable, next kong.Next) error {
 			switch v := v.(type) {
 			case *kong.Node:
-				require.Contains(t, text, v.Path())
+				require.Equal(t, !v.Hidden, strings.Contains(text, v.Path()), v.Path())
+				if v.Hidden {
+					return nil
+				}
 			case *kong.Flag:
 				require.Equal(t, !v.Hidden, strings.Contains(text, "--"+v.Name), "%s %s", command.Name, v)
 			}

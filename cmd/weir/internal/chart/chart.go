@@ -1,0 +1,124 @@
+// Package chart does the work of the Helm chart in deploy/helm that templates cannot do. It issues and renews certificates, decides
+// whether a server founds or joins the cluster, removes servers, and restarts pods one at a time.
+//
+// Each server has a StatefulSet of its own, because pods of one template cannot mount different Secrets. Kubernetes would restart
+// all of those at once, so they are updated only when their pods are deleted. Every step can be repeated after a failure.
+package chart
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/identity"
+)
+
+// Spec is what the chart's values ask for.
+type Spec struct {
+	Namespace string `json:"namespace"`
+	// Name begins the names of all objects.
+	Name    string   `json:"name"`
+	Servers []string `json:"servers"`
+	Agents  []string `json:"agents"`
+	// Restore is the backup from which a new set of servers begins, or empty.
+	Restore string `json:"restore"`
+	// Issues is false if the certificates come from the user or from cert-manager.
+	Issues       bool          `json:"issues"`
+	ValidDays    int           `json:"validDays"`
+	Certificates []Certificate `json:"certificates"`
+}
+
+// Certificate is one identity, and the Secret that holds its files.
+type Certificate struct {
+	Role      identity.Role `json:"role"`
+	Name      string        `json:"name"`
+	Namespace string        `json:"namespace"`
+	Secret    string        `json:"secret"`
+}
+
+// ParseSpec reads the JSON that the chart passes.
+func ParseSpec(text string) (spec Spec, err error) {
+	if err := json.Unmarshal([]byte(text), &spec); err != nil || spec.Name == "" || len(spec.Servers) == 0 {
+		return spec, errors.Join(errors.New("WEIR_CHART is missing or invalid; only the pods of the Helm chart can run this command"), err)
+	}
+	return spec, nil
+}
+
+// Cluster is the part of Weir's API that the chart uses.
+type Cluster interface {
+	Members(context.Context, *weirv1.ReadOptions) ([]*weirv1.MemberState, error)
+	RemoveServer(context.Context, *weirv1.RemoveServerRequest) (*weirv1.ResponseHeader, error)
+	Close()
+}
+
+// Release is one installation of the chart.
+type Release struct {
+	Spec
+
+	API *API
+	Log hclog.Logger
+	// Connect returns a client of the cluster.
+	Connect func(address string, files identity.Files) (Cluster, error)
+	// VerifyBackup fails unless a file can be restored.
+	VerifyBackup func(path string) error
+}
+
+// Prepare runs before Helm applies the chart's objects. If it fails, Helm changes nothing.
+func (r *Release) Prepare(ctx context.Context) error {
+	// The Secrets of workers are among those objects, and so is the permission to write them.
+	if err := r.issue(ctx, false, func(c Certificate) bool { return c.Role != identity.Worker }); err != nil {
+		return err
+	}
+	return r.prepareMembers(ctx)
+}
+
+// Finish runs after Helm has applied the objects. It returns when every pod is up to date, and every server has caught up.
+func (r *Release) Finish(ctx context.Context) error {
+	if err := r.Renew(ctx, false); err != nil {
+		return err
+	}
+	if err := r.withCluster(ctx, func(c Cluster) error { return r.roll(ctx, c) }); err != nil {
+		return err
+	}
+	return r.endRestore(ctx)
+}
+
+func rejected(reason string, explanation advice.Message) error {
+	return &client.Error{Class: client.Rejected, Reason: reason, Explanation: explanation}
+}
+
+func (r *Release) serviceAddress(service string, port int) string {
+	return fmt.Sprintf("%s.%s.svc:%d", service, r.Namespace, port)
+}
+
+const (
+	apiPort   = 7401
+	raftPort  = 7421
+	pollEvery = 250 * time.Millisecond
+)
+
+// await calls pending until it has nothing left to wait for, and logs each new thing that it names.
+func (r *Release) await(ctx context.Context, pending func() (waitsFor string, err error)) error {
+	for logged := ""; ; {
+		waitsFor, err := pending()
+		if err != nil || waitsFor == "" {
+			return err
+		}
+		if waitsFor != logged {
+			r.Log.Info("waiting", "for", waitsFor)
+			logged = waitsFor
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("gave up waiting for %s: %w", waitsFor, ctx.Err())
+		case <-time.After(pollEvery):
+		}
+	}
+}
