@@ -7,6 +7,7 @@ import urllib.request
 import pytest
 
 import weir
+from weir._calls import Call
 from weir._incarnation import Incarnation
 from weir.testing import eventually
 
@@ -222,3 +223,14 @@ def test_a_blocked_event_loop_keeps_the_lease_and_is_reported(weir_cluster):
         await asyncio.wrap_future(worker.ended)
 
     asyncio.run(main())
+
+
+def test_slow_starts_do_not_hold_up_the_lease(weir_cluster, monkeypatch):
+    def slowly(self, function, run_in_thread=Call.run_in_thread):
+        time.sleep(0.1)
+        run_in_thread(self, function)
+
+    monkeypatch.setattr(Call, "run_in_thread", slowly)
+    worker = weir_cluster.start(idle, "g", count=30, lease=2)
+    eventually(lambda: len(worker.shards) == 30 and all(shard.owned() for shard in worker.shards), timeout=15)
+    assert worker.metrics()["weir_worker_lease_lapses_total", ""] == 0

@@ -18,6 +18,7 @@ app.kubernetes.io/component: {{ last . }}
 {{- range .Values.servers }}{{ $wanted = append $wanted (list "server" . $own) }}{{ end }}
 {{- range .Values.agents }}{{ $wanted = append $wanted (list "agent" . $own) }}{{ end }}
 {{- range $group, $namespace := .Values.workers }}{{ $wanted = append $wanted (list "worker" $group $namespace) }}{{ end }}
+{{- if .Values.backup.claim }}{{ $wanted = append $wanted (list "operator" "backup" $own) }}{{ end }}
 {{- if .Values.monitoring.enabled }}{{ $wanted = append $wanted (list "reader" "prometheus" $own) }}{{ end }}
 {{- $all := list }}
 {{- range $wanted }}

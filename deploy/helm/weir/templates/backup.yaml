@@ -19,7 +19,7 @@ spec:
           automountServiceAccountToken: false
           restartPolicy: Never
           volumes:
-            - {name: tls, secret: {secretName: {{ include "weir.name" . }}-operator-admin, defaultMode: 288}}
+            - {name: tls, secret: {secretName: {{ include "weir.name" . }}-operator-backup, defaultMode: 288}}
             - {name: backup, persistentVolumeClaim: {claimName: {{ quote .Values.backup.claim }}}}
           containers:
             - name: weir

@@ -1,5 +1,6 @@
 """The shards of one incarnation: "Orders" and "The running set" in docs/reference/protocol.md."""
 
+import math
 from dataclasses import dataclass
 
 from weir._config import check_count
@@ -11,6 +12,9 @@ from weir.v1 import session_pb2 as pb
 
 MASK = 2**64 - 1
 MAX_PROGRESS_ENTRIES = 256
+# Starting a thread waits for the interpreter's lock, which is slow among busy handlers. After this time, further starts
+# wait for the next round, so that they do not hold up a heartbeat.
+STARTS_FOR = 0.1
 RETRANSMIT_EVERY = 0.5
 
 
@@ -159,8 +163,12 @@ class Placements:
 
     def advance(self, period: Period) -> None:
         """Starts the placements that may start, and ends those whose handlers have returned."""
+        first_start = math.inf
         for placement in self._tracked.values():
             if not placement.ended and not placement.runner:
+                if placement.stop_reason is None and now() - first_start > STARTS_FOR:
+                    continue
+                first_start = min(first_start, now())
                 self._start(placement, period)
             if placement.runner:
                 self._follow(placement, placement.runner)
