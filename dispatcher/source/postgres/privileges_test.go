@@ -186,12 +186,12 @@ func TestAMigrationFileDoesNotLeakItsOtherStatements(t *testing.T) {
 			require.Equal(t, []string{want}, s.events(trigger))
 
 			s.exec("DO $$ BEGIN ALTER ROLE "+role+" PASSWORD 'hunter2'; ALTER TABLE t ADD other text; END $$",
-				"CREATE TABLE empty AS SELECT; INSERT INTO keys VALUES ('hunter2')", "ALTER TABLE t ALTER v TYPE int USING v + 777")
+				"CREATE TABLE empty AS SELECT; INSERT INTO keys VALUES ('hunter2')", "ALTER TABLE t ALTER v TYPE int USING v + 987654321")
 			s.events(trigger)
 			for _, tx := range trigger.seen {
 				require.NotContains(t, fmt.Sprintf("%+v", tx.Event), "hunter2")
 				if plugin == pgoutput {
-					require.NotContains(t, fmt.Sprintf("%+v", tx.Event), "777")
+					require.NotContains(t, fmt.Sprintf("%+v", tx.Event), "987654321")
 				}
 			}
 			require.Equal(t, "0", s.value("SELECT count(*) FROM weir_source.changes c WHERE c::text LIKE '%hunter2%'"))
