@@ -138,12 +138,18 @@ func processOf(t *testing.T, pod string) int {
 	return 0
 }
 
+// logRecovery waits for two more events of each key, which take up to a second to be produced.
+func (s story) logRecovery(t *testing.T, fault string) {
+	began := time.Now()
+	s.awaitDelivery(t, 2)
+	t.Logf("all keys were delivered again %.1f s after %s", time.Since(began).Seconds(), fault)
+}
+
 func (s story) crashWorkers(t *testing.T) {
 	for _, deployment := range []string{"outbox-go", "outbox-python"} {
-		pod, began := s.busyPod(t, deployment), time.Now()
+		pod := s.busyPod(t, deployment)
 		require.NoError(t, syscall.Kill(processOf(t, pod), syscall.SIGKILL))
-		s.awaitDelivery(t, 1)
-		t.Logf("all keys were delivered again %.1f s after the crash of %s", time.Since(began).Seconds(), deployment)
+		s.logRecovery(t, "the crash of "+deployment)
 		await(t, weir+"events | grep "+pod+" | grep NODE_EXITED")
 		await(t, "kubectl wait -n shop --for condition=Ready pod/"+pod)
 	}
@@ -154,11 +160,11 @@ func (s story) loseWorkers(t *testing.T) {
 	for _, deployment := range []string{"outbox-go", "outbox-python"} {
 		paused := processOf(t, s.busyPod(t, deployment))
 		require.NoError(t, syscall.Kill(paused, syscall.SIGSTOP))
-		s.awaitDelivery(t, 2)
+		s.logRecovery(t, "the pause of "+deployment)
 		require.NoError(t, syscall.Kill(paused, syscall.SIGCONT))
 		s.awaitDelivery(t, 2)
 		sh(t, "kubectl delete pod -n shop --force --grace-period 0 "+s.busyPod(t, deployment))
-		s.awaitDelivery(t, 2)
+		s.logRecovery(t, "the forced deletion of "+deployment)
 		s.awaitWorkers(t)
 	}
 	s.withoutLapse(t, func() {
