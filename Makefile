@@ -117,7 +117,7 @@ kubernetes-test: ## take the Helm chart and workers through the guides on a one-
 	deploy/kubernetes-test/run $(ARGS)
 
 .PHONY: nightly
-nightly: build ## run the long checks, for hours; resumes after an interruption (as root; ONLY=STEP, ARGS=--status)
+nightly: build ## run the long checks, for hours; resumes after an interruption (as root; ONLY=STEP, ARGS=--short or --status)
 	.ci/nightly $(ARGS) $(ONLY)
 
 ##@ Searches for bugs
