@@ -27,6 +27,12 @@ func scopeMutants() []mutant {
 		{
 			id: "scope-drops-a-named-table", breaks: "a table that was added by name is lost when it is renamed",
 			file: file, old: "scope.selectsByPattern(r.From) && !t.Identity.Named {", new: "scope.selects(r.From) && !t.Identity.Named {",
+			catchers: []catcher{script("scope_named")},
+		},
+		{
+			id: "scope-ignores-the-named-mark", breaks: "a table that was added by a name that a pattern also matches is lost when it is renamed",
+			file: file, old: "!t.Identity.Named {", new: "(!t.Identity.Named || true) {",
+			catchers: []catcher{script("scope_named")},
 		},
 		{
 			id: "scope-narrows-a-changefeed", breaks: "adding a pattern keeps other new tables from joining",
@@ -38,7 +44,10 @@ func scopeMutants() []mutant {
 		},
 	}
 	for i := range all {
-		all[i].rules, all[i].catchers = []string{"scope"}, []catcher{script("scope")}
+		all[i].rules = []string{"scope"}
+		if all[i].catchers == nil {
+			all[i].catchers = []catcher{script("scope")}
+		}
 	}
 	return all
 }
