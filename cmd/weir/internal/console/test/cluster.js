@@ -21,6 +21,11 @@ export class Sandbox {
   /** @type {import("node:child_process").ChildProcess | undefined} */
   #process;
 
+  /** @param {Record<string, string>} variables Further environment variables of the long-running process. */
+  constructor(variables = {}) {
+    this.variables = variables;
+  }
+
   /** @param {string[]} args */
   run(...args) {
     return promisify(execFile)(binary, args, { cwd: this.dir, env });
@@ -28,7 +33,7 @@ export class Sandbox {
 
   /** @param {string[]} args */
   start(...args) {
-    const child = spawn(binary, args, { cwd: this.dir, env, stdio: "ignore" });
+    const child = spawn(binary, args, { cwd: this.dir, env: { ...env, ...this.variables }, stdio: "ignore" });
     process.once("exit", () => child.kill("SIGKILL")); // the children of weir dev exit with it
     this.#process = child;
   }
@@ -67,9 +72,10 @@ export class DevCluster extends Sandbox {
    * @param {string} group
    * @param {string} name
    * @param {string[]} rest Further flags, and the command.
+   * @param {Record<string, string>} [variables] Its environment variables.
    */
-  startWorker(group, name, rest = ["--", "sleep", "600"]) {
-    const worker = new Sandbox();
+  startWorker(group, name, rest = ["--", "sleep", "600"], variables) {
+    const worker = new Sandbox(variables);
     worker.start("run", group, "--name", name, "--servers", this.#state().servers.join(","), ...rest);
     return worker;
   }

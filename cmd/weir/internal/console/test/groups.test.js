@@ -23,9 +23,9 @@ describe("the console of a cluster with only groups", { skip }, () => {
   /** @type {string[]} */
   const scriptErrors = [];
 
-  /** @type {(group: string, name: string, rest?: string[]) => (typeof workers)[number]} */
-  const startWorker = (group, name, rest) => {
-    const worker = cluster.startWorker(group, name, rest);
+  /** @type {DevCluster["startWorker"]} */
+  const startWorker = (...args) => {
+    const worker = cluster.startWorker(...args);
     workers.push(worker);
     return worker;
   };
@@ -95,7 +95,8 @@ describe("the console of a cluster with only groups", { skip }, () => {
 
   it("shows a dead owner, and then its successor", async () => {
     await cluster.cli("group", "create", "cron", "--shards", "1");
-    const owner = startWorker("cron", "first");
+    // Without a lock, no other worker can prove the owner's exit, so the owner is silent for its lease like a lost machine.
+    const owner = startWorker("cron", "first", IDLE, { WEIR_LOCK_DIR: "off" });
     await visit("shard?group=cron&name=0");
     await page.locator(".page-header").getByText("running").waitFor();
     startWorker("cron", "second");
@@ -105,6 +106,23 @@ describe("the console of a cluster with only groups", { skip }, () => {
     await region("Former owners").getByText("its lease expired").waitFor();
     await region("State").getByRole("link", { name: "cron/second" }).waitFor();
     await check("groups-dead-owner");
+  });
+
+  it("shows that an owner has exited, if another worker proves it", async () => {
+    await cluster.cli("group", "create", "mail", "--shards", "1");
+    const owner = startWorker("mail", "first");
+    await visit("shard?group=mail&name=0");
+    await region("State").getByRole("link", { name: "mail/first" }).waitFor();
+    await page.locator(".page-header").getByText("running").waitFor();
+    startWorker("mail", "second");
+    await eventually(async () => {
+      const { nodes } = await call(cluster.url, "Nodes/ListNodes", { group: "mail" });
+      assert.equal(nodes.length, 2);
+    });
+    await owner.stop();
+    await region("Former owners").getByText("its process exited").waitFor();
+    await region("State").getByRole("link", { name: "mail/second" }).waitFor();
+    assert.doesNotMatch(await page.locator("main").innerText(), FOREIGN_WORDS);
   });
 
   it("finds a live worker behind more ended ones than a page holds", async () => {
