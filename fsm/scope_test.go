@@ -51,3 +51,15 @@ func TestARenameTakesOutOnlyATableThatLeavesItsPattern(t *testing.T) {
 	require.True(t, follows(scoped, "b", "c"), "a named table also follows its second rename")
 	require.True(t, follows(Changefeed{Source: "postgres://h/db?exclude=public.b"}, "a", "b"), "without a scope, no table leaves")
 }
+
+func TestASelectorTellsANameFromAPattern(t *testing.T) {
+	feed := Changefeed{Source: "postgres://u@h/db", Scope: Scope{Include: "public.*\x00hr.staff"}}
+	selection := feed.Selector()
+	require.Equal(t, Selection{InScope: true, ByPattern: true, Joins: true}, selection(TableRef{"public", "t"}))
+	require.Equal(t, Selection{InScope: true, Joins: true}, selection(TableRef{"hr", "staff"}))
+	require.Zero(t, selection(TableRef{"hr", "people"}))
+	require.Zero(t, selection(TableRef{"public", reservedPrefix + "t"}))
+
+	feed.Source += "?new_tables=ignore"
+	require.Equal(t, Selection{InScope: true, ByPattern: true}, feed.Selector()(TableRef{"public", "t"}))
+}

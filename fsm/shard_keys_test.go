@@ -42,3 +42,38 @@ func TestManyPredecessorsAreStoredAsOneWord(t *testing.T) {
 	}
 	require.Equal(t, want, shard.Descent.Predecessors.Of(group.KeysOf(&shard)))
 }
+
+func TestSiblingsMergeIntoHalfTheCount(t *testing.T) {
+	for number := range uint32(6) {
+		keys := fsm.ShardKeys{Number: number, Count: 6}
+		sibling, ok := keys.Sibling()
+		require.True(t, ok)
+		require.NotEqual(t, keys, sibling)
+		require.Equal(t, number%3, sibling.Number%3)
+	}
+	_, ok := fsm.ShardKeys{Number: 1, Count: 3}.Sibling()
+	require.False(t, ok, "an odd count has no half")
+}
+
+func TestASplitRecordsItsPredecessorAndKeepsItsPin(t *testing.T) {
+	c := newCountedCluster(t)
+	c.ok(&fsm.PinDispatcher{Dispatcher: c.id("0"), Node: "jobs/a"})
+	c.ok(&fsm.Reshard{Sources: []fsm.DispatcherID{c.id("0")}, Count: 8})
+	c.ownerReports(fsm.ReportStopped, c.id("0"), 0)
+	group := c.group()
+	for _, name := range []string{"0", "4"} {
+		shard, row := c.shard(name)
+		require.Equal(t, []fsm.ShardKeys{{Number: 0, Count: 4}}, shard.Descent.Predecessors.Of(group.KeysOf(&shard)))
+		pinned, _ := c.s.Pin(row.ID)
+		require.Equal(t, fsm.NodeName("jobs/a"), pinned)
+	}
+}
+
+func TestAReshardNeedsShardsAndACount(t *testing.T) {
+	c := newCountedCluster(t)
+	c.unchanged(func() {
+		require.Equal(t, fsm.Malformed, c.do(&fsm.Reshard{Count: 8}).Reason)
+		require.Equal(t, fsm.Malformed, c.do(&fsm.Reshard{Sources: []fsm.DispatcherID{c.id("0")}}).Reason)
+		require.Equal(t, fsm.UnknownDispatcher, c.do(&fsm.Reshard{Sources: []fsm.DispatcherID{999}, Count: 8}).Reason)
+	})
+}
