@@ -68,8 +68,10 @@ func TestHTTPLimitsUnderAMemoryCap(t *testing.T) {
 		{"endless", "REQUEST_TOO_LARGE", func() io.Reader { return endless{} }},
 		{"nested", "REQUEST_TOO_LARGE", text(strings.Repeat("[", 8<<20))},
 		{"too many values", "REQUEST_TOO_LARGE", text(operators(2_500_000))},
-		{"most values allowed", "MALFORMED", text(operators(124_000))}, // it lacks a request id
-		{"longest string allowed", "MALFORMED", text(`{"header":{"by":"` + strings.Repeat("x", 8<<20-30) + `"}}`)},
+		// These two pass the limits of HTTP and are parsed. The limits of their fields, which gRPC shares, then reject them.
+		{"most values allowed", "COMMAND_TOO_LARGE", text(operators(124_000))},
+		{"longest string allowed", "COMMAND_TOO_LARGE", text(`{"header":{"by":"` + strings.Repeat("x", 8<<20-30) + `"}}`)},
+		{"longest list allowed", "MALFORMED", text(operators(19_999))}, // it lacks a request id
 	} {
 		start := time.Now()
 		require.Equal(t, c.reason, reasonFor(t, address, "Operators/AdmitBatch", c.body()), c.name)
