@@ -63,11 +63,7 @@ func TestATemporaryClusterLeavesNothingAtTheSource(t *testing.T) {
 	sink := "sqlite:" + filepath.Join(t.TempDir(), "sink.db")
 
 	cluster := quickStart(t, source.URL(), sink)
-	closeTerminal := syscall.SIGHUP
-	if signal.Ignored(syscall.SIGHUP) { // the cluster inherits that from nohup
-		closeTerminal = syscall.SIGINT
-	}
-	require.NoError(t, cluster.Signal(closeTerminal))
+	require.NoError(t, cluster.Signal(closeTerminal()))
 	cluster.RequireExit(t, 0)
 	var left int
 	require.NoError(t, db.QueryRowContext(t.Context(),
@@ -85,4 +81,13 @@ func TestATemporaryClusterLeavesNothingAtTheSource(t *testing.T) {
 	require.NoError(t, cluster.Signal(syscall.SIGINT))
 	cluster.RequireExit(t, 0)
 	require.Contains(t, cluster.Output(), fmt.Sprintf(`WHERE slot_name = '%s'" -c "DROP PUBLICATION IF EXISTS %[1]s"`, slots[0].Name))
+}
+
+// closeTerminal returns the signal that a process gets when its terminal closes. If the tests run under nohup, every process that
+// they start ignores SIGHUP too, so SIGINT takes its place.
+func closeTerminal() syscall.Signal {
+	if signal.Ignored(syscall.SIGHUP) {
+		return syscall.SIGINT
+	}
+	return syscall.SIGHUP
 }

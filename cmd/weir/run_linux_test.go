@@ -174,7 +174,7 @@ wait`
 		return ""
 	})
 	wrapper.AwaitOutput(t, fmt.Sprintf("jobs 0/2 %d --help, a b\n", token))
-	require.NoError(t, wrapper.Signal(syscall.SIGHUP))
+	require.NoError(t, wrapper.Signal(closeTerminal()))
 	wrapper.RequireExit(t, 0)
 	require.Contains(t, wrapper.Output(), "no route\npassword=hunter2\n")
 	require.Contains(t, wrapper.Output(), "flushed")
