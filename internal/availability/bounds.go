@@ -3,27 +3,35 @@ package availability
 import "time"
 
 // The bounds on gaps. A shard without a working owner needs one of the excuses in excuses.go at every instant.
+//
+// Each bound is a promise to users, in terms of what they can observe. None is derived from the scheduler's rules: a checker that
+// repeated those rules would accept whatever they do. If a scheduler misses a bound, change the scheduler, or change the promise in
+// the manual.
 const (
 	// Slack is how long Weir may take to start a shard once nothing keeps it from doing so.
 	Slack = 2 * time.Second
 	// Election is how long the servers may take to elect a leader, and the workers to find it.
 	Election = 2 * time.Second
-	// Backoff is the longest delay after a handler has failed within QuickFailure of its start. Later failures have none.
-	Backoff      = 3 * time.Second
-	QuickFailure = time.Second
-	// SuspectWait is the further delay of a shard that has been lost with its worker SuspectLosses times in a row.
-	SuspectWait   = 10 * time.Second
-	SuspectLosses = 3
-	// IsolationBackoff is the longest delay between the attempts of a shard that kills its process.
-	IsolationBackoff = 30 * time.Second
+	// Retry is the longest pause between the attempts of a shard that keeps failing.
+	Retry = 3 * time.Second
 	// Learning is how long a poison shard or a bad release may keep interrupting healthy shards.
 	Learning = time.Minute
-	// ProbationMargin is added to one and a half times the life of a crashing worker. An older worker is known to be better.
-	ProbationMargin = 5 * time.Second
+	// A shard that is lost CrashLoop times within Learning cannot be told from one that kills its workers. Weir may then take
+	// Diagnosis longer to start it.
+	CrashLoop = 3
+	Diagnosis = 10 * time.Second
+	// Recovery is the longest pause between the attempts of a poison shard, and so bounds its wait after a repair.
+	Recovery = 30 * time.Second
+	// Established is the age from which Weir must prefer a healthy worker to those of a release that keeps crashing.
+	Established = 30 * time.Second
+	// MinContainment is for how long each defect must be observed after Learning. A shorter time could fall between two crashes.
+	MinContainment = 30 * time.Second
 	// MinShare is the share of each ShareWindow in which healthy shards must work, apart from the waits that no policy can avoid.
 	MinShare    = 0.9
 	ShareWindow = time.Minute
 
+	// recordSkew is by how much the record of a handler may end before that of its process.
+	recordSkew = 500 * time.Millisecond
 	// commitTime is how long a report may take to be committed.
 	commitTime = 100 * time.Millisecond
 	// commitsPerStart counts the log writes, of the leader and then of a follower, between the end of one owner and the start of

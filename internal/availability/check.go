@@ -15,6 +15,8 @@ const (
 	Gap            Kind = "gap"              // a healthy shard had no working owner, and no excuse
 	LowShare       Kind = "low share"        // short gaps have added up
 	Collateral     Kind = "collateral"       // a healthy shard died with a defect that Weir should have contained
+	Unchecked      Kind = "unchecked"        // a defect ended too early to show whether Weir contains it
+	UnnamedPoison  Kind = "unnamed poison"   // health did not name a poison shard that Weir had had the time to find
 	FalseOK        Kind = "false ok"         // health was ok while a shard did no work
 	FalseStalled   Kind = "false stalled"    // health was stalled while a shard worked
 	FalseAlarm     Kind = "false alarm"      // health was not ok long after all trouble
@@ -45,7 +47,7 @@ func Check(run Run) []Violation {
 	f := newFacts(&run)
 	found := f.checkRecords()
 	if len(found) == 0 {
-		found = slices.Concat(f.checkGaps(), f.checkCollateral(), f.checkReports())
+		found = slices.Concat(f.checkGaps(), f.checkContainment(), f.checkReports())
 	}
 	for i := range found {
 		found[i].Group = run.Group
@@ -120,33 +122,11 @@ func (f *facts) checkShare(shards []shardShare) (found []Violation) {
 			due += s.due.within(window).length()
 			worked += s.worked.within(window).length()
 		}
-		significant := due >= time.Duration(len(shards))*ShareWindow/2 && due-worked > 2*(Backoff+Slack)
+		significant := due >= time.Duration(len(shards))*ShareWindow/2 && due-worked > 2*(Retry+Slack)
 		if share := ratio(worked, due); significant && share < worst {
 			worst = share
 			found = []Violation{{Kind: LowShare, During: window, Detail: fmt.Sprintf(
 				"healthy shards worked %.1f %% of the time in which nothing kept them from it; the minimum is %.0f %%", 100*share, 100*MinShare)}}
-		}
-	}
-	return found
-}
-
-func (f *facts) checkCollateral() (found []Violation) {
-	for _, l := range f.losses {
-		if !l.defect || !(set{f.Span}).has(l.at) {
-			continue
-		}
-		var victims []string
-		for i := range f.Shards {
-			s := &f.Shards[i]
-			o := s.ownershipEndedBy(l)
-			// A shard that was handed over just before the death has lost nothing.
-			if o != nil && o.Canceled == 0 && !o.Failed && !union(s.Broken).has(l.at) && f.avoidable(o, l.at) {
-				victims = append(victims, s.Name)
-			}
-		}
-		if len(victims) > 0 {
-			found = append(found, Violation{Kind: Collateral, Shard: victims[0], During: Interval{l.at, l.at}, Detail: fmt.Sprintf(
-				"the healthy shards %v died with worker %s, of a defect that Weir has had %v to contain", victims, l.worker.ID, Learning)})
 		}
 	}
 	return found

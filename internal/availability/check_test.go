@@ -19,6 +19,14 @@ func owns(worker string, from, to float64) Ownership {
 	return Ownership{Worker: worker, Held: span(from, to), Work: []Interval{span(from, to)}}
 }
 
+func defect(from, to float64) []Defect { return []Defect{{Interval: span(from, to)}} }
+
+func poison(from, to float64) []Defect { return []Defect{{Interval: span(from, to), Shard: "0"}} }
+
+func fails(worker string, from, to float64) Ownership {
+	return Ownership{Worker: worker, Held: span(from, to), Failed: true}
+}
+
 func killed(id string, from, to float64) Worker {
 	return Worker{ID: id, Alive: span(from, to), Killed: true}
 }
@@ -74,10 +82,10 @@ type excuseCase struct {
 func excuseCases() []excuseCase {
 	first := func(r *Run) *Ownership { return &r.Shards[0].Ownerships[0] }
 	crashLoop := func(r *Run) {
-		r.Defects = []Interval{span(0, end)}
+		r.Defects = defect(0, end)
 		for i := range 140 {
 			w := killed(fmt.Sprint("c", i), float64(2*i), float64(2*i+1))
-			w.Defective = true
+			w.Defective, w.Crashed = true, true
 			r.Workers = append(r.Workers, w)
 		}
 	}
@@ -103,21 +111,26 @@ func excuseCases() []excuseCase {
 			r.Workers[0].Alive.To, r.Workers[0].Ineligible = sec(105), []Interval{span(95, end)}
 		}, 124},
 		{"a database outage", handoff, func(r *Run) { r.Shards[0].Broken = []Interval{span(100, 160)} }, 165},
-		{"a repaired poison shard", handoff, func(r *Run) { r.Shards[0].Broken, r.Shards[0].Poison = []Interval{span(100, 160)}, true }, 202},
+		{"a repaired poison shard", handoff, func(r *Run) { r.Defects = poison(70, 160) }, 202},
 		{"a repaired poison shard without a spare worker", handoff, func(r *Run) {
-			r.Shards[0].Broken, r.Shards[0].Poison = []Interval{span(100, 160)}, true
-			r.Workers[0].Ineligible = []Interval{span(150, 220)}
-		}, 252},
+			r.Defects = poison(70, 160)
+			r.Workers[0].Ineligible = []Interval{span(180, 220)}
+		}, 242},
+		{"a repaired poison shard without a quorum", handoff, func(r *Run) { r.Defects, r.Outages = poison(70, 160), []Interval{span(180, 188)} }, 212},
 		{"starts on a worker that is known to fail", handoff, func(r *Run) {
-			r.Defects = []Interval{span(0, end)}
+			r.Defects = defect(0, end)
 			r.Workers = append(r.Workers, Worker{ID: "c", Alive: span(0, end), Defective: true})
-			for _, at := range []float64{101, 105} {
-				r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, Ownership{Worker: "c", Held: span(at, at+0.5), Failed: true})
+			for _, at := range []float64{101, 103} {
+				r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, fails("c", at, at+0.5))
 			}
-		}, 106.5},
+		}, 103.5},
 		{"a rare error", handoff, func(r *Run) { first(r).Failed = true }, 102},
-		{"a quick failure", handoff, func(r *Run) {
-			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, Ownership{Worker: "b", Held: span(101, 101.5), Failed: true})
+		{"one error right after a start", handoff, func(r *Run) {
+			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, fails("b", 101, 101.5))
+		}, 103.5},
+		{"a repeated error", handoff, func(r *Run) {
+			first(r).Failed = true
+			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, fails("b", 101, 101.5))
 		}, 106.5},
 		{"a slow stop", handoff, func(r *Run) { first(r).Canceled, first(r).Held.To = sec(100), sec(106) }, 108},
 		{"a stuck handler", handoff, func(r *Run) { first(r).Stuck, first(r).Held.To = true, sec(106) }, 107},
@@ -131,6 +144,11 @@ func excuseCases() []excuseCase {
 			*first(r) = owns("a", 95, 100)
 			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, owns("c", 0, 70), owns("d", 80, 85))
 		}, 122},
+		{"a third loss, over a minute after the first", failover, func(r *Run) {
+			r.Workers = append(r.Workers, killed("c", 0, 39), killed("d", 0, 85))
+			*first(r) = owns("a", 95, 100)
+			r.Shards[0].Ownerships = append(r.Shards[0].Ownerships, owns("c", 0, 39), owns("d", 49, 85))
+		}, 112},
 	}
 }
 
@@ -161,32 +179,96 @@ func TestShortGapsAddUp(t *testing.T) {
 	require.Equal(t, []Kind{LowShare}, kinds(restarts(1.9), nil))
 }
 
+// crash is a run in which shard 0 dies with worker a at 100 s, of a defect that has lasted since the given time.
+func crash(since float64) Run {
+	run := failover(111)
+	run.Shards[0].Ownerships = []Ownership{owns("b", 0, 90), owns("a", 90, 100), owns("b", 111, end)}
+	run.Workers[0].Alive.From, run.Workers[0].Crashed, run.Defects = sec(90), true, defect(since, end)
+	return run
+}
+
 func TestDefectsMustBeContainedAfterTheTimeToLearn(t *testing.T) {
-	for name, mark := range map[string]func(*Worker){
-		"poison": func(w *Worker) { w.Poisoned = true }, "bad release": func(w *Worker) { w.Defective = true },
+	for name, test := range map[string]struct {
+		change func(*Run)
+		// earliest is the earliest start of the defect with which the crash is excused.
+		earliest float64
+	}{
+		"poison":      {func(*Run) {}, 40},
+		"bad release": {func(r *Run) { r.Workers[0].Defective = true }, 40},
+		"an election": {func(r *Run) { r.Outages = []Interval{span(50, 50)} }, 28},
+		"an unrelated loss, which extends nothing": {func(r *Run) { r.Workers = append(r.Workers, killed("c", 0, 50)) }, 40},
 	} {
-		run := failover(111)
-		run.Shards[0].Ownerships = []Ownership{owns("b", 0, 90), owns("a", 90, 100), owns("b", 111, end)}
-		run.Workers[0].Alive.From = sec(90)
-		mark(&run.Workers[0])
-		run.Defects = []Interval{span(41, end)}
-		require.Empty(t, kinds(run, nil), name)
-		run.Defects = []Interval{span(39, end)}
-		require.Equal(t, []Kind{Collateral}, kinds(run, nil), name)
+		excused, late := crash(test.earliest+0.1), crash(test.earliest)
+		test.change(&excused)
+		test.change(&late)
+		require.Empty(t, kinds(excused, nil), name)
+		require.Equal(t, []Kind{Collateral}, kinds(late, nil), name)
 	}
 }
 
-func TestBadReleaseIsExcusedUntilAHealthyWorkerHasOutlivedIt(t *testing.T) {
-	beside := func(healthySince float64) Run {
-		run := failover(111)
-		run.Span.From, run.Defects = sec(90), []Interval{span(0, end)}
-		run.Shards[0].Ownerships[0] = owns("a", 90, 100)
-		run.Workers[0].Alive.From, run.Workers[0].Defective = sec(90), true
+func TestDeathOfADefectiveWorkerFromAnotherCauseIsNoCollateral(t *testing.T) {
+	run := crash(0)
+	run.Workers[0].Defective, run.Workers[0].Crashed = true, false
+	require.Empty(t, kinds(run, nil))
+}
+
+func TestBadReleaseIsExcusedUntilAHealthyWorkerIsEstablished(t *testing.T) {
+	beside := func(healthySince, life float64) Run {
+		run := crash(0)
+		run.Span.From = sec(90)
+		run.Shards[0].Ownerships = run.Shards[0].Ownerships[1:]
+		run.Workers[0].Alive.From, run.Workers[0].Defective = sec(100-life), true
 		run.Workers[1].Alive.From = sec(healthySince)
 		return run
 	}
-	require.Empty(t, kinds(beside(69), nil))
-	require.Equal(t, []Kind{Collateral}, kinds(beside(67), nil))
+	for _, life := range []float64{10, 25} { // the bound does not depend on it
+		require.Empty(t, kinds(beside(60.1, life), nil))
+		require.Equal(t, []Kind{Collateral}, kinds(beside(60, life), nil))
+	}
+}
+
+func TestEveryDefectMustBeObservedAfterTheTimeToLearn(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*Run)
+		// until is how long a bad release that comes at 100 s must stay.
+		until float64
+	}{
+		"no other trouble":                {func(*Run) {}, 190},
+		"an election while Weir learns":   {func(r *Run) { r.Outages = []Interval{span(120, 120)} }, 202},
+		"no quorum afterwards":            {func(r *Run) { r.Outages = []Interval{span(170, 178)} }, 200},
+		"only new workers are left to it": {func(r *Run) { r.Workers[1].Ineligible = []Interval{span(140, 150)} }, 210},
+	} {
+		lasting := func(until float64) Run {
+			run := failover(111)
+			run.Defects = defect(100, until)
+			test.change(&run)
+			return run
+		}
+		require.Equal(t, []time.Duration{MinContainment}, Containment(lasting(test.until)), name)
+		require.Empty(t, kinds(lasting(test.until), nil), name)
+		require.Equal(t, []Kind{Unchecked}, kinds(lasting(test.until-0.1), nil), name)
+	}
+	cutShort := failover(111)
+	cutShort.Defects = defect(220, 400)
+	require.Equal(t, []Kind{Unchecked}, kinds(cutShort, nil))
+}
+
+// A singleton has no healthy shard that could die with it, so only health can show whether Weir has found it.
+func TestPoisonShardMustBeNamedAfterTheTimeToLearn(t *testing.T) {
+	run := handoff(200)
+	run.Defects = poison(100, 200)
+	names := func(shard string, from float64) func(*Report) {
+		return func(r *Report) {
+			r.NamesShards = true
+			if r.At >= sec(from) {
+				r.Isolated = shard
+			}
+		}
+	}
+	require.Empty(t, kinds(run, names("0", 166)))
+	require.Equal(t, []Kind{UnnamedPoison}, kinds(run, names("0", 167)))
+	require.Equal(t, []Kind{UnnamedPoison}, kinds(run, names("1", 0)))
+	require.Empty(t, kinds(run, nil), "the source names no shards")
 }
 
 func TestReportsMayBeWrongOnlyBriefly(t *testing.T) {
@@ -241,8 +323,9 @@ func TestMeasure(t *testing.T) {
 	run := handoff(130)
 	run.Shards = append(run.Shards, Shard{Name: "1", Ownerships: []Ownership{owns("b", 0, 200)}, Broken: []Interval{span(200, end)}})
 	m := Measure(run)
-	require.Equal(t, Measures{Owed: sec(500), Worked: sec(470), Gaps: 1, LongestGap: sec(30), Imbalance: m.Imbalance}, m)
+	require.Equal(t, Measures{Total: sec(600), Busy: sec(470), Owed: sec(500), Worked: sec(470), Gaps: 1, LongestGap: sec(30), Imbalance: m.Imbalance}, m)
 	require.InDelta(t, 0.94, m.Share(), 1e-9)
+	require.InDelta(t, 470/600.0, m.PlainShare(), 1e-9)
 	require.InDelta(t, (230+2*70)/300.0, m.Imbalance, 1e-9)
 }
 

@@ -1,6 +1,9 @@
 package availability
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // excuses holds when one shard may be without a working owner.
 type excuses struct {
@@ -19,37 +22,23 @@ func (f *facts) excuse(s *Shard, gaps set) excuses {
 		obstacles = append(obstacles, f.handlerDelays(&s.Ownerships[i])...)
 	}
 	var restarts []Interval
-	streak := map[loss]bool{}
-	for i, gap := range gaps {
-		if i > 0 && gap.From-gaps[i-1].To >= Learning {
-			clear(streak)
-		}
-		obstacles = append(obstacles, f.leaseWaits(s, gap, streak)...)
+	struck := map[loss]bool{}
+	for _, gap := range gaps {
+		obstacles = append(obstacles, f.leaseWaits(s, gap, struck)...)
 		restarts = append(restarts, f.backoffs(s, gap)...)
 	}
 	return excuses{waits: f.untilStarted(obstacles...), restarts: f.untilStarted(restarts...)}
 }
 
 // untilRetried extends each time in which a shard was broken until Weir must have tried it again. Weir cannot know that a poison
-// shard has been repaired, and so does not risk the only worker for it.
+// shard has been repaired, so it need not risk the only worker for that shard. Its last crash may also come just before the repair.
 func (f *facts) untilRetried(s *Shard) set {
-	if !s.Poison {
-		return extended(s.Broken, Backoff)
+	waits := extended(s.Broken, Retry)
+	for _, poisoned := range f.poisoned(s) {
+		poisoned.To = union(f.leaderless, f.noSpare).after(f.expiry(poisoned.To), Recovery)
+		waits = union(waits, set{poisoned})
 	}
-	waits := extended(s.Broken, f.Lease+IsolationBackoff)
-	for i := range waits {
-		for _, outage := range f.leaderless { // the delay counts log time, which pauses without a leader
-			if outage.touches(waits[i]) {
-				waits[i].To += outage.Length()
-			}
-		}
-		for _, short := range f.noSpare {
-			if short.touches(waits[i]) {
-				waits[i].To = max(waits[i].To, short.To+IsolationBackoff)
-			}
-		}
-	}
-	return union(waits)
+	return waits
 }
 
 // handlerDelays returns when Weir had to wait for a handler: to miss its progress deadline, and to return.
@@ -63,34 +52,42 @@ func (f *facts) handlerDelays(o *Ownership) (delays []Interval) {
 	return delays
 }
 
-// backoffs returns the start of a gap, and the delays after the errors in it.
+// backoffs returns the start of a gap, and the pauses after the errors in it.
 func (f *facts) backoffs(s *Shard, gap Interval) []Interval {
 	delays := []Interval{{gap.From, gap.From}}
-	probed := false
+	tried := false
 	for i := range s.Ownerships {
 		o := &s.Ownerships[i]
 		if !o.Failed || o.Held.To < gap.From || o.Held.To > gap.To {
 			continue
 		}
+		// Only an attempt can show that a bad release has been repaired, but the shard's next one must be on a healthy worker.
 		if f.workers[o.Worker].Defective && f.avoidable(o, o.Held.To) {
-			if probed { // only a probe can show that a worker has been repaired, but one is enough
+			if tried {
 				continue
 			}
-			probed = true
+			tried = true
 		}
 		delay := Interval{o.Held.To, o.Held.To}
-		if o.Held.Length() < QuickFailure {
-			delay.To += Backoff
+		if s.failedJustBefore(o.Held.To) {
+			delay.To += Retry
 		}
 		delays = append(delays, delay)
 	}
 	return delays
 }
 
+// failedJustBefore reports whether an error at the given time is a repeated one. A single error is no reason to pause.
+func (s *Shard) failedJustBefore(at time.Duration) bool {
+	return slices.ContainsFunc(s.Ownerships, func(o Ownership) bool {
+		return o.Failed && o.Held.To < at && at-o.Held.To <= Retry+Slack
+	})
+}
+
 // leaseWaits returns the waits for the leases of lost workers in one gap. The shard waits for its owner. It may also have been
 // given to a worker that was lost before it could start the handler, which no record shows. Both kinds of loss are added to
-// streak, which holds those since the shard last worked for long.
-func (f *facts) leaseWaits(s *Shard, gap Interval, streak map[loss]bool) (waits []Interval) {
+// struck, which holds the shard's losses so far.
+func (f *facts) leaseWaits(s *Shard, gap Interval, struck map[loss]bool) (waits []Interval) {
 	free := gap.From // before this, the shard cannot have been given to another worker
 	for _, l := range f.losses {
 		if l.at > gap.To {
@@ -106,17 +103,22 @@ func (f *facts) leaseWaits(s *Shard, gap Interval, streak map[loss]bool) (waits 
 		default:
 			continue
 		}
-		streak[l] = true
-		switch {
-		case len(streak) < SuspectLosses:
-		case s.Poison: // even if it has been repaired, the loss looks like another of its crashes
-			wait.To += IsolationBackoff
-		default:
-			wait.To += SuspectWait
+		struck[l] = true
+		if lossesSince(struck, l.at-Learning) >= CrashLoop {
+			wait.To += Diagnosis
 		}
 		waits = append(waits, wait)
 	}
 	return waits
+}
+
+func lossesSince(losses map[loss]bool, since time.Duration) (count int) {
+	for l := range losses {
+		if l.at >= since {
+			count++
+		}
+	}
+	return count
 }
 
 // mayHaveChosen reports whether Weir may have given a shard to the worker just before its loss. Otherwise workers in a crash loop
@@ -129,7 +131,7 @@ func (f *facts) mayHaveChosen(l loss) bool {
 	if !l.defect || f.learning.has(l.at) {
 		return true
 	}
-	return l.worker.Defective && !f.hadBetterThan(l.worker, Interval{l.at - Lag, l.at + Lag})
+	return l.worker.Defective && f.unproven.meets(Interval{l.at - Lag, l.at + Lag})
 }
 
 // releaseWasLost reports whether a handler of the lost worker had returned, but no leader could be told before the loss.

@@ -13,6 +13,7 @@ type facts struct {
 	leaderless set // the outages with their elections
 	unstaffed  set // no healthy worker was eligible
 	noSpare    set // at most one was
+	unproven   set // none had been for Established
 	learning   set
 	losses     []loss // in the order of time
 	workers    map[string]*workerFacts
@@ -35,16 +36,17 @@ type loss struct {
 
 func newFacts(run *Run) *facts {
 	f := &facts{Run: run, leaderless: extended(run.Outages, Election), workers: map[string]*workerFacts{}}
-	var staffed, spare set
+	var staffed, spare, proven set
 	for i := range run.Workers {
 		w := f.describe(&run.Workers[i])
 		f.workers[w.ID] = w
 		if !w.Defective {
 			spare = union(spare, w.eligible.minus(w.eligible.minus(staffed)))
 			staffed = union(staffed, w.eligible)
+			proven = union(proven, w.established())
 		}
 		if w.Killed {
-			f.losses = append(f.losses, loss{worker: w, at: w.Alive.To, defect: (w.Defective && !w.OnlyFails) || w.Poisoned})
+			f.losses = append(f.losses, loss{worker: w, at: w.Alive.To, defect: w.Crashed})
 		}
 		for _, away := range w.Unreachable {
 			f.losses = append(f.losses, loss{worker: w, at: away.From})
@@ -52,7 +54,7 @@ func newFacts(run *Run) *facts {
 	}
 	slices.SortStableFunc(f.losses, func(a, b loss) int { return cmp.Compare(a.at, b.at) })
 	always := set{{min(run.Span.From, 0), run.Span.To}}
-	f.unstaffed, f.noSpare = always.minus(staffed), always.minus(spare)
+	f.unstaffed, f.noSpare, f.unproven = always.minus(staffed), always.minus(spare), always.minus(proven)
 	for _, defect := range run.Defects {
 		f.learning = union(f.learning, set{{defect.From, f.learnedAt(defect)}})
 	}
@@ -73,20 +75,12 @@ func (f *facts) describe(w *Worker) *workerFacts {
 	return &workerFacts{Worker: w, heard: heard, eligible: heard.minus(w.Ineligible)}
 }
 
-// learnedAt returns when Weir has had the time to contain a defect. It can learn nothing without a leader. A worker that is lost for
-// another reason misleads it, because that loss looks like one of the defect's. The search then needs two more crashes: one that it
-// has missed, and one to clear the shards that it has suspected wrongly.
-func (f *facts) learnedAt(defect Interval) time.Duration {
-	end := defect.From + Learning
-	for _, outage := range f.leaderless {
-		if outage.touches(Interval{defect.From, end}) {
-			end += outage.Length() + f.Lease
-		}
+// established returns when the worker had been eligible without a break for long enough to be trusted.
+func (w *workerFacts) established() (times []Interval) {
+	for _, eligible := range w.eligible {
+		times = append(times, Interval{eligible.From + Established, eligible.To})
 	}
-	if slices.ContainsFunc(f.losses, func(l loss) bool { return !l.defect && defect.From <= l.at && l.at < end }) {
-		end += 2 * (f.Lease + Slack)
-	}
-	return end
+	return times
 }
 
 // expiry returns when the lease of a worker that was lost at the given time has expired. A new leader does not know when its
@@ -122,34 +116,21 @@ func (f *facts) untilStarted(obstacles ...Interval) set {
 }
 
 // owed returns when a shard was healthy, while a quorum and an eligible healthy worker existed.
-func (f *facts) owed(s *Shard) set { return union(set{f.Span}).minus(s.Broken, f.Outages, f.unstaffed) }
-
-// avoidable reports whether Weir should have known better than to expose an ownership to a defect that struck at the given time.
-func (f *facts) avoidable(o *Ownership, struck time.Duration) bool {
-	if f.learning.has(struck) {
-		return false
-	}
-	w := f.workers[o.Worker]
-	return !w.Defective || f.hadBetterThan(w, Interval{o.Held.From, o.Held.From + 1})
+func (f *facts) owed(s *Shard) set {
+	return union(set{f.Span}).minus(f.broken(s), f.Outages, f.unstaffed)
 }
 
-// hadBetterThan reports whether, throughout a window, Weir had an eligible worker that it could tell from a defective one. Next to
-// a release that crashes, a healthy worker looks the same until it has clearly outlived that release.
-func (f *facts) hadBetterThan(defective *workerFacts, window Interval) bool {
-	probation := time.Duration(0)
-	if defective.Killed {
-		probation = defective.Alive.Length()*3/2 + ProbationMargin
-	}
-	var proven []Interval
-	for _, w := range f.workers {
-		for _, eligible := range w.eligible {
-			if !w.Defective {
-				proven = append(proven, Interval{f.started(eligible.From + probation), eligible.To})
-			}
+// poisoned returns when the shard killed its workers.
+func (f *facts) poisoned(s *Shard) (times []Interval) {
+	for _, defect := range f.Defects {
+		if defect.Shard == s.Name {
+			times = append(times, defect.Interval)
 		}
 	}
-	return union(proven).covers(window)
+	return times
 }
+
+func (f *facts) broken(s *Shard) set { return union(s.Broken, f.poisoned(s)) }
 
 func (s *Shard) work() set {
 	var all []Interval
@@ -170,5 +151,5 @@ func (o *Ownership) workEnd() time.Duration {
 
 // endedBy reports whether the loss struck the ownership. A record can end a little before its process does.
 func (o *Ownership) endedBy(l loss) bool {
-	return o.Worker == l.worker.ID && o.Held.From <= l.at && l.at <= o.Held.To+QuickFailure/2
+	return o.Worker == l.worker.ID && o.Held.From <= l.at && l.at <= o.Held.To+recordSkew
 }

@@ -18,6 +18,9 @@ func (i Interval) String() string {
 	return fmt.Sprintf("%.1fs to %.1fs", i.From.Seconds(), i.To.Seconds())
 }
 
+// Without returns the parts of the interval that lie outside the others.
+func (i Interval) Without(others []Interval) []Interval { return union(set{i}).minus(others) }
+
 // touches is true also for intervals that share only an end, or have no length.
 func (i Interval) touches(o Interval) bool { return i.From <= o.To && o.From <= i.To }
 
@@ -98,6 +101,17 @@ func (s set) covers(window Interval) bool { return s.within(window).length() == 
 func (s set) meets(window Interval) bool { return len(s.within(window)) > 0 }
 
 func (s set) has(t time.Duration) bool { return s.meets(Interval{t, t + 1}) }
+
+// after returns when a duration has passed on a clock that starts at the given time, and that pauses during the set.
+func (s set) after(from, duration time.Duration) time.Duration {
+	end := from + duration
+	for _, pause := range s {
+		if pause.To > from && pause.From < end {
+			end += pause.To - max(pause.From, from)
+		}
+	}
+	return end
+}
 
 // extended returns the intervals, each longer by the same time.
 func extended(intervals []Interval, by time.Duration) set {

@@ -5,10 +5,12 @@ import (
 	"time"
 )
 
-// Measures describes how well a group has worked. It counts the time in which a shard was healthy while a quorum and an eligible
-// healthy worker existed, and accepts no other excuse.
+// Measures describes how well a group has worked.
 type Measures struct {
-	// Owed sums that time over the shards, and Worked the part of it in which they worked.
+	// Total is the whole time, summed over the shards, and Busy the part of it in which they worked. No fault excuses anything here.
+	Total, Busy time.Duration
+	// Owed counts only the time in which a shard was healthy while a quorum and an eligible healthy worker existed. Worked is the part
+	// of it in which the shards worked, and the remaining fields cover that time too.
 	Owed, Worked time.Duration
 	// Gaps counts the interruptions, and LongestGap is the longest.
 	Gaps       int
@@ -18,8 +20,23 @@ type Measures struct {
 	Imbalance float64
 }
 
+// Plus returns the sum with the measures of another group or run. It leaves Imbalance alone.
+func (m Measures) Plus(other Measures) Measures {
+	m.Total += other.Total
+	m.Busy += other.Busy
+	m.Owed += other.Owed
+	m.Worked += other.Worked
+	m.Gaps += other.Gaps
+	m.LongestGap = max(m.LongestGap, other.LongestGap)
+	return m
+}
+
 // Share returns the part of the owed time in which the shards worked.
 func (m Measures) Share() float64 { return ratio(m.Worked, m.Owed) }
+
+// PlainShare returns the part of all time in which the shards worked. Each excuse of [Check] is bounded, but nothing there bounds
+// their sum, so every fault run also requires a minimum for this share.
+func (m Measures) PlainShare() float64 { return ratio(m.Busy, m.Total) }
 
 // String returns the measures as one line.
 func (m Measures) String() string {
@@ -34,6 +51,8 @@ func Measure(run Run) Measures {
 	for i := range run.Shards {
 		owed := f.owed(&run.Shards[i])
 		gaps := owed.minus(run.Shards[i].work())
+		m.Total += run.Span.Length()
+		m.Busy += run.Shards[i].work().within(run.Span).length()
 		m.Owed += owed.length()
 		m.Worked += owed.length() - gaps.length()
 		m.Gaps += len(gaps)

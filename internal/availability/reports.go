@@ -34,11 +34,19 @@ func bounds(all []evidence, window Interval) (least, most int) {
 type truth struct {
 	shards, workers []evidence
 	troubled        set
+	// known holds, for each poison shard, when Weir must have found it.
+	known map[string]set
 }
 
 func (f *facts) truth() truth {
-	var t truth
-	trouble := slices.Concat(f.leaderless, f.unstaffed, f.Defects)
+	t := truth{known: map[string]set{}}
+	trouble := slices.Concat(f.leaderless, f.unstaffed)
+	for _, defect := range f.Defects {
+		trouble = append(trouble, defect.Interval)
+		if defect.Shard != "" {
+			t.known[defect.Shard] = union(t.known[defect.Shard], f.contained(defect))
+		}
+	}
 	for i := range f.Shards {
 		s := &f.Shards[i]
 		var certain, possible []Interval
@@ -91,6 +99,10 @@ func (t *truth) contradictions(r Report) map[Kind]string {
 	least, most = bounds(t.workers, window)
 	note(WorkersTooHigh, r.Workers > most, "%d workers while at most %d were alive", r.Workers, most)
 	note(WorkersTooLow, r.Workers < least, "%d workers while at least %d were alive", r.Workers, least)
+	for shard, known := range t.known {
+		note(UnnamedPoison, r.NamesShards && r.Isolated != shard && known.covers(window),
+			"%s without naming shard %s, which has been killing its workers for over %v", r.Health, shard, Learning)
+	}
 	return found
 }
 

@@ -1,8 +1,8 @@
 // Package availability checks that every shard of a group had a working owner, and that Weir told the truth about it.
 //
 // Its input is what the workers and the test have recorded themselves. Weir's own reports are only compared with those records, and
-// never excuse a gap. The package is pure, so that simulations, fault tests and benchmarks share one definition. docs/internals/testing.md
-// lists the bounds.
+// never excuse a gap. The package is pure, so that simulations, fault tests and benchmarks share one definition. The bounds
+// are listed in docs/internals/availability.md.
 package availability
 
 import "time"
@@ -22,19 +22,23 @@ type Run struct {
 	Outages []Interval
 	// SlowDisks are the times at which the servers took longer to commit.
 	SlowDisks []SlowDisk
-	// Defects are the times at which a poison shard or a bad release was present. Weir has [Learning] to contain each.
-	Defects []Interval
-	Reports []Report
+	Defects   []Defect
+	Reports   []Report
+}
+
+// Defect is a time in which a poison shard or a bad release was present. Weir has [Learning] to contain it.
+type Defect struct {
+	Interval
+	// Shard names a poison shard, which kills every process that runs it. It is empty for a bad release.
+	Shard string
 }
 
 // Shard is the record of one shard.
 type Shard struct {
 	Name       string
 	Ownerships []Ownership
-	// Broken is when the shard could work on no worker: its database was down, it was paused, or it killed its process.
+	// Broken is when the shard could work on no worker, for example because its database was down. A poison shard is a [Defect].
 	Broken []Interval
-	// Poison marks a shard that killed its process while it was broken. Its next attempt may be [IsolationBackoff] away.
-	Poison bool
 }
 
 // Ownership is one call of a handler.
@@ -58,10 +62,10 @@ type Worker struct {
 	Alive    Interval
 	// Killed means that the process ended without a goodbye.
 	Killed bool
-	// Defective marks a process of a bad release, and Poisoned one that a shard has killed.
-	Defective, Poisoned bool
-	// OnlyFails says that a defective worker's defect is not to crash. If it dies, that has another cause.
-	OnlyFails bool
+	// Defective marks a process of a bad release.
+	Defective bool
+	// Crashed means that the application itself has killed the process: through its release, a poison shard or a stuck handler.
+	Crashed bool
 	// Unreachable is when the process was paused, or partitioned from the servers.
 	Unreachable []Interval
 	// Ineligible is when it could not be given shards for another reason, such as a drain or its shutdown.
@@ -82,4 +86,7 @@ type Report struct {
 	// Health is the value of weir.v1.Group.health.
 	Health           string
 	Running, Workers int
+	// NamesShards marks a source that says which shard is killing its workers. Isolated is that shard, if there is one.
+	NamesShards bool
+	Isolated    string
 }

@@ -43,7 +43,7 @@ type app struct {
 	// The site's mutex guards the rest.
 	processes []*process
 	records   []availability.Shard
-	defects   []availability.Interval
+	defects   []availability.Defect
 	reports   []availability.Report
 	lastSaid  map[string]string // by source
 	symptoms  symptoms
@@ -155,21 +155,18 @@ func (a *app) holdings() (counts []int) {
 	return counts
 }
 
-// hasNovice reports whether several workers have died, and a living one has not clearly outlived them since long enough to have got
-// its share.
-func (a *app) hasNovice() bool {
-	const balancing = 30 * time.Second
-	deaths, longest, youngest := 0, time.Duration(0), forever
+func (a *app) isBalanced() bool {
+	counts := a.holdings()
+	return slices.Max(counts)-slices.Min(counts) <= 1
+}
+
+func (a *app) deaths() (count int) {
 	for _, w := range a.record().Workers {
-		switch {
-		case w.Killed:
-			deaths++
-			longest = max(longest, w.Alive.Length())
-		case w.Alive.To == forever:
-			youngest = min(youngest, a.site.now()-w.Alive.From)
+		if w.Killed {
+			count++
 		}
 	}
-	return deaths > 1 && youngest < longest*3/2+availability.ProbationMargin+balancing
+	return count
 }
 
 // record returns a copy of the records, for the checker.
@@ -184,7 +181,7 @@ func (a *app) record() availability.Run {
 		Defects: slices.Clone(a.defects), Reports: slices.Clone(a.reports),
 	}
 	for _, p := range a.processes {
-		run.Workers = append(run.Workers, p.record)
+		run.Workers = append(run.Workers, p.recordSoFar())
 		for _, h := range p.held {
 			for _, key := range h.keys {
 				shard := &run.Shards[key]

@@ -79,7 +79,7 @@ func TestWorld_RollbackEndsACrashLoopOfAllWorkers(t *testing.T) {
 					a.badRelease(seconds(5, 125), workers, release{life: life})
 					s.runUntil(220 * time.Second)
 					s.requireAvailable()
-					s.requireBalanced()
+					s.checkBalance()
 				})
 			})
 		}

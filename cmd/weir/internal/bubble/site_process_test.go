@@ -42,6 +42,8 @@ type process struct {
 	held   []*holding
 	rand   *rand.Rand
 	silent bool // its host is cut off, so that nobody sees its connections close
+	// silentSince is when the latest partition began.
+	silentSince time.Duration
 }
 
 // holding is an ownership that has not ended.
@@ -85,7 +87,6 @@ func (a *app) start(sl *slot) *process {
 	}
 	p.record = availability.Worker{
 		ID: p.id, Name: name, Alive: availability.Interval{From: s.now(), To: forever}, Defective: sl.release != release{},
-		OnlyFails: sl.release.life == 0,
 	}
 	a.change(func() { a.processes = append(a.processes, p) })
 	s.notef(a.name, "%s starts as %s on %s, release %+v", p.id, name, host, sl.release)
@@ -100,7 +101,7 @@ func (a *app) start(sl *slot) *process {
 	p.watchProgress(&config)
 	s.goroutines.Go(func() { p.run(ctx, config) })
 	if life := sl.release.life; life > 0 {
-		s.at(s.now()+s.between(life*9/10, life*11/10), func() { p.kill("its release is bad", false) })
+		s.at(s.now()+s.between(life*9/10, life*11/10), func() { p.kill("its release is bad", true) })
 	}
 	return p
 }
@@ -148,10 +149,10 @@ func (p *process) becomeIneligible() {
 	})
 }
 
-// kill simulates SIGKILL. byShard says that one of the process's shards is the cause.
-func (p *process) kill(cause string, byShard bool) {
+// kill simulates SIGKILL. crash says that the application itself is the cause.
+func (p *process) kill(cause string, crash bool) {
 	if p != nil {
-		p.end("dies: "+cause, func(w *availability.Worker) { w.Killed, w.Poisoned = true, byShard })
+		p.end("dies: "+cause, func(w *availability.Worker) { w.Killed, w.Crashed = true, crash })
 	}
 }
 
@@ -160,7 +161,7 @@ func (p *process) cutOff() (reconnect func()) {
 	s := p.app.site
 	s.Net.Pause(p.id)
 	from := s.now()
-	p.app.change(func() { p.silent = true })
+	p.app.change(func() { p.silent, p.silentSince = true, from })
 	return func() {
 		p.app.change(func() {
 			p.silent = false
@@ -170,6 +171,15 @@ func (p *process) cutOff() (reconnect func()) {
 			s.Net.Resume(p.id)
 		}
 	}
+}
+
+// recordSoFar includes a partition that has not ended. The caller holds the site's mutex.
+func (p *process) recordSoFar() availability.Worker {
+	w := p.record
+	if p.silent && !p.hasEnded() {
+		w.Unreachable = append(slices.Clip(w.Unreachable), availability.Interval{From: p.silentSince, To: forever})
+	}
+	return w
 }
 
 // end closes the records of the process and its ownerships. Whatever its goroutines do afterwards is neither recorded nor heard.

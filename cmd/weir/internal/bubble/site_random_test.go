@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,8 +15,8 @@ import (
 )
 
 const (
-	// defectLength leaves time after availability.Learning in which Weir must have contained a defect.
-	defectLength = availability.Learning + 30*time.Second
+	// defectLength is the shortest time for which a defect lasts; see app.defect.
+	defectLength = availability.Learning + availability.MinContainment
 	// aftermath covers the longest excuse after a trouble, apart from a poison shard's.
 	aftermath = 25 * time.Second
 )
@@ -29,19 +30,43 @@ func TestRandomWorlds(t *testing.T) {
 	first, runs := testflag.Seed(), testflag.Runs(4)
 	for seed := first; seed < first+uint64(runs); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			selected := false
 			onSite(t, seed, func(s *site) {
-				s.runRandomWorld()
-				if runs == 1 {
-					data, err := json.Marshal(s.result())
-					require.NoError(s.t, err)
-					s.t.Logf("result: %s", data)
+				calm := s.planRandomWorld()
+				selected = *troubleFlag == "" || slices.Contains(s.planned, *troubleFlag)
+				if selected {
+					s.runRandomWorld(calm, runs == 1)
 				}
 			})
+			if !selected {
+				t.Skipf("-bubble.trouble selects the worlds with %q", *troubleFlag)
+			}
 		})
 	}
 }
 
-func (s *site) runRandomWorld() {
+// runRandomWorld prints its result even if the availability checker finds violations, because some of those are known. It prints none
+// after any other failure.
+func (s *site) runRandomWorld(calm, printsResult bool) {
+	s.t.Helper()
+	s.runPastTroubles(aftermath)
+	if calm {
+		s.actions["calm ending"]++
+		s.runUntil(s.now() + availability.Settling)
+		s.checkBalance()
+	}
+	s.checkChangefeed()
+	found := s.violations()
+	if printsResult && !s.t.Failed() {
+		data, err := json.Marshal(s.result(found))
+		require.NoError(s.t, err)
+		s.t.Logf("result: %s", data)
+	}
+	s.requireNone(found)
+}
+
+// planRandomWorld launches the applications and fills the agenda. It returns whether the world ends with a calm time.
+func (s *site) planRandomWorld() (calm bool) {
 	s.t.Helper()
 	// Consecutive seeds take turns, so that a few worlds cover many troubles.
 	troubles := appTroubles()
@@ -50,17 +75,8 @@ func (s *site) runRandomWorld() {
 	if s.rand.IntN(2) == 0 {
 		end = max(end, s.launchRandom("other", 2+s.rand.IntN(5), troubles[s.rand.IntN(len(troubles))]))
 	}
-	end = max(end, s.troubleServers(end)) + aftermath
-	calm := s.rand.IntN(4) == 0
-	if calm {
-		s.actions["calm ending"]++
-		end += availability.Settling
-	}
-	s.runUntil(end)
-	s.requireAvailable()
-	if calm {
-		s.requireBalanced()
-	}
+	s.troublesEnd = max(end, s.troubleServers(end))
+	return s.rand.IntN(4) == 0
 }
 
 // appTrouble is one way in which an application misbehaves.
@@ -133,7 +149,7 @@ func appTroubles() []appTrouble {
 		{nil, func(a *app, from time.Duration) time.Duration {
 			during := period{From: from, To: from + defectLength}
 			a.poisonShard(during, a.site.rand.IntN(a.shards), a.site.between(0, 3*second))
-			return during.To + availability.IsolationBackoff
+			return during.To + availability.Recovery
 		}},
 		{nil, defect(func(a *app, s *site, p period) {
 			a.extraWorkers(p, 1+s.rand.IntN(3), release{life: s.between(500*time.Millisecond, 5*second)})
@@ -191,23 +207,25 @@ type worldResult struct {
 	// Fingerprint covers the whole timeline: it is equal for equal runs.
 	Fingerprint uint64
 	Actions     map[string]int
-	// Owed, Worked, Gaps and LongestGap are the groups' availability.Measures, and Reports counts the samples.
-	Owed, Worked, LongestGap time.Duration
-	Gaps, Reports            int
+	// Measures sums those of the groups, and Reports counts the samples.
+	Measures availability.Measures
+	Reports  int
+	// Contained has, for each defect, the time for which its containment was checked.
+	Contained  []time.Duration
+	Violations []availability.Kind
 }
 
-func (s *site) result() worldResult {
+func (s *site) result(found []availability.Violation) worldResult {
 	h := fnv.New64a()
 	_, _ = fmt.Fprint(h, s.timeline("", period{To: s.end}))
-	r := worldResult{Fingerprint: h.Sum64(), Actions: s.actions}
+	r := worldResult{Fingerprint: h.Sum64(), Actions: s.actions, Measures: s.measures()}
 	for _, a := range s.apps {
 		run := a.record()
-		m := availability.Measure(run)
-		r.Owed += m.Owed
-		r.Worked += m.Worked
-		r.Gaps += m.Gaps
 		r.Reports += len(run.Reports)
-		r.LongestGap = max(r.LongestGap, m.LongestGap)
+		r.Contained = append(r.Contained, availability.Containment(run)...)
+	}
+	for _, v := range found {
+		r.Violations = append(r.Violations, v.Kind)
 	}
 	return r
 }

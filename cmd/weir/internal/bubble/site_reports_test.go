@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/grouphealth"
 )
 
 // sample asks the API and scrapes the leader's metrics. Both can block while there is no leader, so the agenda does not wait.
@@ -47,11 +48,16 @@ func (s *site) askAPI() {
 		return // saying nothing contradicts no record, and the checker rejects a run without reports
 	}
 	for _, g := range groups {
+		r := availability.Report{
+			Source: "ListGroups", Health: g.GetHealth(), Running: int(g.GetRunning()), Workers: int(g.GetWorkers()), NamesShards: true,
+		}
 		var concerns []string
 		for _, c := range g.GetConcerns() {
 			concerns = append(concerns, c.GetReason())
+			if c.GetReason() == grouphealth.ReasonShardIsolated {
+				r.Isolated = c.GetShard()
+			}
 		}
-		r := availability.Report{Source: "ListGroups", Health: g.GetHealth(), Running: int(g.GetRunning()), Workers: int(g.GetWorkers())}
 		if a := s.resizable(g.GetName()); a != nil {
 			r.Running, err = a.workingKeys(ctx)
 		}

@@ -105,8 +105,10 @@ func TestRandomResizes(t *testing.T) {
 				for at := 5 * time.Second; at < end; at += s.between(10*time.Second, 25*time.Second) + 8*a.stop {
 					a.resize(at, &weirv1.ResizeGroupRequest{Count: resizableCounts[s.rand.IntN(len(resizableCounts))]})
 				}
-				a.resize(end+aftermath, &weirv1.ResizeGroupRequest{Count: 3})
-				s.runUntil(end + 2*aftermath)
+				s.troublesEnd = end
+				s.runPastTroubles(aftermath)
+				a.resize(s.now(), &weirv1.ResizeGroupRequest{Count: 3})
+				s.runUntil(s.now() + aftermath)
 				s.requireAvailable()
 				require.Equal(s.t, []string{"0/3", "1/3", "2/3"}, a.layout())
 			})

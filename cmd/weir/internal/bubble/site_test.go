@@ -2,6 +2,7 @@ package bubble
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 	"testing/cryptotest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fence"
@@ -25,6 +27,12 @@ const (
 	troublePrefix = "TROUBLE "
 	// forever ends an interval that is still open.
 	forever = 1000 * time.Hour
+	// In every world, the shards must work for minPlainShare of the time, whatever its troubles. A database outage alone can take over
+	// half of a world. minOwedShare leaves out the times in which they could not work.
+	minPlainShare = 0.25
+	minOwedShare  = 0.65
+	// balancedAfterCrashes is how much longer than others a group may take to be balanced, if it has lost several workers.
+	balancedAfterCrashes = 3 * time.Minute
 )
 
 // site is a world of applications: one cluster with several shard groups and a changefeed. A test puts troubles on its agenda,
@@ -36,7 +44,10 @@ type site struct {
 	// goroutines counts the workers' processes and the samples in flight.
 	goroutines sync.WaitGroup
 	actions    map[string]int // troubles by kind
+	planned    []string       // the kinds of troubles that were put on the agenda
 	end        time.Duration  // of the checked time
+	// troublesEnd is when the last trouble ends. It moves when a defect is prolonged.
+	troublesEnd time.Duration
 
 	// mu guards what follows, and the records of the applications. Nobody blocks while holding it.
 	mu        sync.Mutex
@@ -97,6 +108,7 @@ func (s *site) at(at time.Duration, do func()) {
 
 // trouble is like at, and also counts and traces the action. group is empty for a trouble of the whole site.
 func (s *site) trouble(at time.Duration, group, kind, detail string, do func()) {
+	s.planned = append(s.planned, kind)
 	s.at(at, func() {
 		s.actions[kind]++
 		s.notef(group, "%s%s%s", troublePrefix, kind, detail)
@@ -105,23 +117,30 @@ func (s *site) trouble(at time.Duration, group, kind, detail string, do func()) 
 }
 
 // runUntil works through the agenda, and samples Weir's reports every second.
-func (s *site) runUntil(end time.Duration) {
+func (s *site) runUntil(end time.Duration) { s.run(func() time.Duration { return end }) }
+
+// runPastTroubles runs until the given time has passed since the last trouble.
+func (s *site) runPastTroubles(calm time.Duration) {
+	s.run(func() time.Duration { return s.troublesEnd + calm })
+}
+
+func (s *site) run(end func() time.Duration) {
 	samples := time.NewTicker(time.Second)
 	defer samples.Stop()
-	for s.now() < end {
+	for s.now() < end() {
 		do, next := s.due()
 		if do != nil {
 			do()
 			continue
 		}
 		select {
-		case <-time.After(min(next, end) - s.now()):
+		case <-time.After(min(next, end()) - s.now()):
 		case <-s.woken:
 		case <-samples.C:
 			s.sample()
 		}
 	}
-	s.end = end
+	s.end = end()
 }
 
 // due takes an action that is due from the agenda, or else returns the time of the next.
@@ -153,38 +172,69 @@ func (s *site) stopApps() {
 	s.goroutines.Wait()
 }
 
-// violations checks every group.
+// measures sums the measures of all groups, except for their imbalance.
+func (s *site) measures() (sum availability.Measures) {
+	for _, a := range s.apps {
+		sum = sum.Plus(availability.Measure(a.record()))
+	}
+	return sum
+}
+
+// violations checks every group, and the share of the time in which the site's shards have worked.
 func (s *site) violations() (all []availability.Violation) {
 	for _, a := range s.apps {
 		all = append(all, availability.Check(a.record())...)
 	}
+	if m := s.measures(); m.PlainShare() < minPlainShare || m.Share() < minOwedShare {
+		all = append(all, availability.Violation{
+			Kind: availability.LowShare, Group: s.apps[0].name, During: period{To: s.end}, Detail: fmt.Sprintf(
+				"the shards of all groups worked %.1f %% of the time, and %.1f %% while they were healthy and had a quorum and a worker; "+
+					"the minimums are %.0f and %.0f %%", 100*m.PlainShare(), 100*m.Share(), 100*minPlainShare, 100*minOwedShare),
+		})
+	}
 	return all
 }
 
-// requireAvailable fails the test, with a timeline, if a group has violated a bound. The changefeed must have caught up, without
-// two owners of a span.
+// requireAvailable fails the test, with a timeline, if a group has violated a bound or the changefeed has suffered.
 func (s *site) requireAvailable() {
 	s.t.Helper()
-	if found := s.violations(); len(found) > 0 {
+	s.checkChangefeed()
+	s.requireNone(s.violations())
+}
+
+func (s *site) requireNone(found []availability.Violation) {
+	s.t.Helper()
+	if len(found) > 0 {
 		s.t.Fatal(s.explain(found))
 	}
 	if *timelineFlag {
 		s.t.Log(s.timeline("", availability.Interval{To: s.end}))
 	}
-	require.Empty(s.t, checkLedger(s.world.effects()).violations, "ledger, seed %d", s.seed)
+}
+
+// checkChangefeed checks that the changefeed has caught up, without two owners of a span.
+func (s *site) checkChangefeed() {
+	s.t.Helper()
+	assert.Empty(s.t, checkLedger(s.world.effects()).violations, "ledger, seed %d", s.seed)
 	for feed := range s.AwaitLeader().View().Changefeeds() {
 		lag := s.now() - time.Duration(feed.Watermark.TS)*s.world.every
-		require.Less(s.t, lag, 5*time.Second, "lag of the changefeed at the end, seed %d", s.seed)
+		assert.Less(s.t, lag, 5*time.Second, "lag of the changefeed at the end, seed %d", s.seed)
 	}
 }
 
-// requireBalanced requires that the workers of each group differ by at most one shard, unless one may still be on probation.
-func (s *site) requireBalanced() {
+// checkBalance checks that the workers of each group differ by at most one shard. A group that has lost several workers may have
+// reason to distrust their successors, so the site runs on for up to balancedAfterCrashes while such a group is unbalanced.
+func (s *site) checkBalance() {
 	s.t.Helper()
+	const step = 10 * time.Second
+	deadline := s.now() + balancedAfterCrashes
 	for _, a := range s.apps {
-		if counts := a.holdings(); slices.Max(counts)-slices.Min(counts) > 1 && !a.hasNovice() {
-			s.t.Fatalf("violation: unbalanced: the workers of group %s end with %v shards\n%s",
-				a.name, counts, s.timeline(a.name, availability.Interval{From: s.end - 2*time.Minute, To: s.end}))
+		for !a.isBalanced() && a.deaths() > 1 && s.now() < deadline {
+			s.runUntil(s.now() + step)
+		}
+		if !a.isBalanced() {
+			s.t.Errorf("violation: unbalanced: the workers of group %s end with %v shards\n%s",
+				a.name, a.holdings(), s.timeline(a.name, availability.Interval{From: s.end - 2*time.Minute, To: s.end}))
 		}
 	}
 }

@@ -42,18 +42,48 @@ func (a *app) databaseOutage(during period) {
 	a.suffer(during, "database outage", "", func(s *symptoms, on bool) { s.databaseDown = on })
 }
 
-func (a *app) poisonShard(during period, shard int, fuse time.Duration) {
+// defect is like trouble, but outlasts its planned end until its containment has been checked for long enough. Elections and the loss
+// of healthy workers both postpone that check, and nobody knows them in advance.
+func (a *app) defect(planned availability.Defect, kind, detail string, begin, end func()) {
+	s, index := a.site, len(a.defects)
 	a.change(func() {
-		a.records[shard].Broken = append(a.records[shard].Broken, during)
-		a.records[shard].Poison = true
-		a.defects = append(a.defects, during)
+		a.defects = append(a.defects, availability.Defect{Interval: period{From: planned.From, To: forever}, Shard: planned.Shard})
 	})
-	a.suffer(during, "poison shard", fmt.Sprintf(" %d, after %v", shard, fuse), func(s *symptoms, on bool) {
-		s.poison, s.fuse = "", fuse
-		if on {
-			s.poison = strconv.Itoa(shard)
+	var endIfChecked func()
+	endIfChecked = func() {
+		run := a.record()
+		run.Span.To = s.now()
+		missing := availability.MinContainment - availability.Containment(run)[index]
+		if missing > 0 && s.now() < planned.To+longestProlongation {
+			s.troublesEnd = max(s.troublesEnd, s.now()+missing+recoveryFrom(planned))
+			s.at(s.now()+missing, endIfChecked)
+			return
 		}
-	})
+		s.notef(a.name, "%sthe %s ends", troublePrefix, kind)
+		a.change(func() { a.defects[index].To = s.now() })
+		end()
+	}
+	s.trouble(planned.From, a.name, kind, detail, begin)
+	s.at(planned.To, endIfChecked)
+}
+
+// longestProlongation ends a defect whose containment can never be checked. The checker then fails the run.
+const longestProlongation = 5 * time.Minute
+
+// recoveryFrom returns for how long the repair of a defect may go unnoticed.
+func recoveryFrom(d availability.Defect) time.Duration {
+	if d.Shard == "" {
+		return 0
+	}
+	return availability.Recovery
+}
+
+func (a *app) poisonShard(during period, shard int, fuse time.Duration) {
+	name := strconv.Itoa(shard)
+	poison := func(name string) func() {
+		return func() { a.change(func() { a.symptoms.poison, a.symptoms.fuse = name, fuse }) }
+	}
+	a.defect(availability.Defect{Interval: during, Shard: name}, "poison shard", fmt.Sprintf(" %d, after %v", shard, fuse), poison(name), poison(""))
 }
 
 func (a *app) stuckHandler(at time.Duration, shard int, deaf bool) {
@@ -68,43 +98,50 @@ func (a *app) stuckHandler(at time.Duration, shard int, deaf bool) {
 
 // extraWorkers adds workers for a while. With a release that crashes, they are a crash loop.
 func (a *app) extraWorkers(during period, count int, r release) {
-	kind := "autoscaling"
-	if r != (release{}) {
-		kind = "crash loop with random names"
-		if a.fixedNames {
-			kind = "crash loop with fixed names"
-		}
-		a.change(func() { a.defects = append(a.defects, during) })
-	}
 	var added []*slot
-	a.trouble(during, kind, fmt.Sprintf(", %d workers", count), func() {
+	detail := fmt.Sprintf(", %d workers", count)
+	add := func() {
 		for range count {
 			added = append(added, a.grow(r))
 		}
-	}, func() {
+	}
+	remove := func() {
 		for _, sl := range added {
 			a.retire(sl)
 		}
-	})
+	}
+	switch {
+	case r == release{}:
+		a.trouble(during, "autoscaling", detail, add, remove)
+	case a.fixedNames:
+		a.defect(availability.Defect{Interval: during}, "crash loop with fixed names", detail, add, remove)
+	default:
+		a.defect(availability.Defect{Interval: during}, "crash loop with random names", detail, add, remove)
+	}
 }
 
 // badRelease deploys a release to some of the workers, and rolls it back.
 func (a *app) badRelease(during period, count int, r release) {
-	kind := "release that crashes"
+	kind, detail := "release that crashes", fmt.Sprintf(", on %d workers", count)
 	if r.failing {
 		kind = "release whose handlers fail"
 	}
-	a.change(func() { a.defects = append(a.defects, during) })
 	var chosen []*slot
 	deploy := func(r release) {
 		for _, sl := range chosen {
 			a.redeploy(sl, r)
 		}
 	}
-	a.trouble(during, kind, fmt.Sprintf(", on %d workers", count), func() {
+	begin := func() {
 		chosen = a.wanted()[:count]
 		deploy(r)
-	}, func() { deploy(release{}) })
+	}
+	rollBack := func() { deploy(release{}) }
+	if count == a.workers { // without a healthy worker, there is nothing to contain
+		a.trouble(during, kind, detail, begin, rollBack)
+		return
+	}
+	a.defect(availability.Defect{Interval: during}, kind, detail, begin, rollBack)
 }
 
 // rollingDeploy replaces the workers one by one. With surge, each successor starts before its predecessor stops.

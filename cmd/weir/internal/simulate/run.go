@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/weir-project/weir/internal/availability"
 )
 
 // runResult is the summary that a run prints. It mirrors the types runResult and worldResult of package bubble.
@@ -23,8 +25,10 @@ type runResult struct {
 	Smallest                      time.Duration
 	Written, Known                int
 
-	Owed, Worked, LongestGap time.Duration
-	Gaps, Reports            int
+	Measures   availability.Measures
+	Reports    int
+	Contained  []time.Duration
+	Violations []availability.Kind
 }
 
 var resultLine = regexp.MustCompile(`result: (\{.*\})`)
@@ -48,15 +52,26 @@ func runSeed(ctx context.Context, s settings, seed uint64) (runResult, string, e
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return runResult{}, string(out), fmt.Errorf("timed out after %v", s.limit)
 	}
+	p, err := resultOf(out, err)
+	if err == nil && s.worlds {
+		err = knownViolations().compare(seed, p.Violations)
+	}
+	return p, string(out), err
+}
+
+// resultOf decodes the output of a run. A world with violations fails as a test, but still has a result.
+func resultOf(out []byte, exit error) (p runResult, err error) {
 	m := resultLine.FindSubmatch(out)
-	if err != nil || m == nil {
-		return runResult{}, string(out), errors.Join(errors.New("the run failed"), err)
+	if m == nil {
+		return p, errors.Join(errors.New("the run failed"), exit)
 	}
-	var p runResult
 	if err := json.Unmarshal(m[1], &p); err != nil {
-		return p, string(out), fmt.Errorf("decode the run's result: %w", err)
+		return p, fmt.Errorf("decode the run's result: %w", err)
 	}
-	return p, "", nil
+	if exit != nil && len(p.Violations) == 0 {
+		return p, fmt.Errorf("the run failed: %w", exit)
+	}
+	return p, nil
 }
 
 // boolDigit spells both values of a flag with the same length.

@@ -27,6 +27,7 @@ type tally struct {
 	smallestAt   uint64          // seed
 	longestAt    uint64          // seed
 	ages         []time.Duration // of the aged clusters that passed
+	violating    []uint64        // seeds of the worlds with known violations
 }
 
 func newTally(s settings, out io.Writer) *tally {
@@ -113,12 +114,14 @@ func (t *tally) add(seed uint64, p runResult) {
 	a.Handovers += p.Handovers
 	a.Written += p.Written
 	a.Known += p.Known
-	a.Owed += p.Owed
-	a.Worked += p.Worked
-	a.Gaps += p.Gaps
 	a.Reports += p.Reports
-	if p.LongestGap > a.LongestGap {
-		a.LongestGap, t.longestAt = p.LongestGap, seed
+	a.Contained = append(a.Contained, p.Contained...)
+	if p.Measures.LongestGap > a.Measures.LongestGap {
+		t.longestAt = seed
+	}
+	a.Measures = a.Measures.Plus(p.Measures)
+	if len(p.Violations) > 0 {
+		t.violating = append(t.violating, seed)
 	}
 }
 
@@ -138,8 +141,7 @@ func (t *tally) report() {
 	}
 	if t.s.worlds {
 		t.printf("%d troubles: %s\n", faults, strings.Join(words, ", "))
-		t.printf("healthy shards worked %.2f %% of %.0f shard-hours, with %d gaps of up to %v (seed %d); %d reports checked\n",
-			100*a.Worked.Seconds()/max(a.Owed.Seconds(), 1), a.Owed.Hours(), a.Gaps, a.LongestGap.Round(time.Millisecond), t.longestAt, a.Reports)
+		t.reportWorlds()
 		return
 	}
 	t.printf("%d faults and requests: %s\n", faults, strings.Join(words, ", "))
@@ -149,6 +151,26 @@ func (t *tally) report() {
 	t.printf("%d barriers written, %d repeated writes deduplicated; recovery took at most %v, and catching up at most %v more\n",
 		a.Written, a.Known, a.Recovery, a.Drained)
 }
+
+func (t *tally) reportWorlds() {
+	m, contained := t.total.Measures, t.total.Contained
+	t.printf("shards worked %.2f %% of all time, and healthy ones %.2f %% of %.0f shard-hours, with %d gaps of up to %v (seed %d); %d reports checked\n",
+		100*m.PlainShare(), 100*m.Share(), m.Owed.Hours(), m.Gaps, m.LongestGap.Round(time.Millisecond), t.longestAt, t.total.Reports)
+	if len(contained) > 0 {
+		var sum time.Duration
+		for _, checked := range contained {
+			sum += checked
+		}
+		t.printf("%d defects were checked for containment, each for at least %v, and for %v in all\n",
+			len(contained), slices.Min(contained).Round(time.Millisecond), sum.Round(time.Second))
+	}
+	if len(t.violating) > 0 {
+		t.printf("%d worlds have known violations: seeds %v\n", len(t.violating), slices.Sorted(slices.Values(t.violating)))
+	}
+}
+
+// minPlainShare is the share of all time in which the shards of a sample of worlds must work, whatever their troubles.
+const minPlainShare = 0.85
 
 // minRuns is the number of runs from which minimum counts are enforced, so that a sample cannot pass vacuously.
 const minRuns = 100
@@ -162,8 +184,10 @@ func (t *tally) verdict(ctx context.Context) error {
 		return fmt.Errorf("%d of %d clusters failed", t.failures, t.done)
 	case t.done < minRuns:
 		return nil
-	case t.s.worlds && (t.total.Gaps < 10*t.done || t.total.Reports < 100*t.done):
-		return errors.New("minimum counts not reached: too few gaps or reports")
+	case t.s.worlds && (t.total.Measures.Gaps < 10*t.done || t.total.Reports < 100*t.done || len(t.total.Contained) < t.done/2):
+		return errors.New("minimum counts not reached: too few gaps, reports or defects")
+	case t.s.worlds && t.total.Measures.PlainShare() < minPlainShare:
+		return fmt.Errorf("the shards worked for less than %.0f %% of the time", 100*minPlainShare)
 	case !t.s.worlds && (t.total.Handovers < 3*t.done || t.total.Written == 0 || t.total.Known == 0 || len(t.ages) == 0):
 		return errors.New("minimum counts not reached: too few handovers, barriers or aged clusters")
 	default:
