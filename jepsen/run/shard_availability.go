@@ -18,16 +18,16 @@ import (
 // reported, not even a change of leader, can therefore excuse a gap.
 
 const (
-	// slowWrite is the longest write that counts as work. A write takes 100 ms, unless it waits for a lock or a partitioned database.
+	// slowWrite is the longest write that counts as work. A write takes 100 ms; shard_waits.go has the reasons that excuse a slow one.
 	slowWrite = time.Second
-	// writeTimeout is how long the workers wait for their database.
-	writeTimeout = 8 * time.Second
 	// startup is how long a process may take to start and register, or a worker to reconnect after a partition.
 	startup = 2 * time.Second
 	// restoreHold is how long a restored cluster waits for the longest possible lease, with the allowance for clock drift.
 	restoreHold = 38 * time.Second
 	// minChecked is the share of a run, apart from its restore, in which no fault of the servers may excuse a gap.
 	minChecked = 0.4
+	// minOwedShare is the share of the time with a quorum and a healthy worker in which the shards must work.
+	minOwedShare = 0.75
 )
 
 const restoreKind = "restore"
@@ -60,7 +60,10 @@ func (g *groupRecords) check(s *Summary) {
 		r.Looked += len(shard.Ownerships)
 	}
 	s.add(r)
-	s.note("while a quorum and a healthy worker existed, %v", availability.Measure(run))
+	m := availability.Measure(run)
+	s.note("while a quorum and a healthy worker existed, %v", m)
+	s.count("percent of that time in which the shards worked", 100*m.Share(), 100*minOwedShare)
+	s.count("percent of the whole run in which the shards worked", 100*m.PlainShare(), 100*minPlainShare(run.Span.Length()))
 
 	// Each outage also excuses the election and the starts that follow it.
 	for i := range run.Outages {
@@ -83,12 +86,18 @@ func (g *groupRecords) check(s *Summary) {
 	}
 }
 
-func (g *groupRecords) run() availability.Run {
-	// The workers set no progress deadline. The timeout of their writes has the same effect.
-	run := availability.Run{
-		Group: shardGroup, Span: interval{To: g.at(g.span.To)}, Lease: shardLease, ProgressDeadline: writeTimeout + slowWrite,
-		Outages: g.outages(),
+// minPlainShare returns the share of a whole run in which the shards must work, whatever its faults were. Each run has one restore,
+// which takes a third of a short one.
+func minPlainShare(length time.Duration) float64 {
+	if length < 10*time.Minute {
+		return 0.35
 	}
+	return 0.55
+}
+
+func (g *groupRecords) run() availability.Run {
+	run := availability.Run{Group: shardGroup, Span: interval{To: g.at(g.span.To)}, Lease: shardLease, Outages: g.outages()}
+	run.ProgressDeadline = run.Span.Length() // the workers set none, and each excused wait has a bound of its own
 	for _, life := range g.lives {
 		if g.kindOf[life.Process] != "" {
 			run.Workers = append(run.Workers, g.worker(life))
@@ -96,11 +105,12 @@ func (g *groupRecords) run() availability.Run {
 	}
 	run.Shards = make([]availability.Shard, g.keys)
 	placements := g.placements()
+	contested := contestedTokens(placements)
 	for i := range run.Shards {
 		shard := &run.Shards[i]
 		shard.Name = strconv.Itoa(i)
 		for _, calls := range placements[shard.Name] {
-			shard.Ownerships = append(shard.Ownerships, g.ownerships(calls, run.Workers)...)
+			shard.Ownerships = append(shard.Ownerships, g.ownerships(calls, run.Workers, contested[calls[0].Epoch])...)
 		}
 	}
 	for _, r := range g.reports {
@@ -183,8 +193,8 @@ func (g *groupRecords) placements() map[string][][]evidence.Call {
 	return placements
 }
 
-// ownerships returns the record of one placement, followed by one for each time in which it waited for the database.
-func (g *groupRecords) ownerships(calls []evidence.Call, workers []availability.Worker) []availability.Ownership {
+// ownerships returns the record of one placement, followed by one for each time in which it had a reason to wait for the database.
+func (g *groupRecords) ownerships(calls []evidence.Call, workers []availability.Worker, contested bool) []availability.Ownership {
 	first, last := &calls[0], &calls[len(calls)-1]
 	w := &availability.Worker{ID: first.Node} // the checker reports a worker that it does not know
 	for i := range workers {
@@ -197,7 +207,7 @@ func (g *groupRecords) ownerships(calls []evidence.Call, workers []availability.
 	for i := range calls {
 		write := g.write(&calls[i], w)
 		if write.Length() > slowWrite {
-			waits = append(waits, waitsForDatabase(write, w)...)
+			waits = append(waits, g.excusedWaits(write, w, contested && i == 0)...)
 		}
 		if calls[i].Outcome == "accepted" {
 			steps = append(steps, write.From, write.To)
@@ -205,7 +215,7 @@ func (g *groupRecords) ownerships(calls []evidence.Call, workers []availability.
 	}
 	return append([]availability.Ownership{{
 		Worker: w.ID, Held: interval{From: g.at(first.Begun), To: g.write(last, w).To}, Work: availability.Steps(steps, slowWrite),
-		Failed: last.Outcome != "accepted" && last.Outcome != "",
+		Failed: !slices.Contains([]string{"accepted", "stopped", ""}, last.Outcome),
 	}}, waits...)
 }
 
@@ -219,17 +229,4 @@ func (g *groupRecords) write(c *evidence.Call, w *availability.Worker) interval 
 	default:
 		return interval{From: g.at(c.Begun), To: w.Alive.To}
 	}
-}
-
-// waitsForDatabase describes a slow write as a handler that is stuck, which Weir may or may not count as running. That leaves out
-// the times in which the worker was unreachable: Weir knows of those, and must move the shard.
-func waitsForDatabase(write interval, w *availability.Worker) (waits []availability.Ownership) {
-	away := slices.SortedFunc(slices.Values(w.Unreachable), func(a, b interval) int { return cmp.Compare(a.From, b.From) })
-	for _, next := range append(away, interval{From: write.To, To: write.To}) {
-		if wait := (interval{From: write.From, To: min(write.To, next.From)}); wait.Length() > 0 {
-			waits = append(waits, availability.Ownership{Worker: w.ID, Held: wait, Stuck: true})
-		}
-		write.From = max(write.From, next.To)
-	}
-	return waits
 }

@@ -58,32 +58,48 @@ func availabilityOf(g *groupRecords) (violations, missed []string) {
 	return s.Reports[0].Violations, s.MissedMinimums()
 }
 
-func TestOnlyFaultsAndSlowWritesExcuseAGap(t *testing.T) {
+// slowWriteOf returns a write of shard 0 that fails in the end.
+func slowWriteOf(node string, token evidence.Epoch, from, to int) evidence.Call {
+	return evidence.Call{Node: node, Table: "0", Epoch: token, Begun: bootSecond(from), Returned: bootSecond(to), Outcome: "failed"}
+}
+
+func TestOnlyFaultsAndBoundedTakeoversExcuseAGap(t *testing.T) {
+	type faults = []fault.Record
+	type writes = []evidence.Call
 	noQuorum := faultAt("kill-servers", "s1", 20, 25)
 	noQuorum.Majority = true
-	pause := faultAt("pause-go", "n2", 20, 25)
+	pause, halves := faultAt("pause-go", "n2", 20, 25), faultAt("halves", "s1", 20, 26)
+	// The first write of the successor begins at second 23, and succeeds just before its usual ones.
+	takeover := func(until int) evidence.Call {
+		c := slowWriteOf("n1", 101, 23, until)
+		c.Returned--
+		c.Outcome = "accepted"
+		return c
+	}
+	interrupted := slowWriteOf("n2", 100, 20, 25)
 	for name, c := range map[string]struct {
-		resumes   int
-		faults    []fault.Record
-		slowWrite bool
-		excused   bool
+		resumes int
+		faults  faults
+		slow    writes
+		excused bool
 	}{
 		"a handoff":                        {resumes: 21, excused: true},
 		"no cause":                         {resumes: 23},
-		"a paused owner":                   {resumes: 23, faults: []fault.Record{pause}, excused: true},
-		"a late failover":                  {resumes: 25, faults: []fault.Record{pause}},
-		"no quorum":                        {resumes: 28, faults: []fault.Record{noQuorum}, excused: true},
-		"a server that stays down":         {resumes: 28, faults: []fault.Record{faultAt("kill-leader", "s1", 20, 25)}},
-		"a slow write":                     {resumes: 25, slowWrite: true, excused: true},
-		"the slow write of a paused owner": {resumes: 25, slowWrite: true, faults: []fault.Record{pause}},
+		"a paused owner":                   {resumes: 23, faults: faults{pause}, excused: true},
+		"a late failover":                  {resumes: 25, faults: faults{pause}},
+		"no quorum":                        {resumes: 28, faults: faults{noQuorum}, excused: true},
+		"a server that stays down":         {resumes: 28, faults: faults{faultAt("kill-leader", "s1", 20, 25)}},
+		"a slow write without a fault":     {resumes: 25, slow: writes{interrupted}},
+		"the slow write of a paused owner": {resumes: 25, slow: writes{interrupted}, faults: faults{pause}},
+		"a write across a partition":       {resumes: 33, slow: writes{slowWriteOf("n2", 100, 20, 33)}, faults: faults{halves}, excused: true},
+		"a write long after a partition":   {resumes: 35, slow: writes{slowWriteOf("n2", 100, 20, 35)}, faults: faults{halves}},
+		"a takeover":                       {resumes: 28, slow: writes{interrupted, takeover(28)}, faults: faults{pause}, excused: true},
+		"a takeover that takes too long":   {resumes: 29, slow: writes{interrupted, takeover(29)}, faults: faults{pause}},
+		"a takeover that nothing blocks":   {resumes: 26, slow: writes{takeover(26)}, faults: faults{pause}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := interruptedGroup(c.resumes, c.faults...)
-			if c.slowWrite {
-				g.calls = append(g.calls, evidence.Call{
-					Node: "n2", Table: "0", Epoch: 100, Begun: bootSecond(20), Returned: bootSecond(25), Outcome: "failed",
-				})
-			}
+			g.calls = append(g.calls, c.slow...)
 			violations, missed := availabilityOf(g)
 			require.Empty(t, missed)
 			if c.excused {
@@ -94,6 +110,21 @@ func TestOnlyFaultsAndSlowWritesExcuseAGap(t *testing.T) {
 			require.Contains(t, violations[0], "shard 0 had no working owner")
 		})
 	}
+}
+
+func TestExcusedGapsStillCountAgainstThePlainShare(t *testing.T) {
+	restore := faultAt(restoreKind, "s1", 20, 48) // the shards may wait until second 86
+	g := interruptedGroup(86, restore)
+	g.calls = slices.DeleteFunc(g.calls, func(c evidence.Call) bool { return bootSecond(20) <= c.Begun && c.Begun < bootSecond(86) })
+	for i := range g.reports {
+		if r := &g.reports[i]; r.Health != "ok" {
+			r.Running = 0
+		}
+	}
+	violations, missed := availabilityOf(g)
+	require.Empty(t, violations)
+	require.Len(t, missed, 1)
+	require.Contains(t, missed[0], "percent of the whole run in which the shards worked: 34,")
 }
 
 func TestMetricsAreComparedWithTheLedgers(t *testing.T) {
