@@ -104,6 +104,7 @@ func (f *shardFaults) Prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	url += "&connect_timeout=2" // as the manual advises for networks that drop packets
 	file := f.path("database.url")
 	if err := errors.Join(os.WriteFile(file+".new", []byte(url), 0o600), os.Rename(file+".new", file)); err != nil {
 		return err

@@ -7,14 +7,22 @@ import math
 import os
 import random
 import time
-from contextlib import closing
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar
 from unittest import mock
 
 import psycopg2
 
-from weir_lease import Period
-from weir_worker import Config, Fenced, Shard, run
+import weir
+import weir.sql
+from weir._lease import Period
+
+if TYPE_CHECKING:
+    from psycopg2.extensions import connection as Connection, cursor as Cursor
+
+T = TypeVar("T")
 
 WORK_SECONDS = 0.1
 WRITES_AFTER_STOP = 2
@@ -37,19 +45,13 @@ def record(event: str, line: dict[str, object]) -> None:
     os.write(ledger, json.dumps({"event": event, "at": now(), **line}, separators=(",", ":")).encode() + b"\n")
 
 
-def handle(shard: Shard) -> None:
-    while not Path("database.url").exists():
-        if shard.stopping.wait(WORK_SECONDS):
-            return
-    with closing(psycopg2.connect(Path("database.url").read_text(), connect_timeout=8, tcp_user_timeout=8000)) as db:
-        db.autocommit = True
-        left = WRITES_AFTER_STOP
-        while left:
-            left -= shard.stopping.is_set()
-            write(shard, db.cursor())
+class Broken(Exception):
+    """The harness has made this worker fail every shard."""
 
 
-def write(shard: Shard, cursor: "psycopg2.extensions.cursor") -> None:
+@contextmanager
+def recorded(shard: weir.Shard) -> Iterator[None]:
+    """Checks the lease, and records one write with all its retries."""
     begun = now()
     shard.check()
     line: dict[str, object] = {
@@ -59,24 +61,75 @@ def write(shard: Shard, cursor: "psycopg2.extensions.cursor") -> None:
     record("attempt", line)
     outcome = "failed"
     try:
-        if Path(flags.name + ".broken").exists():
-            outcome = "broken"
-            raise RuntimeError("this worker is broken")
-        if Path("flaky").exists() and random.random() < FLAKY_SHARE:
-            raise RuntimeError("this write fails at random")
-        time.sleep(WORK_SECONDS)
-        fenced = not flags.control or int(shard.name) % 2 == 1
-        cursor.execute("SELECT write(%s, %s, %s, %s, %s)", (flags.group, shard.name, shard.token, flags.name, fenced))
-        if cursor.fetchone() != (True,):
-            outcome = "fenced"
-            raise Fenced("a later owner has written")
+        yield
         outcome = "accepted"
-        shard.load += 1
+    except Broken:
+        outcome = "broken"
+        raise
+    except weir.NotOwner as error:
+        if str(error).startswith("FENCED:"):  # the exception has its reason code only in its text
+            outcome = "fenced"
+        raise
     finally:
         record("outcome", {**line, "returned": now(), "outcome": outcome})
 
 
+class RecordedDatabase(weir.sql.Database):
+    """Records each call of `run`, which `poll` repeats."""
+
+    def run(self, shard: weir.Shard, function: Callable[[Any], T], retry_for: float = 30.0) -> T:
+        with recorded(shard):
+            time.sleep(WORK_SECONDS / 2)
+            return super().run(shard, function, retry_for)
+
+
+def connect() -> "Connection":
+    return psycopg2.connect(Path("database.url").read_text(), tcp_user_timeout=8000)
+
+
+def write(shard: weir.Shard, cursor: "Cursor") -> int:
+    if Path(flags.name + ".broken").exists():
+        raise Broken("this worker is broken")
+    if Path("flaky").exists() and random.random() < FLAKY_SHARE:
+        raise RuntimeError("this write fails at random")
+    time.sleep(WORK_SECONDS / 2)
+    cursor.execute("SELECT write(%s, %s, %s, %s, false)", (flags.group, shard.name, shard.token, flags.name))
+    return 1
+
+
+def turns(shard: weir.Shard) -> Iterator[None]:
+    """Yields until the shard is stopped, and then for the writes after that."""
+    left = WRITES_AFTER_STOP
+    while left:
+        left -= shard.stopping.is_set()
+        yield
+        shard.load += 1
+
+
+def write_unfenced(shard: weir.Shard) -> None:
+    with closing(connect()) as connection:
+        connection.autocommit = True
+        for _ in turns(shard):
+            with recorded(shard):
+                time.sleep(WORK_SECONDS / 2)
+                write(shard, connection.cursor())
+
+
+def handle(shard: weir.Shard) -> None:
+    while not Path("database.url").exists():
+        if shard.stopping.wait(WORK_SECONDS):
+            return
+    if flags.control and int(shard.name) % 2 == 0:
+        write_unfenced(shard)
+    elif shard.token % 2 == 0:
+        db.poll(shard, lambda cursor: write(shard, cursor))
+    else:
+        for _ in turns(shard):
+            db.run(shard, lambda cursor: write(shard, cursor))
+
+
+db = RecordedDatabase(connect, max_connections=32)
 if flags.control:  # like the Go build with the tag weirfault, the gate stays open until the incarnation ends
     mock.patch.object(Period, "valid", lambda self, margin=0: self.deadline > -math.inf).start()
 logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
-run(Config(group=flags.group, name=flags.name, lease=flags.lease_ms / 1000, stop_grace=60), handle)
+weir.run(weir.Config(group=flags.group, name=flags.name, lease=flags.lease_ms / 1000, stop_grace=60), handle)
