@@ -17,11 +17,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// finder describes how to detect a seeded bug: by random cluster schedules, one test, or a run of real processes. A failure
+// finder describes how to detect a seeded bug: by random cluster schedules or worlds, one test, or a run of real processes. A failure
 // counts only if its first message or its checker's name contains one of the expected texts.
 type finder struct {
 	pkg, test string
 	run       string
+	trouble   string
 	catchers  []string
 }
 
@@ -32,11 +33,17 @@ const (
 	nodes    = "./dispatcher"
 
 	randomSchedules = "TestRandomSchedules"
+	randomWorlds    = "TestRandomWorlds"
 )
 
 // bySchedules runs random schedules until one fails.
 func bySchedules(catchers ...string) finder {
 	return finder{pkg: clusters, test: randomSchedules, catchers: catchers}
+}
+
+// byEveryWorld runs the random worlds that have a trouble. All of them must fail.
+func byEveryWorld(trouble string, catchers ...string) finder {
+	return finder{pkg: clusters, test: randomWorlds, trouble: trouble, catchers: catchers}
 }
 
 // byCluster runs one cluster or node test.
@@ -52,6 +59,8 @@ func (f *finder) level() string {
 		return "processes"
 	case f.test == randomSchedules:
 		return "random clusters"
+	case f.test == randomWorlds:
+		return "worlds"
 	case f.pkg == clusters:
 		return "clusters"
 	case f.pkg == nodes:
@@ -85,6 +94,8 @@ func (l *runner) find(b *seededBug) detection {
 		s = l.process(b)
 	case b.show.test == randomSchedules:
 		s = l.schedules(b)
+	case b.show.test == randomWorlds:
+		s = l.worlds(b)
 	default:
 		s = l.single(b)
 	}
@@ -131,6 +142,29 @@ func (l *runner) runSchedule(seed, number int) (string, error) {
 	default:
 		return "", nil
 	}
+}
+
+// worldSeeds is the number of seeds among which worlds looks for a trouble. The seeds take turns with 13 troubles, so it finds
+// each in at least minWorlds of them.
+const worldSeeds, minWorlds = 78, 6
+
+// worlds requires that each world with the trouble fails for the expected reason. `make sim ONLY=worlds` runs them without the bug.
+func (l *runner) worlds(b *seededBug) detection {
+	run, err := l.run(stage{pkg: clusters, args: []string{
+		"-test.run=^" + randomWorlds + "$", "-runs=" + strconv.Itoa(worldSeeds), "-bubble.trouble=" + b.show.trouble,
+	}}, b.number)
+	switch {
+	case err != nil:
+		return detection{Why: err.Error()}
+	case run.passed > 0 || len(run.failures) < minWorlds:
+		return detection{Why: fmt.Sprintf("%d worlds with that trouble pass, and %d fail", run.passed, len(run.failures))}
+	}
+	for i := range run.failures {
+		if f := &run.failures[i]; !b.show.expects(f.output) {
+			return detection{Message: failureMessage(f), Why: f.test + " fails for an unrelated reason"}
+		}
+	}
+	return detection{By: fmt.Sprintf("all %d worlds with a %s", len(run.failures), b.show.trouble), Message: failureMessage(&run.failures[0])}
 }
 
 var plainly = regexp.MustCompile(`_test\.go:\d+: (\S.*)`)
@@ -211,7 +245,8 @@ func (l *runner) process(b *seededBug) detection {
 	return detection{Why: fmt.Sprintf("the run fails for an unrelated reason: %v %v", checks, msg)}
 }
 
-// jepsen runs the harness against a binary, whose processes inherit the mutant number.
+// jepsen runs the harness against a binary, whose processes inherit the mutant number. The workers of shard groups are built by the
+// harness, so it gets the overlay for that.
 func (l *runner) jepsen(number int, limit time.Duration, program, run string) (out string, err error) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), limit)
 	defer cancel()
@@ -219,6 +254,9 @@ func (l *runner) jepsen(number int, limit time.Duration, program, run string) (o
 	cmd := exec.CommandContext(ctx, l.harness, args...)
 	cmd.Dir = l.root
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", mutantEnv, number))
+	if number > 0 {
+		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+l.programOverlay)
+	}
 	text, err := cmd.CombinedOutput()
 	return string(text), err
 }
@@ -235,13 +273,13 @@ func abortReason(out string) string {
 	return lastLine(out)
 }
 
-// readSummary reads the summary from a failed run's directory.
+// readSummary reads the summary from a failed run's directory. A control run may have come before it.
 func readSummary(out string) (s summary, err error) {
-	m := dirLine.FindStringSubmatch(out)
-	if m == nil {
+	dirs := dirLine.FindAllStringSubmatch(out, -1)
+	if dirs == nil {
 		return s, errors.New("the output names no run directory")
 	}
-	data, err := os.ReadFile(filepath.Join(m[1], "summary.json"))
+	data, err := os.ReadFile(filepath.Join(dirs[len(dirs)-1][1], "summary.json"))
 	if err != nil {
 		return s, fmt.Errorf("read the run's summary: %w", err)
 	}
@@ -260,6 +298,7 @@ func lastLine(text string) string {
 func (l *runner) programs(overlay string) {
 	l.t.Helper()
 	l.program, l.harness = filepath.Join(l.dir, "weir-with-bugs"), filepath.Join(l.dir, "jepsen")
+	l.programOverlay = overlay
 	l.compile("build", "-overlay", overlay, "-o", l.program, "./cmd/weir")
 	l.compile("build", "-o", l.harness, "./jepsen/cmd/jepsen")
 }

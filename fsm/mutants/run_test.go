@@ -145,6 +145,8 @@ type runner struct {
 	test2json string
 	// program is weir with all seeded bugs compiled in, and harness is the jepsen program.
 	program, harness string
+	// programOverlay is the file with which program was built.
+	programOverlay string
 }
 
 func newRunner(t *testing.T) *runner {

@@ -1,0 +1,28 @@
+package mutants
+
+// availabilityBugs cost work without ever giving a shard two owners, so only the availability checker can find them.
+func availabilityBugs() []seededBug {
+	return []seededBug{
+		{
+			mutant: mutant{
+				id: "slow-takeover", breaks: "every takeover of a shard in the database takes 8 s",
+				file: "shards/shardsql/claim.go",
+				old:  "sweep := l.sweepOf(c.shard)\n",
+				new: "if err := clock.Sleep(ctx, c.shard.Worker().Timers, max(0, 8*time.Second-c.age())); err != nil {\n\t\treturn err\n\t}\n" +
+					"\tsweep := l.sweepOf(c.shard)\n",
+			},
+			workload: "workers of a shard group write to PostgreSQL", fault: "moves, kills, pauses and partitions",
+			show: byRun("shard-faults --short", "every shard has a working owner"),
+		},
+		{
+			mutant: mutant{
+				id: "poison-never-isolated", breaks: "a shard that kills its workers is never isolated",
+				file: "fsm/shard_crashes.go",
+				old:  "return c.SingledOut > 0 && (c.Prompt() || c.Count >= lateCrashes)",
+				new:  "return false",
+			},
+			workload: "worlds of misbehaving applications", fault: "a poison shard",
+			show: byEveryWorld("poison shard", "violation: collateral", "violation: unnamed poison"),
+		},
+	}
+}
