@@ -105,8 +105,9 @@ compatibility: build ## compare the Go API, the protobuf API and the CLI with th
 	.ci/compatibility $(filter-out all,$(or $(ONLY),newest))
 
 .PHONY: jepsen
-jepsen: build ## run real processes under faults for a minute (as root; ARGS=--help lists the longer runs)
+jepsen: build ## run replication and a shard group under faults for a few minutes (as root; ARGS=--help lists the longer runs)
 	go run ./jepsen/cmd/jepsen $(or $(ARGS),run --workload barriers --short --time 45s --seed 1)
+	$(if $(ARGS),,go run ./jepsen/cmd/jepsen shard-faults --short --seed 1)
 
 .PHONY: upgrade
 upgrade: build ## upgrade a working cluster from the newest release, roll back and upgrade again (as root)
