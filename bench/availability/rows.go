@@ -55,7 +55,7 @@ func measureDeaths(ctx context.Context, b *bench) (results []result, err error) 
 			if took < lease/2 {
 				return fmt.Errorf("group %s worked again after %v, so the killed workers had no shards", g.name, took)
 			}
-			situation := fmt.Sprintf("%d of %d workers killed", len(victims), g.workers)
+			situation := fmt.Sprintf("%d of %d workers killed, without a proof of exit", len(victims), g.workers)
 			results = append(results, within(situation, fmt.Sprintf("all %d shards work again after", g.shards), took, lease+2*time.Second))
 		}
 		return nil
