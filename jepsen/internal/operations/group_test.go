@@ -16,15 +16,22 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/testing/process"
+	"github.com/weir-project/weir/jepsen/internal/python"
+	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
 const (
-	groupName  = "tenants"
-	shardCount = 4
-	// shardScript appends the owner's token to the shard's file. It holds a lock on that file, so a second owner notices the first.
-	shardScript = `exec 9>>"$WEIR_SHARD.tokens"
-		flock --nonblock 9 || echo overlap >&9
-		while echo "$WEIR_TOKEN" >&9; do sleep 0.25; done`
+	groupName = "tenants"
+	// keyCount is the highest count that the group has. A shard has the keys that equal its number, modulo its count.
+	keyCount = 4
+	// shardScript appends the owner's token to the file of each of the shard's keys. It holds a lock on that file, so a second owner
+	// notices the first, even if its shard has another count.
+	shardScript = `for key in $(seq "$WEIR_SHARD" "$WEIR_SHARD_COUNT" 3); do (
+			exec 9>>"$key.tokens"
+			flock --nonblock 9 || echo overlap >&9
+			while echo "$WEIR_TOKEN" >&9; do sleep 0.25; done
+		) & done; wait`
+	pythonWorker = "python"
 )
 
 var groupWorkers = []string{"g1", "g2"}
@@ -32,21 +39,47 @@ var groupWorkers = []string{"g1", "g2"}
 // shardGroup is a group whose workers are `weir run`, so that they can be of any release that has groups.
 type shardGroup struct {
 	c       *testCluster
+	count   int
 	workers map[string]*process.Process
+	// resizable is set if the release can resize groups. The group then also has a worker with that release's Python package.
+	resizable bool
 }
 
-func (c *testCluster) startGroup(binary string) *shardGroup {
-	g := &shardGroup{c: c, workers: map[string]*process.Process{}}
+func (c *testCluster) startGroup(from release.Release, binary string) *shardGroup {
+	g := &shardGroup{c: c, count: keyCount, workers: map[string]*process.Process{}, resizable: from.Level >= resizeLevel}
 	for _, name := range groupWorkers {
 		g.startWorker(name, binary)
+	}
+	if g.resizable {
+		g.startPython(from)
 	}
 	g.verify()
 	return g
 }
 
 func (g *shardGroup) startWorker(name, binary string) {
-	cmd := exec.Command(binary, "run", groupName, "--shards", strconv.Itoa(shardCount), "--name", name,
-		"--servers", strings.Join(g.c.addresses(founders), ","), "--", "sh", "-c", shardScript)
+	command := []string{binary, "run", groupName, "--shards", strconv.Itoa(keyCount), "--name", name, "--servers", g.servers()}
+	if g.resizable {
+		command = append(command, "--resizable")
+	}
+	g.launch(name, append(command, "--", "sh", "-c", shardScript))
+}
+
+// startPython starts the worker that is never replaced. It gets the even keys, whatever the count, because new shards inherit pins.
+func (g *shardGroup) startPython(from release.Release) {
+	t := g.c.t
+	command, err := python.ReleasedCommand(t.Context(), from, workPath(), "jepsen/internal/operations/testdata/keyworker.py")
+	require.NoError(t, err)
+	g.launch(pythonWorker, append(command, groupName, pythonWorker, g.servers(), strconv.Itoa(keyCount)))
+	for key := 0; key < keyCount; key += 2 {
+		g.c.weir("group", "pin", groupName, strconv.Itoa(key), pythonWorker)
+	}
+}
+
+func (g *shardGroup) servers() string { return strings.Join(g.c.addresses(founders), ",") }
+
+func (g *shardGroup) launch(name string, command []string) {
+	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Dir = workPath()
 	worker, err := process.StartLogged(cmd, workPath(name+".log"))
 	require.NoError(g.c.t, err)
@@ -54,7 +87,18 @@ func (g *shardGroup) startWorker(name, binary string) {
 	g.c.awaitNodes([]string{groupName + "/" + name})
 }
 
-// swapWorkers replaces one worker after the other. While one is down, the other must take over all shards.
+// resize merges the shards in pairs, or splits them again.
+func (g *shardGroup) resize() {
+	if g.count == keyCount {
+		g.count /= 2
+	} else {
+		g.count *= 2
+	}
+	g.c.weir("group", "resize", groupName, "--shards", strconv.Itoa(g.count), "--wait", "--timeout=2m")
+	g.verify()
+}
+
+// swapWorkers replaces one `weir run` after the other. While one is down, the remaining workers must take over its shards.
 func (g *shardGroup) swapWorkers(binary string) {
 	for _, name := range groupWorkers {
 		require.NoError(g.c.t, g.workers[name].Signal(syscall.SIGTERM), name)
@@ -64,41 +108,44 @@ func (g *shardGroup) swapWorkers(binary string) {
 	}
 }
 
-// verify checks that every shard does new work under the token that the cluster shows for it, that its tokens never went back,
-// and that it never had two owners. It returns the number of times that a shard has changed its owner.
+// verify checks that every key gets new work under the token that the cluster shows for its shard, that its tokens never went back,
+// and that it never had two owners. It returns the number of times that a key has changed its owner.
 func (g *shardGroup) verify() (handoffs int) {
-	for shard := range shardCount {
-		name := strconv.Itoa(shard)
-		before := len(g.tokens(name))
+	for key := range keyCount {
+		before := len(g.tokens(key))
 		var lines []string
 		eventually(g.c.t, func(ctx context.Context, t *assert.CollectT) {
-			lines = g.tokens(name)
-			require.Contains(t, lines[before:], g.currentToken(ctx, t, name), "new work of shard %s", name)
+			lines = g.tokens(key)
+			shard := g.shardOf(ctx, t, key)
+			require.Contains(t, lines[before:], strconv.FormatUint(shard.GetToken(), 10), "new work for key %d", key)
+			if g.resizable && key%2 == 0 {
+				require.Equal(t, groupName+"/"+pythonWorker, shard.GetNode())
+			}
 		})
 		var tokens []uint64
 		for _, line := range slices.Compact(lines) {
 			token, err := strconv.ParseUint(line, 10, 64)
-			require.NoError(g.c.t, err, "shard %s had two owners", name)
+			require.NoError(g.c.t, err, "key %d had two owners", key)
 			tokens = append(tokens, token)
 		}
-		require.IsIncreasing(g.c.t, tokens, "tokens of shard %s", name)
+		require.IsIncreasing(g.c.t, tokens, "tokens of key %d", key)
 		handoffs += len(tokens) - 1
 	}
 	return handoffs
 }
 
-// tokens returns the lines of a shard's file, which is missing until the shard has had an owner.
-func (g *shardGroup) tokens(shard string) []string {
-	raw, _ := os.ReadFile(workPath(shard + ".tokens"))
+// tokens returns the lines of a key's file, which is missing until the key has had an owner.
+func (g *shardGroup) tokens(key int) []string {
+	raw, _ := os.ReadFile(workPath(strconv.Itoa(key) + ".tokens"))
 	return strings.Fields(string(raw))
 }
 
-func (g *shardGroup) currentToken(ctx context.Context, t require.TestingT, name string) (token string) {
+func (g *shardGroup) shardOf(ctx context.Context, t require.TestingT, key int) *weirv1.Shard {
+	byName := map[string]*weirv1.Shard{}
 	for shard, err := range g.c.api.Shards(ctx, &weirv1.ListShardsRequest{Group: groupName}) {
 		require.NoError(t, err)
-		if shard.GetName() == name {
-			token = strconv.FormatUint(shard.GetToken(), 10)
-		}
+		byName[shard.GetName()] = shard
 	}
-	return token
+	require.Len(t, byName, g.count)
+	return byName[strconv.Itoa(key%g.count)]
 }

@@ -17,6 +17,8 @@ import (
 const (
 	// groupsLevel is the feature level from which a cluster has shard groups.
 	groupsLevel = 4
+	// resizeLevel is that of the first release with resizing and a Python package.
+	resizeLevel = 5
 	// rolloutRate is the number of moves requested each second. It keeps operators in flight during every restart. The full load
 	// would saturate a slow machine, where the test would then take many times as long and have as many more verdicts to verify.
 	rolloutRate = 50
@@ -40,7 +42,7 @@ type rollout struct {
 	// level is the release's feature level, which the cluster must keep.
 	level uint32
 
-	swaps, leaderChanges, kills int
+	swaps, leaderChanges, kills, resizes int
 }
 
 // rollingUpgrade upgrades a release, rolls it back, upgrades it again and only then raises the feature level.
@@ -53,20 +55,23 @@ func rollingUpgrade(t *testing.T, from release.Release) {
 		require.Equal(t, r.level, status.GetLevel())
 	})
 	if r.level >= groupsLevel {
-		r.group = r.startGroup(previous)
+		r.group = r.startGroup(from, previous)
 	}
 	r.startWorkers()
 	r.feed, r.load = r.startFileFeed(), r.startLoad(rolloutRate, 2*rolloutRate, 1, workers)
+	r.resizeGroup()
 	r.load.runFor(2)
 
 	for _, binary := range []string{current, previous, current} {
 		r.swapServers(binary)
+		r.resizeGroup() // the nodes still run the other version, and the next servers must continue from this resize
 		r.swapNodes(binary)
 		r.verifyWork()
 		require.Equal(t, r.level, r.status().GetLevel())
 	}
 	r.weir("cluster", "upgrade")
 	require.Equal(t, r.highestLevel(), r.status().GetLevel())
+	r.resizeGroup()
 	r.load.runFor(1)
 
 	r.load.finish(t)
@@ -76,7 +81,10 @@ func rollingUpgrade(t *testing.T, from release.Release) {
 	count(t, "leader changes", r.leaderChanges, 4)
 	count(t, "leaders killed with SIGKILL", r.kills, 1)
 	if r.group != nil {
-		count(t, "handoffs of shards", r.group.verify(), 3*shardCount)
+		count(t, "handoffs of keys", r.group.verify(), 3*keyCount)
+	}
+	if r.level >= resizeLevel {
+		count(t, "resizes", r.resizes, 5)
 	}
 }
 
@@ -129,6 +137,13 @@ func (r *rollout) swapNodes(binary string) {
 	}
 	if r.group != nil {
 		r.group.swapWorkers(binary)
+	}
+}
+
+func (r *rollout) resizeGroup() {
+	if r.level >= resizeLevel {
+		r.group.resize()
+		r.resizes++
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
 // interpreter is the system's, which sees the modules from Debian's packages.
@@ -19,18 +21,40 @@ var ErrMissing = errors.New("a package for Python is missing; .ci/run lists the 
 // Command copies the package to dir, as for programs of release 0.3.0, and returns the command line that runs a script.
 // The script's path is relative to the repository. modules are its third-party imports other than gRPC.
 func Command(ctx context.Context, dir, script string, modules ...string) ([]string, error) {
-	imports := strings.Join(append([]string{"import grpc, google.protobuf"}, modules...), ", ")
-	if out, err := exec.CommandContext(ctx, interpreter, "-c", imports).CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("%w: %w: %s", ErrMissing, err, out)
-	}
-	goMod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+	root, err := prepare(ctx, modules)
 	if err != nil {
-		return nil, fmt.Errorf("find the repository: %w", err)
+		return nil, err
 	}
-	root := filepath.Dir(string(goMod))
 	example, generated := filepath.Join(root, "examples", "python"), filepath.Join(dir, "generated")
 	if out, err := exec.CommandContext(ctx, filepath.Join(example, "generate"), generated).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("copy the Python package: %w: %s", err, out)
 	}
 	return []string{"env", "PYTHONPATH=" + generated + ":" + example, interpreter, "-B", filepath.Join(root, script)}, nil
+}
+
+// ReleasedCommand is Command with a release's package. The script is still that of the working tree.
+func ReleasedCommand(ctx context.Context, of release.Release, dir, script string, modules ...string) ([]string, error) {
+	root, err := prepare(ctx, modules)
+	if err != nil {
+		return nil, err
+	}
+	const source = "sdk/python/src"
+	tree := filepath.Join(dir, "python-"+of.Version)
+	if err := of.Extract(ctx, tree, source); err != nil {
+		return nil, err
+	}
+	return []string{"env", "PYTHONPATH=" + filepath.Join(tree, source), interpreter, "-B", filepath.Join(root, script)}, nil
+}
+
+// prepare checks that the modules are installed, and returns the repository's root.
+func prepare(ctx context.Context, modules []string) (string, error) {
+	imports := strings.Join(append([]string{"import grpc, google.protobuf"}, modules...), ", ")
+	if out, err := exec.CommandContext(ctx, interpreter, "-c", imports).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%w: %w: %s", ErrMissing, err, out)
+	}
+	goMod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+	if err != nil {
+		return "", fmt.Errorf("find the repository: %w", err)
+	}
+	return filepath.Dir(string(goMod)), nil
 }

@@ -31,6 +31,7 @@ var All = []Release{
 	{Version: "0.1.0", Commit: "40eab12", Level: 1, EnvBinary: "WEIR_RELEASE_BINARY"},
 	{Version: "0.2.0", Commit: "6a412ac", Level: 3, EnvBinary: "WEIR_RELEASE_BINARY_0_2_0"},
 	{Version: "0.3.0", Commit: "1165b1b5", Level: 4, EnvBinary: "WEIR_RELEASE_BINARY_0_3_0"},
+	{Version: "0.4.0", Commit: "d29b089e", Level: 5, EnvBinary: "WEIR_RELEASE_BINARY_0_4_0"},
 }
 
 // First is the oldest release. It supports only feature level 1 and wal2json, and has no TLS.
@@ -84,7 +85,7 @@ func (r Release) Build(ctx context.Context) (string, error) {
 	}
 	// Without -trimpath, the path of the source tree is part of Go's cache keys, so it must not vary.
 	src := filepath.Join(dir, "src")
-	err = r.extract(ctx, src)
+	err = r.Extract(ctx, src)
 	if err == nil {
 		err = compile(ctx, src, "./cmd/weir", binary)
 	}
@@ -102,7 +103,7 @@ func (r Release) BuildProgram(ctx context.Context, dir, pkg, binary string) erro
 		return err
 	}
 	src := binary + ".src"
-	if err := r.extract(ctx, src); err != nil {
+	if err := r.Extract(ctx, src); err != nil {
 		return err
 	}
 	target := filepath.Join(src, dir)
@@ -155,8 +156,8 @@ func lock(ctx context.Context, dir string) (*os.File, error) {
 	}
 }
 
-// extract replaces src with the release's source tree.
-func (r Release) extract(ctx context.Context, src string) error {
+// Extract replaces src with the release's source tree, or with only the given paths of it.
+func (r Release) Extract(ctx context.Context, src string, paths ...string) error {
 	root, err := r.repository(ctx)
 	if err != nil {
 		return err
@@ -165,7 +166,7 @@ func (r Release) extract(ctx context.Context, src string) error {
 		return err
 	}
 	archive := filepath.Join(src, "source.tar")
-	if _, err := run(ctx, root, "git", "archive", "--output", archive, r.Commit); err != nil {
+	if _, err := run(ctx, root, append([]string{"git", "archive", "--output", archive, r.Commit}, paths...)...); err != nil {
 		return err
 	}
 	_, err = run(ctx, src, "tar", "-xf", archive)

@@ -16,13 +16,16 @@
 //	shards.db                   the writes and the fence row of one shard; those of two others are in the dumps
 //	earlier                     the servers' data directories from before the shards had owners, which issue outdated tokens
 //
+// From release 0.4.0 on, each of the three databases also has a group that was resized from 2 to 4 shards. Half of its owner rows and
+// key rows were written by the release's Go library, and the others by its Python package.
+//
 // The archives in testdata/pgoutput hold a cluster that was killed while it replicated from PostgreSQL to PostgreSQL:
 //
 //	s1.data to s4.data, n1.data   three founding servers, a joined server and the agent
 //	source                        the source's data directory, with the release's event triggers, publication and slot,
 //	                              and unread WAL that contains rows and schema changes
 //	postgres.sql                  a dump of the sink, in which the copy of one table is unfinished
-//	weir.backup                   a backup of the cluster, from release 0.3.0 on with a group
+//	weir.backup                   a backup of the cluster, from release 0.3.0 on with a group, which from 0.4.0 on is resized
 //
 // Only a data directory can keep a slot and its WAL, so that test needs the PostgreSQL major version that wrote the archive.
 //

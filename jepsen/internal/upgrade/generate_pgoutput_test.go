@@ -61,6 +61,7 @@ func generatePgoutput(t *testing.T, from release.Release) {
 	})
 	require.Equal(t, "pgoutput", value(t, source, "SELECT plugin FROM pg_replication_slots WHERE NOT temporary"))
 	require.NoError(t, c.Command(t.Context(), "group", "create", shardworker.Group, "--shards", "2"))
+	c.resizeWithCommand(shardworker.Group)
 	require.NoError(t, c.Command(t.Context(), "backup", "create", backupFile))
 	m := manifest{Backup: c.verifyBackup()}
 	delete(m.Backup, "source") // the path of the file

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/internal/release"
@@ -55,14 +56,15 @@ func generate(t *testing.T, from release.Release) {
 	m := manifest{Remaining: parts[3:]}
 	c.extendSource(parts[0])
 	require.NoError(t, c.Start())
-	g := c.createGroup(sinks)
+	g := c.createGroup(from, sinks)
 	for _, s := range sinks {
 		m.Requests = append(m.Requests, c.createChangefeed(s, ""))
 		c.awaitWatermark(s.name, parts[0].TS)
 	}
 	// The changefeeds have used many epochs, so the shards' tokens are far above those that the earlier directories will issue.
-	worker := g.startReleasedWorker(workerBinary)
+	workers := []*process.Process{g.launch([]string{workerBinary}, "released", 0)}
 	g.verify()
+	workers = append(workers, g.startResizedGroups(from, workerBinary)...)
 	c.eventually(func(ctx context.Context, t *assert.CollectT) {
 		m.Events = c.events(ctx, t)
 		require.True(t, slices.ContainsFunc(m.Events, func(e event) bool { return e.Kind == "failure" }), "%v", m.Events)
@@ -76,6 +78,7 @@ func generate(t *testing.T, from release.Release) {
 		c.awaitWatermark(s.name, parts[1].TS)
 	}
 	g.verify()
+	g.verifyResized(archivedCount)
 	c.extendSource(parts[2])
 	c.awaitWatermark(sinks[0].name, parts[1].TS+1)
 	require.NoError(t, c.Agents[0].Freeze())
@@ -83,7 +86,9 @@ func generate(t *testing.T, from release.Release) {
 	feed, err := c.api.Changefeed(t.Context(), sinks[0].name, nil)
 	require.NoError(t, err)
 	require.Less(t, feed.GetWatermark().GetTs(), parts[2].TS, "the changefeed caught up before the kill; run the generator again")
-	require.NoError(t, worker.Kill())
+	for _, worker := range workers {
+		require.NoError(t, worker.Kill())
+	}
 	c.killAll()
 
 	for _, s := range sinks[1:] {

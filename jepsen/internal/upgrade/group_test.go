@@ -35,9 +35,9 @@ type group struct {
 func (c *testCluster) openGroup(sinks []*sink) *group {
 	g := &group{c: c, databases: map[string]shardworker.Database{}, pools: map[string]*sql.DB{}}
 	for _, s := range sinks {
-		at := shardworker.Database{Server: s.database}
+		at := shardworker.Database{Server: s.database, URL: s.database.URL()}
 		if s.kind == 0 {
-			at.File = c.path(shardsFile)
+			at = shardworker.Database{File: c.path(shardsFile)}
 		}
 		db, err := at.Open()
 		require.NoError(c.t, err)
@@ -49,11 +49,13 @@ func (c *testCluster) openGroup(sinks []*sink) *group {
 
 // startWorker runs a worker with the current library until stop is called.
 func (g *group) startWorker() (stop func()) {
+	return g.runInProcess(shardworker.Config{Name: "current", Servers: g.c.Addresses(), Databases: g.databases})
+}
+
+func (g *group) runInProcess(config shardworker.Config) (stop func()) {
 	ctx, cancel := context.WithCancel(g.c.t.Context())
 	done := make(chan error, 1)
-	go func() {
-		done <- shardworker.Run(ctx, shardworker.Config{Name: "current", Servers: g.c.Addresses(), Databases: g.databases})
-	}()
+	go func() { done <- shardworker.Run(ctx, config) }()
 	return func() {
 		cancel()
 		require.NoError(g.c.t, <-done)
@@ -71,27 +73,28 @@ func (g *group) writes() map[string]int {
 	return counts
 }
 
-// verify waits until every shard has written again under the token that the cluster shows for it, which its one fence row must
+// verify waits until every shard has written again under the token that the cluster shows for it, which its fence rows must
 // have too. The tokens of a shard's writes must never decrease, and the parked shard must stay parked.
 func (g *group) verify() {
 	const decreases = "SELECT count(*) FROM shard_writes a JOIN shard_writes b ON b.n = a.n + 1 WHERE b.token < a.token"
+	const ofGroup = "changefeed = '" + shardworker.Group + "'"
 	for name, before := range g.writes() {
 		db := g.pools[name]
 		g.c.eventually(func(ctx context.Context, t *assert.CollectT) {
-			shards := g.shards(ctx, t)
+			shards := g.shardsOf(ctx, t, shardworker.Group)
 			token := strconv.FormatUint(shards[name].GetToken(), 10)
 			require.Equal(t, token, value(t, db, fmt.Sprint("SELECT max(token) FROM shard_writes WHERE n > ", before)), "%v", shards[name])
-			require.Equal(t, token, value(t, db, "SELECT min(epoch) FROM weir_shard_fence"), name)
+			require.Equal(t, token, value(t, db, "SELECT min(epoch) FROM weir_shard_fence WHERE "+ofGroup), name)
 			require.True(t, shards[shardworker.Poison].GetParked())
 		})
-		require.Equal(g.c.t, "1", value(g.c.t, db, "SELECT count(*) FROM weir_shard_fence WHERE table_name NOT LIKE '%:%'"), name)
+		require.Equal(g.c.t, "1", value(g.c.t, db, "SELECT count(*) FROM weir_shard_fence WHERE table_name NOT LIKE '%:%' AND "+ofGroup), name)
 		require.Equal(g.c.t, "0", value(g.c.t, db, decreases), name)
 	}
 }
 
-func (g *group) shards(ctx context.Context, t require.TestingT) map[string]*weirv1.Shard {
+func (g *group) shardsOf(ctx context.Context, t require.TestingT, name string) map[string]*weirv1.Shard {
 	byName := map[string]*weirv1.Shard{}
-	for shard, err := range g.c.api.Shards(ctx, &weirv1.ListShardsRequest{Group: shardworker.Group}) {
+	for shard, err := range g.c.api.Shards(ctx, &weirv1.ListShardsRequest{Group: name}) {
 		require.NoError(t, err)
 		byName[shard.GetName()] = shard
 	}
@@ -100,7 +103,7 @@ func (g *group) shards(ctx context.Context, t require.TestingT) map[string]*weir
 
 // verifyFences checks that the release's fence rows stop a current worker with older tokens. Only servers that have lost their
 // state issue such tokens, so it runs them on the earlier data directories. The archive's own servers must not be running.
-func (g *group) verifyFences() {
+func (g *group) verifyFences(level uint32) {
 	t := g.c.t
 	rolledBack, err := cluster.New(cluster.Config{Dir: g.c.path(earlierDir), Binary: g.c.Binary(), Servers: 3, Hosts: fixedHosts{}})
 	require.NoError(t, err)
@@ -111,12 +114,15 @@ func (g *group) verifyFences() {
 	for name := range g.pools {
 		var shard *weirv1.Shard
 		g.c.eventually(func(ctx context.Context, t *assert.CollectT) {
-			shard = g.shards(ctx, t)[name]
+			shard = g.shardsOf(ctx, t, shardworker.Group)[name]
 			require.True(t, shard.GetParked(), "the shard was not fenced: %v", shard)
 		})
 		require.Equal(t, "CLUSTER_ROLLED_BACK", shard.GetReason(), "%v", shard)
 	}
 	require.Equal(t, before, g.writes())
+	if level >= resizeLevel {
+		g.verifyKeyRows()
+	}
 }
 
 // event is an entry of the cluster's history.

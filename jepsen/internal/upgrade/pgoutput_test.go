@@ -3,15 +3,19 @@
 package upgrade
 
 import (
+	"archive/zip"
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -39,8 +43,16 @@ func TestContinuePgoutputFromRelease(t *testing.T) {
 	if err != nil {
 		database.SkipOrFail(t, err)
 	}
+	// A restored server waits for up to a minute before it serves, so all of them are started first, and checked last.
+	var restored []*cluster.Cluster
+	for _, from := range pgoutputReleases {
+		restored = append(restored, restoreBackup(t, process.Weir(t), pgoutputArchivePath(from)))
+	}
 	for _, from := range pgoutputReleases {
 		t.Run(from.Version, func(t *testing.T) { continuePgoutput(t, process.Weir(t), pgoutputArchivePath(from)) })
+	}
+	for i, from := range pgoutputReleases {
+		t.Run("backup of "+from.Version, func(t *testing.T) { verifyRestored(t, restored[i], from) })
 	}
 }
 
@@ -61,7 +73,6 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 	sink.open(t, c)
 	sink.restore(t, c)
 	require.Equal(t, m.Backup, subset(c.verifyBackup(), m.Backup))
-	restored := c.restoreBackup()
 
 	require.Equal(t, "public.items", value(t, sink.db, unfinishedCopies))
 	// A new copy would write these rows again, and so change their xmin.
@@ -92,14 +103,6 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 	require.NoError(t, c.Command(t.Context(), "changefeed", "remove", pgoutputFeed))
 	c.eventually(func(_ context.Context, t *assert.CollectT) {
 		require.Empty(t, value(t, source, "SELECT string_agg(slot_name, ' ') FROM pg_replication_slots"))
-	})
-
-	// A restored server waits for up to a minute before it serves, so it is checked last.
-	c.eventually(func(ctx context.Context, t *assert.CollectT) {
-		require.NoError(t, restored.Command(ctx, "changefeed", "get", pgoutputFeed))
-		if m.Level >= groupsLevel {
-			require.NoError(t, restored.Command(ctx, "group", "shards", shardworker.Group))
-		}
 	})
 }
 
@@ -179,15 +182,36 @@ func subset(all, keys map[string]any) map[string]any {
 	return kept
 }
 
-// restoreBackup starts a second cluster from the backup. It has no agent, and so does not touch the databases.
-func (c *testCluster) restoreBackup() *cluster.Cluster {
-	restored, err := cluster.New(cluster.Config{Dir: c.t.TempDir(), Binary: c.Binary(), Servers: 1})
-	require.NoError(c.t, err)
-	c.t.Cleanup(func() { restored.Stop(0) })
-	_, err = restored.Offline(c.t.Context(), "server", "restore", "--id", "s1", "--data", restored.DataDir("s1"), c.path(backupFile))
-	require.NoError(c.t, err)
-	require.NoError(c.t, restored.Start())
+// restoreBackup starts a second cluster from an archive's backup. It has no agent, and so does not touch the databases.
+func restoreBackup(t *testing.T, binary, fixture string) *cluster.Cluster {
+	archive, err := zip.OpenReader(fixture)
+	require.NoError(t, err)
+	backup, err := fs.ReadFile(archive, backupFile)
+	require.NoError(t, errors.Join(err, archive.Close()))
+	path := filepath.Join(t.TempDir(), backupFile)
+	require.NoError(t, os.WriteFile(path, backup, 0o600))
+
+	restored, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: binary, Servers: 1})
+	require.NoError(t, err)
+	t.Cleanup(func() { restored.Stop(0) })
+	_, err = restored.Offline(t.Context(), "server", "restore", "--id", "s1", "--data", restored.DataDir("s1"), path)
+	require.NoError(t, err)
+	require.NoError(t, restored.Start())
 	return restored
+}
+
+func verifyRestored(t *testing.T, restored *cluster.Cluster, from release.Release) {
+	require.EventuallyWithT(t, func(try *assert.CollectT) {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		require.NoError(try, restored.Command(ctx, "changefeed", "get", pgoutputFeed))
+		if from.Level >= groupsLevel {
+			require.NoError(try, restored.Command(ctx, "group", "shards", shardworker.Group))
+		}
+		if from.Level >= resizeLevel { // the group was created without this shard
+			require.NoError(try, restored.Command(ctx, "group", "explain", shardworker.Group, fmt.Sprint(archivedCount-1)))
+		}
+	}, 2*time.Minute, 100*time.Millisecond)
 }
 
 // awaitEqual waits until the sink has exactly the source's tables and rows, and no unfinished copy.

@@ -53,7 +53,7 @@ func continueFrom(t *testing.T, binary, fixture string) {
 	var g *group
 	if m.Level >= groupsLevel {
 		g = c.openGroup(sinks)
-		g.verifyFences()
+		g.verifyFences(m.Level)
 	}
 
 	require.NoError(t, c.Start())
@@ -69,6 +69,11 @@ func continueFrom(t *testing.T, binary, fixture string) {
 		defer g.startWorker()()
 		g.verify()
 	}
+	if m.Level >= resizeLevel { // each language takes over the rows that the other has written
+		defer g.startResizedPython(evenWorker, archivedCount)()
+		defer g.startResizedGo(oddWorker, archivedCount)()
+		g.verifyResized(archivedCount)
+	}
 	require.Equal(t, m.Level, c.status().GetLevel(), "an existing cluster keeps its feature level until it is upgraded")
 
 	c.upgrade()
@@ -82,6 +87,9 @@ func continueFrom(t *testing.T, binary, fixture string) {
 	c.replicate(m.Remaining[1], sinks)
 	if g != nil {
 		g.verify()
+	}
+	if m.Level >= resizeLevel {
+		g.resize(archivedCount / 2)
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package shardworker is the application whose shard group the upgrade archives contain.
+// Package shardworker is the application whose shard groups the upgrade archives contain.
 //
 // Fence rows are written by the library that a worker links, not by the weir binary. The generator of an archive therefore compiles
 // this directory inside the release's source tree, and the tests run it with the current library. It must compile in both.
@@ -33,12 +33,16 @@ type Config struct {
 	Servers []string
 	// Databases maps the name of a shard to its database. A shard that is not listed does nothing.
 	Databases map[string]Database
+	// Count, unless it is zero, makes the worker one of the resized groups, and creates those that are missing.
+	Count int
 }
 
 // Database is a SQLite file, or else a database at a server.
 type Database struct {
 	File   string
 	Server database.Database
+	// URL repeats Server for the worker in Python.
+	URL string
 }
 
 // Open returns a new pool.
@@ -49,8 +53,11 @@ func (d Database) Open() (*sql.DB, error) {
 	return d.Server.Open()
 }
 
-// Run works for the group until ctx is canceled.
+// Run works for Group, or for the resized groups, until ctx is canceled.
 func Run(ctx context.Context, config Config) error {
+	if config.Count != 0 {
+		return runResizedGroups(ctx, config)
+	}
 	// A test waits for the archived worker's lease to expire, so the lease is short.
 	worker := shards.Config{Group: Group, Name: config.Name, Servers: config.Servers, Lease: 3 * time.Second, StopGrace: time.Minute}
 	return shards.Run(ctx, worker, func(ctx context.Context, s *shards.Shard) error {

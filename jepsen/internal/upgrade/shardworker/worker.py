@@ -1,0 +1,60 @@
+"""Works for the resized groups of the upgrade archives, as resized.go does. Its argument is the same JSON.
+
+The generator of an archive runs it with the release's package, and the tests with the current one.
+"""
+
+import json
+import logging
+import signal
+import sqlite3
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import ExitStack
+from typing import Any
+from urllib.parse import urlsplit
+
+import psycopg2
+import pymysql
+
+import weir
+import weir.sql
+
+
+def connect(database: dict[str, str]) -> Any:
+    if database["File"]:
+        return sqlite3.connect(database["File"], timeout=60, check_same_thread=False)
+    url = urlsplit(database["URL"])
+    if url.scheme == "mysql":
+        return pymysql.connect(host=url.hostname, port=url.port or 0, user=url.username, database=url.path[1:])
+    return psycopg2.connect(database["URL"])
+
+
+def handler(database: dict[str, str]) -> Callable[[weir.Shard], None]:
+    db = weir.sql.Database(lambda: connect(database))
+
+    def handle(shard: weir.Shard) -> None:
+        def write(cursor: Any) -> int:
+            cursor.execute(
+                f"UPDATE key_writes SET stale = stale + CASE WHEN token > {shard.token} THEN 1 ELSE 0 END, "
+                f"token = {shard.token}, writes = writes + 1 WHERE k % {shard.keys.count} = {shard.keys.number}"
+            )
+            return 0
+
+        db.poll(shard, write, interval=0.5)
+
+    return handle
+
+
+logging.basicConfig(level=logging.INFO)
+config = json.loads(sys.argv[1])
+stopping = threading.Event()
+signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+with ExitStack() as workers:
+    for name, at in config["Databases"].items():
+        settings = weir.Config(
+            group="resized-" + name, name=config["Name"], servers=config["Servers"], count=config["Count"],
+            resizable=True, lease=3, stop_grace=60,
+        )
+        workers.enter_context(weir.Worker(settings, handler(at)))
+    stopping.wait()
