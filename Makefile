@@ -101,7 +101,7 @@ ci: ## run the steps of CI in turn: lint, compatibility, test, mutants, test-ful
 	.ci/steps $(ONLY)
 
 .PHONY: compatibility
-compatibility: build ## compare the Go API, the protobuf API and the CLI with the newest release (ONLY=all: with every release)
+compatibility: build ## compare the Go, protobuf and Python APIs, the CLI and the Helm chart with the newest release (ONLY=all: with every release)
 	.ci/compatibility $(filter-out all,$(or $(ONLY),newest))
 
 .PHONY: jepsen

@@ -1,0 +1,114 @@
+// Stored prints what the chart's hooks store in Kubernetes during an installation, a change of the servers and a restore.
+//
+// `make compatibility` runs it in the working tree and in that of a release, and compares the output. It must compile in both.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/chart"
+	"github.com/weir-project/weir/internal/identity"
+)
+
+// spec is the variable WEIR_CHART, without the servers and the backup to restore.
+const spec = `{"namespace": "ns", "name": "weir", "servers": %s, "restore": %q, "issues": true, "validDays": 90, "certificates": [
+	{"role": "operator", "name": "admin", "namespace": "ns", "secret": "weir-operator-admin"},
+	{"role": "worker", "name": "outbox", "namespace": "apps", "secret": "weir-worker-outbox"}]}`
+
+func main() {
+	stored := objects{}
+	for _, step := range []struct{ name, servers, restore string }{
+		{"an installation", `["a", "b"]`, ""},
+		{"a change of the servers", `["b", "c"]`, ""},
+		{"a restore", `["x", "y"]`, "/backup/weir.backup"},
+	} {
+		if err := runHooks(context.Background(), stored, fmt.Sprintf(spec, step.servers, step.restore)); err != nil {
+			log.Fatalf("%s: %v", step.name, err)
+		}
+		stored.print(step.name)
+	}
+}
+
+// runHooks leaves out the restarts of pods, which store nothing.
+func runHooks(ctx context.Context, stored objects, text string) error {
+	parsed, err := chart.ParseSpec(text)
+	if err != nil {
+		return err
+	}
+	release := &chart.Release{
+		Spec: parsed, Log: hclog.NewNullLogger(),
+		API:          &chart.API{Client: &http.Client{Transport: stored}, TokenFile: os.DevNull},
+		Connect:      func(string, identity.Files) (chart.Cluster, error) { return emptyCluster{}, nil },
+		VerifyBackup: func(string) error { return nil },
+	}
+	if err := release.Prepare(ctx); err != nil {
+		return err
+	}
+	return release.Renew(ctx, false)
+}
+
+// emptyCluster has no members, so the removal of a server is complete at once.
+type emptyCluster struct{ chart.Cluster }
+
+func (emptyCluster) Members(context.Context, *weirv1.ReadOptions) ([]*weirv1.MemberState, error) {
+	return nil, nil
+}
+
+func (emptyCluster) Close() {}
+
+// objects is an API of Kubernetes in memory. It has the Secrets and ConfigMaps that were created, by their paths.
+type objects map[string]*object
+
+type object struct {
+	Metadata struct {
+		Name            string `json:"name"`
+		ResourceVersion string `json:"resourceVersion"`
+	} `json:"metadata"`
+	Data map[string]string `json:"data"`
+}
+
+func (o objects) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, at, sent := httptest.NewRecorder(), request.URL.Path, &object{}
+	if request.Method != http.MethodGet {
+		if err := json.NewDecoder(request.Body).Decode(sent); err != nil {
+			return nil, err
+		}
+	}
+	if request.Method == http.MethodPost {
+		at = path.Join(at, sent.Metadata.Name)
+		sent.Metadata.ResourceVersion = "1"
+		o[at] = sent
+	}
+	found, exists := o[at]
+	if !exists {
+		response.WriteHeader(http.StatusNotFound)
+		return response.Result(), nil
+	}
+	maps.Copy(found.Data, sent.Data)
+	err := json.NewEncoder(response).Encode(found)
+	return response.Result(), err
+}
+
+// print leaves out the values of Secrets, which are random.
+func (o objects) print(step string) {
+	for at, found := range o {
+		for key, value := range found.Data {
+			if path.Base(path.Dir(at)) == "secrets" {
+				fmt.Printf("%s has the key %s\n", at, key)
+			} else {
+				fmt.Printf("after %s, %s has %s=%q\n", step, at, key, value)
+			}
+		}
+	}
+}
