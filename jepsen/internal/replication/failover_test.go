@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -177,6 +178,8 @@ func recoverFromFailover(t *testing.T, f *feed) {
 	})
 	t.Logf("%s: %s", s.Reason, s.Detail)
 	require.Contains(t, []string{"SLOT_LOST", "START_BEYOND_WAL", "SOURCE_DIVERGED"}, s.Reason)
+	// A reconciliation can find the new table in the catalogs before a dispatcher notices the failover. Otherwise the recopy adds it.
+	reconciled := strings.Contains(f.run(t, "table", "list", f.name), "missed")
 	out, err := f.command("bash", "-c", advised.FindString(s.Detail)+" --timeout "+commandTimeout).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	// The replica has the rows 1, 2 and 3, and the source 1, 2 and 4.
@@ -184,7 +187,8 @@ func recoverFromFailover(t *testing.T, f *feed) {
 		require.Equal(t, "2", f.sink.value(t, "SELECT count(*) FROM orders WHERE id < 3"), "the replica stays readable")
 		return compare(f.source, f.sink, "orders")
 	})
-	require.Contains(t, string(out), "TABLE_ADDED: table public.missed ")
+	require.Equal(t, !reconciled, strings.Contains(string(out), "TABLE_ADDED: table public.missed "), "%s", out)
+	require.Contains(t, f.run(t, "table", "list", f.name), "missed")
 }
 
 // runInBackground runs a program until stop is called or the test ends.
