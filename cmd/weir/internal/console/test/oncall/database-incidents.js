@@ -77,7 +77,7 @@ export const databaseIncidents = {
       reason: "SCHEMA_MISMATCH",
       summary: /public.orders of changefeed app/,
       cause: /no column total/,
-      next_step: /statement below.*copy/,
+      next_step: /statement below.*copies the table/,
     });
     await deployment.sink.sql(statement);
     await deployment.shell(command);
