@@ -45,6 +45,20 @@ func (t *tally) add(table fsm.Table, row fsm.Dispatcher, sinceMS uint64) {
 	t.count++
 }
 
+// addByCrashes keeps the shard that was lost with the most workers instead. Unrelated crashes can isolate a healthy shard beside the one
+// that kills its workers, and a finding names only one.
+func (t *tally) addByCrashes(table fsm.Table, row fsm.Dispatcher) {
+	before := *t
+	t.add(table, row, row.PhaseMS)
+	switch {
+	case before.count == 0:
+	case table.Crashes.Count > before.table.Crashes.Count:
+		t.table, t.row = table, row
+	case table.Crashes.Count < before.table.Crashes.Count:
+		t.table, t.row = before.table, before.row
+	}
+}
+
 // Working is the definition of a working shard. Its worker has reported it running, still sends heartbeats, and reports no stall.
 // A shard that keeps failing right after its start does not work just because it has been started again.
 func (e *Evaluator) Working(row fsm.Dispatcher) bool {
@@ -80,7 +94,7 @@ func (e *Evaluator) count() (c census) {
 		case e.awaited(row.Incarnation):
 			c.awaited++
 		case e.View.CrashesInDoubt(&t, &row, e.heard(row.Incarnation)).Isolated():
-			c.isolated.add(t, row, row.PhaseMS)
+			c.isolated.addByCrashes(t, row)
 			if !working {
 				c.quarantined++
 			}

@@ -1,0 +1,28 @@
+package grouphealth
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+func TestTheIsolatedShardWithTheMostCrashesIsNamed(t *testing.T) {
+	healthy := func(isolated *tally) {
+		isolated.addByCrashes(fsm.Table{Name: "healthy", Crashes: fsm.ShardCrashes{Count: 5}}, fsm.Dispatcher{ID: 1, PhaseMS: 80_000})
+	}
+	poison := func(isolated *tally) {
+		isolated.addByCrashes(fsm.Table{Name: "poison", Crashes: fsm.ShardCrashes{Count: 9}}, fsm.Dispatcher{ID: 2, PhaseMS: 108_000})
+	}
+	for _, order := range [][]func(*tally){{healthy, poison}, {poison, healthy}} {
+		var isolated tally
+		for _, add := range order {
+			add(&isolated)
+		}
+		require.Equal(t, "poison", isolated.table.Name)
+		require.EqualValues(t, 2, isolated.row.ID)
+		require.Equal(t, 2, isolated.count)
+		require.EqualValues(t, 80_000, isolated.sinceMS, "the concern still began with the earliest")
+	}
+}
