@@ -86,6 +86,16 @@ func (g *groupRecords) check(s *Summary) {
 	}
 }
 
+// hasGapSoFar checks a run that is still going on. The processes that are alive count as if they shut down at the end of the span.
+func (g *groupRecords) hasGapSoFar() bool {
+	for i := range g.lives {
+		if life := &g.lives[i]; life.Gone == 0 {
+			life.Gone, life.Status = g.span.To, "exit status 0"
+		}
+	}
+	return slices.ContainsFunc(availability.Check(g.run()), func(v availability.Violation) bool { return v.Kind == availability.Gap })
+}
+
 // minPlainShare returns the share of a whole run in which the shards must work, whatever its faults were. Each run has one restore,
 // which takes a third of a short one.
 func minPlainShare(length time.Duration) float64 {

@@ -127,6 +127,16 @@ func TestExcusedGapsStillCountAgainstThePlainShare(t *testing.T) {
 	require.Contains(t, missed[0], "percent of the whole run in which the shards worked: 34,")
 }
 
+func TestAGapShowsWhileTheWorkersStillRun(t *testing.T) {
+	for resumes, gap := range map[int]bool{21: false, 23: true} {
+		g := interruptedGroup(resumes)
+		for i := range g.lives {
+			g.lives[i].Gone, g.lives[i].Status = 0, ""
+		}
+		require.Equal(t, gap, g.hasGapSoFar(), resumes)
+	}
+}
+
 func TestMetricsAreComparedWithTheLedgers(t *testing.T) {
 	noQuorum := faultAt("kill-servers", "s1", 20, 40)
 	noQuorum.Majority = true

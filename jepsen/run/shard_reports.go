@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -77,6 +78,12 @@ func (s *groupSampler) repeat(sample func(context.Context) (groupReport, error))
 		defer s.mu.Unlock()
 		s.reports = append(s.reports, report)
 	})
+}
+
+func (s *groupSampler) samples() []groupReport {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.reports)
 }
 
 func (s *groupSampler) getGroup(ctx context.Context) (groupReport, error) {

@@ -58,7 +58,7 @@ type shardSchedule struct {
 func (s *shardSchedule) rounds(ctx context.Context, until time.Time) bool {
 	from := history.Now()
 	defer func() { s.windows = append(s.windows, checker.Window{From: from, To: history.Now()}) }()
-	for s.once(ctx, s.overlapping, 3) && s.converged(ctx) && s.once(ctx, s.alone, 1) && s.converged(ctx) {
+	for s.once(ctx, s.overlapping, 3) && s.converged(ctx) && s.beganWell(from) && s.once(ctx, s.alone, 1) && s.converged(ctx) {
 		s.completed++
 		s.options.printf("round %d: all shards are written by their owners; %d moves so far", s.completed, s.moves.Load())
 		if time.Now().After(until) {
@@ -101,6 +101,29 @@ func (s *shardSchedule) converged(ctx context.Context) bool {
 		s.summary.violate("the shards did not converge after fault %d: %v", len(s.records), err)
 	}
 	return err == nil
+}
+
+// beganWell ends a run whose first faults have already left a gap without an excuse. Its verdict is then certain, and a build with
+// slow takeovers would need many times as long for the remaining faults. Later rounds skip this, because reading the growing ledgers
+// would disturb the workers.
+func (s *shardSchedule) beganWell(from int64) bool {
+	if s.completed > 0 {
+		return true
+	}
+	now := history.Now()
+	agents, err := s.ledgers()
+	if err != nil { // the final check reports it
+		return true
+	}
+	g := &groupRecords{
+		shardSetup: s.shardSetup, span: checker.Window{From: from, To: now}, lives: s.incarnations(), faults: s.records,
+		calls: s.newEvidence(agents, nil).agents.Calls, reports: s.sampler.samples(),
+	}
+	if !g.hasGapSoFar() {
+		return true
+	}
+	s.options.printf("a shard has been without a working owner for too long; the remaining faults are skipped")
+	return false
 }
 
 // injectControl partitions workers from the servers until each kind of worker has caused each anomaly.
