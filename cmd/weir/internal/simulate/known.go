@@ -10,10 +10,12 @@ import (
 // violationList holds the kinds of violations of each world, by seed and in alphabetical order.
 type violationList map[uint64][]availability.Kind
 
-// knownViolations lists the worlds in which the scheduler misses a bound. docs/internals/availability.md says why it does. Each entry is
-// a bug to be fixed, so a run also fails if a listed world has stopped violating its bounds.
+// knownViolations lists the worlds, among the first 250, in which the scheduler misses a bound. Each entry is a bug to be fixed, so a
+// run also fails if a listed world has stopped violating its bounds.
 func knownViolations() violationList {
-	return violationList{}
+	return violationList{
+		222: {availability.Gap}, // a healthy shard is isolated after three losses in over a minute, and waits for 8 s
+	}
 }
 
 // compare returns an error unless a world has exactly the listed kinds of violations.

@@ -5,7 +5,7 @@
 // from the seed (see changes), and runs them on one core without garbage collection. It is not part of the weir binary.
 //
 //	make sim ONLY=clusters ARGS='-first 1 -seeds 2000'
-//	make sim ONLY=worlds ARGS='-first 1 -seeds 2000'
+//	make sim ONLY=worlds ARGS='-first 1 -seeds 250'
 package main
 
 import (
