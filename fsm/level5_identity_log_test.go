@@ -10,15 +10,24 @@ import (
 type identityLog struct {
 	*level5Log
 	lastTS uint64
+	// replaces makes every traced transaction give the name of a replicated table to another, which random traces rarely do.
+	replaces bool
 }
 
-// tableIdentityLog upgrades half of its logs with tables that level 4 has left without ids.
-func tableIdentityLog(seed uint64) []fsm.Entry {
-	l := &identityLog{level5Log: newLevel5Log(seed, fsm.Level4+uint32(seed%2)), lastTS: 10}
-	r := l.level4Log
+func tableIdentityLog(seed uint64) []fsm.Entry { return recordIdentities(seed, false) }
+
+func tableReplacementLog(seed uint64) []fsm.Entry { return recordIdentities(seed, true) }
+
+// recordIdentities upgrades half of its logs with tables that level 4 has left without ids.
+func recordIdentities(seed uint64, replaces bool) []fsm.Entry {
+	l := &identityLog{level5Log: newLevel5Log(seed, fsm.Level4+uint32(seed%2)), lastTS: 10, replaces: replaces}
+	r, source := l.level4Log, "postgres://db/app"
+	if replaces && seed%3 == 0 { // a table that is dropped and created again must stay all the same
+		source += "?new_tables=ignore"
+	}
 	l.do(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1},
 		&fsm.CreateChangefeed{
-			Name: "app", Source: "postgres://db/app", Sink: "sqlite:/app", SinkFenced: true, Start: fsm.At(10),
+			Name: "app", Source: source, Sink: "sqlite:/app", SinkFenced: true, Start: fsm.At(10),
 			Tables: []fsm.TableSpec{{Schema: "public", Name: "x"}, {Schema: "public", Name: "p1", SplitKeys: []string{"m"}}},
 			Scope:  oneOf(r, fsm.Scope{}, fsm.Scope{Include: "public.p*"}, fsm.Scope{Include: "public.p*\x00public.y"}, fsm.Scope{Include: "public.*", Exclude: "public.z"}),
 		},
@@ -129,6 +138,18 @@ func (l *identityLog) spec() fsm.BarrierSpec {
 		return uint32(slices.Index(spec.Tables, name) + 1)
 	}
 	traced, vacated := l.state.Meta().Level >= fsm.Level5 && l.pick(8) > 0, l.name()
+	if traced && l.replaces {
+		t := l.table()
+		name := publicTable(t.Name)
+		if t.Trigger {
+			name = l.name()
+		}
+		spec.Traces = []fsm.TableTrace{
+			{ID: t.Identity.ID, From: place(name), To: oneOf(r, 0, place(l.name()))},
+			{ID: oneOf(r, l.outsider().ID, fsm.SourceID(l.lastTS)), From: oneOf(r, 0, place(l.name())), To: place(name)},
+		}
+		return spec
+	}
 	for range 1 + l.pick(3) {
 		id, from, to := l.outsider().ID, l.name(), oneOf(r, l.name(), vacated)
 		if t := l.table(); !t.Trigger && l.pick(2) == 0 {

@@ -40,6 +40,7 @@ func TestLevel5ReplaysRandomLogsAsReleased(t *testing.T) {
 			"reconcile-tables", "record-stamps", "START_TOO_OLD", "BARRIER_WRITING", "displaced table", "table with a stamp",
 			"standing 1", "standing 2", "standing 3", "standing 4", "standing 5",
 		}, "df5c5af3db9c5023d70a110780ebfd73693e3a5cba0516c805908c7fa6c9f618"},
+		{"replaced tables", tableReplacementLog, 30, []string{"standing 3", "standing 4", "standing 5"}, "448f5d889ceef0ea4390423996fe0da9923f8b11f9522049d6eea4ea3314a621"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			sum, seen := sha256.New(), map[string]bool{}

@@ -42,6 +42,7 @@ func runResized(ctx context.Context, config Config, name string, at Database) er
 		Lease: 3 * time.Second, StopGrace: time.Minute,
 	}
 	return shards.Run(ctx, worker, func(ctx context.Context, s *shards.Shard) error {
+		//nolint:gosec // the values are numbers, and the three databases spell placeholders differently
 		update := fmt.Sprintf("UPDATE key_writes SET stale = stale + CASE WHEN token > %[1]d THEN 1 ELSE 0 END, token = %[1]d, writes = writes + 1 "+
 			"WHERE k %% %d = %d", s.Token(), s.Keys().Count, s.Keys().Number)
 		return shardsql.Poll(ctx, db, s, func(ctx context.Context, tx *sql.Tx) (int, error) {
