@@ -179,11 +179,19 @@ func (w *weirCluster) requireNoExpiry(ctx context.Context) error {
 }
 
 func (w *weirCluster) requireFirstIncarnations(ctx context.Context) error {
-	nodes, err := w.admin.Nodes(ctx, nil)
+	resp, err := weirv1.NewNodesClient(w.admin).ListNodes(ctx, &weirv1.ListNodesRequest{Group: "bench"})
 	if err != nil {
 		return err
 	}
-	for _, n := range nodes {
+	return checkFirstIncarnations(resp.GetNodes())
+}
+
+// checkFirstIncarnations relies on the workers being the first nodes that have registered with the cluster.
+func checkFirstIncarnations(workers []*weirv1.Node) error {
+	if len(workers) != shardWorkers {
+		return fmt.Errorf("%d workers are registered instead of %d", len(workers), shardWorkers)
+	}
+	for _, n := range workers {
 		if n.GetStatus() != weirv1.NodeStatus_NODE_STATUS_LIVE || n.GetIncarnation()%(1<<fsm.SequenceBits) > shardWorkers {
 			return fmt.Errorf("worker %s has expired: incarnation %s is %v", n.GetName(), n.GetIncarnationText(), n.GetStatus())
 		}
