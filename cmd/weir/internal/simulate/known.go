@@ -13,9 +13,7 @@ type violationList map[uint64][]availability.Kind
 // knownViolations lists the worlds, among the first 250, in which the scheduler misses a bound. Each entry is a bug to be fixed, so a
 // run also fails if a listed world has stopped violating its bounds.
 func knownViolations() violationList {
-	return violationList{
-		222: {availability.Gap}, // a healthy shard is isolated after three losses in over a minute, and waits for 8 s
-	}
+	return violationList{}
 }
 
 // compare returns an error unless a world has exactly the listed kinds of violations.
