@@ -143,11 +143,10 @@ func (s *Service[T]) serve(ctx context.Context, key string, t ticket, execute fu
 	}
 	defer owned.requests.end()
 	defer owned.AddLoad(1)
-	ctx, cancel := context.WithCancel(context.WithValue(ctx, ownedKey[T]{s}, owned))
-	defer cancel()
-	defer context.AfterFunc((*worker.Shard)(owned.Shard).Lasting(), cancel)() //nolint:contextcheck // the shard's end is a second cause
-	execute(ctx)
-	if ctx.Err() == nil {
+	request := &requestContext{parent: context.WithValue(ctx, ownedKey[T]{s}, owned), shard: (*worker.Shard)(owned.Shard).Lasting()}
+	defer request.finish()
+	execute(request)
+	if request.Err() == nil {
 		owned.requests.finished.Add(1)
 	}
 	return true
