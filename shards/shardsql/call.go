@@ -21,6 +21,8 @@ type transaction struct {
 	fn func(context.Context) error
 }
 
+type beginFunc func(context.Context, *sql.Conn) (transaction, error)
+
 // call runs the attempts of one transaction, on the goroutine that its supervisor starts.
 type call struct {
 	settings
@@ -41,7 +43,20 @@ type attempt struct {
 
 func newCall(db *sql.DB, s *shards.Shard, options []Option) *call {
 	shard := (*worker.Shard)(s)
-	return &call{settings: newSettings(shard, options), shard: shard, claim: claimOf(db, shard), link: link{database: databaseOf(db), db: db}}
+	b := bindingOf(db, shard)
+	return &call{settings: newSettings(shard, options), shard: shard, claim: b.claim, link: link{database: b.database, db: db}}
+}
+
+// binding saves each call the weak pointer of databaseOf, which takes a lock in the runtime.
+type binding struct {
+	claim    *claim
+	database *database
+}
+
+func bindingOf(db *sql.DB, shard *worker.Shard) binding {
+	type key struct{ db *sql.DB }
+	b, _ := loadOrCreate(shard.Claims(), key{db}, func() binding { return binding{claim: claimOf(db, shard), database: databaseOf(db)} })
+	return b
 }
 
 // elapsedAt converts a time for a stall's report. Calls measure with the runtime's clock, because the node's takes two system calls.
@@ -87,7 +102,7 @@ func (c *call) prepare() error {
 	return loseIfRejected(c.shard, c.claim.complete(c.supervisor.waiting, &c.link))
 }
 
-func (c *call) attempt(onConn bool, begin func(context.Context, *sql.Conn) (transaction, error)) error {
+func (c *call) attempt(onConn bool, begin beginFunc) error {
 	defer c.link.release()
 	if err := c.prepare(); err != nil {
 		return err
@@ -100,16 +115,15 @@ func (c *call) attempt(onConn bool, begin func(context.Context, *sql.Conn) (tran
 	if err := acquire(c.supervisor.waiting); err != nil {
 		return err
 	}
-	// database/sql keeps the context of a begin, and rolls back when that ends. It therefore follows the caller's only while begin runs.
-	ctx, cancel := context.WithCancel(c.supervisor.cleanup)
-	defer cancel()
-	detach := context.AfterFunc(c.supervisor.waiting, cancel)
-	t, err := begin(ctx, c.link.conn)
-	if !detach() && err != nil {
-		return c.supervisor.waiting.Err()
+	ctx := c.supervisor.cleanup
+	if !onConn { // the application's begin may fail with a transaction open, whose connection the next attempt needs
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
 	}
+	t, err := c.supervisor.begin(ctx, begin, c.link.conn)
 	if err != nil {
-		return fmt.Errorf("begin: %w", err)
+		return err
 	}
 	return c.fenced(t)
 }

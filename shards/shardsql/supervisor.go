@@ -3,6 +3,7 @@ package shardsql
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"runtime"
@@ -34,42 +35,28 @@ var errDatabaseWait = errors.New("SHARD_DATABASE_WAIT")
 type supervisor struct {
 	shard *worker.Shard
 	// The contexts end in this order. waiting ends with the caller's, and covers everything before the function. lasting is the
-	// function's, and no commit begins after it. cleanup covers commits and rollbacks, and ends when the call returns.
-	waiting, lasting, cleanup context.Context
-	release                   func()
+	// function's, and no commit begins after it. cleanup covers a transaction from its begin to its end, and ends when the call returns.
+	// None derives from another, and run ends them, because each link between contexts would cost every call several allocations.
+	waiting, lasting, cleanup          context.Context
+	endWaiting, endLasting, endCleanup context.CancelFunc
+
+	done     chan func() error // see perform
+	function sync.WaitGroup    // the application's, while it runs
 
 	mu         sync.Mutex
 	since      time.Time // when the current wait began
 	retried    error     // the error of the previous attempt
-	running    *runningFunction
+	beginning  bool
+	running    sqlfence.Tx // the transaction whose function is running
 	committing bool
 }
 
-type runningFunction struct {
-	interrupt func()
-	returned  chan struct{}
-}
-
 func newSupervisor(ctx context.Context, shard *worker.Shard) *supervisor {
-	s := &supervisor{shard: shard, since: clock.Wall()}
-	cleanup, endCleanup := context.WithCancel(context.WithoutCancel(ctx))
-	lasting, endLasting := withDeadlineOf(cleanup, ctx)
-	waiting, endWaiting := context.WithCancel(ctx)
-	detachCaller := context.AfterFunc(ctx, func() {
-		_ = clock.Sleep(lasting, shard.Worker().Timers, shard.Worker().StopGrace/2)
-		endLasting()
-	})
-	detachShard := context.AfterFunc(shard.Lasting(), func() { // ctx need not derive from the handler's context
-		endWaiting()
-		endLasting()
-	})
-	s.waiting, s.lasting, s.cleanup = waiting, lasting, cleanup
-	s.release = func() {
-		detachCaller()
-		detachShard()
-		endWaiting()
-		endCleanup()
-	}
+	s := &supervisor{shard: shard, since: clock.Wall(), done: make(chan func() error, 1)}
+	values := context.WithoutCancel(ctx)
+	s.waiting, s.endWaiting = context.WithCancel(ctx)
+	s.lasting, s.endLasting = withDeadlineOf(values, ctx)
+	s.cleanup, s.endCleanup = context.WithCancel(values)
 	return s
 }
 
@@ -81,63 +68,111 @@ func withDeadlineOf(parent, other context.Context) (context.Context, context.Can
 }
 
 func (s *supervisor) run(on *runners, work func() error) error {
-	defer s.release()
-	done := s.start(on, work)
+	defer s.endCleanup()
+	defer s.endLasting()
+	defer s.endWaiting()
 	ticker := s.shard.Worker().Timers.NewTicker(time.Second)
 	defer ticker.Stop()
+	on.start(func() { s.perform(work) })
+	if result := s.await(s.waiting, ticker, nil); result != nil {
+		return result()
+	}
+	s.stopWaiting()
+	grace := s.shard.Worker().Timers.NewTimer(s.shard.Worker().StopGrace / 2)
+	defer grace.Stop()
+	if result := s.await(s.lasting, ticker, grace.C()); result != nil {
+		return result()
+	}
+	s.endLasting()
+	return s.windDown()
+}
+
+// await returns the work's result, or nil if ctx, the shard or the timeout ends first.
+func (s *supervisor) await(ctx context.Context, reports clock.Ticker, timeout <-chan time.Time) func() error {
 	for {
 		select {
-		case result := <-done:
-			return result()
-		case <-ticker.C():
+		case result := <-s.done:
+			return result
+		case <-reports.C():
 			s.report()
-		case <-s.lasting.Done():
-			return s.windDown(done)
+		case <-ctx.Done():
+			return nil
+		case <-s.shard.Lasting().Done(): // the caller's context need not derive from the handler's
+			return nil
+		case <-timeout:
+			return nil
 		}
 	}
 }
 
-// start runs work on another goroutine. The function that it sends ends in the same way as work: by a return, a panic or runtime.Goexit.
-func (s *supervisor) start(on *runners, work func() error) <-chan func() error {
-	done := make(chan func() error, 1)
-	on.start(func() {
-		result := func() error {
-			runtime.Goexit()
-			return nil
+// perform runs work, and sends a function that ends in the same way: by a return, a panic or runtime.Goexit.
+func (s *supervisor) perform(work func() error) {
+	result := func() error {
+		runtime.Goexit()
+		return nil
+	}
+	defer func() {
+		if value := recover(); value != nil {
+			s.shard.Log().Error("a transaction's function panicked", "shard", s.shard.Work().Shard, "panic", value, "stack", string(debug.Stack()))
+			result = func() error { panic(value) }
 		}
-		defer func() {
-			if value := recover(); value != nil {
-				s.shard.Log().Error("a transaction's function panicked", "shard", s.shard.Work().Shard, "panic", value, "stack", string(debug.Stack()))
-				result = func() error { panic(value) }
-			}
-			done <- result
-		}()
-		err := work()
-		result = func() error { return err }
-	})
-	return done
+		s.done <- result
+	}()
+	err := work()
+	result = func() error { return err }
+}
+
+// stopWaiting also cancels a begin that is under way. No attempt follows that one, so cleanup is not needed any longer.
+func (s *supervisor) stopWaiting() {
+	s.endWaiting()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.beginning {
+		s.endCleanup()
+	}
+}
+
+// begin takes a context that ends with cleanup. waiting would not do, because database/sql keeps the context of a begin, and rolls back
+// as soon as that ends.
+func (s *supervisor) begin(ctx context.Context, begin beginFunc, conn *sql.Conn) (transaction, error) {
+	s.setBeginning(true)
+	defer s.setBeginning(false)
+	if err := s.waiting.Err(); err != nil { // stopWaiting may have run already
+		return transaction{}, err
+	}
+	t, err := begin(ctx, conn)
+	if err != nil {
+		return t, cmp.Or(s.waiting.Err(), fmt.Errorf("begin: %w", err))
+	}
+	return t, nil
+}
+
+func (s *supervisor) setBeginning(beginning bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.beginning = beginning
 }
 
 // windDown gives the work a last moment to end. It does not abandon a function that hangs in the application's own code, whose side
 // effects would then overlap with the successor's. A rollback that returns shows that the function is not blocked in the driver.
-func (s *supervisor) windDown(done <-chan func() error) error {
+func (s *supervisor) windDown() error {
 	s.mu.Lock()
 	running, committing := s.running, s.committing
 	s.mu.Unlock()
 	interrupted := make(chan struct{})
 	if running != nil {
 		go func() {
-			running.interrupt()
+			running.Interrupt()
 			close(interrupted)
 		}()
 	}
-	if result := s.awaitBriefly(done); result != nil {
+	if result := s.awaitBriefly(); result != nil {
 		return result()
 	}
 	select {
 	case <-interrupted:
-		<-running.returned
-		if result := s.awaitBriefly(done); result != nil {
+		s.function.Wait()
+		if result := s.awaitBriefly(); result != nil {
 			return result()
 		}
 	default:
@@ -149,11 +184,11 @@ func (s *supervisor) windDown(done <-chan func() error) error {
 	return err
 }
 
-func (s *supervisor) awaitBriefly(done <-chan func() error) func() error {
+func (s *supervisor) awaitBriefly() func() error {
 	timer := s.shard.Worker().Timers.NewTimer(min(s.shard.Worker().StopGrace/12, time.Second)) // twice this fits after Shard.Lasting
 	defer timer.Stop()
 	select {
-	case result := <-done:
+	case result := <-s.done:
 		return result
 	case <-timer.C():
 		return nil
@@ -172,14 +207,14 @@ func (s *supervisor) enter(ctx context.Context, record func()) error {
 }
 
 func (s *supervisor) callFunction(t transaction) error {
-	running := &runningFunction{interrupt: t.Interrupt, returned: make(chan struct{})}
-	if err := s.enter(s.waiting, func() { s.running = running }); err != nil {
+	s.function.Add(1)
+	defer s.function.Done()
+	if err := s.enter(s.waiting, func() { s.running = t.Tx }); err != nil {
 		return err
 	}
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		close(running.returned)
 		s.running = nil
 		if s.retried == nil {
 			s.since = clock.Wall()

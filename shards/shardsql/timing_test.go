@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	_ "github.com/weir-project/weir/internal/oneprocessor"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
@@ -123,6 +124,28 @@ func TestBlockedDriverDoesNotOutlastTheStopGrace(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestCancellationEndsABeginButNotItsTransaction(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		for takes, want := range map[time.Duration]error{0: nil, time.Hour: context.Canceled} {
+			var transactionErr func() error
+			pool := Pgx(s.pool.db, func(ctx context.Context) (fakeTx, error) {
+				transactionErr = ctx.Err
+				return s.tx, clock.Sleep(ctx, clock.SystemTimers{}, takes)
+			})
+			ctx, cancel := context.WithCancel(ctx)
+			time.AfterFunc(time.Second, cancel)
+			began := time.Now()
+			require.Equal(t, want, pool.Do(ctx, s.shard, func(context.Context, fakeTx) error {
+				<-ctx.Done()
+				synctest.Wait()
+				return transactionErr()
+			}))
+			require.Equal(t, time.Second, time.Since(began))
+			require.Error(t, transactionErr(), "the context ends with the call")
+		}
+	})
 }
 
 func TestFunctionsContext(t *testing.T) {
