@@ -26,7 +26,7 @@ type client struct {
 	open func(r *rig, reach func(where string)) transactor
 }
 
-// transactor calls a function in one fenced transaction, without retries or an idle timeout.
+// transactor calls a function in one fenced transaction, without retries.
 type transactor func(*shards.Shard, func(fencedTx)) error
 
 // fencedTx is a transaction as the application sees it.
@@ -73,7 +73,7 @@ func (r *rig) pausable(reach func(string)) *sql.DB {
 }
 
 func (on target) options() []shardsql.Option {
-	options := []shardsql.Option{shardsql.RetryFor(0), shardsql.IdleTimeout(0)}
+	options := []shardsql.Option{shardsql.RetryFor(0), shardsql.IdleTimeout(on.idleTimeout)}
 	if on.parallel {
 		return append(options, shardsql.Parallel())
 	}

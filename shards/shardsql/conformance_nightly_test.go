@@ -5,6 +5,7 @@ package shardsql_test
 import (
 	"os/exec"
 	"slices"
+	"sync"
 	"testing"
 )
 
@@ -51,3 +52,18 @@ func TestEverySetupOfIsolation(t *testing.T) {
 }
 
 func TestEverySetupOfReleases(t *testing.T) { pairReleases(t, slices.Concat(servers, variations())...) }
+
+func TestEverySetupOfParallelOwnersBeforeRelease030(t *testing.T) {
+	python := newPythonPackage(t, repository).client("pymysql", "cursor")
+	var running sync.WaitGroup // the cases mostly wait
+	for _, on := range slices.DeleteFunc(variations(), func(on target) bool { return !on.parallel }) {
+		for _, own := range []client{standard, python} {
+			running.Go(func() {
+				t.Run(on.name+"-"+own.driver, func(t *testing.T) {
+					checkCase(t, setup{on.outwaitedByRelease030(), own}, fenceCase{successor: &release030, event: statements()})
+				})
+			})
+		}
+	}
+	running.Wait()
+}

@@ -3,8 +3,16 @@
 package shardsql_test
 
 import (
+	"context"
+	"database/sql"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardsql"
 )
 
 // withIsolation returns the target with another default isolation level.
@@ -38,7 +46,7 @@ func pairReleases(t *testing.T, list ...target) {
 		for _, own := range []client{standard, current.client(on.pythonDriver(), "cursor")} {
 			for _, c := range []fenceCase{
 				{name: "from 0.3.0", stale: &release030},
-				{name: "by 0.3.0", successor: &release030, where: func(s setup) bool { return !s.parallel }}, // it would need the idle timeout
+				{name: "by 0.3.0", successor: &release030, where: func(s setup) bool { return !s.parallel }}, // see outwaitedByRelease030
 				{name: "from 0.4.0", stale: &release040},
 				{name: "by 0.4.0", successor: &release040},
 				{name: "by 0.4.0 with a new count", successor: &release040, newCount: true},
@@ -59,4 +67,29 @@ func pairReleases(t *testing.T, list ...target) {
 func TestReleasesExcludeEachOther(t *testing.T) {
 	t.Parallel()
 	pairReleases(t, postgres15, mariadb.inParallel())
+}
+
+// outwaitedByRelease030 sets the shortest idle timeout that parallel transactions have. They do not write their session to the owner row,
+// so a claim of release 0.3.0 cannot terminate them.
+func (on target) outwaitedByRelease030() target {
+	on.idleTimeout = 2 * time.Second
+	return on
+}
+
+// Each pause costs an idle timeout, so only the nightly run pauses everywhere.
+func TestRelease030TakesOverFromParallelTransactions(t *testing.T) {
+	each(t, []target{mysql8.inParallel().outwaitedByRelease030(), mariadb.inParallel().outwaitedByRelease030()}, func(t *testing.T, r *rig) {
+		stale, owned := r.twoOwners(1)
+		db := r.pool(2)
+		run := func(fn func(*sql.Tx) error) error {
+			return shardsql.Do(t.Context(), db, stale[0], func(_ context.Context, tx *sql.Tx) error { return fn(tx) }, r.options()...)
+		}
+		_, resumeFirst := r.pauseIn(stale[0], run)
+		_, resumeSecond := r.pauseIn(stale[0], run)
+		require.NoError(t, r.claimAsOldRelease(r.db, owned[0]).tx(func(tx *sql.Tx) error { return insert(tx, owned[0]) }))
+		require.Error(t, resumeFirst())
+		require.Error(t, resumeSecond())
+		require.ErrorIs(t, run(nothing), shards.ErrNotOwner)
+		require.Equal(t, 1, r.writes())
+	})
 }

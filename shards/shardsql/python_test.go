@@ -68,7 +68,7 @@ func (p *pythonPackage) client(driver, layer string) client {
 		}
 		owner := p.borrow(r.t)
 		owner.t, owner.reach = r.t, reach
-		require.NoError(r.t, owner.request("open", driver, layer, address, r.isolation, r.parallel && !p.released))
+		require.NoError(r.t, owner.request("open", driver, layer, address, r.isolation, r.parallel && !p.released, r.idleTimeout.Seconds()))
 		return owner.transact
 	}}
 }

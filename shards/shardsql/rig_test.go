@@ -47,6 +47,8 @@ type target struct {
 	// isolation replaces the default level, and parallel sets that option, in the conformance table.
 	isolation string
 	parallel  bool
+	// idleTimeout is normally off there, so that it cannot hide a claim that fails to terminate a session.
+	idleTimeout time.Duration
 }
 
 var (

@@ -45,7 +45,7 @@ def reach(statement):
 
 
 class Owner:
-    def open(self, driver, layer, address, isolation, parallel):
+    def open(self, driver, layer, address, isolation, parallel, idle_timeout):
         def traced():
             connection = connect(driver, address)
             if driver == "sqlite3":
@@ -60,11 +60,11 @@ class Owner:
         self.shards = {}
         options = {"parallel": True} if parallel else {}
         if layer == "cursor":
-            self.db = weir.sql.Database(traced, idle_timeout=0, **options)
+            self.db = weir.sql.Database(traced, idle_timeout=idle_timeout, **options)
             self.close = self.db.close
         else:
             engine = engine_for(driver, traced)
-            self.db = weir.sqlalchemy.Database(engine, idle_timeout=0, **options)
+            self.db = weir.sqlalchemy.Database(engine, idle_timeout=idle_timeout, **options)
             self.close = engine.dispose
 
     def begin(self, cluster, name, count, token):
