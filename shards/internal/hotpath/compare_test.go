@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	rounds = flag.Int("rounds", 5, "how often the variants take turns")
-	turn   = flag.Duration("turn", 200*time.Millisecond, "the length of one turn")
+	rounds = flag.Int("rounds", 15, "how often the variants take turns")
+	turn   = flag.Duration("turn", 100*time.Millisecond, "the length of one turn")
 )
 
 const manyClients = 16

@@ -123,10 +123,30 @@ func (s *store) compare(b *testing.B, what string, fn work, variants ...variant)
 		variants = append(variants, variant{"Parallel, one shard", s.fenced(fn, 1, shardsql.Parallel())})
 	}
 	// These are the limits of any fence whose calls can be canceled, which drivers charge for.
-	for extra := range 3 {
+	extras := []int{1}
+	if s.driver == "mysql" {
+		extras = append(extras, 4, 5) // as many as the fence sends, by default and with Parallel
+	} else {
+		variants = append(variants, variant{"limit with the fence's statement", s.plain(b.Context(), s.afterHold(b, fn), 0)})
+	}
+	for _, extra := range extras {
 		variants = append(variants, variant{fmt.Sprintf("limit with %d times SELECT 1", extra), s.plain(b.Context(), fn, extra)})
 	}
 	compare(b, s.name+", "+what, manyClients, baseline, variants...)
+}
+
+// afterHold sends PostgreSQL's hold by hand, which separates the cost of the protocol from that of the library. A shard must be claimed.
+func (s *store) afterHold(b *testing.B, fn work) work {
+	const ownerRow = "SELECT table_name, cluster, epoch FROM weir_shard_fence WHERE table_name LIKE 'g/%'"
+	var row, cluster string
+	var token int64
+	require.NoError(b, s.db.QueryRow(ownerRow).Scan(&row, &cluster, &token))
+	return func(ctx context.Context, tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, "SELECT 1 WHERE weir_shard_hold($1, $2, $3, $4)", row, cluster, token, "11000"); err != nil {
+			return err
+		}
+		return fn(ctx, tx)
+	}
 }
 
 func (s *store) fenced(fn work, shardCount int, options ...shardsql.Option) operation {
