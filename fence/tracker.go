@@ -142,6 +142,9 @@ func (t *Tracker) RecordHeartbeat(hb Heartbeat, at clock.Reading) HeartbeatResul
 	case hb.Seq <= c.newest:
 		return HeartbeatOld
 	}
+	if clock.MinElapsed(c.receivedAt, at) > hb.Lease { // a worker in failsafe mode has returned, and could get no acks or orders meanwhile
+		c.health = health{}
+	}
 	c.newest, c.receivedAt = hb.Seq, at
 	c.observe(hb, at)
 	if c.silenced(at) {

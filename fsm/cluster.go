@@ -15,7 +15,7 @@ const (
 	// Level5 adds warm-ups, resizing and a limit of shards per worker, records the crashes of workers and how long shards have run, and identifies tables by
 	// their ids at the source.
 	Level5 = 5
-	// Level6 is not released yet. It records which workers give receipts for routed requests.
+	// Level6 is not released yet. It records which workers give receipts for routed requests, and which may continue in failsafe mode.
 	Level6 = 6
 	// HighestLevel is the highest level that this version understands. Release 0.4.0 froze level 5: changes to Apply go into level 6.
 	HighestLevel = Level6

@@ -54,7 +54,7 @@ func (m *RegisterNode) Code(c *wire.Coder) {
 	c.Uint64(&m.LockDevice)
 	c.Uint64(&m.LockInode)
 	m.Gone.code(c)
-	codeNodeTail(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts)
+	codeNodeTail(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts, &m.FailsafeMS)
 }
 
 // Code implements [Command].

@@ -77,11 +77,13 @@ func (p *Parking) code(c *wire.Coder) {
 
 // codeNodeTail codes the fields that levels 4 to 6 append to a node's row and to its registration. The row is hashed at every tick,
 // so the fields are coded in place: a copy for [wire.Trailing] would be allocated.
-func codeNodeTail(c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32, resizable, receipts *bool) {
+func codeNodeTail(c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32, resizable, receipts *bool, failsafeMS *uint32) {
 	if c.Decoding() {
-		*settings, *group, *warmUpMS, *resizable, *receipts = NodeSettings{}, "", 0, false, false
+		*settings, *group, *warmUpMS, *resizable, *receipts, *failsafeMS = NodeSettings{}, "", 0, false, false, 0
 	}
-	declares := func() bool { return *resizable || *receipts }
+	continues := func() bool { return *failsafeMS != 0 }
+	needsLevel6 := func() bool { return *receipts || continues() }
+	declares := func() bool { return *resizable || needsLevel6() }
 	warms := func() bool { return *warmUpMS != 0 || declares() }
 	joins := func() bool { return *group != "" || warms() }
 	wire.TrailingFields(c, func() bool { return *settings != NodeSettings{} || joins() }, func() {
@@ -92,7 +94,10 @@ func codeNodeTail(c *wire.Coder, settings *NodeSettings, group *string, warmUpMS
 				wire.Uint32(c, warmUpMS)
 				wire.TrailingFields(c, declares, func() {
 					c.Bool(resizable)
-					wire.TrailingFields(c, func() bool { return *receipts }, func() { c.Bool(receipts) })
+					wire.TrailingFields(c, needsLevel6, func() {
+						c.Bool(receipts)
+						wire.TrailingFields(c, continues, func() { wire.Uint32(c, failsafeMS) })
+					})
 				})
 			})
 		})

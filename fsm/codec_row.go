@@ -30,7 +30,7 @@ func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.DrainBy)
 	wire.Uint32(c, &n.DrainFrom)
 	c.Uint64(&n.DrainedAt)
-	codeNodeTail(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts)
+	codeNodeTail(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts, &n.FailsafeMS)
 }
 
 func (s *Server) code(c *wire.Coder) {

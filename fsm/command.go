@@ -131,6 +131,8 @@ type RegisterNode struct {
 	Resizable bool
 	// Receipts declares that the server at Address confirms the requests that are routed to it. It must be false below [Level6].
 	Receipts bool
+	// FailsafeMS is how long after the end of its lease the worker may continue fenced work. It must be zero below [Level6].
+	FailsafeMS uint32
 }
 
 // PlacementPosition is a placement and the position it reached.

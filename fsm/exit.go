@@ -77,6 +77,9 @@ func (m *RegisterNode) supersede(s *State, old Node, x entryContext) Verdict {
 }
 
 func (m *ReportExit) apply(s *State, x entryContext) Verdict {
+	if r, ok := s.stragglers.get(m.Exit.Incarnation); ok && r.Node == m.Node && m.BootID != "" && m.BootID == r.BootID {
+		return s.forgetStraggler(r)
+	}
 	n, v := s.currentNode(m.Node, m.Exit.Incarnation)
 	if !v.OK() {
 		return v

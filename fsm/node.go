@@ -114,6 +114,9 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 	if v := s.RequireLevel(Level6); m.Receipts && !v.OK() {
 		return v
 	}
+	if v := m.checkFailsafe(s); !v.OK() {
+		return v
+	}
 	old, known := s.Node(m.Node)
 	settings, valid := s.configured(old, m.Declared, nil)
 	if !valid.OK() {
@@ -136,7 +139,7 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 		RegisteredAt: x.index, RegisteredMS: s.meta.TimeMS, Address: m.Address, LeaseMS: m.LeaseMS,
 		ClockClass: m.ClockClass, Protocol: m.Protocol, BootID: m.BootID, LockDevice: m.LockDevice, LockInode: m.LockInode,
 		Draining: old.Draining, DrainSince: old.DrainSince, DrainBy: old.DrainBy, DrainFrom: old.DrainFrom,
-		NodeSettings: settings, Group: m.Group, WarmUpMS: m.WarmUpMS, Resizable: m.Resizable, Receipts: m.Receipts,
+		NodeSettings: settings, Group: m.Group, WarmUpMS: m.WarmUpMS, Resizable: m.Resizable, Receipts: m.Receipts, FailsafeMS: m.FailsafeMS,
 	}
 	s.setNode(n)
 	return accepted(nodeFacts(n))
@@ -259,6 +262,9 @@ func (m *ExpireNode) apply(s *State, x entryContext) Verdict {
 }
 
 func (m *Goodbye) apply(s *State, x entryContext) Verdict {
+	if r, ok := s.stragglers.get(m.Incarnation); ok && r.Node == m.Node {
+		return s.forgetStraggler(r)
+	}
 	n, v := s.currentNode(m.Node, m.Incarnation)
 	if !v.OK() {
 		return v
@@ -280,6 +286,9 @@ func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryC
 	lost := s.lossOf(n, why)
 	if s.recordsShardRuns(&n) && crashed(&n, why) {
 		s.recordCrash(n, why)
+	}
+	if status == NodeStatusExpired {
+		s.recordStraggler(&n, why)
 	}
 	n.Status, n.EndedAt = status, x.index
 	s.setNode(n)

@@ -45,10 +45,11 @@ type Node struct {
 	NodeSettings
 	// Group is the shard group that the incarnation has joined, or empty for a node that runs changefeeds.
 	Group string
-	// WarmUpMS, Resizable and Receipts are copied from RegisterNode.
-	WarmUpMS  uint32
-	Resizable bool
-	Receipts  bool
+	// WarmUpMS, Resizable, Receipts and FailsafeMS are copied from RegisterNode.
+	WarmUpMS   uint32
+	Resizable  bool
+	Receipts   bool
+	FailsafeMS uint32
 }
 
 // Server is a control-plane server as it announced itself.

@@ -106,6 +106,7 @@ func TestField_B67_EveryFieldIsInTheSnapshotAndInTheHash(t *testing.T) {
 	checkRow(t, SectionBarrierRecords, (*Barrier).code)
 	checkRow(t, SectionRevocations, (*Revocation).code)
 	checkRow(t, SectionPins, (*pin).code)
+	checkRow(t, SectionStragglers, (*Straggler).code)
 }
 
 // TestEveryRowTypeOfTheStateIsASection fails when a kind of row is added to the state and not to snapshots.
@@ -119,7 +120,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 			rows++
 		}
 	}
-	require.Equal(t, int(SectionPins), rows)
+	require.Equal(t, int(SectionStragglers), rows)
 	require.Contains(t, Section(rows+1).String(), "unknown")
 }
 

@@ -28,6 +28,7 @@ const (
 	SectionBarrierRecords
 	SectionRevocations // empty below level 4
 	SectionPins        // empty below level 4
+	SectionStragglers  // empty below level 6
 )
 
 // String returns the section's name.
@@ -36,7 +37,7 @@ func (s Section) String() string {
 		SectionMeta: "meta", SectionServers: "servers", SectionNodes: "nodes", SectionChangefeeds: "changefeeds",
 		SectionTables: "tables", SectionDispatchers: "dispatchers", SectionOperators: "operators",
 		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
-		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations", SectionPins: "pins",
+		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations", SectionPins: "pins", SectionStragglers: "stragglers",
 	}, s)
 }
 
@@ -50,7 +51,8 @@ func (v *View) Rows() iter.Seq2[Section, []byte] {
 			emit(&v.servers, yield) && emit(&v.nodes, yield) && emit(&v.changefeeds, yield) && emit(&v.tables, yield) &&
 			emitDispatchers(v, yield) && emit(&v.operators, yield) && emit(&v.finishedOps, yield) &&
 			emit(&v.requests, yield) && emit(&v.history, yield) &&
-			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield) && emit(&v.pins, yield)
+			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield) && emit(&v.pins, yield) &&
+			emit(&v.stragglers, yield)
 	}
 }
 
@@ -143,6 +145,8 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 		return decodeRow(s, &s.revocations, c, nil)
 	case SectionPins:
 		return decodeRow(s, &s.pins, c, nil)
+	case SectionStragglers:
+		return decodeRow(s, &s.stragglers, c, nil)
 	default:
 		return fmt.Errorf("%w: unknown section %d", ErrRows, section)
 	}

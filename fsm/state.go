@@ -47,6 +47,7 @@ type data struct {
 	endedBarriers rowset[BarrierKey, Barrier]
 	revocations   rowset[string, Revocation]
 	pins          rowset[DispatcherID, pin]
+	stragglers    rowset[Incarnation, Straggler]
 
 	derived
 }
@@ -128,7 +129,9 @@ func newData() data {
 		endedBarriers: newRowset(SectionBarrierRecords, compareBarrierKeys, func(r Barrier) BarrierKey { return r.Key }, (*Barrier).code),
 		revocations:   newRowset(SectionRevocations, cmp.Compare[string], func(r Revocation) string { return r.Name }, (*Revocation).code),
 		pins:          newRowset(SectionPins, cmp.Compare[DispatcherID], func(r pin) DispatcherID { return r.Dispatcher }, (*pin).code),
-		derived:       newDerived(),
+		stragglers: newRowset(SectionStragglers, cmp.Compare[Incarnation],
+			func(r Straggler) Incarnation { return r.Incarnation }, (*Straggler).code),
+		derived: newDerived(),
 	}
 }
 
@@ -173,7 +176,7 @@ func (d *data) cloneData() data {
 		servers: d.servers.clone(), nodes: d.nodes.clone(), changefeeds: d.changefeeds.clone(), tables: d.tables.clone(),
 		dispatchers: d.dispatchers.clone(), operators: d.operators.clone(), finishedOps: d.finishedOps.clone(),
 		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), endedBarriers: d.endedBarriers.clone(),
-		revocations: d.revocations.clone(), pins: d.pins.clone(), derived: d.cloneDerived(),
+		revocations: d.revocations.clone(), pins: d.pins.clone(), stragglers: d.stragglers.clone(), derived: d.cloneDerived(),
 	}
 }
 
@@ -217,7 +220,7 @@ func (d *data) ownScratch() {
 	d.operators.scratch, d.finishedOps.scratch = new(Operator), new(Operator)
 	d.requests.scratch, d.history.scratch = new(requestRow), new(PlacementRecord)
 	d.barriers.scratch, d.endedBarriers.scratch = new(Barrier), new(Barrier)
-	d.revocations.scratch, d.pins.scratch = new(Revocation), new(pin)
+	d.revocations.scratch, d.pins.scratch, d.stragglers.scratch = new(Revocation), new(pin), new(Straggler)
 	d.hash.coder = wire.Coder{}
 }
 

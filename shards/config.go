@@ -61,6 +61,8 @@ type Config struct {
 	// Lease is how long the worker keeps its shards without reaching the cluster's leader, and therefore also how long the shards
 	// of a lost worker have no owner, unless its exit can be proved. The default is 10 s, and the maximum 30 s.
 	Lease time.Duration
+	// Failsafe lets fenced work continue beyond the lease. Set it in all workers of a group, or in none. It needs feature level 6.
+	Failsafe Failsafe
 	// LockDir is a local directory in which the worker holds a file lock until it and its child processes have exited. Another worker
 	// of the group that shares the directory, or the restarted worker, then reports the exit, and the shards move at once.
 	// The default is WEIR_LOCK_DIR, or else both /dev/shm and the temporary directory. With Dial or Clock, it is [NoLockDir].
@@ -139,7 +141,7 @@ func (c Config) Validate() error {
 	case c.StopGrace < 0 || c.MaxWrite < 0 || c.ProgressDeadline < 0:
 		return errors.New("the stop grace, the progress deadline and the maximum write time must not be negative")
 	}
-	return c.timing().CheckWriteTime(c.MaxWrite)
+	return cmp.Or(c.timing().CheckWriteTime(c.MaxWrite), c.Failsafe.checkLimit())
 }
 
 // timing sends ten heartbeats in the usable part of a long lease. That still leaves nine tenths of it to outlast an outage.

@@ -11,8 +11,8 @@ import (
 // ServeHTTP serves the probes and metrics of the process's workers, without authentication:
 //
 //   - /healthz responds with 200. It blocks if a worker's runtime is deadlocked, but does not depend on the cluster or on handlers.
-//   - /readyz responds with 200 if there is a worker, and every worker holds a lease and is not shutting down, and otherwise with 503.
-//     A worker without shards is ready: a rolling deploy would otherwise wait forever for a standby.
+//   - /readyz responds with 200 if there is a worker, and every worker holds a lease or is in failsafe mode, and is not shutting down.
+//     It responds with 503 otherwise. A worker without shards is ready: a rolling deploy would otherwise wait forever for a standby.
 //   - /metrics responds in the text format of Prometheus.
 //
 // Use [http.StripPrefix] to serve them below another path.
@@ -59,6 +59,6 @@ func (m *member) unready() bool {
 		return true
 	default:
 		_, leased := m.Node.Liveness()
-		return !leased
+		return !leased && !m.InFailsafe()
 	}
 }

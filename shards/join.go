@@ -90,6 +90,9 @@ func (d *groupDialer) join(ctx context.Context, r session.Registration) (session
 			Message: "the servers do not support shard groups; upgrade every server, then run weir cluster upgrade",
 		}
 	}
+	if registered.FailsafeMS < r.FailsafeMS {
+		d.config.Logger.Warn("failsafe mode is off, because it needs feature level 6; run weir cluster upgrade, and then restart this worker")
+	}
 	generation := registered.Incarnation.Generation()
 	switch {
 	case exists || first:
@@ -106,14 +109,15 @@ func (d *groupDialer) join(ctx context.Context, r session.Registration) (session
 	return registered, nil
 }
 
-// Open implements noderuntime.Dialer. While the lease lasts, no error is permanent: it may come from one misconfigured server.
+// Open implements noderuntime.Dialer. While the lease or failsafe mode lasts, no error is permanent: it may come from one misconfigured
+// server, or from a proxy that has lost its servers.
 func (d *groupDialer) Open(ctx context.Context, hello session.Hello) (session.NodeStream, error) {
 	if err := d.api.opening.acquire(ctx); err != nil {
 		return nil, fmt.Errorf("wait for the sessions of this process's other workers: %w", err)
 	}
 	defer d.api.opening.release()
 	stream, err := d.Dialer.Open(ctx, hello)
-	if permanent(err) && !isCertificateError(err) && d.node.Current().Gate.Allow(0) != nil {
+	if permanent(err) && !isCertificateError(err) && d.node.Current().Gate.Allow(0) != nil && !d.node.Current().InFailsafe() {
 		d.fail(err)
 	}
 	return stream, err

@@ -18,8 +18,9 @@ import (
 type sample struct {
 	worker.Counts
 
-	labels string
-	node   noderuntime.Status
+	labels   string
+	failsafe bool
+	node     noderuntime.Status
 }
 
 type metric struct {
@@ -35,17 +36,23 @@ func metrics() []metric {
 			}
 			return 0
 		}},
+		{"weir_worker_failsafe", "gauge", "1 while the worker has no lease, and is within its failsafe limit.", func(s *sample) float64 {
+			if s.failsafe {
+				return 1
+			}
+			return 0
+		}},
 		{
 			"weir_worker_lease_left_seconds", "gauge", "Time until the lease ends unless it is renewed.",
 			func(s *sample) float64 { return s.node.Lease.Remaining.Seconds() },
 		},
 		{
-			"weir_worker_lease_lapses_total", "counter", "Times the lease lapsed and stopped all shards of the worker.",
+			"weir_worker_lease_lapses_total", "counter", "Times the lease lapsed, which stops all shards except in failsafe mode.",
 			func(s *sample) float64 { return float64(s.node.Gates.Lapsed) },
 		},
 		{"weir_worker_shards", "gauge", "Handlers that have not returned.", func(s *sample) float64 { return float64(s.Shards) }},
 		{
-			"weir_worker_working_shards", "gauge", "Handlers that run under a valid lease and report no stall.",
+			"weir_worker_working_shards", "gauge", "Handlers that run under a valid lease or in failsafe mode, and report no stall.",
 			func(s *sample) float64 { return float64(s.Working) },
 		},
 		{"weir_worker_stalled_shards", "gauge", "Handlers that report a stall.", func(s *sample) float64 { return float64(s.Stalled) }},
@@ -59,6 +66,7 @@ func formatMetrics(members []*member) string {
 	var samples []*sample
 	for _, m := range members {
 		next := &sample{Counts: m.Counts(), labels: "group=" + quoteLabel(m.group) + ",node=" + quoteLabel(string(m.Name)), node: m.Node.Status(nil)}
+		next.failsafe = next.node.Incarnation != 0 && m.Node.Current().InFailsafe()
 		// A worker can be waiting for the name of another in the same process, and a duplicate series would fail the whole scrape.
 		if last := len(samples) - 1; last < 0 || samples[last].labels != next.labels {
 			samples = append(samples, next)

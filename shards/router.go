@@ -136,13 +136,20 @@ func (r *Router) follow(ctx context.Context, api *client.Client) {
 		switch err := r.watch(ctx, api); {
 		case client.Reason(err) == fsm.UnknownGroup.String():
 			r.fail(ErrUnknownGroup)
-		case permanent(err):
+		case permanent(err) && !r.outlasts(err):
 			r.fail(err)
 		case err != nil:
 			r.config.Logger.Warn("cannot follow the owners; routes may be outdated", "group", r.config.Group, "error", err)
 		}
 		_ = clock.Sleep(ctx, clock.SystemTimers{}, rewatchAfter)
 	}
+}
+
+// outlasts reports whether the known owners stay useful after an error, because workers in failsafe mode continue after it too.
+func (r *Router) outlasts(err error) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.config.Failsafe.Limit > 0 && r.owners != nil && !errors.Is(err, ErrCountMismatch)
 }
 
 func (r *Router) watch(ctx context.Context, api *client.Client) error {

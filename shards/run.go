@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence"
@@ -38,6 +40,9 @@ const (
 func Run(ctx context.Context, config Config, handler Handler) error {
 	if handler == nil {
 		return errors.New("shards.Run needs a handler")
+	}
+	if f := config.Failsafe; f.Limit != 0 && (f.Claim == nil || f.Confirm == nil) {
+		return errors.New("failsafe mode needs both a Claim and a Confirm function; for a SQL database, use shardsql.Failsafe")
 	}
 	config = config.withDefaults()
 	if err := config.Validate(); err != nil {
@@ -122,7 +127,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 			}
 		},
 	}
-	w.ReportsReady = config.ReportsReady
+	w.ReportsReady, w.Store = config.ReportsReady, config.Failsafe.store()
 	var warmUpTimeout time.Duration
 	if config.WarmUp != nil {
 		warmUpTimeout = config.WarmUpTimeout
@@ -145,19 +150,30 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight, WarmUp: warmUpTimeout,
 		Resizable: config.Resizable, Receipts: config.Receipts, Lock: exitproof.Identity{BootID: dialer.proof.bootID},
 		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, MaxHeartbeat: config.maxHeartbeat(), WaitForName: waitForName,
-		Callee: "handler", Logger: config.Logger, Clock: config.Clock,
+		Callee: "handler", Logger: config.Logger, Clock: config.Clock, Failsafe: config.Failsafe.Limit,
 		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },
 		Limits: noderuntime.Limits{
 			StopGrace: promptStop, StopDeadline: config.StopGrace + fence.EffectWait(config.MaxWrite, clock.Monotonic),
 		},
 		OnGateEdge: func(e fence.Edge) {
-			if e.Kind == fence.EdgeClosed { // a logger may block, which is not allowed under the gate's lock
-				go config.Logger.Warn("the lease has lapsed; stopping all shards", "node", string(w.Name))
+			if e.Kind == fence.EdgeClosed || e.Kind == fence.EdgeOpened && e.Opening > 1 {
+				go logLease(config.Logger, w, e) // a logger may block, which is not allowed under the gate's lock
 			}
 		},
 	})
 	dialer.node = w.Node
 	return w, err
+}
+
+func logLease(log hclog.Logger, w *worker.Worker, e fence.Edge) {
+	switch limit := w.Node.Current().Failsafe; {
+	case e.Kind == fence.EdgeClosed && limit == 0:
+		log.Warn("the lease has lapsed; stopping all shards", "node", string(w.Name))
+	case e.Kind == fence.EdgeClosed:
+		log.Warn("the lease has lapsed; entering failsafe mode, in which shards run while the store confirms them", "node", string(w.Name), "limit", limit)
+	case limit > 0:
+		log.Warn("the lease is renewed; leaving failsafe mode", "node", string(w.Name))
+	}
 }
 
 func lowestToken(ctx context.Context, api *client.Client, group string) (uint64, error) {

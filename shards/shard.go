@@ -67,8 +67,8 @@ func (s *Shard) Token() uint64 { return uint64(s.state().Epoch()) }
 // sends no message.
 //
 // During a planned stop, Check succeeds until the handler returns, so that the handler can finish its work. Once Check has failed,
-// the handler's context is canceled, and Check never succeeds again.
-func (s *Shard) Check() error { return s.state().Check() }
+// the handler's context is canceled, and Check never succeeds again. With Config.Failsafe, [ErrNoLease] is the exception.
+func (s *Shard) Check() error { return s.state().CheckExclusive() }
 
 // Warmed returns the result of Config.WarmUp, or nil if there is no such function.
 func (s *Shard) Warmed() any { return s.state().Warmed() }

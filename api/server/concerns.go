@@ -46,6 +46,7 @@ func (s *Server) concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern
 	for group := range view.Groups() {
 		c.all = append(c.all, s.renderGroup(view, group).GetConcerns()...)
 	}
+	c.all = append(c.all, s.removedGroupConcerns(view)...)
 	c.checkOperators()
 	c.checkCertificates()
 	c.checkFileLimit()

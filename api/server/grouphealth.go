@@ -22,7 +22,7 @@ func (s *Server) GroupHealth(view *fsm.View, group fsm.Changefeed) grouphealth.H
 }
 
 func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *grouphealth.Evaluator {
-	in := grouphealth.Input{View: view}
+	in := grouphealth.Input{View: view, WallMS: s.config.Wall()}
 	if s.config.Soft != nil {
 		in.Progress = s.config.Soft.Progress
 	}
@@ -56,6 +56,24 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 	if h.State == grouphealth.OK && !s.host.Leadership().Leading {
 		out.Health = string(grouphealth.Unknown)
 	}
+	out.Concerns = s.groupConcerns(view, group, &h)
+	return out
+}
+
+// removedGroupConcerns reports the workers that may outlast their groups.
+func (s *Server) removedGroupConcerns(view *fsm.View) (concerns []*weirv1.Concern) {
+	seen := map[string]bool{}
+	for straggler := range view.Stragglers() {
+		if _, exists := view.Group(straggler.Group); !exists && !seen[straggler.Group] {
+			seen[straggler.Group] = true
+			group := fsm.Changefeed{Name: straggler.Group}
+			concerns = append(concerns, s.groupConcerns(view, group, &grouphealth.Health{Findings: s.groupEvaluator(view, group).Stragglers()})...)
+		}
+	}
+	return concerns
+}
+
+func (s *Server) groupConcerns(view *fsm.View, group fsm.Changefeed, h *grouphealth.Health) (concerns []*weirv1.Concern) {
 	logEpochMS := s.config.Wall() - int64(view.Meta().TimeMS)
 	for _, f := range h.Findings {
 		// Tools that predate groups read concerns too. They act on the fields that name a changefeed, node or dispatcher, so
@@ -76,9 +94,9 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 		if f.SinceMS != 0 {
 			x.SinceUnixMs = logEpochMS + int64(f.SinceMS)
 		}
-		out.Concerns = append(out.Concerns, x)
+		concerns = append(concerns, x)
 	}
-	return out
+	return concerns
 }
 
 func countedGroup(group fsm.Changefeed, h *grouphealth.Health) *weirv1.Group {

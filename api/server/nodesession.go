@@ -44,6 +44,9 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 			NextStep: "check the addresses, or recover the newer data",
 		}
 	}
+	if leader, ok := s.config.Soft.(interface{ NoteRegistration(group string) }); ok {
+		leader.NoteRegistration(req.GetGroup())
+	}
 	v, err := s.proposeExit(ctx, req.GetHeader(), command, exitOf(command))
 	if err != nil {
 		return nil, err
@@ -52,10 +55,11 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 		view = now
 	}
 	s.certificates.ForgetRejection(identity.Identity{Name: req.GetGroup(), Role: identity.Worker})
+	node, _ := view.NodeOf(v.Facts.Incarnation)
 	return &weirv1.RegisterResponse{
 		Header: s.verdictHeader(v), Cluster: view.Meta().Cluster, Incarnation: uint64(v.Facts.Incarnation),
 		LeaseMs: v.Facts.LeaseMS, TickMs: uint32(s.config.Tick.Milliseconds()),
-		HeartbeatMs: uint32(s.config.Heartbeat.Milliseconds()), Group: req.GetGroup(),
+		HeartbeatMs: uint32(s.config.Heartbeat.Milliseconds()), Group: req.GetGroup(), FailsafeMs: node.FailsafeMS,
 	}, nil
 }
 

@@ -128,8 +128,10 @@ type Node struct {
 	Group string `protobuf:"bytes,23,opt,name=group,proto3" json:"group,omitempty"`
 	// What a live node has declared to the leader. Both are empty if the server is not the leader, and the version also for nodes of
 	// releases up to 0.3.0.
-	Version       string   `protobuf:"bytes,24,opt,name=version,proto3" json:"version,omitempty"`
-	Capabilities  []string `protobuf:"bytes,25,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
+	Version      string   `protobuf:"bytes,24,opt,name=version,proto3" json:"version,omitempty"`
+	Capabilities []string `protobuf:"bytes,25,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
+	// How long after the end of its lease a worker may continue fenced work; 0 if it stops with its lease.
+	FailsafeMs    uint32 `protobuf:"varint,26,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -337,6 +339,13 @@ func (x *Node) GetCapabilities() []string {
 		return x.Capabilities
 	}
 	return nil
+}
+
+func (x *Node) GetFailsafeMs() uint32 {
+	if x != nil {
+		return x.FailsafeMs
+	}
+	return 0
 }
 
 // Drain is the progress of a node's drain.
@@ -1110,7 +1119,7 @@ var File_weir_v1_nodes_proto protoreflect.FileDescriptor
 
 const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xe8\x06\n" +
+	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\x89\a\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12+\n" +
@@ -1140,7 +1149,9 @@ const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\x06weight\x18\x16 \x01(\rR\x06weight\x12\x14\n" +
 	"\x05group\x18\x17 \x01(\tR\x05group\x12\x18\n" +
 	"\aversion\x18\x18 \x01(\tR\aversion\x12\"\n" +
-	"\fcapabilities\x18\x19 \x03(\tR\fcapabilities\x1a9\n" +
+	"\fcapabilities\x18\x19 \x03(\tR\fcapabilities\x12\x1f\n" +
+	"\vfailsafe_ms\x18\x1a \x01(\rR\n" +
+	"failsafeMs\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x95\x01\n" +

@@ -390,7 +390,10 @@ type RegisterRequest struct {
 	Resizable bool `protobuf:"varint,17,opt,name=resizable,proto3" json:"resizable,omitempty"`
 	// The server at the address gives a receipt for each request that is routed to it, as the Go package shards/service does. It is
 	// ignored below feature level 6.
-	Receipts      bool `protobuf:"varint,18,opt,name=receipts,proto3" json:"receipts,omitempty"`
+	Receipts bool `protobuf:"varint,18,opt,name=receipts,proto3" json:"receipts,omitempty"`
+	// How long after the end of its lease the worker would like to continue fenced work; at most 86400000. Such a worker must claim each
+	// shard at its store before it reports the shard as running.
+	FailsafeMs    uint32 `protobuf:"varint,19,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -551,6 +554,13 @@ func (x *RegisterRequest) GetReceipts() bool {
 	return false
 }
 
+func (x *RegisterRequest) GetFailsafeMs() uint32 {
+	if x != nil {
+		return x.FailsafeMs
+	}
+	return 0
+}
+
 // RegisterResponse holds the incarnation and the lease that it must use.
 type RegisterResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -563,7 +573,9 @@ type RegisterResponse struct {
 	HeartbeatMs uint32 `protobuf:"varint,6,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	// The group that the node has joined. Servers of releases 0.1.0 and 0.2.0 ignore RegisterRequest.group, and would send the
 	// node changefeeds. A worker must therefore not open a session unless this is its group.
-	Group         string `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
+	// The failsafe limit that the cluster has recorded. It is 0 below feature level 6, and the worker must then stop with its lease.
+	FailsafeMs    uint32 `protobuf:"varint,8,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -645,6 +657,13 @@ func (x *RegisterResponse) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *RegisterResponse) GetFailsafeMs() uint32 {
+	if x != nil {
+		return x.FailsafeMs
+	}
+	return 0
 }
 
 // PlacementPosition is a placement and the position that it reached.
@@ -3172,7 +3191,7 @@ var File_weir_v1_session_proto protoreflect.FileDescriptor
 
 const file_weir_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xfc\x04\n" +
+	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\x9d\x05\n" +
 	"\x0fRegisterRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3196,10 +3215,12 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"warm_up_ms\x18\x10 \x01(\rR\bwarmUpMs\x12\x1c\n" +
 	"\tresizable\x18\x11 \x01(\bR\tresizable\x12\x1a\n" +
-	"\breceipts\x18\x12 \x01(\bR\breceipts\x1a9\n" +
+	"\breceipts\x18\x12 \x01(\bR\breceipts\x12\x1f\n" +
+	"\vfailsafe_ms\x18\x13 \x01(\rR\n" +
+	"failsafeMs\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x02\n" +
 	"\x10RegisterResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12 \n" +
@@ -3207,7 +3228,9 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\blease_ms\x18\x04 \x01(\rR\aleaseMs\x12\x17\n" +
 	"\atick_ms\x18\x05 \x01(\rR\x06tickMs\x12!\n" +
 	"\fheartbeat_ms\x18\x06 \x01(\rR\vheartbeatMs\x12\x14\n" +
-	"\x05group\x18\a \x01(\tR\x05group\"x\n" +
+	"\x05group\x18\a \x01(\tR\x05group\x12\x1f\n" +
+	"\vfailsafe_ms\x18\b \x01(\rR\n" +
+	"failsafeMs\"x\n" +
 	"\x11PlacementPosition\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +

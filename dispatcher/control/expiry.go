@@ -16,7 +16,7 @@ import (
 // rejected if another one has come first.
 //
 // Expiring a node later is always safe, and the leader does so if it could not hear the node (grace.go). It does not matter how
-// many nodes are due: none of them may work any longer, so waiting would protect nothing.
+// many nodes are due: none of them may work any longer, so waiting would protect nothing. failsafe.go has the exception.
 
 // expiryLoop expires incarnations whose lease must have ended even under worst-case clock drift.
 func (r *leaderTerm) expiryLoop(ctx context.Context) error {
@@ -36,8 +36,9 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 	nodes := leased(view)
 	r.noteLeases(nodes, view.DispatcherCount())
 	due := r.tracker.Due(now, nodes)
-	r.expiryScans.end(r.cfg.Clock, view)
 	r.listening.noteDue(due)
+	due = r.spareFailsafeWorkers(view, due, now)
+	r.expiryScans.end(r.cfg.Clock, view)
 	due = slices.DeleteFunc(due, func(e fence.Expirable) bool { return r.graceLeft(now, e.Incarnation, e.ExpectTick, e.Fenced) > 0 })
 	for batch := range slices.Chunk(due, perProposal) {
 		r.proposeExpiries(ctx, view, batch)

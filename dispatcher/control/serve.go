@@ -121,6 +121,7 @@ func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 	if hb.Leaving && node.Group != "" {
 		r.followHandover(k.peer, view, &node, at)
 	}
+	r.noteReturn(k.peer, &node, hb, at)
 	k.peer.recordHeartbeat(hb, at, setEqual, empty)
 	if node.Status == fsm.NodeStatusLive {
 		heard := r.tracker.RecordHeartbeat(fence.Heartbeat{

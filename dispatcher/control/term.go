@@ -35,6 +35,7 @@ type leaderTerm struct {
 	checks        *checkResults
 	logTime       logTime
 	listening     listening
+	arrivals      arrivals
 	shortestLease atomic.Int64 // a time.Duration; see commitTimeout
 	expiryScans   scanLimiter  // owned by expiryLoop
 	// See requestPlan and followBacklog.
@@ -69,6 +70,7 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)}, watchdog: watchdog{cfg: cfg},
 		checks: newCheckResults(), declarations: declared, logTime: logTime{began: now},
 		listening:     listening{timing: cfg.Timing, observed: now, resumed: now},
+		arrivals:      arrivals{returned: map[string]clock.Reading{}, applied: map[string]clock.Reading{}},
 		previousBegin: n.lastBegin.Swap(cfg.Viewer.View().Meta().BeganAt),
 	}, nil
 }
@@ -107,6 +109,7 @@ func (r *leaderTerm) loops() []func(context.Context) error {
 		r.watchdog.watch("sync point", r.syncPointLoop),
 		r.watchdog.watch("drain", r.drainLoop),
 		r.watchdog.watch("worker removal", r.workerRemovalLoop),
+		r.watchdog.watch("straggler", r.stragglerLoop),
 		r.watchdog.watch("health", r.monitorHealth),
 	}
 	if r.cfg.Confirm != nil {

@@ -282,10 +282,11 @@ type Registration struct {
 	Successor bool
 	// Group is the shard group to join, as in fsm.RegisterNode.
 	Group string
-	// WarmUpMS, Resizable and Receipts are as in fsm.RegisterNode.
-	WarmUpMS  uint32
-	Resizable bool
-	Receipts  bool
+	// WarmUpMS, Resizable, Receipts and FailsafeMS are as in fsm.RegisterNode.
+	WarmUpMS   uint32
+	Resizable  bool
+	Receipts   bool
+	FailsafeMS uint32
 }
 
 // Registered is the response to a Registration, with the lease duration that the node must use.
@@ -298,4 +299,6 @@ type Registered struct {
 	TickMS, HeartbeatMS uint32
 	// Group is the shard group that the node has joined. It is empty if the server is too old to know groups.
 	Group string
+	// FailsafeMS is the limit that the cluster has recorded, which is zero below feature level 6.
+	FailsafeMS uint32
 }

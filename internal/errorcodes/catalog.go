@@ -417,6 +417,11 @@ var catalog = []section{
 	}},
 	{"Concerns", "`weir cluster concerns` lists these, besides codes from the other sections.", []entry{
 		{"NO_WORKER", "No worker of the group can take its waiting shards.", "Start a worker, or end a drain."},
+		{
+			"WORKER_MAY_CONTINUE",
+			"A worker that the cluster does not hear may keep committing in [failsafe mode](shards/failsafe.md).",
+			"Restore its connection, or stop its process.",
+		},
 		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir dispatcher explain GROUP/SHARD`."},
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
@@ -512,6 +517,7 @@ var catalog = []section{
 			"A service's request may have been executed: the connection broke, or the response had no [receipt](shards/services.md#receipts).",
 			"Retry it only if it is idempotent.",
 		},
+		{"NO_LEASE", "The worker is in [failsafe mode](shards/failsafe.md), so `Check` fails.", "Postpone side effects that no token fences."},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
 		{
 			"GROUP_HAS_WORKERS",

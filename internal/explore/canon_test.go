@@ -32,6 +32,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Address": constant, "LeaseMS": constant, "WarmUpMS": constant, "ClockClass": constant, "Protocol": constant, "BootID": constant,
 			"LockDevice": constant, "LockInode": constant, "FenceWhy": shown, "EndedAt": when, "Draining": taken, "DrainSince": when,
 			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken, "Group": constant, "Resizable": constant, "Receipts": constant,
+			"FailsafeMS":   constant,
 			"NodeSettings": constant, // no world configures a node
 		}},
 		{fsm.Changefeed{}, map[string]string{

@@ -70,6 +70,8 @@ type Finding struct {
 // state alone says.
 type Input struct {
 	View *fsm.View
+	// WallMS is the time of day, for messages.
+	WallMS int64
 	// Contact and Progress are known only to the leader.
 	Contact  func(*fsm.Node) Contact
 	Progress func(fsm.DispatcherID) (session.Progress, bool)
@@ -111,7 +113,7 @@ func (e *Evaluator) Evaluate() Health {
 	h := Health{
 		Shards: c.shards, Running: c.working, Workers: e.countWorkers((*worker).heard),
 		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count,
-		Findings: e.findings(&c),
+		Findings: append(e.findings(&c), e.Stragglers()...),
 	}
 	switch {
 	case e.group.Status == fsm.ChangefeedIsRemoving:

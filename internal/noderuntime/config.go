@@ -57,6 +57,7 @@ type Config struct {
 	WarmUp    time.Duration
 	Resizable bool
 	Receipts  bool
+	Failsafe  time.Duration
 
 	// Clock and Timers default to the system clock.
 	Clock  clock.Clock

@@ -46,6 +46,8 @@ type Incarnation struct {
 	Timing fence.Timing
 	Gate   *fence.Gate
 	Log    hclog.Logger
+	// Failsafe is the limit that the cluster has granted. The runtime leaves it to the workload to use it.
+	Failsafe time.Duration
 
 	node      *Node
 	workload  Workload
@@ -82,7 +84,7 @@ func newIncarnation(n *Node, reg session.Registered) (*Incarnation, error) {
 		return nil, fmt.Errorf("the lease is incompatible with the cluster's heartbeat and tick periods: %w", err)
 	}
 	inc := &Incarnation{
-		ID: reg.Incarnation, Cluster: cmp.Or(reg.Cluster, n.cfg.Cluster), Timing: timing,
+		ID: reg.Incarnation, Cluster: cmp.Or(reg.Cluster, n.cfg.Cluster), Timing: timing, Failsafe: time.Duration(reg.FailsafeMS) * time.Millisecond,
 		Log: n.log.With("incarnation", reg.Incarnation.String()), node: n, opened: make(chan struct{}, 1),
 		fenced: make(chan struct{}, 1), wake: make(chan struct{}, 1), drained: make(chan struct{}), ended: make(chan struct{}),
 		table: placement.NewTable(), active: make(map[session.Pair]*Placement), unreported: make(map[session.Pair]int),

@@ -71,6 +71,9 @@ func (n *Node) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return n.await(nil)
 		}
+		if inc.Failsafe > 0 {
+			n.work.Go(func() { n.reportStopped(ctx, inc) })
+		}
 		short++
 		if inc.Gate.State().Opening > 0 {
 			short = 0
@@ -145,7 +148,7 @@ func (n *Node) registration() session.Registration {
 		Protocol: session.Protocol, HighestGeneration: n.highestGeneration(),
 		BootID: n.cfg.Lock.BootID, LockDevice: n.cfg.Lock.Device, LockInode: n.cfg.Lock.Inode,
 		Labels: n.cfg.Labels, Weight: n.cfg.Weight, Group: n.cfg.Group, WarmUpMS: uint32(n.cfg.WarmUp.Milliseconds()),
-		Resizable: n.cfg.Resizable, Receipts: n.cfg.Receipts,
+		Resizable: n.cfg.Resizable, Receipts: n.cfg.Receipts, FailsafeMS: uint32(n.cfg.Failsafe.Milliseconds()),
 	}
 	r.Successor = n.cfg.Lock.Proves() && n.ranges.len() == 0
 	return r
@@ -253,3 +256,6 @@ func (n *Node) Abort(reason string) {
 // Elapsed returns the time since the origin of the node's clock. It is for scheduling retransmissions and measuring progress.
 // Only the gate decides whether the lease is valid.
 func (n *Node) Elapsed() time.Duration { return n.cfg.Clock.Now().Boot }
+
+// Now reads the clock that measures the lease.
+func (n *Node) Now() clock.Reading { return n.cfg.Clock.Now() }

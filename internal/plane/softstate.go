@@ -83,3 +83,6 @@ func (s softState) Schemes(inc fsm.Incarnation) *session.Schemes { return s.lead
 func (s softState) Ineligible(view *fsm.View, inc fsm.Incarnation, feed fsm.Changefeed) string {
 	return s.leader.Ineligible(view, inc, feed)
 }
+
+// NoteRegistration is an optional extension of server.SoftState.
+func (s softState) NoteRegistration(group string) { s.leader.NoteRegistration(group) }

@@ -157,7 +157,7 @@ func (s *Service[T]) admit(key string, t ticket) *Owned[T] {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for owned := range s.owned.Find(key) {
-		if t.names(owned.Shard) && !owned.failed.Load() && owned.Check() == nil {
+		if t.names(owned.Shard) && !owned.failed.Load() && owned.CheckConfirmed() == nil {
 			owned.requests.begin()
 			return owned
 		}

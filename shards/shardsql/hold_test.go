@@ -142,6 +142,7 @@ func TestAStandbyFailsEvenAnEmptyPoll(t *testing.T) {
 	t.Cleanup(func() { assert.NoError(t, standby.Stop()) })
 	r.at.Port = standby.Port
 	require.ErrorContains(t, shardsql.Tx(t.Context(), r.pool(1), owned[0], nothing), "25006")
+	require.ErrorContains(t, r.claimed(r.pool(1), owned...)()[0], "replica")
 }
 
 func TestAClaimEndsAllParallelTransactions(t *testing.T) {

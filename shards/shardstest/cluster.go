@@ -28,6 +28,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/memlog"
@@ -45,6 +46,8 @@ type Cluster struct {
 	clock    clock.Clock
 	log      *memlog.Log
 	listener *bufconn.Listener
+	network  link // of all workers and routers
+	leader   *control.Leader
 	api      *client.Client
 	workers  map[fsm.NodeName]*Worker
 }
@@ -69,7 +72,7 @@ func (c *Cluster) Client() *client.Client { return c.api }
 // three defaults: the lease is 2 s, warnings go to the test's log, and a hung handler fails the test instead of exiting.
 // To test the handover that precedes the exit, set a Process with an Exit function.
 func (c *Cluster) Config(config shards.Config) shards.Config {
-	config.Servers, config.Dial, config.TLS = []string{serverAddress}, c.dial, shards.TLSFiles{}
+	config.Servers, config.Dial, config.TLS = []string{serverAddress}, c.dialAsWorker, shards.TLSFiles{}
 	config.Clock = c.clock
 	config.Lease = cmp.Or(config.Lease, defaultLease+config.MaxWrite)
 	if config.Logger == nil {
@@ -197,6 +200,10 @@ func (c *Cluster) await(what string, done func(*fsm.View) bool) {
 
 func (c *Cluster) dial(ctx context.Context, _ string) (net.Conn, error) {
 	return c.listener.DialContext(ctx)
+}
+
+func (c *Cluster) dialAsWorker(ctx context.Context, address string) (net.Conn, error) {
+	return c.network.admit(c.dial(ctx, address))
 }
 
 func (c *Cluster) apply(command fsm.Command) fsm.Verdict {

@@ -62,6 +62,7 @@ func (c *Cluster) serve() {
 		StepDown: func(reason string) { c.t.Errorf("shardstest: the leader has stepped down: %s", reason) },
 	})
 	c.must(err)
+	c.leader = leader
 	replica := backend.Leader{Log: c.log, Self: server.RaftMember{ID: serverID, Address: serverAddress, Voter: true}}
 	api, err := server.New(server.Config{
 		ID: serverID, Listener: c.listener, Backend: replica, Sessions: leader, Exits: leader, Soft: softState{leader},

@@ -3,10 +3,9 @@ package shardstest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net"
 	"strconv"
-	"sync"
+	"sync/atomic"
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards"
@@ -21,10 +20,8 @@ type Worker struct {
 	done    chan struct{}
 	err     error // the result of Run, once done is closed
 
-	mu          sync.Mutex
-	stopped     bool // the test has called Stop, and so has seen the result
-	partitioned bool
-	conns       []net.Conn
+	link    link
+	stopped atomic.Bool // the test has called Stop, and so has seen the result
 }
 
 // Start runs a worker with the settings of [Cluster.Config], and waits until it has joined its group. The default names are w1, w2 and
@@ -52,9 +49,7 @@ func (w *Worker) Node() string { return string(w.node) }
 
 // Stop shuts the worker down gracefully, and returns the result of [shards.Run]. Any goroutine may call it.
 func (w *Worker) Stop() error {
-	w.mu.Lock()
-	w.stopped = true
-	w.mu.Unlock()
+	w.stopped.Store(true)
 	w.cancel()
 	<-w.done
 	return w.err
@@ -62,9 +57,11 @@ func (w *Worker) Stop() error {
 
 // CutLease partitions the worker from the cluster, and waits until its lease has expired. Its checks then fail, and its shards are
 // reassigned even if its handlers have not returned. A handler that the test blocks meanwhile thus behaves like a paused process.
+//
+// With Config.Failsafe, its handlers run until successors have claimed their shards. The group then needs another worker.
 func (w *Worker) CutLease() {
 	w.cluster.t.Helper()
-	w.setPartitioned(true)
+	w.link.setPartitioned(true)
 	w.cluster.await("the lease of "+w.Node()+" to expire", func(view *fsm.View) bool {
 		node, _ := view.Node(w.node)
 		return node.Status != fsm.NodeStatusLive && node.Status != fsm.NodeStatusFenced
@@ -74,7 +71,7 @@ func (w *Worker) CutLease() {
 // Reconnect ends the partition of [Worker.CutLease], and waits until the worker has joined its group again.
 func (w *Worker) Reconnect() {
 	w.cluster.t.Helper()
-	w.setPartitioned(false)
+	w.link.setPartitioned(false)
 	w.awaitLease(0)
 }
 
@@ -93,37 +90,16 @@ func (w *Worker) awaitLease(after fsm.Incarnation) {
 }
 
 func (w *Worker) cleanUp() {
-	w.setPartitioned(false) // the goodbye would otherwise wait for its timeout
-	w.mu.Lock()
-	seen := w.stopped
-	w.mu.Unlock()
+	w.link.setPartitioned(false) // the goodbye would otherwise wait for its timeout
+	w.cluster.network.setPartitioned(false)
+	seen := w.stopped.Load()
 	if err := w.Stop(); err != nil && !seen {
 		w.cluster.t.Errorf("shardstest: %s: %v", w.node, err)
 	}
 }
 
-func (w *Worker) setPartitioned(partitioned bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.partitioned = partitioned
-	if partitioned {
-		for _, conn := range w.conns {
-			_ = conn.Close()
-		}
-		w.conns = nil
-	}
-}
+func (w *Worker) isAway() bool { return w.stopped.Load() || w.link.isPartitioned() }
 
 func (w *Worker) dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := w.cluster.dial(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.partitioned {
-		return nil, errors.Join(errors.New("the test has partitioned this worker"), conn.Close())
-	}
-	w.conns = append(w.conns, conn)
-	return conn, nil
+	return w.link.admit(w.cluster.dialAsWorker(ctx, address))
 }

@@ -78,6 +78,7 @@ func registerNode(view *fsm.View, req *weirv1.RegisterRequest) (fsm.Command, err
 	}
 	if view.Meta().Level < fsm.Level6 { // its peers then require receipts only once they have seen one
 		command.Receipts = false
+		command.FailsafeMS = 0 // the response says so
 	}
 	if command.Declared == (fsm.NodeSettings{}) && command.Group == "" {
 		return command, nil

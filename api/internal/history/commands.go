@@ -38,7 +38,7 @@ func describeCommand(p *fsm.Proposal, f *fsm.Facts, previousMS int64) routedEven
 		}
 		return routedEvent{e, requestLane}
 	}
-	if e := describeLifecycle(p.Command); e != nil {
+	if e := describeLifecycle(p.Command, f); e != nil {
 		return routedEvent{e, nodeLane}
 	}
 	e := describeChangefeedRequest(p.Command, f)
@@ -81,7 +81,7 @@ func describeTerm(c *fsm.BeginTerm, p *fsm.Proposal, previousMS int64) *event {
 	return e
 }
 
-func describeLifecycle(command fsm.Command) *event {
+func describeLifecycle(command fsm.Command, f *fsm.Facts) *event {
 	lost := func(node fsm.NodeName, reason, predicate string) *event {
 		e := aboutNode(node, predicate)
 		e.Severity, e.Reason = warning, reason
@@ -91,6 +91,9 @@ func describeLifecycle(command fsm.Command) *event {
 	case *fsm.RegisterNode:
 		return aboutNode(c.Node, "started")
 	case *fsm.Goodbye:
+		if f.LeaseMS == 0 { // the incarnation had expired before
+			return aboutNode(c.Node, "can no longer be working in failsafe mode")
+		}
 		return aboutNode(c.Node, "shut down gracefully")
 	case *fsm.ConfirmDrain:
 		return aboutNode(c.Node, "finished draining")

@@ -14,7 +14,7 @@ func FromRegistration(r session.Registration) *weirv1.RegisterRequest {
 		Cluster: r.Cluster, Node: string(r.Node), Address: r.Address, LeaseMs: r.LeaseMS, ClockClass: uint32(r.ClockClass),
 		Protocol: r.Protocol, BootId: r.BootID, LockDevice: r.LockDevice, LockInode: r.LockInode,
 		HighestGeneration: uint64(r.HighestGeneration), Labels: labels.ToMap(r.Labels), Weight: r.Weight, Group: r.Group,
-		WarmUpMs: r.WarmUpMS, Resizable: r.Resizable, Receipts: r.Receipts,
+		WarmUpMs: r.WarmUpMS, Resizable: r.Resizable, Receipts: r.Receipts, FailsafeMs: r.FailsafeMS,
 	}
 }
 
@@ -28,7 +28,7 @@ func ToRegisterNode(r *weirv1.RegisterRequest) (*fsm.RegisterNode, error) {
 		Node: fsm.NodeName(r.GetNode()), Address: r.GetAddress(), LeaseMS: r.GetLeaseMs(), ClockClass: uint8(r.GetClockClass()),
 		Protocol: r.GetProtocol(), BootID: r.GetBootId(), LockDevice: r.GetLockDevice(), LockInode: r.GetLockInode(),
 		Gone: fsm.Exit{Incarnation: fsm.Incarnation(r.GetGone())}, Group: r.GetGroup(), WarmUpMS: r.GetWarmUpMs(),
-		Resizable: r.GetResizable(), Receipts: r.GetReceipts(),
+		Resizable: r.GetResizable(), Receipts: r.GetReceipts(), FailsafeMS: r.GetFailsafeMs(),
 	}, nil
 }
 
@@ -37,7 +37,7 @@ func ToRegistered(r *weirv1.RegisterResponse) session.Registered {
 	return session.Registered{
 		Cluster: r.GetCluster(), Incarnation: fsm.Incarnation(r.GetIncarnation()), LeaseMS: r.GetLeaseMs(),
 		Index: r.GetHeader().GetIndex(), Term: r.GetHeader().GetTerm(), TickMS: r.GetTickMs(), HeartbeatMS: r.GetHeartbeatMs(),
-		Group: r.GetGroup(),
+		Group: r.GetGroup(), FailsafeMS: r.GetFailsafeMs(),
 	}
 }
 

@@ -17,7 +17,7 @@ func Node(view *fsm.View, n fsm.Node) *weirv1.Node {
 		LeaseMs: n.LeaseMS, ClockClass: uint32(n.ClockClass), Protocol: n.Protocol, BootId: n.BootID, LastTick: n.LastTick,
 		RegisteredAt: n.RegisteredAt, RegisteredMs: n.RegisteredMS, FenceWhy: n.FenceWhy,
 		Placements: view.Load(n.Incarnation).Placements, EndedAt: n.EndedAt, IncarnationText: tokenText(n.Incarnation),
-		Labels: labels.ToMap(n.Labels), Weight: n.EffectiveWeight(), Group: n.Group,
+		Labels: labels.ToMap(n.Labels), Weight: n.EffectiveWeight(), Group: n.Group, FailsafeMs: n.FailsafeMS,
 		Drain: Drain(view, n, func(*fsm.View, fsm.Node, fsm.Changefeed) bool { return true }),
 	}
 }

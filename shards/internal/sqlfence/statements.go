@@ -18,6 +18,11 @@ VALUES (${row}, ${empty}, ${token}, 0, ${cluster}, ${group}, ${layout}, '0', 0, 
 	revokeAssignment  = `claim = 1`
 )
 
+// readClaims is the statement of a confirmation.
+const readClaims = `SELECT table_name, epoch, claim, cluster, session, ${replica} FROM weir_shard_fence
+WHERE table_name IN (${rows}) OR (claim = 0 OR epoch > ${below})
+  AND (table_name >= ${from} AND table_name < ${own_from} OR table_name >= ${own_to} AND table_name < ${to})`
+
 // ownRow matches the owner row for as long as the owner may write.
 const ownRow = `table_name = ${owner_row} AND start_key = ${empty} AND cluster = ${cluster} AND epoch = ${token} AND claim = 0 AND released = 0`
 

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/failsafe"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
@@ -45,15 +46,20 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 	defer cancel(nil)
 	r.opening, r.cancel = opening, cancel
 	r.lasting, r.endLasting = context.WithCancel(context.Background())
+	lapsed := leased.Done()
+	if r.inc.Failsafe > 0 {
+		r.permit, lapsed = &failsafe.Permit{Lease: r.inc.Timing.Lease, Limit: r.inc.Failsafe}, nil
+		go r.watchPermit()
+	}
 
 	r.beginProgress()
 	r.worker.census.begin(r.Shard)
-	if r.worker.WarmUp == nil && !r.worker.ReportsReady {
+	if r.worker.WarmUp == nil && r.worker.Store == nil && !r.worker.ReportsReady {
 		r.Ready()
 	}
 	returned := make(chan noderuntime.FinalReport, 1)
 	go r.call(ctx, returned) //nolint:contextcheck // a handler inherits the values of the worker's context
-	r.watch(ctx, soft, leased)
+	r.watch(ctx, soft, lapsed)
 	if r.Check() == nil {
 		cancel(ErrStopping)
 	}
@@ -72,7 +78,7 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 }
 
 // watch returns when the handler has returned, or has to be canceled.
-func (r *runner) watch(handler, soft, leased context.Context) {
+func (r *runner) watch(handler, soft context.Context, lapsed <-chan struct{}) {
 	var timer clock.Timer
 	var due <-chan time.Time
 	if wait := r.reviewProgress(); wait > 0 {
@@ -86,7 +92,7 @@ func (r *runner) watch(handler, soft, leased context.Context) {
 			return
 		case <-soft.Done():
 			return
-		case <-leased.Done():
+		case <-lapsed:
 			_ = r.loseLease()
 			return
 		case <-due:
@@ -114,21 +120,26 @@ func (r *runner) call(ctx context.Context, returned chan<- noderuntime.FinalRepo
 	if failed(report) {
 		r.placement.Log.Warn("shard failed", "shard", r.Work().Shard, "reason", report.Reason, "error", report.Detail, "fatal", report.Fatal)
 	}
+	if r.permit != nil && r.parent.Err() == nil && errors.Is(r.inc.Gate.Allow(0), fence.ErrLapsed) {
+		r.placement.Log.Warn("the shard has stopped in failsafe mode, and only the cluster can start it again", "shard", r.Work().Shard, "cause", report.Detail)
+	}
 }
 
-// handle finishes the warm-up, if the worker has one, and calls the handler.
+// handle claims the shard and finishes the warm-up, as far as the worker has those steps, and calls the handler.
 func (r *runner) handle(ctx context.Context) (err error) {
-	if r.worker.WarmUp == nil {
-		return r.worker.Handler(ctx, r.Shard)
-	}
-	u := r.warmUp
-	if u == nil {
-		u = r.worker.beginWarmUp(r.parent, r.inc, *r.Work(), true) //nolint:contextcheck // the state outlasts the cancellation
-	}
-	defer u.discard()
-	r.warmed, err = u.result(ctx)
-	if err != nil {
+	if err := r.claim(ctx); err != nil {
 		return err
+	}
+	if r.worker.WarmUp != nil {
+		u := r.warmUp
+		if u == nil {
+			u = r.worker.beginWarmUp(r.parent, r.inc, *r.Work(), true) //nolint:contextcheck // the state outlasts the cancellation
+		}
+		defer u.discard()
+		r.warmed, err = u.result(ctx)
+		if err != nil {
+			return err
+		}
 	}
 	if !r.worker.ReportsReady {
 		r.Ready()
@@ -153,6 +164,8 @@ func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalRepor
 	switch canceled := ctx.Err() != nil || r.parent.Err() != nil; {
 	case canceled && (!fatal || errors.Is(err, context.Canceled)):
 		return r.plannedStop()
+	case errors.Is(err, ErrNoLease):
+		return noderuntime.FinalReport{Reason: fsm.EndedByLapse, Detail: "the handler has returned the error of Check, which needs the lease"}
 	case err == nil:
 		return noderuntime.FinalReport{Reason: reasonReturned, Detail: "the handler returned nil before its context was canceled"}
 	default:

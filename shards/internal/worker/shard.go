@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/failsafe"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
@@ -24,6 +25,7 @@ type Shard struct {
 	opening    uint64
 	cancel     context.CancelCauseFunc
 	warmed     any
+	permit     *failsafe.Permit // nil if the ownership ends with the lease
 
 	ready       atomic.Bool
 	lost        atomic.Pointer[LostError]
@@ -66,11 +68,14 @@ func (s *Shard) Ready() {
 // Claims holds package shardsql's state for each database, so that the state lasts exactly as long as the shard.
 func (s *Shard) Claims() *sync.Map { return &s.claims }
 
-// Check returns a *LostError unless a write may start now. A gate can admit writes again after it has refused one, so the first
+// Check returns a *LostError unless a fenced write may start now. A gate can admit writes again after it has refused one, so the first
 // refusal is remembered.
 func (s *Shard) Check() error {
 	if lost := s.lost.Load(); lost != nil {
 		return lost
+	}
+	if s.permit != nil {
+		return s.checkPermit()
 	}
 	if s.inc.Gate.AllowIn(s.opening, s.worker.MaxWrite) != nil {
 		return s.loseLease()
@@ -78,7 +83,7 @@ func (s *Shard) Check() error {
 	return nil
 }
 
-// Remaining returns for how long Check succeeds if the lease is not renewed.
+// Remaining returns for how long CheckExclusive succeeds if the lease is not renewed.
 func (s *Shard) Remaining() time.Duration {
 	remaining := s.inc.Gate.State().Remaining - s.worker.MaxWrite
 	if s.Check() != nil { // after the reading, which might otherwise belong to a later opening of the gate
@@ -94,7 +99,9 @@ func (s *Shard) Lose(reason, detail string) error {
 
 // LoseBy is Lose with all fields of the cause.
 func (s *Shard) LoseBy(cause *LostError) error {
-	s.lost.CompareAndSwap(nil, cause)
+	if s.lost.CompareAndSwap(nil, cause) && s.permit != nil && cause.Reason != reasonReturned {
+		s.noteRefuted()
+	}
 	lost := s.lost.Load()
 	s.cancel(lost)
 	s.endLasting()

@@ -5,6 +5,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
@@ -22,6 +23,8 @@ type Worker struct {
 	WarmUp func(context.Context, *fsm.Work) (any, error)
 	// ReportsReady means that a shard counts as running only once its handler has called Shard.Ready.
 	ReportsReady bool
+	// Store is nil unless the worker asks for failsafe mode.
+	Store *Store
 	// Admit is called before each handler. It may end the worker's context, and the handler is then not called.
 	Admit func(*fsm.Work)
 	// Abort is called for a handler that has not returned StopGrace after its cancellation.
@@ -39,6 +42,7 @@ type Worker struct {
 
 	census    census
 	fruitless fruitlessRuns
+	refuted   atomic.Pointer[lapse] // see InFailsafe
 }
 
 // Workload returns the workload of an incarnation. ctx ends when the worker shuts down, and is the parent of its handlers' contexts.

@@ -39,11 +39,16 @@ func (c *nodeDrain) Run(x *call) error {
 			x.note("weir: the drain has been cleared since, so there is nothing to wait for")
 			c.Wait = false
 		}
+		var warnings []ProblemRow
+		group, _, isWorker := strings.Cut(c.Name, "/")
+		if isWorker {
+			warnings = x.warn(x.stragglers(group))
+		}
 		if c.Wait {
 			return nil
 		}
-		if group, _, isWorker := strings.Cut(c.Name, "/"); isWorker {
-			return x.printDone(r.GetHeader(), Done{Node: c.Name},
+		if isWorker {
+			return x.printDone(r.GetHeader(), Done{Node: c.Name, Warnings: warnings},
 				"worker %s is draining and gets no new shards; check the progress with: weir group get %s", c.Name, shellword.Quote(group))
 		}
 		return x.printDone(r.GetHeader(), Done{Node: c.Name},

@@ -150,7 +150,7 @@ func (c *groupPause) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Group: c.Group},
+		return x.printDone(r.GetHeader(), Done{Group: c.Group, Warnings: x.warn(x.stragglers(c.Group))},
 			"group %s is paused, and its shards are stopping; resume it with: weir group resume %s", c.Group, c.Group)
 	})
 }
@@ -197,7 +197,7 @@ func (c *groupRemove) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		warnings := x.liveWorkers(ctx, c.Group)
+		warnings := append(x.liveWorkers(ctx, c.Group), x.stragglers(c.Group)...)
 		defer x.noteProblems(warnings) // after the note of a replay
 		return x.printDone(r.GetHeader(), Done{Group: c.Group, Warnings: problemRows(warnings)},
 			"group %s is being removed; its name is free when its last shard has stopped", c.Group)

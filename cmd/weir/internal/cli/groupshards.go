@@ -80,7 +80,11 @@ func (c *shardChange) run(x *call, verb string, request func(names []string) *we
 		if int(changed) < sent {
 			existing = fmt.Sprintf("; %d already existed", sent-int(changed))
 		}
-		return x.printDone(last, Done{Group: c.Group, Shards: &changed}, "%s %s group %s%s", count(int(changed), "shard"), verb, c.Group, existing)
+		done := Done{Group: c.Group, Shards: &changed}
+		if len(whole.GetRemove()) > 0 {
+			done.Warnings = x.warn(x.stragglers(c.Group))
+		}
+		return x.printDone(last, done, "%s %s group %s%s", count(int(changed), "shard"), verb, c.Group, existing)
 	})
 }
 

@@ -54,6 +54,7 @@ func (c *serverRestore) restore(x *call, id, dir string) error {
 		x.note("weir: the restored cluster raises its feature level from %d to %d, after which no earlier release can run it;\n"+
 			"  to keep the option to roll back, restore with the release that you may return to", level, fsm.HighestLevel)
 	}
+	x.noteFailsafeWorkers(backup.State)
 	if err := x.printBackup(c.File+c.From, backup); err != nil || c.DryRun || x.asJSON() {
 		return err
 	}

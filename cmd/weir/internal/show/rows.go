@@ -339,6 +339,8 @@ type Node struct {
 	// Version and Capabilities are omitted unless a live node has declared them.
 	Version      string   `json:"version,omitempty"`
 	Capabilities []string `json:"capabilities,omitempty"`
+	// FailsafeMS is omitted for a node that stops with its lease.
+	FailsafeMS uint32 `json:"failsafe_ms,omitempty"`
 	// Labels is omitted if the node has none. Weight is omitted by servers of releases up to 0.2.0.
 	Labels map[string]string `json:"labels,omitempty"`
 	Weight uint32            `json:"weight,omitempty"`
@@ -388,7 +390,7 @@ func NodeRow(n *weirv1.Node) Node {
 		BootID: n.GetBootId(), LastTick: n.GetLastTick(), RegisteredAt: n.GetRegisteredAt(), RegisteredMS: n.GetRegisteredMs(),
 		FenceWhy: n.GetFenceWhy(), Placements: n.GetPlacements(), Pending: n.GetPending(), EndedAt: n.GetEndedAt(),
 		SourceSchemes: n.GetSourceSchemes(), SinkSchemes: n.GetSinkSchemes(), Labels: n.GetLabels(), Weight: n.GetWeight(), Group: n.GetGroup(),
-		Version: n.GetVersion(), Capabilities: n.GetCapabilities(),
+		Version: n.GetVersion(), Capabilities: n.GetCapabilities(), FailsafeMS: n.GetFailsafeMs(),
 	}
 	if l := n.GetLease(); l != nil {
 		row.Lease = &Lease{

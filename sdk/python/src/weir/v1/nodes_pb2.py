@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 from weir.v1 import common_pb2 as weir_dot_v1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13weir/v1/nodes.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\"\xda\x04\n\x04Node\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\x12#\n\x06status\x18\x03 \x01(\x0e\x32\x13.weir.v1.NodeStatus\x12\x0f\n\x07\x61\x64\x64ress\x18\x04 \x01(\t\x12\x10\n\x08lease_ms\x18\x05 \x01(\r\x12\x13\n\x0b\x63lock_class\x18\x06 \x01(\r\x12\x10\n\x08protocol\x18\x07 \x01(\r\x12\x0f\n\x07\x62oot_id\x18\x08 \x01(\t\x12\x11\n\tlast_tick\x18\t \x01(\x04\x12\x15\n\rregistered_at\x18\n \x01(\x04\x12\x15\n\rregistered_ms\x18\x0b \x01(\x04\x12\x11\n\tfence_why\x18\x0c \x01(\t\x12\x12\n\nplacements\x18\r \x01(\r\x12\x0f\n\x07pending\x18\x0e \x01(\r\x12\x1d\n\x05lease\x18\x0f \x01(\x0b\x32\x0e.weir.v1.Lease\x12\x10\n\x08\x65nded_at\x18\x10 \x01(\x04\x12\x1d\n\x05\x64rain\x18\x11 \x01(\x0b\x32\x0e.weir.v1.Drain\x12\x16\n\x0esource_schemes\x18\x12 \x03(\t\x12\x14\n\x0csink_schemes\x18\x13 \x03(\t\x12\x18\n\x10incarnation_text\x18\x14 \x01(\t\x12)\n\x06labels\x18\x15 \x03(\x0b\x32\x19.weir.v1.Node.LabelsEntry\x12\x0e\n\x06weight\x18\x16 \x01(\r\x12\r\n\x05group\x18\x17 \x01(\t\x12\x0f\n\x07version\x18\x18 \x01(\t\x12\x14\n\x0c\x63\x61pabilities\x18\x19 \x03(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"g\n\x05\x44rain\x12\r\n\x05since\x18\x01 \x01(\x04\x12\n\n\x02\x62y\x18\x02 \x01(\t\x12\x0c\n\x04\x66rom\x18\x03 \x01(\r\x12\x0c\n\x04left\x18\x04 \x01(\x04\x12\x14\n\x0c\x63onfirmed_at\x18\x05 \x01(\x04\x12\x11\n\twaits_for\x18\x06 \x01(\t\"\x95\x01\n\x05Lease\x12\x14\n\x0cheard_age_ms\x18\x01 \x01(\x04\x12\r\n\x05named\x18\x02 \x01(\x08\x12\x11\n\tgate_open\x18\x03 \x01(\x08\x12\x13\n\x0bgate_reason\x18\x04 \x01(\t\x12\x16\n\x0eset_hash_equal\x18\x05 \x01(\x08\x12\x15\n\rexpires_in_ms\x18\x06 \x01(\x04\x12\x10\n\x08silenced\x18\x07 \x01(\x08\"\xa0\x01\n\x10ListNodesRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x16\n\x0einclude_groups\x18\x04 \x01(\x08\x12\r\n\x05group\x18\x05 \x01(\t\x12\x1a\n\x12omit_ended_workers\x18\x06 \x01(\x08\"s\n\x11ListNodesResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1c\n\x05nodes\x18\x02 \x03(\x0b\x32\r.weir.v1.Node\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"B\n\x0eGetNodeRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\"W\n\x0fGetNodeResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1b\n\x04node\x18\x02 \x01(\x0b\x32\r.weir.v1.Node\"j\n\x10\x46\x65nceNodeRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bincarnation\x18\x03 \x01(\x04\x12\x0b\n\x03why\x18\x04 \x01(\t\"Q\n\x11\x46\x65nceNodeResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\"I\n\x11StartDrainRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"=\n\x12StartDrainResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"I\n\x11\x43learDrainRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"=\n\x12\x43learDrainResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader*\x9e\x01\n\nNodeStatus\x12\x1b\n\x17NODE_STATUS_UNSPECIFIED\x10\x00\x12\x14\n\x10NODE_STATUS_LIVE\x10\x01\x12\x16\n\x12NODE_STATUS_FENCED\x10\x02\x12\x17\n\x13NODE_STATUS_EXPIRED\x10\x03\x12\x14\n\x10NODE_STATUS_GONE\x10\x04\x12\x16\n\x12NODE_STATUS_EXITED\x10\x05\x32\xdb\x02\n\x05Nodes\x12\x42\n\tListNodes\x12\x19.weir.v1.ListNodesRequest\x1a\x1a.weir.v1.ListNodesResponse\x12<\n\x07GetNode\x12\x17.weir.v1.GetNodeRequest\x1a\x18.weir.v1.GetNodeResponse\x12\x42\n\tFenceNode\x12\x19.weir.v1.FenceNodeRequest\x1a\x1a.weir.v1.FenceNodeResponse\x12\x45\n\nStartDrain\x12\x1a.weir.v1.StartDrainRequest\x1a\x1b.weir.v1.StartDrainResponse\x12\x45\n\nClearDrain\x12\x1a.weir.v1.ClearDrainRequest\x1a\x1b.weir.v1.ClearDrainResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13weir/v1/nodes.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\"\xef\x04\n\x04Node\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\x12#\n\x06status\x18\x03 \x01(\x0e\x32\x13.weir.v1.NodeStatus\x12\x0f\n\x07\x61\x64\x64ress\x18\x04 \x01(\t\x12\x10\n\x08lease_ms\x18\x05 \x01(\r\x12\x13\n\x0b\x63lock_class\x18\x06 \x01(\r\x12\x10\n\x08protocol\x18\x07 \x01(\r\x12\x0f\n\x07\x62oot_id\x18\x08 \x01(\t\x12\x11\n\tlast_tick\x18\t \x01(\x04\x12\x15\n\rregistered_at\x18\n \x01(\x04\x12\x15\n\rregistered_ms\x18\x0b \x01(\x04\x12\x11\n\tfence_why\x18\x0c \x01(\t\x12\x12\n\nplacements\x18\r \x01(\r\x12\x0f\n\x07pending\x18\x0e \x01(\r\x12\x1d\n\x05lease\x18\x0f \x01(\x0b\x32\x0e.weir.v1.Lease\x12\x10\n\x08\x65nded_at\x18\x10 \x01(\x04\x12\x1d\n\x05\x64rain\x18\x11 \x01(\x0b\x32\x0e.weir.v1.Drain\x12\x16\n\x0esource_schemes\x18\x12 \x03(\t\x12\x14\n\x0csink_schemes\x18\x13 \x03(\t\x12\x18\n\x10incarnation_text\x18\x14 \x01(\t\x12)\n\x06labels\x18\x15 \x03(\x0b\x32\x19.weir.v1.Node.LabelsEntry\x12\x0e\n\x06weight\x18\x16 \x01(\r\x12\r\n\x05group\x18\x17 \x01(\t\x12\x0f\n\x07version\x18\x18 \x01(\t\x12\x14\n\x0c\x63\x61pabilities\x18\x19 \x03(\t\x12\x13\n\x0b\x66\x61ilsafe_ms\x18\x1a \x01(\r\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"g\n\x05\x44rain\x12\r\n\x05since\x18\x01 \x01(\x04\x12\n\n\x02\x62y\x18\x02 \x01(\t\x12\x0c\n\x04\x66rom\x18\x03 \x01(\r\x12\x0c\n\x04left\x18\x04 \x01(\x04\x12\x14\n\x0c\x63onfirmed_at\x18\x05 \x01(\x04\x12\x11\n\twaits_for\x18\x06 \x01(\t\"\x95\x01\n\x05Lease\x12\x14\n\x0cheard_age_ms\x18\x01 \x01(\x04\x12\r\n\x05named\x18\x02 \x01(\x08\x12\x11\n\tgate_open\x18\x03 \x01(\x08\x12\x13\n\x0bgate_reason\x18\x04 \x01(\t\x12\x16\n\x0eset_hash_equal\x18\x05 \x01(\x08\x12\x15\n\rexpires_in_ms\x18\x06 \x01(\x04\x12\x10\n\x08silenced\x18\x07 \x01(\x08\"\xa0\x01\n\x10ListNodesRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x16\n\x0einclude_groups\x18\x04 \x01(\x08\x12\r\n\x05group\x18\x05 \x01(\t\x12\x1a\n\x12omit_ended_workers\x18\x06 \x01(\x08\"s\n\x11ListNodesResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1c\n\x05nodes\x18\x02 \x03(\x0b\x32\r.weir.v1.Node\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"B\n\x0eGetNodeRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\"W\n\x0fGetNodeResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1b\n\x04node\x18\x02 \x01(\x0b\x32\r.weir.v1.Node\"j\n\x10\x46\x65nceNodeRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bincarnation\x18\x03 \x01(\x04\x12\x0b\n\x03why\x18\x04 \x01(\t\"Q\n\x11\x46\x65nceNodeResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\"I\n\x11StartDrainRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"=\n\x12StartDrainResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"I\n\x11\x43learDrainRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"=\n\x12\x43learDrainResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader*\x9e\x01\n\nNodeStatus\x12\x1b\n\x17NODE_STATUS_UNSPECIFIED\x10\x00\x12\x14\n\x10NODE_STATUS_LIVE\x10\x01\x12\x16\n\x12NODE_STATUS_FENCED\x10\x02\x12\x17\n\x13NODE_STATUS_EXPIRED\x10\x03\x12\x14\n\x10NODE_STATUS_GONE\x10\x04\x12\x16\n\x12NODE_STATUS_EXITED\x10\x05\x32\xdb\x02\n\x05Nodes\x12\x42\n\tListNodes\x12\x19.weir.v1.ListNodesRequest\x1a\x1a.weir.v1.ListNodesResponse\x12<\n\x07GetNode\x12\x17.weir.v1.GetNodeRequest\x1a\x18.weir.v1.GetNodeResponse\x12\x42\n\tFenceNode\x12\x19.weir.v1.FenceNodeRequest\x1a\x1a.weir.v1.FenceNodeResponse\x12\x45\n\nStartDrain\x12\x1a.weir.v1.StartDrainRequest\x1a\x1b.weir.v1.StartDrainResponse\x12\x45\n\nClearDrain\x12\x1a.weir.v1.ClearDrainRequest\x1a\x1b.weir.v1.ClearDrainResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'weir.v1.nodes_pb2', globals())
@@ -24,36 +24,36 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   DESCRIPTOR._serialized_options = b'Z.github.com/weir-project/weir/api/weirv1;weirv1'
   _NODE_LABELSENTRY._options = None
   _NODE_LABELSENTRY._serialized_options = b'8\001'
-  _NODESTATUS._serialized_start=1821
-  _NODESTATUS._serialized_end=1979
+  _NODESTATUS._serialized_start=1842
+  _NODESTATUS._serialized_end=2000
   _NODE._serialized_start=55
-  _NODE._serialized_end=657
-  _NODE_LABELSENTRY._serialized_start=612
-  _NODE_LABELSENTRY._serialized_end=657
-  _DRAIN._serialized_start=659
-  _DRAIN._serialized_end=762
-  _LEASE._serialized_start=765
-  _LEASE._serialized_end=914
-  _LISTNODESREQUEST._serialized_start=917
-  _LISTNODESREQUEST._serialized_end=1077
-  _LISTNODESRESPONSE._serialized_start=1079
-  _LISTNODESRESPONSE._serialized_end=1194
-  _GETNODEREQUEST._serialized_start=1196
-  _GETNODEREQUEST._serialized_end=1262
-  _GETNODERESPONSE._serialized_start=1264
-  _GETNODERESPONSE._serialized_end=1351
-  _FENCENODEREQUEST._serialized_start=1353
-  _FENCENODEREQUEST._serialized_end=1459
-  _FENCENODERESPONSE._serialized_start=1461
-  _FENCENODERESPONSE._serialized_end=1542
-  _STARTDRAINREQUEST._serialized_start=1544
-  _STARTDRAINREQUEST._serialized_end=1617
-  _STARTDRAINRESPONSE._serialized_start=1619
-  _STARTDRAINRESPONSE._serialized_end=1680
-  _CLEARDRAINREQUEST._serialized_start=1682
-  _CLEARDRAINREQUEST._serialized_end=1755
-  _CLEARDRAINRESPONSE._serialized_start=1757
-  _CLEARDRAINRESPONSE._serialized_end=1818
-  _NODES._serialized_start=1982
-  _NODES._serialized_end=2329
+  _NODE._serialized_end=678
+  _NODE_LABELSENTRY._serialized_start=633
+  _NODE_LABELSENTRY._serialized_end=678
+  _DRAIN._serialized_start=680
+  _DRAIN._serialized_end=783
+  _LEASE._serialized_start=786
+  _LEASE._serialized_end=935
+  _LISTNODESREQUEST._serialized_start=938
+  _LISTNODESREQUEST._serialized_end=1098
+  _LISTNODESRESPONSE._serialized_start=1100
+  _LISTNODESRESPONSE._serialized_end=1215
+  _GETNODEREQUEST._serialized_start=1217
+  _GETNODEREQUEST._serialized_end=1283
+  _GETNODERESPONSE._serialized_start=1285
+  _GETNODERESPONSE._serialized_end=1372
+  _FENCENODEREQUEST._serialized_start=1374
+  _FENCENODEREQUEST._serialized_end=1480
+  _FENCENODERESPONSE._serialized_start=1482
+  _FENCENODERESPONSE._serialized_end=1563
+  _STARTDRAINREQUEST._serialized_start=1565
+  _STARTDRAINREQUEST._serialized_end=1638
+  _STARTDRAINRESPONSE._serialized_start=1640
+  _STARTDRAINRESPONSE._serialized_end=1701
+  _CLEARDRAINREQUEST._serialized_start=1703
+  _CLEARDRAINREQUEST._serialized_end=1776
+  _CLEARDRAINRESPONSE._serialized_start=1778
+  _CLEARDRAINRESPONSE._serialized_end=1839
+  _NODES._serialized_start=2003
+  _NODES._serialized_end=2350
 # @@protoc_insertion_point(module_scope)

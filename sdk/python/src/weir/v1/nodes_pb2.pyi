@@ -123,7 +123,7 @@ class ListNodesResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ["address", "boot_id", "capabilities", "clock_class", "drain", "ended_at", "fence_why", "group", "incarnation", "incarnation_text", "labels", "last_tick", "lease", "lease_ms", "name", "pending", "placements", "protocol", "registered_at", "registered_ms", "sink_schemes", "source_schemes", "status", "version", "weight"]
+    __slots__ = ["address", "boot_id", "capabilities", "clock_class", "drain", "ended_at", "failsafe_ms", "fence_why", "group", "incarnation", "incarnation_text", "labels", "last_tick", "lease", "lease_ms", "name", "pending", "placements", "protocol", "registered_at", "registered_ms", "sink_schemes", "source_schemes", "status", "version", "weight"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -137,6 +137,7 @@ class Node(_message.Message):
     CLOCK_CLASS_FIELD_NUMBER: _ClassVar[int]
     DRAIN_FIELD_NUMBER: _ClassVar[int]
     ENDED_AT_FIELD_NUMBER: _ClassVar[int]
+    FAILSAFE_MS_FIELD_NUMBER: _ClassVar[int]
     FENCE_WHY_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -162,6 +163,7 @@ class Node(_message.Message):
     clock_class: int
     drain: Drain
     ended_at: int
+    failsafe_ms: int
     fence_why: str
     group: str
     incarnation: int
@@ -181,7 +183,7 @@ class Node(_message.Message):
     status: NodeStatus
     version: str
     weight: int
-    def __init__(self, name: _Optional[str] = ..., incarnation: _Optional[int] = ..., status: _Optional[_Union[NodeStatus, str]] = ..., address: _Optional[str] = ..., lease_ms: _Optional[int] = ..., clock_class: _Optional[int] = ..., protocol: _Optional[int] = ..., boot_id: _Optional[str] = ..., last_tick: _Optional[int] = ..., registered_at: _Optional[int] = ..., registered_ms: _Optional[int] = ..., fence_why: _Optional[str] = ..., placements: _Optional[int] = ..., pending: _Optional[int] = ..., lease: _Optional[_Union[Lease, _Mapping]] = ..., ended_at: _Optional[int] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., source_schemes: _Optional[_Iterable[str]] = ..., sink_schemes: _Optional[_Iterable[str]] = ..., incarnation_text: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., weight: _Optional[int] = ..., group: _Optional[str] = ..., version: _Optional[str] = ..., capabilities: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., incarnation: _Optional[int] = ..., status: _Optional[_Union[NodeStatus, str]] = ..., address: _Optional[str] = ..., lease_ms: _Optional[int] = ..., clock_class: _Optional[int] = ..., protocol: _Optional[int] = ..., boot_id: _Optional[str] = ..., last_tick: _Optional[int] = ..., registered_at: _Optional[int] = ..., registered_ms: _Optional[int] = ..., fence_why: _Optional[str] = ..., placements: _Optional[int] = ..., pending: _Optional[int] = ..., lease: _Optional[_Union[Lease, _Mapping]] = ..., ended_at: _Optional[int] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., source_schemes: _Optional[_Iterable[str]] = ..., sink_schemes: _Optional[_Iterable[str]] = ..., incarnation_text: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., weight: _Optional[int] = ..., group: _Optional[str] = ..., version: _Optional[str] = ..., capabilities: _Optional[_Iterable[str]] = ..., failsafe_ms: _Optional[int] = ...) -> None: ...
 
 class StartDrainRequest(_message.Message):
     __slots__ = ["header", "name"]

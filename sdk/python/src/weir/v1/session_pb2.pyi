@@ -303,7 +303,7 @@ class PlacementReport(_message.Message):
     def __init__(self, placement: _Optional[_Union[PlacementPosition, _Mapping]] = ..., what: _Optional[_Union[ReportKind, str]] = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., fatal: bool = ..., parts: _Optional[_Union[_common_pb2.ErrorParts, _Mapping]] = ..., newer_token: _Optional[int] = ...) -> None: ...
 
 class RegisterRequest(_message.Message):
-    __slots__ = ["address", "boot_id", "clock_class", "cluster", "gone", "group", "header", "highest_generation", "labels", "lease_ms", "lock_device", "lock_inode", "node", "protocol", "receipts", "resizable", "warm_up_ms", "weight"]
+    __slots__ = ["address", "boot_id", "clock_class", "cluster", "failsafe_ms", "gone", "group", "header", "highest_generation", "labels", "lease_ms", "lock_device", "lock_inode", "node", "protocol", "receipts", "resizable", "warm_up_ms", "weight"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -315,6 +315,7 @@ class RegisterRequest(_message.Message):
     BOOT_ID_FIELD_NUMBER: _ClassVar[int]
     CLOCK_CLASS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    FAILSAFE_MS_FIELD_NUMBER: _ClassVar[int]
     GONE_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
@@ -333,6 +334,7 @@ class RegisterRequest(_message.Message):
     boot_id: str
     clock_class: int
     cluster: str
+    failsafe_ms: int
     gone: int
     group: str
     header: _common_pb2.RequestHeader
@@ -347,11 +349,12 @@ class RegisterRequest(_message.Message):
     resizable: bool
     warm_up_ms: int
     weight: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., node: _Optional[str] = ..., address: _Optional[str] = ..., lease_ms: _Optional[int] = ..., clock_class: _Optional[int] = ..., protocol: _Optional[int] = ..., boot_id: _Optional[str] = ..., lock_device: _Optional[int] = ..., lock_inode: _Optional[int] = ..., highest_generation: _Optional[int] = ..., gone: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., weight: _Optional[int] = ..., group: _Optional[str] = ..., warm_up_ms: _Optional[int] = ..., resizable: bool = ..., receipts: bool = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., node: _Optional[str] = ..., address: _Optional[str] = ..., lease_ms: _Optional[int] = ..., clock_class: _Optional[int] = ..., protocol: _Optional[int] = ..., boot_id: _Optional[str] = ..., lock_device: _Optional[int] = ..., lock_inode: _Optional[int] = ..., highest_generation: _Optional[int] = ..., gone: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., weight: _Optional[int] = ..., group: _Optional[str] = ..., warm_up_ms: _Optional[int] = ..., resizable: bool = ..., receipts: bool = ..., failsafe_ms: _Optional[int] = ...) -> None: ...
 
 class RegisterResponse(_message.Message):
-    __slots__ = ["cluster", "group", "header", "heartbeat_ms", "incarnation", "lease_ms", "tick_ms"]
+    __slots__ = ["cluster", "failsafe_ms", "group", "header", "heartbeat_ms", "incarnation", "lease_ms", "tick_ms"]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    FAILSAFE_MS_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
@@ -359,13 +362,14 @@ class RegisterResponse(_message.Message):
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     TICK_MS_FIELD_NUMBER: _ClassVar[int]
     cluster: str
+    failsafe_ms: int
     group: str
     header: _common_pb2.ResponseHeader
     heartbeat_ms: int
     incarnation: int
     lease_ms: int
     tick_ms: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., incarnation: _Optional[int] = ..., lease_ms: _Optional[int] = ..., tick_ms: _Optional[int] = ..., heartbeat_ms: _Optional[int] = ..., group: _Optional[str] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., incarnation: _Optional[int] = ..., lease_ms: _Optional[int] = ..., tick_ms: _Optional[int] = ..., heartbeat_ms: _Optional[int] = ..., group: _Optional[str] = ..., failsafe_ms: _Optional[int] = ...) -> None: ...
 
 class Release(_message.Message):
     __slots__ = ["changefeed", "run", "watermark"]

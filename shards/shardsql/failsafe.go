@@ -1,0 +1,101 @@
+package shardsql
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+// Failsafe returns the setting with which a worker's transactions continue for up to limit without the cluster:
+//
+//	config.Failsafe = shardsql.Failsafe(db, time.Hour)
+//
+// db must lead to the database that the handlers write. Confirmations use one of its connections at a time, so give them a pool of their own
+// if the handlers can occupy all connections for seconds.
+func Failsafe(db *sql.DB, limit time.Duration) shards.Failsafe {
+	c := &confirmer{db: db, open: map[layoutID]*confirmation{}, turn: make(semaphore, 1)}
+	return shards.Failsafe{
+		Limit:   limit,
+		Claim:   func(ctx context.Context, s *shards.Shard) error { return standardPool(db).Claim(ctx, s) },
+		Confirm: c.confirm,
+	}
+}
+
+// gatherFor lets the shards of a worker, which ask at the same instant, join one query.
+const gatherFor = 5 * time.Millisecond
+
+// confirmer confirms the claims of many shards with one query.
+type confirmer struct {
+	db   *sql.DB
+	turn semaphore
+
+	mu   sync.Mutex
+	open map[layoutID]*confirmation // the queries that have not begun. One that has could be older than a shard's question.
+}
+
+type layoutID struct {
+	group   string
+	modulus uint64
+}
+
+type confirmation struct {
+	owners  []*sqlfence.Owner
+	done    chan struct{} // closed when results or err is set
+	results []error
+	err     error
+}
+
+func (c *confirmer) confirm(ctx context.Context, s *shards.Shard) error {
+	shard := (*worker.Shard)(s)
+	owner := claimOf(c.db, shard).owner.Load()
+	if owner == nil {
+		return fmt.Errorf("%w: the shard is not claimed; use Claim and Confirm from the same call of shardsql.Failsafe", sqlfence.ErrUnavailable)
+	}
+	id := layoutID{owner.Group, owner.Modulus}
+	c.mu.Lock()
+	query := c.open[id]
+	if query == nil {
+		query = &confirmation{done: make(chan struct{})}
+		c.open[id] = query
+		go c.run(context.WithoutCancel(ctx), shard.Worker(), id, query) // the end of this shard must not fail the others
+	}
+	position := len(query.owners)
+	query.owners = append(query.owners, owner)
+	c.mu.Unlock()
+	select {
+	case <-ctx.Done():
+		return fmt.Errorf("wait for a connection and for the database's response: %w", ctx.Err())
+	case <-query.done:
+	}
+	if query.err != nil {
+		return query.err
+	}
+	return loseIfRejected(shard, query.results[position])
+}
+
+func (c *confirmer) run(ctx context.Context, w *worker.Worker, id layoutID, query *confirmation) {
+	defer close(query.done)
+	ctx, cancel := context.WithTimeout(ctx, w.Lease/2)
+	defer cancel()
+	l := link{database: databaseOf(c.db), db: c.db}
+	defer l.release()
+	_ = clock.Sleep(ctx, w.Timers, gatherFor)
+	query.err = c.turn.acquire(ctx)
+	if query.err == nil {
+		context.AfterFunc(ctx, c.turn.release) // also if the driver blocks beyond the deadline
+		query.err = l.connect(ctx)
+	}
+	c.mu.Lock()
+	delete(c.open, id)
+	c.mu.Unlock()
+	if query.err == nil {
+		query.results, query.err = sqlfence.Confirm(ctx, l.conn, query.owners)
+	}
+}
