@@ -18,6 +18,17 @@ groups:
           summary: "No server of {{ $labels.job }} has a leader, so all shards and changefeeds have stopped."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirnoleader
 
+      # Dead servers export nothing. Service discovery can drop their targets too, and then only their past samples show the cluster.
+      - alert: WeirAllServersDown
+        expr: |
+          (max by (job) (up{job=~"weir.*"}) == 0 or max by (job) (max_over_time(weir_server_in_contact[1d])))
+            unless on (job) weir_server_in_contact
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No server of {{ $labels.job }} can be scraped, so the cluster is probably down."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirallserversdown
+
       - alert: WeirServerOutOfContact
         expr: weir_server_in_contact == 0 and on (job) weir_server_leading == 1
         for: 1m

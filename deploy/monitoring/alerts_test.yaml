@@ -7,6 +7,10 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="weir", instance="s3"}', values: 1x9 0x29 1x80}
+      # The servers' targets disappear while an agent lives, and another cluster has never been up.
+      - {series: 'weir_server_in_contact{job="weir-c", instance="c1"}', values: 1x9 stale _x29 1x80}
+      - {series: 'up{job="weir-c", instance="agent"}', values: 1x120}
+      - {series: 'up{job="weir-d", instance="d1"}', values: _x10 0x29 stale}
       - {series: 'weir_server_in_contact{job="weir-b", instance="b1"}', values: 1x9 0x29 1x80}
       - {series: 'weir_server_leading{job="weir-b", instance="b1"}', values: 1x9 0x29 1x80}
       - {series: 'weir_server_in_contact{job="weir", instance="s1"}', values: 1x120}
@@ -60,6 +64,8 @@ tests:
         expr: sum without (job, severity, alertstate) (ALERTS{alertstate="firing"})
         exp_samples:
           - {value: 1, labels: '{alertname="WeirTargetDown", instance="s3"}'}
+          - {value: 1, labels: '{alertname="WeirTargetDown", instance="d1"}'}
+          - {value: 2, labels: '{alertname="WeirAllServersDown"}'}
           - {value: 1, labels: '{alertname="WeirNoLeader"}'}
           - {value: 1, labels: '{alertname="WeirServerOutOfContact", instance="s2"}'}
           - {value: 1, labels: '{alertname="WeirFrequentElections"}'}
