@@ -33,6 +33,8 @@ type Network struct {
 	mu          sync.Mutex
 	rand        *rand.Rand
 	partitioned map[link]bool
+	closedPorts map[link]bool // from the host that dials
+	raftCuts    map[link]bool
 	delays      map[link]time.Duration
 	paused      map[string]chan struct{} // closed when the host resumes
 	crashed     map[string]bool
@@ -43,6 +45,7 @@ type Network struct {
 func newNetwork(seed uint64) *Network {
 	return &Network{
 		rand: rand.New(rand.NewPCG(seed, 0x6e65)), partitioned: map[link]bool{}, delays: map[link]time.Duration{},
+		closedPorts: map[link]bool{}, raftCuts: map[link]bool{},
 		paused: map[string]chan struct{}{}, crashed: map[string]bool{}, listeners: map[string]*listener{}, streams: map[*stream]struct{}{},
 	}
 }
@@ -60,6 +63,16 @@ func (n *Network) Partition(host string, others ...string) {
 // PartitionOneWay is [Network.Partition] for one direction.
 func (n *Network) PartitionOneWay(from, to string) {
 	n.change(func() { n.partitioned[link{from, to}] = true })
+}
+
+// BlockAPI is [Network.Partition] for only the connections that a host opens, or has opened, to a server's API.
+func (n *Network) BlockAPI(from, server string) {
+	n.change(func() { n.closedPorts[link{from, server}] = true })
+}
+
+// BlockRaft is [Network.Partition] for only the Raft messages between two servers.
+func (n *Network) BlockRaft(a, b string) {
+	n.change(func() { n.raftCuts[link{a, b}], n.raftCuts[link{b, a}] = true, true })
 }
 
 // Delay sets the additional latency of one direction.
@@ -100,6 +113,8 @@ func (n *Network) WaitWhilePaused(host string) {
 func (n *Network) Heal() {
 	n.change(func() {
 		clear(n.partitioned)
+		clear(n.closedPorts)
+		clear(n.raftCuts)
 		clear(n.delays)
 		for host := range n.paused {
 			n.resume(host)
@@ -150,7 +165,7 @@ func (n *Network) dial(ctx context.Context, from, address string) (net.Conn, err
 		return nil, err
 	}
 	n.mu.Lock()
-	partitioned, crashed := n.partitioned[forth] || n.partitioned[back], n.crashed[from] || n.crashed[l.host]
+	partitioned, crashed := n.partitioned[forth] || n.partitioned[back] || n.closedPorts[forth], n.crashed[from] || n.crashed[l.host]
 	n.mu.Unlock()
 	switch {
 	case partitioned:
@@ -165,7 +180,7 @@ func (n *Network) dial(ctx context.Context, from, address string) (net.Conn, err
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	out, in := newStream(n, forth), newStream(n, back)
+	out, in := newStream(n, forth, forth), newStream(n, back, forth)
 	select {
 	case l.arrived <- &conn{read: out, write: in}:
 		return &conn{read: in, write: out}, nil
@@ -197,7 +212,7 @@ func (n *Network) carry(l link) error {
 			return err
 		}
 	}
-	if n.blocked(l) {
+	if n.blocked(l) || n.has(n.raftCuts, l) {
 		return errUnreachable
 	}
 	time.Sleep(n.latency(l))
@@ -219,6 +234,12 @@ func (n *Network) blocked(l link) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.partitioned[l] || n.crashed[l.from] || n.crashed[l.to] || n.paused[l.from] != nil || n.paused[l.to] != nil
+}
+
+func (n *Network) has(set map[link]bool, l link) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return set[l]
 }
 
 // pauseOf returns a channel that is closed when a paused end of the link resumes, or nil if neither is paused.

@@ -15,6 +15,8 @@ var errReset = errors.New("connection reset by peer")
 type stream struct {
 	n    *Network
 	link link
+	// dialed is the direction in which the connection was opened.
+	dialed link
 
 	mu       sync.Mutex
 	changed  *sync.Cond
@@ -31,8 +33,8 @@ type segment struct {
 	data []byte
 }
 
-func newStream(n *Network, l link) *stream {
-	s := &stream{n: n, link: l}
+func newStream(n *Network, l, dialed link) *stream {
+	s := &stream{n: n, link: l, dialed: dialed}
 	s.changed = sync.NewCond(&s.mu)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -95,7 +97,7 @@ func (s *stream) receive(b []byte) (int, error) {
 		case !s.deadline.IsZero() && !now.Before(s.deadline):
 			return 0, os.ErrDeadlineExceeded
 		}
-		if len(s.inFlight) > 0 && !s.n.blocked(s.link) {
+		if len(s.inFlight) > 0 && !s.n.blocked(s.link) && !s.n.has(s.n.closedPorts, s.dialed) {
 			p := &s.inFlight[0]
 			if wait := p.at.Sub(now); wait > 0 {
 				time.AfterFunc(wait, s.wake)
