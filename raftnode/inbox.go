@@ -29,6 +29,8 @@ type inbox struct {
 	heard atomic.Pointer[clock.Reading]
 	// current is the arrival time of the latest commit index that the state machine has reached.
 	current atomic.Pointer[clock.Reading]
+	// note goes to the leader with each response to a heartbeat; see notes.go.
+	note atomic.Pointer[termNote]
 
 	// The remaining fields belong to run.
 	awake           clock.Reading // when run last woke up
@@ -111,7 +113,7 @@ func (b *inbox) respondToHeartbeat(rpc raft.RPC) bool {
 		b.out <- raft.RPC{Command: b.corrected(q), RespChan: make(chan raft.RPCResponse, 1)}
 	}
 	rpc.Respond(&raft.AppendEntriesResponse{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(b.n.cfg.ID)},
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(b.n.cfg.ID), Addr: b.noteFor(q.Term)},
 		Term:      q.Term, LastLog: b.n.raft.LastIndex(), Success: true,
 	}, nil)
 	return true

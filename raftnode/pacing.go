@@ -36,7 +36,8 @@ func (n *Node) holdRedundant(peer fsm.ServerID, q *raft.AppendEntriesRequest) (u
 		return false
 	}
 	if isHeartbeat(q) {
-		return n.await(p.reconfirmed.next(), untilHeartbeat)
+		// Only a heartbeat fetches the follower's note, so a steady flow of entries must not replace them all.
+		return n.since(p.noted) < n.cfg.Timing.Heartbeat() && n.await(p.reconfirmed.next(), untilHeartbeat)
 	}
 	appended := n.logs.appended.next() // before the last index is read, so that no entry is missed
 	last := n.logs.last.Load()

@@ -22,6 +22,9 @@ type followerProgress struct {
 	// confirmed is when the latest request was sent to which the follower has responded in the leader's term.
 	confirmed   *clock.Reading
 	reconfirmed *event // fires when confirmed advances
+	// note came with the latest response to a heartbeat, at the time noted; see notes.go.
+	note  []byte
+	noted *clock.Reading
 }
 
 // progressWire records follower progress from AppendEntries responses, since the library does not export it.
@@ -59,6 +62,9 @@ func (w *progressWire) AppendEntries(
 	if a.Term == q.Term && (p.confirmed == nil || p.confirmed.Regressed(sent)) {
 		p.confirmed = &sent
 		p.reconfirmed.fire()
+	}
+	if isHeartbeat(q) {
+		p.note, p.noted = slices.Clone(a.Addr), &now
 	}
 	if a.Success && !isHeartbeat(q) {
 		p.matched, p.stored = max(p.matched, q.PrevLogEntry+uint64(len(q.Entries))), &now
