@@ -59,6 +59,8 @@ func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration 
 		return c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
 	case *weirv1.WaitChangefeedRequest: // it waits for an agent's queries too
 		return replayTries*c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
+	case *weirv1.TransferLeadershipRequest: // may have to reach the leader with Raft's heartbeats
+		return 2 * c.config.Try
 	case *weirv1.CheckChangefeedRequest:
 		return agentWork
 	case *weirv1.DryRunRequest:
@@ -151,8 +153,7 @@ func (k *call) run(ctx context.Context) *Error {
 		if decided := k.finalError(e); decided != nil {
 			return decided
 		}
-		k.client.leaveServer(address, e)
-		find.failed(address, e)
+		k.client.recordFailure(find, address, e)
 	}
 }
 
@@ -179,11 +180,8 @@ func (k *call) attempt(ctx context.Context, address string) *Error {
 	if err := conns.Ready(ctx, cc); err != nil {
 		return unreachable(address, err)
 	}
-	if serviceOf(k.method) == weirv1.NodeTasks_ServiceDesc.ServiceName { // followers forward all other calls for the leader anyway
-		ctx = k.client.allowRelay(ctx, cc)
-	}
 	proto.Reset(k.resp)
-	if e := k.invoke(ctx, cc); e != nil {
+	if e := k.invoke(k.client.allowRelay(ctx, cc), cc); e != nil {
 		return k.withRequestID(e)
 	}
 	if resp, ok := k.resp.(interface{ GetHeader() *weirv1.ResponseHeader }); ok {

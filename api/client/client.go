@@ -106,6 +106,8 @@ type Client struct {
 	pin     *clusterPin
 	logTime logTimeCache
 	retries *retryLimit
+	// silent has the servers whose last attempt got no response, and abandoned those at which a session has ended that way.
+	silent, abandoned silentServers
 
 	knownMembers  knownMembers
 	discovering   sync.Once

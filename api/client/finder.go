@@ -155,6 +155,13 @@ func (s *search) allForeign() bool {
 	return !slices.ContainsFunc(s.finder.order, mayBeOwn) && !slices.ContainsFunc(s.finder.advertised, mayBeOwn)
 }
 
+// recordFailure notes an attempt after which the search goes on.
+func (c *Client) recordFailure(round *search, address string, e *Error) {
+	c.silent.set(address, isSilence(e))
+	c.leaveServer(address, e)
+	round.failed(address, e)
+}
+
 // finalRejection returns an error if the round that has just ended shows that further rounds are pointless.
 func (c *Client) finalRejection(round *search) *Error {
 	return cmp.Or(tlsRejection(round.failures), c.pin.replaced(round))
@@ -191,8 +198,7 @@ func (c *Client) tryServers(ctx context.Context, wait *backoff, try func(address
 			return e
 		}
 		last = moreInformative(last, e)
-		c.leaveServer(address, e)
-		find.failed(address, e)
+		c.recordFailure(find, address, e)
 	}
 	return c.explainRedirect(openContextError(ctx, last))
 }

@@ -69,6 +69,7 @@ func (k *knownMembers) due() bool { return k.skip.Add(-1) < 0 }
 // recordSuccess records a server that works, and starts discovery at the first one.
 func (c *Client) recordSuccess(address string) {
 	c.finder.succeeded(address)
+	c.silent.set(address, false)
 	c.retries.succeeded()
 	c.discovering.Do(func() {
 		ctx, cancel := context.WithCancel(context.Background())

@@ -67,7 +67,8 @@ func (k *call) completeHeader(ctx context.Context, h *weirv1.RequestHeader) *Err
 	if full.GetRequestId() == "" {
 		full.RequestId, full.RequestTimeMs = k.client.config.NewID(), 0
 	}
-	if full.GetRequestTimeMs() == 0 {
+	// A transfer is no log entry, and must work when the leader cannot be asked for the time.
+	if full.GetRequestTimeMs() == 0 && k.method != weirv1.Members_TransferLeadership_FullMethodName {
 		now, e := k.client.requestTime(ctx)
 		if e != nil {
 			return e

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/nodewire"
@@ -96,6 +99,9 @@ func (h *handshakes) closePending() {
 // open attempts a session at one server.
 func (c *Client) open(ctx context.Context, cc *conns.Conn, hello session.Hello) (*nodeStream, *Error) {
 	address := cc.Target()
+	if e := c.awaitResponse(ctx, cc); e != nil {
+		return nil, e
+	}
 	if err := conns.Ready(ctx, cc); err != nil {
 		return nil, unreachable(address, err)
 	}
@@ -122,7 +128,7 @@ func (c *Client) handshake(ctx context.Context, cc *conns.Conn, hello session.He
 	if err != nil {
 		return nil, broken(err)
 	}
-	s := &nodeStream{stream: stream, members: &c.knownMembers}
+	s := &nodeStream{stream: stream, client: c, address: cc.Target()}
 	if err := s.Send(session.FromNode{Hello: &hello}); err != nil && !errors.Is(err, io.EOF) { // on EOF, Recv returns the status
 		return nil, broken(err)
 	}
@@ -131,6 +137,10 @@ func (c *Client) handshake(ctx context.Context, cc *conns.Conn, hello session.He
 		return nil, broken(err)
 	}
 	if accepted := header.Get(outcome.MetaSession); len(accepted) == 1 && accepted[0] == outcome.MetaSessionAccepted {
+		s.accepted = true
+		if leader := header.Get(outcome.MetaRelayedTo); len(leader) == 1 {
+			go func() { s.leaderReachable.Store(c.awaitLeader(stream.Context(), leader[0])) }()
+		}
 		return s, nil
 	}
 	m, err := s.Recv()
@@ -161,9 +171,16 @@ func sessionCloseError(closed *session.Close) *Error {
 
 // nodeStream implements session.NodeStream over gRPC.
 type nodeStream struct {
-	stream  grpc.BidiStreamingClient[weirv1.SessionRequest, weirv1.SessionResponse]
-	cancel  context.CancelFunc
-	members *knownMembers
+	stream   grpc.BidiStreamingClient[weirv1.SessionRequest, weirv1.SessionResponse]
+	cancel   context.CancelFunc
+	client   *Client
+	address  string
+	accepted bool
+
+	// leaderReachable is set once a relayed session is no longer needed. leaving is set at the next ack, when the most time is left
+	// for a new session.
+	leaderReachable atomic.Bool
+	leaving         bool
 }
 
 // Send implements session.NodeStream.
@@ -177,12 +194,20 @@ func (s *nodeStream) Send(m session.FromNode) error {
 
 // Recv implements session.NodeStream.
 func (s *nodeStream) Recv() (session.FromLeader, error) {
+	if s.leaving {
+		return session.FromLeader{}, errLeaderReachable
+	}
 	m, err := s.stream.Recv()
 	if err != nil {
+		if s.accepted && status.Code(err) == codes.Canceled { // the node has given up waiting for an ack, or is stopping
+			s.client.silent.set(s.address, true)
+			s.client.abandoned.set(s.address, true)
+		}
 		return session.FromLeader{}, err
 	}
 	if ack := m.GetAck(); ack != nil {
-		s.members.confirm(ack.GetMembersHash())
+		s.client.knownMembers.confirm(ack.GetMembersHash())
+		s.leaving = s.leaderReachable.Load()
 	}
 	in, err := nodewire.ToLeader(m)
 	if err != nil {

@@ -33,7 +33,7 @@ func (w *serverStream[M]) dial(ctx, search context.Context, address string) *Err
 	ctx, cancelStream := context.WithCancel(ctx)
 	defer context.AfterFunc(try, cancelStream)()
 	w.address, w.close = address, cancelStream
-	w.stream, err = w.start(w.client.pin.outgoing(ctx), cc)
+	w.stream, err = w.start(w.client.pin.outgoing(w.client.allowRelay(ctx, cc)), cc)
 	if err != nil {
 		cancelStream()
 		return decode(err, address, false)

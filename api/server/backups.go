@@ -20,8 +20,8 @@ func (s *Server) CreateBackup(req *weirv1.CreateBackupRequest, stream grpc.Serve
 	s.calls.Add(1)
 	defer s.calls.Add(-1)
 	linearizable := req.GetRead().GetConsistency() != weirv1.Consistency_CONSISTENCY_STALE
-	if lead := s.host.Leadership(); linearizable && s.mustRelay(stream.Context(), lead) {
-		return s.relayBackup(req, stream, lead)
+	if route := s.routeToLeader(); linearizable && s.mustRelay(stream.Context(), route) {
+		return relayStream(s, weirv1.Backups_CreateBackup_FullMethodName, req, stream, route)
 	}
 	ctx, cancel := context.WithTimeout(stream.Context(), s.limits.Call)
 	defer cancel()

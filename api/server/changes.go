@@ -25,6 +25,9 @@ func (s *Server) requireLog() error {
 
 // Watch implements weir.v1.
 func (s *Server) Watch(req *weirv1.WatchRequest, stream grpc.ServerStreamingServer[weirv1.WatchResponse]) error {
+	if route := s.routeToLeader(); route.fenced && !req.GetAllowStale() && s.mustRelay(stream.Context(), route) {
+		return relayStream(s, weirv1.Changes_Watch_FullMethodName, req, stream, route)
+	}
 	err := s.requireLog()
 	if err == nil {
 		err = s.watches.Serve(stream.Context(), req, stream.Send)

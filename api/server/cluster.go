@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/conns"
+	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -146,7 +148,12 @@ func (s *Server) memberStatus(ctx context.Context, m *weirv1.Member) (*weirv1.Ge
 	if err != nil {
 		return nil, err
 	}
-	return peer.GetServerStatus(ctx, &weirv1.GetServerStatusRequest{})
+	ctx = metadata.AppendToOutgoingContext(ctx, outcome.MetaProber, string(s.config.ID))
+	resp, err := peer.GetServerStatus(ctx, &weirv1.GetServerStatusRequest{})
+	if err == nil {
+		s.noteResponse(fsm.ServerID(m.GetId()), resp)
+	}
+	return resp, err
 }
 
 func (s *Server) memberHash(ctx context.Context, m *weirv1.Member, index uint64) (*weirv1.HashAtResponse, error) {
@@ -177,13 +184,14 @@ func (s *Server) peer(ctx context.Context, m *weirv1.Member) (weirv1.ClusterClie
 
 // GetServerStatus implements weir.v1.
 func (s *Server) GetServerStatus(
-	context.Context, *weirv1.GetServerStatusRequest,
+	ctx context.Context, _ *weirv1.GetServerStatusRequest,
 ) (*weirv1.GetServerStatusResponse, error) {
+	s.noteProber(ctx)
 	contact, age := s.replica.Contact()
 	lead := s.host.Leadership()
 	resp := &weirv1.GetServerStatusResponse{
 		Header: s.localHeader(), AppliedIndex: s.replica.AppliedIndex(), InContact: contact,
-		ContactAgeMs: uint64(max(age, 0).Milliseconds()), Version: s.config.Version,
+		ContactAgeMs: uint64(max(age, 0).Milliseconds()), Version: s.config.Version, LeaderPath: s.offeredPath(),
 	}
 	if view, _, ok := s.replica.Local(); ok {
 		resp.Cluster = view.Meta().Cluster

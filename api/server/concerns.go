@@ -51,6 +51,7 @@ func (s *Server) concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern
 	c.checkCertificates()
 	c.checkFileLimit()
 	c.checkSecondCluster()
+	c.checkDetours()
 	c.checkServers(ctx) // last, because the view grows old while a probe waits
 	return c.sorted()
 }

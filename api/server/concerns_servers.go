@@ -35,7 +35,7 @@ func (c *concernList) checkServers(ctx context.Context) {
 	s.eachMember(ctx, slices.DeleteFunc(slices.Clone(members), (*weirv1.Member).GetReachable), s.probeStatus)
 	c.checkLeader(members)
 	for _, m := range members {
-		explained := c.checkDirectory(m) || c.checkState(fsm.ServerID(m.GetId()))
+		explained := c.checkDirectory(m) || c.checkState(fsm.ServerID(m.GetId())) || c.checkAPI(m)
 		if !explained {
 			c.checkMember(m)
 		}

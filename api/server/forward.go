@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strconv"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -14,9 +16,10 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/api/internal/conns"
-	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/identity"
 )
 
@@ -32,78 +35,107 @@ func (e *relayedError) Error() string { return e.status.Message() }
 func (e *relayedError) GRPCStatus() *status.Status { return e.status }
 
 // forward passes a call on to the leader, with its deadline and request id, and returns the leader's response.
-func (s *Server) forward(ctx context.Context, req any, method string, lead host.Leadership) (any, error) {
+func (s *Server) forward(ctx context.Context, req any, method string, route leaderRoute) (any, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	cc, out, err := s.dialLeader(ctx, lead)
+	cc, out, err := s.dialLeader(ctx, method, route)
 	if err != nil {
 		return nil, err
 	}
 	resp := s.responseTypes[method].New().Interface()
 	if err := cc.Invoke(out, method, req, resp); err != nil {
-		return nil, forwardingError(err, req, lead, cc.Target())
+		return nil, s.forwardingError(err, req, route)
 	}
 	return resp, nil
 }
 
-// dialLeader returns the connection to the leader, and the context in which to pass on the call of ctx. A call that has
-// already been forwarded gets a leader hint instead, which prevents a loop between two servers that each consider the other
-// the leader. The caller must cancel ctx when the call has ended.
-func (s *Server) dialLeader(ctx context.Context, lead host.Leadership) (*conns.Conn, context.Context, error) {
-	address := s.host.AddressOf(lead.Leader)
-	if forwarded(ctx) {
-		return nil, nil, s.host.NotLeader(lead)
-	}
+// dialLeader returns the connection to the next server of the route, and the context in which to pass on the call of ctx. The
+// caller must cancel ctx when the call has ended.
+func (s *Server) dialLeader(ctx context.Context, method string, route leaderRoute) (*conns.Conn, context.Context, error) {
+	address := s.host.AddressOf(route.next)
 	switch {
-	case lead.Leader == "" || lead.Leader == s.config.ID:
-		return nil, nil, s.host.NotLeader(lead)
+	case route.leader == "" || forwarded(ctx) && !hasHopsFor(ctx, route):
+		return nil, nil, s.host.NotLeader(s.host.Leadership())
 	case address == "":
 		return nil, nil, &apierror.Error{
-			Kind: apierror.NoLeader, Leader: lead.Leader,
-			Text:     fmt.Sprintf("the leader %s has not announced its address yet", lead.Leader),
+			Kind: apierror.NoLeader, Leader: route.leader,
+			Text:     fmt.Sprintf("the leader %s has not announced its address yet", route.leader),
 			NextStep: "try again in a moment",
 		}
+	case route.broken && s.mustRelay(ctx, route):
+		s.demands.Note(demandOf(method), clock.Wall())
 	}
 	ready, cancel := context.WithTimeout(ctx, connectWait)
 	defer cancel()
-	route := s.lanes
+	lanes := s.lanes
 	if _, worker := workerOf(ctx); worker {
-		route = s.workerLanes
+		lanes = s.workerLanes
 	}
-	cc, err := route.get(ctx, address)
+	cc, err := lanes.get(ctx, address)
 	if err == nil {
 		err = conns.Ready(ready, cc)
 	}
-	if err != nil {
-		return nil, nil, &apierror.Error{
-			Kind: apierror.LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err,
-			Text:     fmt.Sprintf("server %s cannot forward to the leader %s (%v)", s.config.ID, lead.Leader, err),
-			NextStep: "try another server",
-		}
+	if err == nil && route.broken { // the connection may only look established, and a call on it would have an unknown outcome
+		_, err = s.PeerStatus(ready, route.leader)
 	}
-	out := metadata.AppendToOutgoingContext(ctx, outcome.MetaForwarded, string(s.config.ID))
+	if err != nil {
+		return nil, nil, s.cannotForward(route, err)
+	}
+	return cc, s.onBehalf(ctx, route), nil
+}
+
+func demandOf(method string) reach.Demand {
+	if method == weirv1.NodeSession_Session_FullMethodName || method == weirv1.NodeSession_Register_FullMethodName {
+		return reach.Nodes
+	}
+	return reach.Clients
+}
+
+// hasHopsFor reports whether a forwarded call may take the route. The allowance shrinks at each server, which prevents a loop between
+// servers that disagree about the leader.
+func hasHopsFor(ctx context.Context, route leaderRoute) bool {
+	return slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, outcome.MetaHops), func(value string) bool {
+		hops, err := strconv.Atoi(value)
+		return err == nil && route.between < hops
+	})
+}
+
+func (s *Server) cannotForward(route leaderRoute, err error) error {
+	return &apierror.Error{
+		Kind: apierror.LeaderUnreachable, Leader: route.leader, Address: s.host.AddressOf(route.leader), Err: err,
+		Text:     fmt.Sprintf("server %s cannot forward to the leader %s (%v)", s.config.ID, route.leader, err),
+		NextStep: "try another server",
+	}
+}
+
+// onBehalf returns the context of a call that this server makes for the caller of ctx.
+func (s *Server) onBehalf(ctx context.Context, route leaderRoute) context.Context {
+	out := metadata.AppendToOutgoingContext(ctx, outcome.MetaForwarded, string(s.config.ID), outcome.MetaHops, strconv.Itoa(route.between))
+	if slices.Contains(metadata.ValueFromIncomingContext(ctx, outcome.MetaDialed), s.host.AddressOf(s.config.ID)) {
+		out = metadata.AppendToOutgoingContext(out, outcome.MetaDetour, string(s.config.ID))
+	}
 	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok {
 		out = metadata.AppendToOutgoingContext(out, outcome.MetaCaller, caller.String())
 	}
-	for _, key := range []string{outcome.MetaHedge, outcome.MetaCluster, outcome.MetaSecondCluster} {
+	for _, key := range []string{outcome.MetaHedge, outcome.MetaCluster, outcome.MetaSecondCluster, outcome.MetaDetour} {
 		if values := metadata.ValueFromIncomingContext(ctx, key); len(values) > 0 {
 			out = metadata.AppendToOutgoingContext(out, key, values[0])
 		}
 	}
-	return cc, out, nil
+	return out
 }
 
 // forwardingError passes the leader's errors through and classifies transport errors, after which a mutation's outcome is
 // unknown.
-func forwardingError(err error, req any, lead host.Leadership, address string) error {
-	st := status.Convert(err)
+func (s *Server) forwardingError(err error, req any, route leaderRoute) error {
+	st, address := status.Convert(err), s.host.AddressOf(route.leader)
 	if hasWeirErrorInfo(st) || st.Code() == codes.Unimplemented {
 		return &relayedError{status: st}
 	}
 	if _, mutates := req.(mutation); mutates {
-		return &apierror.Error{Kind: apierror.UnknownOutcome, Leader: lead.Leader, Address: address, Err: err}
+		return &apierror.Error{Kind: apierror.UnknownOutcome, Leader: route.leader, Address: address, Err: err}
 	}
-	return &apierror.Error{Kind: apierror.LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err}
+	return &apierror.Error{Kind: apierror.LeaderUnreachable, Leader: route.leader, Address: address, Err: err}
 }
 
 // describeMethods derives the tables of permissions, response types and request limits.

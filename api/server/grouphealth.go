@@ -87,6 +87,8 @@ func (s *Server) groupConcerns(view *fsm.View, group fsm.Changefeed, h *grouphea
 		if rejection := s.rejectionOf(group.Name); unowned && rejection != "" {
 			x.Cause, x.Detail = strings.TrimSpace(x.GetCause()+" "+rejection), x.GetDetail()+". "+rejection
 			x.NextStep, x.Command = "Remove the cause of that rejection, or start a worker.", ""
+		} else if unowned {
+			s.blameUnreachableLeader(x)
 		}
 		if f.NeedsAction {
 			x.Severity = actionRequired

@@ -12,8 +12,10 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -91,24 +93,34 @@ func (s *Server) route(ctx context.Context, req any, method string, handler grpc
 	}
 	q, reads := req.(query)
 	if isTaskCall(method) {
-		if current := s.host.Leadership(); s.mustRelay(ctx, current) {
-			return s.forward(ctx, req, method, current)
+		if route := s.routeToLeader(); s.mustRelay(ctx, route) {
+			return s.forward(ctx, req, method, route)
 		}
 	}
 	if !mutates && (!reads || q.GetRead().GetConsistency() == weirv1.Consistency_CONSISTENCY_STALE) {
 		return handler(ctx, req)
 	}
-	lead := s.host.Leadership()
-	if ok, _ := s.replica.Contact(); !ok {
+	return s.callLeader(ctx, req, method, handler)
+}
+
+// callLeader handles a call that only the leader can serve.
+func (s *Server) callLeader(ctx context.Context, req any, method string, handler grpc.UnaryHandler) (any, error) {
+	lead, route := s.host.Leadership(), s.routeToLeader()
+	transfer, isTransfer := req.(*weirv1.TransferLeadershipRequest)
+	switch contact, _ := s.replica.Contact(); {
+	case !contact && !s.mustRelay(ctx, route):
 		return nil, s.host.OutOfContact(lead)
-	}
-	if lead.Leading {
+	case lead.Leading:
 		return s.handleAsLeader(ctx, req, handler)
+	case isTransfer && route.broken && s.mustRelay(ctx, route):
+		return s.transferByAppeal(ctx, transfer, route)
+	default:
+		return s.forward(ctx, req, method, route)
 	}
-	return s.forward(ctx, req, method, lead)
 }
 
 func (s *Server) handleAsLeader(ctx context.Context, req any, handler grpc.UnaryHandler) (any, error) {
+	s.demands.Note(reach.Clients, clock.Wall())
 	done, err := s.admitWorkerChange(ctx, req)
 	if err != nil {
 		return nil, err

@@ -18,8 +18,10 @@ import (
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
 )
@@ -89,7 +91,8 @@ type sessionHandle struct {
 	term   uint64
 	cancel context.CancelFunc
 	// hedge is the session's outcome.MetaHedge, once it is accepted. Server.mu guards it.
-	hedge string
+	hedge  string
+	detour atomic.Pointer[detour]
 }
 
 // hedgeOf returns the id that a node's concurrent attempts to open one session share, or "" if the node sends none.
@@ -132,8 +135,8 @@ func (s *Server) Session(
 	stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse],
 ) error {
 	lead := s.host.Leadership()
-	if s.mustRelay(stream.Context(), lead) {
-		return s.relaySession(stream, lead)
+	if route := s.routeToLeader(); s.mustRelay(stream.Context(), route) {
+		return s.relaySession(stream, route)
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
@@ -148,7 +151,7 @@ func (s *Server) Session(
 		delete(s.hedges, handle.hedge)
 	}()
 
-	leader := newLeaderStream(ctx, stream, &s.membersHash)
+	leader := newLeaderStream(ctx, stream, s)
 	hello, err := s.awaitHello(ctx, leader)
 	if err != nil {
 		return s.toStatus(err, false).Err()
@@ -160,6 +163,9 @@ func (s *Server) Session(
 		return leader.Send(session.FromLeader{Close: &session.Close{
 			Reason: outcome.ReasonSessionDuplicate, Text: "the leader has already accepted this session over another connection",
 		}})
+	}
+	if via := metadata.ValueFromIncomingContext(ctx, outcome.MetaDetour); len(via) > 0 && s.inConfiguration(fsm.ServerID(via[0])) {
+		handle.detour.Store(&detour{node: hello.Node, via: via[0], sinceMS: s.config.Wall()})
 	}
 	s.tasks.Declare(&hello)
 	if err := stream.SendHeader(metadata.Pairs(outcome.MetaSession, outcome.MetaSessionAccepted)); err != nil {
@@ -239,7 +245,7 @@ func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *se
 	}
 	if contact, _ := s.replica.Contact(); !contact && !lead.Leading {
 		e := s.host.OutOfContact(lead)
-		return &session.Close{Reason: outcome.ReasonNotLeader, Text: e.Error()}
+		return &session.Close{Reason: outcome.ReasonNotLeader, Text: e.Error(), Leader: s.host.AddressOf(s.routeToLeader().leader)}
 	}
 	if !lead.Leading {
 		e := s.host.NotLeader(lead)
@@ -257,10 +263,10 @@ func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *se
 
 // leaderStream implements session.LeaderStream over gRPC. It receives in a separate goroutine so that Recv can be canceled.
 type leaderStream struct {
-	ctx         context.Context //nolint:containedctx // scoped to the stream
-	stream      grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse]
-	received    chan received
-	membersHash *atomic.Uint64
+	ctx      context.Context //nolint:containedctx // scoped to the stream
+	stream   grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse]
+	received chan received
+	server   *Server
 }
 
 type received struct {
@@ -269,9 +275,9 @@ type received struct {
 }
 
 func newLeaderStream(
-	ctx context.Context, stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse], membersHash *atomic.Uint64,
+	ctx context.Context, stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse], s *Server,
 ) *leaderStream {
-	l := &leaderStream{ctx: ctx, stream: stream, received: make(chan received), membersHash: membersHash}
+	l := &leaderStream{ctx: ctx, stream: stream, received: make(chan received), server: s}
 	go l.recvLoop()
 	return l
 }
@@ -305,7 +311,8 @@ func (l *leaderStream) Send(m session.FromLeader) error {
 		return fmt.Errorf("send to node: %w", err)
 	}
 	if ack := out.GetAck(); ack != nil {
-		ack.MembersHash = l.membersHash.Load()
+		ack.MembersHash = l.server.membersHash.Load()
+		l.server.demands.Note(reach.Nodes, clock.Wall())
 	}
 	if err := l.stream.Context().Err(); err != nil { // the stream must not be used after the handler returns
 		return err

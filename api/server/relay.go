@@ -18,43 +18,48 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// mustRelay reports whether a follower should pass a session, backup or task call on to the leader.
+// mustRelay reports whether this server is the caller's only way to the leader.
 //
-// Normally a follower redirects those calls, because they last long and a relayed one ends when either of two servers fails.
-// But a client behind a load balancer or NAT may have no route to the leader. The follower recognizes such a client by two
-// facts in its metadata: it has failed to reach the leader's advertised address, and it did not dial this server's
-// advertised address either.
-func (s *Server) mustRelay(ctx context.Context, lead host.Leadership) bool {
-	if lead.Leading || forwarded(ctx) {
+// Normally a follower redirects sessions, backups and task calls, because they last long and a relayed one ends when either of two
+// servers fails. A server without a leader normally rejects calls. But a client may have no route to the leader, because of a
+// broken link, a load balancer or NAT. Such a client lists the leader's address as unreachable.
+func (s *Server) mustRelay(ctx context.Context, route leaderRoute) bool {
+	if route.leader == "" || s.host.Stopping() {
 		return false
 	}
-	dialed := metadata.ValueFromIncomingContext(ctx, outcome.MetaDialed)
-	unreachable := metadata.ValueFromIncomingContext(ctx, outcome.MetaUnreachable)
-	return slices.Contains(unreachable, s.host.AddressOf(lead.Leader)) && !slices.Contains(dialed, s.host.AddressOf(s.config.ID)) && s.follows(lead)
+	if forwarded(ctx) {
+		return hasHopsFor(ctx, route)
+	}
+	return slices.Contains(metadata.ValueFromIncomingContext(ctx, outcome.MetaUnreachable), s.host.AddressOf(route.leader))
 }
 
 func isTaskCall(method string) bool {
 	return strings.HasPrefix(method, "/"+weirv1.NodeTasks_ServiceDesc.ServiceName+"/")
 }
 
-// follows reports whether this server is still in contact with the leader of lead.
-func (s *Server) follows(lead host.Leadership) bool {
-	contact, _ := s.replica.Contact()
-	return contact && !s.host.Stopping() && s.host.Leadership() == lead
+// follows reports whether this server would still take the route. One that seems broken is kept for lack of another, because the leader
+// may only be slow.
+func (s *Server) follows(route leaderRoute) bool {
+	current := s.routeToLeader()
+	current.broken = route.broken
+	return current == route && !s.host.Stopping()
 }
 
-// relaySession copies a session's messages between a node and the leader, until either ends it or the leader changes. It
+// relaySession copies a session's messages between a node and the leader, until either ends it or the route changes. It
 // only adds delay, which the lease protocol tolerates without bound: acknowledgements still come from the leader.
-func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse], lead host.Leadership) error {
+func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse], route leaderRoute) error {
 	ctx, cancel := context.WithCancel(node.Context())
 	defer cancel()
-	cc, out, err := s.dialLeader(ctx, lead)
+	cc, out, err := s.dialLeader(ctx, weirv1.NodeSession_Session_FullMethodName, route)
 	if err != nil {
 		return s.toStatus(err, false).Err()
 	}
 	leader, err := weirv1.NewNodeSessionClient(cc).Session(out)
 	if err != nil {
-		return s.relayResult(err, lead)
+		return s.relayResult(err, route)
+	}
+	if err := node.SetHeader(metadata.Pairs(outcome.MetaRelayedTo, s.host.AddressOf(route.leader))); err != nil {
+		return err
 	}
 	// Only returning from this handler unblocks a Send or Recv on the node's stream, so it cannot wait for these goroutines.
 	ended := make(chan error, 2)
@@ -63,10 +68,15 @@ func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionReques
 			ended <- err
 		}
 	}()
-	go func() { ended <- s.relayResult(relayResponses(leader, node), lead) }()
+	go func() { ended <- s.relayResult(relayResponses(leader, node), route) }()
+	return s.awaitRelay(ended, route)
+}
+
+// awaitRelay returns the result of a relayed stream, or an error as soon as the route changes.
+func (s *Server) awaitRelay(ended <-chan error, route leaderRoute) error {
 	ticker := s.config.Timers.NewTicker(host.SweepPeriod)
 	defer ticker.Stop()
-	for s.follows(lead) {
+	for s.follows(route) {
 		select {
 		case err := <-ended:
 			return err
@@ -74,7 +84,7 @@ func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionReques
 		}
 	}
 	return s.toStatus(
-		&apierror.Error{Kind: apierror.NoLeader, Text: "the server that relayed the session has lost its leader, or is stopping"}, false,
+		&apierror.Error{Kind: apierror.NoLeader, Text: "the server that relayed the stream has lost its route to the leader, or is stopping"}, false,
 	).Err()
 }
 
@@ -123,25 +133,32 @@ func relayResponses[M any](leader grpc.ServerStreamingClient[M], client grpc.Ser
 	}
 }
 
-// relayBackup copies the leader's backup to the client.
-func (s *Server) relayBackup(
-	req *weirv1.CreateBackupRequest, client grpc.ServerStreamingServer[weirv1.CreateBackupResponse], lead host.Leadership,
-) error {
+// relayStream copies a backup or a watch from the leader to the client.
+func relayStream[M any](s *Server, method string, req any, client grpc.ServerStreamingServer[M], route leaderRoute) error {
 	ctx, cancel := context.WithCancel(client.Context())
 	defer cancel()
-	cc, out, err := s.dialLeader(ctx, lead)
+	cc, out, err := s.dialLeader(ctx, method, route)
 	if err != nil {
 		return s.toStatus(err, false).Err()
 	}
-	leader, err := weirv1.NewBackupsClient(cc).CreateBackup(out, req)
+	stream, err := cc.NewStream(out, &grpc.StreamDesc{ServerStreams: true}, method)
 	if err == nil {
-		err = relayResponses(leader, client)
+		err = stream.SendMsg(req)
 	}
-	return s.relayResult(err, lead)
+	if err != nil {
+		return s.relayResult(err, route)
+	}
+	leader := &grpc.GenericClientStream[any, M]{ClientStream: stream}
+	if method == weirv1.Backups_CreateBackup_FullMethodName { // it stays valid through an election, and cannot be resumed
+		return s.relayResult(relayResponses(leader, client), route)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- s.relayResult(relayResponses(leader, client), route) }()
+	return s.awaitRelay(ended, route)
 }
 
 // relayResult converts the end of the leader's stream to the status for the client.
-func (s *Server) relayResult(err error, lead host.Leadership) error {
+func (s *Server) relayResult(err error, route leaderRoute) error {
 	switch {
 	case errors.Is(err, io.EOF):
 		return nil
@@ -149,8 +166,8 @@ func (s *Server) relayResult(err error, lead host.Leadership) error {
 		// This server has authorized the caller. A leader of release 0.2.0 does not know relays: it takes this server for
 		// the caller, and denies the call. That must not end the client's search for a server, so the client is redirected
 		// instead.
-		return s.toStatus(s.host.NotLeader(lead), false).Err()
+		return s.toStatus(s.host.NotLeader(host.Leadership{Leader: route.leader}), false).Err()
 	default:
-		return s.toStatus(forwardingError(err, nil, lead, s.host.AddressOf(lead.Leader)), false).Err()
+		return s.toStatus(s.forwardingError(err, nil, route), false).Err()
 	}
 }

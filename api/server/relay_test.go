@@ -14,10 +14,12 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/internal/apitest"
+	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/identity/identitytest"
 )
 
 // behindBalancer returns a client that knows only a load balancer, which sends its connections to the backends in turn. The
@@ -110,6 +112,40 @@ func TestAFollowerRelaysForClientsThatCannotReachTheLeader(t *testing.T) {
 	})
 }
 
+// The clients reach only s3, which reaches the leader only through s2.
+func TestAuthorizationHoldsThroughTwoRelays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca := identitytest.New(t)
+		c := tlsCluster{apitest.New(t, 3, func(config *server.Config) {
+			config.Credentials = grpctls.New(ca.Store(string(config.ID)+".server"), nil)
+			config.PeerCredentials = config.Credentials
+			dial := config.PeerDial
+			config.PeerDial = func(ctx context.Context, address string) (net.Conn, error) {
+				if config.ID == "s3" && address == apitest.Address("s1") {
+					return nil, errors.New("no route")
+				}
+				return dial(ctx, address)
+			}
+		}), ca}
+		acknowledge(c.Cluster)
+		c.raiseToLevel4(t)
+		time.Sleep(5 * time.Second)
+		stream, err := openAsN1(t, c.behindBalancer(t, "n1.agent", "s3"))
+		require.NoError(t, err)
+		requireAck(t, stream)
+		_, err = openAsN1(t, c.behindBalancer(t, "n2.agent", "s3"))
+		require.Equal(t, "PERMISSION_DENIED", client.Reason(err))
+
+		c.Server("s2").Freeze() // only the leader learns of the revocation
+		c.Server("s3").Freeze()
+		c.Log.MustApply(t, &fsm.RevokeNames{Names: []string{"n1.agent.weir"}})
+		_, err = stream.Recv()
+		require.Error(t, err)
+		_, err = openAsN1(t, c.behindBalancer(t, "n1.agent", "s3"))
+		require.Error(t, err)
+	})
+}
+
 func TestAClientLeavesABackendThatCannotHelp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTLSCluster(t)
@@ -123,12 +159,12 @@ func TestAClientLeavesABackendThatCannotHelp(t *testing.T) {
 	})
 }
 
-func TestAFailedRedirectNamesItsCause(t *testing.T) {
+func TestAFailedRelayNamesItsCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 3)
 		c.Down("s1", true)
 		_, err := openAsN1(t, c.Client("s2"))
-		require.ErrorContains(t, err, "the leader is s1 at s1:7000; s1:7000 cannot be reached: dial s1:7000: connection refused")
+		require.ErrorContains(t, err, "cannot forward to the leader s1 (s1:7000 cannot be reached: dial s1:7000: connection refused")
 		_, err = c.Client("s1").Status(within(t, time.Second), false, nil)
 		require.ErrorContains(t, err, "UNREACHABLE: server s1:7000 cannot be reached: dial s1:7000: connection refused")
 	})

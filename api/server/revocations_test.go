@@ -22,13 +22,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// newLevel4Cluster returns a cluster and a client of the operator ann.
-func newLevel4Cluster(t *testing.T) (tlsCluster, weirv1.RevocationsClient) {
-	c := newTLSCluster(t)
+func (c tlsCluster) raiseToLevel4(t *testing.T) {
 	for _, id := range []fsm.ServerID{"s1", "s2", "s3"} {
 		c.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: apitest.Address(id), HighestLevel: fsm.Level4})
 	}
 	c.Log.MustApply(t, &fsm.SetFeatureLevel{Level: fsm.Level4})
+}
+
+// newLevel4Cluster returns a cluster and a client of the operator ann.
+func newLevel4Cluster(t *testing.T) (tlsCluster, weirv1.RevocationsClient) {
+	c := newTLSCluster(t)
+	c.raiseToLevel4(t)
 	return c, weirv1.NewRevocationsClient(c.ClientWith(client.Config{
 		Addresses: []string{apitest.Address("s2")}, TLS: client.TLSFiles(c.ca.Files("ann.operator", time.Hour)),
 	}))

@@ -21,6 +21,7 @@ import (
 	"github.com/weir-project/weir/api/internal/history"
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/quota"
+	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/internal/replication/inspector"
 	"github.com/weir-project/weir/api/internal/replication/jobs"
 	"github.com/weir-project/weir/api/internal/replication/reconciler"
@@ -94,6 +95,11 @@ type Server struct {
 	verifier   *verification.Verifier
 	watches    *watch.Engine
 	history    *history.Recorder
+
+	links   reach.Links
+	demands reach.Demands
+	// wantedLeader is set while a request waits in transferByAppeal.
+	wantedLeader atomic.Pointer[fsm.ServerID]
 
 	calls atomic.Int64 // unary calls and backups in flight
 	// lastContactMS is the Unix time at which this process last had a leader, or 0.
@@ -223,6 +229,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer s.watches.Wait()
 	defer s.host.Wait()
 	s.host.Detach(ctx, s.sweep)
+	s.host.Detach(ctx, s.watchLinks)
 	s.host.Detach(ctx, s.history.Run)
 	defer s.startHTTP()()
 	served := make(chan error, 1)

@@ -151,6 +151,9 @@ func shardOfKey(view *fsm.View, group *fsm.Changefeed, key string) string {
 
 // WatchOwners implements weir.v1.
 func (s *Server) WatchOwners(req *weirv1.WatchOwnersRequest, stream grpc.ServerStreamingServer[weirv1.WatchOwnersResponse]) error {
+	if route := s.routeToLeader(); route.fenced && s.mustRelay(stream.Context(), route) {
+		return relayStream(s, weirv1.Groups_WatchOwners_FullMethodName, req, stream, route)
+	}
 	err := s.requireLog()
 	if err == nil {
 		err = s.watches.ServeOwners(stream.Context(), req, s.accountOf(stream.Context()).Query, stream.Send)

@@ -689,7 +689,9 @@ type GetServerStatusResponse struct {
 	// Version of the server's binary; empty if it is not known.
 	Version string `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
 	// The listen address of the HTTP API and the console, whose host may be a wildcard; empty if the server has neither.
-	HttpAddress   string `protobuf:"bytes,9,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
+	HttpAddress string `protobuf:"bytes,9,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
+	// The servers that a call passes from this one to the leader, including both; empty if this server knows no way there.
+	LeaderPath    []string `protobuf:"bytes,10,rep,name=leader_path,json=leaderPath,proto3" json:"leader_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -785,6 +787,13 @@ func (x *GetServerStatusResponse) GetHttpAddress() string {
 		return x.HttpAddress
 	}
 	return ""
+}
+
+func (x *GetServerStatusResponse) GetLeaderPath() []string {
+	if x != nil {
+		return x.LeaderPath
+	}
+	return nil
 }
 
 // HashAtRequest names a log index.
@@ -1634,7 +1643,7 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x06groups\x18\x0f \x01(\rR\x06groups\x12\x16\n" +
 	"\x06shards\x18\x10 \x01(\x04R\x06shards\x12\x18\n" +
 	"\aworkers\x18\x11 \x01(\rR\aworkers\"\x18\n" +
-	"\x16GetServerStatusRequest\"\xd7\x02\n" +
+	"\x16GetServerStatusRequest\"\xf8\x02\n" +
 	"\x17GetServerStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12!\n" +
@@ -1645,7 +1654,10 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x0econtact_age_ms\x18\x06 \x01(\x04R\fcontactAgeMs\x12'\n" +
 	"\x04disk\x18\a \x01(\v2\x13.weir.v1.DiskStatusR\x04disk\x12\x18\n" +
 	"\aversion\x18\b \x01(\tR\aversion\x12!\n" +
-	"\fhttp_address\x18\t \x01(\tR\vhttpAddress\"%\n" +
+	"\fhttp_address\x18\t \x01(\tR\vhttpAddress\x12\x1f\n" +
+	"\vleader_path\x18\n" +
+	" \x03(\tR\n" +
+	"leaderPath\"%\n" +
 	"\rHashAtRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"f\n" +
 	"\x0eHashAtResponse\x12/\n" +

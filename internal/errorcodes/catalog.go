@@ -385,6 +385,8 @@ var catalog = []section{
 		{"NODE_OUTDATED", "The named agents run an older release than the others.", "Upgrade or stop them."},
 		{"TLS_CERT_EXPIRING", "A certificate that is in use expires soon.", "[Renew it](operate/certificates.md#renew-certificates)."},
 		{"TLS_CA_EXPIRING", "The CA expires soon.", "[Rotate it](operate/certificates.md#rotate-the-ca)."},
+		{"SERVER_API_UNREACHABLE", "A server takes part in Raft, but another cannot call its API.", "Check its address, DNS and the firewall."},
+		{"NODES_RELAYED", "Nodes reach the leader only through a follower.", "Check the network between them and the leader's API."},
 		{"SERVER_OUT_OF_FILES", "The leader has no file descriptors for new connections.", "Raise its limit of open files, and restart it."},
 		{"NODE_UNREACHABLE", "A node that owns dispatchers sends no heartbeats.", "Wait for it to expire."},
 		{

@@ -118,8 +118,15 @@ const (
 
 // gRPC metadata keys and values.
 const (
-	// MetaForwarded names the server that forwarded a call; a call that carries it is not forwarded again.
+	// MetaForwarded names the server that forwarded a call; a call that carries it is forwarded again only as often as MetaHops says.
 	MetaForwarded = "weir-forwarded"
+	MetaHops      = "weir-hops"
+	// MetaProber names the server that asks another for its status.
+	MetaProber = "weir-prober"
+	// MetaDetour names the server that relays for a client which has dialed that server's own address, and so uses no load balancer.
+	MetaDetour = "weir-detour"
+	// MetaRelayedTo is a header of a relayed session. It has the leader's address, to which the node should return when it can.
+	MetaRelayedTo = "weir-relayed-to"
 	// MetaCaller is the certificate name of a forwarded call's original caller. Only servers may send it.
 	MetaCaller = "weir-caller"
 	// MetaDialed is the address at which the client reached the server, and MetaUnreachable lists addresses to which it cannot

@@ -66,9 +66,6 @@ func ownerFaults() []ownerFault {
 		{"the owner is partitioned from every server", func(c *testbed, _ *cluster.Server, w *worker) {
 			c.Net.Partition(w.host, c.serverIDs()...)
 		}, 2 * time.Second},
-		{"the owner is partitioned from the leader alone", func(c *testbed, leader *cluster.Server, w *worker) {
-			c.Net.Partition(w.host, leader.ID)
-		}, 2 * time.Second},
 		{"the owner cannot send", func(c *testbed, _ *cluster.Server, w *worker) {
 			for _, id := range c.serverIDs() {
 				c.Net.PartitionOneWay(w.host, id)
@@ -119,6 +116,23 @@ func TestLease_OwnersFollowEachOtherInTime(t *testing.T) {
 		"longest failover %v; %d calls accepted, %d rejected; seed %d",
 		runs, len(ownerFaults()), total.handovers, total.smallest, worst, total.accepted, total.rejected, s)
 	require.GreaterOrEqual(t, total.handovers, runs)
+}
+
+func TestLease_AnOwnerThatReachesOnlyFollowersKeepsItsWork(t *testing.T) {
+	inBubble(t, testflag.Seed(), 3, nil, func(c *testbed) {
+		c.createFeed("feed")
+		leader := c.attached()
+		d := c.dispatcherOf(leader, "feed", "first")
+		c.eventually("the dispatcher runs", func() bool { return c.owner(d) != "" })
+		before, _ := leader.View().Dispatcher(d)
+		c.Net.Partition(c.named(c.owner(d)).host, leader.ID)
+		time.Sleep(10 * time.Second)
+		c.Net.Heal()
+		time.Sleep(10 * time.Second)
+		after, _ := leader.View().Dispatcher(d)
+		require.Equal(t, before.Epoch, after.Epoch)
+		require.Zero(t, leader.Plane().Leader.Counters().Expiries)
+	})
 }
 
 func (c *testbed) loseOwner(way ownerFault) (o ownership, took time.Duration) {

@@ -171,7 +171,11 @@ type clusterTransfer struct {
 // Run transfers leadership and waits for the new leader.
 func (c *clusterTransfer) Run(x *call) error {
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		members, err := api.Members(ctx, nil)
+		// The leader may be out of reach, so it is asked only to confirm that a server is unknown.
+		members, err := api.Members(ctx, &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE})
+		if err == nil && c.ID != "" && findMember(members, c.ID) == nil {
+			members, err = api.Members(ctx, nil)
+		}
 		if err != nil {
 			return err
 		}

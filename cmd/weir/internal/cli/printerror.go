@@ -99,7 +99,10 @@ func withAdvice(e *client.Error) *client.Error {
 	advised := *e
 	advised.Message, advised.Explanation = readable(e.Message), e.Explanation.Map(readable)
 	switch m := advised.Parts(); e.Reason {
-	case "SERVER_FENCED", "NO_LEADER", "LEADER_UNREACHABLE":
+	case "LEADER_UNREACHABLE":
+		return saying(advised, advice.Sayf("the cluster has a leader, but its API cannot be called").Because("%s", m.Problem()).
+			Next("check the firewall and DNS for the leader's address. To get another leader, stop that server, or run: weir cluster transfer"))
+	case "SERVER_FENCED", "NO_LEADER":
 		if leader := e.Facts["leader"]; leader != "" && leader == e.Facts["server"] {
 			break // it has won an election, so quorum is not lost
 		}

@@ -64,7 +64,7 @@ class GetServerStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetServerStatusResponse(_message.Message):
-    __slots__ = ["applied_index", "cluster", "contact_age_ms", "disk", "header", "http_address", "in_contact", "role", "version"]
+    __slots__ = ["applied_index", "cluster", "contact_age_ms", "disk", "header", "http_address", "in_contact", "leader_path", "role", "version"]
     APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     CONTACT_AGE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -72,6 +72,7 @@ class GetServerStatusResponse(_message.Message):
     HEADER_FIELD_NUMBER: _ClassVar[int]
     HTTP_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     IN_CONTACT_FIELD_NUMBER: _ClassVar[int]
+    LEADER_PATH_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     applied_index: int
@@ -81,9 +82,10 @@ class GetServerStatusResponse(_message.Message):
     header: _common_pb2.ResponseHeader
     http_address: str
     in_contact: bool
+    leader_path: _containers.RepeatedScalarFieldContainer[str]
     role: Role
     version: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., applied_index: _Optional[int] = ..., in_contact: bool = ..., contact_age_ms: _Optional[int] = ..., disk: _Optional[_Union[DiskStatus, _Mapping]] = ..., version: _Optional[str] = ..., http_address: _Optional[str] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., applied_index: _Optional[int] = ..., in_contact: bool = ..., contact_age_ms: _Optional[int] = ..., disk: _Optional[_Union[DiskStatus, _Mapping]] = ..., version: _Optional[str] = ..., http_address: _Optional[str] = ..., leader_path: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GetStatusRequest(_message.Message):
     __slots__ = ["probe_members", "read", "skip_counts"]
