@@ -1,22 +1,30 @@
 """Connections and calls to the servers: "Connect" in docs/reference/protocol.md."""
 
 import itertools
+import random
 import time
 import uuid
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, TypeVar
 
 import grpc
 
+from weir._channels import Channels
 from weir._cluster import ClusterPin, Metadata, cluster_of
 from weir._config import Config
 from weir._errors import WeirError
-from weir.v1.common_pb2 import RequestHeader
+from weir.v1.common_pb2 import CONSISTENCY_STALE, ReadOptions, RequestHeader
+from weir.v1.members_pb2 import ListMembersRequest, ListMembersResponse
 
 T = TypeVar("T")
 
 ATTEMPT_SECONDS = 2.0
+# For how long a connection is kept although attempts time out, because a busy server may still finish its handshake.
+HANDSHAKE_SECONDS = 10.0
+# A load balancer chooses a server for each connection, so one that leads to a useless server is replaced sooner.
+BALANCER_SECONDS = 1.0
 OPTIONS = [
     ("grpc.use_local_subchannel_pool", 1),  # or else a new channel would inherit the backoff of a failed one
     ("grpc.enable_http_proxy", 0),
@@ -29,6 +37,11 @@ RETRYABLE_CLASSES = ("not_proposed", "unknown")
 def new_header() -> RequestHeader:
     """Identifies one request. Its retries must use the same header until the cluster has decided it."""
     return RequestHeader(request_id=str(uuid.uuid4()))
+
+
+def backoff(failures: int, shortest: float, longest: float) -> float:
+    """Returns the pause before a retry. It is random, so that the workers that have lost one leader spread out."""
+    return min(shortest * 1.15 ** min(failures, 100), longest) * random.uniform(0.5, 1.0)
 
 
 def is_retryable(error: WeirError) -> bool:
@@ -92,7 +105,13 @@ class Servers:
         self._turns = itertools.count()
         self._responsive = ""
         self._credentials: grpc.ChannelCredentials | None = None
+        self._tls_files: list[bytes] = []
+        self._channels = Channels(lambda address: self.connect(address))
+        self._timed_out = False  # since the last call of next_address
         self._read_credentials()
+
+    def close(self) -> None:
+        self._channels.close()
 
     def learn(self, members: list[str]) -> None:
         """Adds the members' addresses, so that the process outlasts the replacement of all that it was given."""
@@ -100,37 +119,95 @@ class Servers:
         self._addresses = list(dict.fromkeys([*self._config.servers, *self.pin.members]))
 
     def next_address(self) -> str:
+        """Takes the servers in turn, but avoids two timeouts in a row, which would use up much of a lease."""
         addresses = self._addresses
+        if self._timed_out:
+            self._timed_out = False
+            if others := set(addresses) - set(self._channels.unreachable()):
+                return random.choice(list(others))
         return addresses[next(self._turns) % len(addresses)]
 
     def _read_credentials(self) -> None:
         if not self._config.tls:
             return
         try:
-            ca, cert, key = (Path(path).read_bytes() for path in self._config.tls)
+            files = [Path(path).read_bytes() for path in self._config.tls]
         except OSError as error:
             if self._credentials is None:  # later, a file may be missing only while it is being replaced
                 raise WeirError("TLS_FILE_INVALID", f"cannot read a TLS file: {error}; correct its path") from error
             return
-        self._credentials = grpc.ssl_channel_credentials(ca, key, cert)
+        if files != self._tls_files:
+            ca, cert, key = files
+            self._credentials = grpc.ssl_channel_credentials(ca, key, cert)
+            self._tls_files = files
+            self._channels.retire_all()
 
     def connect(self, address: str) -> grpc.Channel:
-        self._read_credentials()
         if self._credentials is None:
             return grpc.insecure_channel(address, OPTIONS)
         options = [*OPTIONS, ("grpc.ssl_target_name_override", "server.weir")]
         return grpc.secure_channel(address, self._credentials, options)
 
+    def channel(self, address: str) -> AbstractContextManager[grpc.Channel]:
+        self._read_credentials()
+        return self._channels.use(address)
+
+    def metadata(self, address: str) -> Metadata:
+        """Names the unreachable addresses, so that a server relays a call instead of redirecting it to one of them."""
+        pairs = [("weir-dialed", address), *(("weir-unreachable", other) for other in self._channels.unreachable())]
+        return self.pin.metadata() + tuple(pair for pair in pairs if pair[1].isascii() and pair[1].isprintable())
+
+    def responded(self, address: str) -> None:
+        self._channels.responded(address)
+
+    def turned_away(self, address: str) -> None:
+        """Notes that a server has responded, but cannot help now."""
+        self._channels.responded(address)
+        if address not in self.pin.members:
+            self._channels.retire(address, BALANCER_SECONDS)
+
+    def timed_out(self, address: str, was_working: bool = False) -> None:
+        """A connection whose stream was working has no handshake to finish, and may be half-open."""
+        keep_for = BALANCER_SECONDS if self.pin.members and address not in self.pin.members else HANDSHAKE_SECONDS
+        self._channels.failed(address, 0.0 if was_working else keep_for)
+        self._timed_out = True
+
+    def fail(self, address: str, cause: grpc.RpcError) -> None:
+        """Notes what a failed call says about its connection, and raises its error."""
+        error = error_of(cause)
+        code = error.facts.get("grpc_code")
+        if code == "DEADLINE_EXCEEDED":
+            self.timed_out(address)
+        elif code == "UNAVAILABLE" or error.reason == "WRONG_CLUSTER":
+            self._channels.failed(address)  # a new channel has no backoff, and resolves the name again
+        elif not code and (is_retryable(error) or error.reason == "GENERATION_TOO_OLD"):
+            self.turned_away(address)
+        elif not code:
+            self.responded(address)
+        self.pin.check(address, cluster_of(cause), error)
+
+    def probe(self, address: str, reconnect: bool = False) -> bool:
+        """Reports whether a server of this cluster responds at the address."""
+        if reconnect:
+            self._channels.retire(address)
+        request = ListMembersRequest(read=ReadOptions(consistency=CONSISTENCY_STALE))
+        try:
+            self.attempt(address, "Members/ListMembers", request, ListMembersResponse)
+        except WeirError:
+            return False
+        return True
+
     def attempt(self, address: str, method: str, request: Any, response_type: type[T], metadata: Metadata = ()) -> T:
         """Calls one server. `method` is SERVICE/METHOD."""
         decode = getattr(response_type, "FromString")
         response: T
-        with self.connect(address) as channel:
+        with self.channel(address) as channel:
             send = channel.unary_unary(f"/weir.v1.{method}", type(request).SerializeToString, decode)
             try:
-                response, call = send.with_call(request, ATTEMPT_SECONDS, self.pin.metadata() + metadata)
+                response, call = send.with_call(request, ATTEMPT_SECONDS, self.metadata(address) + metadata)
             except grpc.RpcError as cause:
-                self.pin.check(address, cluster_of(cause), error_of(cause))
+                self.fail(address, cause)
+        self.responded(address)
         # Servers up to release 0.4.0 name their cluster only in the response to a registration.
         self.pin.check(address, getattr(response, "cluster", "") or cluster_of(call))
         return response
@@ -138,7 +215,8 @@ class Servers:
     def call(self, method: str, request: Any, response_type: type[T], metadata: Metadata = ()) -> T:
         """Tries each server once, and raises the last error if none has decided."""
         error = WeirError("UNREACHABLE", "no server is known")
-        for address in sorted(self._addresses, key=lambda address: address != self._responsive):
+        unreachable = self._channels.unreachable()
+        for address in sorted(self._addresses, key=lambda other: (other in unreachable, other != self._responsive)):
             try:
                 response = self.attempt(address, method, request, response_type, metadata)
             except WeirError as cause:
@@ -153,10 +231,12 @@ class Servers:
     def insist(self, method: str, request: Any, response_type: type[T], seconds: float) -> T:
         """Repeats `call` for some time, as an election needs."""
         deadline = time.monotonic() + seconds
+        failures = 0
         while True:
             try:
                 return self.call(method, request, response_type)
             except WeirError as error:
                 if not is_retryable(error) or time.monotonic() >= deadline:
                     raise
-            time.sleep(0.1)
+            failures += 1
+            time.sleep(backoff(failures, 0.1, 0.5))

@@ -12,7 +12,7 @@ from weir._lease import now
 
 log = logging.getLogger("weir")
 
-Metadata = tuple[tuple[str, bytes], ...]
+Metadata = tuple[tuple[str, str | bytes], ...]
 
 CLUSTER_KEY = "weir-cluster-bin"
 # For how long only other clusters must have responded before the process gives up its own.

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 
-from weir._api import Servers
+from weir._api import Servers, backoff
 from weir._errors import WeirError
 from weir._lease import IncarnationEnded, Lease, now
 from weir._placements import Placements
@@ -167,12 +167,15 @@ class Incarnation:
                     self._on_close(session, message.close)
         if session and now() - session.heard_at > self._patience(session):
             self._timeouts += not session.renewed
+            session.note_timeout()
             self._on_close(session, pb.Close(text="the server has not responded in time"))
 
     def _patience(self, session: Session) -> float:
         """A lost machine sends no reset, so a new session gets little time. That grows, for a leader that is slow."""
         half = self.lease.seconds / 2
-        return half if session.renewed else min(max(half / 5, 0.5) * (1 + self._timeouts // 2), half)
+        if session.accepted or session.renewed:
+            return half
+        return min(max(half / 5, 0.5) * (1 + self._timeouts // 2), half)
 
     def _on_ack(self, session: Session, ack: pb.Ack) -> None:
         if not self.lease.renew(ack):
@@ -188,6 +191,8 @@ class Incarnation:
         if ack.members_hash != self._members_hash:
             self._members_hash = ack.members_hash
             threading.Thread(target=self._learn_members, name="weir members", daemon=True).start()
+        if session.direct:  # right after a renewal, the most time is left for a new session
+            self._on_close(session, pb.Close(text="the leader is reachable again", leader=session.direct))
 
     def _learn_members(self) -> None:
         try:
@@ -209,7 +214,8 @@ class Incarnation:
         session.close()
         self._session = None
         self._leader = "" if self._leader == close.leader else close.leader
-        self._reconnect_at = now() + min(RECONNECT_AFTER * (1 + self._failures // 10), self.lease.seconds / 20)
+        failures = 0 if self._leader else self._failures
+        self._reconnect_at = now() + backoff(failures, RECONNECT_AFTER, min(self.lease.seconds / 20, 0.5))
 
     def _send(self, session: Session) -> None:
         may_be_early = now() - self._heartbeat_at >= EARLY_HEARTBEAT_GAP

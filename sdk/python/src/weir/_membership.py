@@ -4,7 +4,7 @@ import logging
 import math
 from collections.abc import Callable
 
-from weir._api import Servers, is_retryable, new_header
+from weir._api import Servers, backoff, is_retryable, new_header
 from weir._config import Config, check_count, identify
 from weir._errors import WeirError
 from weir._incarnation import GENERATION_SHIFT, PROTOCOL
@@ -47,6 +47,7 @@ class Membership:
         self._request.header.CopyFrom(new_header())
         rejected_since: dict[str, float] = {}
         warned_at = -math.inf
+        failures = 0
         while not stop_requested():
             try:
                 return self._join()
@@ -55,7 +56,8 @@ class Membership:
                 if now() - warned_at >= WARN_EVERY:
                     warned_at = now()
                     log.warning("%s cannot register; retrying: %s", self.node, error)
-            sleep(0.2)
+            failures += 1
+            sleep(backoff(failures, 0.2, 0.5))
         return None
 
     def _tolerate(self, error: WeirError, rejected_since: dict[str, float]) -> None:

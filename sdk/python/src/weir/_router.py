@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import grpc
 
-from weir._api import Servers, error_of, is_retryable
+from weir._api import Servers, backoff, is_retryable
 from weir._cluster import cluster_of
 from weir._config import Config, check_count
 from weir._errors import WeirError
@@ -19,7 +19,6 @@ from weir.v1.groups_pb2 import WatchOwnersRequest, WatchOwnersResponse
 
 log = logging.getLogger("weir")
 
-REWATCH_AFTER = 0.2
 # A server sends an update at least every 4 s. A lost machine sends no reset, so only silence shows that it is gone.
 FIRST_UPDATE_WITHIN = 3.0
 SILENT_AFTER = 10.0
@@ -52,6 +51,7 @@ class Router:
         self._error: WeirError | None = None
         self._closed = threading.Event()
         self._silent_at = 0.0
+        self._failures = 0  # watches that have ended since the last update
         threading.Thread(target=self._follow, name="weir router", daemon=True).start()
         Survey(config, self._servers).start(until=self._closed)
 
@@ -106,23 +106,37 @@ class Router:
                     with self._changed:
                         self._error = error
                         self._changed.notify_all()
-            self._closed.wait(REWATCH_AFTER)
+            self._failures += 1
+            self._closed.wait(backoff(self._failures, 0.2, 1.0))
+        self._servers.close()
 
     def _watch(self) -> None:
         self._silent_at = now() + FIRST_UPDATE_WITHIN
         address, pin = self._servers.next_address(), self._servers.pin
-        with self._servers.connect(address) as channel:
+        with self._servers.channel(address) as channel:
             watch = channel.unary_stream(
                 "/weir.v1.Groups/WatchOwners", WatchOwnersRequest.SerializeToString, WatchOwnersResponse.FromString,
             )
-            stream = watch(WatchOwnersRequest(group=self._config.group, resizable=True), metadata=pin.metadata())
+            request = WatchOwnersRequest(group=self._config.group, resizable=True)
+            stream = watch(request, metadata=self._servers.metadata(address))
+            was_working = False
             threading.Thread(target=self._cancel_if_silent, args=(stream,), name="weir router", daemon=True).start()
             try:
                 for update in self._join_fragments(stream):
                     pin.check(address, cluster_of(stream))
                     self._apply(update)
+                    self._servers.responded(address)
+                    self._failures = 0
+                    was_working = True
             except grpc.RpcError as cause:
-                pin.check(address, cluster_of(cause), error_of(cause))
+                if now() >= self._silent_at:
+                    self._servers.timed_out(address, was_working)
+                self._servers.fail(address, cause)
+            except WeirError:
+                self._servers.turned_away(address)
+                raise
+            finally:
+                stream.cancel()
 
     def _cancel_if_silent(self, stream: grpc.RpcContext) -> None:
         while stream.is_active() and now() < self._silent_at and not self._closed.wait(0.5):

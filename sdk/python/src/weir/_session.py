@@ -1,40 +1,51 @@
 """One stream to a server: "Session" in docs/reference/protocol.md."""
 
+import contextlib
 import queue
+import random
 import threading
 from collections.abc import Callable
 
 import grpc
 
-from weir._api import Servers, error_of
-from weir._cluster import cluster_of
+from weir._api import Servers
 from weir._errors import WeirError
 from weir._lease import now
 from weir.v1 import session_pb2 as pb
 
+# How often, at most, a worker with a relayed session tries the leader's own address.
+RETURN_EVERY = 2.0
+
 
 class Session:
-    """A stream on a connection of its own. A failure of the stream arrives in `inbox` as a Close. No method blocks."""
+    """A failure of the stream arrives in `inbox` as a Close. No method blocks."""
 
     def __init__(self, servers: Servers, address: str, wake: Callable[[], None]) -> None:
         self.inbox: queue.SimpleQueue[pb.SessionResponse] = queue.SimpleQueue()
         self.heard_at = now()  # when it was opened, or last renewed the lease
         self.renewed = False
+        self.accepted = False
+        self.direct = ""  # the leader's address, once a relayed session is no longer needed
         self._outbox: queue.SimpleQueue[pb.SessionRequest | None] = queue.SimpleQueue()
-        self._channel = servers.connect(address)
         self._address = address
-        self._pin = servers.pin
+        self._servers = servers
         self._wake = wake
-        method = self._channel.stream_stream(
+        self._closed = threading.Event()
+        self._resources = contextlib.ExitStack()
+        method = self._resources.enter_context(servers.channel(address)).stream_stream(
             "/weir.v1.NodeSession/Session", pb.SessionRequest.SerializeToString, pb.SessionResponse.FromString,
         )
-        self._stream = method(iter(self._outbox.get, None), metadata=self._pin.metadata())
+        self._stream = method(iter(self._outbox.get, None), metadata=servers.metadata(address))
         threading.Thread(target=self._read, name="weir session", daemon=True).start()
 
     def send(self, message: pb.SessionRequest) -> None:
         self._outbox.put(message)
 
+    def note_timeout(self) -> None:
+        self._servers.timed_out(self._address, was_working=self.accepted or self.renewed)
+
     def close(self) -> None:
+        self._closed.set()
         self._outbox.put(None)
         self._stream.cancel()
 
@@ -47,14 +58,31 @@ class Session:
             close = pb.Close(reason=error.reason, text=error.message) if replaced else pb.Close(text=str(error))
         self.inbox.put(pb.SessionResponse(close=close))
         self._wake()
-        self._channel.close()
+        self._resources.close()
 
     def _deliver(self) -> None:
         try:
+            self._read_header()
             for message in self._stream:
+                if message.HasField("close"):
+                    self._servers.turned_away(self._address)
                 rejected = message.close.reason == "WRONG_CLUSTER"  # by a server up to release 0.4.0
-                self._pin.check(self._address, "", WeirError("WRONG_CLUSTER", message.close.text) if rejected else None)
+                error = WeirError("WRONG_CLUSTER", message.close.text) if rejected else None
+                self._servers.pin.check(self._address, "", error)
                 self.inbox.put(message)
                 self._wake()
         except grpc.RpcError as cause:
-            self._pin.check(self._address, cluster_of(cause), error_of(cause))
+            self._servers.fail(self._address, cause)
+
+    def _read_header(self) -> None:
+        header = dict(self._stream.initial_metadata() or ())
+        self.accepted = header.get("weir-session") == "accepted"
+        if self.accepted:
+            self._servers.responded(self._address)
+        if leader := header.get("weir-relayed-to"):
+            threading.Thread(target=self._await_leader, args=(leader,), name="weir relay", daemon=True).start()
+
+    def _await_leader(self, leader: str) -> None:
+        while not self.direct and not self._closed.wait(RETURN_EVERY * random.uniform(1, 2)):
+            if self._servers.probe(leader):
+                self.direct = leader

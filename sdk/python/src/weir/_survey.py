@@ -8,7 +8,6 @@ from weir._cluster import Metadata, Sighting
 from weir._config import Config
 from weir._errors import WeirError
 from weir._lease import now
-from weir.v1.common_pb2 import CONSISTENCY_STALE, ReadOptions
 from weir.v1.members_pb2 import ListMembersRequest, ListMembersResponse
 
 PERIOD = 2.0
@@ -55,7 +54,5 @@ class Survey:
 
     def _probe(self, addresses: list[str]) -> None:
         self._probed_at = now()
-        request = ListMembersRequest(read=ReadOptions(consistency=CONSISTENCY_STALE))
         for address in addresses:
-            with contextlib.suppress(WeirError):  # the pin has noted a sighting
-                self._servers.attempt(address, "Members/ListMembers", request, ListMembersResponse)
+            self._servers.probe(address, reconnect=True)  # a load balancer chooses again, and the pin notes a sighting

@@ -110,6 +110,7 @@ class Worker:
         except BaseException as cause:
             error = cause
         self._left.set()
+        self._servers.close()
         if _hung:  # the program must not end by itself, with status 0 and in the middle of another worker's handover
             _exit_process()
         _running.discard(self)

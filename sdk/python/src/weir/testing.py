@@ -98,8 +98,9 @@ def _await_servers(directory: Path, process: "subprocess.Popen[bytes]") -> list[
 
 
 @contextlib.contextmanager
-def _dev_server(directory: Path) -> Iterator[list[str]]:
-    line = [_binary(), "dev", "--dir", str(directory / "cluster"), "--servers", "1", "--agents", "0", "--port", "0"]
+def _dev_server(directory: Path, servers: int = 1) -> Iterator[list[str]]:
+    line = [_binary(), "dev", "--dir", str(directory / "cluster"), "--agents", "0", "--port", "0"]
+    line += ["--servers", str(servers)]
     with (directory / "log").open("wb") as log:
         with subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment()) as process:
             try:
