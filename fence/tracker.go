@@ -142,9 +142,6 @@ func (t *Tracker) RecordHeartbeat(hb Heartbeat, at clock.Reading) HeartbeatResul
 	case hb.Seq <= c.newest:
 		return HeartbeatOld
 	}
-	if clock.MinElapsed(c.receivedAt, at) > hb.Lease { // a worker in failsafe mode has returned, and could get no acks or orders meanwhile
-		c.health = health{}
-	}
 	c.newest, c.receivedAt = hb.Seq, at
 	c.observe(hb, at)
 	if c.silenced(at) {
@@ -181,6 +178,16 @@ func (t *Tracker) Excuse(d time.Duration, now clock.Reading) {
 	}
 	for _, c := range t.contacts {
 		c.closedSince, c.stalledSince = postpone(c.closedSince), postpone(c.stalledSince)
+	}
+}
+
+// Returned forgets for how long an incarnation has been closed or stalled. Call it before the first heartbeat after a long silence, in
+// which the node could get no acks or orders.
+func (t *Tracker) Returned(incarnation uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if c := t.contacts[incarnation]; c != nil {
+		c.health = health{}
 	}
 }
 

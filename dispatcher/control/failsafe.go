@@ -76,7 +76,8 @@ func (r *leaderTerm) noteReturn(c *peer, n *fsm.Node, hb *session.Heartbeat, now
 	switch {
 	case !info.Heard:
 		r.arrivals.note(r.arrivals.returned, everyGroup, now)
-	case info.HeardAge > leaseOf(*n)/2:
+	case info.HeardAge > leaseOf(*n)*3/4: // longer than a worker waits for an ack before it opens another session
+		r.tracker.Returned(uint64(n.Incarnation))
 		r.arrivals.note(r.arrivals.returned, n.Group, now)
 	}
 }
