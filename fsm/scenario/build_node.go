@@ -30,6 +30,7 @@ func buildRegister(a *args) fsm.Command {
 		Group:      a.text("group", ""),
 		Resizable:  a.boolean("resizable", false),
 		WarmUpMS:   uint32(a.number("warm-up", 0, 32)),
+		FailsafeMS: uint32(a.number("failsafe", 0, 32)),
 	}
 }
 

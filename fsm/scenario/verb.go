@@ -40,7 +40,8 @@ func commandVerbs() []verb {
 		{name: "tick", usage: "[MILLISECONDS] [NODE,...|*] [base=INCARNATION bits=01...]", build: buildTick},
 		// Nodes.
 		{name: "register", usage: "NODE [address=] [lease=] [class=] [protocol=] [boot=] [device=] [inode=] " +
-			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=] [group=] [warm-up=MILLISECONDS] [resizable=]", build: buildRegister},
+			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=] [group=] [warm-up=MILLISECONDS] [resizable=] " +
+			"[failsafe=MILLISECONDS]", build: buildRegister},
 		{name: "configure-node", usage: "NODE [labels=KEY=VALUE,...] [remove=KEY,...] [weight=]", build: buildConfigureNode},
 		{name: "remove-node", usage: "NODE", build: buildRemoveNode},
 		{name: "goodbye", usage: "NODE [PLACEMENT...]", build: buildGoodbye},

@@ -25,6 +25,7 @@ const (
 	doReshard                     // N: split the only shard or merge the two, toward that node
 	doResize                      // count - 1
 	doRemoveGroup
+	doForget       // straggler: the leader says goodbye for it
 	doRegister     // N
 	doFence        // N
 	doExpire       // N
@@ -274,6 +275,10 @@ func (w *World) buildRegister(node int) scriptedCommand {
 	if w.Resizable {
 		m.Resizable = true
 		line += " resizable=true"
+	}
+	if w.Failsafe {
+		m.FailsafeMS = fsm.MaxFailsafeMS
+		line += fmt.Sprintf(" failsafe=%d", m.FailsafeMS)
 	}
 	if w.allows(doWarm) {
 		m.WarmUpMS = fsm.MaxWarmUpMS

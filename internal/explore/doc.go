@@ -29,6 +29,7 @@
 //   - Every state machine transition preserves fsm.CheckInvariants. Rejections change nothing, epochs are never reused, and
 //     a placement ends only by its node's report or with its node's incarnation.
 //   - In every global state, each key has at most one writer.
+//   - In failsafe mode, no former owner commits beside a handler, and the state reports each one that still can.
 //   - From every global state, all work in progress can finish once user requests and faults stop.
 //
 // A counterexample is printed as a script for `weir scenario run`.

@@ -81,6 +81,8 @@ func (w *World) buildForGroup(sh *shape, a action) (scriptedCommand, bool) {
 		c.line = "change-shards " + feedName + " remove=" + name
 	case a.kind == doWarm:
 		c = buildWarm(&sh.ops[a.a], a.b)
+	case a.kind == doForget:
+		c = buildForget(&sh.stragglers[a.a])
 	case a.kind == doReshard:
 		c = w.buildReshard(sh, a)
 	case a.kind == doResize:

@@ -22,6 +22,7 @@ func TestHazard_SeededNodeBugsAreFound(t *testing.T) {
 		{"ack of a rejecting tick", leaseWorld, NodeRules{AckRejected: true}, "one writer per key"},
 		{"copied lock", leaseWorld, NodeRules{FalseProof: true}, "one writer per key"},
 		{"expired before it has paused", leaseWorld, NodeRules{LateFence: true}, "one writer per key"},
+		{"claims after its start", smallFailsafeWorld, NodeRules{ClaimsLate: true}, "no former owner commits beside a handler"},
 		{"forgets the barrier after reporting", smallBarrierWorld, NodeRules{ForgetsBarrier: true}, "work in progress can finish"},
 		{"waiting counts as passed", syncWorld, NodeRules{WaitsBeyond: true}, "the watermark is never ahead of the sink"},
 	} {
@@ -50,7 +51,7 @@ func runScript(t *testing.T, found *Counterexample) string {
 
 // The control: without seeded bugs, the same worlds have no violation.
 func TestSmallWorldsAreSound(t *testing.T) {
-	for _, w := range []*World{smallWorld(), smallBarrierWorld()} {
+	for _, w := range []*World{smallWorld(), smallBarrierWorld(), smallFailsafeWorld()} {
 		t.Run(w.Name, func(t *testing.T) {
 			r, err := Explore(t.Context(), Config{World: w, MaxStates: 2_000_000})
 			require.NoError(t, err)
@@ -73,5 +74,12 @@ func smallBarrierWorld() *World {
 	w.Name, w.Bounds, w.Nodes, w.Losses = "small barrier", "one dispatcher, one node; a schema change", 1, false
 	w.First[0].SplitKeys = nil
 	w.Requests = []kind{doAdd}
+	return w
+}
+
+func smallFailsafeWorld() *World {
+	w := failsafeWorld()
+	w.Name, w.Bounds, w.Nodes, w.Workers = "small failsafe", "one shard, one worker that is replaced under its name", 1, 1
+	w.Requests = []kind{doAdd, doResume, doRegister, doForget}
 	return w
 }

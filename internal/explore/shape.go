@@ -20,6 +20,7 @@ type shape struct {
 	open        []fsm.Barrier
 	finished    []fsm.Barrier // records of barriers that have ended
 	runningSets []runningSet
+	stragglers  []stragglerShape
 	writes      []fsm.BarrierOrder // the pending write orders
 	// onHold is set while placement is suspended after a restore, because nodes of earlier generations may still write.
 	onHold bool
@@ -94,6 +95,9 @@ func (w *World) shapeOf(s *fsm.State) *shape {
 	}
 	for row := range s.Dispatchers() {
 		sh.rows = append(sh.rows, w.rowShapeOf(s, sh, row))
+	}
+	for straggler, working := range s.Stragglers() {
+		sh.stragglers = append(sh.stragglers, stragglerShape{straggler, working})
 	}
 	w.readOrders(s, sh)
 	return sh

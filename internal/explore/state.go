@@ -82,7 +82,7 @@ func (s *state) follow(w *World, e *edge) bool {
 		s.nodes[i].follow(before, after, e)
 	}
 	s.initNewTables(w, before, after)
-	return s.placements(w, after, e)
+	return len(after.stragglers) <= maxStragglers && s.placements(w, after, e)
 }
 
 // initNewTables marks a new table's cells as written up to its start position.

@@ -172,6 +172,9 @@ func (t *stepper) take(s *state, a action) (ok bool, err error) {
 	if both := s.overlap(t.world); both != 0 {
 		return true, violation("one writer per key", "two dispatchers write %s", t.world.cellNames(both))
 	}
+	if err := s.checkFailsafe(t.world); err != nil {
+		return true, err
+	}
 	return true, t.checkTrack(s)
 }
 
@@ -254,6 +257,7 @@ func (t *stepper) nodeStep(s *state, a action) error {
 		n.execute(r.stops)
 	case nodeBuilt:
 		r.phase, r.ran = running, true
+		s.claim(t.world, r.cells)
 	case nodeFails:
 		r.phase = failed
 	case nodeStops:

@@ -45,6 +45,8 @@ type World struct {
 	// Leases models lease lapses, renewal by ticks, and expiries that race with ticks. Otherwise a node fences itself before
 	// it is expired.
 	Leases bool
+	// Failsafe lets workers continue their fenced writes without a lease; see failsafe.go. It needs Leases.
+	Failsafe bool
 	// Exits lets processes exit at any time, and their successors and parents report it.
 	Exits bool
 	// MaxWriteMS, if non-zero, selects a sink that checks no tokens. Writes may take effect that long after their process
@@ -74,6 +76,8 @@ type NodeRules struct {
 	FalseProof bool
 	// AckRejected: the node receives an ack from a tick that rejected its incarnation.
 	AckRejected bool
+	// ClaimsLate: a handler starts before its shard is claimed at the store.
+	ClaimsLate bool
 	// ForgetsBarrier: the node continues past a barrier before its written or passed report is acknowledged.
 	ForgetsBarrier bool
 	// WaitsBeyond: the node's minimum treats a dispatcher that is blocked at a barrier as past it.
@@ -174,6 +178,8 @@ func (w *World) choices(sh *shape, k kind) []action {
 		return each(len(sh.ops), k)
 	case doWarm:
 		return warmUps(sh)
+	case doForget:
+		return forgettable(sh)
 	case doReshard:
 		return each(w.Nodes*min(len(sh.rows), 1), k)
 	case doResize:

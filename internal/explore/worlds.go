@@ -6,7 +6,7 @@ import "github.com/weir-project/weir/fsm"
 func Worlds() []*World {
 	return []*World{
 		admissionWorld(), pauseWorld(), dropWorld(), drainWorld(), moveOneWorld(), leaseWorld(), unfencedWorld(),
-		shardWorld(), twoShardsWorld(), warmUpWorld(), resizeWorld(), resizeRestoreWorld(),
+		shardWorld(), twoShardsWorld(), warmUpWorld(), resizeWorld(), resizeRestoreWorld(), failsafeWorld(),
 		barrierWorld(), decisionWorld(), syncWorld(), chainWorld(), barrierSplitWorld(), barrierMoveWorld(), barrierMovesWorld(), syncMoveWorld(),
 		moveWorld(), splitWorld(), restoreWorld(), lateTableWorld(), syncSkipWorld(),
 	}
