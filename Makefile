@@ -128,11 +128,12 @@ explore: ## run bounded model checking of the state machine and its nodes, for a
 	go run ./internal/explore/cmd/explore $(ARGS)
 
 sim.schedules = GOGC=400 GODEBUG=asyncpreemptoff=1 go test ./dispatcher/control -count=1 -v -timeout 0 -run '^TestSimulation$$' -runs 100000
+sim.failsafe = go test ./dispatcher/control -count=1 -v -timeout 0 -run '^TestSimulationOfFailsafe$$' -runs 5000
 sim.clusters = go run ./cmd/weir/internal/simulate -seeds 2500
 sim.worlds = go run ./cmd/weir/internal/simulate -worlds -seeds 250
 
 .PHONY: sim
-sim: ## simulate 100,000 schedules of the lease protocol (ONLY=clusters: 2,500 whole clusters; ONLY=worlds: 250 worlds of shard groups)
+sim: ## simulate 100,000 schedules of the lease protocol (ONLY=failsafe: 5,000 in failsafe mode; ONLY=clusters: 2,500 whole clusters; ONLY=worlds: 250 worlds of shard groups)
 	$(call part,schedules) $(ARGS)
 
 mutants.fsm = TestMutantsAreCaught

@@ -123,6 +123,8 @@ func (sc *simChecker) applied(s *simServer, index int, e *simEntry, verdicts []f
 			sc.ticked(c, v, done.named)
 		case *fsm.ExpireNode:
 			sc.expired(c)
+		case *fsm.Goodbye:
+			sc.forgotten(c)
 		case *fsm.FenceNode:
 			sc.gone[v.Facts.Incarnation] = false
 			sc.fencedAt[v.Facts.Incarnation] = uint64(index)
@@ -307,7 +309,7 @@ func (sc *simChecker) converged() (ok bool, why string) {
 		}
 		writes := false
 		for _, x := range h.node.workers {
-			writes = writes || x.pair == session.Pair{Dispatcher: row.ID, Epoch: row.Epoch} && x.mayWrite()
+			writes = writes || x.pair == session.Pair{Dispatcher: row.ID, Epoch: row.Epoch} && x.mayWrite() && (x.permit == nil || x.mayCommit())
 		}
 		if !writes {
 			return false, fmt.Sprintf("dispatcher %d runs on %s by the state, and is not written", row.ID, h.node)

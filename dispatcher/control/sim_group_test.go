@@ -13,7 +13,7 @@ import (
 
 // group returns the name of the schedule's group, or "" if it has none.
 func (w *simWorld) group() string {
-	if w.seed%11 == 5 {
+	if w.seed%11 == 5 || w.hasFailsafe() {
 		return "jobs"
 	}
 	return ""
@@ -44,13 +44,17 @@ func (w *simWorld) requestForGroup() {
 // endLapsedShards stops the shards that were running when the gate closed.
 func (n *simNode) endLapsedShards() {
 	for _, x := range slices.Clone(n.workers) {
-		if x.work.Group != "" && x.open && !x.stops && !x.mayWrite() {
-			x.open, x.lapsed = false, true
-			n.w.checker.counts[countLapsedShards]++
-			n.stop(x)
-			n.on(simStopGrace, func() { n.exitIfHung(x) })
+		if x.work.Group != "" && x.open && !x.stops && !x.mayWrite() && !x.permitted() {
+			n.giveUp(x)
 		}
 	}
+}
+
+func (n *simNode) giveUp(x *simWorker) {
+	x.open, x.lapsed = false, true
+	n.w.checker.counts[countLapsedShards]++
+	n.stop(x)
+	n.on(simStopGrace, func() { n.exitIfHung(x) })
 }
 
 // simStopGrace is how long a worker waits for a canceled handler.

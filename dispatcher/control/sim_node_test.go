@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/failsafe"
 	"github.com/weir-project/weir/internal/noderuntime/placement"
 )
 
@@ -37,6 +38,7 @@ type simWorker struct {
 	gate   *fence.Gate
 	pair   session.Pair
 	work   fsm.Work
+	permit *failsafe.Permit
 	open   bool // it writes whenever the gate lets it
 	stops  bool
 	late   bool // a scripted sequence completes its startup
@@ -104,7 +106,7 @@ func (n *simNode) register() {
 	up.send(func() {
 		c := &fsm.RegisterNode{
 			Node: n.name, LeaseMS: uint32(n.lease.Milliseconds()), ClockClass: uint8(n.clock.class), Protocol: session.Protocol,
-			Group: w.group(),
+			Group: w.group(), FailsafeMS: w.failsafeMS(),
 		}
 		s.request("node", c, func(v fsm.Verdict, err error) {
 			down.send(func() {
@@ -306,6 +308,11 @@ func (n *simNode) start(p session.Pair, work fsm.Work) {
 
 // runs marks a dispatcher as started and writing.
 func (n *simNode) runs(x *simWorker) {
+	if !n.claim(x) {
+		x.lapsed = true
+		n.ended(x, fsm.ReportStartFailed)
+		return
+	}
 	x.open = true
 	n.w.checker.counts[countStarts]++
 	n.w.tracef("%s runs %v", n, x.pair)

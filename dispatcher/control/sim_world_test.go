@@ -35,6 +35,7 @@ type simWorld struct {
 	pipes   []*simPipe // stalled by a partition
 	bad     int        // one in this many messages is badly delayed
 
+	store   simStore
 	faults  *simFaults
 	checker *simChecker
 	trace   *simTrace // nil disables tracing
@@ -290,14 +291,18 @@ func simSetup(w *simWorld) []fsm.Command {
 	if w.oneIn(2) {
 		spec.SplitKeys = spec.SplitKeys[:1]
 	}
+	level := uint32(fsm.Level4)
+	if w.hasFailsafe() {
+		level = fsm.Level6
+	}
 	cluster := []fsm.Command{
 		&fsm.BeginTerm{Server: "s1"},
 		&fsm.BeginGeneration{Generation: 7, Cluster: "sim", Why: fsm.GenerationBootstrap},
 		&fsm.SetPolicy{Policy: policy},
-		&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level4},
+		&fsm.AnnounceServer{Server: "s1", HighestLevel: level},
 	}
 	// From level 4 on, leases are renewed outside the log. Some schedules stay below it, and some reach it among the faults.
-	upgrade := &fsm.SetFeatureLevel{Level: fsm.Level4}
+	upgrade := &fsm.SetFeatureLevel{Level: level}
 	switch {
 	case w.group() != "" || w.oneIn(2):
 		cluster = append(cluster, upgrade)
@@ -361,6 +366,11 @@ func (w *simWorld) run() (calm time.Duration) {
 	w.after(w.between(600*time.Millisecond, 1500*time.Millisecond), func() { w.faults.begin(w) })
 	if w.group() != "" {
 		w.after(time.Second, w.requestForGroup)
+	}
+	if w.hasFailsafe() {
+		w.store.claims = map[string][]simClaim{}
+		w.outages()
+		w.checker.permits()
 	}
 	w.until(simFaultPhase, nil)
 	w.tracef("all faults are healed")
