@@ -50,7 +50,7 @@ func bySimulation(rules ...string) shown {
 func byNamedTest(pkg, name string) shown { return shown{pkg: pkg, test: name} }
 
 func leaseMutants() []leaseMutant {
-	all := slices.Concat(deadlineMutants(), expiryMutants(), orderMutants(), tokenMutants(), renewalMutants())
+	all := slices.Concat(deadlineMutants(), expiryMutants(), orderMutants(), tokenMutants(), renewalMutants(), failsafeMutants())
 	for i := range all {
 		all[i].number = i + 1
 	}
@@ -334,7 +334,7 @@ func plain(all []leaseMutant) []mutant {
 func leaseRules() []string {
 	return append(strings.Fields("lease-deadline write-check ack-after-apply expiry-wait unique-incarnation duplicate-start "+
 		"rejected-tick tick-incarnation paused-writer stale-ancestor exit-proof recorded-lease unconfirmed-stop stalled-node "+
-		"stalled-transaction first-tick delayed-write ack-after-quorum enrollment renewal-wait carried-lease"), "resume-position")
+		"stalled-transaction first-tick delayed-write ack-after-quorum enrollment renewal-wait carried-lease failsafe"), "resume-position")
 }
 
 func TestEveryLeaseRuleHasAMutant(t *testing.T) {
