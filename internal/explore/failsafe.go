@@ -11,7 +11,7 @@ import (
 // a successor claims the keys at the store. The model has no time, so their limit never passes. node.late holds the keys of those writers.
 
 // maxStragglers bounds the stragglers in the state machine.
-const maxStragglers = 1
+const maxStragglers = 2
 
 func failsafeWorld() *World {
 	shard := []fsm.TableSpec{{Name: "a"}}
