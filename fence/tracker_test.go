@@ -294,6 +294,10 @@ func TestHazard_TicksOmitANodeWhoseGateStaysClosed(t *testing.T) {
 	require.Equal(t, []uint64{5}, tr.Silenced(at(2*testLease+1)))
 	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(beat(5, 4), at(2*testLease+2)), "an ack in flight has opened the gate")
 	require.Empty(t, tr.Silenced(at(2*testLease+2)))
+
+	tr.RecordHeartbeat(closed(5), at(3*testLease))
+	tr.Returned(5)
+	require.Equal(t, fence.HeartbeatCounted, tr.RecordHeartbeat(closed(6), at(9*testLease)), "no ack could reach it during an outage")
 }
 
 func TestHazard_SilencedWhileItWaitsForATick(t *testing.T) {

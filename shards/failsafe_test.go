@@ -3,9 +3,11 @@ package shards_test
 import (
 	"context"
 	"errors"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -317,7 +319,33 @@ func TestTheOnlyFailsafeWorkerGivesItsNameToItsReplacement(t *testing.T) {
 		config, began := g.config(), time.Now()
 		config.Name = "w1"
 		g.Start(config, idle)
-		require.Less(t, time.Since(began), 2*time.Second)
+		require.Less(t, time.Since(began), 4*time.Second)
+	})
+}
+
+func TestANewcomerDoesNotReplaceFailsafeWorkersThatAreAboutToReturn(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
+		g := &failsafeGroup{Cluster: c, t: t, store: tokenStore{tokens: map[string]uint64{}}}
+		var cut atomic.Bool
+		config := c.Config(g.config())
+		dial := config.Dial
+		config.Name, config.Dial = "old", func(ctx context.Context, address string) (net.Conn, error) {
+			for cut.Load() {
+				time.Sleep(10 * time.Millisecond)
+			}
+			return dial(ctx, address)
+		}
+		background(t, config, g.record(idle))
+		c.Owner("g", "0")
+		cut.Store(true)
+		c.BeginOutage()
+		time.Sleep(failsafeLease)
+		c.EndOutage()
+		g.join()
+		time.Sleep(500 * time.Millisecond)
+		cut.Store(false)
+		time.Sleep(failsafeLease)
+		require.NoError(t, g.first().Check())
 	})
 }
 

@@ -46,11 +46,11 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 			NextStep: "check the addresses, or recover the newer data",
 		}
 	}
-	if leader, ok := s.config.Soft.(interface{ NoteRegistration(group string) }); ok {
-		leader.NoteRegistration(req.GetGroup())
-	}
 	v, err := s.proposeExit(ctx, req.GetHeader(), command, exitOf(command))
 	if err != nil {
+		if leader, ok := s.config.Soft.(interface{ NoteApplicant(group string) }); ok {
+			leader.NoteApplicant(req.GetGroup())
+		}
 		return nil, err
 	}
 	if now, _, ok := s.replica.Local(); ok { // the earlier view may predate the cluster id

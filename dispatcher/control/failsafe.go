@@ -25,19 +25,26 @@ const (
 	maxReturnWait = time.Minute
 	// applicantMemory exceeds the backoff between two attempts to register.
 	applicantMemory = 5 * time.Second
+	// headStart lets the workers return if one that has started during their outage is the first to reach the leader.
+	headStart = 2 * time.Second
 	// everyGroup is the key of returns that show an outage of the cluster itself.
 	everyGroup = ""
 
 	stragglersEvery = time.Second
 )
 
-// arrivals records, by group, when the latest worker has returned from a lapse or tried to register.
+// arrivals records, by group, when the latest worker has returned from a lapse or failed to register, and when the group last
+// had no worker that could take shards.
 type arrivals struct {
-	mu                sync.Mutex
-	returned, applied map[string]clock.Reading
+	mu                          sync.Mutex
+	returned, applied, deserted map[string]clock.Reading
 
 	// replaceableAt belongs to expiryLoop. It says since when a worker has been spared although a peer could take over.
 	replaceableAt map[fsm.Incarnation]clock.Reading
+}
+
+func newArrivals() *arrivals {
+	return &arrivals{returned: map[string]clock.Reading{}, applied: map[string]clock.Reading{}, deserted: map[string]clock.Reading{}}
 }
 
 func (a *arrivals) note(times map[string]clock.Reading, group string, now clock.Reading) {
@@ -56,8 +63,8 @@ func (a *arrivals) within(times map[string]clock.Reading, group string, now cloc
 	return known && clock.MinElapsed(at, now) < d
 }
 
-// NoteRegistration tells the leader that a worker tries to join a group. A silent predecessor may hold its name or its quota.
-func (l *Leader) NoteRegistration(group string) {
+// NoteApplicant tells the leader that a worker has failed to join a group. A silent predecessor may hold its name or its quota.
+func (l *Leader) NoteApplicant(group string) {
 	if r := l.current(); r != nil {
 		if _, exists := r.recent().Group(group); exists {
 			r.arrivals.note(r.arrivals.applied, group, r.cfg.Clock.Now())
@@ -68,15 +75,15 @@ func (l *Leader) NoteRegistration(group string) {
 // noteReturn must precede recordHeartbeat, after which the worker counts as one that could take its peers' shards. It counts a lapse
 // only at the first heartbeat after a silence, because a worker that hears no acks keeps reporting a closed gate.
 func (r *leaderTerm) noteReturn(c *peer, n *fsm.Node, hb *session.Heartbeat, now clock.Reading) {
-	if n.FailsafeMS == 0 || hb.GateOpen || hb.NewestAck == 0 {
+	if n.FailsafeMS == 0 || hb.GateOpen {
 		return
 	}
 	var info LeaseInfo
 	c.describe(&info, now)
 	switch {
-	case !info.Heard:
+	case !info.Heard && hb.NewestAck > 0:
 		r.arrivals.note(r.arrivals.returned, everyGroup, now)
-	case info.HeardAge > leaseOf(*n)*3/4: // longer than a worker waits for an ack before it opens another session
+	case info.Heard && info.HeardAge > leaseOf(*n)*3/4: // longer than a worker waits for an ack before it opens another session
 		r.tracker.Returned(uint64(n.Incarnation))
 		r.arrivals.note(r.arrivals.returned, n.Group, now)
 	}
@@ -84,7 +91,7 @@ func (r *leaderTerm) noteReturn(c *peer, n *fsm.Node, hb *session.Heartbeat, now
 
 // spareFailsafeWorkers returns the incarnations that are to be expired now.
 func (r *leaderTerm) spareFailsafeWorkers(view *fsm.View, due []fence.Expirable, now clock.Reading) (expire []fence.Expirable) {
-	a, takers := &r.arrivals, map[string]bool{}
+	a, takers := r.arrivals, map[string]bool{}
 	previous := a.replaceableAt
 	a.replaceableAt = nil
 	for _, e := range due {
@@ -97,6 +104,9 @@ func (r *leaderTerm) spareFailsafeWorkers(view *fsm.View, due []fence.Expirable,
 			takers[n.Group] = r.hasTaker(view, n.Group, now)
 		}
 		if !takers[n.Group] {
+			a.note(a.deserted, n.Group, now)
+		}
+		if a.within(a.deserted, n.Group, now, headStart) {
 			continue
 		}
 		since, known := previous[n.Incarnation]

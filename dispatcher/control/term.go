@@ -35,7 +35,7 @@ type leaderTerm struct {
 	checks        *checkResults
 	logTime       logTime
 	listening     listening
-	arrivals      arrivals
+	arrivals      *arrivals
 	shortestLease atomic.Int64 // a time.Duration; see commitTimeout
 	expiryScans   scanLimiter  // owned by expiryLoop
 	// See requestPlan and followBacklog.
@@ -70,7 +70,7 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)}, watchdog: watchdog{cfg: cfg},
 		checks: newCheckResults(), declarations: declared, logTime: logTime{began: now},
 		listening:     listening{timing: cfg.Timing, observed: now, resumed: now},
-		arrivals:      arrivals{returned: map[string]clock.Reading{}, applied: map[string]clock.Reading{}},
+		arrivals:      newArrivals(),
 		previousBegin: n.lastBegin.Swap(cfg.Viewer.View().Meta().BeganAt),
 	}, nil
 }

@@ -84,5 +84,5 @@ func (s softState) Ineligible(view *fsm.View, inc fsm.Incarnation, feed fsm.Chan
 	return s.leader.Ineligible(view, inc, feed)
 }
 
-// NoteRegistration is an optional extension of server.SoftState.
-func (s softState) NoteRegistration(group string) { s.leader.NoteRegistration(group) }
+// NoteApplicant is an optional extension of server.SoftState.
+func (s softState) NoteApplicant(group string) { s.leader.NoteApplicant(group) }

@@ -224,3 +224,17 @@ func TestCustomSchemesNeedALiveNode(t *testing.T) {
 	require.Equal(t, ExitOK, r.code, r.stderr)
 	require.Contains(t, run(t, f, "table", "add", "shop", "--table", "u,split=2").stderr, "need a built-in source")
 }
+
+func TestCommandsThatStopWorkWarnOfAWorkerInFailsafeMode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t).atLevel(fsm.Level6).withGroup()
+		r.apply(&fsm.RegisterNode{Node: "g/w3", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1, FailsafeMS: 3_600_000})
+		r.must("operator add g/acme --to g/w3")
+		require.Empty(t, r.must("group drain g w1").stderr)
+		node, _ := r.view().Node("g/w3")
+		r.apply(&fsm.ExpireNode{Node: node.Name, Incarnation: node.Incarnation, ExpectTick: node.LastTick})
+		for _, command := range []string{"group drain g w3", "group pause g", "group drop g acme", "group remove g"} {
+			require.Regexp(t, `(?s)WORKER_MAY_CONTINUE.*g/w3.*until.*UTC`, r.must(command).stderr, command)
+		}
+	})
+}
