@@ -150,9 +150,9 @@ func (r *linkRig) requireSteadyWork() {
 	require.Equal(r.t, term, r.term(), "the leader keeps changing")
 }
 
-func (r *linkRig) concerns(host string, read *weirv1.ReadOptions) map[string]*weirv1.Concern {
+func (r *linkRig) concerns(read *weirv1.ReadOptions) map[string]*weirv1.Concern {
 	r.t.Helper()
-	resp, err := r.Client(host).Concerns(r.t.Context(), &weirv1.ListConcernsRequest{Read: read})
+	resp, err := r.Client("w").Concerns(r.t.Context(), &weirv1.ListConcernsRequest{Read: read})
 	require.NoError(r.t, err)
 	byReason := map[string]*weirv1.Concern{}
 	for _, x := range resp.GetConcerns() {
@@ -205,13 +205,13 @@ func TestLinks_ARelayIsAConcernUntilTheWorkerReturns(t *testing.T) {
 			term := r.term()
 			cut(r)
 			r.requireSteadyWork()
-			concerns := r.concerns("w", nil)
+			concerns := r.concerns(nil)
 			require.Len(t, concerns, 1)
 			require.Contains(t, concerns["NODES_RELAYED"].GetCause(), r.Leader().Address())
 			r.Net.Heal()
 			time.Sleep(15 * time.Second) // a dial that began before has to time out
 			r.requireSteadyWork()
-			require.Empty(t, r.concerns("w", nil))
+			require.Empty(t, r.concerns(nil))
 			require.Equal(t, term, r.term())
 		})
 	}
@@ -227,7 +227,7 @@ func TestLinks_ALeaderThatCannotBeCalledGivesWay(t *testing.T) {
 			require.NoError(t, err)
 			r.requireSteadyWork()
 			require.NotEqual(t, r.hosts['a'], r.Leader().ID)
-			concerns := r.concerns("w", nil)
+			concerns := r.concerns(nil)
 			require.Len(t, concerns, 1)
 			require.Equal(t, r.hosts['a'], concerns["SERVER_API_UNREACHABLE"].GetServer())
 		})
@@ -250,7 +250,7 @@ func TestLinks_NoServerCanCallAnother(t *testing.T) {
 	withLinks(t, "missing workers are blamed on the leader", func(t *testing.T, r *linkRig) {
 		r.cut("w>a " + everyPeerAPI)
 		time.Sleep(time.Minute)
-		concerns := r.concerns("w", &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE})
+		concerns := r.concerns(&weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE})
 		require.Equal(t, r.hosts['a'], concerns["SERVER_API_UNREACHABLE"].GetServer())
 		require.Equal(t, "weir cluster transfer", concerns["NO_WORKER"].GetCommand(), "%v", concerns)
 	})

@@ -194,8 +194,8 @@ func (c *clusterTransfer) Run(x *call) error {
 		if !findMember(members, target).GetLeader() {
 			return &client.Error{
 				Class: client.Rejected, Reason: "TRANSFER_FAILED",
-				Explanation: advice.Sayf("server %s lost the election", target).
-					Next("run the command again, and if the servers are far apart, raise --timing-multiplier on all of them"),
+				Explanation: advice.Sayf("server %s lost the election, or gave way because its API cannot be called", target).
+					Next("check weir status, and run the command again. If the servers are far apart, raise --timing-multiplier on all of them"),
 			}
 		}
 		if x.asJSON() {

@@ -100,3 +100,11 @@ func TestQuorumLossAdvice(t *testing.T) {
 		require.NotContains(t, r.stderr, "another")
 	}
 }
+
+func TestAnUnreachableLeaderIsNoLossOfQuorum(t *testing.T) {
+	failure := &client.Error{Class: client.NotProposed, Reason: "LEADER_UNREACHABLE", Message: "s1:7000 cannot be reached"}
+	r := run(t, &fakeServer{err: failure}, "node", "list")
+	require.Equal(t, ExitNotReached, r.code)
+	require.Regexp(t, "Cause: .*1:7000.*\n  Next step: .*weir cluster transfer\n", r.stderr)
+	require.NotContains(t, r.stderr, "quorum")
+}
