@@ -19,6 +19,8 @@ import (
 const (
 	// appealFor is how long an appeal must last. A server that has just restarted or resumed needs a moment to renew its links.
 	appealFor = time.Second
+	// nodesMoveWithin lasts until workers with the default lease have left a silent leader.
+	nodesMoveWithin = 5 * time.Second
 	// A transfer pauses commits, so one that fails is not repeated at once.
 	handoverRetry = 2 * time.Second
 	// transferWait ends before a client's attempt does.
@@ -47,14 +49,18 @@ func (s *Server) appealOf(id fsm.ServerID) (reach.Appeal, bool) {
 type handover struct {
 	server *Server
 
-	since    map[fsm.ServerID]time.Time // when each current appeal began
-	failedAt time.Time
+	since      map[fsm.ServerID]time.Time // when each current appeal began
+	failedAt   time.Time
+	callableAt time.Time // when a majority could last call this server
 }
 
 func (h *handover) step(ctx context.Context) {
 	s, now := h.server, clock.Wall()
 	lead, otherVoters := s.host.Leadership(), s.otherVoters()
 	own := reach.Standing{Demand: s.demands.Highest(now), Callable: s.links.Callable(otherVoters, now)}
+	if own.Callable {
+		h.callableAt = now
+	}
 	h.appeal(lead.Term, own)
 	if !lead.Leading {
 		h.since = nil
@@ -106,12 +112,20 @@ func (h *handover) successors(own reach.Standing, now time.Time) (ids []fsm.Serv
 		since[m.ID] = cmp.Or(h.since[m.ID], now)
 		if appeal.TransferTo != "" {
 			ids = slices.Insert(ids, 0, appeal.TransferTo)
-		} else if now.Sub(since[m.ID]) >= appealFor && reach.GivesWay(own, appeal.Standing, !s.links.Broken(m.ID, now)) {
+		} else if now.Sub(since[m.ID]) >= appealFor && !h.awaitsNodes(appeal, now) &&
+			reach.GivesWay(own, appeal.Standing, !s.links.Broken(m.ID, now)) {
 			ids = append(ids, m.ID)
 		}
 	}
 	h.since = since
 	return ids
+}
+
+// awaitsNodes holds back a follower that nobody needs until the nodes have shown which server they reach, because it may have no link
+// to that one. Waiting is pointless if they may turn to a server that cannot appeal.
+func (h *handover) awaitsNodes(appeal reach.Appeal, now time.Time) bool {
+	unheard := func(id fsm.ServerID) bool { return !h.server.hearsOverRaft(id) }
+	return appeal.Demand == reach.Nobody && now.Sub(h.callableAt) < nodesMoveWithin && !slices.ContainsFunc(h.server.otherVoters(), unheard)
 }
 
 // transferByAppeal serves a request for a transfer when neither the caller nor this server can call the leader.

@@ -166,7 +166,9 @@ func TestLinks_AWorkerWithARouteKeepsItsLease(t *testing.T) {
 	all := survivableLinks()
 	random := rand.New(rand.NewPCG(testflag.Seed(), 0))
 	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	for _, links := range all[:min(testflag.Runs(12), len(all))] {
+	// Here b is the better connected successor, but has no link to c, which alone the worker reaches.
+	const wrongSuccessor = "w>a w>b b-c b>a b>c c>a c>b"
+	for _, links := range append(all[:min(testflag.Runs(12), len(all))], wrongSuccessor) {
 		withLinks(t, string(links), func(_ *testing.T, r *linkRig) {
 			r.startWorker()
 			time.Sleep(time.Duration(random.Int64N(int64(3 * time.Second))))
