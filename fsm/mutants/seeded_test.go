@@ -197,10 +197,10 @@ func serverBugs() []seededBug {
 			mutant: mutant{
 				id: "another-name-for-each-try", breaks: "a client retries with a new request id",
 				file: "api/client/call.go",
-				old:  "find.failed(address, e)",
+				old:  "k.client.recordFailure(find, address, e)",
 				new: "if k.header != nil {\n\t\t\tk.stamp(&weirv1.RequestHeader{RequestId: k.client.config.NewID(), RequestTimeMs: " +
 					"k.header.GetRequestTimeMs(), By: k.header.GetBy()})\n\t\t}\n" +
-					"\t\tfind.failed(address, e)",
+					"\t\tk.client.recordFailure(find, address, e)",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("the request was answered with"),
 		},
@@ -218,8 +218,8 @@ func serverBugs() []seededBug {
 			mutant: mutant{
 				id: "passed-to-and-fro", breaks: "a server forwards an already forwarded request",
 				file: "api/server/forward.go",
-				old:  "if forwarded(ctx) {",
-				new:  "if forwarded(ctx) && lead.Term == 0 {",
+				old:  "return err == nil && route.between < hops",
+				new:  "return err == nil && route.between <= hops",
 			},
 			workload: "requests", fault: "two servers each take the other for the leader",
 			show: byCluster("./api/server", "TestField_B79_TwoServersThatNameEachOtherDoNotLoop"),
@@ -426,8 +426,8 @@ func processBugs() []seededBug {
 			mutant: mutant{
 				id: "deposed-leader-serves-reads", breaks: "a deposed leader serves linearizable reads until it learns of its successor",
 				file: "api/server/interceptor.go",
-				old:  "lead := s.host.Leadership()",
-				new: "lead := s.host.Leadership()\n\tif view, _, ok := s.replica.Local(); ok && !lead.Leading && lead.Leader == \"\" && " +
+				old:  "q, reads := req.(query)",
+				new: "q, reads := req.(query)\n\tlead := s.host.Leadership()\n\tif view, _, ok := s.replica.Local(); ok && !lead.Leading && lead.Leader == \"\" && " +
 					"view.Meta().Leader == s.config.ID && reads && q.GetRead() != nil {\n" +
 					"\t\tq.GetRead().Consistency = weirv1.Consistency_CONSISTENCY_STALE\n\t\treturn handler(ctx, req)\n\t}",
 			},
