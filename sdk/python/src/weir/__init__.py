@@ -1,8 +1,8 @@
 """Own shards of a Weir group. `run` and `serve` are the entry points, and `weir.sql` has fenced transactions."""
 
 from weir._api import error_of
-from weir._config import TLS, Config
-from weir._errors import CountMismatch, Fatal, Fenced, NotOwner, WeirError
+from weir._config import TLS, Config, Failsafe
+from weir._errors import CountMismatch, Fatal, Fenced, NoLease, NotOwner, WeirError
 from weir._keys import Keys, key_hash, shard_of
 from weir._probes import serve_probes
 from weir._router import Owner, Router
@@ -12,6 +12,7 @@ from weir._version import VERSION as __version__
 from weir._worker import Worker
 
 __all__ = [
-    "TLS", "Assignment", "Config", "CountMismatch", "Fatal", "Fenced", "Keys", "NotOwner", "Owner", "Router", "Shard",
-    "WeirError", "Worker", "__version__", "error_of", "key_hash", "run", "serve", "serve_probes", "shard_of",
+    "TLS", "Assignment", "Config", "CountMismatch", "Failsafe", "Fatal", "Fenced", "Keys", "NoLease", "NotOwner",
+    "Owner", "Router", "Shard", "WeirError", "Worker", "__version__", "error_of", "key_hash", "run", "serve",
+    "serve_probes", "shard_of",
 ]

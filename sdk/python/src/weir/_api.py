@@ -106,7 +106,7 @@ class Servers:
         self._responsive = ""
         self._credentials: grpc.ChannelCredentials | None = None
         self._tls_files: list[bytes] = []
-        self._channels = Channels(lambda address: self.connect(address))
+        self._channels = Channels(self._open)
         self._timed_out = False  # since the last call of next_address
         self._read_credentials()
 
@@ -141,6 +141,10 @@ class Servers:
             self._credentials = grpc.ssl_channel_credentials(ca, key, cert)
             self._tls_files = files
             self._channels.retire_all()
+
+    def _open(self, address: str) -> grpc.Channel:
+        channel = self.connect(address)
+        return self._config._link(channel) if self._config._link else channel
 
     def connect(self, address: str) -> grpc.Channel:
         if self._credentials is None:

@@ -18,7 +18,7 @@ def is_async(function: object) -> bool:
 
 
 class Call:
-    """One call of a handler or a warm-up. `result` and `error` may be read once `done` is set."""
+    """One call of a function of the user's. `result` and `error` may be read once `done` is set."""
 
     def __init__(self, argument: Assignment, wake: Callable[[], None], on_return: Callable[["Call"], None]) -> None:
         self.argument = argument
@@ -35,6 +35,10 @@ class Call:
         if self.argument.stopping.is_set():
             return
         self.argument.stopping.set()
+        self.cancel_task()
+
+    def cancel_task(self) -> None:
+        """Has no effect on the shard, or on a function that runs in a thread."""
         if self.loop and not self.done:
             _post(self.loop, lambda: self._task and self._task.cancel())
 
@@ -92,6 +96,10 @@ class Caller:
         self._wake = wake
         self._pinged_at = now()
         self._waiting = False
+
+    def waking(self, wake: Callable[[], None]) -> "Caller":
+        """Returns a caller with the same event loop, for another thread."""
+        return Caller(self._loop, wake)
 
     def start(
         self, function: Callable[[Any], object], argument: Assignment,

@@ -6,16 +6,17 @@ import os
 import re
 import secrets
 import socket
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from weir._errors import CountMismatch
-from weir._shard import Assignment
+from weir._shard import Assignment, Shard
 
 MAX_COUNT = 10_000
 MAX_LABEL_LENGTH = 63
+MAX_FAILSAFE_LIMIT = 24 * 3600
 
 
 class TLS(NamedTuple):
@@ -24,6 +25,29 @@ class TLS(NamedTuple):
     ca: str | os.PathLike[str]
     cert: str | os.PathLike[str]
     key: str | os.PathLike[str]
+
+
+@dataclass(frozen=True)
+class Failsafe:
+    """Lets handlers keep running without a lease, for as long as their store confirms their tokens.
+
+    The store must reject every write under an outdated token. `weir.sql.Database.failsafe` returns these settings for a
+    SQL database. Both functions may be coroutine functions. A router needs only the limit.
+    """
+
+    limit: float
+    """For how many seconds work may continue after the end of the lease, from 1 to 86,400."""
+    claim: Callable[[Shard], object] | None = None
+    """Stores the shard's token before each handler. If a higher one is there, it raises `Fenced` or returns False."""
+    confirm: Callable[[Shard], bool | Awaitable[bool]] | None = None
+    """Returns whether the store's primary has exactly the shard's token, or raises if that is unknown.
+
+    It must not write. After half a lease, a task is cancelled, and a thread is left behind.
+    """
+
+    def __post_init__(self) -> None:
+        if not 1 <= self.limit <= MAX_FAILSAFE_LIMIT:
+            raise ValueError(f"the failsafe limit must be from 1 to {MAX_FAILSAFE_LIMIT} s")
 
 
 def _default_servers() -> list[str]:
@@ -78,6 +102,9 @@ class Config:
     """The handler calls `Shard.ready`. Until then the shard counts as starting, and routers wait."""
     lock_dir: str = field(default_factory=lambda: os.environ.get("WEIR_LOCK_DIR", ""))
     """Where workers prove each other's exits, or "off". The default is /dev/shm and the temporary directory."""
+    failsafe: Failsafe | None = None
+    """Lets fenced work continue while the cluster is unreachable. By default, all shards stop with the lease."""
+    _link: Callable[[Any], Any] | None = field(default=None, repr=False, compare=False)  # weir.testing wraps channels
 
     def __post_init__(self) -> None:
         rules = [

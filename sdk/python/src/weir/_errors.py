@@ -24,6 +24,10 @@ class NotOwner(Exception):
     """The ownership of the shard has ended. Another worker may own it by now."""
 
 
+class NoLease(NotOwner):
+    """A check has failed in failsafe mode. That is not final: the handler may continue its fenced writes."""
+
+
 class Fenced(NotOwner):
     """A handler raises this when its store rejects the shard's token. `newer_token` is the store's, if known."""
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from weir._api import Servers, backoff
 from weir._errors import WeirError
+from weir._failsafe import Confirmer
 from weir._lease import IncarnationEnded, Lease, now
 from weir._placements import Placements
 from weir._runner import GOODBYE, Handlers
@@ -57,12 +58,13 @@ class Incarnation:
     def __init__(
         self, registered: pb.RegisterResponse, tenure: Tenure, handlers: Handlers, servers: Servers, waker: Waker,
     ) -> None:
-        self.lease = Lease(tenure.lease)
+        self.lease = Lease(tenure.lease, registered.failsafe_ms / 1000 if handlers.config.failsafe else 0.0)
         self.placements = Placements(handlers, tenure)
         self.lapses = 0
         self._registered = registered
         self._node = tenure.node
         self._config = handlers.config
+        self._caller = handlers.caller
         self._servers = servers
         self._waker = waker
         usable = tenure.lease - tenure.max_write
@@ -88,15 +90,28 @@ class Incarnation:
 
     def run(self, stop_requested: Callable[[], bool]) -> None:
         """Returns after a shutdown, or raises. Unless it raises HandlerHung, every handler has returned."""
+        confirmer = self._start_confirmer()
         try:
             while not (now() >= self._stop_at and self.placements.all_ended()):
                 self._step(stop_requested())
                 self._waker.sleep(POLL_SECONDS)
         finally:
             self.lease.revoke()
+            if confirmer:
+                confirmer.stop()
             if self._session:
                 self._session.close()
             self._drain()
+
+    def _start_confirmer(self) -> Confirmer | None:
+        failsafe = self._config.failsafe
+        if not failsafe or not failsafe.confirm:
+            return None
+        if not self.lease.period.limit:
+            log.warning("failsafe mode is off, because it needs feature level 6; run weir cluster upgrade, and then "
+                        "restart this worker")
+            return None
+        return Confirmer(failsafe.confirm, self._caller, self.lease.seconds, self.placements.shards)
 
     def _drain(self) -> None:
         self.placements.stop_all(LAPSE.reason)
@@ -120,9 +135,13 @@ class Incarnation:
 
     def _note_lapse(self) -> None:
         valid = self.lease.period.valid()
+        limit = self.lease.period.limit
         if self._was_valid and not valid:
             self.lapses += 1
-            log.warning("the lease of %s has lapsed; stopping all shards", self._node)
+            failsafe = f"entering failsafe mode, in which shards run for up to {limit:g} s if the store confirms them"
+            log.warning("the lease of %s has lapsed; %s", self._node, failsafe if limit else "stopping all shards")
+        elif valid and not self._was_valid and self.lapses and limit:
+            log.warning("the lease of %s is renewed; leaving failsafe mode", self._node)
         self._was_valid = valid
 
     def _shut_down(self) -> None:
@@ -206,7 +225,8 @@ class Incarnation:
     def _on_close(self, session: Session, close: pb.Close) -> None:
         if close.reason == "STALE_INCARNATION":
             raise IncarnationEnded(close.text)
-        if close.reason in ("WRONG_CLUSTER", "PROTOCOL_UNKNOWN"):
+        # Failsafe mode outlasts these too, since they may come from servers that were started without their data.
+        if close.reason in ("WRONG_CLUSTER", "PROTOCOL_UNKNOWN") and not self.lease.period.within_limit():
             raise WeirError(close.reason, close.text)
         self._failures += 1
         if self._failures % 100 == 20:  # a change of leader takes a few attempts, and an outage must not flood the log

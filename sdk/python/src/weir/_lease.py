@@ -22,10 +22,23 @@ class IncarnationEnded(Exception):
 
 
 class Period:
-    """An unbroken time during which the lease is valid. Any thread may call `valid`."""
+    """An unbroken time during which the lease is valid. Any thread may call its methods.
 
-    def __init__(self) -> None:
+    With a failsafe limit, a renewal continues the period even after a lapse: the incarnation has then never expired, so
+    its shards have had no other owner.
+    """
+
+    def __init__(self, limit: float = 0.0) -> None:
         self.deadline = -math.inf
+        self.limit = limit
+        # Whether a shard was lost during this lapse. That suggests a worker that is cut off, rather than an outage.
+        self.refuted = False
+
+    def within_limit(self) -> bool:
+        return self.limit > 0 and now() < self.deadline + self.limit
+
+    def in_failsafe(self) -> bool:
+        return not self.valid() and self.within_limit()
 
     def valid(self, margin: float = 0.0) -> bool:
         return now() + margin < self.deadline
@@ -38,12 +51,12 @@ class Lease:
     """The lease of one incarnation.
 
     A shard belongs to the period in which it started. An ack after a lapse begins a new period, so it cannot revive
-    the shards of the old one.
+    the shards of the old one, except in failsafe mode.
     """
 
-    def __init__(self, seconds: float) -> None:
+    def __init__(self, seconds: float, failsafe_limit: float) -> None:
         self.seconds = seconds
-        self.period = Period()
+        self.period = Period(failsafe_limit)
         self.newest_ack = 0
         self._seq = 0
         self._term = 0
@@ -68,9 +81,11 @@ class Lease:
             return False
         if self.newest_ack and ack.elapsed_ns / 1e9 > (now() - self._sent_at[self.newest_ack]) * DRIFT + 0.010:
             raise IncarnationEnded("the local clock has stalled")
-        if not self.period.valid():
+        if not self.period.valid() and not self.period.limit:
             self.period = Period()
         self.period.deadline = self._sent_at[ack.seq] + self.seconds
+        if self.period.valid():
+            self.period.refuted = False
         self._term = ack.term
         self.newest_ack = ack.seq
         self._forget(lambda seq, _: seq < ack.seq)

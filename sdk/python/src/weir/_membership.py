@@ -35,6 +35,7 @@ class Membership:
             group=config.group, node=self.node, protocol=PROTOCOL, clock_class=CLOCK_CLASS, boot_id=boot_id,
             lease_ms=round(config.lease * 1000), address=config.address, labels=labels, resizable=config.resizable,
             weight=config.weight, warm_up_ms=round(config.warm_up_timeout * 1000) if config.warm_up else 0,
+            failsafe_ms=round(config.failsafe.limit * 1000) if config.failsafe else 0,
         )
 
     def observe_generation(self, generation: int) -> None:

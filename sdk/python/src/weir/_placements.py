@@ -153,6 +153,10 @@ class Placements:
         """Any thread may call this."""
         return [runner for placement in self._tracked.copy().values() if (runner := placement.runner)]
 
+    def shards(self) -> list[Shard]:
+        """Any thread may call this."""
+        return [runner.shard for runner in self.runners()]
+
     def all_ended(self) -> bool:
         return all(placement.ended for placement in self._tracked.values())
 
@@ -165,11 +169,12 @@ class Placements:
         """Starts the placements that may start, and ends those whose handlers have returned."""
         first_start = math.inf
         for placement in self._tracked.values():
-            if not placement.ended and not placement.runner:
+            if not placement.ended and (not placement.runner or placement.runner.is_about_to_start()):
                 if placement.stop_reason is None and now() - first_start > STARTS_FOR:
                     continue
                 first_start = min(first_start, now())
-                self._start(placement, period)
+                if not placement.runner:
+                    self._start(placement, period)
             if placement.runner:
                 self._follow(placement, placement.runner)
 

@@ -11,7 +11,7 @@ import grpc
 from weir._api import Servers, backoff, is_retryable
 from weir._cluster import cluster_of
 from weir._config import Config, check_count
-from weir._errors import WeirError
+from weir._errors import CountMismatch, WeirError
 from weir._keys import shard_of
 from weir._lease import now
 from weir._survey import Survey
@@ -102,13 +102,18 @@ class Router:
                 self._watch()
             except WeirError as error:
                 log.info("cannot follow the owners of group %s: %s", self._config.group, error)
-                if not is_retryable(error):
+                if not is_retryable(error) and not self._outlasts(error):
                     with self._changed:
                         self._error = error
                         self._changed.notify_all()
             self._failures += 1
             self._closed.wait(backoff(self._failures, 0.2, 1.0))
         self._servers.close()
+
+    def _outlasts(self, error: WeirError) -> bool:
+        """The known owners stay useful after any error that workers in failsafe mode outlast too."""
+        is_about_group = isinstance(error, CountMismatch) or error.reason == "UNKNOWN_GROUP"
+        return self._config.failsafe is not None and self._owners is not None and not is_about_group
 
     def _watch(self) -> None:
         self._silent_at = now() + FIRST_UPDATE_WITHIN

@@ -8,9 +8,8 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import wait
 from contextlib import contextmanager, suppress
 
-from weir._calls import is_async
 from weir._config import Config
-from weir._worker import Handler, Worker
+from weir._worker import Handler, Worker, needs_loop
 
 POLL_SECONDS = 0.05
 
@@ -24,7 +23,7 @@ def run(config: Config, handler: Handler, shutdown: threading.Event | None = Non
     SIGTERM and Ctrl-C, or `shutdown` if it is given, hand over the shards and make `run` return. It retries for as long
     as the servers are unreachable, and raises `WeirError` if retrying cannot help.
     """
-    if is_async(handler) or is_async(config.warm_up):
+    if needs_loop(config, handler):
         asyncio.run(_run_in_loop(config, handler, shutdown))
         return
     worker = Worker(config, handler)

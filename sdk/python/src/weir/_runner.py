@@ -10,14 +10,14 @@ from typing import NamedTuple
 from weir._calls import Call, Caller
 from weir._config import Config
 from weir._errors import Fatal, Fenced, NotOwner, clip, describe
+from weir._failsafe import start_claim
 from weir._lease import DRIFT, now
-from weir._shard import LAPSE, RETRYING, Loss, Shard, ownership_of
+from weir._shard import LAPSE, RETRYING, RETURNED, Shard, ownership_of
 from weir.v1 import session_pb2 as pb
 
 log = logging.getLogger("weir")
 
 GOODBYE = "NODE_GOODBYE"
-RETURNED = Loss("HANDLER_RETURNED", "the shard's handler has returned, so this worker no longer owns the shard")
 MAX_DETAIL = 1000
 # How long a handler that has lost its shard may linger, and an event loop be blocked, before the leader is told.
 LINGER_AFTER = 0.5
@@ -61,7 +61,7 @@ class Handlers:
 
 
 class Runner:
-    """Finishes the shard's warm-up, if there is one, and calls the handler. The worker's loop calls all methods."""
+    """Calls the handler, after the shard's claim and warm-up if it has those. The worker's loop calls all methods."""
 
     def __init__(self, handlers: Handlers, shard: Shard, warm_up: Call | None) -> None:
         self.shard = shard
@@ -80,6 +80,8 @@ class Runner:
         self._report_at = math.inf
         handlers.starts += 1
         self._doubt_if_retrying()
+        claim = self._config.failsafe.claim if self._config.failsafe else None
+        self._claim = start_claim(handlers.caller, claim, shard) if claim else None
 
     def stop(self, reason: str) -> None:
         """Begins a planned stop, during which the handler still owns its shard."""
@@ -89,8 +91,15 @@ class Runner:
 
     def _cancel(self) -> None:
         self._cancelled_at = min(self._cancelled_at, now())
-        if call := self._call or self._warm_up:
+        for call in [self._call] if self._call else self._preparations():
             call.cancel()
+
+    def _preparations(self) -> list[Call]:
+        """Returns the calls that have yet to succeed before the handler can start."""
+        return [call for call in (self._claim, self._warm_up) if call and not (call.done and call.error is None)]
+
+    def is_about_to_start(self) -> bool:
+        return not (self._call or self._cancelled_at < math.inf or self._preparations() or self._ownership.loss())
 
     def advance(self) -> pb.PlacementReport | None:
         """Returns the final report once no write of the handler can take effect any more."""
@@ -98,9 +107,12 @@ class Runner:
         self._handlers.load += load - self._counted_load
         self._counted_load = load
         if self._report is None:
-            self._start_handler()
-            call = self._call or self._warm_up
-            if call is not None and not call.done:
+            preparations = [] if self._call else self._preparations()
+            if not preparations and self.is_about_to_start():
+                self._start_handler()
+            call = preparations[0] if preparations else self._call
+            # A preparation may have succeeded just now. The handler then starts in the next round.
+            if call is not None and (not call.done or (preparations and call.error is None)):
                 self._supervise(call)
                 return None
             self._report = self._finish(call)
@@ -108,11 +120,7 @@ class Runner:
         return self._report if now() >= self._report_at else None
 
     def _start_handler(self) -> None:
-        if self._call or self._cancelled_at < math.inf or self._ownership.loss():
-            return
         if self._warm_up:
-            if not self._warm_up.done or self._warm_up.error:
-                return
             self.shard.warmed = self._warm_up.result
         self._ownership.is_ready = not self._config.reports_ready
         # Threads and tasks that the handler leaves behind must fail their checks from its return on.
@@ -174,6 +182,9 @@ class Runner:
         if failed:
             self._handlers.failures[report.reason] += 1
             log.warning("shard %r failed: %s: %s", self.shard.name, report.reason, report.detail, exc_info=error)
+        if self._ownership.permit and self._stop_reason is None and not self._ownership.period.valid():
+            log.warning("shard %r has stopped in failsafe mode, and only the cluster can start it again: %s",
+                        self.shard.name, report.detail)
         report.what = pb.REPORT_KIND_START_FAILED if failed and not self._ownership.is_ready else pb.REPORT_KIND_STOPPED
         self._remember(failed, report.detail)
         return report
@@ -195,7 +206,7 @@ class Runner:
         detail = clip(describe(error), MAX_DETAIL)
         if isinstance(error, Fenced):
             return pb.PlacementReport(reason="FENCED", detail=detail, newer_token=error.newer_token)
-        if isinstance(error, NotOwner):  # from a check with a margin
+        if isinstance(error, NotOwner):  # from a check with a margin, or in failsafe mode
             return pb.PlacementReport(reason=LAPSE.reason, detail=detail)
         return pb.PlacementReport(reason="HANDLER_FAILED", detail=detail, fatal=isinstance(error, Fatal))
 

@@ -6,9 +6,10 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from weir._errors import NotOwner, clip
+from weir._errors import NoLease, NotOwner, clip
 from weir._keys import Keys, parse_predecessors
 from weir._lease import Period, now
+from weir._permit import Permit
 from weir._stopping import Stopping
 from weir.v1.session_pb2 import Work
 
@@ -40,6 +41,7 @@ class Loss(NamedTuple):
 
 
 LAPSE = Loss("LEASE_LAPSED", "the worker's lease was not renewed in time, so it no longer owns the shard")
+RETURNED = Loss("HANDLER_RETURNED", "the shard's handler has returned, so this worker no longer owns the shard")
 
 
 class Stall(NamedTuple):
@@ -74,6 +76,7 @@ class Ownership:
     def __init__(self, tenure: Tenure, period: Period, group_id: int) -> None:
         self.tenure = tenure
         self.period = period
+        self.permit = Permit(period, tenure.lease) if period.limit else None
         self.group_id = group_id
         self.is_ready = False
         self.progressed_at: float | None = None
@@ -83,16 +86,33 @@ class Ownership:
         self._stalls: dict[Hashable, Stall] = {}
 
     def loss(self) -> Loss | None:
-        """Returns None if a write may start now. A period can be extended after it has refused one, so this is kept."""
+        """Returns None if a fenced write may start now. A refusal is kept, since the period may still be extended."""
         if os.getpid() != self._pid:
             return Loss(LAPSE.reason, "a forked process owns no shard, because it would not learn of a stop")
-        if not self._losses and not self.period.valid(self.tenure.max_write):
-            self.lose(LAPSE)
+        if not self._losses and not (self.permit.valid() if self.permit else self.period.valid(self.tenure.max_write)):
+            self.lose(self._lapse())
         return self._losses[0] if self._losses else None
+
+    def _lapse(self) -> Loss:
+        if not self.permit or self.period.deadline == -math.inf:
+            return LAPSE
+        if self.period.within_limit():
+            return Loss(LAPSE.reason, "neither the cluster nor the store has confirmed the ownership for a whole lease")
+        return Loss(LAPSE.reason, f"the worker has had no lease for its failsafe limit of {self.period.limit:g} s")
+
+    def check(self) -> None:
+        """Guards a write that the store fences, which needs no lease in failsafe mode."""
+        if loss := self.loss():
+            raise NotOwner(f"{loss.reason}: {loss.detail}")
+
+    def needs_confirmation(self) -> bool:
+        return self.permit is not None and self.permit.due() and not self.loss()
 
     def lose(self, loss: Loss) -> NotOwner:
         """Ends the ownership, and returns the exception for the first cause."""
         if not self._losses:
+            if loss != RETURNED and not self.period.valid():
+                self.period.refuted = True
             self._losses.append(loss)
             self.tenure.wake()
         return NotOwner(f"{self._losses[0].reason}: {self._losses[0].detail}")
@@ -132,11 +152,26 @@ class Shard(Assignment):
 
         Call it immediately before each side effect. It reads the local clock, and sends no message. During a planned
         stop it succeeds until the handler returns. Once the ownership has ended, it never succeeds again.
+        With `Config.failsafe`, it raises `NoLease` while only the lease is missing, and succeeds after a renewal.
         """
-        if loss := self._ownership.loss():
-            raise NotOwner(f"{loss.reason}: {loss.detail}")
-        if margin and self.remaining <= margin:
+        ownership = self._ownership
+        ownership.check()
+        if ownership.permit:
+            if not ownership.period.valid(ownership.tenure.max_write + max(margin, 0.0)):
+                raise NoLease("NO_LEASE: the lease is not renewed, so only fenced writes are safe; postpone other side "
+                              "effects until check succeeds")
+        elif margin and self.remaining <= margin:
             raise NotOwner(f"{LAPSE.reason}: less than {margin:g} s of the lease are left")
+
+    def check_confirmed(self) -> None:
+        """Is like `check`, but in failsafe mode it also succeeds if the store has confirmed the token in the last 2 s.
+
+        Call it before a response from memory, which then lacks at most the first 2 s of a successor's writes.
+        """
+        ownership = self._ownership
+        ownership.check()
+        if ownership.permit and not ownership.period.valid() and not ownership.permit.recent():
+            raise NoLease("NO_LEASE: the worker has neither a lease nor a recent confirmation; retry later")
 
     def owned(self, margin: float = 0.0) -> bool:
         """Reports whether `check` would succeed."""

@@ -35,15 +35,22 @@ def running_workers() -> "list[Worker]":
     return sorted(_running.copy(), key=lambda worker: worker.node)
 
 
+def needs_loop(config: Config, handler: Handler) -> bool:
+    store = (config.failsafe.claim, config.failsafe.confirm) if config.failsafe else ()
+    return any(is_async(function) for function in (handler, config.warm_up, *store))
+
+
 class Worker:
     """A worker that runs in the background, as in a web application or a test. Most programs need only `weir.run`.
 
     As a context manager, it starts on entry, and hands over its shards on exit. A coroutine function as the handler or
-    the warm-up needs a running event loop when the worker is created.
+    in the settings needs a running event loop when the worker is created.
     """
 
     def __init__(self, config: Config, handler: Handler) -> None:
-        loop = asyncio.get_running_loop() if is_async(handler) or is_async(config.warm_up) else None
+        if config.failsafe and not (config.failsafe.claim and config.failsafe.confirm):
+            raise ValueError("failsafe mode needs both claim and confirm; for SQL, use weir.sql.Database.failsafe")
+        loop = asyncio.get_running_loop() if needs_loop(config, handler) else None
         self._config = config
         self._waker = Waker()
         self._servers = Servers(config)
@@ -70,13 +77,16 @@ class Worker:
     def shards(self) -> list[Shard]:
         """The shards whose handlers have not returned."""
         incarnation = self._incarnation
-        return [runner.shard for runner in incarnation.placements.runners()] if incarnation else []
+        return incarnation.placements.shards() if incarnation else []
 
     @property
     def ready(self) -> bool:
-        """Whether the worker holds a lease and is not shutting down. A standby without shards is ready."""
+        """Whether the worker holds a lease or is in failsafe mode, and is not shutting down. A standby is ready."""
         incarnation = self._incarnation
-        return incarnation is not None and incarnation.lease.period.valid() and not self._stop_requested
+        if incarnation is None or self._stop_requested:
+            return False
+        period = incarnation.lease.period
+        return period.valid() or (period.within_limit() and not period.refuted)
 
     def start(self) -> "Worker":
         """Joins the group in the background. It retries for as long as the servers are unreachable."""
@@ -157,10 +167,11 @@ class Worker:
         stalled = {shard for shard in shards if ownership_of(shard).stall()}
         values = {
             "lease_held": int(incarnation is not None and incarnation.lease.period.valid()),
+            "failsafe": int(incarnation is not None and incarnation.lease.period.in_failsafe()),
             "lease_left_seconds": incarnation.lease.period.remaining() if incarnation else 0,
             "lease_lapses_total": self._lapses + (incarnation.lapses if incarnation else 0),
             "shards": len(shards),
-            "working_shards": sum(shard.owned() and shard not in stalled for shard in shards),
+            "working_shards": sum(not ownership_of(shard).loss() and shard not in stalled for shard in shards),
             "stalled_shards": len(stalled),
             "load_total": self._handlers.load,
             "handler_starts_total": self._handlers.starts,

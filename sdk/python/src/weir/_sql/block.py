@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import NoReturn
 
 from weir._errors import describe
+from weir._shard import ownership_of
 from weir._sql.claim import Claimer
 from weir._sql.cursor import misused
 from weir._sql.dialects import Link
@@ -86,7 +87,7 @@ class Block:
 
     def commit(self) -> None:
         self.check()
-        self._link.shard.check()
+        ownership_of(self._link.shard).check()
         if not self._link.is_intact():
             raise rolled_back("the transaction had ended or failed before its commit")
         try:

@@ -14,7 +14,7 @@ from weir._sql.failures import Failure, classify
 BATCH = 500
 
 
-def _after(prefix: str) -> str:
+def after(prefix: str) -> str:
     """Returns the lowest name that follows all names with a prefix that ends in a slash or a colon."""
     return prefix[:-1] + chr(ord(prefix[-1]) + 1)
 
@@ -52,6 +52,23 @@ class Claimer:
             return self._ownership.lose(CLAIM_LOST)
         return WeirError("SHARD_DATABASE_WAIT", f"another transaction of the shard holds its row in {sql.TABLE}")
 
+    def stands(self, owner_row: Row | None, key_rows: list[tuple[Keys, Row]]) -> bool:
+        """Reports whether the claim is intact, given the key rows of other counts. If not, it ends the ownership."""
+        overlaps = [
+            row for keys, row in key_rows
+            if self._shard.keys.overlaps(keys) and (not row.revoked or row.token > self._token)
+        ]
+        if owner_row and self._rejection([owner_row, *overlaps]):
+            return False
+        if not owner_row or owner_row.token < self._token or overlaps:
+            self._ownership.lose(CLAIM_LOST)
+            return False
+        return True
+
+    def keys_of(self, key_row: Row) -> Keys:
+        count, shard = self._parse_key_row(key_row.name)
+        return Keys(int(shard), count) if count else Keys()
+
     def unknown(self, below: int) -> list[Row]:
         """Returns some owner rows that release 0.3.0 has written. They do not say which keys their owners have."""
         return self._read(f"{self._has_prefix(self._shard.group + '/')} AND {self._revocable(0, below)} LIMIT {BATCH}")
@@ -81,7 +98,7 @@ class Claimer:
                         f"({describe(failure)}); create it and grant access as in docs/reference/sql-fence.md")
 
     def _has_prefix(self, prefix: str) -> str:
-        return f"table_name >= {self._link.literal(prefix)} AND table_name < {self._link.literal(_after(prefix))}"
+        return f"table_name >= {self._link.literal(prefix)} AND table_name < {self._link.literal(after(prefix))}"
 
     def _is_one_of(self, names: list[str]) -> str:
         return f"table_name IN ({self._link.literals(names)})"
@@ -130,7 +147,7 @@ class Claimer:
         found: list[Row] = []
         start, ordered = prefix, False
         while True:
-            bounds = {"from": self._link.literal(start), "to": self._link.literal(_after(prefix))}
+            bounds = {"from": self._link.literal(start), "to": self._link.literal(after(prefix))}
             following = self._link.query(sql.READ_NEXT_LAYOUT, **bounds)
             if not following or following[0][0] < start:
                 return found, ordered
@@ -139,7 +156,7 @@ class Claimer:
                 ordered = True
             else:
                 found += self._overlaps_of(count)
-            start = _after(f"{prefix}{count}/")
+            start = after(f"{prefix}{count}/")
 
     def _overlaps_of(self, count: int) -> list[Row]:
         keys, prefix = self._shard.keys, f"{self._shard.group}:{count}/"
@@ -148,7 +165,7 @@ class Claimer:
         if keys.count and count and count // stride <= BATCH:
             candidates = self._is_one_of([f"{prefix}{n}" for n in range(keys.number % stride, count, stride)])
         rows = self._read(f"{candidates} AND (claim = 0 OR epoch > {self._token})")
-        return [row for row in rows if not count or keys.overlaps(Keys(int(self._parse_key_row(row.name)[1]), count))]
+        return [row for row in rows if keys.overlaps(self.keys_of(row))]
 
     def _update(self, names: list[str], condition: str, assignment: str) -> list[Row]:
         """Returns the locked rows instead of waiting: claims that waited could occupy every connection of a pool."""

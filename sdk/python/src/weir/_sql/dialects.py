@@ -66,6 +66,7 @@ class Link(ABC):
     """One owner's use of one DB-API connection. Statements carry literals, since drivers' parameters differ."""
 
     tables: Sequence[str]
+    is_replica: str
     empty = "''"
     unless_present = " ON CONFLICT DO NOTHING"
 
@@ -192,6 +193,7 @@ def _attribute(connection: Any, name: str, value: object) -> Iterator[None]:
 
 class PostgreSQL(Link):
     tables = sql.POSTGRES_TABLES
+    is_replica = sql.POSTGRES_IS_REPLICA
 
     def _encoded(self, digits: str) -> str:
         return f"convert_from(decode('{digits}', 'hex'), 'UTF8')"
@@ -260,6 +262,7 @@ class PostgreSQL(Link):
 
 class MySQL(Link):
     tables = sql.MYSQL_TABLES
+    is_replica = sql.MYSQL_IS_REPLICA
     unless_present = " ON DUPLICATE KEY UPDATE epoch = epoch"
 
     def _encoded(self, digits: str) -> str:
@@ -375,6 +378,7 @@ class MySQL(Link):
 
 class SQLite(Link):
     tables = sql.SQLITE_TABLES
+    is_replica = "0"
     empty = "X''"
 
     def _encoded(self, digits: str) -> str:

@@ -8,11 +8,13 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
+from weir._config import Failsafe
 from weir._errors import WeirError, describe
 from weir._lease import now
 from weir._shard import Shard, ownership_of
 from weir._sql.block import Block
 from weir._sql.claim import Claimer
+from weir._sql.confirm import Confirmation
 from weir._sql.consumer import Consumer, Moved, Unreadable
 from weir._sql.cursor import Cursor
 from weir._sql.dialects import Link, Owner, Row
@@ -69,13 +71,30 @@ class Fence(ABC, Generic[H]):
     def _borrow(self, shard: Shard) -> AbstractContextManager[Loan[H]]:
         """Lends a connection that is in no transaction, and discards it afterwards if it is broken."""
 
+    def _borrow_to_confirm(self, shard: Shard) -> AbstractContextManager[Loan[H]]:
+        return self._borrow(shard)
+
+    def failsafe(self, limit: float) -> Failsafe:
+        """Returns the `Config.failsafe` with which transactions continue for `limit` seconds without the cluster."""
+        def claim(shard: Shard) -> None:
+            call = object()
+            try:
+                _retry(shard, lambda: self._claim(shard, self._state(shard), call), CLAIM_TIMEOUT)
+            finally:
+                ownership_of(shard).clear_stall(call)
+
+        def connect(shard: Shard) -> AbstractContextManager[Link]:
+            return self._autocommitting(shard, self._borrow_to_confirm(shard))
+
+        return Failsafe(limit, claim, Confirmation(connect, lambda shard: self._state(shard).owner))
+
     @contextmanager
     def transaction(self, shard: Shard, read_only: bool = False) -> Iterator[H]:
         """Runs a block in a transaction that only the shard's current owner can commit. It does not retry.
 
         The transaction commits when the block ends, and rolls back if it raises. Once it has ended, for whatever
-        reason, every further statement raises. With `read_only`, it cannot write, and only the lease shows that there
-        is no later owner.
+        reason, every further statement raises. With `read_only`, it cannot write, and only the lease, or in failsafe
+        mode the last confirmation, shows that there is no later owner.
         """
         with self._transaction(shard, read_only) as (block, handle):
             yield handle
@@ -84,7 +103,7 @@ class Fence(ABC, Generic[H]):
     @contextmanager
     def _transaction(self, shard: Shard, read_only: bool) -> Iterator[tuple[Block, H]]:
         ownership = ownership_of(shard)
-        shard.check()
+        ownership.check()
         state = self._state(shard)
         call, began = object(), now()
         try:
@@ -113,19 +132,13 @@ class Fence(ABC, Generic[H]):
     def _run(
         self, shard: Shard, function: Callable[[Block, H], T], retry_for: float = 30.0, read_only: bool = False,
     ) -> T:
-        deadline, pause = None, 0.01
-        while True:
-            try:
-                with self._transaction(shard, read_only) as (block, handle):
-                    result = function(block, handle)
-            except Exception as error:
-                deadline = deadline or now() + retry_for
-                if classify(error) not in TRANSIENT or now() >= deadline or shard.stopping.wait(pause):
-                    raise
-            else:
-                block.notify()  # a listener's error must not repeat a transaction that has committed
-                return result
-            pause = min(2 * pause, 1.0)
+        def attempt() -> tuple[Block, T]:
+            with self._transaction(shard, read_only) as (block, handle):
+                return block, function(block, handle)
+
+        block, result = _retry(shard, attempt, retry_for)
+        block.notify()  # a listener's error must not repeat a transaction that has committed
+        return result
 
     def poll(
         self, shard: Shard, function: Callable[[H], int], interval: float = 1.0, *, wake_on: Waker | None = None,
@@ -174,13 +187,18 @@ class Fence(ABC, Generic[H]):
         repeat(shard, step, interval, wake_on)
 
     def _unfenced(self, shard: Shard, function: Callable[[Link], T]) -> T:
+        with self._autocommitting(shard, self._borrow(shard)) as link:
+            return function(link)
+
+    @contextmanager
+    def _autocommitting(self, shard: Shard, borrowed: AbstractContextManager[Loan[H]]) -> Iterator[Link]:
         """Lends a connection on which each statement commits by itself."""
-        with self._borrow(shard) as loan:
+        with borrowed as loan:
             try:
                 guard = guard_for(loan.connection, loan.shared)
                 link = guard.dialect(loan.connection, self._state(shard).owner)
                 with guard.lent(), link.claiming():
-                    return function(link)
+                    yield link
             except BaseException:
                 loan.broken = True  # it may still have the claim's settings
                 raise
@@ -216,7 +234,7 @@ class Fence(ABC, Generic[H]):
         ownership = ownership_of(shard)
         deadline, pause = now() + CLAIM_TIMEOUT, 0.01
         while True:
-            shard.check()
+            ownership.check()
             self._expect_response(shard, call)
             blocker = self._unfenced(
                 shard, lambda link: self._try_claim(link, preempt=now() - state.claim_began >= PREEMPT_AFTER),
@@ -262,6 +280,18 @@ class Fence(ABC, Generic[H]):
                 return locked
         self._swept.add(group)
         return []
+
+
+def _retry(shard: Shard, attempt: Callable[[], T], seconds: float) -> T:
+    deadline, pause = None, 0.01
+    while True:
+        try:
+            return attempt()
+        except Exception as error:
+            deadline = deadline or now() + seconds
+            if classify(error) not in TRANSIENT or now() >= deadline or shard.stopping.wait(pause):
+                raise
+        pause = min(2 * pause, 1.0)
 
 
 @contextmanager

@@ -12,6 +12,9 @@ PUBLISH_CONDITION = "cluster = ${cluster} AND epoch < ${token}"
 PUBLISH_ASSIGNMENT = "epoch = ${token}, claim = 0, run = ${layout}, session = ${worker}, released = 0"
 REVOKE_CONDITION = "cluster = ${cluster} AND run = ${other_layout} AND epoch < ${below} AND claim = 0"
 REVOKE_ASSIGNMENT = "claim = 1"
+READ_CLAIMS = """SELECT table_name, epoch, claim, cluster, session, ${replica} FROM weir_shard_fence
+WHERE table_name IN (${rows}) OR (claim = 0 OR epoch > ${below})
+  AND (table_name >= ${from} AND table_name < ${own_from} OR table_name >= ${own_to} AND table_name < ${to})"""
 OWN_ROW = """table_name = ${owner_row} AND start_key = ${empty} AND cluster = ${cluster} AND epoch = ${token}
 AND claim = 0 AND released = 0"""
 
@@ -23,6 +26,7 @@ POSTGRES_TABLES = (
   resume_stage SMALLINT NOT NULL, session TEXT NOT NULL, released SMALLINT NOT NULL, PRIMARY KEY (table_name, start_key)
 )""",
 )
+POSTGRES_IS_REPLICA = "pg_is_in_recovery()"
 POSTGRES_HOLD = """SELECT pg_try_advisory_xact_lock_shared(hashtextextended(table_name, tableoid::bigint)),
   set_config('idle_in_transaction_session_timeout', ${idle}, true)
 FROM weir_shard_fence WHERE ${own} FOR SHARE"""
@@ -122,6 +126,7 @@ MYSQL_TABLES = (
   backend BIGINT UNSIGNED NOT NULL DEFAULT 0, PRIMARY KEY (table_name, start_key)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC""",
 )
+MYSQL_IS_REPLICA = "CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF')"
 MYSQL_LOCK = "SHA2(CONCAT(CAST(DATABASE() AS BINARY), '/', ${row}, '/', ${epoch}), 256)"
 MYSQL_ENTER = """SET @weir_autocommit = @@autocommit, @weir_completion = @@completion_type,
   @weir_timeout = @@wait_timeout,

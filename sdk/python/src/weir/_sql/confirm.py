@@ -1,0 +1,52 @@
+"""Reads whether claims still stand: "Confirmation" in docs/reference/sql-fence.md."""
+
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
+
+from weir._errors import WeirError
+from weir._failsafe import ConfirmsMany
+from weir._shard import Shard
+from weir._sql import statements as sql
+from weir._sql.claim import BATCH, Claimer, after
+from weir._sql.dialects import Link, Owner, Row
+
+
+class Confirmation(ConfirmsMany):
+    """Confirms the claims of many shards with one query, which writes nothing."""
+
+    def __init__(
+        self, connect: Callable[[Shard], AbstractContextManager[Link]], owner_of: Callable[[Shard], Owner],
+    ) -> None:
+        self._connect = connect
+        self._owner_of = owner_of
+
+    def confirmed(self, shards: Sequence[Shard]) -> set[Shard]:
+        found: set[Shard] = set()
+        with self._connect(shards[0]) as first:
+            by_count: dict[int, list[Link]] = {}
+            for shard in shards:
+                by_count.setdefault(shard.count, []).append(type(first)(first.connection, self._owner_of(shard)))
+            for links in by_count.values():
+                for start in range(0, len(links), BATCH):
+                    found |= _confirm(links[start:start + BATCH])
+        return found
+
+
+def _confirm(links: list[Link]) -> set[Shard]:
+    """Reads the key rows of other counts too, because a failover can keep a claim's rows and lose its revocations."""
+    first = links[0]
+    group = f"{first.shard.group}:"
+    layout = f"{group}{first.shard.count}/"
+    bounds = {"from": group, "to": after(group), "own_from": layout, "own_to": after(layout)}
+    results = first.query(
+        sql.READ_CLAIMS, rows=first.literals([link.owner_row for link in links]), replica=first.is_replica,
+        below=min(link.shard.token for link in links), **{name: first.literal(text) for name, text in bounds.items()},
+    )
+    rows = {}
+    for name, token, revoked, cluster, worker, is_replica in results:
+        if is_replica:
+            raise WeirError("SHARD_FENCE_UNAVAILABLE", "the database is a read-only replica, which may not have seen a "
+                            "successor's claim; connect to the primary")
+        rows[name] = Row(name, token, revoked, cluster=cluster, worker=worker)
+    key_rows = [(Claimer(first).keys_of(row), row) for row in rows.values() if row.name.startswith(group)]
+    return {link.shard for link in links if Claimer(link).stands(rows.get(link.owner_row), key_rows)}
