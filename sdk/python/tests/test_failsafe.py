@@ -21,6 +21,7 @@ class Group:
     def __init__(self, cluster):
         self.cluster = cluster
         self.token = 0
+        self.confirmations = 0
         self.shards = []
         self.fault = None
         self.released = threading.Event()
@@ -29,15 +30,16 @@ class Group:
         self.token = max(self.token, shard.token)
 
     def confirm(self, shard):
+        self.confirmations += 1
         return self.fault() if self.fault else self.token == shard.token
 
     def handle(self, shard):
         self.shards.append(shard)
         shard.stopping.wait()
 
-    def join(self, **changes):
+    def join(self, lease=LEASE, **changes):
         failsafe = weir.Failsafe(**{"limit": 600, "claim": self.claim, "confirm": self.confirm, **changes})
-        worker = self.cluster.start(self.handle, "g", count=1, lease=LEASE, failsafe=failsafe)
+        worker = self.cluster.start(self.handle, "g", count=1, lease=lease, failsafe=failsafe)
         eventually(lambda: worker.ready and self.shards)
         return worker
 
@@ -116,7 +118,8 @@ def test_a_cut_off_worker_learns_of_its_successor(group, weir_cluster):
 
 
 def test_an_idle_owner_notices_that_the_store_has_lost_its_claim(group):
-    group.join()
+    group.join(lease=30)  # a late renewal must not be the reason for a confirmation
+    eventually(lambda: group.confirmations > 1, timeout=10)
     group.token = 1
     group.await_loss("FENCED")
     eventually(lambda: group.token > group.shards[0].token)
