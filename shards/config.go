@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/shards/internal/traffic"
 )
 
 // The defaults of [Config].
@@ -91,6 +92,8 @@ type Config struct {
 	ReportsReady bool
 	// Receipts tells routers that the server at Address confirms each request that is routed to it. Package service sets it.
 	Receipts bool
+	// Traffic counts requests for the worker's heartbeats and metrics. Only package service can set it.
+	Traffic *traffic.Meter
 
 	// Abort replaces the response to a handler that exceeds StopGrace. Go cannot stop a goroutine, so by default all workers of the
 	// [Process] hand over their other shards, and the process exits with status 1.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/shards/internal/traffic"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
@@ -20,6 +21,7 @@ type sample struct {
 
 	labels   string
 	failsafe bool
+	traffic  *traffic.Meter
 	node     noderuntime.Status
 }
 
@@ -66,6 +68,7 @@ func formatMetrics(members []*member) string {
 	var samples []*sample
 	for _, m := range members {
 		next := &sample{Counts: m.Counts(), labels: "group=" + quoteLabel(m.group) + ",node=" + quoteLabel(string(m.Name)), node: m.Node.Status(nil)}
+		next.traffic = m.traffic
 		next.failsafe = next.node.Incarnation != 0 && m.Node.Current().InFailsafe()
 		// A worker can be waiting for the name of another in the same process, and a duplicate series would fail the whole scrape.
 		if last := len(samples) - 1; last < 0 || samples[last].labels != next.labels {
@@ -89,6 +92,12 @@ func formatMetrics(members []*member) string {
 	for _, s := range samples {
 		for _, reason := range slices.Sorted(maps.Keys(s.Failures)) {
 			fmt.Fprintf(&out, "%s{%s,reason=%s} %d\n", failures, s.labels, quoteLabel(reason), s.Failures[reason])
+		}
+	}
+	for _, m := range trafficMetrics() {
+		describe(m.name, m.kind, m.help)
+		for _, s := range samples {
+			m.write(&out, s)
 		}
 	}
 	return out.String()

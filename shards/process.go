@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/weir-project/weir/internal/exitproof"
+	"github.com/weir-project/weir/shards/internal/traffic"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
@@ -36,6 +37,7 @@ var DefaultProcess = &Process{} //nolint:gochecknoglobals // an exit ends worker
 type member struct {
 	*worker.Worker
 
+	traffic  *traffic.Meter // nil unless it is a service
 	group    string
 	stopping <-chan struct{} // closed when the shutdown begins
 	shutDown func()

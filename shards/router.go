@@ -51,7 +51,7 @@ type Router struct {
 	done   chan struct{}
 
 	mu                sync.RWMutex
-	owners            *shardkey.Index[Owner] // nil before the first snapshot; a shard that is not running has the token 0
+	owners            *shardkey.Index[Route] // nil before the first snapshot; a shard that is not running has the token 0
 	generation, index uint64
 	err               error         // fails all lookups, until the next update
 	changed           chan struct{} // closed and replaced at each change
@@ -99,9 +99,9 @@ func (r *Router) Owner(ctx context.Context, key string) (Owner, error) {
 // been starting, in which case no other owner follows.
 func (r *Router) OwnerAfter(ctx context.Context, key string, token uint64) (Owner, error) {
 	for {
-		owner, changed, err := r.lookup(key)
+		owner, changed, err := r.Route(key)
 		if err != nil || owner.Token > token {
-			return owner, err
+			return owner.Owner, err
 		}
 		select {
 		case <-changed:
@@ -114,12 +114,13 @@ func (r *Router) OwnerAfter(ctx context.Context, key string, token uint64) (Owne
 	}
 }
 
-func (r *Router) lookup(key string) (Owner, <-chan struct{}, error) {
+// Route returns the route of the key's shard without waiting, and a channel that is closed at the router's next update.
+func (r *Router) Route(key string) (Route, <-chan struct{}, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	err := r.err
 	if err == nil && r.owners == nil {
-		return Owner{}, r.changed, nil
+		return Route{}, r.changed, nil
 	}
 	if err == nil {
 		for owner := range r.owners.Find(key) {
@@ -127,7 +128,7 @@ func (r *Router) lookup(key string) (Owner, <-chan struct{}, error) {
 		}
 		err = ErrUnknownShard
 	}
-	return Owner{}, nil, fmt.Errorf("route %q in group %s: %w", key, r.config.Group, err)
+	return Route{}, r.changed, fmt.Errorf("route %q in group %s: %w", key, r.config.Group, err)
 }
 
 // follow watches until ctx is done. It continues after every error, because a group can be created, and a certificate replaced.
@@ -175,18 +176,18 @@ func (r *Router) apply(update *weirv1.WatchOwnersResponse) error {
 		return err
 	}
 	if update.GetSnapshot() {
-		r.owners = &shardkey.Index[Owner]{}
+		r.owners = &shardkey.Index[Route]{}
 	}
-	always := func(Owner) bool { return true }
+	always := func(Route) bool { return true }
 	for _, name := range update.GetRemoved() {
 		r.owners.Delete(name, always)
 	}
 	for _, o := range update.GetOwners() {
 		count := cmp.Or(o.GetCount(), update.GetCount())
 		r.owners.Delete(o.GetShard(), always) // a split or a merge reuses a name with another count
-		r.owners.Put(o.GetShard(), count, Owner{
-			Shard: o.GetShard(), Node: o.GetNode(), Address: o.GetAddress(), Token: o.GetToken(), Count: int(count), Receipts: o.GetReceipts(),
-		})
+		owner := Owner{Shard: o.GetShard(), Node: o.GetNode(), Address: o.GetAddress(), Token: o.GetToken(), Count: int(count), Receipts: o.GetReceipts()}
+		v := o.GetVacancy()
+		r.owners.Put(o.GetShard(), count, Route{Owner: owner, Obstacle: v.GetReason(), StoppingAddress: v.GetStoppingAddress(), Merging: v.GetMerging()})
 	}
 	r.generation, r.index, r.err = update.GetGeneration(), update.GetIndex(), nil
 	r.wakeLookups()

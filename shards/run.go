@@ -96,7 +96,7 @@ func work(ctx context.Context, config Config, api *connection, proof *exitProof,
 			endWork()
 		})
 	}
-	m := &member{Worker: w, group: config.Group, stopping: asked.Done(), shutDown: shutDown}
+	m := &member{Worker: w, group: config.Group, stopping: asked.Done(), traffic: config.Traffic, shutDown: shutDown}
 	err = config.Process.run(m, func() error { return w.Node.Run(ctx) })
 	shutDown()
 	watching.Wait()
@@ -150,7 +150,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 		Node: w.Name, Group: config.Group, Address: config.Address, Labels: declared, Weight: config.Weight, WarmUp: warmUpTimeout,
 		Resizable: config.Resizable, Receipts: config.Receipts, Lock: exitproof.Identity{BootID: dialer.proof.bootID},
 		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, MaxHeartbeat: config.maxHeartbeat(), WaitForName: waitForName,
-		Callee: "handler", Logger: config.Logger, Clock: config.Clock, Failsafe: config.Failsafe.Limit,
+		Callee: "handler", Logger: config.Logger, Clock: config.Clock, Failsafe: config.Failsafe.Limit, Traffic: trafficReports(config.Traffic, w.Name),
 		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },
 		Limits: noderuntime.Limits{
 			StopGrace: promptStop, StopDeadline: config.StopGrace + fence.EffectWait(config.MaxWrite, clock.Monotonic),

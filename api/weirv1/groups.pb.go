@@ -343,7 +343,9 @@ type Owner struct {
 	// The shard has the keys whose hash, modulo this count, is its name. It is 0 for a named shard, and from servers up to release 0.3.0.
 	Count uint32 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
 	// The worker has registered with RegisterRequest.receipts, so a response without a receipt does not come from it.
-	Receipts      bool `protobuf:"varint,7,opt,name=receipts,proto3" json:"receipts,omitempty"`
+	Receipts bool `protobuf:"varint,7,opt,name=receipts,proto3" json:"receipts,omitempty"`
+	// Set in a watch if the shard is not running, and there is more to know than that.
+	Vacancy       *Vacancy `protobuf:"bytes,8,opt,name=vacancy,proto3" json:"vacancy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +429,77 @@ func (x *Owner) GetReceipts() bool {
 	return false
 }
 
+func (x *Owner) GetVacancy() *Vacancy {
+	if x != nil {
+		return x.Vacancy
+	}
+	return nil
+}
+
+// Vacancy says what to expect of a shard that is not running.
+type Vacancy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A reason code if no owner is expected soon: GROUP_PAUSED, SHARD_PARKED, SHARD_FAILING or SHARD_ISOLATED.
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The address of a service's worker that is finishing the shard's last requests.
+	StoppingAddress string `protobuf:"bytes,2,opt,name=stopping_address,json=stoppingAddress,proto3" json:"stopping_address,omitempty"`
+	// The next owner also waits for other shards to stop.
+	Merging       bool `protobuf:"varint,3,opt,name=merging,proto3" json:"merging,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Vacancy) Reset() {
+	*x = Vacancy{}
+	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Vacancy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Vacancy) ProtoMessage() {}
+
+func (x *Vacancy) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Vacancy.ProtoReflect.Descriptor instead.
+func (*Vacancy) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Vacancy) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Vacancy) GetStoppingAddress() string {
+	if x != nil {
+		return x.StoppingAddress
+	}
+	return ""
+}
+
+func (x *Vacancy) GetMerging() bool {
+	if x != nil {
+		return x.Merging
+	}
+	return false
+}
+
 // Shard is the status of one shard.
 type Shard struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -466,7 +539,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	mi := &file_weir_v1_groups_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -478,7 +551,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	mi := &file_weir_v1_groups_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -491,7 +564,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Shard) GetName() string {
@@ -639,7 +712,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[4]
+	mi := &file_weir_v1_groups_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +724,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[4]
+	mi := &file_weir_v1_groups_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +737,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreateGroupRequest) GetHeader() *RequestHeader {
@@ -720,7 +793,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[5]
+	mi := &file_weir_v1_groups_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -732,7 +805,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[5]
+	mi := &file_weir_v1_groups_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -745,7 +818,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CreateGroupResponse) GetHeader() *ResponseHeader {
@@ -775,7 +848,7 @@ type GetGroupRequest struct {
 
 func (x *GetGroupRequest) Reset() {
 	*x = GetGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[6]
+	mi := &file_weir_v1_groups_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -787,7 +860,7 @@ func (x *GetGroupRequest) String() string {
 func (*GetGroupRequest) ProtoMessage() {}
 
 func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[6]
+	mi := &file_weir_v1_groups_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -800,7 +873,7 @@ func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetGroupRequest) GetRead() *ReadOptions {
@@ -835,7 +908,7 @@ type GetGroupResponse struct {
 
 func (x *GetGroupResponse) Reset() {
 	*x = GetGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[7]
+	mi := &file_weir_v1_groups_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -847,7 +920,7 @@ func (x *GetGroupResponse) String() string {
 func (*GetGroupResponse) ProtoMessage() {}
 
 func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[7]
+	mi := &file_weir_v1_groups_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -860,7 +933,7 @@ func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetGroupResponse) GetHeader() *ResponseHeader {
@@ -891,7 +964,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[8]
+	mi := &file_weir_v1_groups_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +976,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[8]
+	mi := &file_weir_v1_groups_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +989,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListGroupsRequest) GetRead() *ReadOptions {
@@ -953,7 +1026,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[9]
+	mi := &file_weir_v1_groups_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +1038,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[9]
+	mi := &file_weir_v1_groups_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,7 +1051,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListGroupsResponse) GetHeader() *ResponseHeader {
@@ -1020,7 +1093,7 @@ type UpdateGroupRequest struct {
 
 func (x *UpdateGroupRequest) Reset() {
 	*x = UpdateGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[10]
+	mi := &file_weir_v1_groups_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +1105,7 @@ func (x *UpdateGroupRequest) String() string {
 func (*UpdateGroupRequest) ProtoMessage() {}
 
 func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[10]
+	mi := &file_weir_v1_groups_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +1118,7 @@ func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupRequest.ProtoReflect.Descriptor instead.
 func (*UpdateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateGroupRequest) GetHeader() *RequestHeader {
@@ -1093,7 +1166,7 @@ type UpdateGroupResponse struct {
 
 func (x *UpdateGroupResponse) Reset() {
 	*x = UpdateGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[11]
+	mi := &file_weir_v1_groups_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1178,7 @@ func (x *UpdateGroupResponse) String() string {
 func (*UpdateGroupResponse) ProtoMessage() {}
 
 func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[11]
+	mi := &file_weir_v1_groups_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1191,7 @@ func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupResponse.ProtoReflect.Descriptor instead.
 func (*UpdateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateGroupResponse) GetHeader() *ResponseHeader {
@@ -1143,7 +1216,7 @@ type ChangeShardsRequest struct {
 
 func (x *ChangeShardsRequest) Reset() {
 	*x = ChangeShardsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[12]
+	mi := &file_weir_v1_groups_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1228,7 @@ func (x *ChangeShardsRequest) String() string {
 func (*ChangeShardsRequest) ProtoMessage() {}
 
 func (x *ChangeShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[12]
+	mi := &file_weir_v1_groups_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1241,7 @@ func (x *ChangeShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShardsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeShardsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ChangeShardsRequest) GetHeader() *RequestHeader {
@@ -1211,7 +1284,7 @@ type ChangeShardsResponse struct {
 
 func (x *ChangeShardsResponse) Reset() {
 	*x = ChangeShardsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[13]
+	mi := &file_weir_v1_groups_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1223,7 +1296,7 @@ func (x *ChangeShardsResponse) String() string {
 func (*ChangeShardsResponse) ProtoMessage() {}
 
 func (x *ChangeShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[13]
+	mi := &file_weir_v1_groups_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1236,7 +1309,7 @@ func (x *ChangeShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShardsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeShardsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ChangeShardsResponse) GetHeader() *ResponseHeader {
@@ -1268,7 +1341,7 @@ type ResizeGroupRequest struct {
 
 func (x *ResizeGroupRequest) Reset() {
 	*x = ResizeGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	mi := &file_weir_v1_groups_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1353,7 @@ func (x *ResizeGroupRequest) String() string {
 func (*ResizeGroupRequest) ProtoMessage() {}
 
 func (x *ResizeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	mi := &file_weir_v1_groups_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1366,7 @@ func (x *ResizeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResizeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResizeGroupRequest) GetHeader() *RequestHeader {
@@ -1334,7 +1407,7 @@ type ResizeGroupResponse struct {
 
 func (x *ResizeGroupResponse) Reset() {
 	*x = ResizeGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	mi := &file_weir_v1_groups_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1346,7 +1419,7 @@ func (x *ResizeGroupResponse) String() string {
 func (*ResizeGroupResponse) ProtoMessage() {}
 
 func (x *ResizeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	mi := &file_weir_v1_groups_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1359,7 +1432,7 @@ func (x *ResizeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResizeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResizeGroupResponse) GetHeader() *ResponseHeader {
@@ -1382,7 +1455,7 @@ type ReshardRequest struct {
 
 func (x *ReshardRequest) Reset() {
 	*x = ReshardRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	mi := &file_weir_v1_groups_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1467,7 @@ func (x *ReshardRequest) String() string {
 func (*ReshardRequest) ProtoMessage() {}
 
 func (x *ReshardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	mi := &file_weir_v1_groups_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1480,7 @@ func (x *ReshardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReshardRequest.ProtoReflect.Descriptor instead.
 func (*ReshardRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReshardRequest) GetHeader() *RequestHeader {
@@ -1442,7 +1515,7 @@ type ReshardResponse struct {
 
 func (x *ReshardResponse) Reset() {
 	*x = ReshardResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	mi := &file_weir_v1_groups_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1527,7 @@ func (x *ReshardResponse) String() string {
 func (*ReshardResponse) ProtoMessage() {}
 
 func (x *ReshardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	mi := &file_weir_v1_groups_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1540,7 @@ func (x *ReshardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReshardResponse.ProtoReflect.Descriptor instead.
 func (*ReshardResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReshardResponse) GetHeader() *ResponseHeader {
@@ -1495,7 +1568,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	mi := &file_weir_v1_groups_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1507,7 +1580,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	mi := &file_weir_v1_groups_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1520,7 +1593,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PauseGroupRequest) GetHeader() *RequestHeader {
@@ -1547,7 +1620,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[19]
+	mi := &file_weir_v1_groups_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1632,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[19]
+	mi := &file_weir_v1_groups_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1645,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PauseGroupResponse) GetHeader() *ResponseHeader {
@@ -1596,7 +1669,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[20]
+	mi := &file_weir_v1_groups_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1681,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[20]
+	mi := &file_weir_v1_groups_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1694,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeGroupRequest) GetHeader() *RequestHeader {
@@ -1657,7 +1730,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[21]
+	mi := &file_weir_v1_groups_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1742,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[21]
+	mi := &file_weir_v1_groups_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1755,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ResumeGroupResponse) GetHeader() *ResponseHeader {
@@ -1710,7 +1783,7 @@ type RemoveGroupRequest struct {
 
 func (x *RemoveGroupRequest) Reset() {
 	*x = RemoveGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[22]
+	mi := &file_weir_v1_groups_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1795,7 @@ func (x *RemoveGroupRequest) String() string {
 func (*RemoveGroupRequest) ProtoMessage() {}
 
 func (x *RemoveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[22]
+	mi := &file_weir_v1_groups_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1808,7 @@ func (x *RemoveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroupRequest.ProtoReflect.Descriptor instead.
 func (*RemoveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveGroupRequest) GetHeader() *RequestHeader {
@@ -1762,7 +1835,7 @@ type RemoveGroupResponse struct {
 
 func (x *RemoveGroupResponse) Reset() {
 	*x = RemoveGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[23]
+	mi := &file_weir_v1_groups_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1774,7 +1847,7 @@ func (x *RemoveGroupResponse) String() string {
 func (*RemoveGroupResponse) ProtoMessage() {}
 
 func (x *RemoveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[23]
+	mi := &file_weir_v1_groups_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1787,7 +1860,7 @@ func (x *RemoveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroupResponse.ProtoReflect.Descriptor instead.
 func (*RemoveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RemoveGroupResponse) GetHeader() *ResponseHeader {
@@ -1816,7 +1889,7 @@ type ListShardsRequest struct {
 
 func (x *ListShardsRequest) Reset() {
 	*x = ListShardsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[24]
+	mi := &file_weir_v1_groups_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1828,7 +1901,7 @@ func (x *ListShardsRequest) String() string {
 func (*ListShardsRequest) ProtoMessage() {}
 
 func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[24]
+	mi := &file_weir_v1_groups_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1841,7 +1914,7 @@ func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsRequest.ProtoReflect.Descriptor instead.
 func (*ListShardsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListShardsRequest) GetRead() *ReadOptions {
@@ -1899,7 +1972,7 @@ type ListShardsResponse struct {
 
 func (x *ListShardsResponse) Reset() {
 	*x = ListShardsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[25]
+	mi := &file_weir_v1_groups_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +1984,7 @@ func (x *ListShardsResponse) String() string {
 func (*ListShardsResponse) ProtoMessage() {}
 
 func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[25]
+	mi := &file_weir_v1_groups_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +1997,7 @@ func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsResponse.ProtoReflect.Descriptor instead.
 func (*ListShardsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListShardsResponse) GetHeader() *ResponseHeader {
@@ -1964,7 +2037,7 @@ type GetOwnerRequest struct {
 
 func (x *GetOwnerRequest) Reset() {
 	*x = GetOwnerRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[26]
+	mi := &file_weir_v1_groups_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2049,7 @@ func (x *GetOwnerRequest) String() string {
 func (*GetOwnerRequest) ProtoMessage() {}
 
 func (x *GetOwnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[26]
+	mi := &file_weir_v1_groups_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1989,7 +2062,7 @@ func (x *GetOwnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOwnerRequest.ProtoReflect.Descriptor instead.
 func (*GetOwnerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetOwnerRequest) GetRead() *ReadOptions {
@@ -2061,7 +2134,7 @@ type GetOwnerResponse struct {
 
 func (x *GetOwnerResponse) Reset() {
 	*x = GetOwnerResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[27]
+	mi := &file_weir_v1_groups_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2073,7 +2146,7 @@ func (x *GetOwnerResponse) String() string {
 func (*GetOwnerResponse) ProtoMessage() {}
 
 func (x *GetOwnerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[27]
+	mi := &file_weir_v1_groups_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2086,7 +2159,7 @@ func (x *GetOwnerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOwnerResponse.ProtoReflect.Descriptor instead.
 func (*GetOwnerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetOwnerResponse) GetHeader() *ResponseHeader {
@@ -2115,7 +2188,7 @@ type WatchOwnersRequest struct {
 
 func (x *WatchOwnersRequest) Reset() {
 	*x = WatchOwnersRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[28]
+	mi := &file_weir_v1_groups_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2200,7 @@ func (x *WatchOwnersRequest) String() string {
 func (*WatchOwnersRequest) ProtoMessage() {}
 
 func (x *WatchOwnersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[28]
+	mi := &file_weir_v1_groups_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2213,7 @@ func (x *WatchOwnersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOwnersRequest.ProtoReflect.Descriptor instead.
 func (*WatchOwnersRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WatchOwnersRequest) GetGroup() string {
@@ -2180,7 +2253,7 @@ type WatchOwnersResponse struct {
 
 func (x *WatchOwnersResponse) Reset() {
 	*x = WatchOwnersResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[29]
+	mi := &file_weir_v1_groups_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2265,7 @@ func (x *WatchOwnersResponse) String() string {
 func (*WatchOwnersResponse) ProtoMessage() {}
 
 func (x *WatchOwnersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[29]
+	mi := &file_weir_v1_groups_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2278,7 @@ func (x *WatchOwnersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOwnersResponse.ProtoReflect.Descriptor instead.
 func (*WatchOwnersResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WatchOwnersResponse) GetGeneration() uint64 {
@@ -2290,7 +2363,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"split_load\x18\x03 \x01(\rR\tsplitLoad\x12\x1d\n" +
 	"\n" +
-	"merge_load\x18\x04 \x01(\rR\tmergeLoad\"\xb3\x01\n" +
+	"merge_load\x18\x04 \x01(\rR\tmergeLoad\"\xdf\x01\n" +
 	"\x05Owner\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -2300,7 +2373,12 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"dispatcher\x18\x05 \x01(\x04R\n" +
 	"dispatcher\x12\x14\n" +
 	"\x05count\x18\x06 \x01(\rR\x05count\x12\x1a\n" +
-	"\breceipts\x18\a \x01(\bR\breceipts\"\xfb\x03\n" +
+	"\breceipts\x18\a \x01(\bR\breceipts\x12*\n" +
+	"\avacancy\x18\b \x01(\v2\x10.weir.v1.VacancyR\avacancy\"f\n" +
+	"\aVacancy\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12)\n" +
+	"\x10stopping_address\x18\x02 \x01(\tR\x0fstoppingAddress\x12\x18\n" +
+	"\amerging\x18\x03 \x01(\bR\amerging\"\xfb\x03\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -2469,115 +2547,117 @@ func file_weir_v1_groups_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_weir_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_weir_v1_groups_proto_goTypes = []any{
 	(GroupStatus)(0),             // 0: weir.v1.GroupStatus
 	(*Group)(nil),                // 1: weir.v1.Group
 	(*AutoResize)(nil),           // 2: weir.v1.AutoResize
 	(*Owner)(nil),                // 3: weir.v1.Owner
-	(*Shard)(nil),                // 4: weir.v1.Shard
-	(*CreateGroupRequest)(nil),   // 5: weir.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),  // 6: weir.v1.CreateGroupResponse
-	(*GetGroupRequest)(nil),      // 7: weir.v1.GetGroupRequest
-	(*GetGroupResponse)(nil),     // 8: weir.v1.GetGroupResponse
-	(*ListGroupsRequest)(nil),    // 9: weir.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),   // 10: weir.v1.ListGroupsResponse
-	(*UpdateGroupRequest)(nil),   // 11: weir.v1.UpdateGroupRequest
-	(*UpdateGroupResponse)(nil),  // 12: weir.v1.UpdateGroupResponse
-	(*ChangeShardsRequest)(nil),  // 13: weir.v1.ChangeShardsRequest
-	(*ChangeShardsResponse)(nil), // 14: weir.v1.ChangeShardsResponse
-	(*ResizeGroupRequest)(nil),   // 15: weir.v1.ResizeGroupRequest
-	(*ResizeGroupResponse)(nil),  // 16: weir.v1.ResizeGroupResponse
-	(*ReshardRequest)(nil),       // 17: weir.v1.ReshardRequest
-	(*ReshardResponse)(nil),      // 18: weir.v1.ReshardResponse
-	(*PauseGroupRequest)(nil),    // 19: weir.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),   // 20: weir.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),   // 21: weir.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),  // 22: weir.v1.ResumeGroupResponse
-	(*RemoveGroupRequest)(nil),   // 23: weir.v1.RemoveGroupRequest
-	(*RemoveGroupResponse)(nil),  // 24: weir.v1.RemoveGroupResponse
-	(*ListShardsRequest)(nil),    // 25: weir.v1.ListShardsRequest
-	(*ListShardsResponse)(nil),   // 26: weir.v1.ListShardsResponse
-	(*GetOwnerRequest)(nil),      // 27: weir.v1.GetOwnerRequest
-	(*GetOwnerResponse)(nil),     // 28: weir.v1.GetOwnerResponse
-	(*WatchOwnersRequest)(nil),   // 29: weir.v1.WatchOwnersRequest
-	(*WatchOwnersResponse)(nil),  // 30: weir.v1.WatchOwnersResponse
-	(*PlacementRules)(nil),       // 31: weir.v1.PlacementRules
-	(*Concern)(nil),              // 32: weir.v1.Concern
-	(Phase)(0),                   // 33: weir.v1.Phase
-	(*RequestHeader)(nil),        // 34: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),       // 35: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),          // 36: weir.v1.ReadOptions
+	(*Vacancy)(nil),              // 4: weir.v1.Vacancy
+	(*Shard)(nil),                // 5: weir.v1.Shard
+	(*CreateGroupRequest)(nil),   // 6: weir.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),  // 7: weir.v1.CreateGroupResponse
+	(*GetGroupRequest)(nil),      // 8: weir.v1.GetGroupRequest
+	(*GetGroupResponse)(nil),     // 9: weir.v1.GetGroupResponse
+	(*ListGroupsRequest)(nil),    // 10: weir.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),   // 11: weir.v1.ListGroupsResponse
+	(*UpdateGroupRequest)(nil),   // 12: weir.v1.UpdateGroupRequest
+	(*UpdateGroupResponse)(nil),  // 13: weir.v1.UpdateGroupResponse
+	(*ChangeShardsRequest)(nil),  // 14: weir.v1.ChangeShardsRequest
+	(*ChangeShardsResponse)(nil), // 15: weir.v1.ChangeShardsResponse
+	(*ResizeGroupRequest)(nil),   // 16: weir.v1.ResizeGroupRequest
+	(*ResizeGroupResponse)(nil),  // 17: weir.v1.ResizeGroupResponse
+	(*ReshardRequest)(nil),       // 18: weir.v1.ReshardRequest
+	(*ReshardResponse)(nil),      // 19: weir.v1.ReshardResponse
+	(*PauseGroupRequest)(nil),    // 20: weir.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),   // 21: weir.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),   // 22: weir.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),  // 23: weir.v1.ResumeGroupResponse
+	(*RemoveGroupRequest)(nil),   // 24: weir.v1.RemoveGroupRequest
+	(*RemoveGroupResponse)(nil),  // 25: weir.v1.RemoveGroupResponse
+	(*ListShardsRequest)(nil),    // 26: weir.v1.ListShardsRequest
+	(*ListShardsResponse)(nil),   // 27: weir.v1.ListShardsResponse
+	(*GetOwnerRequest)(nil),      // 28: weir.v1.GetOwnerRequest
+	(*GetOwnerResponse)(nil),     // 29: weir.v1.GetOwnerResponse
+	(*WatchOwnersRequest)(nil),   // 30: weir.v1.WatchOwnersRequest
+	(*WatchOwnersResponse)(nil),  // 31: weir.v1.WatchOwnersResponse
+	(*PlacementRules)(nil),       // 32: weir.v1.PlacementRules
+	(*Concern)(nil),              // 33: weir.v1.Concern
+	(Phase)(0),                   // 34: weir.v1.Phase
+	(*RequestHeader)(nil),        // 35: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),       // 36: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),          // 37: weir.v1.ReadOptions
 }
 var file_weir_v1_groups_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Group.status:type_name -> weir.v1.GroupStatus
-	31, // 1: weir.v1.Group.placement:type_name -> weir.v1.PlacementRules
-	32, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
+	32, // 1: weir.v1.Group.placement:type_name -> weir.v1.PlacementRules
+	33, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
 	2,  // 3: weir.v1.Group.auto_resize:type_name -> weir.v1.AutoResize
-	33, // 4: weir.v1.Shard.phase:type_name -> weir.v1.Phase
-	34, // 5: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	31, // 6: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	35, // 7: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	36, // 8: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
-	35, // 9: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 10: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
-	36, // 11: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
-	35, // 12: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 13: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
-	34, // 14: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	31, // 15: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	35, // 16: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	34, // 17: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
-	35, // 18: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	34, // 19: weir.v1.ResizeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	2,  // 20: weir.v1.ResizeGroupRequest.auto_resize:type_name -> weir.v1.AutoResize
-	35, // 21: weir.v1.ResizeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	34, // 22: weir.v1.ReshardRequest.header:type_name -> weir.v1.RequestHeader
-	35, // 23: weir.v1.ReshardResponse.header:type_name -> weir.v1.ResponseHeader
-	34, // 24: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
-	35, // 25: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	34, // 26: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	35, // 27: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	34, // 28: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
-	35, // 29: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	36, // 30: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
-	35, // 31: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 32: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
-	36, // 33: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
-	35, // 34: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
-	3,  // 35: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
-	3,  // 36: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
-	5,  // 37: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
-	7,  // 38: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
-	9,  // 39: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
-	11, // 40: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
-	13, // 41: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
-	15, // 42: weir.v1.Groups.ResizeGroup:input_type -> weir.v1.ResizeGroupRequest
-	17, // 43: weir.v1.Groups.Reshard:input_type -> weir.v1.ReshardRequest
-	19, // 44: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
-	21, // 45: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
-	23, // 46: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
-	25, // 47: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
-	27, // 48: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
-	29, // 49: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
-	6,  // 50: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
-	8,  // 51: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
-	10, // 52: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
-	12, // 53: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
-	14, // 54: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
-	16, // 55: weir.v1.Groups.ResizeGroup:output_type -> weir.v1.ResizeGroupResponse
-	18, // 56: weir.v1.Groups.Reshard:output_type -> weir.v1.ReshardResponse
-	20, // 57: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
-	22, // 58: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
-	24, // 59: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
-	26, // 60: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
-	28, // 61: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
-	30, // 62: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
-	50, // [50:63] is the sub-list for method output_type
-	37, // [37:50] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	4,  // 4: weir.v1.Owner.vacancy:type_name -> weir.v1.Vacancy
+	34, // 5: weir.v1.Shard.phase:type_name -> weir.v1.Phase
+	35, // 6: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	32, // 7: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	36, // 8: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	37, // 9: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
+	36, // 10: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 11: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
+	37, // 12: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
+	36, // 13: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 14: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
+	35, // 15: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	32, // 16: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	36, // 17: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	35, // 18: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 19: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	35, // 20: weir.v1.ResizeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	2,  // 21: weir.v1.ResizeGroupRequest.auto_resize:type_name -> weir.v1.AutoResize
+	36, // 22: weir.v1.ResizeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	35, // 23: weir.v1.ReshardRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 24: weir.v1.ReshardResponse.header:type_name -> weir.v1.ResponseHeader
+	35, // 25: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 26: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	35, // 27: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 28: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	35, // 29: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 30: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	37, // 31: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
+	36, // 32: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	5,  // 33: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
+	37, // 34: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
+	36, // 35: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
+	3,  // 36: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
+	3,  // 37: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
+	6,  // 38: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
+	8,  // 39: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
+	10, // 40: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
+	12, // 41: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
+	14, // 42: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
+	16, // 43: weir.v1.Groups.ResizeGroup:input_type -> weir.v1.ResizeGroupRequest
+	18, // 44: weir.v1.Groups.Reshard:input_type -> weir.v1.ReshardRequest
+	20, // 45: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
+	22, // 46: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
+	24, // 47: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
+	26, // 48: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
+	28, // 49: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
+	30, // 50: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
+	7,  // 51: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
+	9,  // 52: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
+	11, // 53: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
+	13, // 54: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
+	15, // 55: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
+	17, // 56: weir.v1.Groups.ResizeGroup:output_type -> weir.v1.ResizeGroupResponse
+	19, // 57: weir.v1.Groups.Reshard:output_type -> weir.v1.ReshardResponse
+	21, // 58: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
+	23, // 59: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
+	25, // 60: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
+	27, // 61: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
+	29, // 62: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
+	31, // 63: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
+	51, // [51:64] is the sub-list for method output_type
+	38, // [38:51] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_groups_proto_init() }
@@ -2589,7 +2669,7 @@ func file_weir_v1_groups_proto_init() {
 	file_weir_v1_common_proto_init()
 	file_weir_v1_dispatchers_proto_init()
 	file_weir_v1_overview_proto_init()
-	file_weir_v1_groups_proto_msgTypes[26].OneofWrappers = []any{
+	file_weir_v1_groups_proto_msgTypes[27].OneofWrappers = []any{
 		(*GetOwnerRequest_Key)(nil),
 		(*GetOwnerRequest_Shard)(nil),
 	}
@@ -2599,7 +2679,7 @@ func file_weir_v1_groups_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_groups_proto_rawDesc), len(file_weir_v1_groups_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

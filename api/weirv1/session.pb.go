@@ -1150,7 +1150,9 @@ type Heartbeat struct {
 	// One entry per changefeed with a dispatcher in the running set.
 	Crews []*Crew `protobuf:"bytes,11,rep,name=crews,proto3" json:"crews,omitempty"`
 	// A worker that is about to shut down asks for its shards to be moved away first. It cannot take that back.
-	Leaving       bool `protobuf:"varint,12,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	Leaving bool `protobuf:"varint,12,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	// Set by a worker that serves requests.
+	Traffic       *Traffic `protobuf:"bytes,13,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1269,6 +1271,173 @@ func (x *Heartbeat) GetLeaving() bool {
 	return false
 }
 
+func (x *Heartbeat) GetTraffic() *Traffic {
+	if x != nil {
+		return x.Traffic
+	}
+	return nil
+}
+
+// Traffic describes the requests of a worker. Its totals count from the worker's start.
+type Traffic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The requests that it has executed, and those that have failed through no fault of the caller.
+	Requests uint64 `protobuf:"varint,1,opt,name=requests,proto3" json:"requests,omitempty"`
+	Errors   uint64 `protobuf:"varint,2,opt,name=errors,proto3" json:"errors,omitempty"`
+	// The requests that other processes have sent to its address.
+	Received uint64 `protobuf:"varint,3,opt,name=received,proto3" json:"received,omitempty"`
+	// The different shards and keys among the recent errors, counted up to 3.
+	FailingShards uint32 `protobuf:"varint,4,opt,name=failing_shards,json=failingShards,proto3" json:"failing_shards,omitempty"`
+	FailingKeys   uint32 `protobuf:"varint,5,opt,name=failing_keys,json=failingKeys,proto3" json:"failing_keys,omitempty"`
+	// Description of the latest error.
+	Detail string `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Up to 8 workers to which its deliveries keep failing.
+	Unreached     []*Unreached `protobuf:"bytes,7,rep,name=unreached,proto3" json:"unreached,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Traffic) Reset() {
+	*x = Traffic{}
+	mi := &file_weir_v1_session_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Traffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Traffic) ProtoMessage() {}
+
+func (x *Traffic) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_session_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Traffic.ProtoReflect.Descriptor instead.
+func (*Traffic) Descriptor() ([]byte, []int) {
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Traffic) GetRequests() uint64 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *Traffic) GetErrors() uint64 {
+	if x != nil {
+		return x.Errors
+	}
+	return 0
+}
+
+func (x *Traffic) GetReceived() uint64 {
+	if x != nil {
+		return x.Received
+	}
+	return 0
+}
+
+func (x *Traffic) GetFailingShards() uint32 {
+	if x != nil {
+		return x.FailingShards
+	}
+	return 0
+}
+
+func (x *Traffic) GetFailingKeys() uint32 {
+	if x != nil {
+		return x.FailingKeys
+	}
+	return 0
+}
+
+func (x *Traffic) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *Traffic) GetUnreached() []*Unreached {
+	if x != nil {
+		return x.Unreached
+	}
+	return nil
+}
+
+// Unreached names a worker that the sender cannot reach.
+type Unreached struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Node    string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Address string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// The latest error.
+	Detail        string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unreached) Reset() {
+	*x = Unreached{}
+	mi := &file_weir_v1_session_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unreached) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unreached) ProtoMessage() {}
+
+func (x *Unreached) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_session_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unreached.ProtoReflect.Descriptor instead.
+func (*Unreached) Descriptor() ([]byte, []int) {
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Unreached) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Unreached) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Unreached) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 // PlacementReport reports a state change of one placement.
 type PlacementReport struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1290,7 +1459,7 @@ type PlacementReport struct {
 
 func (x *PlacementReport) Reset() {
 	*x = PlacementReport{}
-	mi := &file_weir_v1_session_proto_msgTypes[10]
+	mi := &file_weir_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1471,7 @@ func (x *PlacementReport) String() string {
 func (*PlacementReport) ProtoMessage() {}
 
 func (x *PlacementReport) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[10]
+	mi := &file_weir_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1484,7 @@ func (x *PlacementReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementReport.ProtoReflect.Descriptor instead.
 func (*PlacementReport) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PlacementReport) GetPlacement() *PlacementPosition {
@@ -1377,7 +1546,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_weir_v1_session_proto_msgTypes[11]
+	mi := &file_weir_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +1558,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[11]
+	mi := &file_weir_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +1571,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Report) GetReports() []*PlacementReport {
@@ -1423,7 +1592,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_weir_v1_session_proto_msgTypes[12]
+	mi := &file_weir_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1604,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[12]
+	mi := &file_weir_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1617,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Pair) GetDispatcher() uint64 {
@@ -1478,7 +1647,7 @@ type BarrierKey struct {
 
 func (x *BarrierKey) Reset() {
 	*x = BarrierKey{}
-	mi := &file_weir_v1_session_proto_msgTypes[13]
+	mi := &file_weir_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1659,7 @@ func (x *BarrierKey) String() string {
 func (*BarrierKey) ProtoMessage() {}
 
 func (x *BarrierKey) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[13]
+	mi := &file_weir_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1672,7 @@ func (x *BarrierKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierKey.ProtoReflect.Descriptor instead.
 func (*BarrierKey) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BarrierKey) GetChangefeedId() uint64 {
@@ -1554,7 +1723,7 @@ type BarrierReport struct {
 
 func (x *BarrierReport) Reset() {
 	*x = BarrierReport{}
-	mi := &file_weir_v1_session_proto_msgTypes[14]
+	mi := &file_weir_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1735,7 @@ func (x *BarrierReport) String() string {
 func (*BarrierReport) ProtoMessage() {}
 
 func (x *BarrierReport) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[14]
+	mi := &file_weir_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1748,7 @@ func (x *BarrierReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierReport.ProtoReflect.Descriptor instead.
 func (*BarrierReport) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BarrierReport) GetKey() *BarrierKey {
@@ -1664,7 +1833,7 @@ type BarrierReports struct {
 
 func (x *BarrierReports) Reset() {
 	*x = BarrierReports{}
-	mi := &file_weir_v1_session_proto_msgTypes[15]
+	mi := &file_weir_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1676,7 +1845,7 @@ func (x *BarrierReports) String() string {
 func (*BarrierReports) ProtoMessage() {}
 
 func (x *BarrierReports) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[15]
+	mi := &file_weir_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1689,7 +1858,7 @@ func (x *BarrierReports) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierReports.ProtoReflect.Descriptor instead.
 func (*BarrierReports) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BarrierReports) GetSeq() uint64 {
@@ -1716,7 +1885,7 @@ type PairList struct {
 
 func (x *PairList) Reset() {
 	*x = PairList{}
-	mi := &file_weir_v1_session_proto_msgTypes[16]
+	mi := &file_weir_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1897,7 @@ func (x *PairList) String() string {
 func (*PairList) ProtoMessage() {}
 
 func (x *PairList) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[16]
+	mi := &file_weir_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1910,7 @@ func (x *PairList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairList.ProtoReflect.Descriptor instead.
 func (*PairList) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PairList) GetPairs() []*Pair {
@@ -1768,7 +1937,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_weir_v1_session_proto_msgTypes[17]
+	mi := &file_weir_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1949,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[17]
+	mi := &file_weir_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1962,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SessionRequest) GetMessage() isSessionRequest_Message {
@@ -1904,7 +2073,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_weir_v1_session_proto_msgTypes[18]
+	mi := &file_weir_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1916,7 +2085,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[18]
+	mi := &file_weir_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1929,7 +2098,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Ack) GetSeq() uint64 {
@@ -2023,7 +2192,7 @@ type Work struct {
 
 func (x *Work) Reset() {
 	*x = Work{}
-	mi := &file_weir_v1_session_proto_msgTypes[19]
+	mi := &file_weir_v1_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2204,7 @@ func (x *Work) String() string {
 func (*Work) ProtoMessage() {}
 
 func (x *Work) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[19]
+	mi := &file_weir_v1_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2217,7 @@ func (x *Work) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Work.ProtoReflect.Descriptor instead.
 func (*Work) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Work) GetChangefeed() string {
@@ -2213,7 +2382,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_weir_v1_session_proto_msgTypes[20]
+	mi := &file_weir_v1_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2394,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[20]
+	mi := &file_weir_v1_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2407,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Order) GetKind() OrderKind {
@@ -2302,7 +2471,7 @@ type BarrierOrder struct {
 
 func (x *BarrierOrder) Reset() {
 	*x = BarrierOrder{}
-	mi := &file_weir_v1_session_proto_msgTypes[21]
+	mi := &file_weir_v1_session_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2483,7 @@ func (x *BarrierOrder) String() string {
 func (*BarrierOrder) ProtoMessage() {}
 
 func (x *BarrierOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[21]
+	mi := &file_weir_v1_session_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2496,7 @@ func (x *BarrierOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierOrder.ProtoReflect.Descriptor instead.
 func (*BarrierOrder) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BarrierOrder) GetKey() *BarrierKey {
@@ -2414,7 +2583,7 @@ type TableMove struct {
 
 func (x *TableMove) Reset() {
 	*x = TableMove{}
-	mi := &file_weir_v1_session_proto_msgTypes[22]
+	mi := &file_weir_v1_session_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2426,7 +2595,7 @@ func (x *TableMove) String() string {
 func (*TableMove) ProtoMessage() {}
 
 func (x *TableMove) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[22]
+	mi := &file_weir_v1_session_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2439,7 +2608,7 @@ func (x *TableMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableMove.ProtoReflect.Descriptor instead.
 func (*TableMove) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TableMove) GetSourceId() uint32 {
@@ -2480,7 +2649,7 @@ type TableTrace struct {
 
 func (x *TableTrace) Reset() {
 	*x = TableTrace{}
-	mi := &file_weir_v1_session_proto_msgTypes[23]
+	mi := &file_weir_v1_session_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2492,7 +2661,7 @@ func (x *TableTrace) String() string {
 func (*TableTrace) ProtoMessage() {}
 
 func (x *TableTrace) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[23]
+	mi := &file_weir_v1_session_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2505,7 +2674,7 @@ func (x *TableTrace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableTrace.ProtoReflect.Descriptor instead.
 func (*TableTrace) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TableTrace) GetSourceId() uint32 {
@@ -2552,7 +2721,7 @@ type Orders struct {
 
 func (x *Orders) Reset() {
 	*x = Orders{}
-	mi := &file_weir_v1_session_proto_msgTypes[24]
+	mi := &file_weir_v1_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2733,7 @@ func (x *Orders) String() string {
 func (*Orders) ProtoMessage() {}
 
 func (x *Orders) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[24]
+	mi := &file_weir_v1_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2746,7 @@ func (x *Orders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Orders.ProtoReflect.Descriptor instead.
 func (*Orders) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Orders) GetTerm() uint64 {
@@ -2626,7 +2795,7 @@ type ReportedPair struct {
 
 func (x *ReportedPair) Reset() {
 	*x = ReportedPair{}
-	mi := &file_weir_v1_session_proto_msgTypes[25]
+	mi := &file_weir_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2638,7 +2807,7 @@ func (x *ReportedPair) String() string {
 func (*ReportedPair) ProtoMessage() {}
 
 func (x *ReportedPair) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[25]
+	mi := &file_weir_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2651,7 +2820,7 @@ func (x *ReportedPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportedPair.ProtoReflect.Descriptor instead.
 func (*ReportedPair) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReportedPair) GetPair() *Pair {
@@ -2680,7 +2849,7 @@ type ReportAck struct {
 
 func (x *ReportAck) Reset() {
 	*x = ReportAck{}
-	mi := &file_weir_v1_session_proto_msgTypes[26]
+	mi := &file_weir_v1_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2692,7 +2861,7 @@ func (x *ReportAck) String() string {
 func (*ReportAck) ProtoMessage() {}
 
 func (x *ReportAck) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[26]
+	mi := &file_weir_v1_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2705,7 +2874,7 @@ func (x *ReportAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAck.ProtoReflect.Descriptor instead.
 func (*ReportAck) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReportAck) GetTerm() uint64 {
@@ -2744,7 +2913,7 @@ type BarrierAnswer struct {
 
 func (x *BarrierAnswer) Reset() {
 	*x = BarrierAnswer{}
-	mi := &file_weir_v1_session_proto_msgTypes[27]
+	mi := &file_weir_v1_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2756,7 +2925,7 @@ func (x *BarrierAnswer) String() string {
 func (*BarrierAnswer) ProtoMessage() {}
 
 func (x *BarrierAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[27]
+	mi := &file_weir_v1_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2769,7 +2938,7 @@ func (x *BarrierAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierAnswer.ProtoReflect.Descriptor instead.
 func (*BarrierAnswer) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *BarrierAnswer) GetTerm() uint64 {
@@ -2810,7 +2979,7 @@ type AskBarriers struct {
 
 func (x *AskBarriers) Reset() {
 	*x = AskBarriers{}
-	mi := &file_weir_v1_session_proto_msgTypes[28]
+	mi := &file_weir_v1_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2822,7 +2991,7 @@ func (x *AskBarriers) String() string {
 func (*AskBarriers) ProtoMessage() {}
 
 func (x *AskBarriers) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[28]
+	mi := &file_weir_v1_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2835,7 +3004,7 @@ func (x *AskBarriers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskBarriers.ProtoReflect.Descriptor instead.
 func (*AskBarriers) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AskBarriers) GetKey() *BarrierKey {
@@ -2854,7 +3023,7 @@ type AskList struct {
 
 func (x *AskList) Reset() {
 	*x = AskList{}
-	mi := &file_weir_v1_session_proto_msgTypes[29]
+	mi := &file_weir_v1_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +3035,7 @@ func (x *AskList) String() string {
 func (*AskList) ProtoMessage() {}
 
 func (x *AskList) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[29]
+	mi := &file_weir_v1_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +3048,7 @@ func (x *AskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskList.ProtoReflect.Descriptor instead.
 func (*AskList) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{31}
 }
 
 // Release sends a changefeed's watermark to the node that runs its trigger dispatcher, so that the source can discard older
@@ -2895,7 +3064,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_weir_v1_session_proto_msgTypes[30]
+	mi := &file_weir_v1_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +3076,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[30]
+	mi := &file_weir_v1_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +3089,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Release) GetChangefeed() uint64 {
@@ -2959,7 +3128,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_weir_v1_session_proto_msgTypes[31]
+	mi := &file_weir_v1_session_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2971,7 +3140,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[31]
+	mi := &file_weir_v1_session_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2984,7 +3153,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{31}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Close) GetReason() string {
@@ -3028,7 +3197,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_weir_v1_session_proto_msgTypes[32]
+	mi := &file_weir_v1_session_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3209,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[32]
+	mi := &file_weir_v1_session_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3222,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{32}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SessionResponse) GetMessage() isSessionResponse_Message {
@@ -3263,7 +3432,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x04Crew\x12#\n" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x19\n" +
 	"\bset_hash\x18\x02 \x01(\x06R\asetHash\x12+\n" +
-	"\aminimum\x18\x03 \x01(\v2\x11.weir.v1.PositionR\aminimum\"\x98\x03\n" +
+	"\aminimum\x18\x03 \x01(\v2\x11.weir.v1.PositionR\aminimum\"\xc4\x03\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\tgate_open\x18\x02 \x01(\bR\bgateOpen\x12\x1f\n" +
@@ -3280,7 +3449,20 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\bprogress\x18\n" +
 	" \x03(\v2\x11.weir.v1.ProgressR\bprogress\x12#\n" +
 	"\x05crews\x18\v \x03(\v2\r.weir.v1.CrewR\x05crews\x12\x18\n" +
-	"\aleaving\x18\f \x01(\bR\aleaving\"\x86\x02\n" +
+	"\aleaving\x18\f \x01(\bR\aleaving\x12*\n" +
+	"\atraffic\x18\r \x01(\v2\x10.weir.v1.TrafficR\atraffic\"\xed\x01\n" +
+	"\aTraffic\x12\x1a\n" +
+	"\brequests\x18\x01 \x01(\x04R\brequests\x12\x16\n" +
+	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12\x1a\n" +
+	"\breceived\x18\x03 \x01(\x04R\breceived\x12%\n" +
+	"\x0efailing_shards\x18\x04 \x01(\rR\rfailingShards\x12!\n" +
+	"\ffailing_keys\x18\x05 \x01(\rR\vfailingKeys\x12\x16\n" +
+	"\x06detail\x18\x06 \x01(\tR\x06detail\x120\n" +
+	"\tunreached\x18\a \x03(\v2\x12.weir.v1.UnreachedR\tunreached\"Q\n" +
+	"\tUnreached\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\"\x86\x02\n" +
 	"\x0fPlacementReport\x128\n" +
 	"\tplacement\x18\x01 \x01(\v2\x1a.weir.v1.PlacementPositionR\tplacement\x12'\n" +
 	"\x04what\x18\x02 \x01(\x0e2\x13.weir.v1.ReportKindR\x04what\x12\x16\n" +
@@ -3496,7 +3678,7 @@ func file_weir_v1_session_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_weir_v1_session_proto_goTypes = []any{
 	(ReportKind)(0),            // 0: weir.v1.ReportKind
 	(BarrierSaid)(0),           // 1: weir.v1.BarrierSaid
@@ -3513,113 +3695,117 @@ var file_weir_v1_session_proto_goTypes = []any{
 	(*Hello)(nil),              // 12: weir.v1.Hello
 	(*Crew)(nil),               // 13: weir.v1.Crew
 	(*Heartbeat)(nil),          // 14: weir.v1.Heartbeat
-	(*PlacementReport)(nil),    // 15: weir.v1.PlacementReport
-	(*Report)(nil),             // 16: weir.v1.Report
-	(*Pair)(nil),               // 17: weir.v1.Pair
-	(*BarrierKey)(nil),         // 18: weir.v1.BarrierKey
-	(*BarrierReport)(nil),      // 19: weir.v1.BarrierReport
-	(*BarrierReports)(nil),     // 20: weir.v1.BarrierReports
-	(*PairList)(nil),           // 21: weir.v1.PairList
-	(*SessionRequest)(nil),     // 22: weir.v1.SessionRequest
-	(*Ack)(nil),                // 23: weir.v1.Ack
-	(*Work)(nil),               // 24: weir.v1.Work
-	(*Order)(nil),              // 25: weir.v1.Order
-	(*BarrierOrder)(nil),       // 26: weir.v1.BarrierOrder
-	(*TableMove)(nil),          // 27: weir.v1.TableMove
-	(*TableTrace)(nil),         // 28: weir.v1.TableTrace
-	(*Orders)(nil),             // 29: weir.v1.Orders
-	(*ReportedPair)(nil),       // 30: weir.v1.ReportedPair
-	(*ReportAck)(nil),          // 31: weir.v1.ReportAck
-	(*BarrierAnswer)(nil),      // 32: weir.v1.BarrierAnswer
-	(*AskBarriers)(nil),        // 33: weir.v1.AskBarriers
-	(*AskList)(nil),            // 34: weir.v1.AskList
-	(*Release)(nil),            // 35: weir.v1.Release
-	(*Close)(nil),              // 36: weir.v1.Close
-	(*SessionResponse)(nil),    // 37: weir.v1.SessionResponse
-	nil,                        // 38: weir.v1.RegisterRequest.LabelsEntry
-	(*RequestHeader)(nil),      // 39: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),     // 40: weir.v1.ResponseHeader
-	(*Position)(nil),           // 41: weir.v1.Position
-	(*Progress)(nil),           // 42: weir.v1.Progress
-	(*ErrorParts)(nil),         // 43: weir.v1.ErrorParts
-	(*BarrierSpec)(nil),        // 44: weir.v1.BarrierSpec
-	(*Span)(nil),               // 45: weir.v1.Span
-	(*TableRef)(nil),           // 46: weir.v1.TableRef
+	(*Traffic)(nil),            // 15: weir.v1.Traffic
+	(*Unreached)(nil),          // 16: weir.v1.Unreached
+	(*PlacementReport)(nil),    // 17: weir.v1.PlacementReport
+	(*Report)(nil),             // 18: weir.v1.Report
+	(*Pair)(nil),               // 19: weir.v1.Pair
+	(*BarrierKey)(nil),         // 20: weir.v1.BarrierKey
+	(*BarrierReport)(nil),      // 21: weir.v1.BarrierReport
+	(*BarrierReports)(nil),     // 22: weir.v1.BarrierReports
+	(*PairList)(nil),           // 23: weir.v1.PairList
+	(*SessionRequest)(nil),     // 24: weir.v1.SessionRequest
+	(*Ack)(nil),                // 25: weir.v1.Ack
+	(*Work)(nil),               // 26: weir.v1.Work
+	(*Order)(nil),              // 27: weir.v1.Order
+	(*BarrierOrder)(nil),       // 28: weir.v1.BarrierOrder
+	(*TableMove)(nil),          // 29: weir.v1.TableMove
+	(*TableTrace)(nil),         // 30: weir.v1.TableTrace
+	(*Orders)(nil),             // 31: weir.v1.Orders
+	(*ReportedPair)(nil),       // 32: weir.v1.ReportedPair
+	(*ReportAck)(nil),          // 33: weir.v1.ReportAck
+	(*BarrierAnswer)(nil),      // 34: weir.v1.BarrierAnswer
+	(*AskBarriers)(nil),        // 35: weir.v1.AskBarriers
+	(*AskList)(nil),            // 36: weir.v1.AskList
+	(*Release)(nil),            // 37: weir.v1.Release
+	(*Close)(nil),              // 38: weir.v1.Close
+	(*SessionResponse)(nil),    // 39: weir.v1.SessionResponse
+	nil,                        // 40: weir.v1.RegisterRequest.LabelsEntry
+	(*RequestHeader)(nil),      // 41: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),     // 42: weir.v1.ResponseHeader
+	(*Position)(nil),           // 43: weir.v1.Position
+	(*Progress)(nil),           // 44: weir.v1.Progress
+	(*ErrorParts)(nil),         // 45: weir.v1.ErrorParts
+	(*BarrierSpec)(nil),        // 46: weir.v1.BarrierSpec
+	(*Span)(nil),               // 47: weir.v1.Span
+	(*TableRef)(nil),           // 48: weir.v1.TableRef
 }
 var file_weir_v1_session_proto_depIdxs = []int32{
-	39, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
-	38, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
-	40, // 2: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
-	41, // 3: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
-	39, // 4: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
+	41, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
+	40, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
+	42, // 2: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
+	43, // 3: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
+	41, // 4: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
 	7,  // 5: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
-	40, // 6: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
-	39, // 7: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
-	40, // 8: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
-	41, // 9: weir.v1.Crew.minimum:type_name -> weir.v1.Position
-	42, // 10: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
+	42, // 6: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 7: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
+	42, // 8: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
+	43, // 9: weir.v1.Crew.minimum:type_name -> weir.v1.Position
+	44, // 10: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
 	13, // 11: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
-	7,  // 12: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
-	0,  // 13: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
-	43, // 14: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
-	15, // 15: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
-	41, // 16: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
-	18, // 17: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
-	1,  // 18: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
-	17, // 19: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
-	41, // 20: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
-	44, // 21: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
-	28, // 22: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
-	19, // 23: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
-	17, // 24: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
-	12, // 25: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
-	14, // 26: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
-	16, // 27: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
-	21, // 28: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
-	20, // 29: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
-	45, // 30: weir.v1.Work.span:type_name -> weir.v1.Span
-	41, // 31: weir.v1.Work.start:type_name -> weir.v1.Position
-	41, // 32: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
-	41, // 33: weir.v1.Work.origin:type_name -> weir.v1.Position
-	2,  // 34: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
-	24, // 35: weir.v1.Order.work:type_name -> weir.v1.Work
-	18, // 36: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
-	3,  // 37: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
-	17, // 38: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
-	46, // 39: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	46, // 40: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
-	27, // 41: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
-	46, // 42: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
-	46, // 43: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
-	25, // 44: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	26, // 45: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	17, // 46: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	0,  // 47: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	30, // 48: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	4,  // 49: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	18, // 50: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	41, // 51: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	23, // 52: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	29, // 53: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	31, // 54: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	34, // 55: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	36, // 56: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	32, // 57: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	33, // 58: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	35, // 59: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	5,  // 60: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	8,  // 61: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	10, // 62: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	22, // 63: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	6,  // 64: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	9,  // 65: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	11, // 66: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	37, // 67: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	64, // [64:68] is the sub-list for method output_type
-	60, // [60:64] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	15, // 12: weir.v1.Heartbeat.traffic:type_name -> weir.v1.Traffic
+	16, // 13: weir.v1.Traffic.unreached:type_name -> weir.v1.Unreached
+	7,  // 14: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
+	0,  // 15: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
+	45, // 16: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
+	17, // 17: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
+	43, // 18: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
+	20, // 19: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
+	1,  // 20: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
+	19, // 21: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
+	43, // 22: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
+	46, // 23: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
+	30, // 24: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
+	21, // 25: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
+	19, // 26: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
+	12, // 27: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
+	14, // 28: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
+	18, // 29: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
+	23, // 30: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
+	22, // 31: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
+	47, // 32: weir.v1.Work.span:type_name -> weir.v1.Span
+	43, // 33: weir.v1.Work.start:type_name -> weir.v1.Position
+	43, // 34: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
+	43, // 35: weir.v1.Work.origin:type_name -> weir.v1.Position
+	2,  // 36: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
+	26, // 37: weir.v1.Order.work:type_name -> weir.v1.Work
+	20, // 38: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
+	3,  // 39: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
+	19, // 40: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
+	48, // 41: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
+	48, // 42: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
+	29, // 43: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
+	48, // 44: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
+	48, // 45: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
+	27, // 46: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	28, // 47: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	19, // 48: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	0,  // 49: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	32, // 50: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	4,  // 51: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	20, // 52: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	43, // 53: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	25, // 54: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	31, // 55: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	33, // 56: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	36, // 57: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	38, // 58: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	34, // 59: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	35, // 60: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	37, // 61: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	5,  // 62: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	8,  // 63: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	10, // 64: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	24, // 65: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	6,  // 66: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	9,  // 67: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	11, // 68: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	39, // 69: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	66, // [66:70] is the sub-list for method output_type
+	62, // [62:66] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }
@@ -3631,14 +3817,14 @@ func file_weir_v1_session_proto_init() {
 	file_weir_v1_common_proto_init()
 	file_weir_v1_dispatchers_proto_init()
 	file_weir_v1_tables_proto_init()
-	file_weir_v1_session_proto_msgTypes[17].OneofWrappers = []any{
+	file_weir_v1_session_proto_msgTypes[19].OneofWrappers = []any{
 		(*SessionRequest_Hello)(nil),
 		(*SessionRequest_Heartbeat)(nil),
 		(*SessionRequest_Report)(nil),
 		(*SessionRequest_List)(nil),
 		(*SessionRequest_BarrierReports)(nil),
 	}
-	file_weir_v1_session_proto_msgTypes[32].OneofWrappers = []any{
+	file_weir_v1_session_proto_msgTypes[34].OneofWrappers = []any{
 		(*SessionResponse_Ack)(nil),
 		(*SessionResponse_Orders)(nil),
 		(*SessionResponse_ReportAck)(nil),
@@ -3654,7 +3840,7 @@ func file_weir_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_session_proto_rawDesc), len(file_weir_v1_session_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

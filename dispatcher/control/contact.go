@@ -24,7 +24,9 @@ func (l *Leader) Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool
 	if r == nil {
 		return grouphealth.Contact{}, false
 	}
-	return r.contact(view, n, r.cfg.Clock.Now()), true
+	c := r.contact(view, n, r.cfg.Clock.Now())
+	c.Requests = r.outliers.verdict(n.Incarnation)
+	return c, true
 }
 
 func (r *leaderTerm) contact(view *fsm.View, n *fsm.Node, now clock.Reading) grouphealth.Contact {

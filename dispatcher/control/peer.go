@@ -23,6 +23,7 @@ type peer struct {
 	leaving      atomic.Bool                     // the node has reported that it is shutting down
 	firstChecked atomic.Bool                     // its first checks have been started
 	handover     handover
+	traffic      atomic.Pointer[session.Traffic]
 
 	mu           sync.Mutex
 	session      *nodeSession // nil while disconnected

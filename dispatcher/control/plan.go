@@ -124,6 +124,7 @@ func (r *leaderTerm) requestPlan() {
 func (r *leaderTerm) plan(ctx context.Context) error {
 	requested := r.planRequested.Swap(false)
 	view := r.fresh()
+	requested = r.findOutliers(view) || requested
 	due := r.planning.scans.begin(r.cfg.Clock, view, maxPlanRest)
 	if !r.owns(view) || !due && !requested {
 		return nil
@@ -207,7 +208,7 @@ func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 	eligible := r.eligibility(view)
 	return scheduler.Input{
 		View: view, Limits: r.cfg.Limits, Usable: r.usable(view), Leaving: r.isHandingOver, Packed: costsSlots,
-		Loads: loads, Speed: loads.speed, InLongWrite: loads.inLongWrite,
+		Loads: loads, Speed: loads.speed, InLongWrite: loads.inLongWrite, Outlier: r.outliers.standing,
 		// A new leader does not know a node's schemes until the node has sent its Hello. The node is not usable before that, so
 		// unknown schemes are never mistaken for a node that supports everything.
 		Supports: eligible.supports, WhyUnsupported: eligible.whyNot,

@@ -121,6 +121,10 @@ func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 	if hb.Leaving && node.Group != "" {
 		r.followHandover(k.peer, view, &node, at)
 	}
+	if hb.Traffic != nil && node.Group != "" {
+		k.peer.traffic.Store(hb.Traffic)
+		r.outliers.follow(node.Group)
+	}
 	r.noteReturn(k.peer, &node, hb, at)
 	k.peer.recordHeartbeat(hb, at, setEqual, empty)
 	if node.Status == fsm.NodeStatusLive {

@@ -31,6 +31,7 @@ type leaderTerm struct {
 	began         clock.Reading
 	health        healthResults
 	demands       demands
+	outliers      outliers
 	watchdog      watchdog
 	checks        *checkResults
 	logTime       logTime

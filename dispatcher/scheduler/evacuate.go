@@ -13,6 +13,7 @@ func (p *planner) evacuate() {
 			return slices.ContainsFunc(p.nodes, func(to *node) bool { return to.free() && p.eligible(f, to) })
 		})
 	}
+	p.vacateEjected()
 	for _, check := range p.in.Checks {
 		n := p.nodeOf[check.Incarnation]
 		if running, _ := p.in.View.RunningSet(check.Changefeed, check.Incarnation); check.OK || n == nil || running == 0 || p.isGroup() {

@@ -178,7 +178,7 @@ func (e *explainer) whyHere() (code, text string) {
 		return "cannot-leave", fmt.Sprintf("it is pinned to %s, which cannot take it now", pin)
 	case e.isGroup() && n.Status == fsm.NodeStatusLive && e.nodeOf[n.Incarnation] == nil:
 		return "cannot-leave", "the leader has not heard from its worker recently; it moves when that worker's lease has expired"
-	case e.own == nil || e.own.trust == unreachable:
+	case e.own == nil || e.own.trust >= unreachable:
 		_, text = e.passedOver(&n)
 		return "cannot-leave", e.sayf("it should leave this {node}, but no other can take it now: %s", text)
 	case moved && by != By:
@@ -240,6 +240,10 @@ func (e *explainer) troubleOf(m *member) (code, text string) {
 	switch {
 	case m.trust == unreachable:
 		return "check-failed", "it cannot reach the source or the sink: " + e.checks[Route{m.incarnation, e.feed.ID}].Detail
+	case m.ejected:
+		return "ejected", "its peers cannot reach it, or its requests fail far more often than theirs"
+	case m.onTrial && m.trust == onProbation:
+		return "probation", "its requests have failed recently, so it has to serve one shard before it gets more"
 	case m.trust == suspect:
 		s := e.past.suspects[suspicion{m.name, e.feed.ID}]
 		return "suspect", fmt.Sprintf("the %s has failed there %d times, last %v ago with %s: %s",

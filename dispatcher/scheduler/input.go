@@ -15,6 +15,8 @@ type Input struct {
 	Usable func(fsm.Node) bool
 	// Leaving reports whether a live node has asked to be emptied. It is then treated like a draining one. It may be nil.
 	Leaving func(fsm.Node) bool
+	// Outlier, if set, reports whether a worker should have no shard, or only one, because it has failed to serve its callers.
+	Outlier func(fsm.Incarnation) (ejected, onTrial bool)
 	// Supports reports whether a node has the source and the sink of a changefeed; nil means that every node has.
 	Supports func(fsm.Incarnation, fsm.Changefeed) bool
 	// WhyUnsupported, if set, says why Supports is false, for explanations.

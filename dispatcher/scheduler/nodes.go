@@ -19,6 +19,8 @@ type node struct {
 	ageMS        uint64
 	// weight is relative to fsm.DefaultWeight, and is lowered for a node that has fallen behind.
 	weight float64
+	// ejected and onTrial are the results of Input.Outlier.
+	ejected, onTrial bool
 
 	placements uint64 // current and incoming, including planned ones
 	capacity   uint64
@@ -93,6 +95,9 @@ func (r *round) readNode(row *fsm.Node, f *fleet) *node {
 	}
 	if f.isGroup() {
 		n.host = hostOf(row)
+	}
+	if in.Outlier != nil {
+		n.ejected, n.onTrial = in.Outlier(n.incarnation)
 	}
 	incoming := n.placements - uint64(in.View.Load(n.incarnation).Placements)
 	if incoming < uint64(in.Limits.InFlight) {

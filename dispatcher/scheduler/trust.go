@@ -16,6 +16,7 @@ const (
 	reserved          // it is kept free for shards that kill their workers; see isolate.go
 	suspect           // placements of this changefeed have failed there
 	unreachable       // its check has failed
+	ejected           // it does not serve its callers; see outliers.go
 )
 
 // maxProbeDoublings limits the growth of the interval between the probes of a suspect.

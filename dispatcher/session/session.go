@@ -61,6 +61,8 @@ type Heartbeat struct {
 	Crews []RunningSet
 	// Leaving asks the leader to move a worker's shards away, because it is about to shut down.
 	Leaving bool
+	// Traffic is nil unless the node serves requests.
+	Traffic *Traffic
 }
 
 // RunningSet summarizes one changefeed's running set on a node.

@@ -66,3 +66,6 @@ func Sleep(ctx context.Context, timers Timers, d time.Duration) error {
 
 // Wall is the wall clock. It is for display only: no decision may depend on it.
 func Wall() time.Time { return time.Now() }
+
+// AfterFunc calls f on a new goroutine after d, unless stop is called first. Unlike a [Timer], it needs no goroutine that waits.
+func AfterFunc(d time.Duration, f func()) (stop func() bool) { return time.AfterFunc(d, f).Stop }

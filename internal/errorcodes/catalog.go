@@ -432,6 +432,8 @@ var catalog = []section{
 		{"RESIZE_WAITING", "A resize has replaced no shard for a minute.", "Fix the shard or the limit that the concern names."},
 		{"SHARD_CAPACITY", "A shard has no owner, because every worker is at its limit.", "Start a worker, or raise `--max-shards-per-worker`."},
 		{"WORKERS_CRASHING", "A group's workers keep dying soon after their start.", "Read their logs, and roll back a bad release."},
+		{"WORKER_UNREACHABLE", "A worker of a [service](shards/services.md#health) cannot deliver to another.", "Check that worker's address."},
+		{"REQUESTS_FAILING", "The requests of a [service's](shards/services.md#health) worker or shard fail.", "Read that worker's log."},
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operate/membership.md#replace-a-server)."},
 		{
 			"DATA_DIR_LOST",
@@ -519,6 +521,7 @@ var catalog = []section{
 			"A service's request may have been executed: the connection broke, or the response had no [receipt](shards/services.md#receipts).",
 			"Retry it only if it is idempotent.",
 		},
+		{"SHARD_STOPPING", "A [stream](shards/services.md#streams) has ended, because its shard or its worker is stopping.", "Connect again."},
 		{"NO_LEASE", "The worker is in [failsafe mode](shards/failsafe.md), so `Check` fails.", "Postpone side effects that no token fences."},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
 		{

@@ -66,6 +66,9 @@ func (e *Evaluator) findings(c *census) []Finding {
 			add(f, problem.escalateAfterMS)
 		}
 	}
+	for _, f := range e.unserved() {
+		add(f, patienceMS)
+	}
 	if f, found := e.crashingWorkers(); found {
 		add(f, longPatienceMS)
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/outlier"
 )
 
 // Contact is what the leader knows of a worker's heartbeats.
@@ -12,6 +13,8 @@ type Contact struct {
 	// first have sent one. Silent means that this is too long to take the worker for alive.
 	Heard, Silent bool
 	Silence       time.Duration
+	// Requests is the verdict on a worker that serves requests.
+	Requests outlier.Verdict
 }
 
 // worker is a live node of the group.

@@ -58,6 +58,8 @@ type Config struct {
 	Resizable bool
 	Receipts  bool
 	Failsafe  time.Duration
+	// Traffic, if set, is called for each heartbeat. It must not block.
+	Traffic func() *session.Traffic
 
 	// Clock and Timers default to the system clock.
 	Clock  clock.Clock

@@ -250,6 +250,9 @@ func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
 		Seq: seq, GateOpen: s.State == fence.Open, NewestAck: s.NewestAck, HighestGeneration: inc.node.highestGeneration(),
 	}
 	inc.handover.announce(&h)
+	if report := inc.node.cfg.Traffic; report != nil {
+		h.Traffic = report()
+	}
 	if !h.GateOpen {
 		h.GateReason = s.Reason.String()
 	}

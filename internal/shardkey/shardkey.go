@@ -68,3 +68,13 @@ func (x *Index[V]) Find(key string) iter.Seq[V] {
 		}
 	}
 }
+
+// Values returns all shards, in no particular order.
+func (x *Index[V]) Values() (all []V) {
+	for _, shards := range x.byCount {
+		for _, value := range shards {
+			all = append(all, value)
+		}
+	}
+	return all
+}

@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -11,6 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -29,38 +29,36 @@ type KeyOfCall func(ctx context.Context, method string, request any) (key string
 // UnaryServerInterceptor has the owner of each call's key execute it. There, [Service.Owned] returns the shard. A call that it fails has
 // the code Unavailable if it is safe to repeat, and Unknown if it may have been executed. Messages must be protocol buffers.
 func (s *Service[T]) UnaryServerInterceptor(keyOf KeyOfCall) grpc.UnaryServerInterceptor {
-	return func(ctx context.Context, request any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (reply any, err error) {
+	return func(ctx context.Context, message any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (reply any, err error) {
 		t, routed := parseTicket(metadata.ValueFromIncomingContext(ctx, routedKey))
 		confirm := func(v verdict) {
 			_ = grpc.SetTrailer(ctx, metadata.Pairs(receiptKey, t.receipt(v))) // it fails only if the caller has gone
 		}
-		key, keyed := keyOf(ctx, info.FullMethod, request)
+		key, keyed := keyOf(ctx, info.FullMethod, message)
 		if !keyed {
 			if t.group == s.courier.group { // another version of the application has a key for this method
 				confirm(served)
 			}
-			return next(ctx, request)
+			return next(ctx, message)
 		}
-		incoming, _ := metadata.FromIncomingContext(ctx) // a copy
-		incoming.Delete(routedKey)
-		ctx = metadata.NewIncomingContext(ctx, incoming)
-		execute := func(ctx context.Context) {
+		ctx, incoming := withoutTicket(ctx)
+		execute := func(r *request) string {
 			if routed { // first, because an outer interceptor may turn a panic into a response
 				confirm(served)
 			}
-			reply, err = next(ctx, request)
+			reply, err = next(r, message)
+			return failureOf(err)
 		}
 		if routed {
-			if v := s.serveRouted(ctx, key, t, execute); v != served {
+			if v := s.desk.serveRouted(ctx, key, t, execute); v != served {
 				confirm(v)
-				return nil, status.Error(codes.FailedPrecondition, "this worker does not own the key")
+				return nil, notOwner()
 			}
 			return reply, err
 		}
-		local := func() bool { return s.serve(ctx, key, ticket{}, execute) }
-		failure := s.courier.deliver(ctx, key, local, func(to destination) error {
-			reply = newReply(info.FullMethod)
-			return s.courier.relayCall(metadata.NewOutgoingContext(ctx, incoming), to, info.FullMethod, request, reply)
+		failure := s.desk.serveOrSend(ctx, key, sizeOf(message), execute, func(to destination) error {
+			reply = newMessage(info.FullMethod, protoreflect.MethodDescriptor.Output)
+			return s.courier.relayCall(metadata.NewOutgoingContext(ctx, incoming), to, info.FullMethod, message, reply)
 		})
 		if failure != nil {
 			return nil, withCode(failure)
@@ -72,43 +70,91 @@ func (s *Service[T]) UnaryServerInterceptor(keyOf KeyOfCall) grpc.UnaryServerInt
 // UnaryClientInterceptor sends each call that has a key to its owner, instead of over the intercepted connection. It has to be the last
 // interceptor. Its own errors have the codes of [Service.UnaryServerInterceptor], and match [ErrNotExecuted] or [ErrOutcomeUnknown].
 func (c *Client) UnaryClientInterceptor(keyOf KeyOfCall) grpc.UnaryClientInterceptor {
-	return func(ctx context.Context, method string, request, reply any, cc *grpc.ClientConn, next grpc.UnaryInvoker, o ...grpc.CallOption) error {
-		key, keyed := keyOf(ctx, method, request)
+	return func(ctx context.Context, method string, message, reply any, cc *grpc.ClientConn, next grpc.UnaryInvoker, o ...grpc.CallOption) error {
+		key, keyed := keyOf(ctx, method, message)
 		if !keyed {
-			return next(ctx, method, request, reply, cc, o...)
+			return next(ctx, method, message, reply, cc, o...)
 		}
-		return withCode(c.courier.deliver(ctx, key, nil, func(to destination) error {
-			return c.courier.invoke(ctx, to, method, request, reply, o...)
-		}))
+		invoke := func(to destination) error { return c.courier.invoke(ctx, to, method, message, reply, o...) }
+		return withCode(c.courier.deliver(ctx, parcel{key: key, size: sizeOf(message), remote: invoke}))
 	}
 }
 
+func sizeOf(message any) func() int {
+	return func() int {
+		m, _ := message.(proto.Message)
+		return proto.Size(m)
+	}
+}
+
+func notOwner() error {
+	return status.Error(codes.FailedPrecondition, "this worker does not own the key")
+}
+
+// failureOf is the result of an [execution] whose handler has returned err.
+func failureOf(err error) string {
+	switch code := status.Code(err); code { //nolint:exhaustive // the other codes blame the caller
+	case codes.Unknown, codes.DeadlineExceeded, codes.Internal, codes.Unavailable, codes.DataLoss:
+		return "the code " + code.String()
+	default:
+		return ""
+	}
+}
+
+// withoutTicket hides the ticket from the application, and returns the other metadata.
+func withoutTicket(ctx context.Context) (context.Context, metadata.MD) {
+	incoming, _ := metadata.FromIncomingContext(ctx) // a copy
+	incoming.Delete(routedKey)
+	return metadata.NewIncomingContext(ctx, incoming), incoming
+}
+
+func withTicket(ctx context.Context, to destination) context.Context {
+	outgoing, _ := metadata.FromOutgoingContext(ctx)
+	return metadata.NewOutgoingContext(ctx, metadata.Join(metadata.MD{routedKey: to.ticket.values()}, outgoing))
+}
+
+func sameAuthority(ctx context.Context) grpc.CallOption {
+	return grpc.CallAuthority(strings.Join(metadata.ValueFromIncomingContext(ctx, ":authority"), ""))
+}
+
 // invoke makes one attempt at one worker.
-func (c *courier) invoke(ctx context.Context, to destination, method string, request, reply any, options ...grpc.CallOption) error {
+func (c *courier) invoke(ctx context.Context, to destination, method string, message, reply any, options ...grpc.CallOption) error {
 	conn, err := c.grpc.acquire(to.Address, c.connect)
 	if err != nil {
 		return &undelivered{err}
 	}
 	var reached peer.Peer // set once the call has been given to a connection
 	var trailer metadata.MD
-	outgoing, _ := metadata.FromOutgoingContext(ctx)
-	ctx = metadata.NewOutgoingContext(ctx, metadata.Join(metadata.MD{routedKey: to.ticket.values()}, outgoing))
+	ctx, attempt := c.supervise(withTicket(ctx, to), to)
+	defer attempt.end()
 	// A call that waited for a dead owner would not notice the next one.
 	options = append(options[:len(options):len(options)], grpc.Peer(&reached), grpc.Trailer(&trailer), grpc.WaitForReady(false))
-	err = conn.Invoke(ctx, method, request, reply, options...)
+	err = conn.Invoke(ctx, method, message, reply, options...)
 	c.grpc.release(conn, reached.Addr == nil)
-	v := c.receipts.read(to, trailer.Get(receiptKey))
+	switch {
+	case reached.Addr != nil:
+		return c.checkCall(ctx, to, trailer, err)
+	case status.Code(err) == codes.Unavailable, endedBySupervision(ctx) != nil:
+		return &undelivered{err}
+	default:
+		return err
+	}
+}
+
+// checkCall returns the result of a call that was sent, and has ended with that trailer and error.
+func (c *courier) checkCall(ctx context.Context, to destination, trailer metadata.MD, err error) error {
+	v := c.readReceipt(to, trailer.Get(receiptKey))
 	switch code := status.Code(err); {
 	case v == served:
 		return err
 	case v != noReceipt:
 		return v.refusal(to)
-	case reached.Addr == nil && code == codes.Unavailable:
-		return &undelivered{err}
-	case reached.Addr == nil, code == codes.Canceled, code == codes.DeadlineExceeded, c.callNeedsNoReceipt(code):
+	case endedBySupervision(ctx) != nil:
+		return brokenConnection(context.Cause(ctx))
+	case code == codes.Canceled, code == codes.DeadlineExceeded, c.callNeedsNoReceipt(code):
 		return err
 	case code == codes.Unavailable:
-		return fmt.Errorf("%w: the owner may have executed the call: %s", ErrOutcomeUnknown, status.Convert(err).Message())
+		return brokenConnection(errors.New(status.Convert(err).Message()))
 	default:
 		return missingReceipt(to, "the code "+code.String())
 	}
@@ -121,10 +167,9 @@ func (c *courier) callNeedsNoReceipt(code codes.Code) bool {
 }
 
 // relayCall is invoke for a call that this worker has received. It passes the owner's metadata on.
-func (c *courier) relayCall(ctx context.Context, to destination, method string, request, reply any) error {
+func (c *courier) relayCall(ctx context.Context, to destination, method string, message, reply any) error {
 	var header, trailer metadata.MD
-	authority := grpc.CallAuthority(strings.Join(metadata.ValueFromIncomingContext(ctx, ":authority"), ""))
-	err := c.invoke(ctx, to, method, request, reply, grpc.Header(&header), grpc.Trailer(&trailer), authority)
+	err := c.invoke(ctx, to, method, message, reply, grpc.Header(&header), grpc.Trailer(&trailer), sameAuthority(ctx))
 	if _, again := errors.AsType[*undelivered](err); !again && !errors.Is(err, ErrOutcomeUnknown) {
 		trailer.Delete(receiptKey)
 		_ = grpc.SetHeader(ctx, header) // these fail only if the caller has gone
@@ -133,13 +178,13 @@ func (c *courier) relayCall(ctx context.Context, to destination, method string, 
 	return err
 }
 
-// newReply returns a message for the response of a method. If the type is not registered, an empty message carries it as unknown fields.
-func newReply(method string) any {
+// newMessage returns a request or a response of a method. If the type is not registered, an empty message carries it as unknown fields.
+func newMessage(method string, side func(protoreflect.MethodDescriptor) protoreflect.MessageDescriptor) proto.Message {
 	name := protoreflect.FullName(strings.ReplaceAll(strings.TrimPrefix(method, "/"), "/", "."))
 	found, _ := protoregistry.GlobalFiles.FindDescriptorByName(name)
 	if m, ok := found.(protoreflect.MethodDescriptor); ok {
-		if reply, err := protoregistry.GlobalTypes.FindMessageByName(m.Output().FullName()); err == nil {
-			return reply.New().Interface()
+		if registered, err := protoregistry.GlobalTypes.FindMessageByName(side(m).FullName()); err == nil {
+			return registered.New().Interface()
 		}
 	}
 	return &emptypb.Empty{}

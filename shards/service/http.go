@@ -1,11 +1,8 @@
 package service
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -39,17 +36,19 @@ func (s *Service[T]) HTTP(key func(*http.Request) string, next http.Handler) htt
 			writeFailure(withReceipt(w, r, t, served), err)
 			return
 		}
-		k := key(withBody(r.Context(), r, body))
-		execute := func(ctx context.Context) { next.ServeHTTP(withReceipt(w, r, t, served), withBody(ctx, r, body)) }
+		k := key(withBody(r.Context(), r, body.forKey()))
+		execute := func(admitted *request) string {
+			return executeHTTP(admitted, next, withReceipt(w, r, t, served), r, body)
+		}
 		if routed {
-			if v := s.serveRouted(r.Context(), k, t, execute); v != served {
+			if v := s.desk.serveRouted(r.Context(), k, t, execute); v != served {
 				w.Header().Set(misdirectedHeader, "1")
 				http.Error(withReceipt(w, r, t, v), "this worker does not own the key", http.StatusMisdirectedRequest)
 			}
 			return
 		}
-		local := func() bool { return s.serve(r.Context(), k, ticket{}, execute) }
-		if err := s.courier.deliver(r.Context(), k, local, func(to destination) error { return s.courier.relay(w, r, body, to) }); err != nil {
+		relay := func(to destination) error { return s.courier.relay(w, r, body, to) }
+		if err := s.desk.serveOrSend(r.Context(), k, body.size, execute, relay); err != nil {
 			writeFailure(w, err)
 		}
 	})
@@ -63,10 +62,26 @@ func (c *Client) Transport(key func(*http.Request) string) http.RoundTripper {
 		if err != nil {
 			return nil, err
 		}
-		err = c.courier.deliver(r.Context(), key(withBody(r.Context(), r, body)), nil, func(to destination) (err error) {
-			response, err = c.courier.send(r.Clone(r.Context()), body, to) //nolint:bodyclose // the caller closes it
-			return err
-		})
+		closeBody := func() {
+			if body.tail != nil {
+				_ = r.Body.Close()
+			}
+		}
+		send := func(to destination) (err error) {
+			ctx, attempt := c.courier.supervise(r.Context(), to)
+			response, err = c.courier.send(r.Clone(ctx), body, to, attempt) //nolint:bodyclose // the caller closes it
+			if err != nil {
+				attempt.end()
+				return err
+			}
+			context.AfterFunc(ctx, closeBody)
+			response.Body = supervisedBody(ctx, response.Body, attempt)
+			return nil
+		}
+		err = c.courier.deliver(r.Context(), parcel{key: key(withBody(r.Context(), r, body.forKey())), size: body.size, remote: send})
+		if err != nil {
+			closeBody()
+		}
 		return response, err
 	})
 }
@@ -78,40 +93,21 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 func (c *courier) newTransport() *http.Transport {
 	return &http.Transport{
 		DialContext:     func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, address) },
-		TLSClientConfig: c.PeerTLS.Clone(), TLSHandshakeTimeout: 5 * time.Second, DisableCompression: true,
+		TLSClientConfig: c.PeerTLS.Clone(), TLSHandshakeTimeout: handshakeTimeout, ExpectContinueTimeout: handshakeTimeout, DisableCompression: true,
 		// A request that meets the owner's closing of an idle connection has an unknown outcome, so this side closes first.
 		MaxIdleConnsPerHost: 64, IdleConnTimeout: 4 * time.Second,
 	}
 }
 
-var errBody = errors.New("cannot read the body")
-
-func (c *courier) readBody(r *http.Request) ([]byte, error) {
-	if r.Body == nil || r.Body == http.NoBody {
-		return nil, nil
-	}
-	defer func() { _ = r.Body.Close() }()
-	if r.ContentLength > c.MaxBody {
-		return nil, fmt.Errorf("%w: %w", ErrNotExecuted, &http.MaxBytesError{Limit: c.MaxBody})
-	}
-	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, c.MaxBody))
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w: %w", ErrNotExecuted, errBody, err)
-	}
-	return body, nil
-}
-
 // withBody returns a shallow copy of the request that reads the body from its beginning, and has no ticket.
-func withBody(ctx context.Context, r *http.Request, body []byte) *http.Request {
+func withBody(ctx context.Context, r *http.Request, body payload) *http.Request {
 	r = r.WithContext(ctx)
-	r.Body, r.GetBody = http.NoBody, nil
-	if len(body) > 0 {
-		r.Body = io.NopCloser(bytes.NewReader(body))
-	}
-	r.ContentLength, r.TransferEncoding = int64(len(body)), nil
+	r.Body, r.GetBody = body.reader(), nil
+	r.ContentLength, r.TransferEncoding = body.length, nil
 	if _, routed := r.Header[routedHeader]; routed {
 		r.Header = maps.Clone(r.Header)
 		delete(r.Header, routedHeader)
+		delete(r.Header, streamedHeader)
 	}
 	return r
 }

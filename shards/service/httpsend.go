@@ -2,6 +2,7 @@ package service
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,7 +14,24 @@ import (
 )
 
 // send makes one attempt at one worker. It changes the URL and the header of r.
-func (c *courier) send(r *http.Request, body []byte, to destination) (*http.Response, error) {
+func (c *courier) send(r *http.Request, body payload, to destination, attempt *supervision) (*http.Response, error) {
+	var lent loan
+	if body.tail != nil {
+		lent.tail, body.tail = body.tail, &lent
+		attempt.streaming(c.downloadGrace)
+	}
+	if asksForStream(r) {
+		attempt.streaming(c.StreamGrace)
+	}
+	response, err := c.exchange(r, body, to)
+	if err != nil {
+		return nil, lent.recall(err)
+	}
+	attempt.streaming(c.graceOf(response.StatusCode == http.StatusSwitchingProtocols || strings.HasPrefix(response.Header.Get("Content-Type"), eventStream)))
+	return response, nil
+}
+
+func (c *courier) exchange(r *http.Request, body payload, to destination) (*http.Response, error) {
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	out := withBody(httptrace.WithClientTrace(r.Context(), trace), r, body)
@@ -21,7 +39,10 @@ func (c *courier) send(r *http.Request, body []byte, to destination) (*http.Resp
 	if c.PeerTLS != nil {
 		out.URL.Scheme = "https"
 	}
-	if len(body) == 0 {
+	delete(out.Header, "Expect") // the client has sent its body already, or sends it once that is read
+	if body.tail != nil {
+		out.Header["Expect"], out.Header[streamedHeader] = []string{"100-continue"}, []string{"1"}
+	} else if body.length == 0 {
 		// Without a body, net/http would repeat a GET by itself after a broken connection. With this encoding, it sends no chunks.
 		out.Body = io.NopCloser(bytes.NewReader(nil))
 		out.TransferEncoding = []string{"identity"}
@@ -32,7 +53,7 @@ func (c *courier) send(r *http.Request, body []byte, to destination) (*http.Resp
 	case err != nil && !connected.Load():
 		return nil, &undelivered{err}
 	case err != nil:
-		return nil, fmt.Errorf("%w: the owner may have executed the request: %w", ErrOutcomeUnknown, err)
+		return nil, brokenConnection(err)
 	}
 	if err := c.checkResponse(response, to); err != nil {
 		_ = response.Body.Close()
@@ -43,7 +64,7 @@ func (c *courier) send(r *http.Request, body []byte, to destination) (*http.Resp
 
 // checkResponse returns nil if the caller may be given the response. It removes the receipt.
 func (c *courier) checkResponse(response *http.Response, to destination) error {
-	v := c.receipts.read(to, response.Header[receiptHeader])
+	v := c.readReceipt(to, response.Header[receiptHeader])
 	response.Header.Del(receiptHeader)
 	if v == noReceipt && response.StatusCode == http.StatusMisdirectedRequest && response.Header.Get(misdirectedHeader) != "" {
 		v = misdirected // from release 0.4.0
@@ -79,10 +100,15 @@ func (c *courier) needsNoReceipt(status int) bool {
 }
 
 // relay makes one attempt at one worker, and copies its response. After an error it has written nothing.
-func (c *courier) relay(w http.ResponseWriter, r *http.Request, body []byte, to destination) error {
+func (c *courier) relay(w http.ResponseWriter, r *http.Request, body payload, to destination) error {
 	original, body, err := asReceived(r, body)
 	if err != nil {
 		return err
+	}
+	ctx, attempt := c.supervise(r.Context(), to)
+	defer attempt.end()
+	if body.tail != nil {
+		attempt.interruptWith(func() { interruptReads(w) })
 	}
 	outer := w.Header().Clone()
 	proxy := httputil.ReverseProxy{
@@ -95,21 +121,59 @@ func (c *courier) relay(w http.ResponseWriter, r *http.Request, body []byte, to 
 					p.Out.Header[name] = values
 				}
 			}
-			p.Out.Header.Del("Expect") // the client has sent its body already
 			if willCompress(outer) {
 				p.Out.Header.Del("Accept-Encoding")
 			}
 		},
-		Transport: roundTripper(func(out *http.Request) (*http.Response, error) { return c.send(out, body, to) }),
+		Transport: roundTripper(func(out *http.Request) (*http.Response, error) { return c.send(out, body, to, attempt) }),
+		ErrorLog:  c.quiet,
 		ModifyResponse: func(response *http.Response) error {
+			attempt.interruptWith(func() { _ = interruptWrites(w) })
 			clear(w.Header())
 			mergeHeaders(response.Header, outer)
 			return nil
 		},
 		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, cause error) { err = cause },
 	}
-	proxy.ServeHTTP(w, original)
+	proxy.ServeHTTP(w, original.WithContext(ctx))
 	return err
+}
+
+// supervisedBody ends an attempt with its response. The transport ignores the context after an upgrade, so that body is closed here.
+func supervisedBody(ctx context.Context, body io.ReadCloser, attempt *supervision) io.ReadCloser {
+	supervised := &attemptBody{ReadCloser: body, attempt: attempt}
+	upgraded, ok := body.(io.Writer)
+	if !ok {
+		return supervised
+	}
+	context.AfterFunc(ctx, func() {
+		if endedBySupervision(ctx) != nil {
+			_ = body.Close()
+		}
+	})
+	return struct {
+		io.ReadCloser
+		io.Writer
+	}{supervised, upgraded}
+}
+
+type attemptBody struct {
+	io.ReadCloser
+
+	attempt *supervision
+}
+
+func (b *attemptBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil {
+		b.attempt.end()
+	}
+	return n, err
+}
+
+func (b *attemptBody) Close() error {
+	defer b.attempt.end()
+	return b.ReadCloser.Close()
 }
 
 // copyBuffers saves the proxy a large allocation for each response.

@@ -27,15 +27,19 @@ type ticket struct {
 	// shard and cluster match any if they are empty.
 	shard, cluster string
 	// key is a digest, because keys can be long or confidential.
-	key string
+	key     string
+	nesting nesting
 	// text is the encoded ticket. It includes a random id, so that a cached response cannot pass for that of another attempt.
 	text string
 }
 
-func newTicket(cluster, group, shard, key string) ticket {
-	t := ticket{group: group, shard: shard, cluster: cluster, key: digest(key)}
+func newTicket(cluster, group, shard, key string, n nesting) ticket {
+	t := ticket{group: group, shard: shard, cluster: cluster, key: digest(key), nesting: n}
 	id := strconv.FormatUint(rand.Uint64(), 36) //nolint:gosec // it is no secret
 	t.text = id + "/" + group + "/" + url.QueryEscape(t.shard) + "/" + t.key + "/" + url.QueryEscape(t.cluster)
+	if n != outermost {
+		t.text += "/" + string(n)
+	}
 	return t
 }
 
@@ -59,6 +63,9 @@ func parseTicket(values []string) (t ticket, routed bool) {
 		t.shard, _ = url.QueryUnescape(parts[2]) // the key alone decides if this fails
 		t.cluster, _ = url.QueryUnescape(parts[4])
 		t.key, t.text = parts[3], text
+		if len(parts) > 5 {
+			t.nesting = nesting(parts[5])
+		}
 	}
 	return t, true
 }
@@ -90,7 +97,8 @@ const (
 )
 
 var (
-	errMisdirected = errors.New("it no longer owns the shard")
+	errMisdirected = errors.New("the server at its address does not own the shard")
+	errNoReceipt   = errors.New("without a receipt from the service's middleware")
 	errOtherKey    = errors.New("finds another key in the request; the key function must return the same result for the sender and the owner")
 )
 
@@ -103,9 +111,22 @@ func (v verdict) refusal(to destination) error {
 }
 
 func missingReceipt(to destination, response string) error {
-	return fmt.Errorf("%w: the address of worker %s has responded with %s, but without a receipt from the service's middleware; "+
+	return fmt.Errorf("%w: the address of worker %s has responded with %s, but %w; "+
 		"check that the worker still has that address, and that its router and outer middleware pass the request on",
-		ErrOutcomeUnknown, to.Node, response)
+		ErrOutcomeUnknown, to.Node, response, errNoReceipt)
+}
+
+// brokenConnection returns the error of an attempt that got no response.
+func brokenConnection(cause error) error {
+	return fmt.Errorf("%w: the owner may have executed the request, which has ended %w: %w", ErrOutcomeUnknown, errNoReceipt, cause)
+}
+
+func (c *courier) readReceipt(to destination, values []string) verdict {
+	v := c.receipts.read(to, values)
+	if v == served || v == noReceipt && !c.receipts.required(to) {
+		c.meter.Peers.Delivered(to.peer())
+	}
+	return v
 }
 
 // receipts checks the receipts that a sender gets. Workers of release 0.4.0 return no tickets, so it has to know which owners do. From

@@ -41,13 +41,16 @@ type keptBody struct {
 
 	limit int64
 	size  int64
-	data  []byte // nil once the size exceeds the limit
+	data  []byte // nil once the size exceeds the limit by more than keptSlack
 }
+
+// keptSlack covers what is read beyond the limit to find that a body has to be streamed.
+const keptSlack = 64 << 10
 
 func (b *keptBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.size += int64(n)
-	if b.size > b.limit {
+	if b.size-keptSlack > b.limit {
 		b.data = nil
 	} else {
 		b.data = append(b.data, p[:n]...)
@@ -81,20 +84,26 @@ func receivedHeader(r *http.Request) http.Header {
 var errBodyConsumed = errors.New("outer middleware has read the body, so it cannot be forwarded; wrap the server's handler in KeepRequests")
 
 // asReceived returns the earliest known version of a request and of its body. The caller has read that body from r.
-func asReceived(r *http.Request, body []byte) (_ *http.Request, _ []byte, err error) {
+func asReceived(r *http.Request, body payload) (_ *http.Request, _ payload, err error) {
 	ctx := r.Context()
 	switch kept, ok := ctx.Value(keptKey{}).(*keptRequest); {
-	case ok:
+	case ok && body.tail == nil:
 		r = kept.request
-		body, err = kept.body.whole()
-	case len(body) > 0:
+		body.head, err = kept.body.whole()
+		body = inMemory(body.head)
+	case ok && kept.body.size == int64(len(kept.body.data)): // the owner applies the limit
+		r = kept.request
+		body = payload{head: kept.body.data, tail: kept.body.ReadCloser, length: r.ContentLength}
+	case ok:
+		err = fmt.Errorf("%w: %w", ErrNotExecuted, &http.MaxBytesError{Limit: kept.body.limit})
+	case body.length != 0:
 	case r.MultipartForm == nil && len(r.PostForm) > 0: // middleware has looked at a form value, such as a CSRF token
-		body = []byte(r.PostForm.Encode())
+		body = inMemory([]byte(r.PostForm.Encode()))
 	case r.MultipartForm != nil || r.ContentLength > 0:
 		err = fmt.Errorf("%w: %w", ErrNotExecuted, errBodyConsumed)
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, payload{}, err
 	}
 	r = withBody(ctx, r, body)
 	if target, err := url.ParseRequestURI(r.RequestURI); err == nil { // a request that no server has received has only its URL

@@ -74,3 +74,18 @@ func (c *requestContext) finish() {
 		cancel()
 	}
 }
+
+func (c *requestContext) shardHasEnded() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.shard.Err() != nil
+}
+
+// outliveShard keeps the context from ending with the shard, unless that has happened already.
+func (c *requestContext) outliveShard() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.shard.Err() == nil && (c.detach == nil || c.detach()) {
+		c.shard = context.Background()
+	}
+}

@@ -3,10 +3,12 @@ package service
 import (
 	"context"
 	"errors"
-	"sync"
-	"sync/atomic"
+	"fmt"
+	"net"
+	"net/netip"
+	"runtime/debug"
+	"strings"
 
-	"github.com/weir-project/weir/internal/shardkey"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
@@ -16,64 +18,66 @@ type Config[T any] struct {
 	Options
 
 	// Worker configures the worker. Its Address is where the other workers reach this one's middleware, as HOST:PORT. The service sets
-	// WarmUp, ReportsReady and Receipts. With a ProgressDeadline, a shard is restarted if it has requests and none finishes for that long.
+	// WarmUp, ReportsReady, Receipts and Traffic. With a ProgressDeadline, a shard is restarted if it has requests and none finishes for that long.
 	Worker shards.Config
-	// Load returns a shard's state. It is the worker's WarmUp, and so may run while another worker still owns the shard.
+	// Load, if set, returns a shard's state. With CatchUp it is the worker's WarmUp, and so may run while another worker still owns the
+	// shard. Otherwise it runs once this worker owns the shard, and requests are held meanwhile.
 	Load func(ctx context.Context, a shards.Assignment) (T, error)
 	// CatchUp, if set, is called once this worker owns the shard, before the first request. It applies what the previous owner has written
-	// since Load. Requests are held meanwhile.
+	// since Load. Requests are held meanwhile. For state that no owner changes, use [NoCatchUp].
 	CatchUp func(ctx context.Context, s *shards.Shard, state T) error
+	// Background, if set, runs beside a shard's requests. Its context ends when the shard begins to stop. An error restarts the shard.
+	Background func(ctx context.Context, o *Owned[T]) error
+	// Flush, if set, is called in a planned stop, after the last request and Background have returned. The worker still owns the shard.
+	// It is not called after a crash, a lost lease or [Owned.Fail].
+	Flush func(ctx context.Context, o *Owned[T]) error
 }
+
+// NoCatchUp is the Config.CatchUp for state that cannot become stale. It lets Load run ahead of a move.
+func NoCatchUp[T any](context.Context, *shards.Shard, T) error { return nil }
 
 // Service is a worker that serves requests. It is safe for concurrent use.
 type Service[T any] struct {
 	config  Config[T]
 	courier *courier
-
-	mu    sync.RWMutex
-	owned shardkey.Index[*Owned[T]] // the shards that accept requests
-}
-
-// Owned is a shard that this worker serves.
-type Owned[T any] struct {
-	*shards.Shard
-
-	// State is shared by the shard's requests, which run concurrently.
-	State T
-
-	requests inFlight
-	fail     context.CancelCauseFunc
-	failed   atomic.Bool
-}
-
-// Fail restarts the shard, so that its state is loaded again. Call it when State may differ from the store, as after
-// shardsql.ErrCommitUnknown. Nothing else that a request does can fail the shard.
-func (o *Owned[T]) Fail(err error) {
-	o.failed.Store(true) // the handler notices only later, and no further request may see the state
-	o.fail(err)
+	desk    *desk
 }
 
 // New returns a service without waiting for the servers. The caller must call Run, and then Close.
 func New[T any](config Config[T]) (*Service[T], error) {
-	if config.Load == nil || config.Worker.Address == "" {
-		return nil, errors.New("a service needs a Load function, and a Worker.Address at which the other workers reach it")
-	}
-	config.Worker.ReportsReady, config.Worker.Receipts = true, true
-	config.Worker.WarmUp = func(ctx context.Context, a shards.Assignment) (any, error) {
-		state, err := config.Load(ctx, a)
-		return &state, err
+	if err := checkAddress(config.Worker.Address, config.DialPeer != nil); err != nil {
+		return nil, err
 	}
 	c, err := newCourier(config.Worker, config.Options)
 	if err != nil {
 		return nil, err
 	}
 	c.self = config.Worker.Address
-	return &Service[T]{config: config, courier: c}, nil
+	c.probing.Go(c.probePeers)
+	s := &Service[T]{config: config, courier: c, desk: &desk{courier: c}}
+	w := &s.config.Worker
+	w.ReportsReady, w.Receipts, w.Traffic, w.WarmUp = true, true, &c.meter, s.warmUp
+	return s, nil
+}
+
+// checkAddress accepts any other form if the user has a dialer of their own.
+func checkAddress(address string, customDialer bool) error {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil { // HTTP has default ports
+		host = address
+	}
+	ip, _ := netip.ParseAddr(host)
+	malformed := err != nil && strings.Contains(address, ":") || strings.ContainsAny(address, "/ \t\r\n$")
+	if address == "" || !customDialer && (host == "" || ip.IsUnspecified() || port == "0" || malformed) {
+		return fmt.Errorf("other workers cannot connect to the address %q; set Worker.Address to this worker's own HOST:PORT, such as 10.0.0.7:8080", address)
+	}
+	return nil
 }
 
 // Run is [shards.Run] for the service. Keep the middleware's listener open until it has returned, because the shards work until their
-// successors are ready. The middleware continues to forward requests after that.
+// successors are ready. The middleware continues to forward requests after that, but ends its streams, so that the server can shut down.
 func (s *Service[T]) Run(ctx context.Context) error {
+	defer s.courier.retire()
 	config, handler := s.Worker()
 	return shards.Run(ctx, config, handler)
 }
@@ -84,83 +88,86 @@ func (s *Service[T]) Worker() (shards.Config, shards.Handler) { return s.config.
 // Close ends forwarding. Call it after the server with the middleware has shut down.
 func (s *Service[T]) Close() { s.courier.close() }
 
-type ownedKey[T any] struct{ service *Service[T] }
-
 // Owned returns the shard of the request that ctx belongs to, or nil if that request has not passed the service's middleware.
 func (s *Service[T]) Owned(ctx context.Context) *Owned[T] {
-	owned, _ := ctx.Value(ownedKey[T]{s}).(*Owned[T])
+	owned, _ := ctx.Value(s.desk).(*Owned[T])
 	return owned
+}
+
+// loader returns a shard's state once the worker owns the shard.
+type loader[T any] func(context.Context, *shards.Shard) (T, error)
+
+// warmUp loads ahead only if the state can catch up. Otherwise it would lack the previous owner's last writes.
+func (s *Service[T]) warmUp(inUse context.Context, a shards.Assignment) (any, error) {
+	load := s.config.Load
+	if load == nil {
+		load = func(context.Context, shards.Assignment) (zero T, _ error) { return zero, nil }
+	}
+	if s.config.CatchUp != nil {
+		state, err := load(inUse, a)
+		return loader[T](func(ctx context.Context, shard *shards.Shard) (T, error) {
+			return state, s.config.CatchUp(ctx, shard, state)
+		}), err
+	}
+	return loader[T](func(ctx context.Context, _ *shards.Shard) (T, error) {
+		loading, cancel := context.WithCancel(inUse)
+		defer context.AfterFunc(ctx, cancel)()
+		return load(loading, a)
+	}), nil
 }
 
 // handle serves one shard. It returns, and so lets the successor start, only when the shard's last request has finished.
 func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
-	ctx, fail := context.WithCancelCause(parent)
-	defer fail(nil)
-	state, ok := shard.Warmed().(*T)
+	ctx, stop := context.WithCancelCause(parent)
+	defer stop(nil)
+	load, ok := shard.Warmed().(loader[T])
 	if !ok {
 		return errors.New("the worker's WarmUp is not that of the service")
 	}
-	if s.config.CatchUp != nil {
-		if err := s.config.CatchUp(ctx, shard, *state); err != nil {
-			return err
-		}
+	state, err := load(ctx, shard)
+	if err != nil {
+		return err
 	}
-	owned := &Owned[T]{Shard: shard, State: *state, fail: fail}
-	s.mu.Lock()
-	s.owned.Put(shard.Name(), uint32(shard.Count()), owned)
-	s.mu.Unlock()
+	t := &tenure{desk: s.desk, shard: shard, stopping: ctx, stop: stop}
+	owned := &Owned[T]{Shard: shard, State: state, tenure: t}
+	t.owned = owned
+	if s.config.Background != nil {
+		t.background(func(ctx context.Context) error { return s.config.Background(ctx, owned) })
+	}
+	s.desk.open(t)
 	shard.Ready() // only now, so that a router never names a worker that has yet to accept requests
 
-	owned.watch(ctx, s.config.Worker.ProgressDeadline)
-	s.mu.Lock()
-	// After a lost lease, a later handler of the shard can overlap with this one's end.
-	s.owned.Delete(shard.Name(), func(o *Owned[T]) bool { return o == owned })
-	s.mu.Unlock()
-	owned.requests.wait()
+	t.watch(s.config.Worker.ProgressDeadline)
+	t.drain()
+	s.desk.close(t)
+	if err := s.flush(owned); err != nil {
+		t.state().Log().Error("cannot flush the shard; what it held only in memory is lost", "shard", shard.Name(), "error", err)
+		return &worker.FlushError{Err: err}
+	}
 	return context.Cause(ctx)
 }
 
-// serveRouted executes a request that another process has sent here, unless it was meant for another owner.
-func (s *Service[T]) serveRouted(ctx context.Context, key string, t ticket, execute func(context.Context)) verdict {
-	switch {
-	case t.group != s.courier.group: // the address has passed to a worker of another group
-		return misdirected
-	case !t.isFor(key):
-		return otherKey
-	case s.serve(ctx, key, t, execute):
-		return served
-	default:
-		return misdirected
+func (s *Service[T]) flush(owned *Owned[T]) error {
+	t := owned.tenure
+	if intact := !t.failed.Load() && t.state().Check() == nil; !intact {
+		return nil
 	}
+	ctx := t.newRequest(context.WithoutCancel(t.stopping), "", urgent)
+	ctx.flushing = true
+	defer ctx.finish()
+	var err error
+	if s.config.Flush != nil {
+		err = s.config.Flush(ctx, owned)
+	}
+	return errors.Join(err, t.evictAll(ctx))
 }
 
-// serve calls execute if this worker owns the key as the ticket says, and otherwise returns false. The context that execute gets also ends
-// when the shard is lost, or when its stop grace is nearly over.
-func (s *Service[T]) serve(ctx context.Context, key string, t ticket, execute func(context.Context)) bool {
-	owned := s.admit(key, t)
-	if owned == nil {
-		return false
-	}
-	defer owned.requests.end()
-	defer owned.AddLoad(1)
-	request := &requestContext{parent: context.WithValue(ctx, ownedKey[T]{s}, owned), shard: (*worker.Shard)(owned.Shard).Lasting()}
-	defer request.finish()
-	execute(request)
-	if request.Err() == nil {
-		owned.requests.finished.Add(1)
-	}
-	return true
-}
-
-// admit counts the request under the lock, so that handle waits for every request that has found the shard.
-func (s *Service[T]) admit(key string, t ticket) *Owned[T] {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	for owned := range s.owned.Find(key) {
-		if t.names(owned.Shard) && !owned.failed.Load() && owned.CheckConfirmed() == nil {
-			owned.requests.begin()
-			return owned
+// recovering turns a panic of the user's code into an error, because on a goroutine of this package it would end the process.
+func recovering(f func() error) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
 		}
-	}
-	return nil
+	}()
+	return f()
 }

@@ -56,6 +56,10 @@ type world struct {
 	secure  *tls.Config // of the servers, or nil
 	mount   mount
 	outer   []grpc.UnaryServerInterceptor
+	// These may be nil. handler replaces the usual one, and stream is that of the method /test.Test/Stream.
+	configure func(*service.Config[string])
+	handler   func(*member, http.ResponseWriter, *http.Request)
+	stream    func(*member, grpc.ServerStream) error
 	// undeclared makes workers register as those of release 0.4.0 do, and as all do below feature level 6.
 	undeclared bool
 
@@ -142,6 +146,9 @@ func (w *world) dial(ctx context.Context, address string) (net.Conn, error) {
 	w.mu.Lock()
 	l := w.listeners[address]
 	w.mu.Unlock()
+	if l == nil {
+		return nil, errors.New("connection refused")
+	}
 	return l.DialContext(ctx)
 }
 
@@ -155,13 +162,17 @@ func (w *world) start(name string) *member {
 	m := &member{w: w, address: name + ":80"}
 	config := w.Config(shards.Config{Group: "g", Count: w.count, Resizable: true, Name: name, Address: m.address})
 	w.adjust(&config)
-	var err error
-	m.service, err = service.New(service.Config[string]{
-		Worker: config, Options: w.options,
+	full := service.Config[string]{
+		Worker: config, Options: w.options, CatchUp: service.NoCatchUp[string],
 		Load: func(ctx context.Context, a shards.Assignment) (string, error) {
 			return a.Keys().String(), sleep(ctx, warmUp)
 		},
-	})
+	}
+	if w.configure != nil {
+		w.configure(&full)
+	}
+	var err error
+	m.service, err = service.New(full)
 	require.NoError(w.t, err)
 	listener := w.listen(m.address)
 	if w.grpc {
@@ -170,13 +181,15 @@ func (w *world) start(name string) *member {
 			security = credentials.NewTLS(w.secure)
 		}
 		server := grpc.NewServer(grpc.Creds(security), grpc.ChainUnaryInterceptor(w.outer...),
-			grpc.ChainUnaryInterceptor(m.service.UnaryServerInterceptor(keyOfCall)))
+			grpc.ChainUnaryInterceptor(m.service.UnaryServerInterceptor(keyOfCall)),
+			grpc.StreamInterceptor(m.service.StreamServerInterceptor(keyOfStream)),
+			grpc.UnknownServiceHandler(func(_ any, ss grpc.ServerStream) error { return w.stream(m, ss) }))
 		healthpb.RegisterHealthServer(server, m)
 		go func() { _ = server.Serve(listener) }()
 		m.crash, m.stop = server.Stop, server.GracefulStop
 	} else {
 		server := &http.Server{Handler: w.mount(m, m.service.HTTP(keyOfRequest, m)), ErrorLog: log.New(w.t.Output(), "", 0)}
-		var accepting net.Listener = listener
+		var accepting net.Listener = strictListener{listener}
 		if w.secure != nil {
 			accepting = tls.NewListener(listener, w.secure)
 		}
@@ -229,6 +242,10 @@ func (m *member) execute(ctx context.Context, key, id string) {
 }
 
 func (m *member) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if m.w.handler != nil {
+		m.w.handler(m, w, r)
+		return
+	}
 	body, _ := io.ReadAll(r.Body)
 	m.execute(r.Context(), keyOfRequest(r), r.Header.Get("Id"))
 	w.Header().Set("Id", r.Header.Get("Id"))

@@ -1,44 +1,74 @@
 package service
 
 import (
-	"context"
+	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/shards/internal/worker"
 )
 
 const (
 	watchEvery = 5 * time.Second
-	// stalledAfter is how long a shard may have requests without finishing one, before its health says so.
+	// stalledAfter is how long a shard may have requests without serving one, before its health says so.
 	stalledAfter = 30 * time.Second
+	// stalledErrors are needed as well if the requests fail. They are forgotten after errorMemory without another.
+	stalledErrors = 5
+	errorMemory   = time.Minute
 )
 
-// watch looks at the shard's requests until ctx is done.
+// results counts how a shard's requests have ended since it was last watched.
+type results struct {
+	succeeded, failed, abandoned atomic.Uint64
+	// hanging means that the shard reports its requests as stuck.
+	hanging atomic.Bool
+}
+
+// watch looks at the shard's requests until it begins to stop.
 //
-// If the application hangs, its callers give up, so requests keep ending although none is served. A cancellation must not fail the
-// shard, so watch reports that as a stall. It also reports progress for a shard without requests, which is not stuck.
-func (o *Owned[T]) watch(ctx context.Context, progressDeadline time.Duration) {
-	shard, period := (*worker.Shard)(o.Shard), watchEvery
+// If the application hangs, its callers give up, so requests keep ending although none is served. Neither that nor an error must fail the
+// shard, so watch reports both as a stall. It also reports progress for a shard without requests, which is not stuck.
+func (t *tenure) watch(progressDeadline time.Duration) {
+	shard, period := t.state(), watchEvery
 	if progressDeadline > 0 {
 		period = min(period, progressDeadline/4)
 	}
-	var begun, finished uint64
-	servedAt := shard.Worker().Node.Elapsed()
-	for clock.Sleep(ctx, clock.SystemTimers{}, period) == nil {
-		now, none := shard.Worker().Node.Elapsed(), o.requests.none()
-		if none && progressDeadline > 0 {
-			o.Progress()
+	respondedAt := shard.Worker().Node.Elapsed()
+	var errors errorStreak
+	for clock.Sleep(t.stopping, clock.SystemTimers{}, period) == nil {
+		now, idle := shard.Worker().Node.Elapsed(), t.requests.idle()
+		if idle && progressDeadline > 0 {
+			t.shard.Progress()
 		}
-		nowBegun, nowFinished := o.requests.begun.Load(), o.requests.finished.Load()
-		if nowFinished != finished || (none && nowBegun == begun) {
-			servedAt = now
+		succeeded, failed, abandoned := t.results.succeeded.Swap(0), t.results.failed.Swap(0), t.results.abandoned.Swap(0)
+		if succeeded+failed > 0 || idle && abandoned == 0 {
+			respondedAt = now
 		}
-		begun, finished = nowBegun, nowFinished
-		if now-servedAt < stalledAfter {
-			shard.ClearStall(o)
-			continue
+		errors.add(now, succeeded, failed)
+		t.results.hanging.Store(now-respondedAt >= stalledAfter)
+		switch {
+		case t.results.hanging.Load():
+			shard.SetStall(t, "HANDLER_STUCK", "the shard has requests, but they hang or their callers give up first", respondedAt)
+		case errors.count >= stalledErrors && errors.last-errors.first >= stalledAfter:
+			shard.SetStall(t, "REQUESTS_FAILING", fmt.Sprintf("the shard's last %d requests have all failed", errors.count), errors.first)
+		default:
+			shard.ClearStall(t)
 		}
-		shard.SetStall(o, "HANDLER_STUCK", "the shard has requests, but they hang or their callers give up first", servedAt)
+	}
+}
+
+// errorStreak describes the errors since a shard's last success.
+type errorStreak struct {
+	count       uint64
+	first, last time.Duration
+}
+
+func (s *errorStreak) add(now time.Duration, succeeded, failed uint64) {
+	if succeeded > 0 || s.count == 0 || now-s.last > errorMemory {
+		*s = errorStreak{first: now}
+	}
+	if succeeded == 0 && failed > 0 {
+		s.count += failed
+		s.last = now
 	}
 }

@@ -71,6 +71,7 @@ func limits() map[string]Limit {
 		SourceTable.children TableVerification.differences TaskFailure.problems TaskResult.source_tables TaskResult.slots TaskResult.warnings
 		TaskResult.sources Heartbeat.crews ReconciliationResult.differences ReconciliationResult.updates`)
 	set(Limit{Count: longList}, `GoodbyeRequest.stopped PairList.pairs BarrierReport.pairs BarrierReport.except`)
+	set(Limit{Count: 8}, `Traffic.unreached`)
 	return table
 }
 

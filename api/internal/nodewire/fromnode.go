@@ -75,7 +75,7 @@ func fromHeartbeat(h *session.Heartbeat) *weirv1.Heartbeat {
 		Seq: h.Seq, GateOpen: h.GateOpen, GateReason: h.GateReason, NewestAck: h.NewestAck, OrdersTerm: h.OrdersTerm,
 		OrdersIndex: h.OrdersIndex, SetHash: h.SetHash, Dispatchers: h.Dispatchers,
 		HighestGeneration: uint64(h.HighestGeneration), Progress: mapSlice(h.Progress, FromProgress),
-		Crews: mapSlice(h.Crews, fromRunningSet), Leaving: h.Leaving,
+		Crews: mapSlice(h.Crews, fromRunningSet), Leaving: h.Leaving, Traffic: fromTraffic(h.Traffic),
 	}
 }
 
@@ -98,7 +98,7 @@ func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {
 		Seq: h.GetSeq(), GateOpen: h.GetGateOpen(), GateReason: h.GetGateReason(), NewestAck: h.GetNewestAck(),
 		OrdersTerm: h.GetOrdersTerm(), OrdersIndex: h.GetOrdersIndex(), SetHash: h.GetSetHash(),
 		Dispatchers: h.GetDispatchers(), HighestGeneration: fsm.Generation(h.GetHighestGeneration()), Progress: progress,
-		Crews: sets, Leaving: h.GetLeaving(),
+		Crews: sets, Leaving: h.GetLeaving(), Traffic: toTraffic(h.GetTraffic()),
 	}, err
 }
 

@@ -45,7 +45,7 @@ func (e *Engine) ServeOwners(
 		}
 	}
 	defer e.routers.remove(name)
-	w := &ownerWatcher{engine: e, group: group, send: send, view: view, resizable: req.GetResizable()}
+	w := &ownerWatcher{engine: e, group: group, send: send, view: view, resizable: req.GetResizable(), vacancies: map[string]*weirv1.Vacancy{}}
 	if err := w.follow(view); err != nil {
 		return err
 	}
@@ -78,6 +78,8 @@ type ownerWatcher struct {
 	view        *fsm.View
 	pending     *weirv1.WatchOwnersResponse
 	pendingSize int
+	// vacancies has those that the client knows. The view would not do, because one can change without its dispatcher.
+	vacancies map[string]*weirv1.Vacancy
 }
 
 // inTurn runs a step whose cost grows with the group.
@@ -100,7 +102,7 @@ func (w *ownerWatcher) yield() {
 func (w *ownerWatcher) sendSnapshot() error {
 	w.pending = &weirv1.WatchOwnersResponse{Snapshot: true}
 	for t, d := range w.view.Shards(w.group.ID) {
-		if err := w.add(t.Name, render.Owner(w.view, t, d)); err != nil {
+		if err := w.add(t.Name, routeOf(w.view, t, d)); err != nil {
 			return err
 		}
 	}
@@ -143,19 +145,12 @@ func (w *ownerWatcher) sendChanges(progressDue bool) error {
 	}
 	diff := fsm.Diff{Before: w.view, After: now}
 	w.view = now
-	seen := map[string]bool{} // a shard that was removed and added again has two dispatchers
-	for delta := range diff.Dispatchers() {
-		_, row, view := latest(diff, &delta)
-		t, _ := view.Table(row.Table)
-		if t.Changefeed != w.group.ID || seen[t.Name] {
+	for _, name := range w.touched(diff) {
+		was, is := w.ownerIn(diff.Before, name), w.ownerIn(now, name)
+		if was.GetDispatcher() == is.GetDispatcher() && was.GetToken() == is.GetToken() && proto.Equal(w.vacancies[name], is.GetVacancy()) {
 			continue
 		}
-		seen[t.Name] = true
-		was, is := w.ownerIn(diff.Before, t.Name), w.ownerIn(now, t.Name)
-		if was.GetDispatcher() == is.GetDispatcher() && was.GetToken() == is.GetToken() {
-			continue
-		}
-		if err := w.add(t.Name, is); err != nil {
+		if err := w.add(name, is); err != nil {
 			return err
 		}
 	}
@@ -182,9 +177,37 @@ func (w *ownerWatcher) follow(view *fsm.View) error {
 // ownerIn returns nil if the view has no such shard.
 func (w *ownerWatcher) ownerIn(view *fsm.View, shard string) *weirv1.Owner {
 	if t, d, ok := view.Shard(w.group, shard); ok {
-		return render.Owner(view, t, d)
+		return routeOf(view, t, d)
 	}
 	return nil
+}
+
+func routeOf(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Owner {
+	owner := render.Owner(view, t, d)
+	owner.Vacancy = render.Vacancy(view, t, d)
+	return owner
+}
+
+// touched returns the shards whose routes may have changed.
+func (w *ownerWatcher) touched(diff fsm.Diff) (names []string) {
+	seen := map[string]bool{} // a shard that was removed and added again has two dispatchers
+	add := func(t fsm.Table) {
+		if t.Changefeed == w.group.ID && !seen[t.Name] {
+			seen[t.Name] = true
+			names = append(names, t.Name)
+		}
+	}
+	for delta := range diff.Dispatchers() {
+		_, row, view := latest(diff, &delta)
+		t, _ := view.Table(row.Table)
+		add(t)
+	}
+	if before, _ := diff.Before.Group(w.group.Name); before.Status != w.group.Status {
+		for t := range diff.After.Shards(w.group.ID) {
+			add(t)
+		}
+	}
+	return names
 }
 
 // add queues a shard's owner, or its removal if owner is nil.
@@ -193,6 +216,10 @@ func (w *ownerWatcher) add(shard string, owner *weirv1.Owner) error {
 		if err := w.flush(true); err != nil {
 			return err
 		}
+	}
+	delete(w.vacancies, shard)
+	if v := owner.GetVacancy(); v != nil {
+		w.vacancies[shard] = v
 	}
 	if owner == nil {
 		w.pending.Removed = append(w.pending.Removed, shard)

@@ -49,3 +49,9 @@ func (e *FatalError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the handler's error.
 func (e *FatalError) Unwrap() error { return e.Err }
+
+// FlushError marks a handler's error that is a failure even after the cancellation, because data was lost.
+type FlushError struct{ Err error }
+
+// Error returns the message of the handler's error.
+func (e *FlushError) Error() string { return "the last flush has failed: " + e.Err.Error() }

@@ -160,6 +160,9 @@ func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalRepor
 	if lost, ok := errors.AsType[*LostError](r.Check()); ok {
 		return noderuntime.FinalReport{Reason: lost.Reason, Detail: lost.Detail, Failure: session.Failure{NewerToken: lost.NewerToken}}
 	}
+	if _, unflushed := errors.AsType[*FlushError](err); unflushed {
+		return failureReport(reasonFailed, partsOf(err), false)
+	}
 	_, fatal := errors.AsType[*FatalError](err)
 	switch canceled := ctx.Err() != nil || r.parent.Err() != nil; {
 	case canceled && (!fatal || errors.Is(err, context.Canceled)):

@@ -191,7 +191,7 @@ class ListShardsResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., shards: _Optional[_Iterable[_Union[Shard, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class Owner(_message.Message):
-    __slots__ = ["address", "count", "dispatcher", "node", "receipts", "shard", "token"]
+    __slots__ = ["address", "count", "dispatcher", "node", "receipts", "shard", "token", "vacancy"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     DISPATCHER_FIELD_NUMBER: _ClassVar[int]
@@ -199,6 +199,7 @@ class Owner(_message.Message):
     RECEIPTS_FIELD_NUMBER: _ClassVar[int]
     SHARD_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    VACANCY_FIELD_NUMBER: _ClassVar[int]
     address: str
     count: int
     dispatcher: int
@@ -206,7 +207,8 @@ class Owner(_message.Message):
     receipts: bool
     shard: str
     token: int
-    def __init__(self, shard: _Optional[str] = ..., node: _Optional[str] = ..., address: _Optional[str] = ..., token: _Optional[int] = ..., dispatcher: _Optional[int] = ..., count: _Optional[int] = ..., receipts: bool = ...) -> None: ...
+    vacancy: Vacancy
+    def __init__(self, shard: _Optional[str] = ..., node: _Optional[str] = ..., address: _Optional[str] = ..., token: _Optional[int] = ..., dispatcher: _Optional[int] = ..., count: _Optional[int] = ..., receipts: bool = ..., vacancy: _Optional[_Union[Vacancy, _Mapping]] = ...) -> None: ...
 
 class PauseGroupRequest(_message.Message):
     __slots__ = ["header", "name"]
@@ -349,6 +351,16 @@ class UpdateGroupResponse(_message.Message):
     HEADER_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ...) -> None: ...
+
+class Vacancy(_message.Message):
+    __slots__ = ["merging", "reason", "stopping_address"]
+    MERGING_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    STOPPING_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    merging: bool
+    reason: str
+    stopping_address: str
+    def __init__(self, reason: _Optional[str] = ..., stopping_address: _Optional[str] = ..., merging: bool = ...) -> None: ...
 
 class WatchOwnersRequest(_message.Message):
     __slots__ = ["group", "resizable"]

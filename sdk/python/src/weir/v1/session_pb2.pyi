@@ -185,7 +185,7 @@ class GoodbyeResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ["crews", "dispatchers", "gate_open", "gate_reason", "highest_generation", "leaving", "newest_ack", "orders_index", "orders_term", "progress", "seq", "set_hash"]
+    __slots__ = ["crews", "dispatchers", "gate_open", "gate_reason", "highest_generation", "leaving", "newest_ack", "orders_index", "orders_term", "progress", "seq", "set_hash", "traffic"]
     CREWS_FIELD_NUMBER: _ClassVar[int]
     DISPATCHERS_FIELD_NUMBER: _ClassVar[int]
     GATE_OPEN_FIELD_NUMBER: _ClassVar[int]
@@ -198,6 +198,7 @@ class Heartbeat(_message.Message):
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     SET_HASH_FIELD_NUMBER: _ClassVar[int]
+    TRAFFIC_FIELD_NUMBER: _ClassVar[int]
     crews: _containers.RepeatedCompositeFieldContainer[Crew]
     dispatchers: int
     gate_open: bool
@@ -210,7 +211,8 @@ class Heartbeat(_message.Message):
     progress: _containers.RepeatedCompositeFieldContainer[_dispatchers_pb2.Progress]
     seq: int
     set_hash: int
-    def __init__(self, seq: _Optional[int] = ..., gate_open: bool = ..., gate_reason: _Optional[str] = ..., newest_ack: _Optional[int] = ..., orders_term: _Optional[int] = ..., orders_index: _Optional[int] = ..., set_hash: _Optional[int] = ..., dispatchers: _Optional[int] = ..., highest_generation: _Optional[int] = ..., progress: _Optional[_Iterable[_Union[_dispatchers_pb2.Progress, _Mapping]]] = ..., crews: _Optional[_Iterable[_Union[Crew, _Mapping]]] = ..., leaving: bool = ...) -> None: ...
+    traffic: Traffic
+    def __init__(self, seq: _Optional[int] = ..., gate_open: bool = ..., gate_reason: _Optional[str] = ..., newest_ack: _Optional[int] = ..., orders_term: _Optional[int] = ..., orders_index: _Optional[int] = ..., set_hash: _Optional[int] = ..., dispatchers: _Optional[int] = ..., highest_generation: _Optional[int] = ..., progress: _Optional[_Iterable[_Union[_dispatchers_pb2.Progress, _Mapping]]] = ..., crews: _Optional[_Iterable[_Union[Crew, _Mapping]]] = ..., leaving: bool = ..., traffic: _Optional[_Union[Traffic, _Mapping]] = ...) -> None: ...
 
 class Hello(_message.Message):
     __slots__ = ["capabilities", "cluster", "incarnation", "node", "protocol", "sink_schemes", "source_schemes", "version"]
@@ -476,6 +478,34 @@ class TableTrace(_message.Message):
     source_id: int
     to: int
     def __init__(self, source_id: _Optional[int] = ..., to: _Optional[int] = ..., observed: bool = ..., **kwargs) -> None: ...
+
+class Traffic(_message.Message):
+    __slots__ = ["detail", "errors", "failing_keys", "failing_shards", "received", "requests", "unreached"]
+    DETAIL_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
+    FAILING_KEYS_FIELD_NUMBER: _ClassVar[int]
+    FAILING_SHARDS_FIELD_NUMBER: _ClassVar[int]
+    RECEIVED_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    UNREACHED_FIELD_NUMBER: _ClassVar[int]
+    detail: str
+    errors: int
+    failing_keys: int
+    failing_shards: int
+    received: int
+    requests: int
+    unreached: _containers.RepeatedCompositeFieldContainer[Unreached]
+    def __init__(self, requests: _Optional[int] = ..., errors: _Optional[int] = ..., received: _Optional[int] = ..., failing_shards: _Optional[int] = ..., failing_keys: _Optional[int] = ..., detail: _Optional[str] = ..., unreached: _Optional[_Iterable[_Union[Unreached, _Mapping]]] = ...) -> None: ...
+
+class Unreached(_message.Message):
+    __slots__ = ["address", "detail", "node"]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    DETAIL_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    address: str
+    detail: str
+    node: str
+    def __init__(self, node: _Optional[str] = ..., address: _Optional[str] = ..., detail: _Optional[str] = ...) -> None: ...
 
 class Work(_message.Message):
     __slots__ = ["changefeed", "changefeed_id", "group", "origin", "predecessors", "run", "schema", "shard", "shard_count", "sink", "sink_fenced", "sink_max_write_ms", "source", "source_id", "span", "start", "sync_point_after", "sync_point_every", "table", "table_id", "trigger"]

@@ -1,0 +1,88 @@
+// Package traffic counts the requests of a service, for its worker's heartbeats and metrics.
+package traffic
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence/clock"
+)
+
+// recentErrors is how long an error counts towards the spread of errors over shards and keys.
+const recentErrors = 30 * time.Second
+
+// Meter is safe for concurrent use. The zero value is ready.
+type Meter struct {
+	// Succeeded, Failed and Canceled are the totals of the requests that this worker has executed. Only Fail adds to Failed.
+	Succeeded, Failed, Canceled atomic.Uint64
+	// Delivered, NotExecuted and Unknown are the totals of those that it has accepted for other owners.
+	Delivered, NotExecuted, Unknown atomic.Uint64
+	// Received is as in session.Traffic.
+	Received      atomic.Uint64
+	Held, Streams atomic.Int64
+	Peers         Peers
+
+	mu           sync.Mutex
+	node         string
+	shards, keys latest
+	detail       string
+}
+
+// SetNode records the worker's name, which may be chosen only when it starts.
+func (m *Meter) SetNode(name string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.node = name
+}
+
+// Node returns the worker's name, or "" before its start.
+func (m *Meter) Node() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.node
+}
+
+// Fail counts a request that has failed through no fault of its caller.
+func (m *Meter) Fail(shard, key, detail string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.Failed.Add(1)
+	m.shards.add(shard)
+	m.keys.add(key)
+	m.detail = detail
+}
+
+// Report returns the traffic for a heartbeat.
+func (m *Meter) Report() *session.Traffic {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return &session.Traffic{
+		Requests: m.Succeeded.Load() + m.Failed.Load(), Errors: m.Failed.Load(), Received: m.Received.Load(),
+		FailingShards: m.shards.count(), FailingKeys: m.keys.count(), Detail: m.detail, Unreached: m.Peers.unreached(),
+	}
+}
+
+// latest holds the last few different names, oldest first.
+type latest []sighting
+
+type sighting struct {
+	name string
+	at   time.Time
+}
+
+func (l *latest) add(name string) {
+	others := slices.DeleteFunc(*l, func(s sighting) bool { return s.name == name })
+	*l = append(others[max(0, len(others)+1-session.MaxSpread):], sighting{name, clock.Wall()})
+}
+
+func (l *latest) count() (recent uint32) {
+	for _, s := range *l {
+		if clock.Wall().Sub(s.at) < recentErrors {
+			recent++
+		}
+	}
+	return recent
+}

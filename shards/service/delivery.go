@@ -1,0 +1,146 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/traffic"
+)
+
+// A new owner wakes a held request at once. These delays only pace the attempts at an owner that has not changed.
+const firstRetry, lastRetry = 20 * time.Millisecond, 500 * time.Millisecond
+
+// undelivered says why an attempt has certainly not executed its request.
+type undelivered struct{ cause error }
+
+func (u *undelivered) Error() string { return u.cause.Error() }
+
+// parcel is a request to be delivered.
+type parcel struct {
+	key string
+	// size returns the memory that it takes while it is held.
+	size func() int
+	// local, which may be nil, executes it here, or returns false. remote is repeated only after an *undelivered error.
+	local  func() bool
+	remote func(destination) error
+}
+
+// destination is where one attempt goes.
+type destination struct {
+	shards.Owner
+
+	key    string
+	ticket ticket
+}
+
+func (d destination) peer() traffic.Peer { return traffic.Peer{Node: d.Node, Address: d.Address} }
+
+// deliver has the request executed, and returns the result of its last remote attempt.
+func (c *courier) deliver(ctx context.Context, p parcel) error {
+	if p.local != nil && p.local() {
+		return nil
+	}
+	route, err := c.attempt(ctx, p)
+	if obstacle, again := errors.AsType[*undelivered](err); again {
+		err = c.deliverLater(ctx, p, route, obstacle)
+	}
+	switch {
+	case errors.Is(err, ErrNotExecuted):
+		c.meter.NotExecuted.Add(1)
+	case errors.Is(err, ErrOutcomeUnknown):
+		c.meter.Unknown.Add(1)
+	default:
+		c.meter.Delivered.Add(1)
+	}
+	return err
+}
+
+// deliverLater holds a request whose first attempt has failed.
+func (c *courier) deliverLater(ctx context.Context, p parcel, route shards.Route, obstacle *undelivered) error {
+	limit := c.MaxHold
+	if route.Merging && nestingOf(ctx) == urgent { // the merge may be waiting for the caller
+		limit = min(limit, 2*mergeOverlap)
+	}
+	held, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for delay, size := firstRetry, p.size(); ; delay = min(2*delay, lastRetry) {
+		if err := c.wait(held, p.key, size, route, delay); err != nil {
+			return fmt.Errorf("%w: %w (%w); see weir group get %s", ErrNotExecuted, obstacle.cause, err, c.group)
+		}
+		if p.local != nil && p.local() {
+			return nil
+		}
+		var err error
+		route, err = c.attempt(ctx, p)
+		if !errors.As(err, &obstacle) {
+			return err
+		}
+	}
+}
+
+// wait returns when the key's route has changed, or after the delay. The request has a place in the hold only meanwhile, because its next
+// attempt may become a stream that lasts for hours.
+func (c *courier) wait(ctx context.Context, key string, size int, last shards.Route, delay time.Duration) error {
+	ctx, expel := context.WithCancelCause(ctx)
+	defer expel(nil)
+	defer c.hold.leave(c.hold.enter(last.Shard, int64(size), expel))
+	c.meter.Held.Add(1)
+	defer c.meter.Held.Add(-1)
+	timer := clock.SystemTimers{}.NewTimer(delay)
+	defer timer.Stop()
+	for ctx.Err() == nil {
+		route, changed, _ := c.router.Route(key) // the next attempt gets the error
+		if route != last {
+			break
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		case <-timer.C():
+			return context.Cause(ctx)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// attempt sends the request to the owner that the router knows now.
+func (c *courier) attempt(ctx context.Context, p parcel) (shards.Route, error) {
+	route, _, err := c.router.Route(p.key)
+	owner, n := route.Owner, nestingOf(ctx)
+	if n != outermost && route.StoppingAddress != "" {
+		owner.Address, owner.Receipts = route.StoppingAddress, true
+	}
+	switch {
+	case errors.Is(err, shards.ErrUnknownShard), errors.Is(err, shards.ErrRouterClosed):
+		return route, fmt.Errorf("%w: %w", ErrNotExecuted, err)
+	case err != nil:
+		return route, &undelivered{err}
+	case route.Obstacle != "":
+		return route, fmt.Errorf("%w: shard %s has no owner, and none is expected soon (%s); see weir group get %s",
+			ErrNotExecuted, route.Shard, route.Obstacle, c.group)
+	case owner.Address == "" && owner.Token == 0:
+		return route, &undelivered{errors.New("the key's shard has no owner")}
+	case owner.Address == "":
+		return route, &undelivered{fmt.Errorf("worker %s has no address", owner.Node)}
+	case owner.Address == c.self && (owner.Token == 0 || owner.Node == c.meter.Node()):
+		return route, &undelivered{fmt.Errorf("this worker is handing over shard %s", owner.Shard)}
+	}
+	to := destination{Owner: owner, key: p.key, ticket: newTicket(c.router.Cluster(), c.group, owner.Shard, p.key, n)}
+	if owner.Address == c.self {
+		err = &undelivered{errSameAddress}
+	} else {
+		err = p.remote(to)
+	}
+	failed, again := errors.AsType[*undelivered](err)
+	if (again || errors.Is(err, errNoReceipt)) && ctx.Err() == nil && owner.Token != 0 {
+		c.meter.Peers.Failed(to.peer(), err, !again || errors.Is(failed.cause, errMisdirected))
+	}
+	if again {
+		err = &undelivered{fmt.Errorf("worker %s did not take the request: %w", owner.Node, failed.cause)}
+	}
+	return route, err
+}

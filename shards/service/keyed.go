@@ -1,0 +1,102 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
+)
+
+// ErrReload can be wrapped in the error of a [Keyed.Do] to say that the key's state may differ from the store.
+var ErrReload = errors.New("the key's state has to be loaded again")
+
+// Keyed holds a state for each key. The state is loaded on first use, when this worker owns the key, and is dropped with its shard, so it
+// needs no CatchUp. The fields must not change after the first use. The methods are safe for concurrent use, and need the context of a
+// request, of Config.Background or of Config.Flush.
+type Keyed[V any] struct {
+	// Load returns a key's state, usually a pointer. Read in a fenced transaction, so that no previous owner can commit after it.
+	Load func(ctx context.Context, s *shards.Shard, key string) (V, error)
+	// Evict, if set, is called before a state is dropped for MaxIdle or MaxKeys, and in a planned stop. If it fails, a running shard
+	// keeps the state and tries again.
+	Evict func(ctx context.Context, s *shards.Shard, key string, state V) error
+	// Serial makes the calls of Do for one key take turns, in the order of their arrival.
+	Serial bool
+	// MaxIdle is how long an unused state is kept. The default is 5 minutes.
+	MaxIdle time.Duration
+	// MaxKeys is the number of states in one shard beyond which unused ones are evicted, the oldest first. The default is 10,000.
+	MaxKeys int
+}
+
+// exclusive is the weight that excludes every other call for a key.
+const exclusive = math.MaxInt32
+
+// Do calls f with the key's state, as [Owned.Do] would. It waits for its turn for at most Options.MaxHold, so that calls in a circle
+// fail instead of hanging. The state is loaded again after a panic, and after an error that matches [ErrReload] or shardsql.ErrCommitUnknown.
+func (k *Keyed[V]) Do(ctx context.Context, key string, f func(ctx context.Context, state V) error) error {
+	return k.use(ctx, key, func(ctx context.Context, _ *keyTable[V], e *keyEntry[V]) error { return f(ctx, e.state) })
+}
+
+// Watch returns the key's state for a stream, and keeps it in memory until ctx ends. It takes no turn, so with Serial, use the state only
+// within Do. The returned context also ends when the state is obsolete, because it is loaded again or its shard begins to stop.
+func (k *Keyed[V]) Watch(ctx context.Context, key string) (current context.Context, state V, err error) {
+	err = k.use(ctx, key, func(_ context.Context, table *keyTable[V], e *keyEntry[V]) error {
+		var cancel context.CancelCauseFunc
+		current, cancel = context.WithCancelCause(ctx)
+		state = e.state
+		disarm := context.AfterFunc(e.current, func() { cancel(ErrStopping) })
+		table.pin(key)
+		context.AfterFunc(current, func() {
+			disarm()
+			table.unpin(e)
+		})
+		return nil
+	})
+	return current, state, err
+}
+
+func (k *Keyed[V]) use(ctx context.Context, key string, f func(context.Context, *keyTable[V], *keyEntry[V]) error) error {
+	r := requestOf(ctx)
+	switch {
+	case r == nil || k.Load == nil:
+		return errors.New("keyed state needs a Load function, and the context of a request that has passed the service's middleware")
+	case key != r.key && r.tenure.shard.Count() > 0 && !r.tenure.shard.Keys().Contains(key):
+		return fmt.Errorf("the key %q does not belong to shard %s; pass the request's key, or call the other key through a Client", key, r.tenure.shard.Name())
+	}
+	return r.tenure.do(ctx, func(ctx context.Context) error {
+		table := k.tableOf(r.tenure)
+		e := table.pin(key)
+		defer table.unpin(e)
+		weight, err := table.enter(ctx, e)
+		if err != nil {
+			return err
+		}
+		defer e.turns.Release(weight)
+		err = ErrReload // unless f returns
+		defer func() {
+			if errors.Is(err, ErrReload) || errors.Is(err, sqlfence.ErrCommitUnknown) {
+				e.drop()
+			}
+		}()
+		err = f(ctx, table, e)
+		return err
+	})
+}
+
+func (k *Keyed[V]) tableOf(t *tenure) *keyTable[V] {
+	value, found := t.tables.Load(k)
+	if !found {
+		fresh := &keyTable[V]{Keyed: *k, tenure: t, entries: map[string]*keyEntry[V]{}, crowded: make(chan struct{}, 1)}
+		fresh.MaxIdle, fresh.MaxKeys = cmp.Or(k.MaxIdle, 5*time.Minute), cmp.Or(k.MaxKeys, 10_000)
+		value, found = t.tables.LoadOrStore(k, fresh)
+	}
+	table, _ := value.(*keyTable[V])
+	if !found {
+		t.background(table.sweep)
+	}
+	return table
+}

@@ -1,0 +1,159 @@
+package service_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/service"
+)
+
+// counters are stored only when they are evicted, so every mistake loses an increment.
+type counters struct {
+	service.Keyed[*int]
+
+	stored   sync.Map
+	inMemory atomic.Int64
+	broken   atomic.Bool
+}
+
+func (w *world) counters() *counters {
+	c := &counters{}
+	c.Serial, c.MaxKeys, c.MaxIdle = true, 3, time.Minute
+	c.Load = func(ctx context.Context, _ *shards.Shard, key string) (*int, error) {
+		value, _ := c.stored.LoadOrStore(key, 0)
+		c.inMemory.Add(1)
+		return new(value.(int)), sleep(ctx, perCall)
+	}
+	c.Evict = func(ctx context.Context, s *shards.Shard, key string, n *int) error {
+		if c.broken.Load() {
+			return errors.New("the store is down")
+		}
+		assert.NoError(w.t, errors.Join(sleep(ctx, perCall), s.Check()))
+		c.stored.Store(key, *n)
+		c.inMemory.Add(-1)
+		return nil
+	}
+	w.handler = func(_ *member, out http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("watch") {
+			current, _, err := c.Watch(r.Context(), keyOfRequest(r))
+			assert.NoError(w.t, err)
+			out.(http.Flusher).Flush()
+			<-current.Done()
+			return
+		}
+		_ = c.Do(r.Context(), keyOfRequest(r), func(_ context.Context, n *int) error {
+			next := *n + 1
+			time.Sleep(perCall)
+			*n = next
+			_, _ = fmt.Fprint(out, next)
+			if r.URL.Query().Has("doubt") {
+				return service.ErrReload
+			}
+			return nil
+		})
+	}
+	return c
+}
+
+func TestKeyedStateIsExactThroughEvictionsMovesAndResizes(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		c := w.counters()
+		a, b := w.pair()
+		var sent [7]atomic.Int64
+		stop := w.traffic(8*time.Millisecond, func(i int) {
+			sent[i/3%7].Add(1)
+			w.text(a, fmt.Sprint("key=", i/3%7), nil)
+		})
+		w.Move("0", b.Worker)
+		c.broken.Store(true)
+		time.Sleep(300 * time.Millisecond)
+		c.broken.Store(false)
+		time.Sleep(1500 * time.Millisecond)
+		require.LessOrEqual(t, c.inMemory.Load(), int64(5))
+		w.Resize("g", 2)
+		stop()
+		time.Sleep(80 * time.Second)
+		require.Zero(t, c.inMemory.Load())
+		for key := range sent {
+			stored, _ := c.stored.Load(fmt.Sprint(key))
+			require.EqualValues(t, sent[key].Load(), stored)
+		}
+	})
+}
+
+func TestAWatchKeepsItsStateUntilThatIsInDoubt(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		c, a := w.counters(), w.start("a")
+		ended := make(chan string, 1)
+		go func() { ended <- w.text(a, "key=k&watch", nil) }()
+		time.Sleep(2 * time.Minute)
+		require.EqualValues(t, 1, c.inMemory.Load())
+		require.Empty(t, ended)
+		require.Equal(t, "200 1", w.text(a, "key=k&doubt", nil))
+		require.Equal(t, "200 1", w.text(a, "key=k", nil))
+		require.Len(t, ended, 1)
+	})
+}
+
+func TestConcurrentCallsShareOneLoadAndOnlyOwnKeysAreServed(t *testing.T) {
+	inWorldOf(t, "http", 2, func(t *testing.T, w *world) {
+		c := w.counters()
+		c.Serial = false
+		w.handler = func(_ *member, _ http.ResponseWriter, r *http.Request) {
+			work := func(ctx context.Context, _ *int) error { return sleep(ctx, time.Second) }
+			assert.NoError(t, c.Do(r.Context(), keyIn(0, 2), work))
+			assert.ErrorContains(t, c.Do(r.Context(), keyIn(1, 2), work), "does not belong")
+		}
+		a, _ := w.pair()
+		began := time.Now()
+		var calls sync.WaitGroup
+		for range 5 {
+			calls.Go(func() { w.text(a, "key="+keyIn(0, 2), nil) })
+		}
+		calls.Wait()
+		require.Less(t, time.Since(began), 2*time.Second)
+		require.EqualValues(t, 1, c.inMemory.Load())
+	})
+}
+
+func TestWithoutCatchUpASuccessorLoadsAfterTheFlush(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		events := make(chan string, 20)
+		w.configure = func(c *service.Config[string]) {
+			c.CatchUp = nil
+			c.Load = func(context.Context, shards.Assignment) (string, error) {
+				events <- "load"
+				return "0/1", nil
+			}
+			c.Background = func(ctx context.Context, _ *service.Owned[string]) error {
+				<-ctx.Done()
+				time.Sleep(time.Second)
+				events <- "background"
+				return ctx.Err()
+			}
+			c.Flush = func(ctx context.Context, o *service.Owned[string]) error {
+				assert.NoError(t, errors.Join(sleep(ctx, time.Second), o.Check()))
+				events <- "flush"
+				return nil
+			}
+		}
+		_, b := w.pair()
+		time.Sleep(time.Minute)
+		require.Empty(t, w.concerns(), "background work is no request that hangs")
+		w.Move("0", b.Worker)
+		w.via(b)(t.Context(), "k", "fail")
+		for _, want := range []string{"load", "background", "flush", "load", "background", "load"} {
+			require.Equal(t, want, <-events)
+		}
+	})
+}

@@ -1,0 +1,102 @@
+package service
+
+import (
+	"context"
+	"sync/atomic"
+)
+
+// request is one execution at a shard, and its context.
+type request struct {
+	requestContext
+
+	tenure  *tenure
+	key     string
+	nesting nesting
+	// late means that it was admitted while the shard was stopping. flushing marks the context of Config.Flush.
+	late, flushing bool
+	// counted means that it is among the shard's requests in flight.
+	counted atomic.Bool
+	// streams counts its open streams: an upload and a response can overlap.
+	streams atomic.Int64
+	// cut means that this package has closed one of them.
+	cut atomic.Bool
+	// recorded means that its result has been counted.
+	recorded atomic.Bool
+}
+
+func (t *tenure) newRequest(parent context.Context, key string, n nesting) *request {
+	return &request{requestContext: requestContext{parent: parent, shard: t.state().Lasting()}, tenure: t, key: key, nesting: n}
+}
+
+type requestKey struct{}
+
+func requestOf(ctx context.Context) *request {
+	r, _ := ctx.Value(requestKey{}).(*request)
+	return r
+}
+
+func (r *request) Value(key any) any {
+	switch key {
+	case requestKey{}:
+		return r
+	case r.tenure.desk:
+		return r.tenure.owned
+	default:
+		return r.requestContext.Value(key)
+	}
+}
+
+// isAwaited reports whether the shard will stay with this worker until the request has finished.
+func (r *request) isAwaited() bool { return r.flushing || r.counted.Load() && r.streams.Load() == 0 }
+
+// interrupted reports whether the shard, and not the caller, has ended the request's context.
+func (r *request) interrupted() bool { return r.cut.Load() || r.shardHasEnded() }
+
+// release lets the shard stop without the request.
+func (r *request) release() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.counted.Swap(false) {
+		r.tenure.requests.lasting.Add(-min(r.streams.Load(), 1))
+		r.tenure.requests.end(r.late)
+	}
+}
+
+// addStreams keeps a request in flight among the lasting ones while it has a stream.
+func (r *request) addStreams(n int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	open := r.streams.Add(n)
+	if r.counted.Load() {
+		r.tenure.requests.lasting.Add(min(open, 1) - min(open-n, 1))
+	}
+}
+
+func (r *request) end() {
+	r.tenure.shard.AddLoad(1)
+	r.finish()
+	r.release()
+}
+
+// record counts the result. A handler usually responds with an error once its caller has gone, so that error means nothing.
+func (r *request) record(failure string) {
+	if r.recorded.Swap(true) {
+		return
+	}
+	t := r.tenure
+	meter, abandoned := &t.desk.courier.meter, r.Err() != nil
+	switch {
+	case abandoned && t.results.hanging.Load():
+		t.results.abandoned.Add(1)
+		meter.Fail(t.shard.Name(), r.key, "no response before the caller gave up")
+	case abandoned:
+		t.results.abandoned.Add(1)
+		meter.Canceled.Add(1)
+	case failure != "":
+		t.results.failed.Add(1)
+		meter.Fail(t.shard.Name(), r.key, failure)
+	default:
+		t.results.succeeded.Add(1)
+		meter.Succeeded.Add(1)
+	}
+}

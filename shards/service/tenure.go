@@ -1,0 +1,133 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+// tenure is the time for which this worker serves one shard under one token.
+type tenure struct {
+	desk  *desk
+	shard *shards.Shard
+	owned any // the *Owned that users see
+
+	stopping context.Context //nolint:containedctx // it marks a point in the shard's life, and belongs to no call
+	stop     context.CancelCauseFunc
+	failed   atomic.Bool
+
+	requests inFlight
+	results  results
+	// called is a key of this shard that a request has called, or nil.
+	called atomic.Pointer[string]
+	tables sync.Map // the evictor of each *Keyed
+}
+
+func (t *tenure) state() *worker.Shard { return (*worker.Shard)(t.shard) }
+
+func (t *tenure) fail(err error) {
+	t.failed.Store(true) // the handler notices only later, and no further request may see the state
+	t.stop(err)
+}
+
+// admit returns nil if the shard does not take the request. Otherwise the caller must end it.
+func (t *tenure) admit(ctx context.Context, key string, n nesting) *request {
+	if t.failed.Load() || t.shard.CheckConfirmed() != nil {
+		return nil
+	}
+	late := t.stopping.Err() != nil
+	if late && t.state().Lasting().Err() != nil || !t.requests.begin(n, late) {
+		return nil
+	}
+	if n != outermost {
+		t.called.Store(new(key))
+	}
+	r := t.newRequest(ctx, key, n)
+	r.late = late
+	r.counted.Store(true)
+	return r
+}
+
+// do calls f within the request of ctx if the shard waits for that, and otherwise as a request of its own.
+func (t *tenure) do(ctx context.Context, f func(context.Context) error) error {
+	outer := requestOf(ctx)
+	if outer != nil && outer.tenure == t && outer.isAwaited() {
+		return f(ctx)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	// The end of a stream must not interrupt the work on its last message.
+	r := t.admit(context.WithoutCancel(ctx), "", outermost)
+	if r == nil {
+		return ErrStopping
+	}
+	defer r.end()
+	defer context.AfterFunc(ctx, func() {
+		if t.stopping.Err() == nil {
+			r.finish()
+		}
+	})()
+	return f(r)
+}
+
+// background runs f until the shard begins to stop. It counts as an open stream for which the shard waits.
+func (t *tenure) background(f func(context.Context) error) {
+	if !t.requests.begin(outermost, false) {
+		return
+	}
+	r := t.newRequest(t.stopping, "", outermost)
+	r.counted.Store(true)
+	t.requests.lasting.Add(1)
+	go func() {
+		defer r.end()
+		defer t.requests.lasting.Add(-1)
+		if err := recovering(func() error { return f(r) }); err != nil && t.stopping.Err() == nil {
+			t.fail(err)
+		}
+	}()
+}
+
+// The result of a merge starts only when all its predecessors have stopped. If one of them has stopped while another's request has yet to
+// call it, that call can find no owner. A shard that gets such calls therefore stays open for mergeOverlap, and a later call fails.
+const (
+	mergeOverlap = 500 * time.Millisecond
+	// routerLag is how much later than the worker its router may learn of a stop.
+	routerLag = 100 * time.Millisecond
+)
+
+// drain returns when the shard has no request, and accepts no more.
+func (t *tenure) drain() {
+	if key := t.called.Load(); key != nil && t.isMerging(*key) {
+		_ = clock.Sleep(t.state().Lasting(), clock.SystemTimers{}, mergeOverlap)
+	}
+	<-t.requests.drain()
+}
+
+func (t *tenure) isMerging(key string) bool {
+	for waited := time.Duration(0); waited < routerLag; waited += firstRetry {
+		if route, _, _ := t.desk.courier.router.Route(key); route.Token != t.shard.Token() {
+			return route.Merging
+		}
+		_ = clock.Sleep(t.state().Lasting(), clock.SystemTimers{}, firstRetry)
+	}
+	return false
+}
+
+// evictor holds the state of a shard's keys.
+type evictor interface{ evictAll(context.Context) error }
+
+func (t *tenure) evictAll(ctx context.Context) (err error) {
+	for _, value := range t.tables.Range {
+		if table, ok := value.(evictor); ok {
+			err = errors.Join(err, table.evictAll(ctx))
+		}
+	}
+	return err
+}

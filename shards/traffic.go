@@ -1,0 +1,66 @@
+package shards
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/shards/internal/traffic"
+)
+
+// trafficReports connects a service's meter to its worker. It returns nil for any other worker.
+func trafficReports(meter *traffic.Meter, name fsm.NodeName) func() *session.Traffic {
+	if meter == nil {
+		return nil
+	}
+	meter.SetNode(string(name))
+	return meter.Report
+}
+
+// trafficMetric is a metric that only services have. read returns a value for each result, or a single one if there are none.
+type trafficMetric struct {
+	name, kind, help string
+	results          []string
+	read             func(*traffic.Meter) []uint64
+}
+
+func trafficMetrics() []trafficMetric {
+	return []trafficMetric{
+		{
+			"weir_worker_requests_total", "counter", "Requests that a service has executed, by result: ok, error or canceled.",
+			[]string{"ok", "error", "canceled"},
+			func(m *traffic.Meter) []uint64 {
+				return []uint64{m.Succeeded.Load(), m.Failed.Load(), m.Canceled.Load()}
+			},
+		},
+		{
+			"weir_worker_forwarded_requests_total", "counter", "Requests for other owners, by result: delivered, not_executed or unknown.",
+			[]string{"delivered", "not_executed", "unknown"},
+			func(m *traffic.Meter) []uint64 {
+				return []uint64{m.Delivered.Load(), m.NotExecuted.Load(), m.Unknown.Load()}
+			},
+		},
+		{
+			"weir_worker_held_requests", "gauge", "Requests that wait for an owner.", nil,
+			func(m *traffic.Meter) []uint64 { return []uint64{uint64(m.Held.Load())} },
+		},
+		{
+			"weir_worker_streams", "gauge", "Open streams of the worker's shards.", nil,
+			func(m *traffic.Meter) []uint64 { return []uint64{uint64(m.Streams.Load())} },
+		},
+	}
+}
+
+func (m trafficMetric) write(out *strings.Builder, s *sample) {
+	if s.traffic == nil {
+		return
+	}
+	for i, value := range m.read(s.traffic) {
+		labels := s.labels
+		if m.results != nil {
+			labels += ",result=" + quoteLabel(m.results[i])
+		}
+		fmt.Fprintf(out, "%s{%s} %d\n", m.name, labels, value)
+	}
+}
