@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -208,10 +209,25 @@ func (b *boundsTrial) try(m protoreflect.MethodDescriptor, path fieldPath) {
 	}
 }
 
+// awaitThrottle lets a worker's connection pay for its earlier requests. Time would otherwise pass during the next one, and the
+// allocations of the servers' periodic work would count as its own.
+func (b *boundsTrial) awaitThrottle() {
+	if !b.worker {
+		return
+	}
+	for range 2 { // the connection pays before the read that follows the first
+		_, err := healthpb.NewHealthClient(b.cc).Check(b.Context(), &healthpb.HealthCheckRequest{})
+		require.NoError(b, err)
+	}
+	time.Sleep(50 * time.Millisecond)
+	synctest.Wait()
+}
+
 func (b *boundsTrial) send(m protoreflect.MethodDescriptor, path fieldPath, count, size int, beyond bool) {
 	b.requests++
 	what := fmt.Sprintf("%s with %d of %s, of %d bytes", m.Name(), count, path.last().FullName(), size)
 	data, log := path.encode(fmt.Sprint("r", b.requests), count, size, b.names), b.cluster.Log
+	b.awaitThrottle()
 	before := log.View()
 	var have cost
 	allocatedBefore := allocated()
