@@ -191,6 +191,14 @@ func (m *Reshard) Code(c *wire.Coder) {
 	wire.Slice(c, &m.Targets, wire.Str[NodeName])
 }
 
+// Kind implements [Command].
+func (*HandOver) Kind() CommandKind { return KindHandOver }
+
+// Code implements [Command].
+func (m *HandOver) Code(c *wire.Coder) {
+	wire.Uint(c, &m.Op)
+}
+
 func (a *AutoResize) code(c *wire.Coder) {
 	wire.Uint32(c, &a.MinCount)
 	wire.Uint32(c, &a.MaxCount)
@@ -205,21 +213,23 @@ func (r *Resizing) code(c *wire.Coder) {
 	r.Auto.code(c)
 }
 
-// codeTail5 codes the fields that level 5 appends to an operator.
+// codeTail5 codes the fields that levels 5 and 6 append to an operator.
 func (o *Operator) codeTail5(c *wire.Coder) {
 	if c.Decoding() {
-		o.Warming, o.Count, o.Children = false, 0, nil
+		o.Warming, o.Warm, o.Count, o.Children = false, false, 0, nil
 	}
-	reshards := func() bool { return o.Count != 0 || len(o.Children) > 0 }
-	wire.TrailingFields(c, func() bool { return o.Warming || reshards() }, func() {
+	warm := func() bool { return o.Warm }
+	hasMore := func() bool { return o.Count != 0 || len(o.Children) > 0 || warm() }
+	wire.TrailingFields(c, func() bool { return o.Warming || hasMore() }, func() {
 		c.Bool(&o.Warming)
-		wire.TrailingFields(c, reshards, func() {
+		wire.TrailingFields(c, hasMore, func() {
 			wire.Uint32(c, &o.Count)
 			wire.Slice(c, &o.Children, func(c *wire.Coder, child *Child) {
 				wire.Uint(c, &child.Dispatcher)
 				wire.Uint32(c, &child.Number)
 				c.Bool(&child.Warming)
 			})
+			wire.TrailingFields(c, warm, func() { c.Bool(&o.Warm) })
 		})
 	})
 }

@@ -342,6 +342,7 @@ const (
 	ReportStopped
 	ReportStartFailed
 	// ReportWarm says that the destination of an operator has warmed up. It has the id of that operator in place of an epoch.
+	// A ReportStartFailed with that id says that the warm-up has failed.
 	ReportWarm
 )
 

@@ -62,6 +62,7 @@ const (
 	KindRecordStamps
 	KindResizeGroup
 	KindReshard
+	KindHandOver
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -136,6 +137,7 @@ func (k CommandKind) info() kindInfo {
 		KindRecordStamps:         {"record-stamps", func() Command { return &RecordStamps{} }},
 		KindResizeGroup:          {"resize-group", func() Command { return &ResizeGroup{} }},
 		KindReshard:              {"reshard", func() Command { return &Reshard{} }},
+		KindHandOver:             {"hand-over", func() Command { return &HandOver{} }},
 	}[k]
 }
 

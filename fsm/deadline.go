@@ -4,7 +4,7 @@ import "math"
 
 // Every operator and barrier has a deadline in state-machine time. Missing it only marks the operator or barrier as stuck, so
 // that a user or the scheduler can cancel the operator or fence the node. It never reassigns work, because the slow node may
-// still be writing. The deadline of a warm-up is different: it lets the move proceed; see warm_up.go.
+// still be writing. The deadline of a warm-up is different: it ends that phase; see warmUpOverdue.
 
 // deadlineAfter returns the state-machine time ms from now. From level 2 on it saturates. At level 1 the sum can overflow to a
 // time in the past, and must keep doing so for old logs to replay identically.
@@ -26,7 +26,7 @@ func (s *State) markStuck(x entryContext) {
 		}
 		op, _ := s.operators.get(OpID(next.b))
 		if op.Warming {
-			s.endWarmUp(op, x)
+			s.warmUpOverdue(op, x)
 			continue
 		}
 		op.StuckAt = x.index

@@ -47,6 +47,8 @@
 //	group.go, group_names.go       how a group differs from a changefeed; the names of groups, shards and workers
 //	group_commands.go              the lifecycle of groups and shards
 //	group_failures.go              parking a shard
+//	warm_up.go                     loading a shard before it moves
+//	warm_up_failures.go            the records of failed warm-ups
 //
 // Barriers and progress:
 //

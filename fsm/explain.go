@@ -192,6 +192,9 @@ func (d *data) operatorText(op Operator) string {
 // DescribeWait completes "an operator waits for" with the start, the stop or the warm-up of a dispatcher.
 func (d *data) DescribeWait(row Dispatcher) string {
 	if op, _ := d.operators.get(row.Slot); op.Warming {
+		if op.Warm {
+			return fmt.Sprintf("%s, which has warmed up, to pass its probe", op.To.Describe())
+		}
 		to := op.To
 		if op.IsReshard() {
 			to = op.Targets[op.warmingChild()].Node

@@ -287,6 +287,7 @@ func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryC
 	if s.recordsShardRuns(&n) && crashed(&n, why) {
 		s.recordCrash(n, why)
 	}
+	s.endWarmUpsOn(&n, why, x)
 	if status == NodeStatusExpired {
 		s.recordStraggler(&n, why)
 	}

@@ -34,7 +34,7 @@ func (s *State) finish(id OpID, result OpResult, why endCause, x entryContext) {
 func (s *State) end(op Operator, result OpResult, why endCause, x entryContext) {
 	op.Result, op.Reason, op.Detail = result, why.reason, why.detail
 	op.Ended, op.EndedMS = x.index, s.meta.TimeMS
-	op.Warming = false
+	op.Warming, op.Warm = false, false
 	s.setFinished(op)
 }
 

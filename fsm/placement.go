@@ -64,7 +64,7 @@ func (d *data) IsCurrent(inc Incarnation, p Pair) bool {
 //	stopped       operator failed, -> Absent -> Absent              next phase
 //	start failed  operator failed, -> Absent inert                  next phase
 func (d *data) ReportAnswer(inc Incarnation, r *PlacementReport) Reason {
-	if r.What == ReportWarm {
+	if d.isAboutWarmUp(r) {
 		return d.answerWarm(inc, r)
 	}
 	row, ok := d.Dispatcher(r.Dispatcher)
@@ -89,7 +89,7 @@ func (s *State) applyPlacementReport(n Node, r *PlacementReport, x entryContext)
 	if answer := s.ReportAnswer(n.Incarnation, r); answer != ReportCounted {
 		return answer
 	}
-	if r.What == ReportWarm {
+	if s.isAboutWarmUp(r) {
 		s.noteWarm(r, x)
 		return ReportCounted
 	}
@@ -167,6 +167,7 @@ func (s *State) setPhase(row Dispatcher, phase Phase, x entryContext) {
 // placementRuns handles a "running" report, and finishes the operator that started the placement. That is always an Add or a
 // Move: no other operator starts a placement, and one that is aborted moves its dispatcher to Stopping.
 func (s *State) placementRuns(row Dispatcher, x entryContext) {
+	s.noteLoaded(row)
 	op := row.Slot
 	row.Slot, row.HasRun = 0, true
 	s.setPhase(row, Running, x)

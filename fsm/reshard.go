@@ -7,12 +7,13 @@ import (
 )
 
 // The shards of a group with a count are split and merged by the operators of split_merge.go, through the same cells of the admission
-// table: the old shards stop, and one command then replaces them. Three things differ:
+// table: the old shards stop, and one command then replaces them. Four things differ:
 //
 //   - Each new shard is a new table, and its keys follow from a count (shard_keys.go).
 //   - A Merge can make several shards, as when two of a count of 32 become three of 48.
 //   - The operator can begin with a warm-up (warm_up.go). The new dispatchers then need their ids before they exist, so those are issued
 //     at admission.
+//   - From level 6 on, a source may be parked, and that of a Split may be absent, so that a resize can be undone while its shards fail.
 
 // Reshard replaces shards of a group by the shards of another count that have the same keys. It admits a Split for one shard, and a
 // Merge for several. It must not be proposed below [Level5].
@@ -49,7 +50,7 @@ func (m *Reshard) apply(s *State, x entryContext) Verdict {
 		return v
 	}
 	a := admissionArgs{reshard: m, group: &group}
-	if len(rows) == 1 {
+	if len(rows) == 1 && (rows[0].Phase != Absent || !s.guardsWarmUps()) { // an absent shard is admitted like the source of a merge
 		return s.admit(rows[0], RequestSplit, a, x)
 	}
 	for _, row := range rows {
@@ -77,7 +78,7 @@ func (m *Reshard) resolve(s *State) (group Changefeed, rows []Dispatcher, v Verd
 		if s.feedOf(row) != uint64(group.ID) || group.Group.Kind != GroupCounted {
 			return group, nil, malformed("only shards of one group with a count can be split or merged")
 		}
-		if v := s.checkFeedOf(row, RequestMove); !v.OK() { // whatever forbids a move forbids this too
+		if v := s.checkFeedOf(row, RequestMove); !v.OK() && (v.Reason != ShardParked || !s.guardsWarmUps()) {
 			return group, nil, v
 		}
 	}
@@ -124,6 +125,9 @@ func (s *State) startReshard(rows []Dispatcher, a admissionArgs, x entryContext)
 	if !s.beginWarmUpOfChildren(&op, rows) {
 		s.setOperator(op)
 		s.stopSubjects(op, x)
+	}
+	if op.Kind == OpSplit && rows[0].Phase == Absent {
+		s.completeReshard(rows, op, x)
 	}
 	return accepted(operatorFacts(op))
 }
@@ -199,6 +203,7 @@ func (s *State) targetsOf(rows []Dispatcher, names []NodeName, children int) ([]
 // to drain: as in a move, no other has its state.
 func (s *State) completeReshard(rows []Dispatcher, op Operator, x entryContext) {
 	group, _ := s.ChangefeedByID(ChangefeedID(s.feedOf(rows[0])))
+	s.noteResharded(group.ID, &op)
 	made := s.replaceShards(&group, rows, op.Count, op.Children, x)
 	s.setChangefeed(group)
 	for _, child := range made {

@@ -56,6 +56,7 @@ func (m *ResizeGroup) apply(s *State, x entryContext) Verdict {
 			return v
 		}
 	}
+	s.forgetWarmUpFailures(group.ID)
 	s.setChangefeed(group)
 	return v
 }

@@ -226,6 +226,8 @@ type Operator struct {
 	Epoch Epoch
 	// Warming means that the operator has stopped nothing yet, because a destination warms up. It is false below level 5.
 	Warming bool
+	// Warm means that the destination of a warming Move is ready, and waits for [HandOver]. It is false below level 6.
+	Warm bool
 	// Moved means that a Move's origin has stopped and its destination has been ordered to start.
 	Moved bool
 	// Aborting means that the operator will finish with AbortResult, leaving the dispatcher absent, once the stop is

@@ -107,6 +107,7 @@ func TestField_B67_EveryFieldIsInTheSnapshotAndInTheHash(t *testing.T) {
 	checkRow(t, SectionRevocations, (*Revocation).code)
 	checkRow(t, SectionPins, (*pin).code)
 	checkRow(t, SectionStragglers, (*Straggler).code)
+	checkRow(t, SectionWarmUpFailures, (*WarmUpFailure).code)
 }
 
 // TestEveryRowTypeOfTheStateIsASection fails when a kind of row is added to the state and not to snapshots.
@@ -120,7 +121,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 			rows++
 		}
 	}
-	require.Equal(t, int(SectionStragglers), rows)
+	require.Equal(t, int(SectionWarmUpFailures), rows)
 	require.Contains(t, Section(rows+1).String(), "unknown")
 }
 

@@ -26,9 +26,10 @@ const (
 	SectionHistory
 	SectionBarriers
 	SectionBarrierRecords
-	SectionRevocations // empty below level 4
-	SectionPins        // empty below level 4
-	SectionStragglers  // empty below level 6
+	SectionRevocations    // empty below level 4
+	SectionPins           // empty below level 4
+	SectionStragglers     // empty below level 6
+	SectionWarmUpFailures // empty below level 6
 )
 
 // String returns the section's name.
@@ -38,6 +39,7 @@ func (s Section) String() string {
 		SectionTables: "tables", SectionDispatchers: "dispatchers", SectionOperators: "operators",
 		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
 		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations", SectionPins: "pins", SectionStragglers: "stragglers",
+		SectionWarmUpFailures: "warm-up-failures",
 	}, s)
 }
 
@@ -52,7 +54,7 @@ func (v *View) Rows() iter.Seq2[Section, []byte] {
 			emitDispatchers(v, yield) && emit(&v.operators, yield) && emit(&v.finishedOps, yield) &&
 			emit(&v.requests, yield) && emit(&v.history, yield) &&
 			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield) && emit(&v.pins, yield) &&
-			emit(&v.stragglers, yield)
+			emit(&v.stragglers, yield) && emit(&v.warmUpFailures, yield)
 	}
 }
 
@@ -147,6 +149,8 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 		return decodeRow(s, &s.pins, c, nil)
 	case SectionStragglers:
 		return decodeRow(s, &s.stragglers, c, nil)
+	case SectionWarmUpFailures:
+		return decodeRow(s, &s.warmUpFailures, c, nil)
 	default:
 		return fmt.Errorf("%w: unknown section %d", ErrRows, section)
 	}

@@ -49,6 +49,8 @@ type data struct {
 	pins          rowset[DispatcherID, pin]
 	stragglers    rowset[Incarnation, Straggler]
 
+	warmUpFailures rowset[WarmUpSubject, WarmUpFailure]
+
 	derived
 }
 
@@ -131,6 +133,8 @@ func newData() data {
 		pins:          newRowset(SectionPins, cmp.Compare[DispatcherID], func(r pin) DispatcherID { return r.Dispatcher }, (*pin).code),
 		stragglers: newRowset(SectionStragglers, cmp.Compare[Incarnation],
 			func(r Straggler) Incarnation { return r.Incarnation }, (*Straggler).code),
+		warmUpFailures: newRowset(SectionWarmUpFailures, compareWarmUpSubjects,
+			func(r WarmUpFailure) WarmUpSubject { return r.WarmUpSubject }, (*WarmUpFailure).code),
 		derived: newDerived(),
 	}
 }
@@ -176,7 +180,8 @@ func (d *data) cloneData() data {
 		servers: d.servers.clone(), nodes: d.nodes.clone(), changefeeds: d.changefeeds.clone(), tables: d.tables.clone(),
 		dispatchers: d.dispatchers.clone(), operators: d.operators.clone(), finishedOps: d.finishedOps.clone(),
 		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), endedBarriers: d.endedBarriers.clone(),
-		revocations: d.revocations.clone(), pins: d.pins.clone(), stragglers: d.stragglers.clone(), derived: d.cloneDerived(),
+		revocations: d.revocations.clone(), pins: d.pins.clone(), stragglers: d.stragglers.clone(),
+		warmUpFailures: d.warmUpFailures.clone(), derived: d.cloneDerived(),
 	}
 }
 
@@ -221,6 +226,7 @@ func (d *data) ownScratch() {
 	d.requests.scratch, d.history.scratch = new(requestRow), new(PlacementRecord)
 	d.barriers.scratch, d.endedBarriers.scratch = new(Barrier), new(Barrier)
 	d.revocations.scratch, d.pins.scratch, d.stragglers.scratch = new(Revocation), new(pin), new(Straggler)
+	d.warmUpFailures.scratch = new(WarmUpFailure)
 	d.hash.coder = wire.Coder{}
 }
 

@@ -9,13 +9,14 @@ import (
 // A worker that keeps state for its shards needs time to load it. If a move stopped the origin first, the shard would do no work for that
 // long. A worker can therefore ask to warm up, and a move to it then begins with one more phase:
 //
-//	warming --"warm", or the deadline--> origin stopping --"stopped"--> destination starting
+//	warming --"warm", then HandOver--> origin stopping --"stopped"--> destination starting
 //
 // While a move is warming, the origin's placement is untouched, and the destination has none. It thus has no epoch to write with, and
 // the phase needs no proof of its own that owners do not overlap. For the same reason, a move that is aborted in this phase just ends,
 // and the shard keeps running where it is.
 //
-// A split or a merge of shards has the same phase. It lasts until the destinations of all its new shards are warm.
+// A split or a merge of shards has the same phase. It lasts until the destinations of all its new shards are warm, and needs no
+// HandOver. Below level 6 a move needs none either, and the deadline counts as "warm". From that level on, see warm_up_failures.go.
 //
 // The destination's order is derived from the operator, and lasts until the start order replaces it. No order ends a warm-up: a worker
 // discards its state when the order is no longer repeated.
@@ -60,10 +61,24 @@ func (s *State) beginWarmUpOfChildren(op *Operator, sources []Dispatcher) bool {
 	return op.Warming
 }
 
-// answerWarm returns the answer to a report of the kind ReportWarm, whose epoch is the id of an operator.
+// guardsWarmUps reports whether the rules of level 6 apply to moves and resizes. As in lossOf, the recorded level decides, so that
+// scenario files of earlier releases keep their output.
+func (d *data) guardsWarmUps() bool { return d.meta.Level >= Level6 }
+
+// isAboutWarmUp reports whether the report's epoch is the id of an operator. The two come from one sequence, so they cannot be confused,
+// and the report of a failed warm-up is inert below level 6.
+func (d *data) isAboutWarmUp(r *PlacementReport) bool {
+	if r.What == ReportStartFailed && d.guardsWarmUps() {
+		_, found := d.operators.get(OpID(r.Epoch))
+		return found
+	}
+	return r.What == ReportWarm
+}
+
+// answerWarm returns the answer to a report about a warm-up.
 func (d *data) answerWarm(inc Incarnation, r *PlacementReport) Reason {
 	op, _ := d.operators.get(OpID(r.Epoch))
-	if op.Warming && op.ToIncarnation == inc && op.Dispatcher == r.Dispatcher {
+	if op.Warming && op.ToIncarnation == inc && op.Dispatcher == r.Dispatcher && !op.Warm {
 		return ReportCounted
 	}
 	if i := op.childIndex(r.Dispatcher); op.Warming && i >= 0 && op.Children[i].Warming && op.Targets[i].Incarnation == inc {
@@ -84,7 +99,16 @@ func (o *Operator) warmingChild() int {
 // noteWarm applies a report that counts.
 func (s *State) noteWarm(r *PlacementReport, x entryContext) {
 	op, _ := s.operators.get(OpID(r.Epoch))
-	if op.IsReshard() {
+	switch {
+	case r.What == ReportStartFailed:
+		why := endCause{reason: WarmUpFailed, detail: truncateUTF8(r.Detail)}
+		s.failWarmUp(op, func(w awaitedWarmUp) bool { return w.dispatcher == r.Dispatcher }, why, x)
+		return
+	case op.Kind == OpMove && s.guardsWarmUps():
+		op.Warm, op.DeadlineMS = true, s.deadlineAfter(s.meta.Policy.OperatorDeadlineMS)
+		s.setOperator(op)
+		return
+	case op.IsReshard():
 		op.Children = slices.Clone(op.Children) // earlier views share the array
 		op.Children[op.childIndex(r.Dispatcher)].Warming = false
 		s.setOperator(op)
@@ -92,6 +116,24 @@ func (s *State) noteWarm(r *PlacementReport, x entryContext) {
 	if op.warmingChild() < 0 {
 		s.endWarmUp(op, x)
 	}
+}
+
+// HandOver stops the origin of a move whose destination is warm, and has no effect on any other running operator. The scheduler can thus
+// let many shards warm up on a worker, and still try that worker with one. It must not be proposed below [Level6].
+type HandOver struct{ Op OpID }
+
+func (m *HandOver) apply(s *State, x entryContext) Verdict {
+	if v := s.RequireLevel(Level6); !v.OK() {
+		return v
+	}
+	op, running := s.operators.get(m.Op)
+	if !running {
+		return s.notRunning(m.Op)
+	}
+	if op.Warm {
+		s.endWarmUp(op, x)
+	}
+	return accepted(operatorFacts(op))
 }
 
 // endWarmUp orders the origins to stop, unless a destination has been fenced and so could not take over.
@@ -107,7 +149,7 @@ func (s *State) endWarmUp(op Operator, x entryContext) {
 }
 
 func (s *State) leaveWarmUp(op *Operator) {
-	op.Warming, op.DeadlineMS = false, s.deadlineAfter(s.meta.Policy.OperatorDeadlineMS)
+	op.Warming, op.Warm, op.DeadlineMS = false, false, s.deadlineAfter(s.meta.Policy.OperatorDeadlineMS)
 	s.setOperator(*op)
 }
 

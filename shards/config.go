@@ -79,14 +79,14 @@ type Config struct {
 	ProgressDeadline time.Duration
 
 	// WarmUp loads a shard's state, which the handler gets from [Shard.Warmed]. In a planned move it is called while the previous owner
-	// still works, and is retried if it fails. It has no token, so it must not write, and the handler must catch up with later writes.
+	// still works, and a failure cancels the move. It has no token, so it must not write, and the handler must catch up with later writes.
 	// After a failover, it is called just before the handler. ctx ends when the state is no longer needed: the move has been canceled,
 	// or the handler has returned.
 	//
 	// A worker with a WarmUp also keeps working after the context of [Run] has ended, until its successors have warmed up.
 	WarmUp func(ctx context.Context, a Assignment) (any, error)
-	// WarmUpTimeout limits how long a move waits for this worker's WarmUp, and how long this worker's shutdown waits for its
-	// successors. The default is 15 s, and the maximum 10 minutes.
+	// WarmUpTimeout limits how long a move waits for this worker's WarmUp before it is canceled, and how long this worker's shutdown
+	// waits for its successors. The default is 15 s, and the maximum 10 minutes.
 	WarmUpTimeout time.Duration
 	// ReportsReady means that the handler calls [Shard.Ready]. Until then, health counts the shard as starting, and routers wait.
 	ReportsReady bool

@@ -144,16 +144,20 @@ func TestAWarmUpContinuesWhenTheOldOwnerIsLost(t *testing.T) {
 	})
 }
 
-func TestASlowWarmUpDelaysAMoveOnlyUntilItsDeadline(t *testing.T) {
+func TestOnlyADepartureForcesASlowWarmUpThrough(t *testing.T) {
 	inWarmingGroup(t, func(t *testing.T, g *warmingGroup) {
-		_, b := g.pair(takes(40 * time.Second))
-		g.Move("0", b)
+		a, b := g.pair(takes(40 * time.Second))
+		g.BeginMove("0", b)
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{"b loads", "b discards"}, g.take())
+		require.NoError(t, a.Stop())
+		require.Same(t, b, g.Owner("g", "0"))
 		require.Equal(t, []string{"b loads", "a stops", "b works with b0"}, g.takeHandoff(t))
 		require.InDelta(t, shards.DefaultWarmUpTimeout, g.between("b loads", "a stops"), float64(3*time.Second))
 	})
 }
 
-func TestAFailedWarmUpIsRetriedWhileTheOldOwnerWorks(t *testing.T) {
+func TestAFailedWarmUpEndsOnlyItsOwnMove(t *testing.T) {
 	inWarmingGroup(t, func(t *testing.T, g *warmingGroup) {
 		attempts := 0
 		_, b := g.pair(func(context.Context) error {
@@ -163,8 +167,13 @@ func TestAFailedWarmUpIsRetriedWhileTheOldOwnerWorks(t *testing.T) {
 			}
 			return map[int]error{2: errors.New("the database is down")}[attempts]
 		})
+		for range 2 {
+			g.BeginMove("0", b)
+			time.Sleep(700 * time.Millisecond)
+			require.Equal(t, []string{"b loads", "b discards"}, g.take())
+		}
 		g.Move("0", b)
-		require.Equal(t, []string{"b loads", "b discards", "b loads", "b discards", "b loads", "a stops", "b works with b0"}, g.takeHandoff(t))
+		require.Equal(t, []string{"b loads", "a stops", "b works with b0"}, g.takeHandoff(t))
 	})
 }
 

@@ -25,7 +25,7 @@ import (
 
 const (
 	examplePackage = "github.com/weir-project/weir/examples/tally"
-	serviceWarmUp  = 3 * time.Second
+	serviceWarmUp  = 12 * time.Second
 	// serviceSettle is how long each stage is left to its load after its changes, so that the balancing that follows is measured too.
 	serviceSettle = 15 * time.Second
 )

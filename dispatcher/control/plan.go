@@ -89,6 +89,8 @@ func subjectsOf(c fsm.Command) []subject {
 	switch c := c.(type) {
 	case *fsm.CancelOperator:
 		return []subject{{operator: c.Op}}
+	case *fsm.HandOver:
+		return []subject{{operator: c.Op}}
 	case *fsm.FenceNode:
 		return []subject{{incarnation: c.Incarnation}}
 	case *fsm.AdmitOperator:

@@ -44,6 +44,8 @@ type choice struct {
 	elsewhere bool
 	// crashes is the number of workers that an absent shard may have killed.
 	crashes uint32
+	// urgent means that the shard's owner is shutting down, so its move cannot wait for a particular worker.
+	urgent bool
 }
 
 // choose returns the best destination for a dispatcher. It returns nil if there is none, or if the best has no room now. The
@@ -60,7 +62,7 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 	}
 	c := choice{
 		cost: p.rateOf(row) + p.idle, streak: p.streakOf(row), failing: row.Failures > 0 && row.Phase == fsm.Absent,
-		packed: f.packed && !split, fewest: pool.fewestInZone(),
+		packed: f.packed && !split, fewest: pool.fewestInZone(), urgent: p.ownerIsLeaving(row),
 	}
 	if c.streak.length > 1 {
 		c.retried, c.elsewhere = c.streak.failedOn, triesElsewhere(row)
@@ -127,10 +129,10 @@ func (p *planner) overlooks(c *choice, m *member) bool {
 	stranded := c.elsewhere || (c.streak.length >= elsewhereEvery && c.retried[m.name] == 0)
 	switch m.trust { //nolint:exhaustive // the other records always matter
 	case waiting: // one failed move may have been a rare error, so it delays only further moves
-		return true
+		return !c.urgent
 	case onProbation: // a stranded shard has nothing to lose, and a suspect's crashes say more unless the worker is likely to crash anyway
 		return stranded || (c.crashes >= fsm.RepeatedCrashes && m.ageMS >= p.doomedMS())
-	case suspect: // it may have been repaired, while the trusted workers have broken
+	case suspect, failsToLoad: // it may have been repaired, while the trusted workers have broken
 		return stranded
 	default:
 		return false

@@ -8,8 +8,10 @@
 // [Make] plans the changefeeds together and each shard group by itself. For each, it runs these policies in order:
 //
 //	repair    cancels stuck operators and fences the nodes they wait for, if the replicated policy enables it
+//	undo      replaces broken shards when their group is resized back
 //	isolate   retries shards that kill their workers, apart from the other shards
 //	place     starts absent dispatchers
+//	warm-ups  hands over the shards whose destinations have warmed up
 //	evacuate  moves dispatchers off nodes that are draining or cannot reach their source or sink
 //	audit     moves dispatchers that break a pin or a placement rule, and gathers lightly loaded changefeeds
 //	balance   evens out the nodes' loads, relative to their weights

@@ -34,7 +34,9 @@ func (p *planner) vacateTo(from *node, keep int, why string, wanted func(*feed) 
 	budget := p.in.Limits.Scan
 	blocked := make(map[*feed]bool)
 	for row := range p.dispatchersOf(from, func(f *feed) bool { return !blocked[f] && wanted(f) }) {
-		if p.ops.movesFrom[from.name] >= int(p.meta.Policy.DrainAtOnce) || budget == 0 || p.room() == 0 || from.dispatchers <= keep {
+		// A worker that is shutting down has the time for only one round of warm-ups.
+		busy := p.ops.movesFrom[from.name] >= int(p.meta.Policy.DrainAtOnce) && !from.leaving
+		if busy || budget == 0 || p.room() == 0 || from.dispatchers <= keep {
 			return
 		}
 		f := p.feedOf(row)
@@ -60,7 +62,7 @@ func (p *planner) relocate(row fsm.Dispatcher, from *node, why string) bool {
 		return false
 	}
 	f := p.feedOf(row)
-	if !p.accepts(f, to) && !p.nothingToLose(f, from, to) {
+	if !p.mayWarmAhead(f, from, to) && !p.accepts(f, to) && !p.nothingToLose(f, from, to) {
 		return false
 	}
 	p.move(row, from, to, why)

@@ -248,6 +248,9 @@ func (e *explainer) troubleOf(m *member) (code, text string) {
 		s := e.past.suspects[suspicion{m.name, e.feed.ID}]
 		return "suspect", fmt.Sprintf("the %s has failed there %d times, last %v ago with %s: %s",
 			e.feed.Noun(), s.Failures, seconds(e.nowMS-s.LastMS), s.Reason, s.Detail)
+	case m.trust == failsToLoad:
+		f := e.warmUpFailureOn(m.node)
+		return "warm-up-failed", fmt.Sprintf("the warm-up for shard %s failed there %v ago: %s", f.Work, seconds(e.nowMS-f.AtMS), f.Detail)
 	case m.trust == onProbation:
 		return "probation", fmt.Sprintf("the group's new workers keep crashing; it registered %v ago, and is trusted after %v",
 			seconds(m.ageMS), seconds(e.probationMS()))
@@ -288,6 +291,8 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 		return "just-joined", fmt.Sprintf("it registered %v ago, and gets moves after %v", seconds(m.ageMS), seconds(e.in.Limits.JoinMS))
 	case e.restartsNext(m.node):
 		return "may-restart", e.sayf("other {node}s have just restarted, and it may be next")
+	case e.awaitsWarmUpRetry(e.row):
+		return "warm-up-failed", load + ", but the shard's moves are backing off after a failed warm-up"
 	case !e.cooledDown(e.row) && e.isGroup():
 		return "cooldown", load + ", but the shard has just started or failed"
 	case !e.cooledDown(e.row):

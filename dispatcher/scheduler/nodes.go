@@ -21,6 +21,8 @@ type node struct {
 	weight float64
 	// ejected and onTrial are the results of Input.Outlier.
 	ejected, onTrial bool
+	// warms means that a move to the worker waits for fsm.HandOver, and leaving that such a worker is shutting down.
+	warms, leaving bool
 
 	placements uint64 // current and incoming, including planned ones
 	capacity   uint64
@@ -67,13 +69,13 @@ func (r *round) readNodes() {
 			continue
 		}
 		f.fenced = f.fenced || row.Status == fsm.NodeStatusFenced
-		if row.Status == fsm.NodeStatusLive && r.in.Leaving != nil && r.in.Leaving(row) {
-			row.Draining = true
-		}
+		leaving := row.Status == fsm.NodeStatusLive && r.in.Leaving != nil && r.in.Leaving(row)
+		row.Draining = row.Draining || leaving
 		if row.Status != fsm.NodeStatusLive || (!row.Draining && r.in.Usable != nil && !r.in.Usable(row)) {
 			continue
 		}
 		n := r.readNode(&row, f)
+		n.leaving = leaving && n.warms
 		r.nodeOf[n.incarnation] = n
 		if row.Draining {
 			f.draining = append(f.draining, n)
@@ -95,6 +97,7 @@ func (r *round) readNode(row *fsm.Node, f *fleet) *node {
 	}
 	if f.isGroup() {
 		n.host = hostOf(row)
+		n.warms = row.WarmUpMS > 0 && r.meta.Level >= fsm.Level6
 	}
 	if in.Outlier != nil {
 		n.ejected, n.onTrial = in.Outlier(n.incarnation)

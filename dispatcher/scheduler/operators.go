@@ -17,7 +17,9 @@ type operatorStats struct {
 	// running are the oldest moves.
 	running []runningMove
 	stuck   []fsm.Operator // oldest first
-	warming []fsm.Operator // the oldest operators whose origins still work
+	warming []fsm.Operator // the operators whose origins still work
+	// arriving has the destinations of the other moves, and of starts.
+	arriving map[fsm.Incarnation]bool
 }
 
 type runningMove struct {
@@ -63,10 +65,13 @@ func (c *operatorStats) countMoveFrom(name fsm.NodeName) {
 func (c *operatorStats) add(view *fsm.View, op *fsm.Operator) {
 	if c.count == 0 {
 		c.leaving, c.changes = make(map[fsm.Incarnation]int), make(map[string]map[fsm.Incarnation]int)
+		c.arriving = make(map[fsm.Incarnation]bool)
 	}
 	c.count++
-	if op.Warming && len(c.warming) < movesPerPlan {
+	if op.Warming {
 		c.warming = append(c.warming, *op)
+	} else {
+		c.arriving[op.ToIncarnation] = true
 	}
 	if op.StuckAt != 0 && len(c.stuck) < stuckPerPlan {
 		c.stuck = append(c.stuck, *op)

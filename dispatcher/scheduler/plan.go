@@ -29,11 +29,12 @@ func Make(in Input) Plan {
 
 func (p *planner) plan() {
 	p.repair()
-	p.cancelPointlessWarmUps()
+	p.undoResize()
 	if p.shardPolicies {
 		p.isolate()
 	}
 	p.placeAbsent()
+	p.steerWarmUps()
 	if p.ops.overflow {
 		return
 	}
@@ -100,6 +101,9 @@ type planner struct {
 	movesLeft int
 	// awaitsProbe means that a move is waiting for a shard to prove its worker, so the search for it was not in vain.
 	awaitsProbe bool
+	// hasWarmUpFailures saves the lookups of those records in a group that has none.
+	hasWarmUpFailures bool
+	steps             []fsm.ResizeStep // see resizeSteps
 
 	proposals []fsm.Proposal
 	reasons   []string
@@ -112,6 +116,10 @@ func (r *round) planner(f *fleet) *planner {
 		round: r, fleet: f, from: from, next: from, left: r.in.Limits.Round, slots: r.freeSlots(), movesLeft: -1,
 		past: r.pastOf(f), shardPolicies: r.hasShardPolicies(f), spread: newSpread(r.in, f.nodes),
 		feeds: make(map[fsm.ChangefeedID]*feed), tables: make(map[fsm.TableID]*feed), taken: make(map[fsm.DispatcherID]bool),
+	}
+	for range r.in.View.WarmUpFailures(f.group.ID) {
+		p.hasWarmUpFailures = true
+		break
 	}
 	for _, m := range f.ops.running {
 		p.anticipate(m)
@@ -188,7 +196,7 @@ func (p *planner) movable(row fsm.Dispatcher) bool {
 	if row.Phase != fsm.Running || row.Slot != 0 || row.Leaving || p.taken[row.ID] {
 		return false
 	}
-	if (p.in.Skip != nil && p.in.Skip(row)) || p.crashesOf(row).Isolated() {
+	if (p.in.Skip != nil && p.in.Skip(row)) || p.crashesOf(row).Isolated() || p.awaitsWarmUpRetry(row) {
 		return false
 	}
 	f := p.feedOf(row)

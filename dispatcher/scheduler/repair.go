@@ -29,22 +29,6 @@ func (p *planner) repair() {
 	}
 }
 
-// cancelPointlessWarmUps cancels the operators whose destination is being emptied, as in a rolling deploy. That interrupts nothing while
-// they are warming, and lets the shard warm up elsewhere.
-func (p *planner) cancelPointlessWarmUps() {
-	for _, op := range p.ops.warming {
-		if p.left == 0 || (p.in.SkipOperator != nil && p.in.SkipOperator(op)) {
-			continue
-		}
-		for inc := range op.Destinations {
-			if to := p.nodeOf[inc]; to != nil && to.number < 0 {
-				p.propose(&fsm.CancelOperator{Op: op.ID}, "its destination is draining or shutting down")
-				break
-			}
-		}
-	}
-}
-
 // cancellable reports whether CancelOperator would have an effect.
 func cancellable(op fsm.Operator) bool {
 	return !op.Aborting && op.Kind != fsm.OpRemove && op.Kind != fsm.OpStop

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/warmup"
 )
 
 const (
@@ -18,12 +19,13 @@ const (
 
 // resize proposes the splits and merges that a group's resize still needs, or else those that its loads call for.
 func (p *planner) resize() {
-	if p.group.Status != fsm.ChangefeedRunning || !p.hasReshardRoom() {
+	failure := p.in.View.WarmUpFailureOf(fsm.WarmUpSubject{Group: p.group.ID})
+	if p.group.Status != fsm.ChangefeedRunning || !p.hasReshardRoom() || p.nowMS < warmup.RetryAtMS(&failure) {
 		return
 	}
 	switch r := p.group.Resizing; {
 	case r.Left > 0:
-		for _, step := range p.in.View.ResizeSteps(&p.group, r.Count) {
+		for _, step := range p.resizeSteps() {
 			if !p.reshard(step, r.Count, "the group is being resized") {
 				return
 			}
@@ -36,6 +38,14 @@ func (p *planner) resize() {
 			}
 		}
 	}
+}
+
+// resizeSteps returns the steps that the group's resize still needs.
+func (p *planner) resizeSteps() []fsm.ResizeStep {
+	if p.steps == nil {
+		p.steps = p.in.View.ResizeSteps(&p.group, p.group.Resizing.Count)
+	}
+	return p.steps
 }
 
 func (p *planner) hasReshardRoom() bool { return p.room() > 0 && p.ops.reshards < reshardsAtOnce }
@@ -73,6 +83,17 @@ func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 	if slices.ContainsFunc(step.Sources, unfit) {
 		return true
 	}
+	command, placed := p.chooseTargets(step, count)
+	// Full workers can give a child the place of an old shard, without a warm-up. Any further child would have no owner.
+	if len(p.pool(p.feedByID(p.group.ID)).members) == 0 || step.Children-placed > len(step.Sources) {
+		return false
+	}
+	p.proposeReshard(command, why)
+	return p.hasReshardRoom() && p.children < max(minChildrenPerPlan, int(count)/childShare)
+}
+
+// chooseTargets returns the command for a step, and how many of its new shards have a worker.
+func (p *planner) chooseTargets(step fsm.ResizeStep, count uint32) (command *fsm.Reshard, placed int) {
 	pool, first := p.pool(p.feedOf(step.Sources[0])), step.Sources[0]
 	command, rate := &fsm.Reshard{Count: count, Targets: make([]fsm.NodeName, step.Children)}, 0.0
 	for _, row := range step.Sources {
@@ -84,7 +105,6 @@ func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 			pool.count(m, -1, -p.rateOf(row)-p.idle)
 		}
 	}
-	placed := 0
 	for ; placed < step.Children; placed++ {
 		to := p.choose(first, false)
 		if to == nil {
@@ -93,13 +113,12 @@ func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 		command.Targets[placed] = to.name
 		p.assign(first, to, rate/float64(step.Children))
 	}
-	// Full workers can give a child the place of an old shard, without a warm-up. Any further child would have no owner.
-	if len(pool.members) == 0 || step.Children-placed > len(step.Sources) {
-		return false
-	}
+	return command, placed
+}
+
+func (p *planner) proposeReshard(command *fsm.Reshard, why string) {
 	p.propose(command, why)
 	p.slots--
 	p.ops.reshards++
-	p.children += step.Children
-	return p.hasReshardRoom() && p.children < max(minChildrenPerPlan, int(count)/childShare)
+	p.children += len(command.Targets)
 }

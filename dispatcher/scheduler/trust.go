@@ -1,6 +1,10 @@
 package scheduler
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/weir-project/weir/internal/warmup"
+)
 
 // A move stops a dispatcher that works before it is known to work at the destination. This file limits the harm that a broken
 // destination can do. A node that performs checks must first pass one. A node that runs nothing of the changefeed then gets
@@ -12,6 +16,7 @@ type trust uint8
 const (
 	trusted     trust = iota
 	waiting           // a probe of some changefeed has just failed there
+	failsToLoad       // a warm-up has recently failed there; see warm_up.go
 	onProbation       // it is a new worker of a group whose workers keep crashing; see probation.go
 	reserved          // it is kept free for shards that kill their workers; see isolate.go
 	suspect           // placements of this changefeed have failed there
@@ -35,7 +40,7 @@ func (p *planner) proven(f *feed, n *node) bool {
 // judgeMembers sets the trust of a new pool's members.
 func (p *planner) judgeMembers(f *feed) {
 	probationMS := p.probationMS()
-	if len(p.checks)+len(p.past.suspects)+len(p.past.interruptedMS) == 0 && probationMS == 0 {
+	if len(p.checks)+len(p.past.suspects)+len(p.past.interruptedMS) == 0 && probationMS == 0 && !p.hasWarmUpFailures {
 		return
 	}
 	for i := range f.pool.members {
@@ -49,6 +54,8 @@ func (p *planner) judgeMembers(f *feed) {
 			m.trust = suspect
 		case m.ageMS < probationMS:
 			m.trust = onProbation
+		case p.hasWarmUpFailures && warmup.Recent(p.in.View, p.warmUpFailureOn(m.node)):
+			m.trust = failsToLoad
 		case !m.proven && p.justInterrupted(m.node):
 			m.trust = waiting
 		}
@@ -73,6 +80,9 @@ func (p *planner) probeDueMS(s Suspect) uint64 {
 
 // worthTrying reports whether the member may get running work now or once a check or a probe has finished.
 func (p *planner) worthTrying(f *feed, m *member) bool {
+	if m.trust == failsToLoad {
+		return !p.justInterrupted(m.node) && p.nowMS >= warmup.RetryAtMS(p.warmUpFailureOn(m.node))
+	}
 	if m.trust != suspect {
 		return m.trust == trusted
 	}

@@ -362,6 +362,11 @@ func groupWorkloads() []workload {
 			resizable(w, n)
 			return &fsm.Reshard{Sources: times(n, func(i int) fsm.DispatcherID { return fsm.DispatcherID(i + 1) }), Count: uint32(n - 1)}
 		}},
+		{"hand-over", 0, func(w *world, _ int) fsm.Command {
+			onPlaced(func(int) fsm.Command { return nil })(w, 1)
+			row, _ := w.state.Dispatcher(1)
+			return &fsm.HandOver{Op: row.Slot}
+		}},
 		{"update-group", 0, onPlaced(func(int) fsm.Command { return &fsm.UpdateGroup{Name: "g"} })},
 		{"pause-group", manyRows, onPlaced(func(int) fsm.Command { return &fsm.PauseGroup{Name: "g"} })},
 		{"resume-shards", most, onPlaced(func(n int) fsm.Command { return &fsm.ResumeGroup{Name: "g", Shards: names("s", n)} })},

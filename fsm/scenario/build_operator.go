@@ -133,3 +133,7 @@ func buildAdmitMany(a *args) fsm.Command {
 func buildCancel(a *args) fsm.Command {
 	return &fsm.CancelOperator{Op: a.asOperator(a.word("an operator, its id or $NAME"))}
 }
+
+func buildHandOver(a *args) fsm.Command {
+	return &fsm.HandOver{Op: a.asOperator(a.word("an operator, its id or $NAME"))}
+}

@@ -68,6 +68,7 @@ func operatorLine(fm formatter, op fsm.Operator) string {
 	line.addIf(op.Drop, "by-drop")
 	line.addIf(op.By != "", "by=%s", quote(op.By))
 	line.addIf(op.Warming, "warming")
+	line.addIf(op.Warm, "warm")
 	line.addIf(op.StuckAt != 0, "stuck")
 	switch {
 	case op.Result != 0:

@@ -84,6 +84,7 @@ func commandVerbs() []verb {
 		{name: "admit", usage: "add|move|remove|stop|split|merge|NUMBER [DISPATCHER] [from=NODE|*] [to=NODE] [epoch=EPOCH]", build: buildAdmit},
 		{name: "admit-many", usage: "[all]", build: buildAdmitMany, nests: true},
 		{name: "cancel", usage: "OPERATOR", build: buildCancel},
+		{name: "hand-over", usage: "OPERATOR", build: buildHandOver},
 		{name: "pin", usage: "DISPATCHER NODE", build: buildPin},
 		{name: "unpin", usage: "DISPATCHER", build: buildUnpin},
 		// Barriers and watermarks.

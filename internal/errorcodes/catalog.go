@@ -429,6 +429,10 @@ var catalog = []section{
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly.", "Retry transient errors inside the handler, or fix their cause."},
 		{"SHARD_ISOLATED", "A shard kills its workers, and is retried apart from the others.", "Fix the crash, and run `weir group resume`."},
+		{
+			"WARM_UP_FAILING WARM_UP_FAILED WARM_UP_TIMED_OUT WARM_UP_CRASHED",
+			"A warm-up has failed, timed out or lost its worker, so the move or resize is postponed.", "Fix the cause, or raise the timeout of the warm-up.",
+		},
 		{"RESIZE_WAITING", "A resize has replaced no shard for a minute.", "Fix the shard or the limit that the concern names."},
 		{"SHARD_CAPACITY", "A shard has no owner, because every worker is at its limit.", "Start a worker, or raise `--max-shards-per-worker`."},
 		{"WORKERS_CRASHING", "A group's workers keep dying soon after their start.", "Read their logs, and roll back a bad release."},

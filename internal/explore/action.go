@@ -22,6 +22,8 @@ const (
 	doMerge                       // D D
 	doCancel                      // O
 	doWarm                        // O child: the destination reports that it has warmed up
+	doFailWarmUp                  // O child: it reports a failure instead
+	doHandOver                    // O
 	doReshard                     // N: split the only shard or merge the two, toward that node
 	doResize                      // count - 1
 	doRemoveGroup

@@ -92,6 +92,7 @@ func (c *canon) operator(sh *shape, op *fsm.Operator) {
 	c.incarnation(sh, op.From, op.FromIncarnation)
 	c.incarnation(sh, op.To, op.ToIncarnation)
 	c.bool(op.Warming)
+	c.bool(op.Warm)
 	c.bool(op.Moved)
 	c.bool(op.Aborting)
 	c.bool(op.Drop)

@@ -48,6 +48,23 @@ func warmUpWorld() *World {
 	}
 }
 
+// atLevel6 lets a world's warm-ups fail, and its moves wait for their handover. The records of the failures are not modeled, because no
+// decision of Apply reads them.
+func atLevel6(w *World) *World {
+	w.Name += " at level 6"
+	w.Bounds += "; failed warm-ups"
+	w.Requests = append(w.Requests, doFailWarmUp, doHandOver)
+	return w
+}
+
+// recordLevel6 is for the rules that a simulated level does not enable.
+func recordLevel6() []scriptedCommand {
+	return []scriptedCommand{
+		{command: &fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.Level6}, line: "announce s1 s1:1 level=6"},
+		{command: &fsm.SetFeatureLevel{Level: fsm.Level6}, line: "level 6"},
+	}
+}
+
 // fatalReport is the third operand of a doReport that is fatal. Shards have no positions, which that operand otherwise holds.
 const fatalReport = 255
 
@@ -80,7 +97,11 @@ func (w *World) buildForGroup(sh *shape, a action) (scriptedCommand, bool) {
 		c.command = &fsm.ChangeShards{Group: feedName, Remove: []string{name}}
 		c.line = "change-shards " + feedName + " remove=" + name
 	case a.kind == doWarm:
-		c = buildWarm(&sh.ops[a.a], a.b)
+		c = buildWarm(&sh.ops[a.a], a.b, fsm.ReportWarm)
+	case a.kind == doFailWarmUp:
+		c = buildWarm(&sh.ops[a.a], a.b, fsm.ReportStartFailed)
+	case a.kind == doHandOver:
+		c = scriptedCommand{command: &fsm.HandOver{Op: sh.ops[a.a].ID}, line: fmt.Sprintf("hand-over %v", sh.ops[a.a].ID)}
 	case a.kind == doForget:
 		c = buildForget(&sh.stragglers[a.a])
 	case a.kind == doReshard:

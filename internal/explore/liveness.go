@@ -15,7 +15,7 @@ import (
 func (t *stepper) progress(s *state, a action) bool {
 	//exhaustive:ignore
 	switch a.kind {
-	case doAdd, doWarm, doRegister, doResume, doExpire, doReport, doBarrierReport, doBarrierAll, doAdvance, doTick, doExpireLate,
+	case doAdd, doWarm, doHandOver, doRegister, doResume, doExpire, doReport, doBarrierReport, doBarrierAll, doAdvance, doTick, doExpireLate,
 		nodeLapses, proposeExpiry, nodeLands, doWait,
 		nodeStarts, nodeToldStop, nodeBuilt, nodeAcked, nodeAdvances, nodeBegins, nodeWrites, nodePasses, nodeUnblocks:
 		return true

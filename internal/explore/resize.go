@@ -54,21 +54,21 @@ func (w *World) buildReshard(sh *shape, a action) scriptedCommand {
 }
 
 // warmUps returns a report for each operator, and for each of its new shards.
-func warmUps(sh *shape) (all []action) {
+func warmUps(sh *shape, k kind) (all []action) {
 	for i := range sh.ops {
 		for child := range max(len(sh.ops[i].Children), 1) {
-			all = append(all, action{kind: doWarm, a: uint8(i), b: uint8(child)})
+			all = append(all, action{kind: k, a: uint8(i), b: uint8(child)})
 		}
 	}
 	return all
 }
 
-func buildWarm(op *fsm.Operator, child uint8) scriptedCommand {
+func buildWarm(op *fsm.Operator, child uint8, what fsm.ReportKind) scriptedCommand {
 	id, from := op.Dispatcher, fsm.Destination{Node: cmp.Or(op.To, op.From), Incarnation: cmp.Or(op.ToIncarnation, op.FromIncarnation)}
 	if op.IsReshard() {
 		id, from = op.Children[child].Dispatcher, op.Targets[child]
 	}
 	return reportOf(from.Node, from.Incarnation, fsm.PlacementReport{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: fsm.Epoch(op.ID)}, What: fsm.ReportWarm,
+		PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: fsm.Epoch(op.ID)}, What: what,
 	})
 }

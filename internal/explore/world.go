@@ -94,6 +94,9 @@ func (w *World) begin() (*fsm.State, []string, error) {
 		fsm.Proposal{Command: &fsm.BeginGeneration{Generation: 1, Cluster: "scenario", Why: fsm.GenerationBootstrap}},
 	)
 	var commands []scriptedCommand
+	if w.allows(doHandOver) {
+		commands = recordLevel6()
+	}
 	for i := range w.Nodes {
 		commands = append(commands, w.buildRegister(i))
 	}
@@ -174,10 +177,10 @@ func (w *World) choices(sh *shape, k kind) []action {
 		return w.placements(sh, k)
 	case doRemove:
 		return each(len(sh.rows), k)
-	case doCancel:
+	case doCancel, doHandOver:
 		return each(len(sh.ops), k)
-	case doWarm:
-		return warmUps(sh)
+	case doWarm, doFailWarmUp:
+		return warmUps(sh, k)
 	case doForget:
 		return forgettable(sh)
 	case doReshard:

@@ -72,6 +72,9 @@ func (e *Evaluator) findings(c *census) []Finding {
 	if f, found := e.crashingWorkers(); found {
 		add(f, longPatienceMS)
 	}
+	if f, found := e.failingWarmUps(); found {
+		add(f, longPatienceMS)
+	}
 	if f, found := e.waitingResize(); found {
 		add(f, longPatienceMS)
 	}

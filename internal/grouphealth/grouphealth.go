@@ -37,6 +37,7 @@ const (
 	ReasonShardIsolated   = "SHARD_ISOLATED"
 	ReasonShardCapacity   = "SHARD_CAPACITY"
 	ReasonResizeWaiting   = "RESIZE_WAITING"
+	ReasonWarmUpFailing   = "WARM_UP_FAILING"
 	ReasonWorkersCrashing = "WORKERS_CRASHING"
 )
 

@@ -22,7 +22,7 @@ const (
 // No event quotes the URI of a source or sink.
 func describeCommand(p *fsm.Proposal, f *fsm.Facts, previousMS int64) routedEvent {
 	switch c := p.Command.(type) {
-	case *fsm.AdmitOperator, *fsm.AdmitMany, *fsm.Reshard, *fsm.ReportPlacements, *fsm.ReportBarrier:
+	case *fsm.AdmitOperator, *fsm.AdmitMany, *fsm.Reshard, *fsm.HandOver, *fsm.ReportPlacements, *fsm.ReportBarrier:
 		return routedEvent{} // see outcomes.go
 	case *fsm.Tick, *fsm.AdvanceCheckpoint, *fsm.AnnounceServer, *fsm.ReserveChangefeed, *fsm.AdvanceCleanup, *fsm.RecordVerdict,
 		*fsm.RecordComparison, *fsm.RecordStamps:

@@ -137,6 +137,40 @@ def test_a_shutdown_waits_for_the_warm_up_of_the_successor(weir_cluster):
     eventually(lambda: started == ["a", "b"])
 
 
+def test_a_failed_warm_up_is_reported_and_keeps_the_old_shard(weir_cluster):
+    repaired = threading.Event()
+
+    def load(assignment):
+        if assignment.count > 1 and not repaired.is_set():
+            raise RuntimeError("too many rows")
+
+    worker = weir_cluster.start(idle, "g", count=1, resizable=True, warm_up=load)
+    eventually(lambda: worker.shards)
+    old = worker.shards[0]
+    weir_cluster.command("group", "resize", "g", "--shards", "2")
+    eventually(lambda: "too many rows" in str(weir_cluster.command("group", "get", "g")))
+    assert not old.stopping.is_set()
+    repaired.set()
+    weir_cluster.command("group", "resume", "g")
+    eventually(lambda: len(worker.shards) == 2)
+
+
+def test_readiness_restarts_the_progress_deadline(weir_cluster):
+    lasted = []
+
+    def handle(shard):
+        shard.stopping.wait()
+        lasted.append(time.monotonic() - shard.warmed)
+
+    def load(assignment):
+        time.sleep(0.5)
+        return time.monotonic()
+
+    weir_cluster.start(handle, "g", count=1, warm_up=load, progress_deadline=1)
+    eventually(lambda: lasted)
+    assert lasted[0] > 0.9
+
+
 def test_routers_follow_readiness_and_resizing(weir_cluster):
     worker = weir_cluster.start(idle, "g", count=1, resizable=True, reports_ready=True, address="here:1")
     eventually(lambda: worker.shards)

@@ -58,9 +58,11 @@ func (s *Shard) Lasting() context.Context { return s.lasting }
 // Warmed returns the result of the warm-up, or nil.
 func (s *Shard) Warmed() any { return s.warmed }
 
-// Ready reports the shard as running. Only the first call has an effect.
+// Ready reports the shard as running, and restarts the progress deadline. Only the first call has an effect. It does not end a stall
+// that an earlier handler has left, because a handler that never works can still become ready.
 func (s *Shard) Ready() {
 	if s.lost.Load() == nil && !s.ready.Swap(true) {
+		s.progress.last.Store(int64(s.worker.Node.Elapsed()))
 		s.placement.Running()
 	}
 }

@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
 
 const (
-	// retryWarmUpAfter is the delay before a warm-up that has failed is tried again. The shard works elsewhere meanwhile.
+	// retryWarmUpAfter is the delay before a failed warm-up is tried again if its order continues, as it does below feature level 6.
 	retryWarmUpAfter = time.Second
 	// minKeepWarm is a few of the leader's retransmission intervals.
 	minKeepWarm = 2 * time.Second
@@ -26,17 +25,19 @@ const (
 type warmUp struct {
 	discard context.CancelFunc // ends the context of the user's function, which lasts as long as the state is in use
 	adopted chan struct{}      // closed when a runner waits for the result
-	done    chan struct{}      // closed when state and err are set
+	done    chan struct{}      // closed when the next three fields are set
 	state   any
 	err     error
+	endedAt time.Duration
 
 	// Guarded by the incarnation's lock.
 	move      fsm.OpID
 	orderedAt time.Duration
 	reported  bool // since the latest order
+	answered  bool // at least once
 }
 
-// beginWarmUp retries after a failure until a runner has adopted the warm-up. From then on, a failure is the shard's.
+// beginWarmUp calls the user's function once. If a runner has adopted the warm-up, a failure is the shard's.
 func (w *Worker) beginWarmUp(parent context.Context, inc *noderuntime.Incarnation, work fsm.Work, adopted bool) *warmUp {
 	ctx, discard := context.WithCancel(context.WithoutCancel(parent)) // a handler may use the state until it returns
 	u := &warmUp{discard: discard, adopted: make(chan struct{}), done: make(chan struct{})}
@@ -46,15 +47,7 @@ func (w *Worker) beginWarmUp(parent context.Context, inc *noderuntime.Incarnatio
 	go func() {
 		defer inc.Wake()
 		defer close(u.done)
-		u.err = errGoexit
-		for u.attempt(ctx, w, &work) != nil && ctx.Err() == nil && !isClosed(u.adopted) {
-			inc.Log.Warn("cannot warm up; the shard keeps working on its present worker", "shard", work.Shard, "error", u.err)
-			u.pause(ctx, w.Timers)
-			if ctx.Err() != nil {
-				return
-			}
-			u.err = errGoexit
-		}
+		u.call(ctx, w, inc, &work)
 	}()
 	go func() {
 		select {
@@ -69,30 +62,38 @@ func (w *Worker) beginWarmUp(parent context.Context, inc *noderuntime.Incarnatio
 	return u
 }
 
-// attempt gives a failed call its own context, so that whatever the call has left behind is released.
-func (u *warmUp) attempt(ctx context.Context, w *Worker, work *fsm.Work) (err error) {
-	ctx, release := context.WithCancel(ctx)
+func (u *warmUp) call(ctx context.Context, w *Worker, inc *noderuntime.Incarnation, work *fsm.Work) {
 	defer func() {
 		if value := recover(); value != nil {
 			u.err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
 		}
-		err = u.err
-		if err != nil {
-			release()
+		u.endedAt = w.Node.Elapsed()
+		if u.err == nil {
+			return
 		}
+		if ctx.Err() == nil && !isClosed(u.adopted) {
+			inc.Log.Warn("cannot warm up; the shard keeps working on its present worker", "shard", work.Shard, "error", u.err)
+		}
+		u.discard() // releases whatever the call has left behind
 	}()
+	u.err = errGoexit
 	u.state, u.err = w.WarmUp(ctx, work)
-	return u.err
 }
 
-func (u *warmUp) pause(ctx context.Context, timers clock.Timers) {
-	timer := timers.NewTimer(retryWarmUpAfter)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-u.adopted:
-	case <-ctx.Done():
+func (u *warmUp) failed() bool { return isClosed(u.done) && u.err != nil }
+
+// needsRetry reports whether an order calls for a new attempt. An earlier move's failure must not end a later move.
+func (u *warmUp) needsRetry(move fsm.OpID, now time.Duration) bool {
+	return u.failed() && (move != u.move || u.answered && now-u.endedAt >= retryWarmUpAfter)
+}
+
+// report returns the result of a warm-up that is done.
+func (u *warmUp) report(id fsm.DispatcherID) fsm.PlacementReport {
+	r := fsm.PlacementReport{PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: fsm.Epoch(u.move)}, What: fsm.ReportWarm}
+	if u.err != nil {
+		r.What, r.Reason, r.Detail = fsm.ReportStartFailed, fsm.WarmUpFailed, noderuntime.TruncateDetail(u.err.Error())
 	}
+	return r
 }
 
 // result waits for the user's function even after ctx has ended, so that a function that hangs is treated like a handler that does.
@@ -131,11 +132,11 @@ type warmingWorkload struct {
 // NewRunner implements noderuntime.Workload. After a failover there has been no order to warm up, so the runner begins with that.
 func (l *warmingWorkload) NewRunner(p *noderuntime.Placement) noderuntime.Runner {
 	r := newRunner(l.parent, l.worker, l.inc, p)
-	r.warmUp = l.ahead[p.Pair.Dispatcher]
-	if r.warmUp != nil {
-		delete(l.ahead, p.Pair.Dispatcher)
-		close(r.warmUp.adopted)
+	if u := l.ahead[p.Pair.Dispatcher]; u != nil && !u.failed() {
+		r.warmUp = u
+		close(u.adopted)
 	}
+	delete(l.ahead, p.Pair.Dispatcher)
 	return r
 }
 
@@ -147,7 +148,7 @@ func (l *warmingWorkload) OrdersAccepted(orders *session.Orders) {
 			continue
 		}
 		u := l.ahead[o.Dispatcher]
-		if u == nil {
+		if u == nil || u.needsRetry(o.Operator, l.worker.Node.Elapsed()) {
 			u = l.worker.beginWarmUp(l.parent, l.inc, o.Work, false)
 			l.ahead[o.Dispatcher] = u
 		}
@@ -180,11 +181,9 @@ func (l *warmingWorkload) due() (reports []fsm.PlacementReport) {
 		case now-u.orderedAt > max(l.worker.Lease, minKeepWarm):
 			u.discard()
 			delete(l.ahead, id)
-		case !u.reported && isClosed(u.done) && u.err == nil && !l.inc.Leaving() && len(reports) < maxWarmReports:
-			u.reported = true
-			reports = append(reports, fsm.PlacementReport{
-				PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: fsm.Epoch(u.move)}, What: fsm.ReportWarm,
-			})
+		case !u.reported && isClosed(u.done) && !l.inc.Leaving() && len(reports) < maxWarmReports:
+			u.reported, u.answered = true, true
+			reports = append(reports, u.report(id))
 		}
 	}
 	return reports

@@ -72,6 +72,7 @@ class Runner:
         self._warm_up = warm_up
         self._call: Call | None = None
         self._began = now()
+        self._ready_at = -math.inf
         self._stop_reason: str | None = None
         self._stuck = False
         self._counted_load = 0
@@ -140,7 +141,9 @@ class Runner:
             # The leader has ordered no stop, so nothing else would show that the shard does no work.
             detail = f"the handler has not returned since it lost the shard: {loss.detail}"
             ownership.set_stall("lost", "HANDLER_STOPPING", detail, self._cancelled_at, LINGER_AFTER)
-        last = ownership.progressed_at or self._began
+        if ownership.is_ready and self._ready_at < self._began:
+            self._ready_at = now()
+        last = max(ownership.progressed_at or self._began, self._ready_at)
         if self._cancelled_at == math.inf and now() - last >= (self._config.progress_deadline or math.inf):
             self._stuck = True
             ownership.set_stall(self, "HANDLER_STUCK", self._stuck_detail(), last)

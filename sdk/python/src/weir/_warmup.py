@@ -5,12 +5,15 @@ import math
 from collections.abc import Callable
 
 from weir._calls import Call, Caller
+from weir._errors import clip, describe
 from weir._lease import now
+from weir._runner import MAX_DETAIL
 from weir._shard import Assignment
 from weir.v1 import session_pb2 as pb
 
 log = logging.getLogger("weir")
 
+FAILED = "WARM_UP_FAILED"
 RETRY_AFTER = 1.0
 # A warm-up is kept for a lease after its last order, and at least for a few of the leader's retransmissions.
 MIN_KEEP = 2.0
@@ -20,24 +23,32 @@ MAX_REPORTS = 100
 class WarmUp:
     """The warm-up of one shard, which a placement adopts at its start."""
 
-    def __init__(self, start: Callable[[], Call]) -> None:
-        self._start = start
+    def __init__(self, call: Call) -> None:
         self._retry_at = math.inf
-        self.call = start()
+        self.call = call
         self.move = 0
         self.ordered_at = now()
         self.reported = True
 
-    def retry_if_failed(self, at_once: bool) -> None:
-        if not self.call.done or self.call.error is None:
-            return
+    def has_failed(self) -> bool:
+        return self.call.done and self.call.error is not None
+
+    def needs_retry(self, move: int) -> bool:
+        """An earlier move's failure must not end a later one. The same move continues only below feature level 6."""
+        return self.has_failed() and (move != self.move or now() >= self._retry_at)
+
+    def report(self, dispatcher: int) -> pb.PlacementReport:
+        """Returns the result of a call that is done."""
+        placement = pb.PlacementPosition(dispatcher=dispatcher, epoch=self.move)
+        error = self.call.error
+        if error is None:
+            return pb.PlacementReport(placement=placement, what=pb.REPORT_KIND_WARM)
         if self._retry_at == math.inf:
             self._retry_at = now() + RETRY_AFTER
             self.call.cancel()
-            log.warning("cannot warm up for shard %r; retrying", self.call.argument.name, exc_info=self.call.error)
-        if at_once or now() >= self._retry_at:
-            self._retry_at = math.inf
-            self.call = self._start()
+            log.warning("cannot warm up for shard %r", self.call.argument.name, exc_info=error)
+        detail = clip(describe(error), MAX_DETAIL)
+        return pb.PlacementReport(placement=placement, what=pb.REPORT_KIND_START_FAILED, reason=FAILED, detail=detail)
 
 
 class WarmUps:
@@ -50,9 +61,11 @@ class WarmUps:
         self._ahead: dict[int, WarmUp] = {}
 
     def _begin(self, work: pb.Work) -> WarmUp:
-        return WarmUp(lambda: self._caller.start(self._function, Assignment(work)))
+        return WarmUp(self._caller.start(self._function, Assignment(work)))
 
     def on_order(self, order: pb.Order) -> None:
+        if order.dispatcher in self._ahead and self._ahead[order.dispatcher].needs_retry(order.operator):
+            self._ahead.pop(order.dispatcher).call.cancel()
         if order.dispatcher not in self._ahead:
             self._ahead[order.dispatcher] = self._begin(order.work)
         warm_up = self._ahead[order.dispatcher]
@@ -66,25 +79,22 @@ class WarmUps:
 
     def adopt(self, dispatcher: int, work: pb.Work) -> Call:
         """Returns the call whose result the shard's handler gets. After a failover, there has been no order for it."""
-        warm_up = self._ahead.pop(dispatcher, None) or self._begin(work)
-        if warm_up.move:
-            warm_up.retry_if_failed(at_once=True)
-        return warm_up.call
+        if dispatcher in self._ahead and self._ahead[dispatcher].has_failed():
+            self._ahead.pop(dispatcher).call.cancel()
+        return (self._ahead.pop(dispatcher, None) or self._begin(work)).call
 
     def discard_all(self) -> None:
         while self._ahead:
             self._ahead.popitem()[1].call.cancel()
 
     def advance(self) -> list[pb.PlacementReport]:
-        """Retries and discards warm-ups, and returns the reports that are due."""
+        """Discards the warm-ups whose orders have ceased, and returns the reports that are due."""
         reports: list[pb.PlacementReport] = []
         for dispatcher, warm_up in list(self._ahead.items()):
             if now() - warm_up.ordered_at > self._keep:
                 self._ahead.pop(dispatcher).call.cancel()
                 continue
-            warm_up.retry_if_failed(at_once=False)
-            if warm_up.call.done and warm_up.call.error is None and not warm_up.reported and len(reports) < MAX_REPORTS:
+            if warm_up.call.done and not warm_up.reported and len(reports) < MAX_REPORTS:
                 warm_up.reported = True
-                placement = pb.PlacementPosition(dispatcher=dispatcher, epoch=warm_up.move)
-                reports.append(pb.PlacementReport(placement=placement, what=pb.REPORT_KIND_WARM))
+                reports.append(warm_up.report(dispatcher))
         return reports

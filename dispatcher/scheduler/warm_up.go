@@ -1,0 +1,97 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/warmup"
+)
+
+// A warm-up interrupts nothing, but the handover after it does. From level 6 on, the scheduler decides on both:
+//
+//  1. After a failed warm-up, its worker and its shard or resize back off; see package warmup.
+//  2. A worker that is being emptied has its shards warmed up together, even on a destination that has yet to pass its probe. Only
+//     the handovers wait for that probe.
+//  3. A worker that is shutting down loses its shards in any case, so it tries the best destination that there is, however poor.
+
+// leavingRetryMS replaces a shard's backoff while its owner is shutting down.
+const leavingRetryMS = 1_000
+
+// steerWarmUps hands over the shards whose destinations are ready. It cancels the operators whose destination has become unsuitable, as
+// in a rolling deploy, so that the shard can warm up elsewhere.
+func (p *planner) steerWarmUps() {
+	for i := range p.ops.warming {
+		op := &p.ops.warming[i]
+		switch {
+		case p.left == 0 || (p.in.SkipOperator != nil && p.in.SkipOperator(*op)):
+		case p.losesDestination(op):
+			p.propose(&fsm.CancelOperator{Op: op.ID}, "its destination is draining or shutting down")
+		case op.Warm && p.nodeOf[op.ToIncarnation] != nil:
+			p.handOver(op)
+		}
+	}
+}
+
+func (p *planner) losesDestination(op *fsm.Operator) bool {
+	for inc := range op.Destinations {
+		if to := p.nodeOf[inc]; to != nil && to.number < 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// handOver continues a move whose destination is warm. Only the moves of rule 2 have skipped the probe, so only they can have to wait.
+func (p *planner) handOver(op *fsm.Operator) {
+	f, from := p.feedByID(p.group.ID), p.nodeOf[op.FromIncarnation]
+	to := p.pool(f).member(p.nodeOf[op.ToIncarnation])
+	ahead := op.By == By && from != nil && from.number < 0 && to != nil && (!to.onTrial || to.dispatchers > 1)
+	if ahead && !to.proven && p.in.Limits.ProbeMS > 0 {
+		// Another shard's failed warm-up does not count against one that has succeeded.
+		distrusted := !p.worthTrying(f, to) && (to.trust != failsToLoad || p.justInterrupted(to.node))
+		if distrusted && !p.isLastResort(f, from, to) {
+			p.propose(&fsm.CancelOperator{Op: op.ID}, "its destination is no longer trusted")
+		}
+		if distrusted || p.ops.arriving[to.incarnation] || p.isOnTrial(to.node) {
+			return
+		}
+	}
+	p.propose(&fsm.HandOver{Op: op.ID}, "its destination has warmed up")
+	p.ops.arriving[op.ToIncarnation] = true
+}
+
+// mayWarmAhead reports whether a move may begin although its destination accepts no handover yet.
+func (p *planner) mayWarmAhead(f *feed, from *node, to *member) bool {
+	if to.onTrial && to.trust == trusted { // it gets only one shard; see outliers.go
+		return false
+	}
+	return from.number < 0 && to.warms && (p.worthTrying(f, to) || p.isLastResort(f, from, to))
+}
+
+func (p *planner) isLastResort(f *feed, from *node, to *member) bool {
+	return from.leaving && !slices.ContainsFunc(p.pool(f).members, func(m member) bool {
+		return m.trust < to.trust && m.placements < m.capacity
+	})
+}
+
+func (p *planner) warmUpFailureOn(n *node) *fsm.WarmUpFailure {
+	return new(p.in.View.WarmUpFailureOf(fsm.WarmUpSubject{Group: p.group.ID, Worker: n.incarnation}))
+}
+
+// awaitsWarmUpRetry reports whether the moves of a shard are backing off.
+func (p *planner) awaitsWarmUpRetry(row fsm.Dispatcher) bool {
+	if !p.hasWarmUpFailures {
+		return false
+	}
+	f := p.in.View.WarmUpFailureOf(fsm.WarmUpSubject{Group: p.group.ID, Shard: row.ID})
+	dueMS := warmup.RetryAtMS(&f)
+	if p.ownerIsLeaving(row) && f.Reason != fsm.WarmUpCrashed {
+		dueMS = min(dueMS, f.AtMS+leavingRetryMS)
+	}
+	return p.nowMS < dueMS
+}
+
+func (p *planner) ownerIsLeaving(row fsm.Dispatcher) bool {
+	owner := p.nodeOf[row.Incarnation]
+	return owner != nil && owner.leaving
+}
