@@ -437,6 +437,8 @@ var catalog = []section{
 		{"SHARD_CAPACITY", "A shard has no owner, because every worker is at its limit.", "Start a worker, or raise `--max-shards-per-worker`."},
 		{"WORKERS_CRASHING", "A group's workers keep dying soon after their start.", "Read their logs, and roll back a bad release."},
 		{"WORKER_UNREACHABLE", "A worker of a [service](shards/services.md#health) cannot deliver to another.", "Check that worker's address."},
+		{"FLUSH_FAILED", "A service could not save a shard's state in a planned stop.", "Repair the data, and raise `StopGrace` if the time ran out."},
+		{"EVICTION_FAILING", "A service has failed for 30 s to save the state of unused keys.", "Fix the error of its `Evict` function."},
 		{"REQUESTS_FAILING", "The requests of a [service's](shards/services.md#health) worker or shard fail.", "Read that worker's log."},
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operate/membership.md#replace-a-server)."},
 		{

@@ -69,6 +69,9 @@ func (e *Evaluator) findings(c *census) []Finding {
 	for _, f := range e.unserved() {
 		add(f, patienceMS)
 	}
+	if f, found := e.failedFlush(); found {
+		add(f, 0)
+	}
 	if f, found := e.crashingWorkers(); found {
 		add(f, longPatienceMS)
 	}

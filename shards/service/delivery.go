@@ -62,7 +62,8 @@ func (c *courier) deliver(ctx context.Context, p parcel) error {
 // deliverLater holds a request whose first attempt has failed.
 func (c *courier) deliverLater(ctx context.Context, p parcel, route shards.Route, obstacle *undelivered) error {
 	limit := c.MaxHold
-	if route.Merging && nestingOf(ctx) == urgent { // the merge may be waiting for the caller
+	// The key's next owner may be waiting for the caller: in a merge, or if both shards are flushing.
+	if r := requestOf(ctx); r != nil && r.flushing || route.Merging && nestingOf(ctx) == urgent {
 		limit = min(limit, 2*mergeOverlap)
 	}
 	held, cancel := context.WithTimeout(ctx, limit)

@@ -76,6 +76,7 @@ func (d *desk) admit(ctx context.Context, key string, t ticket) *request {
 			continue
 		}
 		if r := candidate.admit(ctx, key, t.nesting); r != nil {
+			r.hasCaller = true
 			return r
 		}
 	}

@@ -13,7 +13,11 @@ import (
 )
 
 // ErrReload can be wrapped in the error of a [Keyed.Do] to say that the key's state may differ from the store.
-var ErrReload = errors.New("the key's state has to be loaded again")
+var ErrReload = errors.New("the state has to be loaded again")
+
+func isInDoubt(err error) bool {
+	return errors.Is(err, ErrReload) || errors.Is(err, sqlfence.ErrCommitUnknown)
+}
 
 // Keyed holds a state for each key. The state is loaded on first use, when this worker owns the key, and is dropped with its shard, so it
 // needs no CatchUp. The fields must not change after the first use. The methods are safe for concurrent use, and need the context of a
@@ -21,8 +25,8 @@ var ErrReload = errors.New("the key's state has to be loaded again")
 type Keyed[V any] struct {
 	// Load returns a key's state, usually a pointer. Read in a fenced transaction, so that no previous owner can commit after it.
 	Load func(ctx context.Context, s *shards.Shard, key string) (V, error)
-	// Evict, if set, is called before a state is dropped for MaxIdle or MaxKeys, and in a planned stop. If it fails, a running shard
-	// keeps the state and tries again.
+	// Evict, if set, is called before a state is dropped for MaxIdle or MaxKeys, and in a planned stop. A call that fails, or exceeds
+	// Options.MaxHold, is repeated, so it has to be idempotent.
 	Evict func(ctx context.Context, s *shards.Shard, key string, state V) error
 	// Serial makes the calls of Do for one key take turns, in the order of their arrival.
 	Serial bool
@@ -41,7 +45,7 @@ func (k *Keyed[V]) Do(ctx context.Context, key string, f func(ctx context.Contex
 	return k.use(ctx, key, func(ctx context.Context, _ *keyTable[V], e *keyEntry[V]) error { return f(ctx, e.state) })
 }
 
-// Watch returns the key's state for a stream, and keeps it in memory until ctx ends. It takes no turn, so with Serial, use the state only
+// Watch returns the key's state for a stream or a [LongPoll], and keeps it in memory until ctx ends. It takes no turn, so with Serial, use the state only
 // within Do. The returned context also ends when the state is obsolete, because it is loaded again or its shard begins to stop.
 func (k *Keyed[V]) Watch(ctx context.Context, key string) (current context.Context, state V, err error) {
 	err = k.use(ctx, key, func(_ context.Context, table *keyTable[V], e *keyEntry[V]) error {
@@ -56,6 +60,9 @@ func (k *Keyed[V]) Watch(ctx context.Context, key string) (current context.Conte
 		})
 		return nil
 	})
+	if err == nil {
+		LongPoll(ctx)
+	}
 	return current, state, err
 }
 
@@ -78,7 +85,7 @@ func (k *Keyed[V]) use(ctx context.Context, key string, f func(context.Context, 
 		defer e.turns.Release(weight)
 		err = ErrReload // unless f returns
 		defer func() {
-			if errors.Is(err, ErrReload) || errors.Is(err, sqlfence.ErrCommitUnknown) {
+			if isInDoubt(err) {
 				e.drop()
 			}
 		}()
@@ -96,6 +103,7 @@ func (k *Keyed[V]) tableOf(t *tenure) *keyTable[V] {
 	}
 	table, _ := value.(*keyTable[V])
 	if !found {
+		t.saves.CompareAndSwap(false, k.Evict != nil)
 		t.background(table.sweep)
 	}
 	return table

@@ -157,3 +157,52 @@ func TestWithoutCatchUpASuccessorLoadsAfterTheFlush(t *testing.T) {
 		}
 	})
 }
+
+func TestAStopSavesTheKeysOrSaysThatItCouldNot(t *testing.T) {
+	for name, c := range map[string]struct {
+		outage   time.Duration
+		hang     bool
+		concerns []string
+	}{
+		"a short outage":  {outage: warmUp + 2*time.Second},
+		"a hung request":  {hang: true},
+		"a longer outage": {outage: time.Hour, concerns: []string{"FLUSH_FAILED"}},
+	} {
+		inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+			counters := w.counters()
+			a, b := w.pair()
+			w.text(a, "key=k", nil)
+			counters.broken.Store(true)
+			defer time.AfterFunc(c.outage, func() { counters.broken.Store(false) }).Stop()
+			if c.hang {
+				w.handler = nil
+				w.async(w.via(a), "hang")
+			}
+			w.Move("0", b.Worker)
+			stored, _ := counters.stored.Load("k")
+			require.Equal(t, 1-len(c.concerns), stored, name)
+			require.Equal(t, c.concerns, w.concerns(), name)
+		})
+	}
+}
+
+func TestFailingEvictionsAreReportedAndABackgroundErrorLosesNothing(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		w.configure = func(c *service.Config[string]) {
+			c.Background = func(ctx context.Context, _ *service.Owned[string]) error {
+				return errors.Join(sleep(ctx, time.Minute), errors.New("no"))
+			}
+		}
+		c := w.counters()
+		c.MaxIdle = 5 * time.Second
+		c.broken.Store(true)
+		a := w.start("a")
+		w.text(a, "key=k", nil)
+		time.Sleep(59 * time.Second)
+		require.Equal(t, []string{"SHARD_STALLED"}, w.concerns())
+		require.Equal(t, "200 2", w.text(a, "key=k", nil))
+		c.broken.Store(false)
+		time.Sleep(2 * time.Second)
+		require.Equal(t, "200 3", w.text(a, "key=k", nil))
+	})
+}

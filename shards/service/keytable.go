@@ -1,8 +1,10 @@
 package service
 
 import (
+	"cmp"
 	"container/list"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,8 +19,8 @@ import (
 )
 
 const (
-	// evictAtOnce shortens a stop with many keys, without taking a whole pool of connections.
-	evictAtOnce = 8
+	// evictAtOnce lets a stop save the default MaxKeys in the default grace, if each takes 50 ms.
+	evictAtOnce = 128
 	// evictRetry paces the evictions while the store fails.
 	evictRetry = time.Second
 )
@@ -130,6 +132,9 @@ func (t *keyTable[V]) acquire(ctx context.Context, turns *semaphore.Weighted, we
 		ctx, cancel := context.WithTimeout(ctx, t.tenure.desk.courier.MaxHold)
 		defer cancel()
 		if err := turns.Acquire(ctx, weight); err != nil {
+			if errors.Is(err, context.DeadlineExceeded) {
+				t.tenure.state().Log().Warn("a call has waited in vain for its key's turn", "shard", t.tenure.shard.Name())
+			}
 			return fmt.Errorf("%w: the key is busy with earlier calls, or waits for this one: %w", ErrNotExecuted, err)
 		}
 	}
@@ -147,6 +152,7 @@ func (t *keyTable[V]) sweep(ctx context.Context) error {
 	// A stop must not interrupt an eviction, which would leave its commit in doubt.
 	evicting := t.tenure.newRequest(context.WithoutCancel(ctx), "", outermost)
 	defer evicting.finish()
+	var failingSince time.Duration
 	for ctx.Err() == nil {
 		e := t.takeVictim()
 		if e == nil {
@@ -159,10 +165,17 @@ func (t *keyTable[V]) sweep(ctx context.Context) error {
 		}
 		err := t.evict(evicting, e)
 		t.unpin(e)
-		if err != nil {
-			t.tenure.state().Log().Warn("cannot evict a key's state; keeping it", "shard", t.tenure.shard.Name(), "error", err)
-			_ = clock.Sleep(ctx, clock.SystemTimers{}, evictRetry)
+		if err == nil {
+			failingSince = 0
+			t.tenure.state().ClearStall(t)
+			continue
 		}
+		t.tenure.state().Log().Warn("cannot evict a key's state; keeping it", "shard", t.tenure.shard.Name(), "error", err)
+		failingSince = cmp.Or(failingSince, t.now())
+		if t.now()-failingSince >= stalledAfter {
+			t.tenure.state().SetStall(t, "EVICTION_FAILING", "the state of unused keys cannot be saved: "+err.Error(), failingSince)
+		}
+		_ = clock.Sleep(ctx, clock.SystemTimers{}, evictRetry)
 	}
 	return ctx.Err()
 }
@@ -190,6 +203,8 @@ func (t *keyTable[V]) evict(ctx context.Context, e *keyEntry[V]) (err error) {
 		return nil
 	}
 	if t.Evict != nil {
+		ctx, cancel := context.WithTimeout(ctx, t.tenure.desk.courier.MaxHold)
+		defer cancel()
 		err = recovering(func() error { return t.Evict(ctx, t.tenure.shard, e.key, e.state) })
 	}
 	if err == nil {
@@ -198,6 +213,7 @@ func (t *keyTable[V]) evict(ctx context.Context, e *keyEntry[V]) (err error) {
 	return err
 }
 
+// evictAll retries until ctx ends, because what it leaves is lost.
 func (t *keyTable[V]) evictAll(ctx context.Context) error {
 	if t.Evict == nil {
 		return nil
@@ -205,6 +221,20 @@ func (t *keyTable[V]) evictAll(ctx context.Context) error {
 	t.mu.Lock()
 	entries := slices.Collect(maps.Values(t.entries))
 	t.mu.Unlock()
+	var first error
+	for delay, total := firstRetry, len(entries); ; delay = min(2*delay, lastRetry) {
+		first = cmp.Or(first, t.evictEach(ctx, entries))
+		entries = slices.DeleteFunc(entries, func(e *keyEntry[V]) bool { return !e.loaded.Load() })
+		if len(entries) == 0 {
+			return nil
+		}
+		if clock.Sleep(ctx, clock.SystemTimers{}, delay) != nil {
+			return fmt.Errorf("%d of %d keys were not saved within the stop grace: %w", len(entries), total, first)
+		}
+	}
+}
+
+func (t *keyTable[V]) evictEach(ctx context.Context, entries []*keyEntry[V]) error {
 	var group errgroup.Group
 	group.SetLimit(evictAtOnce)
 	for _, e := range entries {

@@ -14,6 +14,8 @@ type request struct {
 	nesting nesting
 	// late means that it was admitted while the shard was stopping. flushing marks the context of Config.Flush.
 	late, flushing bool
+	// hasCaller is false for background work and for the messages of a stream.
+	hasCaller bool
 	// counted means that it is among the shard's requests in flight.
 	counted atomic.Bool
 	// streams counts its open streams: an upload and a response can overlap.
@@ -25,7 +27,7 @@ type request struct {
 }
 
 func (t *tenure) newRequest(parent context.Context, key string, n nesting) *request {
-	return &request{requestContext: requestContext{parent: parent, shard: t.state().Lasting()}, tenure: t, key: key, nesting: n}
+	return &request{requestContext: requestContext{parent: parent, shard: t.patience}, tenure: t, key: key, nesting: n}
 }
 
 type requestKey struct{}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/worker"
@@ -41,6 +42,8 @@ type Service[T any] struct {
 	config  Config[T]
 	courier *courier
 	desk    *desk
+	// unflushed is the latest failure of a flush.
+	unflushed atomic.Pointer[worker.FlushError]
 }
 
 // New returns a service without waiting for the servers. The caller must call Run, and then Close.
@@ -76,10 +79,15 @@ func checkAddress(address string, customDialer bool) error {
 
 // Run is [shards.Run] for the service. Keep the middleware's listener open until it has returned, because the shards work until their
 // successors are ready. The middleware continues to forward requests after that, but ends its streams, so that the server can shut down.
+// Run returns an error if a flush has ever failed.
 func (s *Service[T]) Run(ctx context.Context) error {
 	defer s.courier.retire()
 	config, handler := s.Worker()
-	return shards.Run(ctx, config, handler)
+	err := shards.Run(ctx, config, handler)
+	if unflushed := s.unflushed.Load(); unflushed != nil { // a goodbye can overtake the shard's own report
+		return errors.Join(err, unflushed)
+	}
+	return err
 }
 
 // Worker returns the arguments with which Run calls [shards.Run]. A test passes them to shardstest instead.
@@ -131,6 +139,8 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	t := &tenure{desk: s.desk, shard: shard, stopping: ctx, stop: stop}
 	owned := &Owned[T]{Shard: shard, State: state, tenure: t}
 	t.owned = owned
+	t.patience, t.losePatience = context.WithCancel(t.state().Lasting())
+	t.saves.Store(s.config.Flush != nil)
 	if s.config.Background != nil {
 		t.background(func(ctx context.Context) error { return s.config.Background(ctx, owned) })
 	}
@@ -141,8 +151,9 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	t.drain()
 	s.desk.close(t)
 	if err := s.flush(owned); err != nil {
-		t.state().Log().Error("cannot flush the shard; what it held only in memory is lost", "shard", shard.Name(), "error", err)
-		return &worker.FlushError{Err: err}
+		unflushed := &worker.FlushError{Err: fmt.Errorf("shard %s could not save its state before it stopped: %w", shard.Name(), err)}
+		s.unflushed.Store(unflushed)
+		return unflushed
 	}
 	return context.Cause(ctx)
 }
@@ -153,11 +164,11 @@ func (s *Service[T]) flush(owned *Owned[T]) error {
 		return nil
 	}
 	ctx := t.newRequest(context.WithoutCancel(t.stopping), "", urgent)
-	ctx.flushing = true
+	ctx.flushing, ctx.shard = true, t.state().Lasting()
 	defer ctx.finish()
 	var err error
 	if s.config.Flush != nil {
-		err = s.config.Flush(ctx, owned)
+		err = recovering(func() error { return s.config.Flush(ctx, owned) })
 	}
 	return errors.Join(err, t.evictAll(ctx))
 }
@@ -166,7 +177,7 @@ func (s *Service[T]) flush(owned *Owned[T]) error {
 func recovering(f func() error) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
-			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
+			err = fmt.Errorf("%w after a panic: %v\n%s", ErrReload, value, debug.Stack())
 		}
 	}()
 	return f()

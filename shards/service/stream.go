@@ -35,6 +35,15 @@ func (r *request) openStream(grace time.Duration, cut func()) *stream {
 	return s
 }
 
+// LongPoll declares that the request of ctx waits for an event, and makes it a stream. Without that, a request that writes nothing
+// would delay a move, and count as hanging.
+func LongPoll(ctx context.Context) {
+	if r := requestOf(ctx); r != nil && r.hasCaller && r.isAwaited() {
+		context.AfterFunc(r, r.openStream(r.tenure.desk.courier.StreamGrace, func() {}).end)
+		r.countMessage()
+	}
+}
+
 // step makes f run under the lock, unless the stream has ended.
 func (s *stream) step(f func()) func() {
 	return func() {

@@ -49,7 +49,7 @@ func (w *world) text(m *member, query string, body io.Reader) string {
 func (w *world) movePromptly(to *member) {
 	began := time.Now()
 	w.Move("0", to.Worker)
-	require.Less(w.t, time.Since(began), warmUp+200*time.Millisecond)
+	require.Less(w.t, time.Since(began), warmUp+300*time.Millisecond) // a round of the scheduler and the wait for streams, but not their grace
 }
 
 // atBoth runs a test whose client connects to the owner, and one whose client connects to the peer.
@@ -303,4 +303,19 @@ func (c *strictConn) Write(p []byte) (int, error) {
 		return 0, os.ErrDeadlineExceeded
 	}
 	return c.Conn.Write(p)
+}
+
+func TestALongPollNeitherHangsNorDelaysAMove(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		w.handler = func(_ *member, _ http.ResponseWriter, r *http.Request) {
+			service.LongPoll(r.Context())
+			<-r.Context().Done()
+		}
+		owner, peer := w.pair()
+		poll := w.async(w.via(owner), "poll")
+		time.Sleep(45 * time.Second)
+		require.Empty(t, w.concerns())
+		w.movePromptly(peer)
+		require.Equal(t, "unknown", <-poll)
+	})
 }

@@ -21,6 +21,10 @@ type tenure struct {
 	stopping context.Context //nolint:containedctx // it marks a point in the shard's life, and belongs to no call
 	stop     context.CancelCauseFunc
 	failed   atomic.Bool
+	// patience ends the contexts of the requests. If the shard saves state in a stop, that happens early enough to leave time for it.
+	patience     context.Context //nolint:containedctx // as for stopping
+	losePatience context.CancelFunc
+	saves        atomic.Bool
 
 	requests inFlight
 	results  results
@@ -42,7 +46,7 @@ func (t *tenure) admit(ctx context.Context, key string, n nesting) *request {
 		return nil
 	}
 	late := t.stopping.Err() != nil
-	if late && t.state().Lasting().Err() != nil || !t.requests.begin(n, late) {
+	if late && t.patience.Err() != nil || !t.requests.begin(n, late) {
 		return nil
 	}
 	if n != outermost {
@@ -88,8 +92,12 @@ func (t *tenure) background(f func(context.Context) error) {
 	go func() {
 		defer r.end()
 		defer t.requests.lasting.Add(-1)
-		if err := recovering(func() error { return f(r) }); err != nil && t.stopping.Err() == nil {
+		switch err := recovering(func() error { return f(r) }); {
+		case err == nil || t.stopping.Err() != nil:
+		case isInDoubt(err):
 			t.fail(err)
+		default:
+			t.stop(err)
 		}
 	}()
 }
@@ -104,6 +112,11 @@ const (
 
 // drain returns when the shard has no request, and accepts no more.
 func (t *tenure) drain() {
+	defer clock.AfterFunc(t.state().Worker().StopGrace*2/5, func() {
+		if t.saves.Load() {
+			t.losePatience()
+		}
+	})()
 	if key := t.called.Load(); key != nil && t.isMerging(*key) {
 		_ = clock.Sleep(t.state().Lasting(), clock.SystemTimers{}, mergeOverlap)
 	}

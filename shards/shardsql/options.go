@@ -37,7 +37,7 @@ func Parallel() Option { return func(s *settings) { s.mode.Parallel = true } }
 
 // ReadOnly begins a read-only transaction, to which the fence adds no statement. It sees everything that earlier owners have committed.
 // Only the lease shows that there is no later owner, as with [shards.Shard.Check], and there is no [IdleTimeout]. A [Pool] rejects this
-// option, and on SQLite it changes nothing.
+// option, and on SQLite it changes nothing. In failsafe mode it continues as fenced writes do, and so may see a successor's commits.
 func ReadOnly() Option { return func(s *settings) { s.mode.ReadOnly = true } }
 
 // RetryFor sets for how long after its first failure a transaction is retried. The default is 30 s, and 0 turns retries off.

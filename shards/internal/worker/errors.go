@@ -15,6 +15,7 @@ const (
 	reasonStopping = "HANDLER_STOPPING"
 	reasonHung     = "HANDLER_HUNG"
 	reasonRetrying = "HANDLER_RETRYING"
+	reasonFlush    = "FLUSH_FAILED"
 )
 
 // ErrNotOwner matches every [LostError].
@@ -54,4 +55,4 @@ func (e *FatalError) Unwrap() error { return e.Err }
 type FlushError struct{ Err error }
 
 // Error returns the message of the handler's error.
-func (e *FlushError) Error() string { return "the last flush has failed: " + e.Err.Error() }
+func (e *FlushError) Error() string { return e.Err.Error() }

@@ -154,14 +154,14 @@ func failed(report noderuntime.FinalReport) bool {
 // classify returns the report for a handler's result. Cancellation makes libraries fail with errors of their own, so an error that
 // follows it is no failure. Nor may a worker that has lost its shard park it: the loss is the likely cause of its error.
 func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalReport {
+	if _, unflushed := errors.AsType[*FlushError](err); unflushed {
+		return failureReport(reasonFlush, partsOf(err), false)
+	}
 	if errors.Is(context.Cause(ctx), ErrNoProgress) {
 		return r.stuckReport(err)
 	}
 	if lost, ok := errors.AsType[*LostError](r.Check()); ok {
 		return noderuntime.FinalReport{Reason: lost.Reason, Detail: lost.Detail, Failure: session.Failure{NewerToken: lost.NewerToken}}
-	}
-	if _, unflushed := errors.AsType[*FlushError](err); unflushed {
-		return failureReport(reasonFailed, partsOf(err), false)
 	}
 	_, fatal := errors.AsType[*FatalError](err)
 	switch canceled := ctx.Err() != nil || r.parent.Err() != nil; {
