@@ -103,7 +103,7 @@ func isolationKinds() []*Kind {
 		switchFault("isolate-leader", "isolates the leader", ItsTargets, leader, isolate),
 		switchFault("isolate-follower", "isolates a follower", ItsTargets, follower, isolate),
 		switchFault("isolate-agent", "isolates an agent", Nothing, agent, isolate),
-		switchFault("agent-off-leader", "partitions an agent from the leader only", Nothing, agent,
+		switchFault("agent-off-leader", "partitions an agent from the leader only, so that a follower must relay its session", Nothing, agent,
 			func(env *Environment, target string, _ *rand.Rand) plan {
 				leads := env.leader()
 				return plan{target + " cannot reach " + leads, partition([]string{target}, []string{leads}), expectNoDelivery(target, leads, 0)}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/weir-project/weir/internal/availability"
@@ -71,7 +72,7 @@ func (g *groupRecords) check(s *Summary) {
 	}
 	checked, length := availability.Measure(run).Owed/time.Duration(g.keys), run.Span.Length()
 	s.note("availability was checked for %.0f s of %.0f s; times count from %d", checked.Seconds(), length.Seconds(), g.span.From)
-	minimum := minChecked * (length - g.restore().Length()).Seconds()
+	minimum := minChecked * (length - g.restore().Length() - stagedTime(g.faults)).Seconds()
 	s.count("seconds in which availability was checked", checked.Seconds(), minimum)
 	samples := map[string]float64{}
 	for _, report := range run.Reports {
@@ -141,6 +142,8 @@ func (g *groupRecords) outages() (outages []interval) {
 		case r.Kind == restoreKind:
 			outages = append(outages, g.restore())
 		case r.Majority || r.Kind == "halves": // the record does not say which workers were with the minority
+			outages = append(outages, interval{From: begun, To: mended})
+		case strings.HasPrefix(r.Kind, failoverPrefix):
 			outages = append(outages, interval{From: begun, To: mended})
 		case g.kindOf[r.Targets[0]] == "":
 			outages = append(outages, interval{From: begun, To: g.at(r.Injected)})

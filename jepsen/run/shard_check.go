@@ -94,7 +94,7 @@ func (e *shardEvidence) tallyWrites() {
 
 func (e *shardEvidence) tallyPlacements() {
 	previous := map[string]*checker.OwnershipInterval{}
-	for _, next := range checker.OwnershipIntervals(e.agents, nil) {
+	for _, next := range checker.OwnershipIntervals(e.leased(), nil) {
 		e.tally(next.Node).placements++
 		if before := previous[next.Table]; before != nil {
 			e.tally(before.Node).successors[e.kindOf[next.Node]]++
@@ -127,15 +127,23 @@ func (u *shardSetup) check(_ context.Context, dir string, s *Summary) error {
 		return err
 	}
 	checkSameClock(s, setting, e.agents)
+	rounds := float64(max(1, int(setting.Seconds/u.slowestRound().Seconds())))
+	committed := e.writes
+	if u.failsafe {
+		lost, err := e.checkFailsafe(dir, s, records, rounds)
+		if err != nil {
+			return err
+		}
+		committed = slices.Concat(committed, lost)
+	}
 	s.add(
-		checker.Owners(e.agents, nil), checker.SinkOrder("PostgreSQL", e.writes), checker.ShardEvidence(e.agents, e.writes),
-		checker.ShardProgress(u.keyNames(), e.writes, windows, shardStallBound),
+		checker.Owners(e.leased(), nil), checker.SinkOrder("PostgreSQL", e.writes), checker.ShardEvidence(e.agents, committed),
+		checker.ShardProgress(u.keyNames(), e.writes, windows, shardStallBound+longestOutage(records)),
 		checker.FaultEffects(u.faultEffects(records), e.agents, setting.Lives, shardLease),
 	)
 	span := checker.Window{From: windows[0].From, To: setting.Mended}
 	(&groupRecords{shardSetup: u, span: span, lives: setting.Lives, calls: e.agents.Calls, faults: records, reports: reports}).check(s)
 	e.noteTable(s)
-	rounds := float64(max(1, int(setting.Seconds/slowestRound.Seconds())))
 	e.countCoverage(s, rounds)
 	if u.resizes {
 		return checkDeliveries(dir, s, rounds)

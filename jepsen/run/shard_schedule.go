@@ -21,11 +21,16 @@ import (
 // for the group to converge. The restore comes between two rounds, at half time.
 
 // slowestRound sets the minimum counts: a run must complete one round in each such period.
-const slowestRound = 3 * time.Minute
+func (u *shardSetup) slowestRound() time.Duration {
+	if u.failsafe {
+		return 7 * time.Minute
+	}
+	return 3 * time.Minute
+}
 
 func (f *shardFaults) inject(ctx context.Context, faults *fault.Scheduler) error {
 	if f.unfenced {
-		f.pauseUntilStale(ctx, faults)
+		f.injectUntilStale(ctx, faults)
 		return nil
 	}
 	if f.control {
@@ -39,7 +44,7 @@ func (f *shardFaults) inject(ctx context.Context, faults *fault.Scheduler) error
 	if ok && duration > 0 {
 		s.rounds(ctx, end)
 	}
-	minimum := float64(max(1, duration/slowestRound))
+	minimum := float64(max(1, duration/f.slowestRound()))
 	for _, k := range slices.Concat(s.overlapping, s.alone) {
 		f.summary.count(k.Name+" faults that hit a write", float64(fault.Goal{Kind: k}.Reached(s.records)), minimum)
 	}
@@ -82,7 +87,7 @@ func (s *shardSchedule) restore(ctx context.Context) bool {
 
 // once injects one more fault of each kind, in random order.
 func (s *shardSchedule) once(ctx context.Context, kinds []*fault.Kind, concurrency int) (ok bool) {
-	const timeout = 5 * time.Minute
+	timeout := s.slowestRound() + 2*time.Minute
 	q := &fault.Quota{Concurrency: concurrency, PauseMin: 100 * time.Millisecond, PauseMax: 1500 * time.Millisecond, AnyWriter: true}
 	for _, k := range kinds {
 		g := fault.Goal{Kind: k, CountMisses: k.Procedure}
@@ -159,6 +164,9 @@ func (f *shardFaults) overlappingKinds() []*fault.Kind {
 		fault.Named("kill-leader"), fault.Named("kill-follower"), fault.Named("kill-servers"),
 		fault.Named("pause-leader"), fault.Named("isolate-leader"), fault.Named("halves"),
 	}
+	if f.failsafe { // an outage that can begin while workers are being replaced
+		kinds = append(kinds, renamed("kill-cluster", leases("kill-servers", 2, 4)), fault.Named("agent-off-leader"))
+	}
 	if slices.Contains(f.kinds(), wrappedWorker) {
 		kinds = append(kinds,
 			f.against(wrappedWorker, "kill-watchdog", &fault.Kind{Family: fault.Processes, Least: time.Second, Most: time.Second, Begin: killChild}))
@@ -184,6 +192,9 @@ func (f *shardFaults) loneKinds() []*fault.Kind {
 		},
 	}}
 	kinds = append(kinds, f.applicationKinds()...)
+	if f.failsafe {
+		kinds = slices.Concat(kinds, f.outageKinds(), f.failoverKinds())
+	}
 	for _, kind := range f.kinds() {
 		kinds = append(kinds, f.against(kind, "broken", &fault.Kind{Family: fault.Work, Least: time.Second, Most: shardLease, Begin: f.breakWorker}))
 	}

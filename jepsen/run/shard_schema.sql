@@ -1,4 +1,4 @@
--- The database of the workloads shard-faults and shard-resize.
+-- The database of the workloads for shard groups.
 
 CREATE TABLE writes (shard text, token bigint, worker text);
 
@@ -54,9 +54,12 @@ CREATE FUNCTION produce(keys int) RETURNS void LANGUAGE sql AS $$
 $$;
 
 -- relay delivers the batch that the owner's previous transaction has read, and returns the next. It does not look whether the events
--- are still due, so only the fence keeps a stale owner from repeating them.
+-- are still due, so only the fence keeps a stale owner from repeating them. It drops a batch from before a failover, which may
+-- have lost the events or the deliveries before them.
 CREATE FUNCTION relay(batch jsonb, shard_number int, shard_count int) RETURNS jsonb LANGUAGE sql AS $$
-	INSERT INTO delivered (id, key) SELECT id, key FROM jsonb_to_recordset(batch) AS e(id bigint, key int) ORDER BY id;
-	DELETE FROM outbox WHERE id IN (SELECT id FROM jsonb_to_recordset(batch) AS e(id bigint));
-	SELECT coalesce(jsonb_agg(next), '[]') FROM (SELECT id, key FROM outbox WHERE key % shard_count = shard_number ORDER BY id LIMIT 200) next;
+	INSERT INTO delivered (id, key) SELECT id, key FROM jsonb_to_recordset(batch) AS e(id bigint, key int, server timestamptz)
+	WHERE server = pg_postmaster_start_time() ORDER BY id;
+	DELETE FROM outbox WHERE id IN (SELECT id FROM jsonb_to_recordset(batch) AS e(id bigint, server timestamptz) WHERE server = pg_postmaster_start_time());
+	SELECT coalesce(jsonb_agg(next), '[]')
+	FROM (SELECT id, key, pg_postmaster_start_time() AS server FROM outbox WHERE key % shard_count = shard_number ORDER BY id LIMIT 200) next;
 $$;

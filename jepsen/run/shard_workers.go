@@ -30,13 +30,14 @@ const (
 	wrappedWorker workerKind = "run"
 )
 
-// shardSetup is what the two workloads for shards differ in.
+// shardSetup is what the workloads for shards differ in.
 type shardSetup struct {
 	name, does string
 	kindOf     map[string]workerKind // by node
 	// keys is the number of units by which the evidence is checked. Unless the group resizes, those are its shards.
-	keys    int
-	resizes bool
+	keys     int
+	resizes  bool
+	failsafe bool
 	// unfenced selects the second kind of control run; see shard_unfenced.go.
 	unfenced bool
 }
@@ -53,6 +54,11 @@ var (
 		name: "shard-resize", keys: outboxKeys, resizes: true,
 		does:   "Go workers relay an outbox in PostgreSQL while their group is resized, through faults and a restore",
 		kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": goWorker, "n5": goWorker, "n6": goWorker},
+	}
+	failsafeOutbox = &shardSetup{
+		name: "shard-failsafe", keys: outboxKeys, resizes: true, failsafe: true,
+		does:   "workers in failsafe mode relay an outbox through the faults of shard-resize, outages of the cluster and failovers of PostgreSQL",
+		kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": pythonWorker, "n5": goWorker, "n6": pythonWorker},
 	}
 )
 
@@ -79,6 +85,9 @@ func (u *shardSetup) installWorkers(ctx context.Context, o *Options, cfg *cluste
 	}
 	program, wrapper, tags := filepath.Join(cfg.Dir, "shardworker"), cfg.Binary, ""
 	flags := []string{"--group", shardGroup, "--lease-ms", strconv.FormatInt(shardLease.Milliseconds(), 10)}
+	if u.failsafe {
+		flags = append(flags, "--failsafe")
+	}
 	if u.unfenced {
 		tags = "weirunfenced"
 	} else if control {
@@ -124,6 +133,8 @@ func (u *shardSetup) command(name, program, wrapper string, script []string) []s
 		namespace = "never"
 	}
 	switch kind := u.kindOf[name]; {
+	case u.resizes && kind == pythonWorker:
+		return slices.Concat(script, []string{"--outbox", strconv.Itoa(shardCount)})
 	case u.resizes: // operators then have destinations of both kinds
 		return []string{program, "--outbox", strconv.Itoa(shardCount), "--warm-up=" + strconv.FormatBool(name <= "n4")}
 	case kind == goWorker:

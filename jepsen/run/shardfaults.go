@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	_ "embed" // for the schema
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/hosts"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/standby"
 )
 
 //go:embed shard_schema.sql
@@ -38,7 +40,10 @@ func (u *shardSetup) run(ctx context.Context, o *Options) error {
 	}
 	control := *o
 	control.rerun = o.Rerun(u.name)
-	err := compose(ctx, &control, u.workload(true))
+	var err error
+	if !u.failsafe { // in which workers outlast their leases anyway
+		err = compose(ctx, &control, u.workload(true))
+	}
 	if err == nil && u.resizes {
 		err = compose(ctx, &control, u.unfencedWorkload())
 	}
@@ -87,24 +92,23 @@ type shardFaults struct {
 	moves   atomic.Int64
 	// holdMoves suspends the harness's moves, so that a recovery is the scheduler's own work.
 	holdMoves atomic.Bool
+	// pair is set only in failsafe mode.
+	pair      *standby.Pair
+	failovers []checker.StoreFailover
 }
 
 // Prepare starts the database, for which the workers are waiting. One of them has created the group.
-func (f *shardFaults) Prepare(ctx context.Context) (err error) {
+func (f *shardFaults) Prepare(ctx context.Context) error {
 	// Shards move every few seconds here. By default they would never run long enough for their failures to be forgotten, and
 	// would spend most of the run in the longest backoff.
 	if err := f.updatePolicy(ctx, func(p *weirv1.Policy) { p.HealthyMs = 3000 }); err != nil {
 		return err
 	}
-	f.store, err = f.startDatabase(ctx, database.PostgreSQL)
+	url, err := f.startStore(ctx)
 	if err != nil {
 		return err
 	}
 	if _, err := f.store.db.ExecContext(ctx, shardSchema); err != nil {
-		return err
-	}
-	url, err := f.Reach(f.store.at.URL())
-	if err != nil {
 		return err
 	}
 	url += "&connect_timeout=2" // as the manual advises for networks that drop packets
@@ -114,6 +118,18 @@ func (f *shardFaults) Prepare(ctx context.Context) (err error) {
 	}
 	f.options.printf("the workers are of these kinds: %v", f.kindOf)
 	return f.converge(ctx, "")
+}
+
+// startStore returns the database's URL for the workers.
+func (f *shardFaults) startStore(ctx context.Context) (url string, err error) {
+	if f.failsafe {
+		return f.startPair(ctx)
+	}
+	f.store, err = f.startDatabase(ctx, database.PostgreSQL)
+	if err != nil {
+		return "", err
+	}
+	return f.Reach(f.store.at.URL())
 }
 
 // Load moves shards, and samples what Weir says about them. The workers generate the writes.
@@ -187,8 +203,12 @@ func (f *shardFaults) converge(ctx context.Context, avoid string) error {
 }
 
 // commits returns the writes after the given one, in commit order.
-func (f *shardFaults) commits(ctx context.Context, after int64) (list []evidence.Entry, err error) {
-	rows, err := f.store.db.QueryContext(ctx, "SELECT id, shard, token, worker, at FROM commits WHERE id > $1 ORDER BY id", after)
+func (f *shardFaults) commits(ctx context.Context, after int64) ([]evidence.Entry, error) {
+	return readCommits(ctx, f.store.db, after)
+}
+
+func readCommits(ctx context.Context, db *sql.DB, after int64) (list []evidence.Entry, err error) {
+	rows, err := db.QueryContext(ctx, "SELECT id, shard, token, worker, at FROM commits WHERE id > $1 ORDER BY id", after)
 	if err != nil {
 		return nil, err
 	}
@@ -231,6 +251,6 @@ func (f *shardFaults) verify(ctx context.Context, _ *evidence.Agents) error {
 	}
 	return errors.Join(
 		jsonfile.WriteLines(f.path(commitsFile), writes), jsonfile.Write(f.path(windowsFile), f.windows),
-		jsonfile.WriteLines(f.path(reportsFile), f.sampler.reports), f.saveDeliveries(ctx),
+		jsonfile.WriteLines(f.path(reportsFile), f.sampler.reports), f.saveDeliveries(ctx), jsonfile.WriteLines(f.path(failoversFile), f.failovers),
 	)
 }

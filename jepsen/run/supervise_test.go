@@ -26,7 +26,7 @@ func TestScriptedWorkloadsNeverExcuseACrash(t *testing.T) {
 		for _, status := range []string{"exit status 0", "exit status 1", "exit status 2", "signal: segmentation fault"} {
 			require.False(t, w.expectsExit(status, duringFault), "%s: %s", w.Name, status)
 		}
-		injectsAllFaults := strings.Contains(w.Name, "-faults") || w.Name == resizedOutbox.name
+		injectsAllFaults := strings.Contains(w.Name, "-faults") || strings.HasPrefix(w.Name, "shard-")
 		require.Equal(t, injectsAllFaults, w.expectsExit("exit status 73", duringFault), w.Name)
 	}
 }

@@ -72,7 +72,7 @@ func Workloads() []*Workload {
 func scriptedWorkloads() []*Workload {
 	return []*Workload{
 		killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload(), mixedWorkers.workload(false),
-		resizedOutbox.workload(false),
+		resizedOutbox.workload(false), failsafeOutbox.workload(false),
 		badWorkerWorkload(),
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/shards"
 )
 
 // line has the fields of evidence.Line that apply to a shard.
@@ -44,15 +45,19 @@ func newLedger(o *owner) *ledger { return &ledger{owner: o} }
 func (l *ledger) begin() error {
 	// The clock is read before the check. After it, a pause in between would record a time at which the lease had already ended.
 	o, begun := l.owner, history.Now()
+	allowed := begun
 	if o.handle != nil {
-		if err := o.handle.Check(); err != nil {
+		switch err := o.handle.Check(); {
+		case errors.Is(err, shards.ErrNoLease):
+			allowed = 0
+		case err != nil:
 			return err
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.attempt = &line{
-		Node: *name, Incarnation: os.Getpid(), Call: "write", Sink: "PostgreSQL", Table: o.shard, Epoch: o.token, Begun: begun, Allowed: begun,
+		Node: *name, Incarnation: os.Getpid(), Call: "write", Sink: "PostgreSQL", Table: o.shard, Epoch: o.token, Begun: begun, Allowed: allowed,
 	}
 	l.append("attempt", begun)
 	return nil

@@ -1,4 +1,4 @@
-// Shardworker is the application of the workloads shard-faults and shard-resize. It is a worker that uses package shards or, under
+// Shardworker is the application of the workloads for shard groups. It is a worker that uses package shards or, under
 // `weir run`, the command for one shard. It writes to PostgreSQL without a break, and records each write in a ledger like that of an agent.
 //
 // It runs in the directory of the run. The harness provides the file database.url there, NAME.broken while the worker is to
@@ -33,12 +33,13 @@ const (
 )
 
 var (
-	group   = flag.String("group", "", "the shard group")
-	name    = flag.String("name", "", "the worker's name")
-	leaseMS = flag.Int("lease-ms", 0, "the lease")
-	control = flag.Bool("control", false, "write the shards with even numbers without checking tokens")
-	outbox  = flag.Int("outbox", 0, "relay the outbox in a resizable group, and create that with this count")
-	warms   = flag.Bool("warm-up", false, "warm up before owning a shard")
+	group    = flag.String("group", "", "the shard group")
+	name     = flag.String("name", "", "the worker's name")
+	leaseMS  = flag.Int("lease-ms", 0, "the lease")
+	control  = flag.Bool("control", false, "write the shards with even numbers without checking tokens")
+	outbox   = flag.Int("outbox", 0, "relay the outbox in a resizable group, and create that with this count")
+	warms    = flag.Bool("warm-up", false, "warm up before owning a shard")
+	failsafe = flag.Bool("failsafe", false, "keep working without the cluster")
 
 	errBroken  = errors.New("this worker is broken")
 	errFlaky   = errors.New("this write fails at random")
@@ -63,6 +64,9 @@ func run(ctx context.Context) error {
 	if os.Getenv("WEIR_SHARD") == "" {
 		config := shards.Config{Group: *group, Name: *name, Lease: time.Duration(*leaseMS) * time.Millisecond, StopGrace: stopGrace}
 		config.Count, config.Resizable = *outbox, *outbox > 0
+		if *failsafe {
+			config.Failsafe = deferredFailsafe()
+		}
 		if *warms {
 			config.WarmUp, config.WarmUpTimeout = warmUp, 2*time.Second
 		}

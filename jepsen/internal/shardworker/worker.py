@@ -1,4 +1,4 @@
-"""The Python worker of the workload shard-faults. It behaves like main.go, which explains the steps and the flags."""
+"""The Python worker of the workloads for shards. It behaves like main.go, which explains the steps and the flags."""
 
 import argparse
 import json
@@ -33,8 +33,11 @@ parser.add_argument("--group")
 parser.add_argument("--name")
 parser.add_argument("--lease-ms", type=int)
 parser.add_argument("--control", action="store_true")
+parser.add_argument("--outbox", type=int, default=0)
+parser.add_argument("--failsafe", action="store_true")
 flags = parser.parse_args()
 ledger = os.open(flags.name + ".ledger.jsonl", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+batches: dict[int, str] = {}  # by token, the events that the next write delivers
 
 
 def now() -> int:
@@ -45,6 +48,18 @@ def record(event: str, line: dict[str, object]) -> None:
     os.write(ledger, json.dumps({"event": event, "at": now(), **line}, separators=(",", ":")).encode() + b"\n")
 
 
+def label(shard: weir.Shard) -> str:
+    return f"{shard.name}/{shard.count}" if flags.outbox else shard.name
+
+
+def relay(shard: weir.Shard, cursor: "Cursor") -> str:
+    """Delivers the owner's batch, and returns the next one."""
+    if not flags.outbox:
+        return "[]"
+    cursor.execute("SELECT relay(%s, %s, %s)::text", (batches.get(shard.token, "[]"), int(shard.name), shard.count))
+    return str(cursor.fetchall()[0][0])
+
+
 class Broken(Exception):
     """The harness has made this worker fail every shard."""
 
@@ -52,11 +67,14 @@ class Broken(Exception):
 @contextmanager
 def recorded(shard: weir.Shard) -> Iterator[None]:
     """Checks the lease, and records one write with all its retries."""
-    begun = now()
-    shard.check()
+    begun = allowed = now()
+    try:
+        shard.check()
+    except weir.NoLease:
+        allowed = 0
     line: dict[str, object] = {
         "node": flags.name, "incarnation": str(os.getpid()), "call": "write", "sink": "PostgreSQL",
-        "table": shard.name, "epoch": str(shard.token), "begun": begun, "allowed": begun,
+        "table": label(shard), "epoch": str(shard.token), "begun": begun, "allowed": allowed,
     }
     record("attempt", line)
     outcome = "failed"
@@ -82,10 +100,15 @@ class RecordedDatabase(weir.sql.Database):
     ) -> T:
         with recorded(shard):
             time.sleep(WORK_SECONDS / 2)
-            return super().run(shard, function, retry_for, read_only)
+            result, batches[shard.token] = super().run(
+                shard, lambda cursor: (function(cursor), relay(shard, cursor)), retry_for, read_only,
+            )
+            return result
 
 
 def connect() -> "Connection":
+    while not Path("database.url").exists():  # in failsafe mode, a claim comes before the handler
+        time.sleep(WORK_SECONDS)
     return psycopg2.connect(Path("database.url").read_text(), tcp_user_timeout=8000)
 
 
@@ -95,7 +118,7 @@ def write(shard: weir.Shard, cursor: "Cursor") -> int:
     if Path("flaky").exists() and random.random() < FLAKY_SHARE:
         raise RuntimeError("this write fails at random")
     time.sleep(WORK_SECONDS / 2)
-    cursor.execute("SELECT write(%s, %s, %s, %s, false)", (flags.group, shard.name, shard.token, flags.name))
+    cursor.execute("SELECT write(%s, %s, %s, %s, false)", (flags.group, label(shard), shard.token, flags.name))
     return 1
 
 
@@ -134,4 +157,8 @@ db = RecordedDatabase(connect, max_connections=32)
 if flags.control:  # like the Go build with the tag weirfault, the gate stays open until the incarnation ends
     mock.patch.object(Period, "valid", lambda self, margin=0: self.deadline > -math.inf).start()
 logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
-weir.run(weir.Config(group=flags.group, name=flags.name, lease=flags.lease_ms / 1000, stop_grace=60), handle)
+config = weir.Config(
+    group=flags.group, name=flags.name, lease=flags.lease_ms / 1000, stop_grace=60, count=flags.outbox,
+    resizable=flags.outbox > 0, failsafe=db.failsafe(limit=3600) if flags.failsafe else None,
+)
+weir.run(config, handle)
