@@ -33,8 +33,11 @@ type row struct {
 	measure func(context.Context, *bench) ([]result, error)
 }
 
-// serviceRow is the last row. It measures milliseconds, so it waits until the others have ended.
-const serviceRow = "service"
+// These rows come last. They measure milliseconds, so each waits until the others have ended.
+const (
+	serviceRow  = "service"
+	failsafeRow = "failsafe"
+)
 
 var rows = []row{
 	{"deaths", measureDeaths},
@@ -43,6 +46,7 @@ var rows = []row{
 	{"outage", measureOutage},
 	{"neighbor", measureNeighbor},
 	{serviceRow, measureService},
+	{failsafeRow, measureFailsafe},
 }
 
 func main() {
@@ -104,7 +108,7 @@ func (b *bench) measure(ctx context.Context, chosen []int) ([]result, error) {
 	results, errs := make([][]result, len(rows)), make([]error, len(rows))
 	var running sync.WaitGroup
 	for _, i := range chosen {
-		if rows[i].name == serviceRow {
+		if rows[i].name == serviceRow || rows[i].name == failsafeRow {
 			running.Wait()
 		}
 		running.Go(func() {

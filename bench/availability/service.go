@@ -37,6 +37,7 @@ type deployment struct {
 	program, servers string
 	database         database.Database
 	started          int
+	env              []string
 
 	mu    sync.Mutex
 	ready []*replica // oldest first
@@ -78,19 +79,25 @@ func measureService(ctx context.Context, b *bench) (results []result, err error)
 	return results, errors.Join(err, verifyErr)
 }
 
-func (d *deployment) install(ctx context.Context, server *database.Server) error {
-	if out, err := exec.CommandContext(ctx, "go", "build", "-o", d.program, examplePackage).CombinedOutput(); err != nil {
-		return fmt.Errorf("build the example: %w\n%s", err, out)
+// buildExample returns the schema that the program needs.
+func buildExample(ctx context.Context, example, program string) (string, error) {
+	if out, err := exec.CommandContext(ctx, "go", "build", "-o", program, example).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build the example: %w\n%s", err, out)
 	}
-	dir, err := exec.CommandContext(ctx, "go", "list", "-f", "{{.Dir}}", examplePackage).Output()
+	dir, err := exec.CommandContext(ctx, "go", "list", "-f", "{{.Dir}}", example).Output()
 	if err != nil {
-		return err
+		return "", err
 	}
 	schema, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(dir)), "schema.sql"))
+	return string(schema), err
+}
+
+func (d *deployment) install(ctx context.Context, server *database.Server) error {
+	schema, err := buildExample(ctx, examplePackage, d.program)
 	if err != nil {
 		return err
 	}
-	d.database, err = createDatabase(ctx, server, string(schema))
+	d.database, err = createDatabase(ctx, server, schema)
 	return err
 }
 
@@ -152,6 +159,7 @@ func (d *deployment) start(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, d.program)
 	cmd.Env = []string{"WEIR_SERVERS=" + d.servers, "DATABASE_URL=" + d.database.URL(), "ADDRESS=" + r.address, "LOAD_TIME=" + serviceWarmUp.String()}
 	d.started++
+	cmd.Env = append(cmd.Env, d.env...)
 	if err := listener.Close(); err != nil {
 		return err
 	}

@@ -19,13 +19,13 @@ func main() {
 	serveProbes(shards.DefaultProcess)
 	var waker shardsql.Waker
 	go listen(ctx, &waker)
-	config := shards.Config{Group: "outbox", Count: 16, Resizable: true, Labels: labels()}
-	err := shards.Run(ctx, config, func(ctx context.Context, s *shards.Shard) error {
+	config := shards.Config{Group: "outbox", Count: 16, Resizable: true, Labels: labels(), Failsafe: shardsql.Failsafe(db, failsafeLimit())}
+	err := shards.Run(ctx, config, retryWithoutLease(func(ctx context.Context, s *shards.Shard) error {
 		// An error that Poll cannot retry fails only this shard, which starts again after a backoff.
 		return shardsql.Poll(ctx, db, s, func(ctx context.Context, tx *sql.Tx) (int, error) {
-			return relay(ctx, tx, s.Keys().Number, s.Keys().Count, s.Check)
+			return relay(ctx, tx, s.Keys().Number, s.Keys().Count, s.CheckConfirmed)
 		}, shardsql.WakeOn(&waker), shardsql.PollInterval(pollEvery))
-	})
+	}))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -19,7 +19,8 @@ func main() {
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	db, address := openStore(), os.Getenv("ADDRESS")
 	svc, err := service.New(service.Config[*tally]{
-		Worker: shards.Config{Group: "tally", Count: 32, Resizable: true, Address: address}, Load: db.load, CatchUp: db.catchUp,
+		Worker: shards.Config{Group: "tally", Count: 32, Resizable: true, Address: address, Failsafe: db.failsafe},
+		Load:   db.load, CatchUp: db.catchUp,
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -32,6 +32,8 @@ type store struct {
 
 	// loadTime stands in for a state that is slow to load.
 	loadTime time.Duration
+	// failsafe keeps the service running without the cluster, if FAILSAFE_LIMIT is set.
+	failsafe shards.Failsafe
 }
 
 // tally holds the counts of one shard's candidates, so that reads need no database.
@@ -48,12 +50,13 @@ func candidate(r *http.Request) string { return r.URL.Path }
 func openStore() *store {
 	db, openErr := sql.Open("pgx", os.Getenv("DATABASE_URL"))
 	loadTime, timeErr := time.ParseDuration(cmp.Or(os.Getenv("LOAD_TIME"), "0s"))
-	if err := errors.Join(openErr, timeErr); err != nil {
+	limit, limitErr := time.ParseDuration(cmp.Or(os.Getenv("FAILSAFE_LIMIT"), "0s"))
+	if err := errors.Join(openErr, timeErr, limitErr); err != nil {
 		log.Fatal(err)
 	}
 	db.SetMaxOpenConns(8)
 	db.SetMaxIdleConns(8)
-	return &store{db, loadTime}
+	return &store{db, loadTime, shardsql.Failsafe(db, limit)}
 }
 
 // load reads the votes so far. The previous owners of the keys may still be adding some.
