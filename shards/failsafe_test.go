@@ -358,3 +358,22 @@ func TestFailsafeSettingsAreValidated(t *testing.T) {
 		require.ErrorContains(t, config.Validate(), "failsafe limit")
 	}
 }
+
+func TestAFailsafeWorkerWhoseLastShardHasFailedIsNotReady(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
+		g := &failsafeGroup{Cluster: c, t: t, store: tokenStore{tokens: map[string]uint64{}}}
+		config, fail := g.config(), make(chan struct{})
+		config.Process = &g.process
+		c.Start(config, func(context.Context, *shards.Shard) error {
+			<-fail
+			return errors.New("a constraint is violated")
+		})
+		c.Owner("g", "0")
+		c.BeginOutage()
+		require.Equal(t, http.StatusOK, g.get("/readyz").Code)
+		close(fail)
+		time.Sleep(time.Second)
+		require.Equal(t, http.StatusServiceUnavailable, g.get("/readyz").Code)
+		c.EndOutage()
+	})
+}

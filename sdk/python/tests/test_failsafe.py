@@ -202,6 +202,16 @@ def test_another_cluster_ends_the_work_only_at_the_limit(group, weir_cluster, mo
         assert router.owner("key") == owner
 
 
+def test_a_worker_whose_last_shard_has_failed_is_not_ready(group, weir_cluster):
+    group.handle = lambda shard: (group.shards.append(shard), group.released.wait())
+    worker = group.join()
+    weir_cluster.begin_outage()
+    assert worker.ready
+    group.released.set()
+    eventually(lambda: not worker.ready)
+    weir_cluster.end_outage()
+
+
 def test_the_settings_are_validated():
     with pytest.raises(ValueError, match="claim and confirm"):
         weir.Worker(weir.Config("g", failsafe=weir.Failsafe(60)), print)

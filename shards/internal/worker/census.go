@@ -10,11 +10,12 @@ import (
 
 // census counts a worker's handlers, including those that outlast their incarnation.
 type census struct {
-	mu       sync.Mutex
-	shards   map[*Shard]struct{} // those whose handler has been called, until it has returned
-	starts   uint64
-	failures map[string]uint64
-	load     uint64 // of the handlers that have ended
+	mu         sync.Mutex
+	shards     map[*Shard]struct{} // those whose handler has been called, until it has returned
+	starts     uint64
+	failures   map[string]uint64
+	load       uint64 // of the handlers that have ended
+	lastFailed bool
 }
 
 // Counts is a snapshot of a worker's handlers.
@@ -70,8 +71,16 @@ func (c *census) end(s *Shard, report noderuntime.FinalReport) (empty bool) {
 	defer c.mu.Unlock()
 	delete(c.shards, s)
 	c.load += s.load.Load()
-	if failed(report) {
+	c.lastFailed = failed(report)
+	if c.lastFailed {
 		c.failures[report.Reason]++
 	}
 	return len(c.shards) == 0
+}
+
+// outOfWork reports whether the worker's last shard has failed, as opposed to a standby, which has none by plan.
+func (c *census) outOfWork() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.shards) == 0 && c.lastFailed
 }

@@ -38,7 +38,7 @@ type lapse struct {
 // confirming one of its shards, it is more likely that the worker is cut off, and that the owners which it knows are outdated.
 func (w *Worker) InFailsafe() bool {
 	inc := w.Node.Current()
-	if inc == nil || !inc.InFailsafe() {
+	if inc == nil || !inc.InFailsafe() || w.census.outOfWork() { // only the cluster could start a shard again
 		return false
 	}
 	refuted := w.refuted.Load()

@@ -46,6 +46,7 @@ class Handlers:
     on_hung: Callable[[str], None]
     starts: int = 0
     load: int = 0
+    last_failed: bool = False
     failures: Counter[str] = field(default_factory=Counter)
     # Until some handler has reported progress, the lack of progress means nothing.
     progress_seen: bool = False
@@ -182,6 +183,7 @@ class Runner:
         report = self._classify(error)
         report.detail = clip(report.detail, MAX_DETAIL)
         failed = report.reason not in ("", GOODBYE, LAPSE.reason)
+        self._handlers.last_failed = failed
         if failed:
             self._handlers.failures[report.reason] += 1
             log.warning("shard %r failed: %s: %s", self.shard.name, report.reason, report.detail, exc_info=error)

@@ -86,7 +86,9 @@ class Worker:
         if incarnation is None or self._stop_requested:
             return False
         period = incarnation.lease.period
-        return period.valid() or (period.within_limit() and not period.refuted)
+        # In failsafe mode, no shard follows the last one that has failed.
+        out_of_work = self._handlers.last_failed and not self.shards
+        return period.valid() or (period.within_limit() and not period.refuted and not out_of_work)
 
     def start(self) -> "Worker":
         """Joins the group in the background. It retries for as long as the servers are unreachable."""
