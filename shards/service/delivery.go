@@ -113,7 +113,7 @@ func (c *courier) attempt(ctx context.Context, p parcel) (shards.Route, error) {
 	route, _, err := c.router.Route(p.key)
 	owner, n := route.Owner, nestingOf(ctx)
 	if n != outermost && route.StoppingAddress != "" {
-		owner.Address, owner.Receipts = route.StoppingAddress, true
+		owner.Node, owner.Address, owner.Receipts = "at "+route.StoppingAddress, route.StoppingAddress, true
 	}
 	switch {
 	case errors.Is(err, shards.ErrUnknownShard), errors.Is(err, shards.ErrRouterClosed):
@@ -128,7 +128,7 @@ func (c *courier) attempt(ctx context.Context, p parcel) (shards.Route, error) {
 	case owner.Address == "":
 		return route, &undelivered{fmt.Errorf("worker %s has no address", owner.Node)}
 	case owner.Address == c.self && (owner.Token == 0 || owner.Node == c.meter.Node()):
-		return route, &undelivered{fmt.Errorf("this worker is handing over shard %s", owner.Shard)}
+		return route, &undelivered{fmt.Errorf("this worker has stopped shard %s, and the cluster has not told it of the next owner", owner.Shard)}
 	}
 	to := destination{Owner: owner, key: p.key, ticket: newTicket(c.router.Cluster(), c.group, owner.Shard, p.key, n)}
 	if owner.Address == c.self {

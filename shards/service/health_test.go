@@ -118,3 +118,18 @@ func TestAnAddressThatCannotWorkIsRejected(t *testing.T) {
 		require.ErrorContains(t, err, "set Worker.Address", address)
 	}
 }
+
+func TestRefusalsDuringAnOutageAreNotHeldAgainstAWorker(t *testing.T) {
+	inWorldOf(t, "http", 4, func(t *testing.T, w *world) {
+		w.adjust = func(c *shards.Config) { c.Lease = 10 * time.Second }
+		a, _ := w.halves()
+		time.Sleep(time.Second) // the router learns of the moves
+		w.BeginOutage()
+		require.Contains(t, w.text(a, "key="+keyIn(3, 4), nil), "does not own the shard")
+		w.EndOutage()
+		for range 15 {
+			time.Sleep(time.Second)
+			require.NotContains(t, w.concerns(), "WORKER_UNREACHABLE")
+		}
+	})
+}

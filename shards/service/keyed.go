@@ -83,6 +83,9 @@ func (k *Keyed[V]) use(ctx context.Context, key string, f func(context.Context, 
 			return err
 		}
 		defer e.turns.Release(weight)
+		if k.Serial {
+			defer r.tenure.watchTurn()()
+		}
 		err = ErrReload // unless f returns
 		defer func() {
 			if isInDoubt(err) {

@@ -206,3 +206,20 @@ func TestFailingEvictionsAreReportedAndABackgroundErrorLosesNothing(t *testing.T
 		require.Equal(t, "200 3", w.text(a, "key=k", nil))
 	})
 }
+
+func TestAKeyWhoseTurnDoesNotEndIsReported(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		c := w.counters()
+		w.handler = func(_ *member, _ http.ResponseWriter, r *http.Request) {
+			d, _ := time.ParseDuration(keyOfRequest(r))
+			_ = c.Do(r.Context(), keyOfRequest(r), func(ctx context.Context, _ *int) error { return sleep(ctx, d) })
+		}
+		a, _ := w.pair()
+		defer w.traffic(time.Second, func(int) { w.text(a, "key=0s", nil) })()
+		go w.text(a, "key=35s", nil)
+		time.Sleep(33 * time.Second)
+		require.Equal(t, []string{"SHARD_STALLED"}, w.concerns())
+		time.Sleep(5 * time.Second)
+		require.Empty(t, w.concerns())
+	})
+}

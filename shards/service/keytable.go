@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"container/list"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -132,9 +131,6 @@ func (t *keyTable[V]) acquire(ctx context.Context, turns *semaphore.Weighted, we
 		ctx, cancel := context.WithTimeout(ctx, t.tenure.desk.courier.MaxHold)
 		defer cancel()
 		if err := turns.Acquire(ctx, weight); err != nil {
-			if errors.Is(err, context.DeadlineExceeded) {
-				t.tenure.state().Log().Warn("a call has waited in vain for its key's turn", "shard", t.tenure.shard.Name())
-			}
 			return fmt.Errorf("%w: the key is busy with earlier calls, or waits for this one: %w", ErrNotExecuted, err)
 		}
 	}
@@ -218,20 +214,24 @@ func (t *keyTable[V]) evictAll(ctx context.Context) error {
 	if t.Evict == nil {
 		return nil
 	}
-	t.mu.Lock()
-	entries := slices.Collect(maps.Values(t.entries))
-	t.mu.Unlock()
+	entries := t.unsaved()
 	var first error
 	for delay, total := firstRetry, len(entries); ; delay = min(2*delay, lastRetry) {
 		first = cmp.Or(first, t.evictEach(ctx, entries))
-		entries = slices.DeleteFunc(entries, func(e *keyEntry[V]) bool { return !e.loaded.Load() })
+		entries = t.unsaved() // Evict may have used other keys
 		if len(entries) == 0 {
 			return nil
 		}
 		if clock.Sleep(ctx, clock.SystemTimers{}, delay) != nil {
-			return fmt.Errorf("%d of %d keys were not saved within the stop grace: %w", len(entries), total, first)
+			return fmt.Errorf("%d of %d keys were not saved within the stop grace: %w", len(entries), total, cmp.Or(first, ctx.Err()))
 		}
 	}
+}
+
+func (t *keyTable[V]) unsaved() []*keyEntry[V] {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(slices.Collect(maps.Values(t.entries)), func(e *keyEntry[V]) bool { return !e.loaded.Load() })
 }
 
 func (t *keyTable[V]) evictEach(ctx context.Context, entries []*keyEntry[V]) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"maps"
 	"net/url"
 	"slices"
 	"sync"
@@ -26,16 +27,19 @@ const (
 var errSameAddress = errors.New("both workers announce that address")
 
 func (c *courier) probePeers() {
-	var owners []traffic.Peer
+	var known map[traffic.Peer]uint64
 	for round := 1; clock.Sleep(c.retired, clock.SystemTimers{}, probeEvery) == nil; round++ {
+		self, neighborDue := c.meter.Node(), round%neighborEvery == 0
+		if self == "" || !neighborDue && !c.meter.Peers.Any() {
+			continue
+		}
+		known = c.followOwners(self, known)
+		owners := slices.SortedFunc(maps.Keys(known), func(a, b traffic.Peer) int { return cmp.Compare(a.Node, b.Node) })
 		peers := c.meter.Peers.ToProbe(owners)
-		if self := c.meter.Node(); round%neighborEvery == 0 && self != "" {
-			owners = c.otherOwners(self)
-			// The workers form a ring by name, so each is probed by another.
-			next := max(0, slices.IndexFunc(owners, func(p traffic.Peer) bool { return p.Node > self }))
-			if len(owners) > 0 && !slices.Contains(peers, owners[next]) {
-				peers = append(peers, owners[next])
-			}
+		// The workers form a ring by name, so each is probed by another.
+		next := max(0, slices.IndexFunc(owners, func(p traffic.Peer) bool { return p.Node > self }))
+		if neighborDue && len(owners) > 0 && !slices.Contains(peers, owners[next]) {
+			peers = append(peers, owners[next])
 		}
 		var probes sync.WaitGroup
 		for _, peer := range peers {
@@ -51,16 +55,20 @@ func (c *courier) probePeers() {
 	}
 }
 
-func (c *courier) otherOwners(self string) (owners []traffic.Peer) {
-	seen := map[string]bool{self: true}
+// followOwners returns the other workers that have shards, each with the sum of its tokens, and notes those whose shards have changed.
+func (c *courier) followOwners(self string, before map[traffic.Peer]uint64) map[traffic.Peer]uint64 {
+	now := map[traffic.Peer]uint64{}
 	for _, route := range c.router.Routes() {
-		if route.Address != "" && !seen[route.Node] {
-			seen[route.Node] = true
-			owners = append(owners, traffic.Peer{Node: route.Node, Address: route.Address})
+		if route.Address != "" && route.Node != self {
+			now[traffic.Peer{Node: route.Node, Address: route.Address}] += route.Token
 		}
 	}
-	slices.SortFunc(owners, func(a, b traffic.Peer) int { return cmp.Compare(a.Node, b.Node) })
-	return owners
+	for peer, tokens := range before {
+		if now[peer] != tokens {
+			c.meter.Peers.Rerouted(peer)
+		}
+	}
+	return now
 }
 
 // probe sends no request, because it knows neither the server's protocol nor its routes.

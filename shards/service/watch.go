@@ -57,6 +57,21 @@ func (t *tenure) watch(progressDeadline time.Duration) {
 	}
 }
 
+// watchTurn reports a stall if end is not called in time. The requests of other keys would hide a key whose turn never ends.
+func (t *tenure) watchTurn() (end func()) {
+	shard, reported := t.state(), make(chan struct{})
+	stop := clock.AfterFunc(stalledAfter, func() {
+		defer close(reported)
+		shard.SetStall(reported, "HANDLER_STUCK", "a call keeps the turn of its key, so that key is not served", shard.Worker().Node.Elapsed()-stalledAfter)
+	})
+	return func() {
+		if !stop() {
+			<-reported
+			shard.ClearStall(reported)
+		}
+	}
+}
+
 // errorStreak describes the errors since a shard's last success.
 type errorStreak struct {
 	count       uint64

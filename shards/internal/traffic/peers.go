@@ -80,6 +80,19 @@ func (p *Peers) Connected(peer Peer) {
 	}
 }
 
+// Any reports whether a peer is failing.
+func (p *Peers) Any() bool { return p.some.Load() }
+
+// Rerouted records that a peer's shards have changed. It was right to refuse requests if the sender's routes were outdated, as they are
+// after an outage of the cluster.
+func (p *Peers) Rerouted(peer Peer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if f := p.failing[peer]; f != nil && f.connected {
+		delete(p.failing, peer)
+	}
+}
+
 // ToProbe returns the peers that accept no connections. owners are those that have shards.
 func (p *Peers) ToProbe(owners []Peer) (peers []Peer) {
 	p.mu.Lock()
