@@ -50,7 +50,7 @@ func (c *concernList) checkLeader(members []*weirv1.Member) {
 	self := string(c.server.config.ID)
 	x := &weirv1.Concern{
 		Severity: actionRequired, Reason: outcome.ReasonServerFenced, Subject: "server " + self, Server: self,
-		Summary: "The cluster has no leader, so all work has stopped.", Command: "weir cluster status --stale",
+		Summary: "The cluster has no leader, so work has stopped, except in failsafe mode.", Command: "weir cluster status --stale",
 		SinceUnixMs: c.server.lastContactMS.Load(),
 	}
 	voters := slices.DeleteFunc(slices.Clone(members), func(m *weirv1.Member) bool { return !m.GetVoter() })

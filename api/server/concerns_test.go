@@ -114,7 +114,7 @@ func TestAServerWithoutALeaderSaysWhetherWorkHasStopped(t *testing.T) {
 		require.NoError(t, c.Stop("s3"))
 		time.Sleep(time.Minute)
 		stopped := first()
-		require.Contains(t, stopped.GetSummary(), "all work has stopped")
+		require.Contains(t, stopped.GetSummary(), "work has stopped, except in failsafe mode")
 		require.Contains(t, stopped.GetNextStep(), "Start s1 and s3")
 		require.Equal(t, cutOff.GetSinceUnixMs(), stopped.GetSinceUnixMs())
 	})

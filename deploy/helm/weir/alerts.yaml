@@ -15,7 +15,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No server of {{ $labels.job }} has a leader, so all shards and changefeeds have stopped."
+          summary: "No server of {{ $labels.job }} has a leader, so work has stopped, except in failsafe mode."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirnoleader
 
       # Dead servers export nothing. Service discovery can drop their targets too, and then only their past samples show the cluster.

@@ -49,7 +49,7 @@ func TestStatusWithoutALeaderSaysThatWorkHasStopped(t *testing.T) {
 		began := time.Now()
 		r := runIn(t.Context(), f, "status")
 		require.Less(t, time.Since(began), 3*time.Second)
-		require.Regexp(t, `(?s)^All work has stopped.*SERVER_FENCED.*Next step: Start`, r.stdout, r.stderr)
+		require.Regexp(t, `(?s)^Work has stopped, except in failsafe mode.*SERVER_FENCED.*Next step: Start`, r.stdout, r.stderr)
 		require.NotRegexp(t, `\b(ok|live)\b`, r.stdout)
 	})
 }

@@ -119,7 +119,7 @@ func (s *Status) headline(reported bool) (state, text string) {
 	caveat := textIf(s.Stale, " This is a stale read from server "+s.Cluster.Server+", which may miss problems.")
 	switch {
 	case s.leaderless:
-		return "action", "All work has stopped: no server that responds has a leader."
+		return "action", "Work has stopped, except in failsafe mode: no server that responds has a leader."
 	case actions > 0:
 		return "action", "Action is required: " + counted(actions, "problem") + textIf(warnings > 0, " and "+counted(warnings, "warning")) + "." + caveat
 	case warnings > 0:

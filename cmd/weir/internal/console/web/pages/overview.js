@@ -32,8 +32,8 @@ function withoutLeader(concerns) {
   const fenced = concerns.some((concern) => concern.reason === "SERVER_FENCED" && needsAction(concern));
   if (!fenced || clusterStatus().data?.members.some(({ inContact }) => inContact))
     return unknown("This server cannot reach a leader.");
-  const text = "No work is running, unless a majority of the servers is up where this one cannot reach it.";
-  return { level: "action", title: "No quorum: work has stopped", text };
+  const text = "Nothing can start, unless a majority of the servers is up where this one cannot reach it.";
+  return { level: "action", title: "No quorum: work has stopped, except in failsafe mode", text };
 }
 
 /** @param {api.Concern[]} concerns */
