@@ -47,7 +47,7 @@ type Config struct {
 	BackoffMin, BackoffMax time.Duration
 	// NewID generates request ids of at most 58 bytes; default: 130 random bits.
 	NewID func() string
-	// Dial opens connections; default: TCP.
+	// Dial opens connections; default: TCP with a timeout of 1 s. Its context lasts 20 s, which includes the TLS handshake.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
@@ -110,6 +110,7 @@ type Client struct {
 	silent, abandoned silentServers
 
 	knownMembers  knownMembers
+	standby       standby
 	discovering   sync.Once
 	stopDiscovery func() // set by discovering
 

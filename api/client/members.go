@@ -85,6 +85,7 @@ func (c *Client) recordSuccess(address string) {
 				if c.knownMembers.due() {
 					c.discover(ctx)
 				}
+				c.standby.step(c.conns)
 				survey.step(ctx)
 			}
 		}()
@@ -129,6 +130,7 @@ func (c *Client) learnMembers(from string, members []*weirv1.MemberState) {
 	c.knownMembers.hash.Store(nodewire.MembersHash(advertised))
 	c.conns.Prefetch(addresses)
 	if direct {
+		c.standby.members.Store(&addresses)
 		c.finder.replace(addresses, c.config.Addresses)
 	} else {
 		c.finder.replace(c.config.Addresses, addresses)

@@ -207,6 +207,7 @@ func (s *nodeStream) Recv() (session.FromLeader, error) {
 	}
 	if ack := m.GetAck(); ack != nil {
 		s.client.knownMembers.confirm(ack.GetMembersHash())
+		s.client.standby.acked.Store(true)
 		s.leaving = s.leaderReachable.Load()
 	}
 	in, err := nodewire.ToLeader(m)

@@ -213,7 +213,7 @@ func (s *Server) options() []grpc.ServerOption {
 		// With dynamic windows, gRPC would estimate the bandwidth with a ping and its response for every heartbeat.
 		grpc.StaticStreamWindowSize(1 << 20),
 		grpc.StaticConnWindowSize(4 << 20),
-		grpc.ConnectionTimeout(5 * time.Second),
+		grpc.ConnectionTimeout(grpctls.ExchangeTimeout),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.UnaryInterceptor(s.interceptUnary),

@@ -41,7 +41,9 @@ func (s *Store) Accept(ctx context.Context, raw net.Conn, protocols ...string) (
 		// tells the client why, so they run too.
 		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: c.own.trust.pool,
 		VerifyConnection:       func(state tls.ConnectionState) error { return c.verifyPeer(state.PeerCertificates) },
-		SessionTicketsDisabled: true,
+		SessionTicketsDisabled: !resumes(protocols),
+		WrapSession:            c.own.tickets.keys.EncryptTicket,
+		UnwrapSession:          c.own.tickets.keys.DecryptTicket,
 	})
 	err := c.HandshakeContext(ctx)
 	if err == nil {
@@ -67,7 +69,8 @@ func (s *Store) Accept(ctx context.Context, raw net.Conn, protocols ...string) (
 func (s *Store) Connect(ctx context.Context, raw net.Conn, protocols ...string) (*Conn, error) {
 	c := &Conn{store: s, own: s.current.Load()}
 	c.Conn = tls.Client(raw, &tls.Config{
-		MinVersion: tls.VersionTLS13, NextProtos: protocols, ServerName: ServerName,
+		MinVersion: tls.VersionTLS13, NextProtos: protocols, ServerName: ServerName, Time: s.now,
+		SessionTicketsDisabled: !resumes(protocols), ClientSessionCache: c.own.tickets.of(raw),
 		// Present the certificate even if the server does not list its CA, so that the server can name it.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &c.own.pair, nil },
 		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection checks the chain, and the role instead of a host name

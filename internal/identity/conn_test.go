@@ -3,6 +3,7 @@
 package identity
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -38,6 +39,15 @@ func (e *end) exchange() {
 
 type link struct{ client, server end }
 
+// connTo gives a server the same address in each of its connections.
+type connTo struct {
+	net.Conn
+
+	server *process
+}
+
+func (c connTo) RemoteAddr() net.Addr { return &net.UnixAddr{Name: fmt.Sprintf("%p", c.server)} }
+
 // connect shakes hands over TCP and sends a message each way. A nil process uses plaintext.
 func connect(t *testing.T, client, server *process) *link {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -53,9 +63,9 @@ func connect(t *testing.T, client, server *process) *link {
 		case p == nil:
 			e.conn = Plaintext(raw)
 		case raw == dialed:
-			e.conn, e.err = p.Connect(t.Context(), raw)
+			e.conn, e.err = p.Connect(t.Context(), connTo{raw, server}, "h2")
 		default:
-			e.conn, e.err = p.Accept(t.Context(), raw)
+			e.conn, e.err = p.Accept(t.Context(), raw, "h2")
 		}
 		e.exchange()
 		if e.err != nil {
@@ -191,8 +201,8 @@ func TestRemovingACAClosesItsConnections(t *testing.T) {
 	own, kept, removed := issue(t, ca, s1, 0), issue(t, ca, ann, 0), issue(t, newCA(t), ann, 0)
 	bundle(t, own.CA, own.CA, removed.CA)
 	bundle(t, removed.CA, own.CA)
-	server := start(t, own, 0)
-	stays, goes := connect(t, start(t, kept, 0), server), connect(t, start(t, removed, 0), server)
+	server, former := start(t, own, 0), start(t, removed, 0)
+	stays, goes := connect(t, start(t, kept, 0), server), connect(t, former, server)
 
 	bundle(t, own.CA, kept.CA)
 	server.poll()
@@ -200,6 +210,7 @@ func TestRemovingACAClosesItsConnections(t *testing.T) {
 	server.poll()
 	require.False(t, goes.works())
 	stays.requireOpen(t)
+	requireReason(t, connect(t, former, server).server.err, ReasonUntrusted, "ann.operator.weir") // despite its ticket
 }
 
 func TestCertificatesFromOpenSSL(t *testing.T) {

@@ -65,6 +65,8 @@ type credentials struct {
 	trust  trust
 	chain  []*x509.Certificate
 	pair   tls.Certificate
+
+	tickets tickets
 }
 
 func (c *contents) parse(now time.Time) (*credentials, error) {
@@ -78,7 +80,7 @@ func (c *contents) parse(now time.Time) (*credentials, error) {
 	}
 	set := &credentials{
 		source: *c, trust: trust{path: c.ca.name, certs: cas, pool: poolOf(cas)}, chain: chain,
-		pair: tls.Certificate{PrivateKey: key, Leaf: chain[0]},
+		pair: tls.Certificate{PrivateKey: key, Leaf: chain[0]}, tickets: newTickets(),
 	}
 	for _, cert := range chain {
 		set.pair.Certificate = append(set.pair.Certificate, cert.Raw)

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/weir-project/weir/internal/dialer"
-	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
@@ -28,6 +27,10 @@ const MaxMessage = 16 << 20
 
 // WatchProgress is how often a server sends a watcher a response, even if nothing has changed.
 const WatchProgress = 4 * time.Second
+
+// dialTimeout bounds a TCP connect. A new attempt costs the server nothing, and notices a repaired link sooner than the kernel's
+// retransmissions. The handshake gets much longer, because abandoning it would only add to the load that has made it slow.
+const dialTimeout = time.Second
 
 // ErrUnreachable means that no connection was established, so nothing was sent.
 var ErrUnreachable = errors.New("no connection")
@@ -51,7 +54,7 @@ type Conn struct {
 	*grpc.ClientConn
 
 	connector *connector
-	calls     atomic.Int64 // in flight, including streams
+	calls     atomic.Int64 // in flight, including streams and those that wait in Ready
 }
 
 // Target returns the address, without the resolver's scheme.
@@ -78,7 +81,11 @@ func New(config Config) *Pool {
 	p := &Pool{config: config, open: map[string]*Conn{}, retired: map[*Conn]time.Time{}}
 	if config.Dial == nil {
 		p.names = dialer.New()
-		p.config.Dial = p.names.Dial
+		p.config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+			defer cancel()
+			return p.names.Dial(ctx, address)
+		}
 	}
 	return p
 }
@@ -124,6 +131,11 @@ func (p *Pool) Get(address string) (*Conn, error) {
 	if cc, ok := p.open[address]; ok {
 		return cc, nil
 	}
+	return p.add(address)
+}
+
+// add creates the connection to address. Requires p.mu.
+func (p *Pool) add(address string) (*Conn, error) {
 	c := &connector{TransportCredentials: p.config.Credentials, open: p.config.Dial, unresolved: func() error { return p.unresolved(address) }}
 	cc, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(address, "%", "%25"), c.options()...) // an IPv6 zone has a %
 	if err != nil {
@@ -148,7 +160,7 @@ func (c *connector) options() []grpc.DialOption {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-			MinConnectTimeout: time.Second,
+			MinConnectTimeout: grpctls.HandshakeTimeout,
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxMessage)),
 	}
@@ -157,6 +169,8 @@ func (c *connector) options() []grpc.DialOption {
 // Ready waits until the connection is established. If the last connection attempt failed, Ready fails fast so that the
 // caller can try another server, and gRPC reconnects in the background. The error is an *[Error].
 func Ready(ctx context.Context, cc *Conn) error {
+	cc.calls.Add(1)
+	defer cc.calls.Add(-1)
 	for {
 		state := cc.GetState()
 		switch state {
@@ -164,9 +178,9 @@ func Ready(ctx context.Context, cc *Conn) error {
 			return nil
 		case connectivity.TransientFailure:
 			failure := cc.Failure(ErrNoResponse)
-			// Reconnect at once, unless a certificate was rejected. That would fail again, and handshakes are expensive.
+			// Reconnect at once, unless a handshake has failed. Those are expensive, and the server has rejected it or is overloaded.
 			// A large fleet leaves it to gRPC's backoff too, or its attempts at a dead leader would be most of its work.
-			if _, rejected := errors.AsType[*identity.Error](failure); !rejected && dialer.Patience(ctx) == 0 {
+			if !isHandshakeError(failure) && dialer.Patience(ctx) == 0 {
 				cc.ResetConnectBackoff()
 			}
 			return failure

@@ -37,10 +37,17 @@ type connector struct {
 
 	failure     atomic.Pointer[error]     // nil after a success
 	established atomic.Pointer[time.Time] // when a server last responded on a new connection
+	pending     atomic.Pointer[time.Time] // when the attempt in progress began, or nil
+	shaking     atomic.Bool               // that attempt has reached its handshake
+	// overtaken counts the attempts that Redial has replaced since the last success.
+	overtaken atomic.Int64
 }
 
 func (c *connector) record(err error) error {
+	c.pending.Store(nil)
+	c.shaking.Store(false)
 	if err == nil {
+		c.overtaken.Store(0)
 		c.established.Store(new(clock.Wall()))
 		c.failure.Store(nil)
 		return nil
@@ -55,6 +62,9 @@ func (c *connector) cause(otherwise error) error {
 	if failure := c.failure.Load(); failure != nil {
 		return *failure
 	}
+	if c.shaking.Load() {
+		return handshakeError(otherwise)
+	}
 	if err := c.unresolved(); err != nil {
 		return err
 	}
@@ -62,6 +72,7 @@ func (c *connector) cause(otherwise error) error {
 }
 
 func (c *connector) dial(ctx context.Context, address string) (net.Conn, error) {
+	c.pending.Store(new(clock.Wall()))
 	conn, err := c.open(ctx, address)
 	if err != nil {
 		return nil, c.record(err)
@@ -71,6 +82,7 @@ func (c *connector) dial(ctx context.Context, address string) (net.Conn, error) 
 
 // ClientHandshake also records the first read: in TLS 1.3 that is where a client learns that it was rejected.
 func (c *connector) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	c.shaking.Store(true)
 	conn, info, err := c.TransportCredentials.ClientHandshake(ctx, authority, raw)
 	if err != nil {
 		return nil, nil, c.record(handshakeError(err))
@@ -83,5 +95,12 @@ func handshakeError(err error) error {
 	if _, explained := errors.AsType[*identity.Error](err); explained || err == nil {
 		return err
 	}
-	return fmt.Errorf("the connection was accepted, but no server completed the handshake (%w)", err)
+	return fmt.Errorf("%w (%w)", errIncomplete, err)
+}
+
+var errIncomplete = errors.New("the connection was accepted, but no server completed the handshake")
+
+func isHandshakeError(err error) bool {
+	_, rejected := errors.AsType[*identity.Error](err)
+	return rejected || errors.Is(err, errIncomplete)
 }

@@ -41,7 +41,11 @@ func (p *Pool) Redial(address string, minAge time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	cc := p.open[address]
-	if cc == nil || cc.GetState() != connectivity.Ready {
+	if cc == nil {
+		return
+	}
+	if cc.GetState() != connectivity.Ready {
+		p.overtake(address, cc.connector)
 		return
 	}
 	if since := cc.connector.established.Load(); since != nil && clock.Wall().Sub(*since) >= minAge {
@@ -49,14 +53,49 @@ func (p *Pool) Redial(address string, minAge time.Duration) {
 	}
 }
 
-// KeepConnected starts connecting to those of the addresses that have no connection, and drops the connections to all
-// other addresses.
-func (p *Pool) KeepConnected(addresses []string) {
+const (
+	// overtakeAfter is a little shorter than a client's attempt, so that its next attempt gets the new connection.
+	overtakeAfter = 900 * time.Millisecond
+	// maxDoublings keeps that time below half of the default lease.
+	maxDoublings = 2
+)
+
+// overtake replaces a connection whose handshake is slow, because the balancer may have chosen a frozen server. All servers may be busy
+// instead, so each replacement gets twice as long, and calls that are waiting for the old handshake still get its result. Requires p.mu.
+func (p *Pool) overtake(address string, old *connector) {
+	since, count := old.pending.Load(), old.overtaken.Load()
+	if since == nil || clock.Wall().Sub(*since) < overtakeAfter<<min(count, maxDoublings) {
+		return
+	}
+	p.retire(address)
+	if cc, err := p.add(address); err == nil {
+		cc.connector.overtaken.Store(count + 1)
+		cc.connector.failure.Store(new(old.cause(ErrNoResponse)))
+		cc.Connect()
+	}
+}
+
+// Connect starts connecting to those of the addresses that have no connection.
+func (p *Pool) Connect(addresses []string) {
 	for _, address := range addresses {
 		if cc, err := p.Get(address); err == nil && cc.GetState() == connectivity.Idle {
 			cc.Connect()
 		}
 	}
+}
+
+// Drop closes the connection to address, once its calls have ended.
+func (p *Pool) Drop(address string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.open[address] != nil {
+		p.retire(address)
+	}
+}
+
+// KeepConnected connects to the addresses, and drops the connections to all others.
+func (p *Pool) KeepConnected(addresses []string) {
+	p.Connect(addresses)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for address := range p.open {

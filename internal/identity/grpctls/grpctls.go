@@ -23,13 +23,13 @@ func New(store *identity.Store, log hclog.Logger) credentials.TransportCredentia
 	if store == nil {
 		return plaintext{insecure.NewCredentials(), rejections}
 	}
-	return mutual{store, rejections, "h2"}
+	return mutual{store, rejections, "h2", newTurns()}
 }
 
-// ForHTTP returns a server's credentials for an HTTP/1.1 port. They differ only in the protocol that TLS negotiates.
+// ForHTTP returns a server's credentials for an HTTP/1.1 port. They negotiate that protocol, and do not queue their handshakes.
 func ForHTTP(creds credentials.TransportCredentials) credentials.TransportCredentials {
 	if m, ok := creds.(mutual); ok {
-		m.protocol = "http/1.1"
+		m.protocol, m.turns = "http/1.1", nil
 		return m
 	}
 	return creds
@@ -70,6 +70,7 @@ type mutual struct {
 	store      *identity.Store
 	rejections *identity.RejectionLog
 	protocol   string // for ALPN
+	turns      *turns // nil for HTTP, whose server manages the deadlines
 }
 
 func (m mutual) ClientHandshake(ctx context.Context, _ string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
@@ -77,7 +78,9 @@ func (m mutual) ClientHandshake(ctx context.Context, _ string, raw net.Conn) (ne
 }
 
 func (m mutual) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, err := m.store.Accept(context.Background(), raw, m.protocol) // the caller has set a deadline
+	queued := &queuedConn{Conn: raw, turns: m.turns}
+	conn, err := m.store.Accept(context.Background(), queued, m.protocol) // the caller has set a deadline
+	queued.endHandshake()
 	m.rejections.Report(raw.RemoteAddr(), err)
 	return authenticated(conn, err)
 }

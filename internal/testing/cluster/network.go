@@ -169,6 +169,8 @@ func (n *Network) dial(ctx context.Context, from, address string) (net.Conn, err
 	n.mu.Unlock()
 	switch {
 	case partitioned:
+		ctx, cancel := context.WithTimeout(ctx, time.Second) // as the real dialer does
+		defer cancel()
 		<-ctx.Done()
 		return nil, context.Cause(ctx)
 	case crashed:
