@@ -41,18 +41,25 @@ func (b *bench) newCluster(side results.Side) (*cluster, error) {
 	for i := range servers {
 		c.addresses = append(c.addresses, address(i, 0))
 	}
+	if err == nil && b.shape.tls {
+		err = c.issueCertificates()
+	}
 	return c, err
 }
 
 func (c *cluster) start(ctx context.Context) error {
-	for _, command := range c.commands {
-		p, err := process.StartLogged(exec.CommandContext(ctx, command[0], command[1:]...), filepath.Join(c.dir, "log"))
+	for i := range c.commands {
+		p, err := c.startServer(ctx, i)
 		if err != nil {
 			return err
 		}
 		c.processes = append(c.processes, p)
 	}
 	return nil
+}
+
+func (c *cluster) startServer(ctx context.Context, i int) (*process.Process, error) {
+	return process.StartLogged(exec.CommandContext(ctx, c.commands[i][0], c.commands[i][1:]...), filepath.Join(c.dir, "log"))
 }
 
 // kill ends the servers with SIGKILL.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -21,6 +22,7 @@ var etcdValue = strings.Repeat("x", 128)
 type etcdCluster struct {
 	*cluster
 	clients []*clientv3.Client
+	tls     *tls.Config // nil for plaintext
 }
 
 // withEtcd runs use on a new cluster. Its settings are the defaults, except that transactions may be larger.
@@ -29,12 +31,16 @@ func (b *bench) withEtcd(ctx context.Context, use func(*etcdCluster) error) erro
 	if err != nil {
 		return err
 	}
+	scheme := "http://"
+	if b.shape.tls {
+		scheme = "https://"
+	}
 	var peers []string
 	for i := range servers {
-		peers = append(peers, fmt.Sprintf("s%d=http://%s", i, address(i, 1)))
+		peers = append(peers, fmt.Sprintf("s%d=%s", i, scheme+address(i, 1)))
 	}
 	for i := range servers {
-		id, clients, peer := fmt.Sprintf("s%d", i), "http://"+c.addresses[i], "http://"+address(i, 1)
+		id, clients, peer := fmt.Sprintf("s%d", i), scheme+c.addresses[i], scheme+address(i, 1)
 		c.commands = append(c.commands, []string{
 			b.etcd, "--name", id, "--data-dir", filepath.Join(c.dir, id), "--initial-cluster", strings.Join(peers, ","),
 			"--listen-client-urls", clients, "--advertise-client-urls", clients, "--listen-peer-urls", peer,
@@ -42,13 +48,18 @@ func (b *bench) withEtcd(ctx context.Context, use func(*etcdCluster) error) erro
 		})
 	}
 	e := &etcdCluster{cluster: c}
+	if b.shape.tls {
+		if err := e.secure(); err != nil {
+			return err
+		}
+	}
 	defer e.close()
 	return c.run(ctx, func() error {
 		if err := retry(ctx, "find the leader", e.findLeader); err != nil {
 			return err
 		}
 		for range connections {
-			client, err := dialEtcd(c.addresses[c.leader])
+			client, err := e.dial(c.addresses[c.leader])
 			if err != nil {
 				return err
 			}
@@ -58,8 +69,8 @@ func (b *bench) withEtcd(ctx context.Context, use func(*etcdCluster) error) erro
 	})
 }
 
-func dialEtcd(addresses ...string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: addresses, Logger: zap.NewNop(), DialOptions: windows()})
+func (e *etcdCluster) dial(addresses ...string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: addresses, TLS: e.tls, Logger: zap.NewNop(), DialOptions: windows()})
 }
 
 func (e *etcdCluster) close() {
@@ -69,7 +80,7 @@ func (e *etcdCluster) close() {
 }
 
 func (e *etcdCluster) findLeader(ctx context.Context) error {
-	client, err := dialEtcd(e.addresses...)
+	client, err := e.dial(e.addresses...)
 	if err != nil {
 		return err
 	}

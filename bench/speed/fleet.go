@@ -17,15 +17,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/shards"
 )
-
-const (
-	fleetSize  = 10_000
-	fleetGroup = 100 // workers and shards of each group
-)
-
-var fleetCPU = cpuPercent("leader CPU with 10,000 idle workers", 1)
 
 // fleet is many workers of package shards inside this process.
 type fleet struct {
@@ -34,6 +28,9 @@ type fleet struct {
 	// The handlers that are running, have started, and have been canceled.
 	owned, starts, stops atomic.Int64
 	failed               atomic.Pointer[error]
+	store                tokenStore
+	// handlers has the *shards.Shard of each running handler as its keys.
+	handlers sync.Map
 }
 
 // withFleet ends the workers after use. It kills the servers first, which spares everyone thousands of goodbyes.
@@ -42,7 +39,7 @@ func (b *bench) withFleet(ctx context.Context, use func(context.Context, *fleet)
 		if err := w.createNamedGroup(ctx, "ready"); err != nil {
 			return err
 		}
-		f := &fleet{weirCluster: w}
+		f := &fleet{weirCluster: w, store: tokenStore{tokens: map[[2]string]uint64{}}}
 		ctx, cancel := context.WithCancel(ctx)
 		defer f.running.Wait()
 		defer cancel()
@@ -55,9 +52,15 @@ func (f *fleet) start(ctx context.Context, process *shards.Process, group string
 	config := shards.Config{
 		Group: group, Count: count, Name: strconv.FormatUint(f.requests.Add(1), 10), Servers: f.addresses,
 		Process: process, LockDir: shards.NoLockDir, Logger: hclog.NewNullLogger(),
+		TLS: shards.TLSFiles(f.certificate(group, identity.Worker)),
+	}
+	if f.shape.failsafe {
+		config.Failsafe = f.store.failsafe(group)
 	}
 	f.running.Go(func() {
-		err := shards.Run(ctx, config, func(ctx context.Context, _ *shards.Shard) error {
+		err := shards.Run(ctx, config, func(ctx context.Context, s *shards.Shard) error {
+			f.handlers.Store(s, nil)
+			defer f.handlers.Delete(s)
 			f.owned.Add(1)
 			f.starts.Add(1)
 			<-ctx.Done()
@@ -120,7 +123,7 @@ func weirFleet(ctx context.Context, b *bench) error {
 		if err := f.join(ctx); err != nil {
 			return err
 		}
-		for group := range fleetSize / fleetGroup {
+		for group := range f.shape.groups() {
 			request := &weirv1.ChangeShardsRequest{Group: fmt.Sprint("g", group), Add: shardNames(0, fleetGroup)}
 			if _, err := weirv1.NewGroupsClient(f.admin).ChangeShards(ctx, request); err != nil {
 				return err
@@ -129,14 +132,18 @@ func weirFleet(ctx context.Context, b *bench) error {
 				return err
 			}
 		}
-		if err := f.awaitOwned(ctx, fleetSize); err != nil {
+		if err := f.awaitOwned(ctx, f.shape.workers); err != nil {
 			return err
 		}
 		if err := f.awaitQuiet(ctx); err != nil {
 			return err
 		}
-		f.record(fleetCPU, f.fleetLeaderCPU())
-		f.loseLeader()
+		f.recordFleetCPU()
+		for range f.shape.elections {
+			if err := f.loseLeader(ctx); err != nil {
+				return err
+			}
+		}
 		return nil
 	})
 }
@@ -144,30 +151,30 @@ func weirFleet(ctx context.Context, b *bench) error {
 // join starts the workers of one group after another, as fast as they get their leases.
 func (f *fleet) join(ctx context.Context) error {
 	began := time.Now()
-	for group := range fleetSize / fleetGroup {
+	for group := range f.shape.groups() {
 		if err := f.createNamedGroup(ctx, fmt.Sprint("g", group)); err != nil {
 			return err
 		}
 	}
 	var processes []*shards.Process
 	const joiningAtOnce = 200
-	for i, joined := 0, 0; joined < (fleetSize+f.perConnection-1)/f.perConnection; {
+	for i, joined := 0, 0; joined < (f.shape.workers+f.shape.perConnection-1)/f.shape.perConnection; {
 		switch {
-		case i < fleetSize && (i < joined*f.perConnection+joiningAtOnce || i%f.perConnection != 0):
-			if i%f.perConnection == 0 {
+		case i < f.shape.workers && (i < joined*f.shape.perConnection+joiningAtOnce || i%f.shape.perConnection != 0):
+			if i%f.shape.perConnection == 0 {
 				processes = append(processes, new(shards.Process))
 			}
 			f.start(ctx, processes[len(processes)-1], fmt.Sprint("g", i/fleetGroup), 0)
 			i++
 		case isReady(ctx, processes[joined]):
 			joined++
-		case time.Since(began) > time.Minute || ctx.Err() != nil:
-			return fmt.Errorf("only %d workers have joined", joined*f.perConnection)
+		case time.Since(began) > 2*time.Minute || ctx.Err() != nil:
+			return fmt.Errorf("only %d workers have joined", joined*f.shape.perConnection)
 		default:
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
-	f.record(cost("10,000 workers join", "s", 0), time.Since(began).Seconds())
+	f.record(cost(f.shape.figure("joining"), "s", 0), time.Since(began).Seconds())
 	time.Sleep(time.Second)
 	return nil
 }
@@ -189,17 +196,52 @@ func (f *fleet) awaitQuiet(ctx context.Context) error {
 	return retry(ctx, "find the leader", f.findLeader)
 }
 
-// fleetLeaderCPU measures for a whole lease, because the heartbeats come in waves.
-func (c *cluster) fleetLeaderCPU() float64 {
-	return cpuPercentsDuring(shardLease, c.processes[c.leader])[0]
+// recordFleetCPU measures for two leases, because heartbeats and garbage collections come in waves.
+func (c *cluster) recordFleetCPU() {
+	percents := cpuPercentsDuring(2*shardLease, c.processes...)
+	c.record(cpuPercent(c.shape.figure("idle CPU of the leader"), 1), percents[c.leader])
+	c.record(cpuPercent(c.shape.figure("idle CPU of a follower"), 0), percents[(c.leader+1)%servers])
 }
 
-// loseLeader kills the leader, and counts the handlers that stop until every lease from before has ended. Each worker has one.
-func (f *fleet) loseLeader() {
-	before := f.stops.Load()
+// loseLeader kills the leader, and starts it again when every lease from before has ended. It counts the handlers that stop until all
+// shards have a lease again. Each worker has one handler.
+func (f *fleet) loseLeader(ctx context.Context) error {
+	before, least := f.stops.Load(), shardLease
 	_ = f.processes[f.leader].Signal(os.Kill)
-	time.Sleep(shardLease + 2*time.Second)
-	f.record(cost("leases that lapse in an election with 10,000 workers", "of 10,000", 0.5), float64(f.stops.Load()-before))
+	_ = f.processes[f.leader].Wait()
+	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+		left := f.shortestLease()
+		least = min(least, left)
+		if left > 0 && time.Since(began) > shardLease+time.Second {
+			break
+		}
+		if time.Since(began) > 2*time.Minute || ctx.Err() != nil {
+			return fmt.Errorf("the fleet has not recovered from an election, which has stopped %d handlers", f.stops.Load()-before)
+		}
+	}
+	restarted, err := f.startServer(ctx, f.leader)
+	if err != nil {
+		return err
+	}
+	f.processes[f.leader] = restarted
+	if err := f.awaitQuiet(ctx); err != nil {
+		return err
+	}
+	f.record(cost(f.shape.figure("stopped by an election"), "handlers", 0.1), float64(f.stops.Load()-before))
+	f.record(cost(f.shape.figure("longest time without a renewal in an election"), "s", 0), (shardLease - least).Seconds())
+	return nil
+}
+
+// shortestLease returns the least time that any shard has left, which is zero if one has no handler or no lease.
+func (f *fleet) shortestLease() time.Duration {
+	if f.owned.Load() < int64(f.shape.workers) {
+		return 0
+	}
+	least := shardLease
+	for s := range f.handlers.Range {
+		least = min(least, s.(*shards.Shard).Remaining())
+	}
+	return least
 }
 
 // etcdFleet renews each lease as etcd's client does by itself, which is three times per lease.
@@ -210,8 +252,8 @@ func etcdFleet(ctx context.Context, b *bench) error {
 		defer running.Wait()
 		defer cancel()
 		var lost atomic.Int64
-		for batch := range slices.Chunk(make([]struct{}, fleetSize), b.perConnection) {
-			client, err := dialEtcd(e.addresses[e.leader])
+		for batch := range slices.Chunk(make([]struct{}, b.shape.workers), b.shape.perConnection) {
+			client, err := e.dial(e.addresses[e.leader])
 			if err != nil {
 				return err
 			}
@@ -227,7 +269,7 @@ func etcdFleet(ctx context.Context, b *bench) error {
 			}
 		}
 		time.Sleep(untilIdle)
-		e.record(fleetCPU, e.fleetLeaderCPU())
+		e.recordFleetCPU()
 		if n := lost.Load(); n > 0 {
 			return fmt.Errorf("%d leases have expired", n)
 		}

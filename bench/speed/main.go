@@ -47,17 +47,17 @@ var workloads = []workload{
 
 // bench holds the settings and the results.
 type bench struct {
-	weir, etcd    string // the binaries
-	weirFlags     []string
-	dir           string
-	duration      time.Duration
-	size          int
-	clients       int // 0: all levels of concurrency
-	rounds        int
-	perConnection int // workers of the fleet
-	profiles      bool
-	scaled        bool // the scaling workload has run
-	report        *results.Report
+	weir, etcd string // the binaries
+	weirFlags  []string
+	dir        string
+	duration   time.Duration
+	size       int
+	clients    int // 0: all levels of concurrency
+	rounds     int
+	shape      fleetShape
+	profiles   bool
+	scaled     bool // the scaling workload has run
+	report     *results.Report
 }
 
 func main() {
@@ -86,7 +86,7 @@ func run(ctx context.Context) error {
 	flag.DurationVar(&b.duration, "duration", time.Second, "the length of one measurement under load; idle ones take twice as long")
 	flag.IntVar(&b.clients, "clients", 0, "measure admissions only with 1, 16, 64 or 256 clients, for profiling")
 	flag.IntVar(&b.size, "size", 1_000_000, "dispatchers and keys in the restart and scaling workloads")
-	flag.IntVar(&b.perConnection, "per-connection", 10, "workers that share a connection in the fleet workload")
+	b.shape.addFlags()
 	flag.BoolVar(&b.profiles, "profiles", false, "have the servers of Weir serve profiles, two ports above their API")
 	weirFlags := flag.String("weir-flags", "", "further flags for weir server")
 	only := flag.String("only", strings.Join(names, ","), "the workloads to run")
@@ -96,6 +96,9 @@ func run(ctx context.Context) error {
 	flag.Parse()
 	if b.weir == "" {
 		return errors.New("-weir is required; `make bench ONLY=speed` builds and passes both binaries")
+	}
+	if err := b.shape.validate(*only); err != nil {
+		return err
 	}
 	b.weirFlags = strings.Fields(*weirFlags)
 	if *stalls > 0 {

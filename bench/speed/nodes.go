@@ -119,7 +119,7 @@ func etcdNodes(ctx context.Context, b *bench) error {
 
 // keepAlive renews a lease on its own connection. It bypasses the client's KeepAlive, which chooses the period itself.
 func (e *etcdCluster) keepAlive(ctx context.Context, acks *atomic.Int64) error {
-	client, err := dialEtcd(e.addresses[e.leader])
+	client, err := e.dial(e.addresses[e.leader])
 	if err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func etcdRestart(ctx context.Context, b *bench) error {
 		}
 		time.Sleep(time.Second)
 		return e.restart(ctx, func(ctx context.Context) error {
-			client, err := dialEtcd(e.addresses[0]) // an old connection would wait for its backoff
+			client, err := e.dial(e.addresses[0]) // an old connection would wait for its backoff
 			if err != nil {
 				return err
 			}

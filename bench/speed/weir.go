@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/bench/internal/results"
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // weirCluster is a running Weir cluster with connections to its leader.
@@ -40,13 +41,16 @@ func (b *bench) withWeir(ctx context.Context, flags []string, use func(*weirClus
 	for i := range servers {
 		id := fmt.Sprintf("s%d", i)
 		command := []string{b.weir, "server", "--id", id, "--data", filepath.Join(c.dir, id), "--peer", strings.Join(peers, ",")}
+		if own := c.certificate(id, identity.Server); b.shape.tls {
+			command = append(command, "--tls-ca", own.CA, "--tls-cert", own.Cert, "--tls-key", own.Key)
+		}
 		if b.profiles {
 			command = append(command, "--metrics", address(i, 2))
 		}
 		c.commands = append(c.commands, slices.Concat(command, flags, b.weirFlags))
 	}
 	w := &weirCluster{cluster: c}
-	w.admin, err = client.New(client.Config{Addresses: c.addresses, By: "bench"})
+	w.admin, err = client.New(client.Config{Addresses: c.addresses, By: "bench", TLS: client.TLSFiles(c.certificate("bench", identity.Operator))})
 	if err != nil {
 		return err
 	}
