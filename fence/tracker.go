@@ -40,6 +40,13 @@ type Tracker struct {
 
 	mu       sync.Mutex
 	contacts map[uint64]*contact
+	// arrived has every contact with a pending heartbeat, so that a capture need not visit the others.
+	arrived []arrival
+}
+
+type arrival struct {
+	incarnation uint64
+	contact     *contact
 }
 
 // contact is the per-term state of one incarnation.
@@ -148,6 +155,9 @@ func (t *Tracker) RecordHeartbeat(hb Heartbeat, at clock.Reading) HeartbeatResul
 		c.pending = false
 		return HeartbeatSilenced
 	}
+	if !c.pending {
+		t.arrived = append(t.arrived, arrival{hb.Incarnation, c})
+	}
 	c.pending = true
 	return HeartbeatCounted
 }
@@ -223,12 +233,13 @@ func (t *Tracker) Capture() *Batch {
 // capture takes the pending heartbeats of either the enrolled incarnations or the others. Requires t.mu.
 func (t *Tracker) capture(enrolled bool) *Batch {
 	b := &Batch{}
-	for inc, c := range t.contacts {
-		if c.pending && c.enrolled() == enrolled {
+	for _, a := range t.arrived {
+		if c := a.contact; c.pending && c.enrolled() == enrolled {
 			c.pending = false
-			b.heartbeats = append(b.heartbeats, captured{inc, c.newest, c.receivedAt, c})
+			b.heartbeats = append(b.heartbeats, captured{a.incarnation, c.newest, c.receivedAt, c})
 		}
 	}
+	t.arrived = slices.DeleteFunc(t.arrived, func(a arrival) bool { return !a.contact.pending })
 	slices.SortFunc(b.heartbeats, func(x, y captured) int { return cmp.Compare(x.incarnation, y.incarnation) })
 	return b
 }

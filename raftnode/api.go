@@ -68,6 +68,12 @@ func (n *Node) withHint(err error) error {
 	return &hinted
 }
 
+// AppliedView is [Node.Local] without the age, which takes several system calls.
+func (n *Node) AppliedView() (view *fsm.View, ok bool) {
+	view, fault := n.machine.View()
+	return view, fault == nil
+}
+
 // Local returns this server's possibly stale state and the time since it was known to be current. ok is false after a fatal
 // error.
 func (n *Node) Local() (view *fsm.View, age time.Duration, ok bool) {

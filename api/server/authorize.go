@@ -180,7 +180,7 @@ func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity
 func (s *Server) checkForwarder(peer identity.Identity) error {
 	id := fsm.ServerID(peer.Name)
 	var row fsm.Server
-	if view, _, ok := s.replica.Local(); ok {
+	if view, ok := s.host.Applied(); ok {
 		row, _ = view.Server(id)
 	}
 	switch {
@@ -208,7 +208,7 @@ func (s *Server) inConfiguration(id fsm.ServerID) bool {
 
 // checkNotWithdrawn rejects a removed server and a revoked name, according to this server's state.
 func (s *Server) checkNotWithdrawn(id identity.Identity) error {
-	view, _, ok := s.replica.Local()
+	view, ok := s.host.Applied()
 	if !ok {
 		return nil
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -119,10 +121,30 @@ func (s *Server) claimHedge(handle *sessionHandle, hedge string) bool {
 	return true
 }
 
+func (s *Server) addSession(handle *sessionHandle) (remove func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sessions[handle] = struct{}{}
+	s.terms[handle.term]++
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.sessions, handle)
+		delete(s.hedges, handle.hedge)
+		s.terms[handle.term]--
+		if s.terms[handle.term] == 0 {
+			delete(s.terms, handle.term)
+		}
+	}
+}
+
 // endSessions cancels the sessions whose term satisfies the predicate.
 func (s *Server) endSessions(ends func(term uint64) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(s.terms)), ends) {
+		return
+	}
 	for e := range s.sessions {
 		if ends(e.term) {
 			e.cancel()
@@ -141,17 +163,9 @@ func (s *Server) Session(
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	handle := &sessionHandle{term: lead.Term, cancel: cancel}
-	s.mu.Lock()
-	s.sessions[handle] = struct{}{}
-	s.mu.Unlock()
-	defer func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.sessions, handle)
-		delete(s.hedges, handle.hedge)
-	}()
+	defer s.addSession(handle)()
 
-	leader := newLeaderStream(ctx, stream, s)
+	leader := &leaderStream{stream: stream, server: s}
 	hello, err := s.awaitHello(ctx, leader)
 	if err != nil {
 		return s.toStatus(err, false).Err()
@@ -209,8 +223,13 @@ const sessionGrace = 500 * time.Millisecond
 func (s *Server) awaitHello(ctx context.Context, stream *leaderStream) (session.Hello, error) {
 	timer := s.config.Timers.NewTimer(s.limits.Hello)
 	defer timer.Stop()
+	first := make(chan received, 1)
+	go func() {
+		message, err := stream.Recv()
+		first <- received{message, err}
+	}()
 	select {
-	case m := <-stream.received:
+	case m := <-first:
 		if m.err != nil {
 			return session.Hello{}, m.err
 		}
@@ -261,12 +280,10 @@ func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *se
 	return nil
 }
 
-// leaderStream implements session.LeaderStream over gRPC. It receives in a separate goroutine so that Recv can be canceled.
+// leaderStream implements session.LeaderStream over gRPC. Its calls end at the latest when the handler returns.
 type leaderStream struct {
-	ctx      context.Context //nolint:containedctx // scoped to the stream
-	stream   grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse]
-	received chan received
-	server   *Server
+	stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse]
+	server *Server
 }
 
 type received struct {
@@ -274,37 +291,7 @@ type received struct {
 	err     error
 }
 
-func newLeaderStream(
-	ctx context.Context, stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse], s *Server,
-) *leaderStream {
-	l := &leaderStream{ctx: ctx, stream: stream, received: make(chan received), server: s}
-	go l.recvLoop()
-	return l
-}
-
-// recvLoop exits when the stream fails, at the latest when the handler returns.
-func (l *leaderStream) recvLoop() {
-	for {
-		m, err := l.stream.Recv()
-		r := received{err: err}
-		if err == nil {
-			r.message, r.err = nodewire.ToNode(m)
-		}
-		if r.err != nil && err == nil {
-			r.err = &apierror.Error{Kind: apierror.BadRequest, Field: "message", Text: r.err.Error()}
-		}
-		select {
-		case l.received <- r:
-		case <-l.ctx.Done():
-			return
-		}
-		if r.err != nil {
-			return
-		}
-	}
-}
-
-// Send implements session.LeaderStream. It ignores l.ctx, so that a canceled session can still send its Close.
+// Send implements session.LeaderStream. A canceled session can still send its Close.
 func (l *leaderStream) Send(m session.FromLeader) error {
 	out, err := nodewire.FromLeader(m)
 	if err != nil {
@@ -322,10 +309,13 @@ func (l *leaderStream) Send(m session.FromLeader) error {
 
 // Recv implements session.LeaderStream.
 func (l *leaderStream) Recv() (session.FromNode, error) {
-	select {
-	case r := <-l.received:
-		return r.message, r.err
-	case <-l.ctx.Done():
-		return session.FromNode{}, context.Cause(l.ctx)
+	m, err := l.stream.Recv()
+	if err != nil {
+		return session.FromNode{}, err
 	}
+	message, err := nodewire.ToNode(m)
+	if err != nil {
+		return session.FromNode{}, &apierror.Error{Kind: apierror.BadRequest, Field: "message", Text: err.Error()}
+	}
+	return message, nil
 }

@@ -31,7 +31,7 @@ type sighting struct {
 // checkCallersCluster returns a gRPC status if the call is meant for another cluster.
 func (s *Server) checkCallersCluster(ctx context.Context) error {
 	wanted := metadata.ValueFromIncomingContext(ctx, outcome.MetaCluster)
-	view, _, ok := s.replica.Local()
+	view, ok := s.host.Applied()
 	if len(wanted) == 0 || !ok {
 		return nil
 	}

@@ -115,6 +115,7 @@ type Server struct {
 	mu       sync.Mutex // guards sessions
 	sessions map[*sessionHandle]struct{}
 	hedges   map[string]bool // of the sessions
+	terms    map[uint64]int  // the number of sessions in each
 }
 
 // New returns a server. Call [Server.Run] to start it.
@@ -128,7 +129,7 @@ func New(config Config) (*Server, error) {
 		health: health.NewServer(),
 		peers:  conns.New(dialing),
 		quotas: quota.NewTable(), certificates: grpctls.StoreOf(config.Credentials),
-		hedges: map[string]bool{}, sessions: map[*sessionHandle]struct{}{},
+		hedges: map[string]bool{}, sessions: map[*sessionHandle]struct{}{}, terms: map[uint64]int{},
 	}
 	s.lanes, s.workerLanes = newLanes(s.peers, dialing, s.limits.Streams), newLanes(conns.New(dialing), dialing, s.limits.Streams)
 	s.assemble()

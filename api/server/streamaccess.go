@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -95,29 +93,39 @@ func (a *authorizedStream) RecvMsg(m any) error {
 // openStreams holds the authorized streams whose handlers are running.
 type openStreams struct {
 	mu  sync.Mutex
-	all map[*authorizedStream]struct{}
+	all map[[2]identity.Identity]map[*authorizedStream]struct{} // by peer and caller, which alone decide the access
 }
 
 func (o *openStreams) add(a *authorizedStream) (remove func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.all == nil {
-		o.all = map[*authorizedStream]struct{}{}
+		o.all = map[[2]identity.Identity]map[*authorizedStream]struct{}{}
 	}
-	o.all[a] = struct{}{}
+	key := [2]identity.Identity{a.peer, a.caller}
+	if o.all[key] == nil {
+		o.all[key] = map[*authorizedStream]struct{}{}
+	}
+	o.all[key][a] = struct{}{}
 	return func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		delete(o.all, a)
+		delete(o.all[key], a)
+		if len(o.all[key]) == 0 {
+			delete(o.all, key)
+		}
 	}
 }
 
 // endUnauthorized cancels the streams that have lost access.
 func (o *openStreams) endUnauthorized() {
 	o.mu.Lock()
-	streams := slices.Collect(maps.Keys(o.all))
-	o.mu.Unlock()
-	for _, a := range streams {
-		_ = a.checkAccess() // the stream's interceptor reports the error
+	defer o.mu.Unlock()
+	for _, alike := range o.all {
+		for a := range alike {
+			if a.checkAccess() == nil { // otherwise the stream's interceptor reports the error
+				break
+			}
+		}
 	}
 }

@@ -53,6 +53,8 @@ func (f *fleet) start(ctx context.Context, process *shards.Process, group string
 		Group: group, Count: count, Name: strconv.FormatUint(f.requests.Add(1), 10), Servers: f.addresses,
 		Process: process, LockDir: shards.NoLockDir, Logger: hclog.NewNullLogger(),
 		TLS: shards.TLSFiles(f.certificate(group, identity.Worker)),
+		// The default would end the benchmark when thousands of workers, stopping together, starve a handler.
+		Abort: func(err error) { f.failed.CompareAndSwap(nil, &err) },
 	}
 	if f.shape.failsafe {
 		config.Failsafe = f.store.failsafe(group)

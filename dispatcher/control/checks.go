@@ -129,6 +129,16 @@ func (c *checkRound) check(route scheduler.Route, maxAge time.Duration) {
 	}
 }
 
+// agents omits the workers of groups, which perform no checks, and of which there can be thousands.
+func (c *checkRound) agents() (agents []*peer) {
+	for _, p := range c.sortedPeers() {
+		if !p.isWorker.Load() {
+			agents = append(agents, p)
+		}
+	}
+	return agents
+}
+
 func (c *checkRound) checksNow(n fsm.Node) bool {
 	if n.Status != fsm.NodeStatusLive || n.Group != "" {
 		return false
@@ -149,7 +159,7 @@ func (c *checkRound) checkTroubled() {
 		troubled[route] = true
 		return route
 	}
-	for _, p := range c.sortedPeers() {
+	for _, p := range c.agents() {
 		for _, row := range p.stalledFor(c.view, c.now, troubleAfter) {
 			add(row)
 		}
@@ -243,7 +253,7 @@ func (c *checkRound) checkFailing(id fsm.ChangefeedID, failing map[fsm.Incarnati
 // one fails, which is the worst time to find out that it has the wrong password.
 func (c *checkRound) checkNewcomers() {
 	budget := newcomersPerRound
-	for _, p := range c.sortedPeers() {
+	for _, p := range c.agents() {
 		n, _ := c.view.NodeOf(p.inc)
 		if budget == 0 || p.heardFor(c.now) < troubleAfter || !c.checksNow(n) || p.firstChecked.Swap(true) {
 			continue

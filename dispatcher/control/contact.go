@@ -43,6 +43,9 @@ func (r *leaderTerm) contact(view *fsm.View, n *fsm.Node, now clock.Reading) gro
 		// A worker sends a heartbeat as soon as it has found the leader. It may have died long before this term.
 		registered := time.Duration(view.Meta().TimeMS-n.RegisteredMS) * time.Millisecond
 		c.Silence, limit = min(clock.MinElapsed(r.began, now), registered), limit-period
+		if fleetPeriod(view) > workerHeartbeat { // it looks for the leader only when its next heartbeat is due
+			limit = max(limit, missedHeartbeats*fleetPeriod(view))
+		}
 	}
 	c.Silent = vanished || c.Silence > min(limit, leaseOf(*n)/2) || r.tracker.IsSilenced(uint64(n.Incarnation), now)
 	return c

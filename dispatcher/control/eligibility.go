@@ -51,6 +51,9 @@ func (d *declarations) forgetRemoved(viewer Viewer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	view := viewer.View()
+	if active := view.ActiveNodeCount(); active >= manyNodes && len(d.byName) <= active+active/4 {
+		return // a few names among thousands are not worth a scan
+	}
 	maps.DeleteFunc(d.byName, func(name fsm.NodeName, _ *session.Schemes) bool {
 		_, exists := view.Node(name)
 		return !exists

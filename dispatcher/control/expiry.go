@@ -30,7 +30,7 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 	}
 	now := r.cfg.Clock.Now()
 	r.listen(now) // after a pause, this loop may be the first to run
-	if !r.expiryScans.begin(r.cfg.Clock, view, maxExpiryRest) {
+	if r.leasesLast.covers(view, now) || !r.expiryScans.begin(r.cfg.Clock, view, maxExpiryRest) {
 		return nil
 	}
 	nodes := leased(view)
@@ -38,12 +38,35 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 	due := r.tracker.Due(now, nodes)
 	r.listening.noteDue(due)
 	due = r.spareFailsafeWorkers(view, due, now)
+	r.leasesLast = r.leaseHorizon(view, nodes, now)
 	r.expiryScans.end(r.cfg.Clock, view)
 	due = slices.DeleteFunc(due, func(e fence.Expirable) bool { return r.graceLeft(now, e.Incarnation, e.ExpectTick, e.Fenced) > 0 })
 	for batch := range slices.Chunk(due, perProposal) {
 		r.proposeExpiries(ctx, view, batch)
 	}
 	return nil
+}
+
+// leaseHorizon is a time before which no lease can end, unless another node registers. A large fleet is not scanned until then.
+type leaseHorizon struct {
+	from   clock.Reading
+	lasts  time.Duration
+	newest fsm.Incarnation
+}
+
+func (h leaseHorizon) covers(view *fsm.View, now clock.Reading) bool {
+	return h.lasts > 0 && h.newest == view.Meta().LastIncarnation && clock.MaxElapsed(h.from, now) < h.lasts
+}
+
+func (r *leaderTerm) leaseHorizon(view *fsm.View, nodes []fence.Node, now clock.Reading) leaseHorizon {
+	if len(nodes) < manyNodes {
+		return leaseHorizon{}
+	}
+	h := leaseHorizon{from: now, lasts: fence.MaxLease, newest: view.Meta().LastIncarnation}
+	for _, n := range nodes {
+		h.lasts = min(h.lasts, n.Lease-r.tracker.Silence(n, now))
+	}
+	return h
 }
 
 // leased returns the incarnations that can hold a lease.

@@ -12,7 +12,9 @@ import (
 
 // Heartbeats are most of an idle leader's work, so each ack tells a worker when to send the next. In a small fleet, the quorum checks
 // cost more than the heartbeats, and the leader has all workers send at the same moment of each second. In a large fleet, it
-// lengthens the period instead. A worker follows only as far as its lease allows, and older workers and agents do not follow at all.
+// lengthens the period, and has them send in waves.
+//
+// A worker follows only as far as its lease allows, and older workers and agents do not follow at all.
 
 // heartbeatsPerSecond is the rate beyond which the leader asks for longer periods.
 const heartbeatsPerSecond = 500
@@ -23,13 +25,38 @@ type heartbeatPace struct {
 	next   time.Duration // from now
 }
 
-func (r *leaderTerm) heartbeatPace(view *fsm.View, now clock.Reading) heartbeatPace {
-	if period := time.Duration(view.ActiveNodeCount()) * time.Second / heartbeatsPerSecond; period > workerHeartbeat {
-		return heartbeatPace{period: period, next: period}
+// wavePeriod is the time between the waves of a large fleet. Each costs one quorum check, and wakes the leader's threads once.
+const wavePeriod = 400 * time.Millisecond
+
+// earlyArrival allows for acks that round down to milliseconds, and for the drift of the workers' timers.
+const earlyArrival = 10 * time.Millisecond
+
+// fleetPace is the part of the timing that all acks of one renewal share.
+type fleetPace struct {
+	period time.Duration // before a worker's lease limits it
+	now    clock.Reading
+	// position is now on a scale whose multiples of wavePeriod and workerHeartbeat fall between two renewals. Heartbeats that are sent
+	// then all make the second.
+	position time.Duration
+}
+
+func (r *leaderTerm) fleetPace(view *fsm.View, now clock.Reading) fleetPace {
+	return fleetPace{period: fleetPeriod(view), now: now, position: clock.MinElapsed(r.began, now) + r.cfg.Timing.Tick/2}
+}
+
+func fleetPeriod(view *fsm.View) time.Duration {
+	return time.Duration(view.ActiveNodeCount()) * time.Second / heartbeatsPerSecond
+}
+
+// of returns the timing for a worker whose heartbeat has the given age. Each worker stays in its wave, however late its ack is, so
+// that the waves do not merge.
+func (f fleetPace) of(lease, age time.Duration) heartbeatPace {
+	period := min(f.period+wavePeriod-1, lease/3).Truncate(wavePeriod)
+	if min(f.period, period) <= workerHeartbeat {
+		return heartbeatPace{period: workerHeartbeat, next: max(workerHeartbeat-f.position%workerHeartbeat, time.Millisecond)}
 	}
-	// Renewals happen at multiples of the tick period. Heartbeats that are sent between two of them all make the second.
-	phase := (clock.MinElapsed(r.began, now) + r.cfg.Timing.Tick/2) % workerHeartbeat
-	return heartbeatPace{period: workerHeartbeat, next: max(workerHeartbeat-phase, time.Millisecond)}
+	wave := (f.position - age + earlyArrival).Truncate(wavePeriod)
+	return heartbeatPace{period: period, next: max(wave+period-f.position, time.Millisecond)}
 }
 
 // commitTimeout returns how long a proposal or a quorum check may take before the leader gives up on it. That is normally half of the

@@ -22,6 +22,8 @@ type peer struct {
 	schemes      atomic.Pointer[session.Schemes] // of the newest session
 	leaving      atomic.Bool                     // the node has reported that it is shutting down
 	firstChecked atomic.Bool                     // its first checks have been started
+	isWorker     atomic.Bool                     // known from its first heartbeat on
+	lease        atomic.Int64                    // a time.Duration, likewise
 	handover     handover
 	traffic      atomic.Pointer[session.Traffic]
 
@@ -109,8 +111,9 @@ func (c *peer) connected() *nodeSession {
 
 // acknowledge queues an ack on the current session, even if the heartbeat arrived on an earlier one. It returns false if the
 // node is disconnected.
-func (c *peer) acknowledge(a fence.Ack, index uint64, captured clock.Reading, pace heartbeatPace) bool {
+func (c *peer) acknowledge(a fence.Ack, index uint64, captured clock.Reading, fleet fleetPace) bool {
 	c.mu.Lock()
+	pace := fleet.of(time.Duration(c.lease.Load()), clock.MinElapsed(c.heardAt, fleet.now))
 	k := c.session
 	c.acked, c.ackedAt, c.period = true, captured, pace.period
 	c.mu.Unlock()

@@ -112,6 +112,8 @@ func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 		r.kick() // reconcile closes the session
 		return
 	}
+	k.peer.isWorker.Store(node.Group != "")
+	k.peer.lease.Store(int64(leaseOf(node)))
 	setEqual := hb.SetHash == view.Load(k.inc).SetHash
 	empty := node.Draining && hb.Dispatchers == 0 && view.DrainLeft(node) == 0 && r.ordersApplied(k, hb)
 	// Record the progress before the heartbeat, which makes the node count as reachable. Health could otherwise be evaluated in

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -39,6 +40,7 @@ type leaderTerm struct {
 	arrivals      *arrivals
 	shortestLease atomic.Int64 // a time.Duration; see commitTimeout
 	expiryScans   scanLimiter  // owned by expiryLoop
+	leasesLast    leaseHorizon // owned by expiryLoop
 	// See requestPlan and followBacklog.
 	planRequested, placingBacklog atomic.Bool
 	// quorumInDoubt is set when a tick or a quorum check has failed. It calls for a tick, which either commits or makes the leader
@@ -52,6 +54,7 @@ type leaderTerm struct {
 	mu        sync.Mutex
 	closed    bool
 	peers     map[fsm.Incarnation]*peer
+	sorted    []*peer                           // caches sortedPeers; nil after a change
 	holders   map[fsm.ChangefeedID]holderRecord // what holds back each watermark
 	exits     map[fsm.Incarnation]clock.Reading // when each process exit became known
 	committed clock.Reading                     // the latest time up to which every tick that was due has been applied
@@ -162,7 +165,7 @@ func (r *leaderTerm) addSession(k *nodeSession) bool {
 	c := r.peers[k.inc]
 	if c == nil {
 		c = newPeer(k.inc)
-		r.peers[k.inc] = c
+		r.peers[k.inc], r.sorted = c, nil
 	}
 	k.peer = c
 	r.declarations.record(&k.hello)
@@ -195,16 +198,14 @@ func (r *leaderTerm) schemes(inc fsm.Incarnation) *session.Schemes {
 	return nil
 }
 
-// sortedPeers returns all peers in incarnation order.
+// sortedPeers returns all peers in incarnation order. The caller must not change the slice.
 func (r *leaderTerm) sortedPeers() []*peer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := make([]*peer, 0, len(r.peers))
-	for _, c := range r.peers {
-		out = append(out, c)
+	if r.sorted == nil {
+		r.sorted = slices.SortedFunc(maps.Values(r.peers), func(a, b *peer) int { return compare(a.inc, b.inc) })
 	}
-	slices.SortFunc(out, func(a, b *peer) int { return compare(a.inc, b.inc) })
-	return out
+	return r.sorted
 }
 
 func (r *leaderTerm) sessionsLocked() []*nodeSession {
@@ -221,6 +222,7 @@ func (r *leaderTerm) removePeer(inc fsm.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.peers, inc)
+	r.sorted = nil
 }
 
 // fresh returns the latest applied state and caches it for recent.

@@ -87,7 +87,7 @@ func (r *leaderTerm) excuseDropped(batch *fence.Batch, captured clock.Reading) {
 }
 
 func (r *leaderTerm) release(acks []fence.Ack, index uint64, captured clock.Reading) {
-	pace := r.heartbeatPace(r.recent(), r.cfg.Clock.Now())
+	pace := r.fleetPace(r.recent(), r.cfg.Clock.Now())
 	for _, a := range acks {
 		c := r.peer(fsm.Incarnation(a.Incarnation))
 		if c != nil && c.acknowledge(a, index, captured, pace) {

@@ -35,7 +35,7 @@ func (r *replica) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 // View implements control.Viewer. After a fatal error it returns the empty state, which yields no orders or expiries, so
 // that the control loop cannot act on stale state.
 func (r *replica) View() *fsm.View {
-	if view, _, ok := r.Local(); ok {
+	if view, ok := r.AppliedView(); ok {
 		return view
 	}
 	return fsm.New().View()

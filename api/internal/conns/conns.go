@@ -180,7 +180,7 @@ func Ready(ctx context.Context, cc *Conn) error {
 			failure := cc.Failure(ErrNoResponse)
 			// Reconnect at once, unless a handshake has failed. Those are expensive, and the server has rejected it or is overloaded.
 			// A large fleet leaves it to gRPC's backoff too, or its attempts at a dead leader would be most of its work.
-			if !isHandshakeError(failure) && dialer.Patience(ctx) == 0 {
+			if !isHandshakeError(failure) && dialer.Patience(ctx) == 0 && cc.connector.rested() {
 				cc.ResetConnectBackoff()
 			}
 			return failure

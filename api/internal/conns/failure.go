@@ -39,6 +39,7 @@ type connector struct {
 	established atomic.Pointer[time.Time] // when a server last responded on a new connection
 	pending     atomic.Pointer[time.Time] // when the attempt in progress began, or nil
 	shaking     atomic.Bool               // that attempt has reached its handshake
+	failedAt    atomic.Pointer[time.Time]
 	// overtaken counts the attempts that Redial has replaced since the last success.
 	overtaken atomic.Int64
 }
@@ -53,7 +54,16 @@ func (c *connector) record(err error) error {
 		return nil
 	}
 	c.failure.Store(&err)
+	c.failedAt.Store(new(clock.Wall()))
 	return err
+}
+
+// minRest keeps the rate of connection attempts from growing with the number of calls that are retrying.
+const minRest = 100 * time.Millisecond
+
+func (c *connector) rested() bool {
+	at := c.failedAt.Load()
+	return at == nil || clock.Wall().Sub(*at) >= minRest
 }
 
 // cause returns why there is no connection. While the first attempt is still waiting for the server, it returns the error

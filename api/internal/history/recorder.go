@@ -20,8 +20,9 @@ const (
 	// period is the time between rounds. Delays are counted in rounds, because the wall clock can jump.
 	period   = 5 * time.Second
 	periodMS = int64(period / time.Millisecond)
-	// Observing health reads every dispatcher, so the leader skips one round for each dispatchersPerRound.
+	// Observing health reads every dispatcher and node, so the leader skips one round for each of these numbers of them.
 	dispatchersPerRound = 50_000
+	nodesPerRound       = 3000
 	// diskPatience bounds the wait for the files, at startup and at shutdown.
 	diskPatience = time.Second
 )
@@ -155,7 +156,7 @@ func (r *Recorder) observe(ctx context.Context) {
 		return
 	}
 	r.unobserved++
-	if r.unobserved <= view.DispatcherCount()/dispatchersPerRound {
+	if r.unobserved <= view.DispatcherCount()/dispatchersPerRound+view.ActiveNodeCount()/nodesPerRound {
 		return
 	}
 	spanMS := int64(r.unobserved) * periodMS

@@ -42,7 +42,7 @@ func (h *Host) OutOfContact(lead Leadership) *apierror.Error {
 
 // AddressOf returns a server's announced API address, or "" if it has none.
 func (h *Host) AddressOf(id fsm.ServerID) string {
-	view, _, ok := h.Replica.Local()
+	view, ok := h.Applied()
 	if !ok {
 		return ""
 	}

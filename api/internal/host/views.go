@@ -9,9 +9,18 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// Applied is Replica.Local without the age, which is too expensive to compute for every message.
+func (h *Host) Applied() (view *fsm.View, ok bool) {
+	if r, direct := h.Replica.(interface{ AppliedView() (*fsm.View, bool) }); direct {
+		return r.AppliedView()
+	}
+	view, _, ok = h.Replica.Local()
+	return view, ok
+}
+
 // LocalView returns this server's applied state, which may be out of date.
 func (h *Host) LocalView() (*fsm.View, error) {
-	view, _, ok := h.Replica.Local()
+	view, ok := h.Applied()
 	if !ok {
 		return nil, &apierror.Error{Kind: apierror.NotReady}
 	}
