@@ -2,6 +2,7 @@ package client
 
 import (
 	"slices"
+	"time"
 
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/outcome"
@@ -21,10 +22,20 @@ func (c *Client) leaveServer(address string, e *Error) {
 	switch e.Reason {
 	case outcome.ReasonUnreachable, outcome.ReasonOutcomeUnknown:
 		c.conns.Redial(address, c.config.Try)
+		c.conns.Overtake(address, c.handshakePatience())
 	case outcome.ReasonNotLeader, outcome.ReasonNoLeader, outcome.ReasonLeaderUnreachable, outcome.ReasonServerFenced,
 		outcome.ReasonNotReady, outcome.ReasonWatchExpired, outcome.ReasonSecondCluster:
 		c.conns.Redial(address, c.config.OpenTry)
 	}
+}
+
+// handshakePatience is a little shorter than a default attempt, so that the next one gets the new connection. Several configured
+// addresses are probably the servers' own, and a second handshake would only slow down the first.
+func (c *Client) handshakePatience() time.Duration {
+	if len(c.config.Addresses) > 1 {
+		return 5 * time.Second
+	}
+	return 900 * time.Millisecond
 }
 
 // explainRedirect adds to a redirect why the client could not follow it.

@@ -35,6 +35,7 @@ func (s *survey) step(ctx context.Context) {
 	switch {
 	case cluster == "":
 		return
+	case c.knownMembers.hash.Load() == 0: // the servers may be too busy to list them, and every address would cost them a handshake
 	case s.probedAt.IsZero():
 		s.probe(ctx, slices.DeleteFunc(slices.Clone(c.config.Addresses), c.finder.isAdvertised))
 	case now.Sub(last.at) < revisitFor && now.Sub(s.probedAt) >= revisitEvery:

@@ -78,6 +78,19 @@ func TestAFrozenServerBehindABalancerIsOvertaken(t *testing.T) {
 	})
 }
 
+func TestASlowlyOpenedConnectionOutlastsAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTLSCluster(t)
+		cl, dials := c.countingAgent(t, func(ctx context.Context, _ int64, conn net.Conn) net.Conn {
+			return slowHandshake(ctx, conn, 800*time.Millisecond)
+		})
+		c.Server("s1").Believe("")
+		_, err := openWithin(t, cl, 3*time.Second)
+		require.Equal(t, "NOT_LEADER", client.Reason(err))
+		require.EqualValues(t, 1, dials.Load())
+	})
+}
+
 func TestFailedHandshakesBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cl, dials := newTLSCluster(t).countingAgent(t, func(_ context.Context, _ int64, conn net.Conn) net.Conn {

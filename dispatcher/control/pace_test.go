@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -52,5 +53,60 @@ func TestABulkEntryDoesNotMakeTheLeaderStepDown(t *testing.T) {
 		bulkEnds = time.Now().Add(20 * time.Second)
 		c.SinceBulk = func() time.Duration { return max(time.Since(bulkEnds), 0) }
 		c.Confirm = func(context.Context, uint64) error { return nil }
+	})
+}
+
+func TestAWorkerOfALargeFleetStaysInItsWave(t *testing.T) {
+	const ms, wave = time.Millisecond, 7 * wavePeriod
+	for _, c := range []struct{ fleet, lease, want time.Duration }{
+		{1001 * ms, 10_000 * ms, 1200 * ms},
+		{2000 * ms, 10_000 * ms, 2000 * ms},
+		{20_000 * ms, 10_000 * ms, 3200 * ms},
+		{20_000 * ms, 30_000 * ms, 10_000 * ms},
+	} {
+		for _, arrival := range []time.Duration{wave - ms, wave + 300*ms} {
+			for _, age := range []time.Duration{50 * ms, 700 * ms} {
+				pace := fleetPace{period: c.fleet, position: arrival + age}.of(c.lease, age)
+				require.Equal(t, c.want, pace.period)
+				require.Equal(t, wave+c.want, arrival+age+pace.next)
+			}
+		}
+	}
+}
+
+// addSilentWorkers registers workers with the default lease, which never connect.
+func (h *harness) addSilentWorkers(count int) (last *fakeNode) {
+	own := h.timing.Lease
+	h.timing.Lease = 10 * time.Second
+	for i := range count {
+		last = h.registerAs(fsm.RegisterNode{Node: fsm.WorkerName("g", fmt.Sprint("w", i)), Group: "g"})
+	}
+	h.timing.Lease = own
+	return last
+}
+
+func TestSkippedScansDelayNoExpiry(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.createGroup(1)
+		worker := h.addSilentWorkers(manyNodes)
+		h.pass(time.Second)
+		newcomer := h.register("agent")
+		h.pass(h.wait() + 2*h.timing.Tick)
+		require.Equal(h.t, fsm.NodeStatusExpired, newcomer.row().Status)
+		require.Equal(h.t, fsm.NodeStatusLive, worker.row().Status)
+		h.pass(worker.lease + 500*time.Millisecond - h.now())
+		require.Equal(h.t, fsm.NodeStatusExpired, worker.row().Status)
+	})
+}
+
+func TestANewLeaderAllowsForTheLongerPeriodOfALargeFleet(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.createGroup(1)
+		row := h.addSilentWorkers(2 * heartbeatsPerSecond).row()
+		for _, silent := range []bool{false, true} {
+			h.pass(3 * time.Second)
+			contact, _ := h.leader.Contact(h.log.View(), &row)
+			require.Equal(h.t, silent, contact.Silent)
+		}
 	})
 }

@@ -280,3 +280,22 @@ func TestAServerKnowsWhenItsClientsExpireAndWhyItRejectedOne(t *testing.T) {
 	client.settle()
 	require.False(t, l.works(), "the server would keep warning of the old certificate")
 }
+
+func TestSettledFilesAreStillReloaded(t *testing.T) {
+	ca := newCA(t)
+	server := start(t, issue(t, ca, s1, -day), 0)
+	before := server.Status().Expiry
+	backdate := func(age time.Duration) {
+		for _, path := range []string{server.files.CA, server.files.Cert, server.files.Key} {
+			require.NoError(t, os.Chtimes(path, time.Time{}, time.Now().Add(-age)))
+		}
+		server.settle()
+	}
+	backdate(2 * time.Hour)
+	require.True(t, server.versions.unchanged(server.files))
+	renewed := issue(t, ca, s1, 0)
+	write(t, server.files.Cert, read(t, renewed.Cert))
+	write(t, server.files.Key, read(t, renewed.Key))
+	backdate(time.Hour)
+	require.True(t, server.Status().Expiry.After(before))
+}

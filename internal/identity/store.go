@@ -109,8 +109,9 @@ type Store struct {
 	rejections map[Identity]rejection
 
 	// Only poll uses these.
-	seen   contents
-	warnAt time.Time
+	seen     contents
+	versions fileVersions
+	warnAt   time.Time
 }
 
 // Open loads the files and watches them until Close. It returns a nil Store, which stands for plaintext, if no file is
@@ -195,6 +196,9 @@ func (s *Store) poll() {
 
 // reload installs new credentials once the files have stayed the same for two polls.
 func (s *Store) reload() {
+	if s.versions.unchanged(s.files) && s.seen == s.current.Load().source && s.failure.Load() == nil {
+		return
+	}
 	c, err := s.files.read()
 	if c != s.seen {
 		s.seen = c

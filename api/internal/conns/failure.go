@@ -40,15 +40,18 @@ type connector struct {
 	pending     atomic.Pointer[time.Time] // when the attempt in progress began, or nil
 	shaking     atomic.Bool               // that attempt has reached its handshake
 	failedAt    atomic.Pointer[time.Time]
-	// overtaken counts the attempts that Redial has replaced since the last success.
+	took        atomic.Int64 // the time.Duration of the latest attempt
+	// overtaken counts the attempts in a row that Pool.Overtake has replaced.
 	overtaken atomic.Int64
 }
 
 func (c *connector) record(err error) error {
-	c.pending.Store(nil)
+	if began := c.pending.Swap(nil); began != nil {
+		c.took.Store(int64(clock.Wall().Sub(*began)))
+	}
+	c.overtaken.Store(0)
 	c.shaking.Store(false)
 	if err == nil {
-		c.overtaken.Store(0)
 		c.established.Store(new(clock.Wall()))
 		c.failure.Store(nil)
 		return nil

@@ -41,30 +41,29 @@ func (p *Pool) Redial(address string, minAge time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	cc := p.open[address]
-	if cc == nil {
+	if cc == nil || cc.GetState() != connectivity.Ready {
 		return
 	}
-	if cc.GetState() != connectivity.Ready {
-		p.overtake(address, cc.connector)
-		return
-	}
+	minAge = max(minAge, keepFactor*time.Duration(cc.connector.took.Load()))
 	if since := cc.connector.established.Load(); since != nil && clock.Wall().Sub(*since) >= minAge {
 		p.retire(address)
 	}
 }
 
-const (
-	// overtakeAfter is a little shorter than a client's attempt, so that its next attempt gets the new connection.
-	overtakeAfter = 900 * time.Millisecond
-	// maxDoublings keeps that time below half of the default lease.
-	maxDoublings = 2
-)
+// keepFactor is how many times as long as its handshake a connection is kept. Under overload, redials thus become rare.
+const keepFactor = 4
 
-// overtake replaces a connection whose handshake is slow, because the balancer may have chosen a frozen server. All servers may be busy
-// instead, so each replacement gets twice as long, and calls that are waiting for the old handshake still get its result. Requires p.mu.
-func (p *Pool) overtake(address string, old *connector) {
+// Overtake replaces a connection whose handshake has lasted for minAge, because a balancer may have chosen a frozen server. All servers
+// may be busy instead, so each replacement gets twice as long, and calls that are waiting for the old handshake still get its result.
+func (p *Pool) Overtake(address string, minAge time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.open[address] == nil {
+		return
+	}
+	old := p.open[address].connector
 	since, count := old.pending.Load(), old.overtaken.Load()
-	if since == nil || clock.Wall().Sub(*since) < overtakeAfter<<min(count, maxDoublings) {
+	if since == nil || clock.Wall().Sub(*since) < minAge<<count {
 		return
 	}
 	p.retire(address)
