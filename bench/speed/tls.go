@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/weir-project/weir/internal/identity"
@@ -17,11 +18,18 @@ func (c *cluster) issueCertificates() error {
 		return err
 	}
 	ids := []identity.Identity{{Name: "bench", Role: identity.Operator}}
+	var hosts []string // etcd's client verifies the host that it has dialed
 	for i := range servers {
+		host, _, _ := strings.Cut(c.addresses[i], ":")
+		hosts = append(hosts, host)
 		ids = append(ids, identity.Identity{Name: fmt.Sprint("s", i), Role: identity.Server})
 	}
 	for group := range c.shape.groups() {
 		ids = append(ids, identity.Identity{Name: fmt.Sprint("g", group), Role: identity.Worker})
+	}
+	ca, err = ca.WithHosts(hosts...)
+	if err != nil {
+		return err
 	}
 	return ca.Issue(c.dir, time.Now(), 24*time.Hour, false, ids...)
 }
@@ -53,7 +61,7 @@ func (e *etcdCluster) secure() error {
 		return err
 	}
 	e.tls = &tls.Config{
-		MinVersion: tls.VersionTLS13, ServerName: identity.ServerName, Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool(),
+		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool(),
 	}
 	e.tls.RootCAs.AppendCertsFromPEM(ca)
 	return nil
