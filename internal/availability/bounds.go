@@ -49,3 +49,12 @@ const (
 	// Settling is how long after the last trouble health may still be other than ok.
 	Settling = time.Minute
 )
+
+// The bounds on a worker of a service that runs its shards, but does not serve their callers.
+const (
+	// Detection is for how long it may own shards unnoticed. If its handler fails, that time begins after EvidentErrors.
+	Detection     = 12 * time.Second
+	EvidentErrors = 30
+	// TrialPause is how long it must have been without shards before it is tried again.
+	TrialPause = 20 * time.Second
+)

@@ -49,8 +49,13 @@ func Check(run Run) []Violation {
 	if len(found) == 0 {
 		found = slices.Concat(f.checkGaps(), f.checkContainment(), f.checkReports())
 	}
+	return f.sorted(found)
+}
+
+// sorted also names the group in each violation.
+func (f *facts) sorted(found []Violation) []Violation {
 	for i := range found {
-		found[i].Group = run.Group
+		found[i].Group = f.Group
 	}
 	slices.SortStableFunc(found, func(a, b Violation) int { return cmp.Compare(a.During.From, b.During.From) })
 	return found
