@@ -8,6 +8,7 @@ import (
 // listener accepts connections until its host restarts.
 type listener struct {
 	host    string
+	window  int // of its connections
 	arrived chan net.Conn
 	once    sync.Once
 	closed  chan struct{}

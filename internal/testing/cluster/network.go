@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -182,7 +183,7 @@ func (n *Network) dial(ctx context.Context, from, address string) (net.Conn, err
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	out, in := newStream(n, forth, forth), newStream(n, back, forth)
+	out, in := newStream(n, forth, forth, l.window), newStream(n, back, forth, l.window)
 	select {
 	case l.arrived <- &conn{read: out, write: in}:
 		return &conn{read: in, write: out}, nil
@@ -193,12 +194,19 @@ func (n *Network) dial(ctx context.Context, from, address string) (net.Conn, err
 	}
 }
 
-// listen makes the host reachable.
+// Listen opens a port of an application's host. A write on its connections blocks while the peer has 16 KiB to read.
+func (n *Network) Listen(host, address string) net.Listener { return n.listenAt(host, address, 16<<10) }
+
+// listen makes a server reachable. Writes never block there, because gRPC has its own flow control.
 func (n *Network) listen(host string) *listener {
-	l := &listener{host: host, arrived: make(chan net.Conn), closed: make(chan struct{})}
+	return n.listenAt(host, addressOf(host), math.MaxInt)
+}
+
+func (n *Network) listenAt(host, address string, window int) *listener {
+	l := &listener{host: host, window: window, arrived: make(chan net.Conn), closed: make(chan struct{})}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.listeners[addressOf(host)] = l
+	n.listeners[address] = l
 	return l
 }
 

@@ -17,6 +17,8 @@ type stream struct {
 	link link
 	// dialed is the direction in which the connection was opened.
 	dialed link
+	// window is the number of unread bytes at which writes block.
+	window int
 
 	mu       sync.Mutex
 	changed  *sync.Cond
@@ -25,6 +27,10 @@ type stream struct {
 	gone     error     // for both ends, at once
 	shut     bool      // the reader has closed
 	deadline time.Time // of reads
+
+	unread        int
+	ended         bool // the writer has closed
+	writeDeadline time.Time
 }
 
 // segment is the data of one write. An empty segment is EOF.
@@ -33,8 +39,8 @@ type segment struct {
 	data []byte
 }
 
-func newStream(n *Network, l, dialed link) *stream {
-	s := &stream{n: n, link: l, dialed: dialed}
+func newStream(n *Network, l, dialed link, window int) *stream {
+	s := &stream{n: n, link: l, dialed: dialed, window: window}
 	s.changed = sync.NewCond(&s.mu)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -69,6 +75,11 @@ func (s *stream) send(data []byte) error {
 	at := time.Now().Add(s.n.latency(s.link))
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if len(data) == 0 {
+		s.ended = true
+	} else if err := s.awaitRoom(); err != nil {
+		return err
+	}
 	if s.gone != nil {
 		return s.gone
 	}
@@ -79,9 +90,25 @@ func (s *stream) send(data []byte) error {
 		at = s.last
 	}
 	s.last = at
+	s.unread += len(data)
 	s.inFlight = append(s.inFlight, segment{at: at, data: data})
 	s.changed.Broadcast()
 	return nil
+}
+
+// awaitRoom requires the lock.
+func (s *stream) awaitRoom() error {
+	for {
+		switch {
+		case !s.writeDeadline.IsZero() && !time.Now().Before(s.writeDeadline):
+			return os.ErrDeadlineExceeded
+		case s.unread < s.window || s.gone != nil || s.shut:
+			return nil
+		case s.ended:
+			return net.ErrClosed
+		}
+		s.changed.Wait()
+	}
 }
 
 func (s *stream) receive(b []byte) (int, error) {
@@ -106,6 +133,8 @@ func (s *stream) receive(b []byte) (int, error) {
 			} else {
 				n := copy(b, p.data)
 				p.data = p.data[n:]
+				s.unread -= n
+				s.changed.Broadcast()
 				if len(p.data) == 0 {
 					s.inFlight = s.inFlight[1:]
 				}
@@ -125,10 +154,10 @@ func (s *stream) close() {
 	s.forget()
 }
 
-func (s *stream) setDeadline(t time.Time) {
+func (s *stream) setDeadline(deadline *time.Time, t time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.deadline = t
+	*deadline = t
 	if !t.IsZero() {
 		time.AfterFunc(time.Until(t), s.wake)
 	}
@@ -170,14 +199,19 @@ func (c *conn) LocalAddr() net.Addr { return hostAddr(c.read.link.to) }
 // RemoteAddr implements net.Conn.
 func (c *conn) RemoteAddr() net.Addr { return hostAddr(c.read.link.from) }
 
-// SetDeadline implements net.Conn; writes never wait.
-func (c *conn) SetDeadline(t time.Time) error { return c.SetReadDeadline(t) }
+// SetDeadline implements net.Conn.
+func (c *conn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
 
 // SetReadDeadline implements net.Conn.
 func (c *conn) SetReadDeadline(t time.Time) error {
-	c.read.setDeadline(t)
+	c.read.setDeadline(&c.read.deadline, t)
 	return nil
 }
 
 // SetWriteDeadline implements net.Conn.
-func (*conn) SetWriteDeadline(time.Time) error { return nil }
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.write.setDeadline(&c.write.writeDeadline, t)
+	return nil
+}
