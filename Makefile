@@ -131,9 +131,10 @@ sim.schedules = GOGC=400 GODEBUG=asyncpreemptoff=1 go test ./dispatcher/control 
 sim.failsafe = go test ./dispatcher/control -count=1 -v -timeout 0 -run '^TestSimulationOfFailsafe$$' -runs 5000
 sim.clusters = go run ./cmd/weir/internal/simulate -seeds 2500
 sim.worlds = go run ./cmd/weir/internal/simulate -worlds -seeds 250
+sim.services = go run ./cmd/weir/internal/simulate -services -seeds 1000
 
 .PHONY: sim
-sim: ## simulate 100,000 schedules of the lease protocol (ONLY=failsafe: 5,000 in failsafe mode; ONLY=clusters: 2,500 whole clusters; ONLY=worlds: 250 worlds of shard groups)
+sim: ## simulate 100,000 schedules of the lease protocol (ONLY=failsafe: 5,000 in failsafe mode; ONLY=clusters: 2,500 whole clusters; ONLY=worlds: 250 worlds of shard groups; ONLY=services: 1,000 of services)
 	$(call part,schedules) $(ARGS)
 
 mutants.fsm = TestMutantsAreCaught

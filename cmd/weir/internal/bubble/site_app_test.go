@@ -29,6 +29,8 @@ type appConfig struct {
 	warmUp time.Duration
 	// fixedNames makes a restarted worker keep its name. With freshHosts it changes its host too, as a pod may.
 	fixedNames, freshHosts bool
+	// traffic, if set, makes the application a service.
+	traffic *traffic
 }
 
 // app is one shard group with its workers, and the supervisor that restarts them.
@@ -47,6 +49,7 @@ type app struct {
 	reports   []availability.Report
 	lastSaid  map[string]string // by source
 	symptoms  symptoms
+	served    serviceRecords
 }
 
 // symptoms are what the troubles currently do to the handlers of every worker.
@@ -61,6 +64,8 @@ type symptoms struct {
 	deaf  bool
 	// hotKey gives its shard a load of 100 for each step.
 	hotKey string
+	// unloadableCount makes a service's warm-up fail for the shards with that count.
+	unloadableCount int
 }
 
 // release is the build that a worker runs. The zero value is a good one.
@@ -70,6 +75,9 @@ type release struct {
 	// failing makes every step fail, and timeout is how long a handler blocks before that.
 	failing bool
 	timeout time.Duration
+	// load breaks the warm-up of a service, and address is announced instead of the worker's own.
+	load    loadFault
+	address string
 }
 
 // slot is one replica of an application, across the restarts of its process.

@@ -33,6 +33,7 @@ type process struct {
 	app     *app
 	slot    *slot
 	id      string // also its host on the network
+	address string // at which a service listens
 	release release
 	cancel  context.CancelFunc
 	ended   chan struct{}
@@ -40,6 +41,7 @@ type process struct {
 	// The site's mutex guards the rest.
 	record availability.Worker
 	held   []*holding
+	fault  *availability.Fault // nil while a service works
 	rand   *rand.Rand
 	silent bool // its host is cut off, so that nobody sees its connections close
 	// silentSince is when the latest partition began.
@@ -82,6 +84,7 @@ func (a *app) start(sl *slot) *process {
 	if a.fixedNames {
 		name = fmt.Sprintf("w%d", sl.index)
 	}
+	p.address = name + ":80"
 	if a.freshHosts {
 		host = fmt.Sprintf("%s-pod%d", a.name, serial)
 	}
@@ -107,7 +110,12 @@ func (a *app) start(sl *slot) *process {
 }
 
 func (p *process) run(ctx context.Context, config shards.Config) {
-	err := shards.Run(ctx, config, p.handle)
+	var err error
+	if p.app.traffic != nil {
+		err = p.serve(ctx, config)
+	} else {
+		err = shards.Run(ctx, config, p.handle)
+	}
 	if ctx.Err() == nil && !p.hasEnded() {
 		p.app.site.t.Errorf("at %v: worker %s has ended by itself: %v", p.app.site.now(), p.id, err)
 	}
@@ -194,6 +202,7 @@ func (p *process) end(how string, mark func(*availability.Worker)) {
 		close(p.ended)
 		p.record.Alive.To = s.now()
 		mark(&p.record)
+		p.endFault()
 		for len(p.held) > 0 {
 			p.endOwnership(p.held[0])
 		}

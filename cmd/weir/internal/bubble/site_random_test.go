@@ -45,8 +45,6 @@ func TestRandomWorlds(t *testing.T) {
 	}
 }
 
-// runRandomWorld prints its result even if the availability checker finds violations, because some of those are known. It prints none
-// after any other failure.
 func (s *site) runRandomWorld(calm, printsResult bool) {
 	s.t.Helper()
 	s.runPastTroubles(aftermath)
@@ -56,7 +54,13 @@ func (s *site) runRandomWorld(calm, printsResult bool) {
 		s.checkBalance()
 	}
 	s.checkChangefeed()
-	found := s.violations()
+	s.conclude(s.violations(), printsResult)
+}
+
+// conclude prints the result even if the availability checker finds violations, because some of those are known. It prints none
+// after any other failure.
+func (s *site) conclude(found []availability.Violation, printsResult bool) {
+	s.t.Helper()
 	if printsResult && !s.t.Failed() {
 		data, err := json.Marshal(s.result(found))
 		require.NoError(s.t, err)
@@ -210,6 +214,7 @@ type worldResult struct {
 	// Measures sums those of the groups, and Reports counts the samples.
 	Measures availability.Measures
 	Reports  int
+	Callers  availability.CallCounts
 	// Contained has, for each defect, the time for which its containment was checked.
 	Contained  []time.Duration
 	Violations []availability.Kind
@@ -221,6 +226,7 @@ func (s *site) result(found []availability.Violation) worldResult {
 	r := worldResult{Fingerprint: h.Sum64(), Actions: s.actions, Measures: s.measures()}
 	for _, a := range s.apps {
 		run := a.record()
+		r.Callers = r.Callers.Plus(availability.CountCalls(a.serviceRecord()))
 		r.Reports += len(run.Reports)
 		r.Contained = append(r.Contained, availability.Containment(run)...)
 	}

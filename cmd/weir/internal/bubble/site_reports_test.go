@@ -3,6 +3,7 @@ package bubble
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,8 +19,10 @@ import (
 func (s *site) sample() {
 	s.goroutines.Go(s.askAPI)
 	if leader := s.Leader(); leader != nil {
-		collector := serve.ServerMetrics(leader.Plane(), s.timing)
-		s.goroutines.Go(func() { s.scrape(collector) })
+		if slices.ContainsFunc(s.apps, func(a *app) bool { return a.traffic == nil }) {
+			collector := serve.ServerMetrics(leader.Plane(), s.timing)
+			s.goroutines.Go(func() { s.scrape(collector) })
+		}
 		for _, a := range s.apps {
 			a.noteEvidence(leader.View())
 		}
@@ -58,7 +61,7 @@ func (s *site) askAPI() {
 				r.Isolated = c.GetShard()
 			}
 		}
-		if a := s.resizable(g.GetName()); a != nil {
+		if a := s.resizable(g.GetName()); a != nil && a.traffic == nil {
 			r.Running, err = a.workingKeys(ctx)
 		}
 		if err != nil {

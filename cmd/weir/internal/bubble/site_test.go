@@ -63,16 +63,26 @@ type appointment struct {
 	do func()
 }
 
-// onSite runs a test in an empty site under fake time.
+// onSite runs a test under fake time, in a site that has only the changefeed.
 func onSite(t *testing.T, seed uint64, f func(*site)) {
+	t.Helper()
+	onSiteWith(t, seed, zones, siteAgents, func(s *site) {
+		(&nemesis{testbed: s.testbed}).splitFeed(siteFeed, 1)
+		f(s)
+	})
+}
+
+// onSiteWith runs a test in an empty site.
+func onSiteWith(t *testing.T, seed uint64, servers, agents int, f func(*site)) {
 	t.Helper()
 	cryptotest.SetGlobalRandom(t, seed) // ids of requests and sessions
 	s := &site{actions: map[string]int{}}
-	inBubble(t, seed, siteAgents, func(c *testbed) {
+	inBubble(t, seed, agents, func(c *testbed) {
 		// The changefeed is a bystander. With the default timing, its rows and heartbeats would take most of the CPU time.
 		timing := fence.DefaultTiming().WithLease(10 * time.Second)
 		timing.Heartbeat = time.Second
 		c.agents, c.world.every = &timing, time.Second
+		c.servers = servers
 		c.configure = func(config *raftnode.Config) {
 			config.Faults.StoreLogs = s.storeLogs
 			// As in a real server. Without an address, a server would announce itself again and again.
@@ -81,7 +91,6 @@ func onSite(t *testing.T, seed uint64, f func(*site)) {
 	}, func(c *testbed) {
 		s.testbed, s.woken = c, make(chan struct{}, 1)
 		defer s.stopApps()
-		(&nemesis{testbed: c}).splitFeed(siteFeed, 1)
 		f(s)
 	})
 }

@@ -89,6 +89,10 @@ func ownershipNotes(run availability.Run) (notes []note) {
 }
 
 func (c appConfig) String() string {
+	if c.traffic != nil {
+		return fmt.Sprintf("%s: %d keys in %d shards, lease %v, warm-up %v, fixed names %t, traffic %+v",
+			c.name, c.shards, c.count, c.lease, c.warmUp, c.fixedNames, *c.traffic)
+	}
 	return fmt.Sprintf("%s: %d shards, lease %v, stop grace %v, progress deadline %v, steps of %v, stops of %v, fixed names %t, fresh hosts %t",
 		c.name, c.shards, c.lease, c.stopGrace, c.progressDeadline, c.step, c.stop, c.fixedNames, c.freshHosts)
 }

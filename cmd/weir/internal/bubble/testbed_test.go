@@ -36,6 +36,8 @@ type testbed struct {
 	slewed bool          // node clocks may drift by 10%
 	locked bool          // nodes hold a lock, by which the next incarnation proves that they exited
 	admin  *client.Client
+	// servers replaces the number of servers, unless it is zero.
+	servers int
 	// configure may change a replica's configuration before each start.
 	configure func(*raftnode.Config)
 	audit     *audit // of every entry on every server; nil: none
@@ -55,7 +57,7 @@ func inBubble(t *testing.T, seed uint64, nodes int, tune func(*testbed), f func(
 			tune(c)
 		}
 		c.Cluster = cluster.Start(t, cluster.Config{
-			Seed: seed, Timing: c.timing, HistoryDir: c.historyDir, Logger: logger("server"), Configure: c.configureReplica,
+			Servers: c.servers, Seed: seed, Timing: c.timing, HistoryDir: c.historyDir, Logger: logger("server"), Configure: c.configureReplica,
 		})
 		defer c.stopNodes()
 		c.admin = c.Client("admin")

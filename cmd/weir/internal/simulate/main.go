@@ -35,7 +35,9 @@ type settings struct {
 	plain  bool
 	// worlds selects the worlds of applications instead of the schedules of faults, and timeline prints all that happens in them.
 	worlds, timeline bool
-	binary           string
+	// services selects the worlds of a service and its callers.
+	services bool
+	binary   string
 }
 
 func main() { os.Exit(run(os.Args[1:])) }
@@ -73,6 +75,7 @@ func parse(args []string, out io.Writer) (s settings, err error) {
 	f.IntVar(&s.memory, "memory", 6000, "address space limit per run, in MiB")
 	f.BoolVar(&s.plain, "plain", false, "use the unpatched runtime, without exact replay")
 	f.BoolVar(&s.worlds, "worlds", false, "check the availability of shard groups in worlds of misbehaving applications; ignores -time")
+	f.BoolVar(&s.services, "services", false, "check what the callers of a service see in such worlds; ignores -time")
 	f.BoolVar(&s.timeline, "timeline", false, "print the whole timeline of a world that fails")
 	f.StringVar(&s.binary, "binary", "", "path of the test binary, which is built if missing")
 	if err := f.Parse(args); err != nil {

@@ -27,6 +27,7 @@ type runResult struct {
 
 	Measures   availability.Measures
 	Reports    int
+	Callers    availability.CallCounts
 	Contained  []time.Duration
 	Violations []availability.Kind
 }
@@ -42,6 +43,9 @@ func runSeed(ctx context.Context, s settings, seed uint64) (runResult, string, e
 	if s.worlds {
 		test = "TestRandomWorlds"
 	}
+	if s.services {
+		test = "TestRandomServices"
+	}
 	script := fmt.Sprintf(`ulimit -v %d; exec env -i "$@"`, s.memory<<10)
 	cmd := exec.CommandContext(ctx, "sh", "-c", script, "sh", //nolint:gosec // numbers, and a binary that was made here
 		"GOMAXPROCS=1", "GOGC=off", "GODEBUG=asyncpreemptoff=1,memprofilerate=0", fmt.Sprintf("%s=%020d", seedVariable, seed),
@@ -55,6 +59,9 @@ func runSeed(ctx context.Context, s settings, seed uint64) (runResult, string, e
 	p, err := resultOf(out, err)
 	if err == nil && s.worlds {
 		err = knownViolations().compare(seed, p.Violations)
+	}
+	if err == nil && s.services {
+		err = violationList{}.compare(seed, p.Violations)
 	}
 	return p, string(out), err
 }
@@ -84,6 +91,9 @@ func boolDigit(b bool) int {
 
 // replayCommand returns the command that reruns a seed.
 func replayCommand(s settings, seed uint64) string {
+	if s.services {
+		return "make sim ONLY=services ARGS='-first " + strconv.FormatUint(seed, 10) + " -seeds 1 -timeline'"
+	}
 	if s.worlds {
 		return "make sim ONLY=worlds ARGS='-first " + strconv.FormatUint(seed, 10) + " -seeds 1 -timeline'"
 	}

@@ -114,6 +114,7 @@ func (t *tally) add(seed uint64, p runResult) {
 	a.Handovers += p.Handovers
 	a.Written += p.Written
 	a.Known += p.Known
+	a.Callers = a.Callers.Plus(p.Callers)
 	a.Reports += p.Reports
 	a.Contained = append(a.Contained, p.Contained...)
 	if p.Measures.LongestGap > a.Measures.LongestGap {
@@ -139,7 +140,7 @@ func (t *tally) report() {
 		t.printf("%d clusters were aged by %v to %v of log time before their faults, and every node of them recovered\n",
 			len(t.ages), slices.Min(t.ages), slices.Max(t.ages))
 	}
-	if t.s.worlds {
+	if t.s.worlds || t.s.services {
 		t.printf("%d troubles: %s\n", faults, strings.Join(words, ", "))
 		t.reportWorlds()
 		return
@@ -153,6 +154,11 @@ func (t *tally) report() {
 }
 
 func (t *tally) reportWorlds() {
+	if c := t.total.Callers; t.s.services {
+		t.printf("%d calls, of which %.2f %% needed no excuse; %d streams and %d reports checked\n",
+			c.Calls, 100*float64(c.Prompt)/float64(c.Calls), c.Streams, t.total.Reports)
+		return
+	}
 	m, contained := t.total.Measures, t.total.Contained
 	t.printf("shards worked %.2f %% of all time, and healthy ones %.2f %% of %.0f shard-hours, with %d gaps of up to %v (seed %d); %d reports checked\n",
 		100*m.PlainShare(), 100*m.Share(), m.Owed.Hours(), m.Gaps, m.LongestGap.Round(time.Millisecond), t.longestAt, t.total.Reports)
@@ -175,6 +181,20 @@ const minPlainShare = 0.85
 // minRuns is the number of runs from which minimum counts are enforced, so that a sample cannot pass vacuously.
 const minRuns = 100
 
+// minPromptShare is the share of all calls that a sample of services must serve promptly, whatever their troubles.
+const minPromptShare = 0.85
+
+func (t *tally) checkCallCounts() error {
+	switch c := t.total.Callers; {
+	case c.Calls < 100*t.done || c.Streams < t.done:
+		return errors.New("minimum counts not reached: too few calls or streams")
+	case float64(c.Prompt) < minPromptShare*float64(c.Calls):
+		return fmt.Errorf("less than %.0f %% of the calls were served promptly", 100*minPromptShare)
+	default:
+		return nil
+	}
+}
+
 // verdict returns an error unless all seeds ran, none failed, and the minimum counts were reached.
 func (t *tally) verdict(ctx context.Context) error {
 	switch {
@@ -184,6 +204,8 @@ func (t *tally) verdict(ctx context.Context) error {
 		return fmt.Errorf("%d of %d clusters failed", t.failures, t.done)
 	case t.done < minRuns:
 		return nil
+	case t.s.services:
+		return t.checkCallCounts()
 	case t.s.worlds && (t.total.Measures.Gaps < 10*t.done || t.total.Reports < 100*t.done || len(t.total.Contained) < t.done/2):
 		return errors.New("minimum counts not reached: too few gaps, reports or defects")
 	case t.s.worlds && t.total.Measures.PlainShare() < minPlainShare:
