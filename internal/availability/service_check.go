@@ -17,7 +17,7 @@ const (
 
 // CheckService returns the violations of a service, in the order of time. A running handler proves nothing here: only callers count.
 func CheckService(run ServiceRun) []Violation {
-	f := &serviceFacts{facts: newFacts(&run.Run), service: &run}
+	f := newServiceFacts(&run)
 	if found := f.checkRecords(); len(found) > 0 {
 		return f.sorted(found)
 	}

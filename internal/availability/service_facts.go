@@ -13,6 +13,24 @@ type serviceFacts struct {
 	service *ServiceRun
 }
 
+// newServiceFacts does not count a worker as healthy during its faults.
+func newServiceFacts(run *ServiceRun) *serviceFacts {
+	f := &serviceFacts{facts: newFacts(&run.Run), service: run}
+	f.unstaffed = set{run.Span}
+	for _, w := range f.workers {
+		healthy := w.eligible
+		for _, fault := range run.Faults {
+			if fault.Worker == w.ID {
+				healthy = healthy.minus(set{fault.Interval})
+			}
+		}
+		if !w.Defective {
+			f.unstaffed = f.unstaffed.minus(healthy)
+		}
+	}
+	return f
+}
+
 // wasLost reports whether the worker died or was frozen at some time in the interval.
 func (f *serviceFacts) wasLost(id string, during Interval) bool {
 	w := f.workers[id]

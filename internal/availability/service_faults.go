@@ -40,7 +40,7 @@ func (f *serviceFacts) tolerated(fault Fault) (times set) {
 	untilMoved := func(from time.Duration) time.Duration {
 		return f.loaded(fault.evidentAt(spells.within(Interval{from, fault.To})))
 	}
-	blind := slices.Concat(set{{fault.From, fault.From}}, f.leaderless, f.unstaffed)
+	blind := slices.Concat(set{{fault.From, fault.From}}, f.leaderless, extended(f.unstaffed, f.service.Load))
 	for _, l := range f.losses {
 		blind = append(blind, Interval{l.at, f.loaded(l.at)})
 	}

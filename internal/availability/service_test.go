@@ -101,11 +101,14 @@ func TestCheckService(t *testing.T) {
 		"a wrong address being found": {unreachable(130, call(28, 28.5, NotExecuted)), ""},
 		"a wrong address that stays":  {unreachable(130, call(55, 56, NotExecuted)), FailedCall},
 		"a new leader finds it again": {unreachable(130, call(55, 56, NotExecuted)).with(election), ""},
-		"errors being counted":        {unreachable(130, call(55, 56, Failed)).with(errorEachSecond), ""},
-		"errors that stay":            {unreachable(130, call(60, 61, Failed)).with(errorEachSecond), FailedCall},
-		"a trial":                     {unreachable(130, call(131, 132, NotExecuted)), ""},
-		"an early trial":              {unreachable(110, call(111, 112, NotExecuted)), FailedCall},
-		"a long trial":                {unreachable(130, call(150, 151, NotExecuted)), FailedCall},
+		"no healthy worker": {unreachable(130, call(55, 56, NotExecuted)).with(func(r *ServiceRun) {
+			r.Workers[1].Ineligible = []Interval{span(45, 50)}
+		}), ""},
+		"errors being counted": {unreachable(130, call(55, 56, Failed)).with(errorEachSecond), ""},
+		"errors that stay":     {unreachable(130, call(60, 61, Failed)).with(errorEachSecond), FailedCall},
+		"a trial":              {unreachable(130, call(131, 132, NotExecuted)), ""},
+		"an early trial":       {unreachable(110, call(111, 112, NotExecuted)), FailedCall},
+		"a long trial":         {unreachable(130, call(150, 151, NotExecuted)), FailedCall},
 		"a trial with two shards": {unreachable(130, call(135, 136, NotExecuted)).with(func(r *ServiceRun) {
 			r.Shards[1].Ownerships = []Ownership{owns("b", 0, 132), owns("a", 132, end)}
 		}), FailedCall},
