@@ -131,12 +131,19 @@ type endpoint struct {
 }
 
 func complaintsOf(workers []Worker) map[endpoint]string {
-	complaints := map[endpoint]string{}
+	complaints, reached := map[endpoint]string{}, map[fsm.NodeName]bool{}
+	for _, w := range workers {
+		reached[w.Name] = w.Traffic != nil && w.Traffic.Received > 0
+	}
 	for _, w := range workers {
 		if w.Traffic == nil {
 			continue
 		}
 		for _, u := range w.Traffic.Unreached {
+			// Two workers with one address complain of each other. It belongs to the one that requests have reached.
+			if u.Address == w.Address && reached[u.Node] && !reached[w.Name] {
+				continue
+			}
 			complaints[endpoint{u.Node, u.Address}] = fmt.Sprintf("worker %s cannot deliver to %s at %s: %s", w.Name, u.Node, u.Address, u.Detail)
 		}
 	}

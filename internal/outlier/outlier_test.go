@@ -85,6 +85,12 @@ func TestOnlyAProblemOfTheWorkerEjectsIt(t *testing.T) {
 			t.Unreached = unreached("w0", "a")
 			t.Received++
 		}, 1, 0},
+		"its peer's address": {func(worker int, t *session.Traffic) {
+			t.Unreached, t.Received = unreached("w0", "a"), 1
+			if worker == 0 {
+				t.Unreached, t.Received = unreached("w1", "a"), 0
+			}
+		}, 1, 1},
 		"idle peers": {func(worker int, t *session.Traffic) {
 			if worker == 0 {
 				failures(20)(0, t)

@@ -131,12 +131,11 @@ func (c *courier) attempt(ctx context.Context, p parcel) (shards.Route, error) {
 		return route, &undelivered{fmt.Errorf("this worker has stopped shard %s, and the cluster has not told it of the next owner", owner.Shard)}
 	}
 	to := destination{Owner: owner, key: p.key, ticket: newTicket(c.router.Cluster(), c.group, owner.Shard, p.key, n)}
-	if owner.Address == c.self {
-		err = &undelivered{errSameAddress}
-	} else {
-		err = p.remote(to)
-	}
+	err = p.remote(to) // even to this worker's own address, which may in fact be the owner's
 	failed, again := errors.AsType[*undelivered](err)
+	if again && owner.Address == c.self {
+		failed.cause = errSameAddress
+	}
 	if (again || errors.Is(err, errNoReceipt)) && ctx.Err() == nil && owner.Token != 0 {
 		c.meter.Peers.Failed(to.peer(), err, !again || errors.Is(failed.cause, errMisdirected))
 	}

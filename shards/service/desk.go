@@ -36,7 +36,6 @@ func (d *desk) serveRouted(ctx context.Context, key string, t ticket, execute ex
 	if t.group != d.courier.group { // the address has passed to a worker of another group
 		return misdirected
 	}
-	d.courier.meter.Received.Add(1)
 	switch {
 	case !t.isFor(key):
 		return otherKey
@@ -58,6 +57,9 @@ func (d *desk) serve(ctx context.Context, key string, t ticket, execute executio
 	r := d.admit(ctx, key, t)
 	if r == nil {
 		return false
+	}
+	if t.group != "" { // a misdirected request would not show that this worker's own address works
+		d.courier.meter.Received.Add(1)
 	}
 	failure := "a panic"
 	defer func() {
