@@ -44,7 +44,7 @@ func TestRandomServices(t *testing.T) {
 	}
 }
 
-// These worlds pass with the current code. .ci/old-services checks that each fails with release 0.4.0.
+// These worlds pass with the current code. .ci/old-services checks that they find the bugs of release 0.4.0.
 func TestServiceWorlds(t *testing.T) {
 	streams := func(kind streamKind) traffic { return traffic{streams: []streamKind{kind, kind}} }
 	for _, world := range []struct {
@@ -57,6 +57,7 @@ func TestServiceWorlds(t *testing.T) {
 		{"stalled download", 0, streams(stalledDownload), (*app).deployService},
 		{"event stream", 0, streams(eventStream), (*app).deployService},
 		{"wrong address", 0, traffic{}, badWorker("wrong address", release{address: "nowhere:80"})},
+		{"copied address", 0, traffic{}, (*app).copyAddress},
 		{"failing worker", 0, traffic{}, (*app).breakOwner},
 		{"unloadable merge", 0, traffic{}, (*app).unloadableResize},
 		{"nested calls", 0, traffic{nested: true, hot: true}, (*app).deployService},
@@ -113,8 +114,8 @@ func serviceTroubles() []serviceTrouble {
 		(*app).freezeOwner, (*app).killOwner, (*app).breakOwner,
 		badWorker("release that returns 500", release{failing: true}),
 		func(a *app, from time.Duration) time.Duration {
-			address := oneOf(a.site, "nowhere:80", blackHole, a.slots[0].process.address)
-			return badWorker("wrong address", release{address: address})(a, from)
+			wrong := func(address string) serviceTrouble { return badWorker("wrong address", release{address: address}) }
+			return oneOf(a.site, wrong("nowhere:80"), wrong(blackHole), (*app).copyAddress)(a, from)
 		},
 		func(a *app, from time.Duration) time.Duration {
 			fault := oneOf(a.site, loadFails, loadHangs, loadCrashes)
@@ -224,6 +225,10 @@ func (a *app) breakOwner(from time.Duration) time.Duration {
 		broken.beginFault()
 	}, func() { a.change(broken.endFault) })
 	return from + faultLength
+}
+
+func (a *app) copyAddress(from time.Duration) time.Duration {
+	return badWorker("address of a peer", release{address: a.slots[0].process.address})(a, from)
 }
 
 // badWorker adds one worker of a bad release for a while.
