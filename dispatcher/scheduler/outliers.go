@@ -14,11 +14,16 @@ func (p *planner) vacateEjected() {
 // judgeOutliers keeps shards away from ejected workers, and further shards from those on trial.
 func (o *pool) judgeOutliers() {
 	for i := range o.members {
-		switch m := &o.members[i]; {
-		case m.ejected:
-			m.trust, m.proven = ejected, false
-		case m.onTrial && m.dispatchers > 0:
-			m.trust, m.proven = max(m.trust, onProbation), false
-		}
+		o.members[i].judgeOutlier()
+	}
+}
+
+// judgeOutlier is repeated after each assignment, because one plan can place many shards.
+func (m *member) judgeOutlier() {
+	switch {
+	case m.ejected:
+		m.trust, m.proven = ejected, false
+	case m.onTrial && m.dispatchers > 0:
+		m.trust, m.proven = max(m.trust, onProbation), false
 	}
 }

@@ -161,6 +161,7 @@ func (p *planner) assign(row fsm.Dispatcher, to *member, rate float64) {
 	to.placements++
 	to.starts--
 	p.adjust(to.node, 1, rate)
+	to.judgeOutlier()
 	p.pool(p.feedOf(row)).count(to, 1, rate+p.idle)
 }
 
