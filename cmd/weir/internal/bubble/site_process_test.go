@@ -85,6 +85,9 @@ func (a *app) start(sl *slot) *process {
 		name = fmt.Sprintf("w%d", sl.index)
 	}
 	p.address = name + ":80"
+	if a.traffic != nil && a.fixedNames && sl.process != nil { // the address's new holder resets the connections to a silent predecessor
+		s.Net.Crash(sl.process.id)
+	}
 	if a.freshHosts {
 		host = fmt.Sprintf("%s-pod%d", a.name, serial)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,7 +34,7 @@ func TestRandomWorlds(t *testing.T) {
 			selected := false
 			onSite(t, seed, func(s *site) {
 				calm := s.planRandomWorld()
-				selected = *troubleFlag == "" || slices.Contains(s.planned, *troubleFlag)
+				selected = s.isSelected()
 				if selected {
 					s.runRandomWorld(calm, runs == 1)
 				}
@@ -43,6 +44,12 @@ func TestRandomWorlds(t *testing.T) {
 			}
 		})
 	}
+}
+
+// isSelected reports whether all troubles of -bubble.trouble are planned.
+func (s *site) isSelected() bool {
+	missing := func(kind string) bool { return kind != "" && !slices.Contains(s.planned, kind) }
+	return !slices.ContainsFunc(strings.Split(*troubleFlag, ","), missing)
 }
 
 func (s *site) runRandomWorld(calm, printsResult bool) {

@@ -32,6 +32,9 @@ func TestRandomServices(t *testing.T) {
 			}
 			onSiteWith(t, seed, servers, 0, func(s *site) {
 				a := s.planRandomService()
+				if !s.isSelected() {
+					s.t.Skipf("-bubble.trouble selects the worlds with %q", *troubleFlag)
+				}
 				calm := a.warmUp + 5*time.Second
 				if s.rand.IntN(10) == 0 {
 					s.actions["calm ending"]++
