@@ -51,7 +51,40 @@ func (f *serviceFacts) excuseKeys() map[string]set {
 			}
 		}
 	}
+	for _, c := range f.service.Calls {
+		f.excuseStop(c, excuses)
+	}
 	return excuses
+}
+
+// excuseStop adds the time for which a stopping shard waited for a request, if that was calling a key with an excuse.
+func (f *serviceFacts) excuseStop(c Call, excuses map[string]set) {
+	if !slices.ContainsFunc(c.Keys[1:], func(key string) bool { return excuses[key].meets(c.Interval) }) {
+		return
+	}
+	for _, o := range f.ownershipsOf(c.Keys[0]) {
+		stop := o.Held.To
+		if !(set{c.Interval}).has(stop) {
+			continue
+		}
+		wait := set{{stop, min(c.To, stop+f.StopGrace) + commitTime}}
+		for i, s := range f.Shards {
+			for _, gap := range f.gaps(&f.Shards[i]) {
+				if (gap.From - stop).Abs() <= commitTime { // the key is in that shard, or merges with it
+					excuses[s.Name] = union(excuses[s.Name], wait.within(gap))
+				}
+			}
+		}
+	}
+}
+
+func (f *serviceFacts) ownershipsOf(key string) []Ownership {
+	for _, s := range f.Shards {
+		if s.Name == key {
+			return s.Ownerships
+		}
+	}
+	return nil
 }
 
 // gaps returns when the key had no owner that could be heard.
@@ -123,12 +156,7 @@ func (f *serviceFacts) loaded(free time.Duration) time.Duration {
 
 // tenureOf returns the ownership that has served a stream, and when the key's next one began.
 func (f *serviceFacts) tenureOf(stream Stream) (held Interval, next time.Duration) {
-	var all []Ownership
-	for _, s := range f.Shards {
-		if s.Name == stream.Key {
-			all = s.Ownerships
-		}
-	}
+	all := f.ownershipsOf(stream.Key)
 	for _, o := range all {
 		if o.Worker == stream.Owner && o.Held.From <= stream.From && o.Held.From >= held.From {
 			held = o.Held

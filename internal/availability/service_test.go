@@ -59,6 +59,11 @@ func TestCheckService(t *testing.T) {
 	cold := func() ServiceRun {
 		return serviceOf(handoff(105), call(100, 105, Served)).with(func(r *ServiceRun) { r.Workers[0].Ineligible = []Interval{span(85, end)} })
 	}
+	waitsForCallOf := func(key string) ServiceRun {
+		run := serviceOf(failover(116), of(call(110, 116, Served), "1", key), of(call(112, 116, Served), "1"))
+		run.Shards[1].Ownerships = []Ownership{owns("b", 0, 111), owns("b", 116, end)}
+		return run
+	}
 	election := func(r *ServiceRun) { r.Outages = []Interval{span(50, 50)} }
 	errorEachSecond := func(r *ServiceRun) {
 		r.Faults[0].Unreachable = false
@@ -87,6 +92,9 @@ func TestCheckService(t *testing.T) {
 		"a nested call in a failover": {serviceOf(failover(116), of(call(105, 106, Failed), "1", "0")), ""},
 		"a lost entry":                {serviceOf(failover(116), of(call(99, 100, Unknown), "1")).with(func(r *ServiceRun) { r.Calls[0].Entry = "a" }), ""},
 		"an exit":                     {serviceOf(failover(116)).with(func(r *ServiceRun) { r.Workers[0].Crashed = true }), Exit},
+
+		"a stop waits for a failover": {waitsForCallOf("0"), ""},
+		"a stop waits for itself":     {waitsForCallOf("1"), SlowCall},
 
 		"a cold start in a deploy":  {cold(), SlowCall},
 		"no time for a warm-up":     {cold().with(func(r *ServiceRun) { r.FailedLoads = []Interval{span(85, 96)} }), ""},
