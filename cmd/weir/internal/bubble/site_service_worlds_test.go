@@ -30,10 +30,12 @@ func TestRandomServices(t *testing.T) {
 			if seed%8 == 0 {
 				servers = zones
 			}
+			selected := false
 			onSiteWith(t, seed, servers, 0, func(s *site) {
 				a := s.planRandomService()
-				if !s.isSelected() {
-					s.t.Skipf("-bubble.trouble selects the worlds with %q", *troubleFlag)
+				selected = s.isSelected()
+				if !selected {
+					return
 				}
 				calm := a.warmUp + 5*time.Second
 				if s.rand.IntN(10) == 0 {
@@ -43,6 +45,9 @@ func TestRandomServices(t *testing.T) {
 				a.runCallers(calm)
 				s.conclude(availability.CheckService(a.serviceRecord()), runs == 1)
 			})
+			if !selected {
+				t.Skipf("-bubble.trouble selects the worlds with %q", *troubleFlag)
+			}
 		})
 	}
 }
