@@ -53,7 +53,7 @@ func measureFailsafe(ctx context.Context, shared *bench) (results []result, err 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, server.Stop()) }()
-	tally := &deployment{bench: &b, program: filepath.Join(b.dir, "tally"), env: []string{failsafeSetting}}
+	tally := &deployment{bench: &b, example: tallyExample, program: filepath.Join(b.dir, "tally"), env: []string{failsafeSetting}}
 	if err := tally.install(ctx, server); err != nil {
 		return nil, err
 	}

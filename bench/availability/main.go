@@ -36,6 +36,7 @@ type row struct {
 // These rows come last. They measure milliseconds, so each waits until the others have ended.
 const (
 	serviceRow  = "service"
+	chatRow     = "chat"
 	failsafeRow = "failsafe"
 )
 
@@ -46,6 +47,7 @@ var rows = []row{
 	{"outage", measureOutage},
 	{"neighbor", measureNeighbor},
 	{serviceRow, measureService},
+	{chatRow, measureChat},
 	{failsafeRow, measureFailsafe},
 }
 
@@ -108,7 +110,7 @@ func (b *bench) measure(ctx context.Context, chosen []int) ([]result, error) {
 	results, errs := make([][]result, len(rows)), make([]error, len(rows))
 	var running sync.WaitGroup
 	for _, i := range chosen {
-		if rows[i].name == serviceRow || rows[i].name == failsafeRow {
+		if slices.Contains([]string{serviceRow, chatRow, failsafeRow}, rows[i].name) {
 			running.Wait()
 		}
 		running.Go(func() {

@@ -24,15 +24,29 @@ import (
 )
 
 const (
-	examplePackage = "github.com/weir-project/weir/examples/tally"
-	serviceWarmUp  = 12 * time.Second
+	examples      = "github.com/weir-project/weir/examples/"
+	serviceWarmUp = 12 * time.Second
 	// serviceSettle is how long each stage is left to its load after its changes, so that the balancing that follows is measured too.
 	serviceSettle = 15 * time.Second
 )
 
-// deployment runs examples/tally behind a load balancer that picks a random ready worker.
+// example is a service whose POST /KEY responds with the number of that key's requests.
+type example struct {
+	name, situation string
+	keys            int
+	// readiness is a method that a ready worker serves, and stored the query for a key's number.
+	readiness, stored string
+}
+
+var tallyExample = example{
+	name: "tally", situation: "a service through a deploy, scaling and resizes", keys: 1_000, readiness: "GET",
+	stored: "SELECT count FROM votes WHERE candidate = $1",
+}
+
+// deployment runs an example behind a load balancer that picks a random ready worker.
 type deployment struct {
 	*bench
+	example
 
 	program, servers string
 	database         database.Database
@@ -52,13 +66,28 @@ type replica struct {
 }
 
 // measureService sends votes to the example while it is deployed, scaled and resized.
-func measureService(ctx context.Context, b *bench) (results []result, err error) {
+func measureService(ctx context.Context, b *bench) ([]result, error) {
+	return runExample(ctx, b, tallyExample, func(d *deployment) ([]result, error) {
+		votes := newVoting(d)
+		err := votes.during(ctx, d.stages)
+		results, verifyErr := votes.results(ctx)
+		return results, errors.Join(err, verifyErr)
+	})
+}
+
+// runExample calls measure with two workers that have settled.
+func runExample(ctx context.Context, shared *bench, e example, measure func(*deployment) ([]result, error)) (_ []result, err error) {
+	b := *shared
+	b.dir = filepath.Join(b.dir, e.name)
+	if err := os.Mkdir(b.dir, 0o700); err != nil {
+		return nil, err
+	}
 	server, err := database.Start(ctx, database.PostgreSQL)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, server.Stop()) }()
-	d := &deployment{bench: b, program: filepath.Join(b.dir, "tally")}
+	d := &deployment{bench: &b, example: e, program: filepath.Join(b.dir, e.name)}
 	if err := d.install(ctx, server); err != nil {
 		return nil, err
 	}
@@ -73,10 +102,7 @@ func measureService(ctx context.Context, b *bench) (results []result, err error)
 		return nil, err
 	}
 	sleep(ctx, serviceSettle)
-	votes := newVoting(d)
-	err = votes.during(ctx, d.stages)
-	results, verifyErr := votes.results(ctx)
-	return results, errors.Join(err, verifyErr)
+	return measure(d)
 }
 
 // buildExample returns the schema that the program needs.
@@ -93,7 +119,7 @@ func buildExample(ctx context.Context, example, program string) (string, error) 
 }
 
 func (d *deployment) install(ctx context.Context, server *database.Server) error {
-	schema, err := buildExample(ctx, examplePackage, d.program)
+	schema, err := buildExample(ctx, examples+d.name, d.program)
 	if err != nil {
 		return err
 	}
@@ -103,7 +129,7 @@ func (d *deployment) install(ctx context.Context, server *database.Server) error
 
 func (d *deployment) stages(ctx context.Context) error {
 	resize := func(count string) error {
-		out, err := exec.CommandContext(ctx, d.weir, "group", "resize", "tally", "--shards", count, "--wait", "--servers", d.servers).CombinedOutput()
+		out, err := exec.CommandContext(ctx, d.weir, "group", "resize", d.name, "--shards", count, "--wait", "--servers", d.servers).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
@@ -125,7 +151,7 @@ func (d *deployment) stages(ctx context.Context) error {
 		if err := stage.run(); err != nil {
 			return fmt.Errorf("%s: %w", stage.name, err)
 		}
-		fmt.Fprintf(os.Stderr, "service: %s took %.1f s\n", stage.name, time.Since(began).Seconds())
+		fmt.Fprintf(os.Stderr, "%s: %s took %.1f s\n", d.name, stage.name, time.Since(began).Seconds())
 		sleep(ctx, serviceSettle)
 	}
 	return ctx.Err()
@@ -163,12 +189,12 @@ func (d *deployment) start(ctx context.Context) error {
 	if err := listener.Close(); err != nil {
 		return err
 	}
-	r.Process, err = process.StartLogged(cmd, filepath.Join(d.dir, fmt.Sprintf("tally%d.log", d.started)))
+	r.Process, err = process.StartLogged(cmd, filepath.Join(d.dir, fmt.Sprintf("%s%d.log", d.name, d.started)))
 	if err != nil {
 		return err
 	}
 	for ; r.Running(); sleep(ctx, 50*time.Millisecond) {
-		if _, err := r.count(ctx, http.MethodGet, "nobody"); err == nil {
+		if _, err := r.count(ctx, d.readiness, "nobody"); err == nil {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			d.ready = append(d.ready, r)
@@ -178,11 +204,17 @@ func (d *deployment) start(ctx context.Context) error {
 	return fmt.Errorf("worker %d has exited: %w", d.started, r.Wait())
 }
 
-func (d *deployment) vote(ctx context.Context, candidate string) (int, error) {
+// pick returns the worker for a request, whose end the caller must report to it.
+func (d *deployment) pick() *replica {
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	r := d.ready[rand.IntN(len(d.ready))]
 	r.requests.Add(1)
-	d.mu.Unlock()
+	return r
+}
+
+func (d *deployment) vote(ctx context.Context, candidate string) (int, error) {
+	r := d.pick()
 	defer r.requests.Done()
 	return r.count(ctx, http.MethodPost, candidate)
 }

@@ -12,10 +12,7 @@ import (
 	"time"
 )
 
-const (
-	votePeriod = time.Second / 200
-	candidates = 1_000
-)
+const votePeriod = time.Second / 200
 
 // voting sends requests on a fixed schedule, and measures each from the time at which it was due. A stall thus counts for every request
 // that it delays.
@@ -47,7 +44,7 @@ func (v *voting) during(ctx context.Context, stages func(context.Context) error)
 }
 
 func (v *voting) send(ctx context.Context, due time.Time) {
-	candidate := strconv.Itoa(rand.IntN(candidates))
+	candidate := strconv.Itoa(rand.IntN(v.to.keys))
 	count, err := v.to.vote(ctx, candidate)
 	took := time.Since(due)
 	v.mu.Lock()
@@ -72,7 +69,7 @@ func (v *voting) results(ctx context.Context) (_ []result, err error) {
 	wrong := 0
 	for candidate, counts := range v.counts {
 		stored := 0
-		if err := db.QueryRowContext(ctx, "SELECT count FROM votes WHERE candidate = $1", "/"+candidate).Scan(&stored); err != nil {
+		if err := db.QueryRowContext(ctx, v.to.stored, "/"+candidate).Scan(&stored); err != nil {
 			return nil, err
 		}
 		slices.Sort(counts)
@@ -81,8 +78,8 @@ func (v *voting) results(ctx context.Context) (_ []result, err error) {
 		}
 	}
 	slices.Sort(v.latencies)
-	const situation, limit = "a service through a deploy, scaling and resizes", 250 * time.Millisecond
-	sent := len(v.latencies)
+	const limit = 250 * time.Millisecond
+	situation, sent := v.to.situation, len(v.latencies)
 	tail := v.latencies[sent*999/1000]
 	return []result{
 		{situation, "requests that failed", fmt.Sprintf("%d of %d", v.failed, sent), "0", v.failed == 0},
