@@ -8,7 +8,7 @@ func failsafeMutants() (all []leaseMutant) {
 		all = append(all, leaseMutant{mutant{id: "failsafe-" + id, rules: []string{"failsafe"}, breaks: breaks, file: file, old: old, new: mutated}, by})
 	}
 	add("from-receipt", "a confirmation counts from its response", permit,
-		"clock.Later(p.askedAt, askedAt)", "clock.Later(now, askedAt)", simulated)
+		"clock.Later(p.askedAt, askedAt)", "clock.Later(now, askedAt)", byNamedTest("./internal/failsafe", "TestASlowConfirmationCountsFromWhenItWasSent"))
 	add("no-limit", "work continues beyond the limit", permit,
 		"min(confirmed, leaseLeft+p.Limit)", "confirmed", simulated)
 	add("unconfirmed", "work continues without confirmations", permit,

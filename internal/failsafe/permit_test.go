@@ -30,3 +30,11 @@ func TestAClaimIsWatchedUntilItHasOutlastedTheLongestLease(t *testing.T) {
 	p.Confirmed(at(fence.MaxWait()+time.Second), at(time.Minute), lease)
 	require.Equal(t, lease/2, p.Due(lease))
 }
+
+func TestASlowConfirmationCountsFromWhenItWasSent(t *testing.T) {
+	p := &Permit{Lease: lease, Limit: time.Hour}
+	p.Claimed(at(0), at(0))
+	p.Confirmed(at(time.Second), at(5*time.Second), 0)
+	require.Equal(t, 6*time.Second, p.Left(at(5*time.Second), 0))
+	require.False(t, p.Recent(at(5*time.Second)))
+}
