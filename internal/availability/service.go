@@ -37,6 +37,8 @@ type Call struct {
 	// Entry is the ID of the worker to which it was sent. It is empty for a direct client.
 	Entry   string
 	Outcome Outcome
+	// Withdrawn marks a nested call whose outer request has ended first. Only that request had to be served.
+	Withdrawn bool
 	// Response is the body, or the error.
 	Response string
 	// Commits has the counter's value in the store after each execution. A served call must have received the only one.

@@ -41,7 +41,7 @@ func (f *serviceFacts) checkOutcomes() (found []Violation) {
 func (f *serviceFacts) checkCalls() (found []Violation) {
 	excuses, checked := f.excuseKeys(), 0
 	for _, c := range f.service.Calls {
-		if f.wasLost(c.Entry, c.Interval) { // that is a matter for the load balancer
+		if c.Withdrawn || f.wasLost(c.Entry, c.Interval) { // a lost entry is a matter for the load balancer
 			continue
 		}
 		var excused set

@@ -78,6 +78,7 @@ func TestCheckService(t *testing.T) {
 		"a prompt call in a move": {moved(call(100, 101, Served)), ""},
 		"a slow call in a move":   {serviceOf(handoff(108), call(100, 108, Served)), SlowCall},
 		"a failed call in a move": {moved(call(100, 101, Unknown)), FailedCall},
+		"a withdrawn call":        {moved(call(5, 6, Unknown)).with(func(r *ServiceRun) { r.Calls[0].Withdrawn = true }), ""},
 		"no calls":                {moved().with(func(r *ServiceRun) { r.Calls = nil }), BadRecords},
 
 		"a lost write":     {moved(call(5, 6, Served)).with(commits()), WrongOutcome},
