@@ -151,7 +151,7 @@ func (a *app) call(ctx context.Context, transport http.RoundTripper, entry *proc
 	url += fmt.Sprintf("?call=%d&key=%s", index, strings.Join(call.Keys, "&then="))
 	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
 	call.Outcome, call.Response = exchange(transport, request)
-	call.To = a.site.now()
+	call.To, call.Withdrawn = a.site.now(), errors.Is(ctx.Err(), context.Canceled)
 	a.change(func() {
 		call.Commits = a.served.calls[index].Commits
 		a.served.calls[index] = call
