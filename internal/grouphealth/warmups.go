@@ -10,11 +10,21 @@ import (
 // failingWarmUps reports the first recent failure of a warm-up. A single crash is left out, because a worker can be lost at any time.
 func (e *Evaluator) failingWarmUps() (Finding, bool) {
 	for f := range e.View.WarmUpFailures(e.group.ID) {
-		if warmup.Recent(e.View, &f) && (f.Reason != fsm.WarmUpCrashed || f.Attempts > 1) {
+		if warmup.Recent(e.View, &f) && (f.Reason != fsm.WarmUpCrashed || f.Attempts > 1) && !e.hasOutlivedWorker(&f) {
 			return e.describeWarmUp(&f), true
 		}
 	}
 	return Finding{}, false
+}
+
+// departedMS is how long a failed move is reported if its destination has gone.
+const departedMS = 45_000
+
+// hasOutlivedWorker reports whether a move has failed on a worker that has since been removed, as in a rollback. The shard may never
+// have to move again, so no success would end the concern.
+func (e *Evaluator) hasOutlivedWorker(f *fsm.WarmUpFailure) bool {
+	worker, known := e.View.Node(f.Node)
+	return f.Shard != 0 && (!known || worker.Status != fsm.NodeStatusLive) && e.View.Meta().TimeMS >= f.AtMS+departedMS
 }
 
 func (e *Evaluator) describeWarmUp(f *fsm.WarmUpFailure) Finding {

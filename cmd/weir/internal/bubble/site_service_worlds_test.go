@@ -70,6 +70,9 @@ func TestServiceWorlds(t *testing.T) {
 		{"unloadable merge", 0, traffic{}, (*app).unloadableResize},
 		{"nested calls", 0, traffic{nested: true, hot: true}, (*app).deployService},
 		{"frozen owner", 0, traffic{}, (*app).freezeOwner},
+		{"rolled back", 0, traffic{}, func(a *app, from time.Duration) time.Duration {
+			return badWorker("warm-up that fails", release{load: loadFails})(a, from) + availability.Settling
+		}},
 		{"slow warm-up", 12 * time.Second, traffic{}, (*app).replaceAll},
 	} {
 		t.Run(world.name, func(t *testing.T) {
