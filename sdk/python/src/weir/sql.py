@@ -69,6 +69,7 @@ class Database(Fence[Any]):
         finally:
             if loan.broken:
                 _discard(connection)
+                self.close()  # after a failover the others are broken too, and each would cost a retry and its pause
             else:
                 idle.append(connection)
 
