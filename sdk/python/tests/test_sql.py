@@ -1,6 +1,7 @@
 """Claims, errors and retries on each driver. The cases with a paused owner are in shards/shardsql/cases_test.go."""
 
 import re
+import sqlite3
 import threading
 from contextlib import closing
 from pathlib import Path
@@ -120,3 +121,13 @@ def test_a_read_only_transaction_claims_the_shard_and_cannot_write(store):
         store.write(old, 3)
     store.write(new, 4)
     assert store.values() == [1, 4]
+
+
+def test_a_broken_connection_takes_the_idle_ones_with_it():
+    db = weir.sql.Database(lambda: sqlite3.connect(":memory:"))
+    with db._lend(db._idle) as broken:
+        with db._lend(db._idle):
+            pass
+        assert len(db._idle) == 1
+        broken.broken = True
+    assert not db._idle
