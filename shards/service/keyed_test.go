@@ -152,7 +152,7 @@ func TestWithoutCatchUpASuccessorLoadsAfterTheFlush(t *testing.T) {
 		require.Empty(t, w.concerns(), "background work is no request that hangs")
 		w.Move("0", b.Worker)
 		w.via(b)(t.Context(), "k", "fail")
-		for _, want := range []string{"load", "background", "flush", "load", "background", "load"} {
+		for _, want := range []string{"load", "load", "background", "flush", "load", "background", "load"} {
 			require.Equal(t, want, <-events)
 		}
 	})

@@ -21,8 +21,8 @@ type Config[T any] struct {
 	// Worker configures the worker. Its Address is where the other workers reach this one's middleware, as HOST:PORT. The service sets
 	// WarmUp, ReportsReady, Receipts and Traffic. With a ProgressDeadline, a shard is restarted if it has requests and none finishes for that long.
 	Worker shards.Config
-	// Load, if set, returns a shard's state. With CatchUp it is the worker's WarmUp, and so may run while another worker still owns the
-	// shard. Otherwise it runs once this worker owns the shard, and requests are held meanwhile.
+	// Load, if set, returns a shard's state. It is the worker's WarmUp, and so may run while another worker still owns the shard. Without
+	// CatchUp, it then runs again once this worker owns the shard, and requests are held meanwhile.
 	Load func(ctx context.Context, a shards.Assignment) (T, error)
 	// CatchUp, if set, is called once this worker owns the shard, before the first request. It applies what the previous owner has written
 	// since Load. Requests are held meanwhile. For state that no owner changes, use [NoCatchUp].
@@ -34,7 +34,7 @@ type Config[T any] struct {
 	Flush func(ctx context.Context, o *Owned[T]) error
 }
 
-// NoCatchUp is the Config.CatchUp for state that cannot become stale. It lets Load run ahead of a move.
+// NoCatchUp is the Config.CatchUp for state that cannot become stale. It saves the second Load in a move.
 func NoCatchUp[T any](context.Context, *shards.Shard, T) error { return nil }
 
 // Service is a worker that serves requests. It is safe for concurrent use.
@@ -105,7 +105,7 @@ func (s *Service[T]) Owned(ctx context.Context) *Owned[T] {
 // loader returns a shard's state once the worker owns the shard.
 type loader[T any] func(context.Context, *shards.Shard) (T, error)
 
-// warmUp loads ahead only if the state can catch up. Otherwise it would lack the previous owner's last writes.
+// warmUp keeps what it loads ahead only if that state can catch up. Otherwise it would lack the previous owner's last writes.
 func (s *Service[T]) warmUp(inUse context.Context, a shards.Assignment) (any, error) {
 	load := s.config.Load
 	if load == nil {
@@ -116,6 +116,13 @@ func (s *Service[T]) warmUp(inUse context.Context, a shards.Assignment) (any, er
 		return loader[T](func(ctx context.Context, shard *shards.Shard) (T, error) {
 			return state, s.config.CatchUp(ctx, shard, state)
 		}), err
+	}
+	if worker.IsAhead(inUse) { // a failure has to show while the move can still be canceled
+		trial, discard := context.WithCancel(inUse)
+		defer discard()
+		if _, err := load(trial, a); err != nil {
+			return nil, err
+		}
 	}
 	return loader[T](func(ctx context.Context, _ *shards.Shard) (T, error) {
 		loading, cancel := context.WithCancel(inUse)
