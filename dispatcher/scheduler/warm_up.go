@@ -13,6 +13,7 @@ import (
 //  2. A worker that is being emptied has its shards warmed up together, even on a destination that has yet to pass its probe. Only
 //     the handovers wait for that probe.
 //  3. A worker that is shutting down loses its shards in any case, so it tries the best destination that there is, however poor.
+//  4. A shard whose owner is departing or gone does not wait for a worker on which a warm-up has timed out, if a proven one has room.
 
 // leavingRetryMS replaces a shard's backoff while its owner is shutting down.
 const leavingRetryMS = 1_000
@@ -30,6 +31,46 @@ func (p *planner) steerWarmUps() {
 			p.handOver(op)
 		}
 	}
+	p.leaveHangingWorkers()
+}
+
+// leaveHangingWorkers applies rule 4. Nothing else would end a start whose warm-up hangs.
+func (p *planner) leaveHangingWorkers() {
+	if !p.hasWarmUpFailures {
+		return
+	}
+	pool := p.pool(p.feedByID(p.group.ID))
+	if !slices.ContainsFunc(pool.members, func(m member) bool { return m.proven && m.placements < m.capacity }) {
+		return
+	}
+	for op := range p.in.View.Operators() {
+		to := p.nodeOf[op.ToIncarnation]
+		if to == nil || op.Changefeed != p.group.Name || p.left == 0 || (p.in.SkipOperator != nil && p.in.SkipOperator(op)) {
+			continue
+		}
+		if f := p.warmUpFailureOn(to); f.Reason == fsm.WarmUpTimedOut && warmup.Recent(p.in.View, f) && p.cannotWait(&op) {
+			p.propose(&fsm.CancelOperator{Op: op.ID}, "a warm-up has timed out at its destination, and its shard cannot wait")
+		}
+	}
+}
+
+// cannotWait reports whether an operator still needs a warm-up for a shard that has no owner, or is about to lose it.
+func (p *planner) cannotWait(op *fsm.Operator) bool {
+	row, _ := p.in.View.Dispatcher(op.Dispatcher)
+	if op.Aborting || op.Warm || op.IsReshard() || p.pinned(row) || p.crashesOf(row).Isolated() {
+		return false
+	}
+	if op.Warming {
+		return p.ownerIsLeaving(row) && !p.losesDestination(op)
+	}
+	// A move stops its own origin only after the warm-up, unless a drain forces it.
+	origin, _ := p.in.View.NodeOf(op.FromIncarnation)
+	for r := range p.in.View.History(row.ID) {
+		if r.Operator == op.ID && !origin.Draining {
+			return false
+		}
+	}
+	return row.Phase == fsm.Starting
 }
 
 func (p *planner) losesDestination(op *fsm.Operator) bool {

@@ -22,8 +22,14 @@ var serviceCounts = []int{2, 3, 4, 6}
 // In a seeded world of a service, its callers keep calling through one trouble. Most worlds have a second event during it.
 //
 // With -runs=1 the test prints its world's result as JSON, for cmd/weir/internal/simulate.
-func TestRandomServices(t *testing.T) {
-	first, runs := testflag.Seed(), testflag.Runs(2)
+func TestRandomServices(t *testing.T) { runServices(t, testflag.Seed(), testflag.Runs(2)) }
+
+func TestAShardLeavesAWorkerWhoseWarmUpHangs(t *testing.T) {
+	runServices(t, 3178, 1) // its owner shuts down
+	runServices(t, 3684, 1) // its owner is killed
+}
+
+func runServices(t *testing.T, first uint64, runs int) {
 	for seed := first; seed < first+uint64(runs); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			servers := 1 // replication would take most of the CPU time, so only the worlds that lose a leader have it
