@@ -13,7 +13,7 @@ const (
 type Traffic struct {
 	// Requests is the total that the worker has executed, and Errors the part that has failed through no fault of the caller.
 	Requests, Errors uint64
-	// Received is the total of the requests that other processes have sent to the worker's address.
+	// Received is the total of the requests that the worker has accepted from peers and direct clients.
 	Received uint64
 	// FailingShards and FailingKeys count the different shards and keys among the recent errors. Detail describes the latest.
 	FailingShards, FailingKeys uint32

@@ -83,7 +83,7 @@ func (c *chat) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	_, _ = fmt.Fprintln(w, number) // it fails only if the caller has gone
+	_, _ = fmt.Fprintln(w, number) //nolint:gosec // a number is no markup
 }
 
 func (c *chat) post(ctx context.Context, name, text string) (number int, err error) {

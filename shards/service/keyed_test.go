@@ -38,7 +38,7 @@ func (w *world) counters() *counters {
 		if c.broken.Load() {
 			return errors.New("the store is down")
 		}
-		assert.NoError(w.t, errors.Join(sleep(ctx, perCall), s.Check()))
+		assert.NoError(w.t, errors.Join(sleep(ctx, perCall), s.Check())) //nolint:testifylint // this is not the test's goroutine
 		c.stored.Store(key, *n)
 		c.inMemory.Add(-1)
 		return nil
@@ -111,7 +111,7 @@ func TestConcurrentCallsShareOneLoadAndOnlyOwnKeysAreServed(t *testing.T) {
 		c.Serial = false
 		w.handler = func(_ *member, _ http.ResponseWriter, r *http.Request) {
 			work := func(ctx context.Context, _ *int) error { return sleep(ctx, time.Second) }
-			assert.NoError(t, c.Do(r.Context(), keyIn(0, 2), work))
+			assert.NoError(t, c.Do(r.Context(), keyIn(0, 2), work)) //nolint:testifylint // this is not the test's goroutine
 			assert.ErrorContains(t, c.Do(r.Context(), keyIn(1, 2), work), "does not belong")
 		}
 		a, _ := w.pair()

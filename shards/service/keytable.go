@@ -117,7 +117,7 @@ func (t *keyTable[V]) enter(ctx context.Context, e *keyEntry[V]) (kept int64, er
 		if err != nil {
 			return 0, fmt.Errorf("load the key's state: %w", err)
 		}
-		e.current, e.outdate = context.WithCancel(t.tenure.stopping)
+		e.current, e.outdate = context.WithCancel(t.tenure.stopping) //nolint:gosec // drop calls it
 		e.loaded.Store(true)
 	}
 	if t.Serial {

@@ -71,7 +71,7 @@ func TestASubscriberIsToldOfAMoveAndThenCut(t *testing.T) {
 			owned := m.service.Owned(r.Context())
 			out.(http.Flusher).Flush()
 			<-owned.Stopping()
-			assert.ErrorIs(t, owned.Do(r.Context(), func(context.Context) error { return nil }), service.ErrStopping)
+			assert.ErrorIs(t, owned.Do(r.Context(), func(context.Context) error { return nil }), service.ErrStopping) //nolint:testifylint // this is not the test's goroutine
 			_, _ = io.WriteString(out, "reconnect")
 			out.(http.Flusher).Flush()
 			<-r.Context().Done()
@@ -96,7 +96,7 @@ func TestAMoveWaitsForAMessageButNotForItsSocket(t *testing.T) {
 			websocket.Handler(func(c *websocket.Conn) {
 				owned := m.service.Owned(r.Context())
 				finished <- owned.Do(r.Context(), func(ctx context.Context) error {
-					assert.NoError(t, sleep(ctx, warmUp+time.Second))
+					assert.NoError(t, sleep(ctx, warmUp+time.Second)) //nolint:testifylint // this is not the test's goroutine
 					return owned.Check()
 				})
 				_, _ = io.Copy(c, c)

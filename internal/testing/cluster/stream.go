@@ -103,7 +103,7 @@ func (s *stream) awaitRoom() error {
 		case !s.writeDeadline.IsZero() && !time.Now().Before(s.writeDeadline):
 			return os.ErrDeadlineExceeded
 		case s.unread < s.window || s.gone != nil || s.shut:
-			return nil
+			return nil //nolint:nilerr // the write reports it
 		case s.ended:
 			return net.ErrClosed
 		}

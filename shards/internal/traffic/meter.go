@@ -75,7 +75,8 @@ type sighting struct {
 
 func (l *latest) add(name string) {
 	others := slices.DeleteFunc(*l, func(s sighting) bool { return s.name == name })
-	*l = append(others[max(0, len(others)+1-session.MaxSpread):], sighting{name, clock.Wall()})
+	*l = others[max(0, len(others)+1-session.MaxSpread):]
+	*l = append(*l, sighting{name, clock.Wall()})
 }
 
 func (l *latest) count() (recent uint32) {
