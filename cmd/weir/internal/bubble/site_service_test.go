@@ -123,7 +123,7 @@ func (p *process) serve(ctx context.Context, config shards.Config) (err error) {
 	grace, cancel := context.WithTimeout(alive, callerPatience)
 	defer cancel()
 	assert.NotErrorIs(s.t, server.Shutdown(grace), context.DeadlineExceeded, "requests keep %s from exiting", p.id) //nolint:testifylint // this is not the test's goroutine
-	pause(alive, 10*time.Millisecond) // unlike a kernel, the network discards the last writes of a process that has ended
+	pause(alive, 10*time.Millisecond)                                                                               // unlike a kernel, the network discards the last writes of a process that has ended
 	return err
 }
 
