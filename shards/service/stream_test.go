@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -291,6 +292,33 @@ type strictConn struct {
 	net.Conn
 
 	expired atomic.Bool
+
+	mu           sync.Mutex
+	readDeadline time.Time
+}
+
+func (c *strictConn) SetReadDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.readDeadline = t
+	return c.Conn.SetReadDeadline(t)
+}
+
+// Read ignores the timer of a deadline that has been cleared, which bufconn lets take effect if it has just fired. net/http would
+// cancel every later request of the connection.
+func (c *strictConn) Read(p []byte) (int, error) {
+	for {
+		n, err := c.Conn.Read(p)
+		if !os.IsTimeout(err) || !c.clearStaleTimeout() {
+			return n, err
+		}
+	}
+}
+
+func (c *strictConn) clearStaleTimeout() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.readDeadline.IsZero() && c.Conn.SetReadDeadline(time.Time{}) == nil
 }
 
 func (c *strictConn) SetWriteDeadline(t time.Time) error {
