@@ -1,5 +1,6 @@
 """What happens to a whole worker process."""
 
+import importlib.util
 import os
 import signal
 import subprocess
@@ -104,3 +105,56 @@ def test_a_hung_handler_ends_the_process_after_the_other_shards_are_handed_over(
     worker.terminate()
     assert worker.wait(30) == 1
     assert [bool(owner) for owner in owners(weir_cluster)] == [True, False]
+
+
+def test_a_forked_child_is_told_to_connect_after_the_fork(start):
+    process = start(sys.executable, "-uc", textwrap.dedent("""
+        import os, weir
+        config = weir.Config("g")
+        router, worker = weir.Router(config), weir.Worker(config, print)
+        if os.fork() == 0:
+            for use in lambda: router.owner("key"), worker.start, lambda: weir.Router(config):
+                try:
+                    use()
+                except RuntimeError as error:
+                    print(error)
+        os._exit(0)
+    """))
+    assert process.stdout.read().count("after the fork") == 3
+
+
+def test_an_exit_without_a_stop_is_a_graceful_shutdown(start, weir_cluster):
+    process = start(sys.executable, "-uc", textwrap.dedent("""
+        import threading, weir
+        def handle(shard):
+            started.set()
+            shard.stopping.wait()
+            print(shard.owned())
+        started = threading.Event()
+        weir.Worker(weir.Config("g", count=1, lease=30), handle).start()
+        started.wait()
+    """))
+    assert process.stdout.read() == "True\n"
+    assert process.wait(30) == 0
+    assert not workers(weir_cluster)
+
+
+def test_gevent_is_refused_until_grpc_cooperates(start):
+    if not importlib.util.find_spec("gevent"):
+        pytest.skip("gevent is not installed")
+    process = start(sys.executable, "-uc", textwrap.dedent("""
+        import gevent.monkey
+        gevent.monkey.patch_all()
+        import grpc.experimental.gevent, time, weir
+        config = weir.Config("g", count=1)
+        try:
+            weir.Router(config)
+        except RuntimeError as error:
+            print(error)
+        grpc.experimental.gevent.init_gevent()
+        with weir.Worker(config, lambda shard: shard.stopping.wait()) as worker:
+            while not worker.shards:
+                time.sleep(0.02)
+    """))
+    assert process.wait(30) == 0
+    assert "init_gevent" in process.stdout.read()

@@ -1,18 +1,28 @@
 """Own shards of a Weir group. `run` and `serve` are the entry points, and `weir.sql` has fenced transactions."""
 
+import importlib
+from typing import TYPE_CHECKING
+
 from weir._api import error_of
 from weir._config import TLS, Config, Failsafe
 from weir._errors import CountMismatch, Fatal, Fenced, NoLease, NotOwner, WeirError
 from weir._keys import Keys, key_hash, shard_of
 from weir._probes import serve_probes
-from weir._router import Owner, Router
+from weir._router import AsyncRouter, Owner, Router
 from weir._run import run, serve
 from weir._shard import Assignment, Shard
 from weir._version import VERSION as __version__
 from weir._worker import Worker
 
 __all__ = [
-    "TLS", "Assignment", "Config", "CountMismatch", "Failsafe", "Fatal", "Fenced", "Keys", "NoLease", "NotOwner",
-    "Owner", "Router", "Shard", "WeirError", "Worker", "__version__", "error_of", "key_hash", "run", "serve",
-    "serve_probes", "shard_of",
+    "TLS", "Assignment", "AsyncRouter", "Config", "CountMismatch", "Failsafe", "Fatal", "Fenced", "Keys", "NoLease",
+    "NotOwner", "Owner", "Router", "Shard", "WeirError", "Worker", "__version__", "error_of", "key_hash", "run",
+    "serve", "serve_probes", "shard_of",
 ]
+
+if not TYPE_CHECKING:  # a type checker would accept every misspelled name
+    def __getattr__(name: str) -> object:
+        """Imports an integration at its first use, because it may need a library that is not installed."""
+        if name in ("django", "sql", "sqlalchemy", "testing"):
+            return importlib.import_module(f"weir.{name}")
+        raise AttributeError(f"module 'weir' has no attribute {name!r}")

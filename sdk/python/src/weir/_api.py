@@ -6,7 +6,6 @@ import time
 import uuid
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
-from pathlib import Path
 from typing import Any, TypeVar
 
 import grpc
@@ -14,7 +13,9 @@ import grpc
 from weir._channels import Channels
 from weir._cluster import ClusterPin, Metadata, cluster_of
 from weir._config import Config
+from weir._credentials import Credentials
 from weir._errors import WeirError
+from weir._log import log
 from weir.v1.common_pb2 import CONSISTENCY_STALE, ReadOptions, RequestHeader
 from weir.v1.members_pb2 import ListMembersRequest, ListMembersResponse
 
@@ -104,11 +105,10 @@ class Servers:
         self.pin = ClusterPin(list(config.servers))
         self._turns = itertools.count()
         self._responsive = ""
-        self._credentials: grpc.ChannelCredentials | None = None
-        self._tls_files: list[bytes] = []
         self._channels = Channels(self._open)
         self._timed_out = False  # since the last call of next_address
-        self._read_credentials()
+        self.credentials = Credentials(config.tls or (), self._channels.retire_all)
+        self._warned_of: object = None
 
     def close(self) -> None:
         self._channels.close()
@@ -127,33 +127,29 @@ class Servers:
                 return random.choice(list(others))
         return addresses[next(self._turns) % len(addresses)]
 
-    def _read_credentials(self) -> None:
-        if not self._config.tls:
-            return
-        try:
-            files = [Path(path).read_bytes() for path in self._config.tls]
-        except OSError as error:
-            if self._credentials is None:  # later, a file may be missing only while it is being replaced
-                raise WeirError("TLS_FILE_INVALID", f"cannot read a TLS file: {error}; correct its path") from error
-            return
-        if files != self._tls_files:
-            ca, cert, key = files
-            self._credentials = grpc.ssl_channel_credentials(ca, key, cert)
-            self._tls_files = files
-            self._channels.retire_all()
+    def accepts_renewal(self, address: str, in_use: object) -> bool:
+        """Reports whether the TLS files have changed, and work. A stream must not be given up for files that do not."""
+        latest = self.credentials.reload()
+        if latest is in_use:
+            return False
+        accepted = self.probe(address)
+        if not accepted and latest is not self._warned_of:
+            self._warned_of = latest
+            log.warning("cannot connect to %s with the renewed TLS files; keeping the open connection", address)
+        return accepted
 
     def _open(self, address: str) -> grpc.Channel:
         channel = self.connect(address)
         return self._config._link(channel) if self._config._link else channel
 
     def connect(self, address: str) -> grpc.Channel:
-        if self._credentials is None:
+        if self.credentials.current is None:
             return grpc.insecure_channel(address, OPTIONS)
         options = [*OPTIONS, ("grpc.ssl_target_name_override", "server.weir")]
-        return grpc.secure_channel(address, self._credentials, options)
+        return grpc.secure_channel(address, self.credentials.current, options)
 
     def channel(self, address: str) -> AbstractContextManager[grpc.Channel]:
-        self._read_credentials()
+        self.credentials.reload()
         return self._channels.use(address)
 
     def metadata(self, address: str) -> Metadata:

@@ -1,6 +1,5 @@
 """Keeps a process with one cluster: "Stay with one cluster" in docs/reference/protocol.md."""
 
-import logging
 import math
 import threading
 from typing import NamedTuple
@@ -9,8 +8,7 @@ import grpc
 
 from weir._errors import WeirError
 from weir._lease import now
-
-log = logging.getLogger("weir")
+from weir._log import log
 
 Metadata = tuple[tuple[str, str | bytes], ...]
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from weir._errors import CountMismatch
+from weir._errors import CountMismatch, WeirError
 from weir._shard import Assignment, Shard
 
 MAX_COUNT = 10_000
@@ -20,7 +20,7 @@ MAX_FAILSAFE_LIMIT = 24 * 3600
 
 
 class TLS(NamedTuple):
-    """The cluster's CA bundle, and the files from `weir tls issue worker GROUP`. Each new connection reads them."""
+    """The cluster's CA bundle, and the files from `weir tls issue worker GROUP`. They may be renewed in place."""
 
     ca: str | os.PathLike[str]
     cert: str | os.PathLike[str]
@@ -104,6 +104,8 @@ class Config:
     """Where workers prove each other's exits, or "off". The default is /dev/shm and the temporary directory."""
     failsafe: Failsafe | None = None
     """Lets fenced work continue while the cluster is unreachable. By default, all shards stop with the lease."""
+    exit: Callable[[WeirError], object] | None = None
+    """Replaces the exit after `stop_grace`. Only this worker then hands over its shards, and it ends with the error."""
     _link: Callable[[Any], Any] | None = field(default=None, repr=False, compare=False)  # weir.testing wraps channels
 
     def __post_init__(self) -> None:

@@ -13,7 +13,6 @@ A name that begins with a dot is still being created.
 import fcntl
 import hashlib
 import json
-import logging
 import math
 import os
 import re
@@ -29,9 +28,8 @@ from weir._api import Servers, is_retryable, new_header
 from weir._config import Config
 from weir._errors import WeirError
 from weir._lease import DRIFT
+from weir._log import log
 from weir.v1 import session_pb2 as pb
-
-log = logging.getLogger("weir")
 
 # On other file systems, a lock may be shared with other machines, or be lost while its holder lives.
 LOCAL_TYPES = ("ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "tmpfs", "overlay", "zfs", "bcachefs")

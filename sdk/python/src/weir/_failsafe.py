@@ -1,6 +1,5 @@
 """Calls the functions of `Config.failsafe`, and applies their results to the shards."""
 
-import logging
 import threading
 import time
 from abc import ABC, abstractmethod
@@ -12,10 +11,9 @@ from weakref import WeakSet
 from weir._calls import Call, Caller
 from weir._errors import Fenced, NoLease, NotOwner, describe
 from weir._lease import now
+from weir._log import log
 from weir._permit import MAX_STALENESS
 from weir._shard import Loss, Shard, ownership_of
-
-log = logging.getLogger("weir")
 
 # Python cannot stop a thread, so a store that hangs must not get a new one forever.
 MAX_HUNG_CALLS = 8

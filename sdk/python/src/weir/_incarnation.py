@@ -1,6 +1,5 @@
 """Runs one registration of a worker, through any number of sessions."""
 
-import logging
 import math
 import queue
 import threading
@@ -11,6 +10,7 @@ from weir._api import Servers, backoff
 from weir._errors import WeirError
 from weir._failsafe import Confirmer
 from weir._lease import IncarnationEnded, Lease, now
+from weir._log import log
 from weir._placements import Placements
 from weir._runner import GOODBYE, Handlers
 from weir._session import Session
@@ -18,8 +18,6 @@ from weir._shard import LAPSE, Tenure
 from weir._version import VERSION
 from weir.v1 import session_pb2 as pb
 from weir.v1.members_pb2 import ListMembersRequest, ListMembersResponse
-
-log = logging.getLogger("weir")
 
 PROTOCOL = 1
 GENERATION_SHIFT = 36
@@ -210,8 +208,9 @@ class Incarnation:
         if ack.members_hash != self._members_hash:
             self._members_hash = ack.members_hash
             threading.Thread(target=self._learn_members, name="weir members", daemon=True).start()
-        if session.direct:  # right after a renewal, the most time is left for a new session
-            self._on_close(session, pb.Close(text="the leader is reachable again", leader=session.direct))
+        if session.move_to:  # right after a renewal, the most time is left for a new session
+            self._leader = ""
+            self._on_close(session, pb.Close(text="a better connection is available", leader=session.move_to))
 
     def _learn_members(self) -> None:
         try:
@@ -226,7 +225,8 @@ class Incarnation:
         if close.reason == "STALE_INCARNATION":
             raise IncarnationEnded(close.text)
         # Failsafe mode outlasts these too, since they may come from servers that were started without their data.
-        if close.reason in ("WRONG_CLUSTER", "PROTOCOL_UNKNOWN") and not self.lease.period.within_limit():
+        denied = close.reason == "PERMISSION_DENIED" and not self.lease.period.valid()
+        if (denied or close.reason in ("WRONG_CLUSTER", "PROTOCOL_UNKNOWN")) and not self.lease.period.within_limit():
             raise WeirError(close.reason, close.text)
         self._failures += 1
         if self._failures % 100 == 20:  # a change of leader takes a few attempts, and an outage must not flood the log

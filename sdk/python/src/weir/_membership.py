@@ -1,6 +1,5 @@
 """A worker's calls about itself and its group: "Register" in docs/reference/protocol.md."""
 
-import logging
 import math
 from collections.abc import Callable
 
@@ -9,10 +8,9 @@ from weir._config import Config, check_count, identify
 from weir._errors import WeirError
 from weir._incarnation import GENERATION_SHIFT, PROTOCOL
 from weir._lease import CLOCK_CLASS, now
+from weir._log import log
 from weir.v1 import groups_pb2 as groups
 from weir.v1 import session_pb2 as pb
-
-log = logging.getLogger("weir")
 
 # For how long these rejections are retried. A new cluster serves requests before it has raised its feature level, and
 # the name of a crashed predecessor is free after at most the longest lease.

@@ -4,7 +4,7 @@ import threading
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from weir._worker import running_workers
+from weir._worker import has_failed_worker, running_workers
 
 
 def serve_probes(port: int, host: str = "") -> ThreadingHTTPServer:
@@ -39,6 +39,8 @@ class _Probes(BaseHTTPRequestHandler):
         match self.path.partition("?")[0]:
             case "/metrics":
                 self._respond(HTTPStatus.OK, _format_metrics())
+            case "/readyz" | "/healthz" if has_failed_worker():
+                self._respond(HTTPStatus.SERVICE_UNAVAILABLE, "a worker has ended with an error; see the log\n")
             case "/readyz" if not workers or not all(worker.ready for worker in workers):
                 self._respond(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable\n")
             case "/readyz" | "/healthz":
@@ -46,12 +48,21 @@ class _Probes(BaseHTTPRequestHandler):
             case _:
                 self._respond(HTTPStatus.NOT_FOUND, "not found\n")
 
+    do_HEAD = do_GET
+
+    def do_POST(self) -> None:
+        self._respond(HTTPStatus.METHOD_NOT_ALLOWED, "method not allowed\n")
+
+    do_PUT = do_PATCH = do_DELETE = do_OPTIONS = do_POST
+
     def _respond(self, status: HTTPStatus, body: str) -> None:
         self.send_response(status)
         self.send_header("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
         self.send_header("Cache-Control", "no-store")
+        self.send_header("Allow", "GET, HEAD")
         self.end_headers()
-        self.wfile.write(body.encode())
+        if self.command != "HEAD":
+            self.wfile.write(body.encode())
 
     def log_message(self, format: str, *args: object) -> None:
         """Probes come every few seconds, and would fill the log."""

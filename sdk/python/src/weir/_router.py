@@ -1,9 +1,11 @@
 """Finds the owners of keys."""
 
-import logging
+import asyncio
+import os
 import threading
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 
 import grpc
@@ -14,10 +16,10 @@ from weir._config import Config, check_count
 from weir._errors import CountMismatch, WeirError
 from weir._keys import shard_of
 from weir._lease import now
+from weir._log import log
+from weir._runtime import require_grpc, require_process
 from weir._survey import Survey
 from weir.v1.groups_pb2 import WatchOwnersRequest, WatchOwnersResponse
-
-log = logging.getLogger("weir")
 
 # A server sends an update at least every 4 s. A lost machine sends no reset, so only silence shows that it is gone.
 FIRST_UPDATE_WITHIN = 3.0
@@ -42,9 +44,12 @@ class Router:
     """
 
     def __init__(self, config: Config) -> None:
+        require_grpc()
+        self._pid = os.getpid()
         self._config = config
         self._servers = Servers(config)
         self._changed = threading.Condition()
+        self._waiters: set[Callable[[], None]] = set()  # of an AsyncRouter
         self._owners: dict[str, Owner] | None = None  # a shard that is not running has the token 0
         self._counts: Counter[int] = Counter()
         self._version = (0, 0)
@@ -55,10 +60,17 @@ class Router:
         threading.Thread(target=self._follow, name="weir router", daemon=True).start()
         Survey(config, self._servers).start(until=self._closed)
 
+    def _notify(self) -> None:
+        self._changed.notify_all()
+        for wake in self._waiters.copy():
+            wake()
+
     def close(self) -> None:
+        if os.getpid() != self._pid:  # a forked child has no threads to stop, and may have inherited the lock locked
+            return
         with self._changed:
             self._closed.set()
-            self._changed.notify_all()
+            self._notify()
 
     def __enter__(self) -> "Router":
         return self
@@ -70,17 +82,24 @@ class Router:
         """Returns the owner of the key's shard. In a group of named shards, the key is the shard's name.
 
         While the shard has no owner with a token above `after`, as during a move, it waits, and then raises
-        TimeoutError. From asyncio, call it with `asyncio.to_thread`.
+        TimeoutError. From asyncio, use `AsyncRouter`.
         """
+        if owner := self._wait(key, timeout, after):
+            return owner
+        raise self._timeout(key)
+
+    def _wait(self, key: str, timeout: float | None, after: int) -> Owner | None:
         def usable() -> Owner | None:
             found = self._find(key)
             return found if found and found.token > after else None
 
+        require_process(self._pid, "router")
         with self._changed:
-            if owner := self._changed.wait_for(usable, timeout):
-                return owner
-            cause = "no server has sent the owners" if self._owners is None else "its shard has no owner"
-        raise TimeoutError(f"cannot route {key!r} in group {self._config.group}: {cause}")
+            return self._changed.wait_for(usable, timeout)
+
+    def _timeout(self, key: str) -> TimeoutError:
+        cause = "no server has sent the owners" if self._owners is None else "its shard has no owner"
+        return TimeoutError(f"cannot route {key!r} in group {self._config.group}: {cause}")
 
     def _find(self, key: str) -> Owner | None:
         if self._closed.is_set():
@@ -105,7 +124,7 @@ class Router:
                 if not is_retryable(error) and not self._outlasts(error):
                     with self._changed:
                         self._error = error
-                        self._changed.notify_all()
+                        self._notify()
             self._failures += 1
             self._closed.wait(backoff(self._failures, 0.2, 1.0))
         self._servers.close()
@@ -118,6 +137,7 @@ class Router:
     def _watch(self) -> None:
         self._silent_at = now() + FIRST_UPDATE_WITHIN
         address, pin = self._servers.next_address(), self._servers.pin
+        credentials = self._servers.credentials.reload()
         with self._servers.channel(address) as channel:
             watch = channel.unary_stream(
                 "/weir.v1.Groups/WatchOwners", WatchOwnersRequest.SerializeToString, WatchOwnersResponse.FromString,
@@ -125,7 +145,8 @@ class Router:
             request = WatchOwnersRequest(group=self._config.group, resizable=True)
             stream = watch(request, metadata=self._servers.metadata(address))
             was_working = False
-            threading.Thread(target=self._cancel_if_silent, args=(stream,), name="weir router", daemon=True).start()
+            arguments = (stream, address, credentials)
+            threading.Thread(target=self._cancel_if_outdated, args=arguments, name="weir router", daemon=True).start()
             try:
                 for update in self._join_fragments(stream):
                     pin.check(address, cluster_of(stream))
@@ -143,9 +164,10 @@ class Router:
             finally:
                 stream.cancel()
 
-    def _cancel_if_silent(self, stream: grpc.RpcContext) -> None:
+    def _cancel_if_outdated(self, stream: grpc.RpcContext, address: str, credentials: object) -> None:
         while stream.is_active() and now() < self._silent_at and not self._closed.wait(0.5):
-            pass
+            if self._servers.accepts_renewal(address, credentials):
+                break
         stream.cancel()
 
     def _join_fragments(self, responses: Iterator[WatchOwnersResponse]) -> Iterator[WatchOwnersResponse]:
@@ -175,4 +197,45 @@ class Router:
                 self._counts[owner.count] += 1
             self._version = (update.generation, update.index)
             self._error = None
-            self._changed.notify_all()
+            self._notify()
+
+
+class AsyncRouter:
+    """A `Router` for asyncio. A lookup that waits occupies no thread. Any event loop may use it."""
+
+    def __init__(self, config: Config) -> None:
+        self._router = Router(config)
+
+    def close(self) -> None:
+        self._router.close()
+
+    async def __aenter__(self) -> "AsyncRouter":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+    async def owner(self, key: str, timeout: float | None = 10.0, after: int = 0) -> Owner:
+        """Is like `Router.owner`."""
+        if owner := self._router._wait(key, 0, after):
+            return owner
+        try:
+            return await asyncio.wait_for(self._await_owner(key, after), timeout)
+        except asyncio.TimeoutError:  # before Python 3.11, this is not the built-in class
+            raise self._router._timeout(key) from None
+
+    async def _await_owner(self, key: str, after: int) -> Owner:
+        loop, changed = asyncio.get_running_loop(), asyncio.Event()
+
+        def wake() -> None:
+            with suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(changed.set)
+
+        self._router._waiters.add(wake)
+        try:
+            while not (owner := self._router._wait(key, 0, after)):
+                await changed.wait()
+                changed.clear()
+            return owner
+        finally:
+            self._router._waiters.discard(wake)

@@ -6,9 +6,10 @@ import signal
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import wait
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 
 from weir._config import Config
+from weir._runtime import running_loop
 from weir._worker import Handler, Worker, needs_loop
 
 POLL_SECONDS = 0.05
@@ -23,7 +24,11 @@ def run(config: Config, handler: Handler, shutdown: threading.Event | None = Non
     SIGTERM and Ctrl-C, or `shutdown` if it is given, hand over the shards and make `run` return. It retries for as long
     as the servers are unreachable, and raises `WeirError` if retrying cannot help.
     """
+    if shutdown is None and threading.current_thread() is not threading.main_thread():
+        raise ValueError("only the main thread gets signals; pass shutdown to weir.run, or use weir.Worker")
     if needs_loop(config, handler):
+        if running_loop():
+            raise RuntimeError("an event loop is already running; use await weir.serve instead of weir.run")
         asyncio.run(_run_in_loop(config, handler, shutdown))
         return
     worker = Worker(config, handler)
@@ -35,25 +40,20 @@ def run(config: Config, handler: Handler, shutdown: threading.Event | None = Non
 async def _run_in_loop(config: Config, handler: Handler, shutdown: threading.Event | None) -> None:
     worker = Worker(config, handler)
     with _stopped_by_signals(worker.stop, enabled=shutdown is None):
-        await _await_end(worker.start(), shutdown)
+        await _await_end(worker, shutdown)
 
 
 async def serve(config: Config, handler: Handler) -> None:
     """Like `run`, but as a task of the running event loop. Cancel that task to hand over the shards."""
-    await _await_end(Worker(config, handler).start(), None)
+    await _await_end(Worker(config, handler), None)
 
 
 async def _await_end(worker: Worker, shutdown: threading.Event | None) -> None:
-    ended = asyncio.wrap_future(worker.ended)
-    try:
+    async with worker:
+        ended = asyncio.wrap_future(worker.ended)
+        ended.add_done_callback(lambda _: ended.exception())  # the end of the block raises it, so asyncio need not warn
         while not ended.done() and not (shutdown and shutdown.is_set()):
             await asyncio.wait([ended], timeout=POLL_SECONDS if shutdown else None)
-    finally:
-        worker.stop()
-        while not ended.done():  # the handlers need the loop until they have returned
-            with suppress(asyncio.CancelledError):
-                await asyncio.wait([ended])
-    ended.result()
 
 
 @contextmanager

@@ -1,6 +1,5 @@
 """Supervises the handler of one placement, and turns its result into the final report."""
 
-import logging
 import math
 from collections import Counter
 from collections.abc import Callable
@@ -12,10 +11,9 @@ from weir._config import Config
 from weir._errors import Fatal, Fenced, NotOwner, clip, describe
 from weir._failsafe import start_claim
 from weir._lease import DRIFT, now
+from weir._log import log
 from weir._shard import LAPSE, RETRYING, RETURNED, Shard, ownership_of
 from weir.v1 import session_pb2 as pb
-
-log = logging.getLogger("weir")
 
 GOODBYE = "NODE_GOODBYE"
 MAX_DETAIL = 1000

@@ -13,7 +13,7 @@ from weir._errors import WeirError
 from weir._lease import now
 from weir.v1 import session_pb2 as pb
 
-# How often, at most, a worker with a relayed session tries the leader's own address.
+# How often, at most, a worker with a relayed session tries the leader's own address, and TLS files are read.
 RETURN_EVERY = 2.0
 
 
@@ -25,12 +25,13 @@ class Session:
         self.heard_at = now()  # when it was opened, or last renewed the lease
         self.renewed = False
         self.accepted = False
-        self.direct = ""  # the leader's address, once a relayed session is no longer needed
+        self.move_to = ""  # where a new session would need no relay, or have a renewed certificate
         self._outbox: queue.SimpleQueue[pb.SessionRequest | None] = queue.SimpleQueue()
         self._address = address
         self._servers = servers
         self._wake = wake
         self._closed = threading.Event()
+        self._credentials = servers.credentials.current
         self._resources = contextlib.ExitStack()
         method = self._resources.enter_context(servers.channel(address)).stream_stream(
             "/weir.v1.NodeSession/Session", pb.SessionRequest.SerializeToString, pb.SessionResponse.FromString,
@@ -54,8 +55,8 @@ class Session:
         try:
             self._deliver()
         except WeirError as error:
-            replaced = error.reason == "WRONG_CLUSTER"
-            close = pb.Close(reason=error.reason, text=error.message) if replaced else pb.Close(text=str(error))
+            final = error.reason in ("WRONG_CLUSTER", "PERMISSION_DENIED")
+            close = pb.Close(reason=error.reason, text=error.message) if final else pb.Close(text=str(error))
         self.inbox.put(pb.SessionResponse(close=close))
         self._wake()
         self._resources.close()
@@ -79,10 +80,13 @@ class Session:
         self.accepted = header.get("weir-session") == "accepted"
         if self.accepted:
             self._servers.responded(self._address)
-        if leader := header.get("weir-relayed-to"):
-            threading.Thread(target=self._await_leader, args=(leader,), name="weir relay", daemon=True).start()
+        leader = header.get("weir-relayed-to", "")
+        if leader or self._credentials:
+            threading.Thread(target=self._await_better, args=(leader,), name="weir session", daemon=True).start()
 
-    def _await_leader(self, leader: str) -> None:
-        while not self.direct and not self._closed.wait(RETURN_EVERY * random.uniform(1, 2)):
-            if self._servers.probe(leader):
-                self.direct = leader
+    def _await_better(self, leader: str) -> None:
+        while not self.move_to and not self._closed.wait(RETURN_EVERY * random.uniform(1, 2)):
+            if leader and self._servers.probe(leader):
+                self.move_to = leader
+            elif self._servers.accepts_renewal(self._address, self._credentials):
+                self.move_to = self._address

@@ -1,17 +1,15 @@
 """Loads the state of shards before their handlers start: "Warm-up" in docs/reference/protocol.md."""
 
-import logging
 import math
 from collections.abc import Callable
 
 from weir._calls import Call, Caller
 from weir._errors import clip, describe
 from weir._lease import now
+from weir._log import log
 from weir._runner import MAX_DETAIL
 from weir._shard import Assignment
 from weir.v1 import session_pb2 as pb
-
-log = logging.getLogger("weir")
 
 FAILED = "WARM_UP_FAILED"
 RETRY_AFTER = 1.0

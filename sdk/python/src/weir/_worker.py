@@ -1,62 +1,90 @@
 """A worker, from its first registration to its goodbye."""
 
 import asyncio
-import logging
+import atexit
+import inspect
 import os
 import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
+from contextlib import suppress
 from typing import NoReturn
 
 from weir._api import Servers
 from weir._calls import Caller, is_async
 from weir._config import Config
+from weir._errors import WeirError, describe
 from weir._exits import ExitProof
 from weir._incarnation import HandlerHung, Incarnation, Waker
 from weir._lease import IncarnationEnded
+from weir._log import log
 from weir._membership import Membership
 from weir._runner import Handlers
+from weir._runtime import require_grpc, require_process, running_loop
 from weir._shard import Shard, Tenure, ownership_of
 from weir._survey import Survey
 from weir.v1.session_pb2 import RegisterResponse
-
-log = logging.getLogger("weir")
 
 Handler = Callable[[Shard], object]
 
 # The workers of this process that have been started and have not ended. They exit together.
 _running: "set[Worker]" = set()
 _hung: list[str] = []
+# By group, the workers that an error has ended, until the application stops or replaces them.
+_failed: "dict[str, Worker]" = {}
 os.register_at_fork(after_in_child=_running.clear)
+os.register_at_fork(after_in_child=_failed.clear)
 
 
 def running_workers() -> "list[Worker]":
     return sorted(_running.copy(), key=lambda worker: worker.node)
 
 
-def needs_loop(config: Config, handler: Handler) -> bool:
+def has_failed_worker() -> bool:
+    return not all(worker._stop_requested for worker in _failed.copy().values())
+
+
+def _functions(config: Config, handler: Handler) -> list[object]:
     store = (config.failsafe.claim, config.failsafe.confirm) if config.failsafe else ()
-    return any(is_async(function) for function in (handler, config.warm_up, *store))
+    return [handler, *(function for function in (config.warm_up, *store) if function is not None)]
+
+
+def needs_loop(config: Config, handler: Handler) -> bool:
+    return any(map(is_async, _functions(config, handler)))
+
+
+def _check_functions(config: Config, handler: Handler) -> None:
+    if config.failsafe and not (config.failsafe.claim and config.failsafe.confirm):
+        raise ValueError("failsafe mode needs both claim and confirm; for SQL, use weir.sql.Database.failsafe")
+    for function in _functions(config, handler):
+        if not callable(function):
+            raise TypeError(f"{function!r} is not a function; pass the function itself, without calling it")
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"a call of {function!r} would run none of its code; remove its yield")
+    if is_async(config.exit):
+        raise TypeError("exit must be an ordinary function, because a hung handler may block the event loop")
 
 
 class Worker:
     """A worker that runs in the background, as in a web application or a test. Most programs need only `weir.run`.
 
-    As a context manager, it starts on entry, and hands over its shards on exit. A coroutine function as the handler or
-    in the settings needs a running event loop when the worker is created.
+    In `with` or `async with`, it starts on entry, and hands over its shards on exit. Coroutine functions run in the
+    event loop that starts the worker, and need `async with`.
     """
 
     def __init__(self, config: Config, handler: Handler) -> None:
-        if config.failsafe and not (config.failsafe.claim and config.failsafe.confirm):
-            raise ValueError("failsafe mode needs both claim and confirm; for SQL, use weir.sql.Database.failsafe")
-        loop = asyncio.get_running_loop() if needs_loop(config, handler) else None
+        _check_functions(config, handler)
+        self._pid = os.getpid()
+        self._needs_loop = needs_loop(config, handler)
+        self._loop = running_loop() if self._needs_loop else None
+        self._hung = ""
         self._config = config
         self._waker = Waker()
         self._servers = Servers(config)
         self._proof = ExitProof(config, self._servers)
         self._membership = Membership(config, self._servers, self._proof.boot_id)
-        self._handlers = Handlers(config, handler, Caller(loop, self._waker.wake), _shut_down_process)
+        self._handlers = Handlers(config, handler, Caller(None, self._waker.wake), self._on_hung)
         self._incarnation: Incarnation | None = None
         self._lapses = 0  # of earlier incarnations
         self._stop_requested = False
@@ -83,7 +111,7 @@ class Worker:
     def ready(self) -> bool:
         """Whether the worker holds a lease or is in failsafe mode, and is not shutting down. A standby is ready."""
         incarnation = self._incarnation
-        if incarnation is None or self._stop_requested:
+        if incarnation is None or self._is_stopping() or os.getpid() != self._pid:
             return False
         period = incarnation.lease.period
         # In failsafe mode, no shard follows the last one that has failed.
@@ -92,8 +120,22 @@ class Worker:
 
     def start(self) -> "Worker":
         """Joins the group in the background. It retries for as long as the servers are unreachable."""
+        require_process(self._pid, "worker")
+        if self.ended.running() or self.ended.done():
+            raise RuntimeError("this worker has been started before, and runs only once; create a new Worker")
+        if self._needs_loop:
+            self._loop = running_loop() or self._loop
+            if self._loop is None:
+                raise RuntimeError("coroutine functions need a running event loop; use async with, or weir.run")
+            self._handlers.caller = Caller(self._loop, self._waker.wake)
+        require_grpc()
+        log.start()
         self.ended.set_running_or_notify_cancel()
         _running.add(self)
+        _failed.pop(self.group, None)
+        # Exit functions run in reverse order, so the handlers stop before anything that was set up for them is closed.
+        atexit.unregister(_hand_over_at_exit)
+        atexit.register(_hand_over_at_exit)
         threading.Thread(target=self._run, name="weir worker", daemon=True).start()
         Survey(self._config, self._servers).start(until=self._left)
         return self
@@ -104,25 +146,54 @@ class Worker:
         self._waker.wake()
 
     def __enter__(self) -> "Worker":
+        if self._needs_loop and running_loop():
+            raise TypeError("the end of a with block would block the event loop that the handlers need; use async with")
         return self.start()
 
     def __exit__(self, *_: object) -> None:
+        if os.getpid() == self._pid:  # in a forked child, no thread would end the worker
+            self.stop()
+            self.ended.result()
+
+    async def __aenter__(self) -> "Worker":
+        return self.start()
+
+    async def __aexit__(self, *_: object) -> None:
+        """Postpones a cancellation until the handlers have returned, because they need the event loop until then."""
+        if os.getpid() != self._pid:
+            return
         self.stop()
-        self.ended.result()
+        ended = asyncio.wrap_future(self.ended)
+        cancellation = None
+        while not ended.done():
+            try:
+                await asyncio.wait([ended])
+            except asyncio.CancelledError as error:
+                cancellation = error
+        ended.result()
+        if cancellation:
+            raise cancellation
 
     def _is_stopping(self) -> bool:
-        return self._stop_requested or bool(_hung)
+        return self._stop_requested or bool(_hung or self._hung) or (self._loop is not None and self._loop.is_closed())
+
+    def _on_hung(self, detail: str) -> None:
+        """Python cannot stop a thread, and the shard must not be reported as stopped while its handler can write."""
+        self._hung = self._hung or detail
+        if not self._config.exit:
+            _hung.append(detail)
+        log.critical("HANDLER_HUNG: %s; handing over all other shards, and then exiting", detail)
 
     def _run(self) -> None:
         error = None
         try:
-            self._work()
-        except HandlerHung:
-            pass
+            self._work_and_leave()
         except BaseException as cause:
             error = cause
-        self._left.set()
-        self._servers.close()
+            _failed[self.group] = self
+            log.error("the worker %s has ended, and gets no more shards: %s", self.node, describe(cause),
+                      exc_info=None if isinstance(cause, WeirError) else cause)
+        log.flush()
         if _hung:  # the program must not end by itself, with status 0 and in the middle of another worker's handover
             _exit_process()
         _running.discard(self)
@@ -130,6 +201,21 @@ class Worker:
             self.ended.set_exception(error)
         else:
             self.ended.set_result(None)
+
+    def _work_and_leave(self) -> None:
+        try:
+            with suppress(HandlerHung):
+                self._work()
+        finally:
+            self._left.set()
+            self._servers.close()
+        if self._hung and self._config.exit:
+            error = WeirError("HANDLER_HUNG", self._hung)
+            log.flush()
+            self._config.exit(error)
+            raise error
+        if not self._stop_requested and not _hung:
+            raise RuntimeError("the handlers' event loop was closed before the worker was stopped; use async with")
 
     def _work(self) -> None:
         self._proof.join()
@@ -182,12 +268,21 @@ class Worker:
         return {**{(f"weir_worker_{name}", ""): value for name, value in values.items()}, **failures}
 
 
-def _shut_down_process(detail: str) -> None:
-    """Python cannot stop a thread, and the shard must not be reported as stopped while its handler can write."""
-    _hung.append(detail)
-    for worker in running_workers():
+def _hand_over_at_exit() -> None:
+    """A server that recycles its processes stops no worker. The cluster would count each such exit as a crash."""
+    hand_over(running_workers())
+
+
+def hand_over(workers: list[Worker]) -> None:
+    """Stops workers and waits for them. If their event loop is idle, it runs that loop meanwhile."""
+    for worker in workers:
         worker.stop()
-    log.critical("HANDLER_HUNG: %s; handing over all other shards, and then exiting", detail)
+    for worker in workers:
+        loop = worker._loop
+        if loop and not loop.is_running() and not loop.is_closed():
+            with suppress(Exception):  # it has been logged
+                loop.run_until_complete(worker.__aexit__())
+        worker.ended.exception()
 
 
 def _exit_process() -> NoReturn:

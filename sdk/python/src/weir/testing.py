@@ -1,10 +1,13 @@
 """A local cluster for tests. With the package installed, pytest has the fixture `weir_cluster`."""
 
+import asyncio
 import contextlib
+import inspect
 import json
 import os
 import shutil
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -14,8 +17,10 @@ import pytest
 
 from weir._api import Servers
 from weir._config import Config
+from weir._errors import WeirError
 from weir._partition import Link
-from weir._worker import Handler, Worker
+from weir._runtime import running_loop
+from weir._worker import Handler, Worker, hand_over, needs_loop, running_workers
 from weir.v1 import nodes_pb2 as nodes
 
 __all__ = ["Cluster", "eventually", "weir_cluster", "weir_servers"]
@@ -34,6 +39,8 @@ def eventually(condition: Callable[[], T], timeout: float = TIMEOUT) -> T:
         if time.monotonic() > deadline:
             raise TimeoutError(f"the condition has not come true within {timeout:g} s")
         time.sleep(0.02)
+    if inspect.isawaitable(result):
+        raise TypeError("the condition has returned an awaitable, which is always true; use an ordinary function")
     return result
 
 
@@ -53,6 +60,13 @@ def _holds_lease(worker: Worker) -> bool:
     return bool(worker.metrics()["weir_worker_lease_held", ""])
 
 
+def _refuse_to_block(method: str) -> None:
+    loop = running_loop()
+    if loop and any(worker._loop is loop for worker in running_workers()):
+        raise RuntimeError(f"{method} would block the event loop that the handlers need; "
+                           f"use await asyncio.to_thread(weir_cluster.{method}, ...)")
+
+
 class Cluster:
     """One test's use of a real server on loopback. Its workers are stopped and its groups removed afterwards."""
 
@@ -61,24 +75,44 @@ class Cluster:
         self._workers: dict[Worker, Link] = {}
         self._links: list[Link] = []
         self._in_outage = False
+        self._hung: list[WeirError] = []
+        self._loop: asyncio.AbstractEventLoop | None = None
 
     def config(self, group: str, **settings: Any) -> Config:
-        """Returns the settings for a worker or a router of this cluster."""
+        """Returns the settings for a worker or a router of this cluster. A hung handler then fails the test."""
         return self._config(Link(), group, settings)
 
     def _config(self, link: Link, group: str, settings: dict[str, Any]) -> Config:
         self._links.append(link)
         if self._in_outage:
             link.cut(_OUTAGE)
-        settings = {"servers": self.servers, "tls": None, **settings}
+        settings = {"servers": self.servers, "tls": None, "exit": self._hung.append, **settings}
         return Config(group, _link=link, **settings)
 
     def start(self, handler: Handler, group: str, **settings: Any) -> Worker:
-        """Starts a worker in the background. `settings` are further fields of `Config`."""
+        """Starts a worker in the background. `settings` are further fields of `Config`.
+
+        Coroutine functions run in the caller's event loop, or if there is none, in one of the cluster's.
+        """
         link = Link()
-        worker = Worker(self._config(link, group, settings), handler).start()
+        config = self._config(link, group, settings)
+        worker = Worker(config, handler)
+        if needs_loop(config, handler) and not running_loop():
+            asyncio.run_coroutine_threadsafe(worker.__aenter__(), self._own_loop()).result(TIMEOUT)
+        else:
+            worker.start()
         self._workers[worker] = link
         return worker
+
+    def _own_loop(self) -> asyncio.AbstractEventLoop:
+        def run(loop: asyncio.AbstractEventLoop) -> None:
+            with contextlib.closing(loop):
+                loop.run_forever()
+
+        if self._loop is None:
+            self._loop = asyncio.new_event_loop()
+            threading.Thread(target=run, args=(self._loop,), name="weir test loop", daemon=True).start()
+        return self._loop
 
     def command(self, *arguments: str) -> Any:
         """Runs the weir command, such as `command("group", "pause", "outbox")`, and returns its JSON output."""
@@ -90,14 +124,36 @@ class Cluster:
 
     def move(self, shard: str, to: Worker) -> None:
         """Moves a shard to a worker, and waits until it runs there."""
+        _refuse_to_block("move")
         eventually(lambda: to.ready)
         self.command("group", "move", to.group, shard, "--to", to.node, "--wait", "--for", f"{TIMEOUT:g}s")
+
+    def owner(self, group: str, shard: str) -> Worker | None:
+        """Waits until a shard runs, and returns its worker, or None if that is not from `start`."""
+        _refuse_to_block("owner")
+        node = eventually(lambda: self._running_shards(group).get(shard))
+        return next((worker for worker in reversed(self._workers) if worker.node == node), None)
+
+    def resize(self, group: str, count: int) -> None:
+        """Changes a group's count, and waits until all its new shards run. Its workers need `resizable=True`."""
+        _refuse_to_block("resize")
+        eventually(lambda: self._running_shards(group))
+        self.command("group", "resize", group, "--shards", str(count), "--wait", "--for", f"{TIMEOUT:g}s")
+        eventually(lambda: len(self._running_shards(group)) == count)
+
+    def _running_shards(self, group: str) -> dict[str, str]:
+        """Returns the node of each. The group's first worker may have yet to create it."""
+        if not any(listed["name"] == group for listed in self.command("group", "list").get("groups", [])):
+            return {}
+        shards = self.command("group", "shards", group).get("shards", [])
+        return {shard["name"]: shard["node"] for shard in shards if shard.get("phase") == "running"}
 
     def begin_outage(self) -> None:
         """Cuts off this process's workers and routers, and waits until those from `start` have no lease.
 
         Handlers then keep running only with `Config.failsafe`. `command` still reaches the server.
         """
+        _refuse_to_block("begin_outage")
         self._in_outage = True
         for link in self._links:
             link.cut(_OUTAGE)
@@ -105,6 +161,7 @@ class Cluster:
 
     def end_outage(self) -> None:
         """Waits until each worker from `start` holds a lease again, unless it has ended or its lease is cut."""
+        _refuse_to_block("end_outage")
         self._in_outage = False
         for link in self._links:
             link.restore(_OUTAGE)
@@ -117,6 +174,7 @@ class Cluster:
         Its shards are then reassigned even if its handlers have not returned. With `Config.failsafe`, they run until
         successors have claimed them, and the group needs another worker.
         """
+        _refuse_to_block("cut_lease")
         self._await_lease(worker)
         self._workers[worker].cut(_CUT_LEASE)
         request = nodes.GetNodeRequest(name=worker.node)
@@ -129,6 +187,7 @@ class Cluster:
 
     def reconnect(self, worker: Worker) -> None:
         """Undoes `cut_lease`, and waits until the worker has joined its group again."""
+        _refuse_to_block("reconnect")
         self._workers[worker].restore(_CUT_LEASE)
         self._await_lease(worker)
 
@@ -136,15 +195,20 @@ class Cluster:
         eventually(lambda: self._workers[worker].causes or worker.ended.done() or _holds_lease(worker))
 
     def close(self) -> None:
+        """Cleans up, and then raises if a handler has exceeded its `stop_grace`."""
+        _refuse_to_block("close")
         for link in self._links:
             link.causes.clear()
-        for worker in self._workers:
-            worker.stop()
-        for worker in self._workers:
-            worker.ended.exception(TIMEOUT)
+        others = [worker for worker in running_workers() if worker._config._link in self._links]
+        hand_over([*self._workers, *others])
+        if self._loop:
+            self._loop.call_soon_threadsafe(self._loop.stop)
+            self._loop = None
         for group in self.command("group", "list").get("groups", []):
             self.command("group", "remove", group["name"])
-        eventually(lambda: not self.command("group", "list").get("groups"))
+        eventually(lambda: not self.command("group", "list").get("groups"), 2 * TIMEOUT)
+        if self._hung:
+            raise self._hung[0]
 
 
 def _await_servers(directory: Path, process: "subprocess.Popen[bytes]") -> list[str]:
@@ -160,13 +224,25 @@ def _await_servers(directory: Path, process: "subprocess.Popen[bytes]") -> list[
 
 
 @contextlib.contextmanager
+def _ended_with_this_process(pid: int) -> Iterator[None]:
+    """If pytest is killed, no cleanup runs. The kernel still closes its pipes, and a shell waits for that."""
+    line = ["sh", "-c", f"read -r line; kill {pid}"]
+    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as shell:
+        try:
+            yield
+        finally:
+            shell.kill()
+
+
+@contextlib.contextmanager
 def _dev_server(directory: Path, servers: int = 1) -> Iterator[list[str]]:
     line = [_binary(), "dev", "--dir", str(directory / "cluster"), "--agents", "0", "--port", "0"]
     line += ["--servers", str(servers)]
     with (directory / "log").open("wb") as log:
         with subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment()) as process:
             try:
-                yield _await_servers(directory / "cluster", process)
+                with _ended_with_this_process(process.pid):
+                    yield _await_servers(directory / "cluster", process)
             finally:
                 process.terminate()
 
