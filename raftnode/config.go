@@ -96,6 +96,9 @@ type Config struct {
 	Timing Timing
 	// CommitTimeout is how long a proposal may stay uncommitted before the leader steps down.
 	CommitTimeout time.Duration
+	// CommitPatience may return a longer time than CommitTimeout, while a change of leader would cost more than the delay. It must not
+	// block, and may be nil.
+	CommitPatience func() time.Duration
 	// CommitIndexDelay is how long a leader without new entries waits before it sends its commit index; the library adds up
 	// to as much again. It is at least Timing.Commit.
 	CommitIndexDelay time.Duration

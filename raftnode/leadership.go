@@ -119,6 +119,9 @@ func (l *leadership) commitLimit() time.Duration {
 	if l.n.singleServer() {
 		return l.n.cfg.CommitTimeout + entriesInFlight*l.n.cfg.StoreDeadline
 	}
+	if patience := l.n.cfg.CommitPatience; patience != nil {
+		return max(l.n.cfg.CommitTimeout, patience())
+	}
 	return l.n.cfg.CommitTimeout
 }
 

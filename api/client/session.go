@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -63,7 +66,7 @@ type handshakeResult struct {
 	err     *Error
 }
 
-// try starts an attempt at address unless one is pending, and waits up to Config.OpenTry for any attempt to finish.
+// try starts an attempt at address unless one is pending, and waits a while for any attempt to finish.
 func (h *handshakes) try(ctx context.Context, address string) handshakeResult {
 	cc, err := h.client.conns.Get(address)
 	if err != nil {
@@ -76,7 +79,7 @@ func (h *handshakes) try(ctx context.Context, address string) handshakeResult {
 			h.results <- handshakeResult{address, cc, stream, e}
 		}()
 	}
-	wait, cancel := context.WithTimeout(ctx, max(h.client.config.OpenTry, dialer.Patience(ctx)))
+	wait, cancel := context.WithTimeout(ctx, h.patience(ctx, cc))
 	defer cancel()
 	select {
 	case r := <-h.results:
@@ -85,6 +88,16 @@ func (h *handshakes) try(ctx context.Context, address string) handshakeResult {
 	case <-wait.Done():
 		return handshakeResult{address: address, err: unreachable(address, cc.Failure(conns.ErrNoResponse))}
 	}
+}
+
+// patience returns how long an attempt runs alone. The new leader of a large fleet is slow, and a relayed second attempt would add to its
+// work. A server therefore gets longer if it is connected, and no session has gone quiet there.
+func (h *handshakes) patience(ctx context.Context, cc *conns.Conn) time.Duration {
+	patience := dialer.Patience(ctx)
+	if patience > 0 && cc.GetState() == connectivity.Ready && !slices.Contains(h.client.abandoned.list(), cc.Target()) {
+		patience *= 2
+	}
+	return max(h.client.config.OpenTry, patience)
 }
 
 // closePending waits for the remaining attempts, whose context must be done, and closes any session that they opened.

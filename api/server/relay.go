@@ -74,13 +74,11 @@ func (s *Server) relaySession(node grpc.BidiStreamingServer[weirv1.SessionReques
 
 // awaitRelay returns the result of a relayed stream, or an error as soon as the route changes.
 func (s *Server) awaitRelay(ended <-chan error, route leaderRoute) error {
-	ticker := s.config.Timers.NewTicker(host.SweepPeriod)
-	defer ticker.Stop()
-	for s.follows(route) {
+	if givenUp := s.relays.use(route); s.follows(route) {
 		select {
 		case err := <-ended:
 			return err
-		case <-ticker.C():
+		case <-givenUp:
 		}
 	}
 	return s.toStatus(

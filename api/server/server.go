@@ -116,6 +116,8 @@ type Server struct {
 	sessions map[*sessionHandle]struct{}
 	hedges   map[string]bool // of the sessions
 	terms    map[uint64]int  // the number of sessions in each
+
+	relays relayRoutes
 }
 
 // New returns a server. Call [Server.Run] to start it.
@@ -264,6 +266,7 @@ func (s *Server) stop() {
 	s.host.Stop()
 	s.health.Shutdown()
 	s.endSessions(func(uint64) bool { return true })
+	s.relays.retain(s.follows)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -365,6 +368,7 @@ func (s *Server) syncWithLeadership() {
 		s.hashMembers()
 	}
 	s.endSessions(func(term uint64) bool { return !serves || lead.Term != term })
+	s.relays.retain(s.follows)
 }
 
 func (s *Server) setHealth(name string, serving bool) {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -189,6 +190,7 @@ func isReady(ctx context.Context, process *shards.Process) bool {
 
 // awaitQuiet waits until balancing has ended, and the leader has slowed its ticks.
 func (f *fleet) awaitQuiet(ctx context.Context) error {
+	runtime.GC() // during an election, a collection would stall all workers at once, as it cannot in separate processes
 	for last, began := int64(-1), time.Now(); last != f.starts.Load(); time.Sleep(untilIdle) {
 		last = f.starts.Load()
 		if time.Since(began) > 3*time.Minute {

@@ -16,7 +16,7 @@ import (
 // as any other node if it alone is missing. It waits in the two situations that suggest an outage instead:
 //
 //   - No worker of its group is heard or tries to register, so nobody could take its shards.
-//   - Workers are still returning from a lapse.
+//   - Workers are still returning from a lapse, or finding a new leader.
 //
 // Like the grace, this only makes expiries later, and so plays no part in safety.
 
@@ -75,7 +75,7 @@ func (l *Leader) NoteApplicant(group string) {
 // noteReturn must precede recordHeartbeat, after which the worker counts as one that could take its peers' shards. It counts a lapse
 // only at the first heartbeat after a silence, because a worker that hears no acks keeps reporting a closed gate.
 func (r *leaderTerm) noteReturn(c *peer, n *fsm.Node, hb *session.Heartbeat, now clock.Reading) {
-	if n.FailsafeMS == 0 || hb.GateOpen {
+	if n.FailsafeMS == 0 {
 		return
 	}
 	var info LeaseInfo
@@ -83,7 +83,7 @@ func (r *leaderTerm) noteReturn(c *peer, n *fsm.Node, hb *session.Heartbeat, now
 	switch {
 	case !info.Heard && hb.NewestAck > 0:
 		r.arrivals.note(r.arrivals.returned, everyGroup, now)
-	case info.Heard && info.HeardAge > leaseOf(*n)*3/4: // longer than a worker waits for an ack before it opens another session
+	case info.Heard && !hb.GateOpen && info.HeardAge > leaseOf(*n)*3/4: // longer than a worker waits for an ack before it opens another session
 		r.tracker.Returned(uint64(n.Incarnation))
 		r.arrivals.note(r.arrivals.returned, n.Group, now)
 	}

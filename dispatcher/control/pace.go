@@ -63,7 +63,17 @@ func (f fleetPace) of(lease, age time.Duration) heartbeatPace {
 // servers' own lease. With many nodes or dispatchers, the leader can be that slow merely because it is busy, and a successor would be
 // busier still, with every worker reconnecting. It therefore waits for a third of the fleet's shortest lease, if that is longer.
 func (r *leaderTerm) commitTimeout() time.Duration {
-	return max(r.cfg.Timing.StepDownAfter(), time.Duration(r.shortestLease.Load())/3)
+	return max(r.cfg.Timing.StepDownAfter(), r.commitPatience())
+}
+
+func (r *leaderTerm) commitPatience() time.Duration { return time.Duration(r.shortestLease.Load()) / 3 }
+
+// CommitPatience returns how long the leader of a large fleet should wait for a commit before it steps down, and otherwise zero.
+func (l *Leader) CommitPatience() time.Duration {
+	if r := l.current(); r != nil {
+		return r.commitPatience()
+	}
+	return 0
 }
 
 // manyDispatchers is the size of a state whose garbage collection alone can delay a commit by a good part of a second.

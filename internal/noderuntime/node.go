@@ -253,9 +253,5 @@ func (n *Node) Abort(reason string) {
 	}
 }
 
-// Elapsed returns the time since the origin of the node's clock. It is for scheduling retransmissions and measuring progress.
-// Only the gate decides whether the lease is valid.
-func (n *Node) Elapsed() time.Duration { return n.cfg.Clock.Now().Boot }
-
 // Now reads the clock that measures the lease.
 func (n *Node) Now() clock.Reading { return n.cfg.Clock.Now() }

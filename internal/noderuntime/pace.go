@@ -67,13 +67,18 @@ func (p *pace) patience() time.Duration {
 	return 0
 }
 
-// reconnectIn returns the least delay before an attempt to open a session. After an election, a large fleet must not arrive all at
-// once. Its heartbeats are spread over their long period already, so each node first tries when its next one is due.
-func (p *pace) reconnectIn(now time.Duration) time.Duration {
-	if p.patience() == 0 {
+// reconnectIn returns the least delay before an attempt to open a session, counted from 1. After an election, a large fleet must not
+// arrive all at once. Each node first tries when its next heartbeat is due, with jitter that dissolves the leader's waves. A further
+// attempt suggests that the leader is overloaded, so it waits for up to a whole period.
+func (p *pace) reconnectIn(node string, attempt int, now time.Duration) time.Duration {
+	patience := p.patience()
+	if patience == 0 {
 		return 0
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.sentAt + p.interval - now
+	if due := p.sentAt + p.interval - now; attempt == 1 {
+		return max(due, 0) + Backoff(node, 1, patience, patience) - patience/2
+	}
+	return Backoff(node, attempt, p.interval, p.interval)
 }

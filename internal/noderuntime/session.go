@@ -38,6 +38,8 @@ const (
 	maxSessionBackoff = 250 * time.Millisecond
 	// urgentGap is the shortest time between two heartbeats that are sent early for [Placement.MarkUrgent].
 	urgentGap = 250 * time.Millisecond
+	// lapsedPatience is a factor. It keeps the time between attempts below the lease, for which a new leader waits.
+	lapsedPatience = 3
 )
 
 // errQuiet ends a session whose leader does not acknowledge heartbeats.
@@ -68,16 +70,28 @@ func (inc *Incarnation) sessionLoop(ctx context.Context) {
 		inc.Log.Warn("session ended; reconnecting", "error", err, "attempt", attempt)
 		limits := &inc.node.cfg.Limits
 		wait := Backoff(string(inc.node.cfg.Node), attempt, limits.BackoffMin, min(limits.BackoffMax, maxSessionBackoff))
-		wait = max(wait, inc.pace.reconnectIn(inc.node.Elapsed()))
+		if !errors.Is(err, errQuiet) || attempt > 1 { // after a quiet session, the rest of the lease is too short for a delay
+			wait = max(wait, inc.pace.reconnectIn(string(inc.node.cfg.Node), attempt, inc.node.Elapsed()))
+		}
 		if clock.Sleep(ctx, inc.node.cfg.Timers, wait) != nil {
 			return
 		}
 	}
 }
 
+// patience returns how long a node of a large fleet waits for a server before it tries another, and otherwise zero. Once the lease has
+// lapsed, haste can no longer save it, and repeated attempts would keep an overloaded leader from recovering.
+func (inc *Incarnation) patience() time.Duration {
+	patience := inc.pace.patience()
+	if patience > 0 && inc.Gate.State().State != fence.Open {
+		return lapsedPatience * patience
+	}
+	return patience
+}
+
 // runSession opens a session and serves it until it fails. It returns after all of the session's goroutines have exited.
 func (inc *Incarnation) runSession(ctx context.Context, openTimeout time.Duration) error {
-	patience := inc.pace.patience()
+	patience := inc.patience()
 	call, cancel := context.WithTimeout(dialer.WithPatience(ctx, patience), openTimeout+2*patience)
 	stream, err := inc.node.cfg.Dialer.Open(call, session.Hello{
 		Cluster: inc.Cluster, Node: inc.node.cfg.Node, Incarnation: inc.ID, Protocol: session.Protocol, Schemes: inc.node.cfg.Schemes,
@@ -117,10 +131,12 @@ func (inc *Incarnation) fenceIfExpired(code string) {
 	}
 }
 
-// watchAcks ends the session after half a lease without an ack, which leaves the other half to reach another leader.
+// watchAcks ends the session after half a lease without an ack, which leaves the other half to reach another leader. In a large fleet,
+// most of that time passes before the next heartbeat is sent. It waits longer there, or a leader that is briefly slow would have to open
+// thousands of sessions, and become slower still.
 func (inc *Incarnation) watchAcks(ctx context.Context) error {
-	limit, opened := inc.Timing.TimeoutLease()/2, inc.node.Elapsed()
-	timer := inc.node.cfg.Timers.NewTimer(limit)
+	half, opened := inc.Timing.TimeoutLease()/2, inc.node.Elapsed()
+	timer := inc.node.cfg.Timers.NewTimer(half)
 	defer timer.Stop()
 	for {
 		select {
@@ -129,6 +145,7 @@ func (inc *Incarnation) watchAcks(ctx context.Context) error {
 		case <-timer.C():
 		}
 		quiet := inc.node.Elapsed() - max(opened, time.Duration(inc.ackedAt.Load()))
+		limit := half + inc.patience()/2
 		if quiet >= limit {
 			return errQuiet
 		}

@@ -88,6 +88,7 @@ func New(cfg Config) (*Plane, error) {
 	raft.Clock, raft.Timers, raft.Logger, raft.Appends, raft.Wall = cfg.Clock, cfg.Timers, cfg.Logger, appends, cfg.Wall
 	raft.Lead, raft.Prefix, raft.TLS = p.lead, leader.PendingTicks, cfg.TLS
 	raft.Join = len(cfg.Join) > 0
+	raft.CommitPatience = leader.CommitPatience
 	p.joinVia = client.Config{
 		Addresses: cfg.Join, By: string(raft.ID), Call: joinAttempt, Timers: cfg.Timers, Dial: cfg.PeerDial,
 		Credentials: grpctls.New(cfg.TLS, nil),
