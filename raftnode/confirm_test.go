@@ -48,7 +48,7 @@ func TestConfirm_fails_once_a_successor_is_elected(t *testing.T) {
 		}}
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) {
 			b.configure(cfg)
-			cfg.CommitTimeout, cfg.StoreDeadline = time.Minute, time.Minute
+			cfg.CommitPatience, cfg.StoreDeadline = func() time.Duration { return time.Minute }, time.Minute
 		}})
 		old := c.Ready()
 		time.Sleep(time.Second)

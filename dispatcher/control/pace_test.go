@@ -110,3 +110,23 @@ func TestANewLeaderAllowsForTheLongerPeriodOfALargeFleet(t *testing.T) {
 		}
 	})
 }
+
+func TestAFailsafeWorkerIsSparedWhileOthersAreStillFindingTheLeader(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.createGroup(3)
+		require.True(h.t, h.log.Do(&fsm.SetFeatureLevel{Level: fsm.Level6}).OK())
+		register := func(name string) *fakeNode {
+			n := h.registerAs(fsm.RegisterNode{Node: fsm.WorkerName("g", name), Group: "g", FailsafeMS: 600_000})
+			n.acked = 1 // by an earlier leader, whose lease still lasts
+			return n
+		}
+		first, second, last := register("a"), register("b"), register("c")
+		first.open()
+		h.pass(last.lease * 3 / 4)
+		second.open()
+		h.pass(last.lease * 3 / 4)
+		require.Equal(t, fsm.NodeStatusLive, last.row().Status)
+		h.pass(last.lease / 2)
+		require.NotEqual(t, fsm.NodeStatusLive, last.row().Status)
+	})
+}

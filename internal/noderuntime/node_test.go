@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/dialer"
 	"github.com/weir-project/weir/internal/exitproof"
 	_ "github.com/weir-project/weir/internal/oneprocessor"
 )
@@ -105,7 +106,7 @@ func (s *stream) Send(m session.FromNode) error {
 	switch {
 	case m.Heartbeat != nil && !r.silent:
 		r.heartbeat, r.leaseEnd = *m.Heartbeat, time.Now().Add(testLease)
-		s.down <- session.FromLeader{Ack: &session.Ack{Seq: m.Heartbeat.Seq, Term: 1, Index: r.index}}
+		s.down <- session.FromLeader{Ack: &session.Ack{Seq: m.Heartbeat.Seq, Term: 1, Index: r.index, NextHeartbeatMS: 5000}}
 	case m.Report != nil:
 		ack := &session.ReportAck{Term: 1, Index: r.index}
 		for _, report := range m.Report.Reports {
@@ -148,14 +149,21 @@ type rig struct {
 	lastEffect    time.Time
 	dropped       []bool // for each cancelled runner, whether its hard context was cancelled too
 	aborts        []string
+	patience      []time.Duration // of each attempt to open a session
 }
 
 func newRig(t *testing.T) *rig {
 	t.Helper()
+	return newPacedRig(t, 0)
+}
+
+// newPacedRig starts a node that lets the leader lengthen its heartbeat period.
+func newPacedRig(t *testing.T, maxHeartbeat time.Duration) *rig {
+	t.Helper()
 	r := &rig{result: make(chan error, 1)}
 	var err error
 	r.node, err = New(Config{
-		Node: "n1", Dialer: r, Clock: clock.NewBubble(), Lock: exitproof.Identity{BootID: "boot", Inode: 1},
+		Node: "n1", Dialer: r, Clock: clock.NewBubble(), Lock: exitproof.Identity{BootID: "boot", Inode: 1}, MaxHeartbeat: maxHeartbeat,
 		NewWorkload: func(inc *Incarnation) Workload { return counting{inc: inc, rig: r} },
 		Abort:       func(reason string) { r.locked(func() { r.aborts = append(r.aborts, reason) }) },
 	})
@@ -180,9 +188,10 @@ func (r *rig) Register(_ context.Context, reg session.Registration) (session.Reg
 	return session.Registered{Incarnation: fsm.Incarnation(len(r.registrations)), LeaseMS: uint32(testLease.Milliseconds()), Term: 1}, nil
 }
 
-func (r *rig) Open(context.Context, session.Hello) (session.NodeStream, error) {
+func (r *rig) Open(ctx context.Context, _ session.Hello) (session.NodeStream, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.patience = append(r.patience, dialer.Patience(ctx))
 	r.stream = &stream{rig: r, down: make(chan session.FromLeader, 100), closed: make(chan struct{})}
 	return r.stream, nil
 }

@@ -1,7 +1,10 @@
 package noderuntime
 
 import (
+	"slices"
+	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -28,10 +31,38 @@ func TestPaceFollowsTheLeaderOnlyAsFarAsTheLeaseAllows(t *testing.T) {
 			p.sent(5, 7000*ms)
 			p.observe(c.ack, 7100*ms)
 			require.Equal(t, c.next, p.next())
-			require.Equal(t, c.reconnect, p.reconnectIn(7500*ms))
+			var first, later []time.Duration
+			for node := range 1000 {
+				first = append(first, p.reconnectIn(strconv.Itoa(node), 1, 7500*ms))
+				later = append(later, p.reconnectIn(strconv.Itoa(node), 2, time.Minute))
+			}
+			requireSpread(t, first, c.reconnect, c.reconnect+p.patience()/2)
+			requireSpread(t, later, p.patience(), 2*p.patience())
 			if len(p.changed) > 0 {
 				require.Equal(t, c.next-100*ms, p.requested(7100*ms))
 			}
 		})
 	}
+}
+
+func requireSpread(t *testing.T, delays []time.Duration, from, to time.Duration) {
+	t.Helper()
+	require.InDelta(t, from, slices.Min(delays), float64(to-from)/20)
+	require.InDelta(t, to, slices.Max(delays), float64(to-from)/20)
+}
+
+func TestANodeOfALargeFleetHurriesOnlyWhileThatCanSaveItsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const period = 600 * time.Millisecond
+		r := newPacedRig(t, period)
+		pass(3 * period)
+		r.locked(func() { r.silent, r.patience = true, nil })
+		pass(testLease/2 + period/5)
+		r.locked(func() { require.Empty(t, r.patience, "the leader may only be slow") })
+		pass(period / 3)
+		r.locked(func() { require.Equal(t, []time.Duration{period / 2}, r.patience) })
+		pass(3 * testLease / 2)
+		r.locked(func() { require.Equal(t, []time.Duration{period / 2, 3 * period / 2}, r.patience) })
+		require.NoError(t, r.shutDown())
+	})
 }
