@@ -60,7 +60,7 @@ func permanent(err error) bool {
 		return false
 	}
 	switch e.Reason {
-	case "PERMISSION_DENIED", "WRONG_CLUSTER", reasonFeatureLevel, fsm.ChangefeedExists.String(), fsm.GroupResized.String():
+	case "PERMISSION_DENIED", "WRONG_CLUSTER", "PROTOCOL_UNKNOWN", reasonFeatureLevel, fsm.ChangefeedExists.String(), fsm.GroupResized.String():
 		return true
 	}
 	oldServer := e.Class == client.Fault && status.Code(e.Err) == codes.Unimplemented
