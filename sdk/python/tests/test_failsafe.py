@@ -79,7 +79,7 @@ def test_an_outage_restarts_nothing(group, weir_cluster, caplog):
     assert not shard.stopping.wait(LEASE)
     eventually(shard.owned)
     assert (metric(worker, "failsafe"), group.shards) == (0, [shard])
-    assert "entering failsafe mode" in caplog.text and "leaving failsafe mode" in caplog.text
+    eventually(lambda: "entering failsafe mode" in caplog.text and "leaving failsafe mode" in caplog.text)
 
 
 def test_a_worker_that_is_granted_no_limit_claims_and_stops_with_its_lease(group, weir_cluster, monkeypatch, caplog):

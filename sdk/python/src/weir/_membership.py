@@ -67,7 +67,8 @@ class Membership:
             rejected_since.clear()
         # A worker that has joined once waits for a rejected certificate to be renewed.
         elif not (self._generation and error.reason.startswith("TLS_")):
-            if now() - rejected_since.setdefault(error.reason, now()) >= PATIENCE.get(error.reason, 0.0):
+            since = rejected_since.setdefault(error.reason, now())
+            if now() - since >= PATIENCE.get(error.reason, 0.0):
                 raise error
 
     def _join(self) -> pb.RegisterResponse:

@@ -199,7 +199,7 @@ class Cluster:
         _refuse_to_block("close")
         for link in self._links:
             link.causes.clear()
-        others = [worker for worker in running_workers() if worker._config._link in self._links]
+        others = [w for w in running_workers() if isinstance(own := w._config._link, Link) and own in self._links]
         hand_over([*self._workers, *others])
         if self._loop:
             self._loop.call_soon_threadsafe(self._loop.stop)
