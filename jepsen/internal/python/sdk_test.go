@@ -4,7 +4,6 @@ package python
 
 import (
 	"bufio"
-	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -105,46 +104,4 @@ func TestThePackageInstallsFromAWheelAndPassesItsTests(t *testing.T) {
 		"POSTGRES_URL="+database.New(t, database.PostgreSQL).URL(), "MYSQL_URL="+database.New(t, database.MariaDB).URL())
 	pytest.Stdout, pytest.Stderr = t.Output(), t.Output()
 	require.NoError(t, pytest.Run())
-}
-
-// problemsOf runs the conformance test, and returns the problem of each check that has failed.
-func problemsOf(t *testing.T, variant string, flags ...string) map[string]string {
-	sdk := sdkDir(t)
-	line := append([]string{process.Weir(t), "conformance", "--output", "json"}, flags...)
-	cmd := command(t, sdk, append(line, "--", interpreter, "tests/conformance_worker.py", variant)...)
-	cmd.Env = append(cmd.Env, "PYTHONPATH=src")
-	out, failed := cmd.Output()
-	var report struct {
-		Checks []struct{ Name, Problem, Output string }
-	}
-	require.NoError(t, json.Unmarshal(out, &report), "%s", out)
-	require.NotEmpty(t, report.Checks)
-	problems := map[string]string{}
-	for _, check := range report.Checks {
-		if check.Problem != "" {
-			problems[check.Name] = check.Problem + "\n" + check.Output
-		}
-	}
-	require.Equal(t, len(problems) > 0, failed != nil, "the exit status")
-	return problems
-}
-
-func TestBothStylesOfThePackageConform(t *testing.T) {
-	require.Empty(t, problemsOf(t, "threads"))
-	require.Empty(t, problemsOf(t, "asyncio"))
-}
-
-func TestBrokenWorkersDoNotConform(t *testing.T) {
-	for _, c := range []struct{ bug, check, problem string }{
-		{"gate-never-closes", "lapse", "after its lease had ended"},
-		{"lease-from-the-ack", "late-ack", "after its lease had ended"},
-		{"acks-of-any-term", "deposed-leader", "after its lease had ended"},
-		{"orders-of-any-index", "late-order", "started twice"},
-		{"report-before-the-return", "stop", "after its final report"},
-	} {
-		t.Run(c.bug, func(t *testing.T) {
-			t.Parallel()
-			require.Contains(t, problemsOf(t, c.bug, "--only", c.check)[c.check], c.problem)
-		})
-	}
 }

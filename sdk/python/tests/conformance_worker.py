@@ -1,71 +1,101 @@
-"""A worker for `weir conformance`. Usage: conformance_worker.py threads|asyncio|BUG"""
+"""A worker for `weir conformance --features all`. Usage: conformance_worker.py threads|asyncio"""
 
 import asyncio
-import math
+import json
 import os
 import sys
+import threading
 import time
-from unittest import mock
+from contextlib import closing, suppress
+from http.client import HTTPConnection
+from urllib.parse import urlencode
 
 import weir
-from weir._lease import Lease, Period, now
-from weir._placements import Placements
-from weir._runner import Runner
-from weir.v1 import session_pb2 as pb
+
+settings = json.loads(os.environ["WEIR_CONFORMANCE"])
+callbacks = settings.pop("callbacks").removeprefix("http://")
+ERRORS = {"fail": RuntimeError, "fatal": weir.Fatal, "fenced": weir.Fenced, "panic": SystemExit}
 
 
 def say(event, shard):
     os.write(1, f"{event} {shard.name} {shard.token}\n".encode())
 
 
-def in_thread(shard):
+def ask(event, **parameters):
+    with closing(HTTPConnection(callbacks)) as connection:
+        connection.request("GET", f"/{event}?{urlencode(parameters)}")
+        return connection.getresponse().read().decode()
+
+
+def obey(reply):
+    if reply in ERRORS:
+        raise ERRORS[reply]("as requested")
+    return reply
+
+
+def begin(shard):
     say("start", shard)
-    left = 10
-    while left:
-        left -= shard.stopping.is_set()
-        shard.check()
-        say("write", shard)
+    return ask("handler", shard=shard.name, count=shard.count, warmed=shard.warmed)
+
+
+def steps(shard, reply):
+    """Yields before each pause. Once the shard is stopping, it makes 5 more writes, or 50 more checks that fail."""
+    if obey(reply) == "return":
+        return
+    shard.ready()
+    left = 50
+    while left > 0:
+        cost = 1
+        with suppress(weir.NotOwner):
+            shard.check()
+            say("write", shard)
+            shard.load += 1
+            cost = 10
+        if "failsafe" in settings:
+            with suppress(weir.NotOwner):
+                shard.check_confirmed()
+                say("read", shard)
+        if shard.stopping.is_set():
+            left -= cost
+        yield
+
+
+def in_thread(shard):
+    for _ in steps(shard, begin(shard)):
         time.sleep(0.02)
 
 
 async def in_task(shard):
-    say("start", shard)
-    while True:
-        try:
+    reply = asyncio.get_running_loop().run_in_executor(None, begin, shard)
+    while not reply.done():
+        with suppress(asyncio.CancelledError):
+            await asyncio.wait([reply])
+    for _ in steps(shard, reply.result()):
+        with suppress(asyncio.CancelledError):
             await asyncio.sleep(0.02)
-        finally:
-            shard.check()
-            say("write", shard)
 
 
-def lease_from_the_ack(self, ack, renew=Lease.renew):
-    if renewed := renew(self, ack):
-        self.period.deadline = now() + self.seconds
-    return renewed
+def warm_up(assignment):
+    def await_discard():
+        assignment.stopping.wait()
+        ask("discard", shard=assignment.name)
+
+    threading.Thread(target=await_discard, daemon=True).start()
+    return obey(ask("warm-up", shard=assignment.name))
 
 
-def acks_of_any_term(self, ack, renew=Lease.renew):
-    self._term = 0
-    return renew(self, ack)
+def store(event):
+    async def in_loop(shard):
+        return obey(await asyncio.to_thread(ask, event, shard=shard.name)) == "ok"
+
+    return in_loop if sys.argv[1] == "asyncio" else lambda shard: obey(ask(event, shard=shard.name)) == "ok"
 
 
-def orders_of_any_index(self, orders, on_orders=Placements.on_orders):
-    self._min_index = 0
-    on_orders(self, orders)
-
-
-def report_before_the_return(self, advance=Runner.advance):
-    return pb.PlacementReport(what=pb.REPORT_KIND_STOPPED) if self.shard.stopping.is_set() else advance(self)
-
-
-BUGS = {
-    "gate-never-closes": (Period, "valid", lambda self, margin=0: self.deadline > -math.inf),
-    "lease-from-the-ack": (Lease, "renew", lease_from_the_ack),
-    "acks-of-any-term": (Lease, "renew", acks_of_any_term),
-    "orders-of-any-index": (Placements, "on_orders", orders_of_any_index),
-    "report-before-the-return": (Runner, "advance", report_before_the_return),
-}
-
-if sys.argv[1] not in ("threads", "asyncio"):
-    mock.patch.object(*BUGS[sys.argv[1]]).start()
-weir.run(weir.Config("conformance", lease=2), in_task if sys.argv[1] == "asyncio" else in_thread)
+settings = {key.removesuffix("_ms"): value / 1000 if key.endswith("_ms") else value for key, value in settings.items()}
+if "warm_up" in settings:
+    settings.update(warm_up_timeout=settings["warm_up"], warm_up=warm_up)
+if "failsafe" in settings:
+    settings["failsafe"] = weir.Failsafe(settings["failsafe"], store("claim"), store("confirm"))
+if settings.pop("probes", False):
+    ask("probes", port=weir.serve_probes(0, "127.0.0.1").server_port)
+weir.run(weir.Config("conformance", **settings), in_task if sys.argv[1] == "asyncio" else in_thread)

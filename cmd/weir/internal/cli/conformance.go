@@ -12,6 +12,7 @@ type conformanceCmd struct {
 	offline
 
 	Command  []string `arg:"" help:"The worker and its arguments, after --."`
+	Features []string `placeholder:"FEATURE" help:"Also check these features: protocol, servers, tls, exits, handlers, settings, probes, warm-up, failsafe, or all."`
 	Only     []string `placeholder:"CHECK" help:"Run only these checks; repeat it, or separate with commas."`
 	Parallel int      `default:"6" placeholder:"N" help:"How many checks run at once, each with its own copy of the worker. Default: 6."`
 }
@@ -20,13 +21,13 @@ type conformanceCmd struct {
 func (*conformanceCmd) Help() string {
 	return `Each check starts the command, and plays the cluster at the address in WEIR_SERVERS. The worker must join the group ` +
 		conformance.Group + `, preferably with a lease of 2 s. Its handler prints "start SHARD TOKEN" once. Then it checks the lease and ` +
-		`prints "write SHARD TOKEN" about every 20 ms, without buffering.`
+		`prints "write SHARD TOKEN" about every 20 ms, without buffering. The manual's page "Conformance test" says what each feature adds.`
 }
 
 // Run fails unless the worker passes every check.
 func (c *conformanceCmd) Run(x *call) (err error) {
 	x.flags = &Connection{Output: c.Output}
-	config := conformance.Config{Command: c.Command, Env: os.Environ(), Only: c.Only, Parallel: c.Parallel}
+	config := conformance.Config{Command: c.Command, Env: os.Environ(), Features: c.Features, Only: c.Only, Parallel: c.Parallel}
 	if err := config.Validate(); err != nil {
 		return usage("%v", err)
 	}

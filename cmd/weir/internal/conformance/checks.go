@@ -14,23 +14,29 @@ import (
 // check is one rule. prepare, if set, runs before the worker starts.
 type check struct {
 	name, rule string
-	prepare    func(*cluster)
+	prepare    func(*trial)
 	run        func(*trial)
 }
 
 const (
-	start   = weirv1.OrderKind_ORDER_KIND_START
-	stop    = weirv1.OrderKind_ORDER_KIND_STOP
-	running = weirv1.ReportKind_REPORT_KIND_RUNNING
+	start       = weirv1.OrderKind_ORDER_KIND_START
+	stop        = weirv1.OrderKind_ORDER_KIND_STOP
+	running     = weirv1.ReportKind_REPORT_KIND_RUNNING
+	startFailed = weirv1.ReportKind_REPORT_KIND_START_FAILED
+
+	leaseLapsed = "LEASE_LAPSED"
+	nodeGoodbye = "NODE_GOODBYE"
 )
 
-func checks() []check {
-	withholdAcks := func(c *cluster) { c.withholdsAcks = true }
-	withholdReportAcks := func(c *cluster) { c.withholdsReportAcks = true }
+func withholdReportAcks(t *trial) { t.withholdsReportAcks = true }
+
+// basicChecks need nothing of a worker but the lines that it prints. They run by default, so that contract must never grow.
+func basicChecks() []check {
+	withholdAcks := func(t *trial) { t.withholdsAcks = true }
 	return []check{
 		{"start", "An ordered shard runs, and heartbeats describe it.", nil, checkStart},
 		{"register", "A registration keeps its request id until it is decided.", rejectRegistrations, checkRegister},
-		{"old-server", "No session follows a response without the group.", func(c *cluster) { c.forgetsGroup = true }, checkOldServer},
+		{"old-server", "No session follows a response without the group.", func(t *trial) { t.forgetsGroup = true }, checkOldServer},
 		{"first-ack", "Work begins only after the first ack.", withholdAcks, checkFirstAck},
 		{"stop", "No write follows the final report.", nil, checkStop},
 		{"duplicate-order", "A pair is started at most once.", withholdReportAcks, checkDuplicateOrder},
@@ -42,6 +48,9 @@ func checks() []check {
 		{"late-ack", "The lease counts from the sending of the heartbeat.", nil, checkLateAck},
 		{"duplicate-ack", "A repeated ack renews nothing.", nil, checkDuplicateAck},
 		{"deposed-leader", "An ack of an older term renews nothing.", nil, checkDeposedLeader},
+		{"orders-term", "The term of orders also deposes a leader.", nil, checkOrdersTerm},
+		{"granted-lease", "The granted lease applies, not the requested one.", func(t *trial) { t.shortensLease = true }, checkGrantedLease},
+		{"lapsed-start", "No shard starts while the gate is closed.", nil, checkLapsedStart},
 		{"pause", "A worker that was paused past its lease writes no more.", nil, checkPause},
 		{"clock-stall", "A stalled clock ends the incarnation.", nil, checkClockStall},
 		{"expiry", "An expired worker stops its shards, and registers again.", nil, checkExpiry},
@@ -65,8 +74,8 @@ func checkStart(t *trial) {
 	})
 }
 
-func rejectRegistrations(c *cluster) {
-	c.rejections = []error{
+func rejectRegistrations(t *trial) {
+	t.rejections = []error{
 		rejection(codes.Unavailable, "OUTCOME_UNKNOWN", "unknown"), rejection(codes.FailedPrecondition, fsm.NodeLive.String(), "rejected"),
 	}
 }
@@ -223,6 +232,38 @@ func checkDeposedLeader(t *trial) {
 	t.observe(observeFor)
 }
 
+func checkOrdersTerm(t *trial) {
+	t.own("0")
+	t.do(func() {
+		t.ackTerm = t.term
+		t.term++
+		t.sendOrders(&weirv1.Orders{Term: t.term, Index: t.index})
+	})
+	t.awaitLapse("; ignore an ack whose term is below that of any orders")
+	t.observe(observeFor)
+}
+
+func checkGrantedLease(t *trial) {
+	t.own("0")
+	t.do(func() { t.withholdsAcks = true })
+	t.awaitLapse("; use the lease of the registration's response")
+	t.observe(observeFor)
+}
+
+func checkLapsedStart(t *trial) {
+	t.awaitLease()
+	t.beginOutage()
+	var token uint64
+	t.do(func() {
+		token = t.newToken("1")
+		t.placements[token].bar("although its order came while the gate was closed", 0)
+	})
+	for range 4 { // the worker keeps replacing its session, which can lose an order
+		t.command(start, token)
+		t.observe(repeatEvery)
+	}
+}
+
 func checkPause(t *trial) {
 	t.own("0")
 	t.do(func() { t.withholdsAcks = true })
@@ -265,10 +306,14 @@ func checkRestore(t *trial) {
 func checkShutdown(t *trial) {
 	t.own("0")
 	t.worker.signal(syscall.SIGTERM)
+	t.awaitGoodbye()
+	t.observe(observeFor)
+}
+
+func (t *trial) awaitGoodbye() {
 	t.await("say goodbye", func() bool { return t.goodbyes > 0 })
 	t.await("exit", t.worker.hasExited)
 	if !t.worker.cmd.ProcessState.Success() {
 		t.fail("the worker has ended with %v", t.worker.cmd.ProcessState)
 	}
-	t.observe(observeFor)
 }

@@ -28,6 +28,7 @@ type cluster struct {
 	weirv1.UnimplementedNodeSessionServer
 	weirv1.UnimplementedGroupsServer
 	weirv1.UnimplementedClusterServer
+	weirv1.UnimplementedMembersServer
 
 	// inOrder runs a function under mu, at the present point of the worker's output. The caller must not hold mu.
 	inOrder func(func())
@@ -42,6 +43,13 @@ type cluster struct {
 	generation, term, index            uint64
 	ackTerm                            uint64 // replaces term in acks
 	elapsed                            time.Duration
+	shortensLease, deniesFailsafe      bool
+	handsOver                          bool   // to the successors of a leaving worker
+	count                              uint32 // of the group; 0 if it does not exist
+	sessionError                       error  // fails every new session
+	sessionClose                       string // the reason that rejects every new session
+	servers                            [2]server
+	members                            int // how many of the servers are listed
 
 	// What has happened.
 	registrations []*weirv1.RegisterRequest
@@ -54,6 +62,12 @@ type cluster struct {
 	reports       []*weirv1.PlacementReport
 	lists         []*weirv1.PairList
 	goodbyes      int
+	lateGoodbyes  int // for incarnations that had ended
+	failsafeLimit time.Duration
+	route         route // of the latest session
+	listedMembers int   // in the latest response
+	handshakes    int
+	exit          *weirv1.ReportExitRequest
 }
 
 type heartbeat struct {
@@ -63,13 +77,16 @@ type heartbeat struct {
 }
 
 func newCluster() *cluster {
-	return &cluster{ledger: ledger{placements: map[uint64]*placement{}}, generation: firstGeneration, term: 5, index: 1000}
+	return &cluster{
+		ledger: ledger{placements: map[uint64]*placement{}}, generation: firstGeneration, term: 5, index: 1000, count: shardCount, members: 1,
+	}
 }
 
 func (c *cluster) register(server *grpc.Server) {
 	weirv1.RegisterNodeSessionServer(server, c)
 	weirv1.RegisterGroupsServer(server, c)
 	weirv1.RegisterClusterServer(server, c)
+	weirv1.RegisterMembersServer(server, c)
 }
 
 func rejection(code codes.Code, reason, class string) error {
@@ -91,13 +108,32 @@ func (*cluster) GetStatus(context.Context, *weirv1.GetStatusRequest) (*weirv1.Ge
 }
 
 // GetGroup implements weirv1.GroupsServer.
-func (*cluster) GetGroup(context.Context, *weirv1.GetGroupRequest) (*weirv1.GetGroupResponse, error) {
-	return &weirv1.GetGroupResponse{Group: &weirv1.Group{Name: Group, Count: shardCount, Status: weirv1.GroupStatus_GROUP_STATUS_RUNNING}}, nil
+func (c *cluster) GetGroup(context.Context, *weirv1.GetGroupRequest) (*weirv1.GetGroupResponse, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.count == 0 {
+		return nil, rejection(codes.NotFound, "UNKNOWN_GROUP", "rejected")
+	}
+	return &weirv1.GetGroupResponse{Group: &weirv1.Group{Name: Group, Count: c.count, Status: weirv1.GroupStatus_GROUP_STATUS_RUNNING}}, nil
 }
 
 // CreateGroup implements weirv1.GroupsServer.
-func (*cluster) CreateGroup(context.Context, *weirv1.CreateGroupRequest) (*weirv1.CreateGroupResponse, error) {
-	return nil, rejection(codes.AlreadyExists, fsm.GroupExists.String(), "rejected")
+func (c *cluster) CreateGroup(_ context.Context, r *weirv1.CreateGroupRequest) (*weirv1.CreateGroupResponse, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.count != 0 {
+		return nil, rejection(codes.AlreadyExists, fsm.GroupExists.String(), "rejected")
+	}
+	c.count = r.GetCount()
+	return &weirv1.CreateGroupResponse{}, nil
+}
+
+// ReportExit implements weirv1.NodeSessionServer.
+func (c *cluster) ReportExit(_ context.Context, r *weirv1.ReportExitRequest) (*weirv1.ReportExitResponse, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.exit = r
+	return &weirv1.ReportExitResponse{}, nil
 }
 
 // Register implements weirv1.NodeSessionServer.
@@ -111,7 +147,6 @@ func (c *cluster) Register(_ context.Context, r *weirv1.RegisterRequest) (respon
 		}
 		c.barAll("after its worker had registered again", 1)
 		c.incarnation = c.generation<<fsm.SequenceBits + uint64(len(c.registrations))
-		c.lease = time.Duration(r.GetLeaseMs()) * time.Millisecond
 		c.heartbeats, c.outbox = nil, nil
 		response = &weirv1.RegisterResponse{
 			Cluster: clusterID, Incarnation: c.incarnation, LeaseMs: r.GetLeaseMs(), TickMs: 50, HeartbeatMs: r.GetLeaseMs() / 10, Group: Group,
@@ -119,6 +154,14 @@ func (c *cluster) Register(_ context.Context, r *weirv1.RegisterRequest) (respon
 		if c.forgetsGroup {
 			response.Group = ""
 		}
+		if c.shortensLease {
+			response.LeaseMs -= r.GetLeaseMs() / 5
+		}
+		if !c.deniesFailsafe {
+			response.FailsafeMs = r.GetFailsafeMs()
+		}
+		c.lease = time.Duration(response.GetLeaseMs()) * time.Millisecond
+		c.failsafeLimit = time.Duration(response.GetFailsafeMs()) * time.Millisecond
 	})
 	return response, err
 }
@@ -140,6 +183,7 @@ func (c *cluster) checkRegistration(r *weirv1.RegisterRequest) {
 func (c *cluster) Goodbye(_ context.Context, r *weirv1.GoodbyeRequest) (_ *weirv1.GoodbyeResponse, err error) {
 	c.inOrder(func() {
 		if r.GetIncarnation() != c.incarnation {
+			c.lateGoodbyes++
 			err = rejection(codes.FailedPrecondition, fsm.StaleIncarnation.String(), "rejected")
 			return
 		}
@@ -151,13 +195,20 @@ func (c *cluster) Goodbye(_ context.Context, r *weirv1.GoodbyeRequest) (_ *weirv
 
 // Session implements weirv1.NodeSessionServer.
 func (c *cluster) Session(stream weirv1.NodeSession_SessionServer) error {
+	if err := c.admit(stream.Context()); err != nil {
+		return err
+	}
 	first, err := stream.Recv()
 	if err != nil {
 		return err
 	}
 	outbox := make(chan *weirv1.SessionResponse, 10_000)
-	if c.open(first.GetHello(), outbox) {
-		if err := stream.SendHeader(metadata.Pairs("weir-session", "accepted")); err != nil {
+	header, err := c.open(first.GetHello(), c.routeOf(stream.Context()), outbox)
+	if err != nil {
+		return err
+	}
+	if header != nil {
+		if err := stream.SendHeader(header); err != nil {
 			return err
 		}
 		go c.receive(stream, first.GetHello().GetIncarnation())
@@ -178,20 +229,31 @@ func closing(reason string) *weirv1.SessionResponse {
 	return &weirv1.SessionResponse{Message: &weirv1.SessionResponse_Close{Close: &weirv1.Close{Reason: reason, Text: "a check ends the session"}}}
 }
 
-func (c *cluster) open(hello *weirv1.Hello, outbox chan *weirv1.SessionResponse) (accepted bool) {
+// open returns a header if it accepts the session.
+func (c *cluster) open(hello *weirv1.Hello, from route, outbox chan *weirv1.SessionResponse) (metadata.MD, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if hello.GetCluster() != clusterID || hello.GetProtocol() != 1 {
 		c.violate("a session must begin with a Hello that has the registration's cluster and the protocol 1")
 	}
-	if hello.GetIncarnation() != c.incarnation {
-		outbox <- closing(fsm.StaleIncarnation.String())
-		return false
+	header, refusal := c.sessionHeader(from)
+	switch {
+	case c.sessionError != nil:
+		return nil, c.sessionError
+	case c.sessionClose != "":
+		refusal = closing(c.sessionClose)
+	case hello.GetIncarnation() != c.incarnation:
+		refusal = closing(fsm.StaleIncarnation.String())
+	}
+	if refusal != nil {
+		outbox <- refusal
+		return nil, nil
 	}
 	c.send(closing("REPLACED"))
 	c.outbox = outbox
+	c.route = from
 	c.sessions++
-	return true
+	return header, nil
 }
 
 // send requires mu. Like a network, it loses a message that has no session.
@@ -233,7 +295,10 @@ func (c *cluster) onHeartbeat(h *weirv1.Heartbeat) {
 }
 
 func (c *cluster) acknowledge(h heartbeat) {
-	ack := &weirv1.Ack{Seq: h.GetSeq(), Term: c.term, Index: c.index, ElapsedNs: uint64(c.elapsed)}
+	ack := &weirv1.Ack{
+		Seq: h.GetSeq(), Term: c.term, Index: c.index, ElapsedNs: uint64(c.elapsed),
+		HandingOver: c.handsOver && h.GetLeaving(), MembersHash: uint64(c.members),
+	}
 	if c.ackTerm != 0 {
 		ack.Term = c.ackTerm
 	} else if h.arrived.After(c.renewedAt) {
@@ -245,7 +310,11 @@ func (c *cluster) acknowledge(h heartbeat) {
 func (c *cluster) onReports(reports []*weirv1.PlacementReport) {
 	for _, r := range reports {
 		c.reports = append(c.reports, r)
-		if p := c.placements[r.GetPlacement().GetEpoch()]; p != nil && isFinal(r) {
+		p := c.placements[r.GetPlacement().GetEpoch()]
+		if p == nil { // the report of a warm-up gets no ack
+			continue
+		}
+		if isFinal(r) {
 			p.bar("after its final report, when a successor may already run", 0)
 		}
 		if !c.withholdsReportAcks {
@@ -283,9 +352,17 @@ func (c *cluster) newToken(shard string) uint64 {
 func (c *cluster) order(kind weirv1.OrderKind, token, term, index uint64) {
 	o := &weirv1.Order{Kind: kind, Dispatcher: c.dispatcherOf(token), Epoch: token, Operator: token - 1}
 	if kind == weirv1.OrderKind_ORDER_KIND_START {
-		o.Work = &weirv1.Work{Group: Group, Changefeed: Group, ChangefeedId: 1, Shard: c.placements[token].shard, ShardCount: shardCount}
+		o.Work = c.work(c.placements[token].shard)
 	}
-	c.send(&weirv1.SessionResponse{Message: &weirv1.SessionResponse_Orders{Orders: &weirv1.Orders{Term: term, Index: index, Orders: []*weirv1.Order{o}}}})
+	c.sendOrders(&weirv1.Orders{Term: term, Index: index, Orders: []*weirv1.Order{o}})
+}
+
+func (c *cluster) work(shard string) *weirv1.Work {
+	return &weirv1.Work{Group: Group, Changefeed: Group, ChangefeedId: 1, Shard: shard, ShardCount: c.count}
+}
+
+func (c *cluster) sendOrders(orders *weirv1.Orders) {
+	c.send(&weirv1.SessionResponse{Message: &weirv1.SessionResponse_Orders{Orders: orders}})
 }
 
 // countReports counts the running or the final reports of a token.

@@ -1,7 +1,8 @@
-// Package conformance checks that a worker in any language follows the rules of docs/reference/protocol.md. It starts the worker's
-// command once for each check, and plays the cluster.
+// Package conformance checks that a worker in any language follows the rules of docs/reference/protocol.md and
+// docs/shards/workers.md. It starts the worker's command once for each check, and plays the cluster.
 //
-// A check (checks.go) only decides what the cluster sends. The rules about writes hold in all of them, and are in ledger.go.
+// A check decides what the cluster sends, and what the worker's functions do (application.go).
+// The rules about writes hold in all of them, and are in ledger.go.
 package conformance
 
 import (
@@ -21,7 +22,9 @@ type Config struct {
 	Command []string
 	// Env is its environment, to which the cluster's address is added.
 	Env []string
-	// Only selects checks by name. If it is empty, all run.
+	// Features adds the checks of these features, or of "all", to the basic ones.
+	Features []string
+	// Only selects checks by name instead, from any feature.
 	Only []string
 	// Parallel is the number of checks that run at once.
 	Parallel int
@@ -37,10 +40,59 @@ type Result struct {
 	Output string `json:"output"`
 }
 
-// Validate rejects an unknown check.
+const allFeatures = "all"
+
+// feature is a set of checks that a worker opts in to.
+type feature struct {
+	name   string
+	checks []check
+}
+
+func features() []feature {
+	return []feature{
+		{"protocol", protocolChecks()},
+		{"servers", serverChecks()},
+		{"tls", tlsChecks()},
+		{"exits", exitChecks()},
+		{"handlers", handlerChecks()},
+		{"settings", settingsChecks()},
+		{"probes", probeChecks()},
+		{"warm-up", warmUpChecks()},
+		{"failsafe", failsafeChecks()},
+	}
+}
+
+// checks returns the basic checks, and those of the named features.
+func checks(names ...string) []check {
+	selected := basicChecks()
+	for _, f := range features() {
+		if slices.Contains(names, f.name) || slices.Contains(names, allFeatures) {
+			selected = append(selected, f.checks...)
+		}
+	}
+	return selected
+}
+
+func (c *Config) selected() []check {
+	if len(c.Only) == 0 {
+		return checks(c.Features...)
+	}
+	return slices.DeleteFunc(checks(allFeatures), func(k check) bool { return !slices.Contains(c.Only, k.name) })
+}
+
+// Validate rejects an unknown feature or check.
 func (c *Config) Validate() error {
+	known := []string{allFeatures}
+	for _, f := range features() {
+		known = append(known, f.name)
+	}
+	for _, name := range c.Features {
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("there is no feature %q; choose from %s", name, strings.Join(known, ", "))
+		}
+	}
 	var names []string
-	for _, k := range checks() {
+	for _, k := range checks(allFeatures) {
 		names = append(names, k.name)
 	}
 	for _, name := range c.Only {
@@ -53,7 +105,7 @@ func (c *Config) Validate() error {
 
 // Run calls report for each check, in their order.
 func Run(ctx context.Context, config Config, report func(Result)) {
-	selected := slices.DeleteFunc(checks(), func(k check) bool { return len(config.Only) > 0 && !slices.Contains(config.Only, k.name) })
+	selected := config.selected()
 	results := make([]chan Result, len(selected))
 	pending := make(chan int, len(selected))
 	for i := range selected {

@@ -3,55 +3,40 @@
 package conformance
 
 import (
-	"context"
-	"fmt"
 	"log"
 	"os"
-	"os/signal"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/internal/testing/process"
-	"github.com/weir-project/weir/shards"
 )
 
 func TestMain(m *testing.M) {
 	if len(os.Args) != 2 || os.Args[1] != "worker" {
 		os.Exit(process.Main(m, 2))
 	}
-	ctx, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	err := shards.Run(ctx, shards.Config{Group: Group, Lease: 2 * time.Second}, func(ctx context.Context, s *shards.Shard) error {
-		fmt.Println("start", s.Name(), s.Token())
-		for left := 5; left > 0 && s.Check() == nil; time.Sleep(20 * time.Millisecond) {
-			fmt.Println("write", s.Name(), s.Token())
-			if ctx.Err() != nil {
-				left--
-			}
-		}
-		return nil
-	})
-	if err != nil {
+	if err := runWorker(); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func requireConforms(t *testing.T, command ...string) {
+func requireConforms(t *testing.T, features []string, command ...string) {
 	ran := 0
-	Run(t.Context(), Config{Command: command, Env: os.Environ(), Parallel: 6}, func(r Result) {
+	Run(t.Context(), Config{Command: command, Env: os.Environ(), Features: features, Parallel: 12}, func(r Result) {
 		ran++
 		assert.Empty(t, r.Problem, "%s\n%s", r.Name, r.Output)
 	})
-	require.Len(t, checks(), ran)
+	require.Len(t, checks(features...), ran)
 }
 
-func TestTheGoPackageConforms(t *testing.T) { requireConforms(t, os.Args[0], "worker") }
+func TestTheGoPackageConforms(t *testing.T) {
+	requireConforms(t, []string{allFeatures}, os.Args[0], "worker")
+}
 
 func TestWeirRunConforms(t *testing.T) {
-	requireConforms(t, process.Weir(t), "run", Group, "--lease", "2s", "--", "sh", "-c",
+	requireConforms(t, nil, process.Weir(t), "run", Group, "--lease", "2s", "--", "sh", "-c",
 		`echo start $WEIR_SHARD $WEIR_TOKEN; while echo write $WEIR_SHARD $WEIR_TOKEN; do sleep 0.02; done`)
 }
 

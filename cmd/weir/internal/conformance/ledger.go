@@ -13,6 +13,7 @@ type ledger struct {
 type placement struct {
 	shard          string
 	starts, writes int
+	reads          int // responses from memory, which only the checks of failsafe mode restrict
 	// barred says why the placement may write no more. One write may follow a lapse, because it can have passed its check just before.
 	barred string
 	slack  int
@@ -40,15 +41,18 @@ func (l *ledger) barAll(why string, slack int) {
 	}
 }
 
-// record judges a line of the form "start SHARD TOKEN" or "write SHARD TOKEN", and ignores any other.
+// record judges a line of the form "start|write|read SHARD TOKEN", and ignores any other.
 func (l *ledger) record(line string, leased bool) {
 	var event, shard string
 	var token uint64
-	if _, err := fmt.Sscan(line, &event, &shard, &token); err != nil || (event != "start" && event != "write") {
+	if _, err := fmt.Sscan(line, &event, &shard, &token); err != nil {
 		return
 	}
 	p := l.placements[token]
 	switch {
+	case event == "read" && p != nil:
+		p.reads++
+	case event != "start" && event != "write":
 	case p == nil || p.shard != shard:
 		l.violate("no order has given shard %q the token %d; a floating-point number cannot hold a token", shard, token)
 	case !leased:

@@ -1,0 +1,129 @@
+//go:build full
+
+package conformance
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/weir-project/weir/shards"
+)
+
+// goWorker is the worker of docs/reference/conformance.md on the package shards. Its fields are those of WEIR_CONFORMANCE.
+type goWorker struct {
+	Callbacks, Name, Address string
+	Labels                   map[string]string
+	Weight                   uint32
+	Count                    int
+	Resizable, Probes        bool
+	ReportsReady             bool `json:"reports_ready"`
+	Lease                    int  `json:"lease_ms"`
+	MaxWrite                 int  `json:"max_write_ms"`
+	StopGrace                int  `json:"stop_grace_ms"`
+	ProgressDeadline         int  `json:"progress_deadline_ms"`
+	WarmUp                   int  `json:"warm_up_ms"`
+	Failsafe                 int  `json:"failsafe_ms"`
+}
+
+var errReturn = errors.New("return without an error")
+
+func runWorker() error {
+	var w goWorker
+	if err := json.Unmarshal([]byte(os.Getenv("WEIR_CONFORMANCE")), &w); err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
+	config := shards.Config{
+		Group: Group, Name: w.Name, Address: w.Address, Labels: w.Labels, Weight: w.Weight, Count: w.Count, Resizable: w.Resizable,
+		ReportsReady: w.ReportsReady, Lease: ms(w.Lease), MaxWrite: ms(w.MaxWrite), StopGrace: ms(w.StopGrace),
+		ProgressDeadline: ms(w.ProgressDeadline), WarmUpTimeout: ms(w.WarmUp),
+		Failsafe: shards.Failsafe{
+			Limit:   ms(w.Failsafe),
+			Claim:   func(ctx context.Context, s *shards.Shard) error { return w.ask(ctx, "claim?shard="+s.Name()) },
+			Confirm: func(ctx context.Context, s *shards.Shard) error { return w.ask(ctx, "confirm?shard="+s.Name()) },
+		},
+	}
+	if w.WarmUp > 0 {
+		config.WarmUp = func(ctx context.Context, a shards.Assignment) (any, error) {
+			context.AfterFunc(ctx, func() { _ = w.ask(context.Background(), "discard?shard="+a.Name) })
+			return "ok", w.ask(ctx, "warm-up?shard="+a.Name)
+		}
+	}
+	if w.Probes {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		go func() { _ = http.Serve(listener, shards.DefaultProcess) }()
+		if err := w.ask(ctx, fmt.Sprint("probes?port=", listener.Addr().(*net.TCPAddr).Port)); err != nil {
+			return err
+		}
+	}
+	return shards.Run(ctx, config, w.handle)
+}
+
+func (w *goWorker) ask(ctx context.Context, path string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.Callbacks+"/"+path, nil)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	reply, err := io.ReadAll(response.Body)
+	_ = response.Body.Close()
+	requested := errors.New("as requested")
+	switch string(reply) {
+	case "fail":
+		return requested
+	case "fatal":
+		return shards.Fatal(requested)
+	case "fenced":
+		return shards.ErrNotOwner
+	case "return":
+		return errReturn
+	case "panic":
+		panic(requested)
+	}
+	return err
+}
+
+func (w *goWorker) handle(ctx context.Context, s *shards.Shard) error {
+	fmt.Println("start", s.Name(), s.Token())
+	err := w.ask(context.WithoutCancel(ctx), fmt.Sprintf("handler?shard=%s&count=%d&warmed=%v", s.Name(), s.Count(), s.Warmed()))
+	if errors.Is(err, errReturn) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.Ready()
+	// Once it is canceled, it makes 5 more writes, or 50 more checks that fail.
+	for left := 50; left > 0; time.Sleep(20 * time.Millisecond) {
+		cost := 1
+		if s.Check() == nil {
+			fmt.Println("write", s.Name(), s.Token())
+			s.AddLoad(1)
+			cost = 10
+		}
+		if w.Failsafe > 0 && s.CheckConfirmed() == nil {
+			fmt.Println("read", s.Name(), s.Token())
+		}
+		if ctx.Err() != nil {
+			left -= cost
+		}
+	}
+	return nil
+}
