@@ -104,7 +104,7 @@ type Config struct {
 	// Process is the process that the worker belongs to. The default is [DefaultProcess].
 	Process *Process
 
-	// Logger receives failures and connection problems. The default writes warnings to standard error.
+	// Logger receives failures and connection problems. The default writes warnings to standard error. See also [Slog].
 	Logger hclog.Logger
 	// Clock measures the lease. Only tests should replace the default, which is the system clock.
 	Clock clock.Clock
