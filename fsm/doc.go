@@ -10,7 +10,7 @@
 //
 // # Terms
 //
-// docs/internals/design.md has the glossary. These terms occur mainly in the code:
+// docs/reference/glossary.md has the glossary. These terms occur mainly in the code:
 //
 //   - State-machine time, also called log time, is the sum of the elapsed times that [Tick] commands carry. It does not advance
 //     while there is no leader. Fields that end in MS hold milliseconds, and most fields that end in At hold a log index.
@@ -49,6 +49,11 @@
 //	group_failures.go              parking a shard
 //	warm_up.go                     loading a shard before it moves
 //	warm_up_failures.go            the records of failed warm-ups
+//	shard_keys.go                  the keys that a shard owns
+//	reshard.go, resize.go          splitting and merging shards; the count that a group is to reach
+//	shard_crashes.go               the crashes in which a shard was lost
+//	worker_crashes.go              the crashes of young workers
+//	straggler.go                   expired workers that may continue in failsafe mode
 //
 // Barriers and progress:
 //
@@ -57,6 +62,8 @@
 //	barrier_effects.go             participants; tables added, dropped and renamed by DDL
 //	table_start.go                 barriers from before a table was added
 //	scope.go, pattern.go           which created and renamed tables a changefeed replicates
+//	identity.go, table_moves.go    following a table by its id at the source
+//	outsiders.go, reconcile.go     tables that are left out; comparisons with the catalogs
 //	sync_point.go                  periodic barriers
 //	origin.go                      which positions a sink must have
 //	watermark.go, rewind.go        advancing and rewinding a changefeed
@@ -67,12 +74,13 @@
 //	revocation.go                  certificate names that have lost their access
 //	generation.go                  bootstrap, restore, recovery
 //	policy.go, retention.go        limits and eviction
+//	lag_threshold.go               the lag at which health is degraded
 //	source_cleanup.go              the lifecycle of replication slots
 //	verification.go                the schedule and outcome of verifications
 //	recorded.go                    verdicts decided outside the state machine
 //
 // invariant.go states what these rules guarantee. The remaining files are for reference: queries (read.go, history_read.go,
-// diff.go, fork.go), text for users (reason.go, sentence.go, explain.go, names.go), storage (rowset.go, request_row.go, index.go,
-// index_types.go, digest.go), lookups that keep the cost of large commands linear (barrier_index.go, pattern_set.go) and encoding
+// diff.go, fork.go), text for users (reason.go, sentence.go, explain.go, names.go, words.go), storage (rowset.go, request_row.go,
+// index.go, index_types.go, digest.go), lookups that keep the cost of large commands linear (barrier_index.go, pattern_set.go) and encoding
 // (command_kind.go, codec_command.go, codec_row.go, codec_group.go, snapshot.go).
 package fsm

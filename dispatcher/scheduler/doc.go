@@ -16,6 +16,7 @@
 //	audit     moves dispatchers that break a pin or a placement rule, and gathers lightly loaded changefeeds
 //	balance   evens out the nodes' loads, relative to their weights
 //	hosts     spreads groups with few shards over the hosts
+//	resize    splits and merges shards, toward the count that is requested or that suits their load
 //	split     splits busy dispatchers at Input.SplitKeys, if fsm.SpanPolicy or Limits enables it
 //	merge     merges adjacent idle dispatchers, likewise
 //
