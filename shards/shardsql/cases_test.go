@@ -47,7 +47,8 @@ func inPython(s setup) bool     { return s.client.python }
 func inGo(s setup) bool         { return !s.client.python }
 func goOnPostgres(s setup) bool { return inGo(s) && s.isPostgres() }
 func inSession(s setup) bool    { return s.client.layer == "session" }
-func inSQLAlchemy(s setup) bool { return inPython(s) && s.client.layer != "cursor" }
+func inSQLAlchemy(s setup) bool { return inSession(s) || s.client.layer == "connection" }
+func inDjango(s setup) bool     { return s.client.layer == "django" }
 
 // fenceCases is the conformance table of both languages. calls names the actions of sdk/python/tests/fence_owner.py.
 var fenceCases = []fenceCase{
@@ -101,9 +102,9 @@ var fenceCases = []fenceCase{
 	{name: "with connection", where: inPython, event: calls("with connection")},
 	{name: "autocommit", where: inPython, rewinds: true, event: calls("rollback", "autocommit")},
 	{name: "another cursor", where: inPython, event: calls("another cursor")},
-	{name: "copy", where: withDriver("psycopg2", "psycopg"), event: sequence(statements("ROLLBACK"), calls("copy", "commit"))},
-	{name: "pipeline", where: withDriver("psycopg"), event: calls("pipeline")},
-	{name: "reset", where: withDriver("psycopg2"), event: calls("reset", "autocommit")},
+	{name: "copy", where: withDriver("psycopg2", "psycopg", "async-psycopg", "asyncpg"), event: sequence(statements("ROLLBACK"), calls("copy", "commit"))},
+	{name: "pipeline", where: withDriver("psycopg", "async-psycopg"), event: calls("pipeline")},
+	{name: "reset", where: withDriver("psycopg2", "asyncpg"), event: calls("reset", "autocommit")},
 	{name: "executescript", where: withDriver("sqlite3"), event: calls("executescript")},
 	{name: "reconnect", where: withDriver("pymysql"), event: sequence(terminate, calls("ping", "autocommit"))},
 
@@ -112,4 +113,8 @@ var fenceCases = []fenceCase{
 	{name: "session commit", where: inSession, want: "IntegrityError", event: calls("session commit", "flush a duplicate", "session rollback")},
 	{name: "invalidate", where: inSQLAlchemy, event: calls("invalidate")},
 	{name: "close", where: inSQLAlchemy, event: calls("close")},
+
+	// The application uses Django's transactions and connections.
+	{name: "inner atomic", where: inDjango, want: "IntegrityError", event: calls("inner atomic")},
+	{name: "new connection", where: inDjango, event: calls("django reconnect")},
 }

@@ -3,7 +3,6 @@
 package shardsql_test
 
 import (
-	"os/exec"
 	"slices"
 	"sync"
 	"testing"
@@ -16,7 +15,7 @@ func TestEverySetupOfGo(t *testing.T) {
 
 func TestEverySetupOfPython(t *testing.T) {
 	python := newPythonPackage(t, repository)
-	knowsPsycopg := exec.Command(python.interpreter, "-c", "import sqlalchemy.dialects.postgresql.psycopg").Run() == nil // from 2.0 on
+	knowsPsycopg := python.has("sqlalchemy.dialects.postgresql.psycopg") // from 2.0 on
 	for _, layer := range []string{"cursor", "connection", "session"} {
 		setups := slices.Concat(
 			setupsOf(python.client("psycopg2", layer), postgres15, postgres18, pooled),
@@ -27,6 +26,25 @@ func TestEverySetupOfPython(t *testing.T) {
 		}
 		conform(t, setups)
 	}
+}
+
+func TestEverySetupOfAsyncio(t *testing.T) {
+	python := newPythonPackage(t, repository)
+	for _, driver := range []string{"asyncpg", "async-psycopg"} {
+		setups := setupsOf(python.client(driver, "cursor"), postgres18, pooled)
+		if driver == "asyncpg" || python.has("sqlalchemy.dialects.postgresql.psycopg") {
+			setups = append(setups, setup{postgres15, python.client(driver, "connection")}, setup{postgres18, python.client(driver, "session")})
+		}
+		conform(t, setups)
+	}
+}
+
+func TestEverySetupOfDjango(t *testing.T) {
+	python := newPythonPackage(t, repository)
+	conform(t, slices.Concat(
+		setupsOf(python.djangoOnPostgres(), postgres18, pooled),
+		setupsOf(python.client("pymysql", "django"), mariadb),
+		setupsOf(python.client("sqlite3", "django"), sqliteFile)))
 }
 
 // variations returns the servers at their other isolation levels, and with parallel transactions.

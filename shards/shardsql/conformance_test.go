@@ -40,6 +40,8 @@ func TestConformanceOfPython(t *testing.T) {
 		{pooled, python.client("psycopg", "cursor")},
 		{mariadb, python.client("pymysql", "cursor")},
 		{sqliteFile, python.client("sqlite3", "cursor")},
+		{postgres15, python.client("asyncpg", "cursor")},
+		{postgres15, python.djangoOnPostgres()},
 	})
 }
 

@@ -39,7 +39,8 @@ type pythonPackage struct {
 // newPythonPackage uses the libraries of WEIR_PYTHON, or else Debian's.
 func newPythonPackage(t *testing.T, tree string) *pythonPackage {
 	interpreter := cmp.Or(os.Getenv("WEIR_PYTHON"), "/usr/bin/python3")
-	if out, err := exec.Command(interpreter, "-c", "import grpc, google.protobuf, psycopg2, psycopg, pymysql, sqlalchemy").CombinedOutput(); err != nil {
+	const modules = "import grpc, google.protobuf, psycopg2, psycopg, pymysql, sqlalchemy, asyncpg, greenlet, django"
+	if out, err := exec.Command(interpreter, "-c", modules).CombinedOutput(); err != nil {
 		testenv.Missing(t, "a package for Python is missing; .ci/run lists the Debian packages: "+string(out))
 	}
 	return &pythonPackage{t: t, interpreter: interpreter, source: filepath.Join(tree, pythonSource)}
@@ -59,7 +60,19 @@ func releasedPythonPackage(t *testing.T, version string) *pythonPackage {
 	return p
 }
 
-// client takes the layer "cursor" for weir.sql, and "connection" or "session" for weir.sqlalchemy.
+func (p *pythonPackage) has(module string) bool {
+	return exec.Command(p.interpreter, "-c", "import "+module).Run() == nil
+}
+
+// djangoOnPostgres names the driver that Django chooses, which is psycopg 3 from Django 4.2 on.
+func (p *pythonPackage) djangoOnPostgres() client {
+	if p.has("django.db.backends.postgresql.psycopg_any") {
+		return p.client("psycopg", "django")
+	}
+	return p.client("psycopg2", "django")
+}
+
+// client takes the layer "cursor" for weir.sql, "django" for weir.django, and "connection" or "session" for weir.sqlalchemy.
 func (p *pythonPackage) client(driver, layer string) client {
 	return client{driver: driver, layer: layer, python: true, open: func(r *rig, reach func(string)) transactor {
 		address := r.file

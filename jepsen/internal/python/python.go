@@ -2,9 +2,11 @@
 package python
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -12,8 +14,8 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
-// interpreter is the system's, which sees the modules from Debian's packages.
-const interpreter = "/usr/bin/python3"
+// interpreter is by default the system's, which sees the modules from Debian's packages.
+var interpreter = cmp.Or(os.Getenv("WEIR_PYTHON"), "/usr/bin/python3")
 
 // ErrMissing means that a package is not installed.
 var ErrMissing = errors.New("a package for Python is missing; .ci/run lists the Debian packages")

@@ -24,7 +24,8 @@ import (
 func TestMain(m *testing.M) { os.Exit(process.Main(m, 3)) }
 
 func sdkDir(t *testing.T) string {
-	const modules = "import grpc, google.protobuf, setuptools, pip, wheel, pytest, psycopg2, psycopg, pymysql, sqlalchemy"
+	const modules = "import grpc, google.protobuf, setuptools, pip, wheel, pytest, psycopg2, psycopg, pymysql, sqlalchemy, " +
+		"asyncpg, greenlet, django, fastapi, uvicorn"
 	if out, err := exec.Command(interpreter, "-c", modules).CombinedOutput(); err != nil {
 		testenv.Missing(t, ErrMissing.Error()+": "+string(out))
 	}

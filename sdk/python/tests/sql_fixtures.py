@@ -6,10 +6,14 @@ import uuid
 from contextlib import closing
 from urllib.parse import urlsplit
 
+import asyncpg
+import django.conf
+import django.db
 import psycopg
 import psycopg2
 import pymysql
 import sqlalchemy
+from sqlalchemy.ext.asyncio import create_async_engine
 
 import weir.sql
 from weir._lease import Period, now
@@ -40,6 +44,36 @@ def engine_for(driver, creator, **options):
     return sqlalchemy.create_engine(f"{scheme}://", creator=creator, poolclass=sqlalchemy.pool.QueuePool, **options)
 
 
+def connect_async(driver, address):
+    """Prepares no statement by name, for PgBouncer."""
+    if driver == "asyncpg":
+        return asyncpg.connect(address, statement_cache_size=0)
+    return psycopg.AsyncConnection.connect(address, prepare_threshold=None)
+
+
+def async_engine_for(driver, address, **options):
+    url = urlsplit(address)._replace(scheme=f"postgresql+{driver}", query="").geturl()
+    return create_async_engine(url, connect_args={"ssl" if driver == "asyncpg" else "sslmode": "disable"}, **options)
+
+
+def django_alias(driver, address, **options):
+    """Adds a database to Django's settings. For PostgreSQL, Django chooses the version of psycopg."""
+    if not django.conf.settings.configured:
+        pymysql.install_as_MySQLdb()
+        django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.dummy"}})
+        django.setup()
+    url = urlsplit(str(address))
+    alias = uuid.uuid4().hex
+    django.db.connections.settings[alias] = {
+        **django.db.connections["default"].settings_dict,
+        "ENGINE": "django.db.backends." + {"pymysql": "mysql", "sqlite3": "sqlite3"}.get(driver, "postgresql"),
+        "NAME": address if driver == "sqlite3" else url.path[1:],
+        "HOST": url.hostname, "PORT": url.port, "USER": url.username,
+        "OPTIONS": {"ssl_disabled": True, **options} if driver == "pymysql" else options,
+    }
+    return alias
+
+
 def made_up_shard(group, token, name="0", count=2, cluster="c", lowest=0):
     """Returns a shard whose lease stays valid, so that only the database can reject a stale owner."""
     period = Period()
@@ -57,10 +91,15 @@ class Store:
         self.db = weir.sql.Database(self.connect)
         self.plain(f"CREATE TABLE {self.table} (v INTEGER PRIMARY KEY)")
 
+    @property
+    def address(self):
+        if "sqlite3" in self.driver:
+            return self.file
+        return os.environ["MYSQL_URL" if "pymysql" in self.driver else "POSTGRES_URL"]
+
     def connect(self):
         name, _, autocommit = self.driver.partition(" ")
-        address = self.file if name == "sqlite3" else os.environ["MYSQL_URL" if name == "pymysql" else "POSTGRES_URL"]
-        return connect(name, address, bool(autocommit))
+        return connect(name, self.address, bool(autocommit))
 
     def plain(self, statement):
         with closing(self.connect()) as connection:

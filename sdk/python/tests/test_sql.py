@@ -7,7 +7,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from sql_fixtures import SERVERS
+from sql_fixtures import SERVERS, made_up_shard
 
 import weir
 import weir.sql
@@ -125,8 +125,8 @@ def test_a_read_only_transaction_claims_the_shard_and_cannot_write(store):
 
 def test_a_broken_connection_takes_the_idle_ones_with_it():
     db = weir.sql.Database(lambda: sqlite3.connect(":memory:"))
-    with db._lend(db._idle) as broken:
-        with db._lend(db._idle):
+    with db._lend(made_up_shard("g", 1), db._idle) as broken:
+        with db._lend(made_up_shard("g", 1), db._idle):
             pass
         assert len(db._idle) == 1
         broken.broken = True

@@ -4,13 +4,18 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from weir._lease import now
+from weir._open_calls import OpenCalls
 from weir._shard import Assignment
 
 # How often an event loop is asked whether it runs.
 PING_EVERY = 0.5
+
+# Integrations add functions that release what a call's thread has opened. They run in that thread.
+thread_cleanups: list[Callable[[], object]] = []
 
 
 def is_async(function: object) -> bool:
@@ -18,9 +23,15 @@ def is_async(function: object) -> bool:
 
 
 class Call:
-    """One call of a function of the user's. `result` and `error` may be read once `done` is set."""
+    """One call of a function of the user's. `result` and `error` may be read once `done` is set.
 
-    def __init__(self, argument: Assignment, wake: Callable[[], None], on_return: Callable[["Call"], None]) -> None:
+    It is not done before its `inner` calls are, since cancelling a task does not stop the threads that it has started.
+    """
+
+    def __init__(
+        self, argument: Assignment, wake: Callable[[], None], on_return: Callable[["Call"], None], inner: OpenCalls,
+    ) -> None:
+        self._inner = inner
         self.argument = argument
         self.done = False
         self.result: object = None
@@ -35,7 +46,13 @@ class Call:
         if self.argument.stopping.is_set():
             return
         self.argument.stopping.set()
-        self.cancel_task()
+        if self.loop:
+            _post(self.loop, self._cancel_between_transactions)
+
+    def _cancel_between_transactions(self) -> None:
+        """A batch that has been published should still commit, or the next owner would publish it again."""
+        if self._task and not self._inner.postpone(self.cancel_task):
+            self._task.cancel()
 
     def cancel_task(self) -> None:
         """Has no effect on the shard, or on a function that runs in a thread."""
@@ -50,6 +67,9 @@ class Call:
                     raise TypeError("the function has returned an awaitable; declare it with async def")
             except BaseException as error:  # includes sys.exit(), which would end the thread unnoticed
                 self.error = error
+            for cleanup in thread_cleanups:
+                with suppress(Exception):
+                    cleanup()
             self._finish()
 
         try:
@@ -75,6 +95,9 @@ class Call:
             self._finish()
 
     def _finish(self) -> None:
+        self._inner.close(self._complete)
+
+    def _complete(self) -> None:
         self._on_return(self)
         self.done = True
         self._wake()
@@ -96,6 +119,8 @@ class Caller:
         self._wake = wake
         self._pinged_at = now()
         self._waiting = False
+        self.executor_busy_since: float | None = None
+        """When the loop's default executor, which serves `asyncio.to_thread`, got a job that it has yet to run."""
 
     def waking(self, wake: Callable[[], None]) -> "Caller":
         """Returns a caller with the same event loop, for another thread."""
@@ -103,9 +128,9 @@ class Caller:
 
     def start(
         self, function: Callable[[Any], object], argument: Assignment,
-        on_return: Callable[[Call], None] = lambda _: None,
+        on_return: Callable[[Call], None] = lambda _: None, inner: OpenCalls | None = None,
     ) -> Call:
-        call = Call(argument, self._wake, on_return)
+        call = Call(argument, self._wake, on_return, inner or OpenCalls())
         if self._loop and is_async(function):
             call.run_in_loop(self._loop, function)
         else:
@@ -125,3 +150,10 @@ class Caller:
 
     def _respond(self) -> None:
         self._waiting = False
+        if self._loop and self.executor_busy_since is None:
+            with suppress(RuntimeError):  # the executor is shut down
+                self._loop.run_in_executor(None, now).add_done_callback(self._on_executed)
+                self.executor_busy_since = now()
+
+    def _on_executed(self, _: object) -> None:
+        self.executor_busy_since = None

@@ -124,7 +124,9 @@ class Runner:
             self.shard.warmed = self._warm_up.result
         self._ownership.is_ready = not self._config.reports_ready
         # Threads and tasks that the handler leaves behind must fail their checks from its return on.
-        self._call = self._handlers.caller.start(self._handlers.function, self.shard, self._end_ownership)
+        self._call = self._handlers.caller.start(
+            self._handlers.function, self.shard, self._end_ownership, self._ownership.calls,
+        )
 
     def _end_ownership(self, _: Call | None) -> None:
         if not self._ownership.loss():
@@ -134,6 +136,8 @@ class Runner:
         ownership = self._ownership
         self._handlers.progress_seen |= ownership.progressed_at is not None
         self._watch_event_loop(call)
+        self._watch_executor(call)
+        self._limit_open_calls()
         loss = ownership.loss()
         if loss and loss != RETURNED:
             self._cancel()
@@ -157,6 +161,26 @@ class Runner:
             return
         detail = "the event loop runs no task; move blocking calls to asyncio.to_thread"
         self._ownership.set_stall("loop", "HANDLER_STUCK", detail, since, LOOP_BLOCKED_AFTER)
+
+    def _watch_executor(self, call: Call) -> None:
+        """A call that `asyncio.to_thread` has queued cannot report its own wait, so any silent shard is suspected."""
+        ownership = self._ownership
+        since = self._handlers.caller.executor_busy_since
+        if since is None or not call.loop or ownership.calls.count:
+            ownership.clear_stall("executor")
+            return
+        detail = "all threads of asyncio.to_thread are busy; use weir.sql.AsyncDatabase, or a handler without async"
+        since = max(since, ownership.progressed_at or self._began)
+        ownership.set_stall("executor", "HANDLER_STUCK", detail, since, LOOP_BLOCKED_AFTER)
+
+    def _limit_open_calls(self) -> None:
+        """Keeps a database that does not respond from turning the handler into a hung one."""
+        calls = self._ownership.calls
+        grace = self._config.stop_grace
+        if calls.closed and calls.count:  # the handler has returned, and left a call behind
+            self._cancel()
+        if self._ownership.loss() or now() - self._cancelled_at >= grace / 2:
+            calls.wind_down(patience=min(grace / 12, 1.0))
 
     def _stuck_detail(self) -> str:
         return f"the handler made no progress for {self._config.progress_deadline:g} s and was cancelled"

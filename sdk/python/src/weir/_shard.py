@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from weir._errors import NoLease, NotOwner, clip
 from weir._keys import Keys, parse_predecessors
 from weir._lease import Period, now
+from weir._open_calls import OpenCalls
 from weir._permit import Permit
 from weir._stopping import Stopping
 from weir.v1.session_pb2 import Work
@@ -81,6 +82,7 @@ class Ownership:
         self.is_ready = False
         self.progressed_at: float | None = None
         self.attachments: dict[Hashable, Any] = {}  # such as a claim at a database
+        self.calls = OpenCalls()
         self._pid = os.getpid()
         self._losses: list[Loss] = []
         self._stalls: dict[Hashable, Stall] = {}

@@ -1,21 +1,29 @@
-"""Transactions that only the current owner of a shard can commit, with psycopg 2 or 3, PyMySQL or sqlite3.
+"""Transactions that only the current owner of a shard can commit, with psycopg, asyncpg, PyMySQL or sqlite3.
 
 They use the same fence as the Go package shardsql, so workers of both languages can share a group.
 """
 
-import threading
-from collections.abc import Callable, Iterator
+import asyncio
+import sys
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from typing import Any
 
-from weir._shard import Shard, ownership_of
+from weir._shard import Shard
+from weir._sql import bridge
+from weir._sql.async_drivers import Asyncpg, async_guard_for
+from weir._sql.async_fenced import AsyncFence
 from weir._sql.cursor import Cursor
+from weir._sql.drivers import Sqlite3, guard_for
 from weir._sql.failures import CommitUnknown, RolledBack
-from weir._sql.fenced import Fence, Loan
+from weir._sql.fenced import Fence, Loan, synchronous
+from weir._sql.guard import guard_of
 from weir._sql.polling import Waker
 from weir._sql.positions import Position
+from weir._sql.turns import Turns
+from weir._sql.waits import TASKS
 
-__all__ = ["CommitUnknown", "Cursor", "Database", "Position", "RolledBack", "Waker"]
+__all__ = ["AsyncDatabase", "CommitUnknown", "Cursor", "Database", "Position", "RolledBack", "Waker"]
 
 
 class Database(Fence[Any]):
@@ -32,8 +40,11 @@ class Database(Fence[Any]):
         parallel: bool = False,
     ) -> None:
         super().__init__(idle_timeout, parallel)
-        self._connect = connect
-        self._room = threading.Semaphore(max_connections)
+        if max_connections < 1:
+            raise ValueError("max_connections must be at least 1")
+        self._connect = synchronous(connect)
+        self._turns = Turns(max_connections, self._waits)
+        self._has_server = False
         self._idle: list[Any] = []
         self._idle_to_confirm: list[Any] = []
 
@@ -42,38 +53,97 @@ class Database(Fence[Any]):
         for idle in (self._idle, self._idle_to_confirm):
             with suppress(IndexError):
                 while True:
-                    _discard(idle.pop())
+                    self._discard(idle.pop())
 
     @contextmanager
     def _borrow(self, shard: Shard) -> Iterator[Loan[Any]]:
-        while not self._room.acquire(timeout=0.1):
-            ownership_of(shard).check()
-        try:
-            with self._lend(self._idle) as loan:
-                yield loan
-        finally:
-            self._room.release()
+        with self._turns.take(shard), self._lend(shard, self._idle) as loan:
+            yield loan
 
     def _borrow_to_confirm(self, shard: Shard) -> AbstractContextManager[Loan[Any]]:
-        return self._lend(self._idle_to_confirm)
+        return self._lend(shard, self._idle_to_confirm)
 
     @contextmanager
-    def _lend(self, idle: list[Any]) -> Iterator[Loan[Any]]:
-        try:
+    def _lend(self, shard: Shard, idle: list[Any]) -> Iterator[Loan[Any]]:
+        connection = None
+        with suppress(IndexError):
             connection = idle.pop()
-        except IndexError:
-            connection = self._connect()
-        loan = Loan(connection, lambda _: closing(connection.cursor()))
+        if connection is None:
+            # A connection of sqlite3 may be tied to the thread that has opened it.
+            may_be_sqlite = not self._has_server and "sqlite3" in sys.modules
+            connection = self._waits.connect(shard, self._open, in_place=may_be_sqlite)
+        loan = Loan(connection, lambda _: self._handle(connection))
+        cancelled = False
         try:
             yield loan
+        except asyncio.CancelledError:
+            cancelled = True
+            raise
         finally:
             if loan.broken:
-                _discard(connection)
-                self.close()  # after a failover the others are broken too, and each would cost a retry and its pause
+                self._discard(connection)
             else:
                 idle.append(connection)
+            if loan.broken and not cancelled:
+                self.close()  # after a failover the others are broken too, and each would cost a retry and its pause
+
+    def _open(self) -> Any:
+        connection = self._connect()
+        try:
+            if not guard_of(connection):
+                self._prepare(connection)
+        except BaseException:
+            self._discard(connection)
+            raise
+        return connection
+
+    def _prepare(self, connection: Any) -> None:
+        """Commits, because `connect` may have begun a transaction with a statement such as SET."""
+        guard = guard_for(connection, shared=False)
+        self._has_server = not isinstance(guard, Sqlite3)
+        with guard.lent():
+            connection.commit()
+
+    @contextmanager
+    def _handle(self, connection: Any) -> Iterator[Any]:
+        with closing(connection.cursor()) as cursor:
+            yield cursor
+
+    def _discard(self, connection: Any) -> None:
+        with suppress(Exception):
+            connection.close()
 
 
-def _discard(connection: Any) -> None:
-    with suppress(Exception):
-        connection.close()
+class AsyncDatabase(AsyncFence[Any]):
+    """Is `Database` for asyncio. Your code gets an AsyncCursor of psycopg, or a Connection of asyncpg."""
+
+    def __init__(
+        self, connect: Callable[[], Awaitable[Any]], max_connections: int = 8, idle_timeout: float | None = None,
+    ) -> None:
+        self._pool = _BridgedDatabase(bridge.blocking(connect), max_connections, idle_timeout)
+        super().__init__(self._pool, bridge.spawn)
+
+    async def close(self) -> None:
+        """Closes the connections that are not in use."""
+        await bridge.spawn(self._pool.close)
+
+
+class _BridgedDatabase(Database):
+    _waits = TASKS
+
+    def _prepare(self, connection: Any) -> None:
+        guard = async_guard_for(connection, shared=False)
+        if not isinstance(guard, Asyncpg):
+            with guard.lent():
+                bridge.wait(connection.commit())
+
+    @contextmanager
+    def _handle(self, connection: Any) -> Iterator[Any]:
+        yield connection if isinstance(guard_of(connection), Asyncpg) else connection.cursor()
+
+    def _discard(self, connection: Any) -> None:
+        with suppress(Exception):
+            if hasattr(connection, "terminate"):  # the `close` of asyncpg would wait for the server
+                connection.terminate()
+            else:
+                bridge.wait(connection.close())

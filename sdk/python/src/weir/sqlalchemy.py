@@ -1,19 +1,30 @@
 """The fenced transactions of `weir.sql`, on an engine of SQLAlchemy 1.4 or 2."""
 
+import math
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
-from typing import Any
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, ExitStack, contextmanager, suppress
+from typing import TYPE_CHECKING, Any
 
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.exc import StatementError
 from sqlalchemy.orm import Session
+from sqlalchemy.pool import QueuePool
+from sqlalchemy.util import greenlet_spawn
 
 from weir._errors import WeirError
 from weir._shard import Shard
+from weir._sql.async_drivers import async_guard_for
+from weir._sql.async_fenced import AsyncFence
+from weir._sql.block import Block
 from weir._sql.fenced import Fence, Loan
 from weir._sql.orm import Binding
+from weir._sql.turns import Turns
+from weir._sql.waits import TASKS
 
-__all__ = ["Database"]
+if TYPE_CHECKING:  # the module needs greenlet, which a blocking engine does not
+    from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession
+
+__all__ = ["AsyncDatabase", "Database"]
 
 
 class Database(Fence[Connection]):
@@ -21,7 +32,10 @@ class Database(Fence[Connection]):
 
     def __init__(self, engine: Engine, idle_timeout: float | None = None, parallel: bool = False) -> None:
         super().__init__(idle_timeout, parallel)
+        if engine.dialect.is_async and self._waits is not TASKS:
+            raise TypeError("this engine has an async driver; use weir.sqlalchemy.AsyncDatabase")
         self._engine = engine
+        self._turns = Turns(_capacity(engine.pool), self._waits)
 
     @contextmanager
     def session(self, shard: Shard, read_only: bool = False, **options: Any) -> Iterator[Session]:
@@ -32,20 +46,44 @@ class Database(Fence[Connection]):
         """
         with ExitStack() as after_listeners, self.transaction(shard, read_only) as connection:
             if binds := options.get("binds"):
-                options["binds"] = {key: connection if bind is self._engine else bind for key, bind in binds.items()}
-            session = after_listeners.enter_context(Session(bind=connection, **options))
-            binding = Binding.of(connection)
+                options["binds"] = {key: connection if self._is_engine(bind) else bind for key, bind in binds.items()}
+            handle = self._new_session(connection, options)
+            session = after_listeners.enter_context(getattr(handle, "sync_session", handle))
+            binding = Binding.of(session.bind)
             binding.adopt(session)
-            yield session
+            yield handle
             binding.block.is_ending = True
             session.commit()
 
+    def _is_engine(self, bind: object) -> bool:
+        return getattr(bind, "sync_engine", bind) is self._engine
+
+    def _new_session(self, connection: Any, options: dict[str, Any]) -> Any:
+        return Session(bind=connection, **options)
+
+    def _driver_of(self, pooled: Any) -> Any:
+        return pooled.dbapi_connection
+
+    @contextmanager
+    def _joined(self, connection: Connection, block: Block) -> Iterator[Any]:
+        with Binding(connection, block).joined():
+            yield connection
+
     @contextmanager
     def _borrow(self, shard: Shard) -> Iterator[Loan[Connection]]:
-        connection = self._engine.connect()
-        pooled: Any = connection.connection
-        loan = Loan(pooled.dbapi_connection, lambda block: Binding(connection, block).joined(), shared=True)
+        with self._turns.take(shard), self._lend(shard) as loan:
+            yield loan
+
+    def _borrow_to_confirm(self, shard: Shard) -> AbstractContextManager[Loan[Connection]]:
+        return self._lend(shard)
+
+    @contextmanager
+    def _lend(self, shard: Shard) -> Iterator[Loan[Connection]]:
+        connection = self._waits.connect(shard, self._engine.connect, in_place=not _may_block(self._engine))
+        loan = Loan(None, lambda block: self._joined(connection, block), shared=True, broken=True)
         try:
+            loan.connection = self._driver_of(connection.connection)
+            loan.broken = False
             yield loan
         except StatementError as error:
             if isinstance(error.orig, WeirError):
@@ -56,3 +94,56 @@ class Database(Fence[Connection]):
             with suppress(Exception), connection:
                 if loan.broken:
                     connection.invalidate()
+
+
+def _capacity(pool: Any) -> float:
+    if isinstance(pool, QueuePool) and pool.size() > 0 and pool._max_overflow >= 0:
+        return int(pool.size() + pool._max_overflow)
+    return math.inf
+
+
+def _may_block(engine: Engine) -> bool:
+    """Reports whether a checkout is likely to wait for a server, or for another user of the pool."""
+    pool = engine.pool
+    if engine.dialect.name == "sqlite":
+        return False
+    return not isinstance(pool, QueuePool) or bool(pool._pre_ping) or not pool.checkedin()
+
+
+class AsyncDatabase(AsyncFence["AsyncConnection"]):
+    """Is `Database` for an AsyncEngine with asyncpg or psycopg, and gives your code an AsyncConnection."""
+
+    def __init__(self, engine: "AsyncEngine", idle_timeout: float | None = None) -> None:
+        if not hasattr(engine, "sync_engine"):
+            raise TypeError("this engine is not from create_async_engine; use weir.sqlalchemy.Database")
+        self._database = _BridgedDatabase(engine, idle_timeout)
+        super().__init__(self._database, greenlet_spawn)
+
+    def session(
+        self, shard: Shard, read_only: bool = False, **options: Any,
+    ) -> AbstractAsyncContextManager["AsyncSession"]:
+        """Is `Database.session` with an AsyncSession."""
+        return self._entered(self._database.session(shard, read_only, **options))
+
+
+class _BridgedDatabase(Database):
+    _waits = TASKS
+
+    def __init__(self, engine: "AsyncEngine", idle_timeout: float | None) -> None:
+        from sqlalchemy.ext import asyncio as extension
+
+        super().__init__(engine.sync_engine, idle_timeout)
+        self._async_engine = engine
+        self._extension = extension
+
+    def _new_session(self, connection: Any, options: dict[str, Any]) -> Any:
+        return self._extension.AsyncSession(bind=connection, **options)
+
+    def _driver_of(self, pooled: Any) -> Any:
+        async_guard_for(pooled.driver_connection, shared=True).cover(pooled.dbapi_connection)
+        return pooled.driver_connection
+
+    @contextmanager
+    def _joined(self, connection: Connection, block: Block) -> Iterator["AsyncConnection"]:
+        with super()._joined(connection, block):
+            yield self._extension.AsyncConnection(self._async_engine, connection)

@@ -26,6 +26,7 @@ class Block:
         self.failure: Exception | None = None
         self.has_new_work = False  # since the beginning, or the last checkpoint
         self.is_ending = False  # only the last flush remains, which needs no checkpoint
+        self.has_checkpoints = False  # commits and rollbacks become checkpoints and rewinds, instead of failures
         self.on_commit: list[Callable[[], None]] = []
         self._link = link
         self._idle = idle

@@ -103,16 +103,22 @@ class Link(ABC):
         return statement.replace("${", "{").format_map(values)
 
     def execute(self, statement: str, **more: object) -> int:
-        with closing(self.connection.cursor()) as cursor:
-            cursor.execute(self.expand(statement, **more))
-            return int(cursor.rowcount)
+        return self._count(self.expand(statement, **more))
 
     def query(self, statement: str, **more: object) -> list[tuple[Any, ...]]:
         """Returns tuples, even if the connection's cursors return dictionaries or bytes."""
-        with closing(self.connection.cursor()) as cursor:
-            cursor.execute(self.expand(statement, **more))
-            rows = [row.values() if isinstance(row, dict) else row for row in cursor.fetchall()]
+        rows = [row.values() if isinstance(row, dict) else row for row in self._fetch(self.expand(statement, **more))]
         return [tuple(v.decode() if isinstance(v, (bytes, bytearray)) else v for v in row) for row in rows]
+
+    def _count(self, text: str) -> int:
+        with closing(self.connection.cursor()) as cursor:
+            cursor.execute(text)
+            return int(cursor.rowcount)
+
+    def _fetch(self, text: str) -> Any:
+        with closing(self.connection.cursor()) as cursor:
+            cursor.execute(text)
+            return cursor.fetchall()
 
     @abstractmethod
     def _encoded(self, digits: str) -> str:
@@ -173,7 +179,7 @@ def _other_session(row: Row) -> str:
 
 
 @contextmanager
-def _attribute(connection: Any, name: str, value: object) -> Iterator[None]:
+def attribute(connection: Any, name: str, value: object) -> Iterator[None]:
     """Sets an attribute for a while. After an error it is restored only if it can be, so that the error survives."""
     previous = getattr(connection, name)
     if previous == value:
@@ -199,7 +205,7 @@ class PostgreSQL(Link):
         return f"convert_from(decode('{digits}', 'hex'), 'UTF8')"
 
     def claiming(self) -> AbstractContextManager[None]:
-        return _attribute(self.connection, "autocommit", True)
+        return attribute(self.connection, "autocommit", True)
 
     def update(self, rows: str, condition: str, assignment: str) -> None:
         self.execute(sql.POSTGRES_UPDATE, rows=rows, condition=condition, assignment=assignment)
@@ -224,7 +230,7 @@ class PostgreSQL(Link):
         return True  # the server never leaves a transaction by itself, so a call has bypassed the guard
 
     def transacting(self) -> AbstractContextManager[None]:
-        return _attribute(self.connection, "autocommit", False)
+        return attribute(self.connection, "autocommit", False)
 
     def use_functions(self) -> str:
         obstacle = "this account does not own the table, or may not create or execute functions"
@@ -387,7 +393,7 @@ class SQLite(Link):
     def claiming(self) -> AbstractContextManager[None]:
         if isinstance(getattr(self.connection, "autocommit", None), bool):  # it overrides isolation_level
             raise WeirError("SHARD_FENCE_UNAVAILABLE", "open SQLite connections without the argument autocommit")
-        return _attribute(self.connection, "isolation_level", None)
+        return attribute(self.connection, "isolation_level", None)
 
     def update(self, rows: str, condition: str, assignment: str) -> None:
         self.execute(sql.SQLITE_UPDATE, rows=rows, condition=condition, assignment=assignment)
@@ -397,7 +403,7 @@ class SQLite(Link):
 
     def transacting(self) -> AbstractContextManager[None]:
         # If SQLite rolls back by itself, the module then begins another transaction, which is_intact rejects.
-        return _attribute(self.connection, "isolation_level", "IMMEDIATE")
+        return attribute(self.connection, "isolation_level", "IMMEDIATE")
 
     def hold(self, idle: float) -> bool:
         held = self.execute(sql.SQLITE_HOLD) > 0

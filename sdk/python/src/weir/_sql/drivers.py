@@ -20,6 +20,9 @@ class _Libpq(Guard):
 
     dialect = PostgreSQL
 
+    def descriptor(self, connection: Any) -> int | None:
+        return int(connection.fileno())
+
     def _connection_hooks(self) -> Hooks:
         return dict.fromkeys(("tpc_begin", "tpc_prepare", "tpc_commit", "tpc_rollback"), self._refused)
 
@@ -91,6 +94,9 @@ class PyMySQL(Guard):
     dialect = MySQL
     _knows_status = True
 
+    def descriptor(self, connection: Any) -> int | None:
+        return int(connection._sock.fileno())
+
     def _connection_hooks(self) -> Hooks:
         # A new session, as from ping(reconnect=True), would have none of the fence's locks.
         return {"query": self._query, "autocommit": self._autocommit, "begin": self._refused, "connect": self._refused}
@@ -135,6 +141,9 @@ class Sqlite3(Guard):
     """The module's shortcuts call its C functions directly, so each of them needs a hook."""
 
     dialect = SQLite
+
+    def descriptor(self, connection: Any) -> int | None:
+        return None
 
     def _connection_hooks(self) -> Hooks:
         return {
@@ -203,5 +212,6 @@ def guard_for(connection: Any, shared: bool) -> Guard:
             return driver(connection, shared)
     raise WeirError(
         "SHARD_FENCE_UNAVAILABLE",
-        f"the driver of {type(connection).__module__} is not supported; use one of {', '.join(DRIVERS)}",
+        f"the driver of {type(connection).__module__} is not supported; use one of {', '.join(DRIVERS)}, and for "
+        "the connections of a library, weir.django or weir.sqlalchemy",
     )

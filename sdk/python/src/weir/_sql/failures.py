@@ -26,23 +26,43 @@ MYSQL_CONFLICTS = (1020, 1205, 1213, 3058, 3101)
 # After the server's codes come the client library's for a failed or lost connection.
 MYSQL_DISCONNECTIONS = (1040, 1203, 1226, 1053, 1317, 1927, 4031, 0, 2002, 2003, 2006, 2013, 2055)
 SQLITE_CONFLICTS = (5, 6)
+SQLITE_LOCKED = ("database is locked", "database table is locked", "database schema is locked")
+# asyncpg reports the second if it has read the server's last error, but not yet the end of the stream.
+ASYNCPG_DISCONNECTIONS = ("connection is closed", "cannot switch to state")
 
 
 def classify(error: BaseException) -> Failure:
-    error = getattr(error, "orig", None) or error  # SQLAlchemy wraps the driver's error
+    error = _unwrapped(error)
     names = {kind.__name__ for kind in type(error).__mro__}
     if isinstance(error, WeirError) and error.reason == "SHARD_DATABASE_WAIT":
         return Failure.CONFLICT
-    if not names & {"DatabaseError", "InterfaceError"}:  # the DB-API prescribes these names
+    library = _library(error)
+    if library == "asyncpg" and not sql_state(error):
+        return _of(False, any(text in str(error) for text in ASYNCPG_DISCONNECTIONS))
+    # The DB-API prescribes the first two names. Django also uses them for errors of its own.
+    if library == "django" or not names & {"DatabaseError", "InterfaceError", "PostgresError"}:
         return Failure.OTHER
-    if type(error).__module__.startswith("sqlite3"):
-        return Failure.CONFLICT if getattr(error, "sqlite_errorcode", 0) & 0xFF in SQLITE_CONFLICTS else Failure.REFUSED
+    if library == "sqlite3":
+        code = getattr(error, "sqlite_errorcode", None)  # from Python 3.11 on
+        return _of(str(error).startswith(SQLITE_LOCKED) if code is None else code & 0xFF in SQLITE_CONFLICTS, False)
     number = getattr(error, "errno", None) or (error.args[0] if error.args else None)
     if isinstance(number, int):
         return _of(number in MYSQL_CONFLICTS, number in MYSQL_DISCONNECTIONS)
     if state := sql_state(error):
         return _of(state in POSTGRES_CONFLICTS, state.startswith(POSTGRES_DISCONNECTIONS))
     return _of(False, bool(names & {"OperationalError", "InterfaceError"}) or type(error).__name__ == "DatabaseError")
+
+
+def _library(error: BaseException) -> str:
+    return type(error).__module__.partition(".")[0]
+
+
+def _unwrapped(error: BaseException) -> BaseException:
+    """Returns the driver's error. SQLAlchemy wraps that of asyncpg twice."""
+    error = getattr(error, "orig", None) or error
+    if error.__cause__ and _library(error) in ("django", "sqlalchemy"):
+        return _unwrapped(error.__cause__)
+    return error
 
 
 def sql_state(error: BaseException) -> str:

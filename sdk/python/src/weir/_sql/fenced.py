@@ -1,16 +1,18 @@
 """Fenced transactions, on any source of connections."""
 
+import inspect
 import logging
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
+from weir._calls import is_async
 from weir._config import Failsafe
 from weir._errors import WeirError, describe
 from weir._lease import now
+from weir._open_calls import Use
 from weir._shard import Shard, ownership_of
 from weir._sql.block import Block
 from weir._sql.claim import Claimer
@@ -21,6 +23,8 @@ from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
 from weir._sql.failures import CommitUnknown, Failure, RolledBack, classify
 from weir._sql.polling import Waker, repeat
+from weir._sql.sockets import interrupter
+from weir._sql.waits import THREADS, abandoned
 
 log = logging.getLogger("weir")
 
@@ -35,6 +39,8 @@ CLAIM_TIMEOUT = 30.0
 CLAIM_STALL, FAILING_STALL, WAIT_STALL, BLOCK_STALL = 1.0, 2.0, 3.0, 30.0
 # An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
 OUTAGE_MEMORY = 60.0
+# For how long a cancelled task waits for its rollback.
+ROLLBACK_TIMEOUT = 1.0
 TRANSIENT = (Failure.CONFLICT, Failure.DISCONNECTED)
 
 
@@ -46,6 +52,10 @@ class Loan(Generic[H]):
     enter: Callable[[Block], AbstractContextManager[H]]
     shared: bool = False  # see Guard
     broken: bool = False
+
+    def interrupter(self) -> Callable[[], None]:
+        guard = guard_for(self.connection, self.shared)
+        return interrupter(lambda: guard.descriptor(self.connection))
 
 
 @dataclass
@@ -59,7 +69,9 @@ class _State:
 
 
 class Fence(ABC, Generic[H]):
-    """The methods that `weir.sql.Database` and `weir.sqlalchemy.Database` share. Any thread may call them."""
+    """The methods that every `Database` has. Any thread may call them."""
+
+    _waits = THREADS
 
     def __init__(self, idle_timeout: float | None, parallel: bool) -> None:
         self._parallel = parallel
@@ -76,17 +88,22 @@ class Fence(ABC, Generic[H]):
 
     def failsafe(self, limit: float) -> Failsafe:
         """Returns the `Config.failsafe` with which transactions continue for `limit` seconds without the cluster."""
-        def claim(shard: Shard) -> None:
-            call = object()
-            try:
-                _retry(shard, lambda: self._claim(shard, self._state(shard), call), CLAIM_TIMEOUT)
-            finally:
-                ownership_of(shard).clear_stall(call)
+        return Failsafe(limit, self._claim_early, self._confirmation())
 
-        def connect(shard: Shard) -> AbstractContextManager[Link]:
-            return self._autocommitting(shard, self._borrow_to_confirm(shard))
+    def _claim_early(self, shard: Shard) -> None:
+        call = object()
+        try:
+            self._retry(shard, lambda: self._claim(shard, self._state(shard), call), CLAIM_TIMEOUT)
+        finally:
+            ownership_of(shard).clear_stall(call)
 
-        return Failsafe(limit, claim, Confirmation(connect, lambda shard: self._state(shard).owner))
+    def _confirmation(self) -> Confirmation:
+        @contextmanager
+        def connect(shard: Shard) -> Iterator[Link]:
+            with self._borrow_to_confirm(shard) as loan, self._autocommitting(shard, loan) as link:
+                yield link
+
+        return Confirmation(connect, lambda shard: self._state(shard).owner)
 
     @contextmanager
     def transaction(self, shard: Shard, read_only: bool = False) -> Iterator[H]:
@@ -96,9 +113,10 @@ class Fence(ABC, Generic[H]):
         reason, every further statement raises. With `read_only`, it cannot write, and only the lease, or in failsafe
         mode the last confirmation, shows that there is no later owner.
         """
-        with self._transaction(shard, read_only) as (block, handle):
-            yield handle
-        block.notify()
+        with _open_call(shard):
+            with self._transaction(shard, read_only) as (block, handle):
+                yield handle
+            block.notify()
 
     @contextmanager
     def _transaction(self, shard: Shard, read_only: bool) -> Iterator[tuple[Block, H]]:
@@ -127,18 +145,46 @@ class Fence(ABC, Generic[H]):
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:
         """Calls `function` in a transaction, and repeats both after a conflict or a lost connection."""
+        function = synchronous(function)
         return self._run(shard, lambda _, handle: function(handle), retry_for, read_only)
 
     def _run(
         self, shard: Shard, function: Callable[[Block, H], T], retry_for: float = 30.0, read_only: bool = False,
     ) -> T:
         def attempt() -> tuple[Block, T]:
-            with self._transaction(shard, read_only) as (block, handle):
-                return block, function(block, handle)
+            took = 0.0
+            try:
+                with self._transaction(shard, read_only) as (block, handle):
+                    began = now()
+                    try:
+                        return block, function(block, handle)
+                    finally:
+                        took = now() - began
+            except Exception as error:
+                idle = self._idle_timeout_of(shard)
+                if not read_only and 0 < idle <= took and classify(error) == Failure.DISCONNECTED:
+                    # A retry would repeat the function's side effects, and probably take as long.
+                    raise WeirError(
+                        "SHARD_TX_IDLE", f"the session ended during a function that took {took:.1f} s; if it can send "
+                        f"no statement for {idle:g} s, raise idle_timeout: {describe(error)}",
+                    ) from error
+                raise
 
-        block, result = _retry(shard, attempt, retry_for)
-        block.notify()  # a listener's error must not repeat a transaction that has committed
+        with _open_call(shard):
+            block, result = self._retry(shard, attempt, retry_for)
+            block.notify()  # a listener's error must not repeat a transaction that has committed
         return result
+
+    def _retry(self, shard: Shard, attempt: Callable[[], T], seconds: float) -> T:
+        deadline, pause = None, 0.01
+        while True:
+            try:
+                return attempt()
+            except Exception as error:
+                deadline = deadline or now() + seconds
+                if classify(error) not in TRANSIENT or now() >= deadline or self._waits.pause(shard, pause):
+                    raise
+            pause = min(2 * pause, 1.0)
 
     def poll(
         self, shard: Shard, function: Callable[[H], int], interval: float = 1.0, *, wake_on: Waker | None = None,
@@ -147,12 +193,15 @@ class Fence(ABC, Generic[H]):
 
         While that is 0, the calls are up to `interval` seconds apart, unless `wake_on` ends the wait.
         """
+        function = synchronous(function)
+
         def step() -> bool:
-            items = self.run(shard, function)
+            # The stop may have begun while the call waited for a connection.
+            items = self._run(shard, lambda _, handle: 0 if shard.stopping.is_set() else function(handle))
             shard.load += items
             return bool(items)
 
-        repeat(shard, step, interval, wake_on)
+        repeat(shard, step, interval, wake_on, self._waits)
 
     def consume(
         self, shard: Shard, name: str, function: Callable[[H, Cursor], object], interval: float = 1.0,
@@ -165,13 +214,14 @@ class Fence(ABC, Generic[H]):
         No event may become visible after one with a higher position; see docs/shards/cursors.md.
         """
         consumer = Consumer(name)
+        function = synchronous(function)
 
         def batch(block: Block, handle: H) -> int | None:
             def call(cursor: Cursor) -> None:
                 cursor._on_next_event = block.note_next_event
                 function(handle, cursor)
 
-            return consumer.handle(block.link, call)
+            return None if shard.stopping.is_set() else consumer.handle(block.link, call)
 
         def step() -> bool:
             try:
@@ -184,24 +234,40 @@ class Fence(ABC, Generic[H]):
             shard.load += taken or 0
             return taken is not None
 
-        repeat(shard, step, interval, wake_on)
+        repeat(shard, step, interval, wake_on, self._waits)
 
     def _unfenced(self, shard: Shard, function: Callable[[Link], T]) -> T:
-        with self._autocommitting(shard, self._borrow(shard)) as link:
+        with self._interruptible(shard) as loan, self._autocommitting(shard, loan) as link:
             return function(link)
 
     @contextmanager
-    def _autocommitting(self, shard: Shard, borrowed: AbstractContextManager[Loan[H]]) -> Iterator[Link]:
-        """Lends a connection on which each statement commits by itself."""
-        with borrowed as loan:
-            try:
-                guard = guard_for(loan.connection, loan.shared)
-                link = guard.dialect(loan.connection, self._state(shard).owner)
-                with guard.lent(), link.claiming():
-                    yield link
-            except BaseException:
-                loan.broken = True  # it may still have the claim's settings
-                raise
+    def _interruptible(self, shard: Shard) -> Iterator[Loan[H]]:
+        """Borrows a connection that the worker shuts down if it keeps the shard from stopping."""
+        ownership = ownership_of(shard)
+        waiting = object()
+        ownership.set_stall(waiting, "SHARD_DATABASE_WAIT", "a call waits for a connection", now(), WAIT_STALL)
+        try:
+            with self._borrow(shard) as loan:
+                ownership.clear_stall(waiting)
+                with _supervised(shard, loan):
+                    yield loan
+        finally:
+            ownership.clear_stall(waiting)
+
+    @contextmanager
+    def _autocommitting(self, shard: Shard, loan: Loan[H]) -> Iterator[Link]:
+        """Lets each statement commit by itself."""
+        try:
+            guard = guard_for(loan.connection, loan.shared)
+            link = guard.link(loan.connection, self._state(shard).owner)
+            with guard.lent(), link.claiming():
+                yield link
+        except BaseException:
+            loan.broken = True  # it may still have the claim's settings
+            raise
+
+    def _idle_timeout_of(self, shard: Shard) -> float:
+        return ownership_of(shard).tenure.lease + 1 if self._idle_timeout is None else self._idle_timeout
 
     def _state(self, shard: Shard) -> _State:
         states = ownership_of(shard).attachments
@@ -216,18 +282,34 @@ class Fence(ABC, Generic[H]):
     def _fenced(self, owner: Owner, read_only: bool, call: object) -> Iterator[tuple[Block, H]]:
         shard = owner.shard
         ownership = ownership_of(shard)
-        self._expect_response(shard, call)
-        with self._borrow(shard) as loan:
+        ownership.clear_stall(call)
+        with self._interruptible(shard) as loan:
+            self._expect_response(shard, call)
             guard = guard_for(loan.connection, loan.shared)
-            link = guard.dialect(loan.connection, owner, read_only)
-            block = Block(link, ownership.tenure.lease + 1 if self._idle_timeout is None else self._idle_timeout)
-            with guard.lent(), link.transacting(), _rolled_back_on_error(link, loan):
+            link = guard.link(loan.connection, owner, read_only)
+            block = Block(link, self._idle_timeout_of(shard))
+            with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()
                 ownership.set_stall(call, "SHARD_DATABASE_WAIT", "a transaction has not ended", now(), BLOCK_STALL)
                 with guard.admitting(block), loan.enter(block) as handle:
                     yield block, handle
                 self._expect_response(shard, call)
                 block.commit()
+
+    @contextmanager
+    def _rolled_back_on_error(self, link: Link, loan: Loan[H]) -> Iterator[None]:
+        try:
+            yield
+        except BaseException as error:
+            cancelled = not isinstance(error, Exception)  # the driver may be in the middle of a message
+            limit: AbstractContextManager[None] = nullcontext()
+            if cancelled:
+                limit = self._waits.limited(ROLLBACK_TIMEOUT, loan.interrupter())
+            loan.broken = True
+            with suppress(Exception), limit:
+                link.rollback()
+                loan.broken = cancelled or classify(error) == Failure.DISCONNECTED or isinstance(error, CommitUnknown)
+            raise
 
     def _claim(self, shard: Shard, state: _State, call: object) -> None:
         """Repeats the claim until nothing blocks it. It holds no connection while it waits."""
@@ -246,7 +328,7 @@ class Fence(ABC, Generic[H]):
             ownership.set_stall((self, "claim"), "SHARD_CLAIM_BLOCKED", blocker, state.claim_began, CLAIM_STALL)
             if now() >= deadline or shard.stopping.is_set():
                 raise WeirError("SHARD_CLAIM_BLOCKED", blocker)
-            time.sleep(pause)
+            self._waits.event().wait(pause)
             pause = min(1.5 * pause, 0.5)
 
     def _try_claim(self, link: Link, preempt: bool) -> str:
@@ -282,26 +364,41 @@ class Fence(ABC, Generic[H]):
         return []
 
 
-def _retry(shard: Shard, attempt: Callable[[], T], seconds: float) -> T:
-    deadline, pause = None, 0.01
-    while True:
-        try:
-            return attempt()
-        except Exception as error:
-            deadline = deadline or now() + seconds
-            if classify(error) not in TRANSIENT or now() >= deadline or shard.stopping.wait(pause):
-                raise
-        pause = min(2 * pause, 1.0)
+def synchronous(function: Callable[..., T]) -> Callable[..., T]:
+    """Rejects a coroutine, whose transaction would commit without its work."""
+    def rejection() -> TypeError:
+        return TypeError(f"nothing would await the coroutine from {function!r}; use AsyncDatabase, and await each call")
+
+    def call(*args: Any) -> T:
+        result = function(*args)
+        if inspect.iscoroutine(result):
+            result.close()
+            raise rejection()
+        return result
+
+    if is_async(function):
+        raise rejection()
+    return call
+
+
+def _open_call(shard: Shard) -> AbstractContextManager[None]:
+    ownership = ownership_of(shard)
+    ownership.check()
+    return ownership.calls.open()
 
 
 @contextmanager
-def _rolled_back_on_error(link: Link, loan: Loan[Any]) -> Iterator[None]:
+def _supervised(shard: Shard, loan: Loan[Any]) -> Iterator[None]:
+    ownership = ownership_of(shard)
+    ownership.check()  # the wait for the connection may have been long
+    use = Use(loan.interrupter())
     try:
-        yield
-    except BaseException as error:
-        loan.broken = classify(error) == Failure.DISCONNECTED or isinstance(error, CommitUnknown)
-        try:
-            link.rollback()
-        except Exception:
-            loan.broken = True
+        with ownership.calls.using(use):
+            yield
+    except Exception as error:
+        if use.interrupted and classify(error) == Failure.DISCONNECTED:
+            ownership.check()
+            raise abandoned() from error
         raise
+    finally:
+        loan.broken |= use.interrupted

@@ -10,7 +10,7 @@ from typing import Any
 from weir._errors import WeirError
 from weir._sql import subclass
 from weir._sql.block import Block, rolled_back
-from weir._sql.dialects import Link
+from weir._sql.dialects import Link, Owner
 from weir._sql.syntax import Syntax
 
 # A hook replaces a method of the driver. Its arguments are that method, the object, and the arguments of the call.
@@ -32,8 +32,7 @@ def outside_block() -> WeirError:
 class Guard(ABC):
     """Intercepts the methods of one connection and its cursors, for as long as the connection lives.
 
-    A `shared` connection belongs to a library's pool. Between loans the application may use it freely, and during a
-    block the library's commits and rollbacks become checkpoints and rewinds. Any other connection refuses all of that.
+    A `shared` connection belongs to a library's pool. Between loans the application may use it freely.
     """
 
     dialect: type[Link]
@@ -42,7 +41,7 @@ class Guard(ABC):
         self.block: Block | None = None
         self._shared = shared
         self._loan: object | None = None
-        self._trusted: int | None = None  # the thread that runs the fence's own statements
+        self._trusted: object = None  # the thread or task that runs the fence's own statements
         self._lock = threading.RLock()  # keeps a block from ending between a statement's check and its execution
         self._loans_of_cursors: weakref.WeakKeyDictionary[Any, object] = weakref.WeakKeyDictionary()
         self._cursor_classes: dict[type, type] = {}
@@ -64,6 +63,16 @@ class Guard(ABC):
     @abstractmethod
     def _syntax(self, connection: Any) -> Syntax:
         """Returns the rules by which the session reads SQL."""
+
+    @abstractmethod
+    def descriptor(self, connection: Any) -> int | None:
+        """Returns the file descriptor of the socket to the server."""
+
+    def link(self, connection: Any, owner: Owner, read_only: bool = False) -> Link:
+        return self.dialect(connection, owner, read_only)
+
+    def _identity(self) -> object:
+        return threading.get_ident()
 
     @contextmanager
     def lent(self) -> Iterator[None]:
@@ -87,11 +96,11 @@ class Guard(ABC):
         finally:
             with self._lock:
                 self.block = None
-                self._trusted = threading.get_ident()
+                self._trusted = self._identity()
 
     @contextmanager
     def _trusting(self) -> Iterator[None]:
-        self._trusted = threading.get_ident()
+        self._trusted = self._identity()
         try:
             yield
         finally:
@@ -118,7 +127,7 @@ class Guard(ABC):
         """Returns the block that a call belongs to, or None if the call needs no check."""
         if cursor is not None and self._loans_of_cursors.get(cursor, self._loan) is not self._loan:
             raise outside_block()
-        if self._trusted == threading.get_ident() or (self._shared and not self._loan):
+        if self._trusted == self._identity() or (self._shared and not self._loan):
             return None
         if block := self.block:
             return block
@@ -164,7 +173,7 @@ class Guard(ABC):
             method(connection)
             return
         self._require_open(block, connection)
-        if not self._shared:
+        if not block.has_checkpoints:
             self._refuse("commit()")
         with self._trusting():
             block.checkpoint()
@@ -174,7 +183,7 @@ class Guard(ABC):
         block = self._caller()
         if not block:
             method(connection)
-        elif self._shared:
+        elif block.has_checkpoints:
             with self._trusting():
                 block.rewind()
         else:

@@ -21,6 +21,7 @@ class Binding:
 
     def __init__(self, connection: Any, block: Block) -> None:
         self.block = block
+        block.has_checkpoints = True
         self._connection = connection
         self._driver = connection.connection.dbapi_connection
         self._cleanup = ExitStack()
@@ -133,7 +134,7 @@ def _after_transaction_create(session: Any, transaction: Any) -> None:
 
 def _on_checkin(driver: Any, record: Any) -> None:
     """If a block closes its Connection, the pool must not lend the open transaction to another thread."""
-    guard = guard_of(driver)
+    guard = guard_of(getattr(driver, "driver_connection", driver))  # an async driver is behind an adapter
     if guard and guard.block:
         guard.block.spoil(rolled_back("the connection was closed"))
         record.invalidate()

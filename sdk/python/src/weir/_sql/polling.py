@@ -6,6 +6,7 @@ from contextlib import contextmanager, nullcontext
 
 from weir._keys import key_hash
 from weir._shard import Shard, ownership_of
+from weir._sql.waits import THREADS, Waits
 
 
 class Waker:
@@ -51,10 +52,12 @@ class Waker:
                     del self._pollers[shard.count]
 
 
-def repeat(shard: Shard, step: Callable[[], bool], interval: float, waker: Waker | None) -> None:
+def repeat(
+    shard: Shard, step: Callable[[], bool], interval: float, waker: Waker | None, waits: Waits = THREADS,
+) -> None:
     """Calls `step` until the shard is stopped, and waits whenever it has found no work."""
     interval = min(interval, (ownership_of(shard).tenure.progress_deadline or 4 * interval) / 4)
-    woken = threading.Event()
+    woken = waits.event()
     pause = 0.0
     with shard.stopping.also_setting(woken), waker._subscribed(shard, woken) if waker else nullcontext():
         while not shard.stopping.is_set():

@@ -1,0 +1,96 @@
+"""The calls to a database that a shard has begun. They are part of its handler, in whichever thread they run."""
+
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+from weir._errors import NotOwner
+from weir._lease import now
+
+
+@dataclass(eq=False)
+class Use:
+    """A call's use of a connection. `interrupt` makes the driver return, and must not block."""
+
+    interrupt: Callable[[], None]
+    began: float = field(default_factory=now)
+    interrupted: bool = False
+
+
+class OpenCalls:
+    """Any thread may use it. A forked child fails the ownership's check first, and so never takes the lock."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.closed = False
+        self._lock = threading.Lock()
+        self._on_drained: Callable[[], None] = _nothing
+        self._uses: set[Use] = set()
+        self._awaited: set[Use] = set()
+        self._after_awaited: Callable[[], None] = _nothing
+        self._patience: float | None = None
+
+    @contextmanager
+    def open(self) -> Iterator[None]:
+        with self._lock:
+            if self.closed:
+                raise NotOwner("HANDLER_RETURNED: the shard's handler has returned, so no further call may begin")
+            self.count += 1
+        try:
+            yield
+        finally:
+            with self._lock:
+                self.count -= 1
+                then = _nothing if self.count else self._on_drained
+            then()
+
+    def close(self, on_drained: Callable[[], None]) -> None:
+        """Refuses further calls, and calls `on_drained` once the open ones have ended."""
+        with self._lock:
+            self.closed = True
+            if self.count:
+                self._on_drained = on_drained
+                return
+        on_drained()
+
+    @contextmanager
+    def using(self, use: Use) -> Iterator[None]:
+        with self._lock:
+            self._uses.add(use)
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._uses.remove(use)
+                self._stop_awaiting({use})
+
+    def postpone(self, action: Callable[[], None]) -> bool:
+        """Runs `action`, which must not block, after the current transactions. Reports whether there are any."""
+        with self._lock:
+            self._awaited = set(self._uses) if self._patience is None else set()
+            self._after_awaited = action
+            return bool(self._awaited)
+
+    def wind_down(self, patience: float) -> None:
+        """Is called repeatedly once the shard's time is up. A quick last transaction still has `patience` seconds."""
+        with self._lock:  # a connection must not be interrupted after it has passed to another shard
+            self._patience = patience
+            self._stop_awaiting(self._uses)
+            for use in self._uses:
+                if not use.interrupted and self.is_overdue(use.began):
+                    use.interrupted = True
+                    use.interrupt()
+
+    def is_overdue(self, began: float) -> bool:
+        return self._patience is not None and now() - began >= self._patience
+
+    def _stop_awaiting(self, uses: set[Use]) -> None:
+        if self._awaited:
+            self._awaited -= uses
+            if not self._awaited:
+                self._after_awaited()
+
+
+def _nothing() -> None:
+    pass

@@ -1,0 +1,99 @@
+"""The awaitable form of a `Fence`. It has no rule of its own; see bridge.py."""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
+from functools import partial
+from typing import Any, Generic, TypeVar
+
+from weir._config import Failsafe
+from weir._failsafe import ConfirmsMany
+from weir._shard import Shard, ownership_of
+from weir._sql import bridge
+from weir._sql.cursor import Cursor
+from weir._sql.fenced import Fence
+from weir._sql.polling import Waker
+
+H = TypeVar("H")
+T = TypeVar("T")
+Spawn = Callable[..., Awaitable[Any]]
+
+
+class AsyncFence(Generic[H]):
+    """The methods of `Database`, for the tasks of one event loop.
+
+    A cancellation rolls the transaction back, unless the commit has been sent. The one for a planned stop waits for the
+    shard's open transactions, for up to half of `stop_grace`.
+    """
+
+    def __init__(self, fence: Fence[Any], spawn: Spawn) -> None:
+        bridge.greenlets()
+        self._fence = fence
+        self._spawn = spawn
+
+    def failsafe(self, limit: float) -> Failsafe:
+        """Returns the `Config.failsafe` with which transactions continue for `limit` seconds without the cluster."""
+        failsafe = _Failsafe(self._fence, self._spawn)
+        return Failsafe(limit, failsafe.claim, failsafe)
+
+    def transaction(self, shard: Shard, read_only: bool = False) -> AbstractAsyncContextManager[H]:
+        """Runs a block in a transaction that only the shard's current owner can commit. It does not retry."""
+        return self._entered(self._fence.transaction(shard, read_only))
+
+    async def run(
+        self, shard: Shard, function: Callable[[H], Awaitable[T]], retry_for: float = 30.0, read_only: bool = False,
+    ) -> T:
+        """Awaits `function` in a transaction, and repeats both after a conflict or a lost connection."""
+        return await self._call(lambda: self._fence.run(shard, bridge.blocking(function), retry_for, read_only))
+
+    async def poll(
+        self, shard: Shard, function: Callable[[H], Awaitable[int]], interval: float = 1.0,
+        *, wake_on: Waker | None = None,
+    ) -> None:
+        """Repeats `run` until the shard is stopped. `function` returns its number of items, which count as load."""
+        await self._call(partial(self._fence.poll, shard, bridge.blocking(function), interval, wake_on=wake_on))
+
+    async def consume(
+        self, shard: Shard, name: str, function: Callable[[H, Cursor], Awaitable[object]], interval: float = 1.0,
+        *, wake_on: Waker | None = None,
+    ) -> None:
+        """Is `poll` with a cursor, which commits together with the work; see docs/shards/cursors.md."""
+        batch = bridge.blocking(function)
+        await self._call(partial(self._fence.consume, shard, name, batch, interval, wake_on=wake_on))
+
+    async def _call(self, function: Callable[[], T]) -> T:
+        await asyncio.sleep(0)  # a cancellation that has waited for the previous transaction arrives here
+        result: T = await self._spawn(function)
+        return result
+
+    @asynccontextmanager
+    async def _entered(self, block: AbstractContextManager[T]) -> AsyncIterator[T]:
+        handle = await self._call(block.__enter__)
+        try:
+            yield handle
+        except BaseException as error:
+            await self._spawn(block.__exit__, type(error), error, error.__traceback__)
+            raise
+        await self._spawn(block.__exit__, None, None, None)
+
+
+class _Failsafe(ConfirmsMany):
+    """The worker confirms from a thread, but the connections belong to the event loop in which it has claimed."""
+
+    def __init__(self, fence: Fence[Any], spawn: Spawn) -> None:
+        self._fence = fence
+        self._spawn = spawn
+
+    async def claim(self, shard: Shard) -> None:
+        self._loop = asyncio.get_running_loop()
+        await self._spawn(self._fence._claim_early, shard)
+
+    def confirmed(self, shards: Sequence[Shard]) -> set[Shard]:
+        async def confirm() -> set[Shard]:
+            return set(await self._spawn(self._fence._confirmation().confirmed, shards))
+
+        attempt = asyncio.run_coroutine_threadsafe(confirm(), self._loop)
+        try:
+            return attempt.result(ownership_of(shards[0]).tenure.lease)  # a later result would extend no permit
+        finally:
+            attempt.cancel()

@@ -1,0 +1,81 @@
+"""Sends the fence's own statements through the async drivers, from below `bridge.spawn`."""
+
+from collections.abc import Mapping
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+from weir._sql.bridge import wait
+from weir._sql.dialects import PostgreSQL, attribute
+
+
+class _Autocommit:
+    """Presents psycopg's `set_autocommit` as the attribute of its blocking connections."""
+
+    def __init__(self, connection: Any) -> None:
+        self._connection = connection
+
+    @property
+    def enabled(self) -> bool:
+        return bool(self._connection.autocommit)
+
+    @enabled.setter
+    def enabled(self, value: bool) -> None:
+        wait(self._connection.set_autocommit(value))
+
+    def close(self) -> None:
+        wait(self._connection.close())
+
+
+class PsycopgLink(PostgreSQL):
+    def _count(self, text: str) -> int:
+        return int(wait(self.connection.execute(text)).rowcount)
+
+    def _fetch(self, text: str) -> Any:
+        cursor = wait(self.connection.execute(text))
+        return wait(cursor.fetchall())
+
+    def claiming(self) -> AbstractContextManager[None]:
+        return attribute(_Autocommit(self.connection), "enabled", True)
+
+    def transacting(self) -> AbstractContextManager[None]:
+        return attribute(_Autocommit(self.connection), "enabled", False)
+
+    def commit(self) -> None:
+        wait(self.connection.commit())
+
+    def rollback(self) -> None:
+        wait(self.connection.rollback())
+
+
+class AsyncpgLink(PostgreSQL):
+    """Begins with the driver's own `transaction`, so that the application's calls of that become savepoints."""
+
+    options: Mapping[str, object] = {}
+    _transaction: Any = None
+
+    def _count(self, text: str) -> int:
+        rows = wait(self.connection.execute(text)).rpartition(" ")[2]  # from a command tag such as "UPDATE 1"
+        return int(rows) if rows.isdecimal() else -1
+
+    def _fetch(self, text: str) -> Any:
+        return wait(self.connection.fetch(text))
+
+    def claiming(self) -> AbstractContextManager[None]:
+        return nullcontext()
+
+    def transacting(self) -> AbstractContextManager[None]:
+        return nullcontext()
+
+    def hold(self, idle: float) -> bool:
+        self._transaction = self.connection.transaction(**self.options)
+        wait(self._transaction.start())
+        return super().hold(idle)
+
+    def commit(self) -> None:
+        wait(self._transaction.commit())
+        self._transaction = None
+
+    def rollback(self) -> None:
+        if self._transaction:
+            wait(self._transaction.rollback())
+            self._transaction = None

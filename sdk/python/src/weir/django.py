@@ -1,0 +1,149 @@
+"""Fenced transactions on Django's own connections, and a worker as a management command."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import cache, partial
+from typing import Any
+
+from django.core.management.base import BaseCommand, CommandError
+from django.db import DEFAULT_DB_ALIAS, connections, transaction
+
+from weir._calls import thread_cleanups
+from weir._config import Config
+from weir._errors import WeirError
+from weir._run import run
+from weir._shard import Shard
+from weir._sql.block import Block, rolled_back
+from weir._sql.fenced import Fence, Loan
+from weir._sql.guard import guard_of
+
+__all__ = ["Database", "WorkerCommand", "atomic"]
+
+# Django opens a connection for each thread, and closes it only at the end of a request.
+thread_cleanups.append(connections.close_all)
+
+
+@contextmanager
+def atomic(shard: Shard, using: str | None = None, read_only: bool = False) -> Iterator[None]:
+    """Is `django.db.transaction.atomic`, in a transaction that only the shard's current owner can commit.
+
+    It must be the outermost atomic block. Inner ones are savepoints, and `on_commit` waits for the fenced commit.
+    """
+    alias = using or DEFAULT_DB_ALIAS
+    guard = guard_of(connections[alias].connection)
+    is_nested = guard and guard.block and guard.block.link.shard is shard
+    with transaction.atomic(alias) if is_nested else _database(alias).transaction(shard, read_only):
+        yield
+
+
+class Database(Fence[Any]):
+    """Has the methods of `weir.sql.Database` for one alias of `DATABASES`. Each transaction is an `atomic` block.
+
+    Your code gets one of Django's cursors, and the ORM's queries in the same thread are part of the transaction.
+    """
+
+    def __init__(self, using: str | None = None, idle_timeout: float | None = None, parallel: bool = False) -> None:
+        super().__init__(idle_timeout, parallel)
+        self._alias = using or DEFAULT_DB_ALIAS
+
+    @contextmanager
+    def _borrow(self, shard: Shard) -> Iterator[Loan[Any]]:
+        wrapper = connections[self._alias]
+        if wrapper.connection is None:
+            self._connect(shard, wrapper)
+        if wrapper.in_atomic_block or not wrapper.get_autocommit():
+            raise WeirError(
+                "SHARD_FENCE_UNAVAILABLE",
+                "Django has already begun a transaction; make the fenced block the outermost one, keep AUTOCOMMIT on, "
+                "exempt a view from ATOMIC_REQUESTS, and test with TransactionTestCase",
+            )
+        loan = Loan(wrapper.connection, partial(_joined, wrapper), shared=True)
+        try:
+            with wrapper.wrap_database_errors:  # Django's foreign keys are deferred, so the commit can violate them
+                yield loan
+        finally:
+            with suppress(Exception):  # the outcome is settled
+                _give_back(wrapper, loan)
+
+    def _connect(self, shard: Shard, wrapper: Any) -> None:
+        """Only the driver's part may leave the thread. A pool has a timeout, and needs its connections back."""
+        in_place = wrapper.vendor == "sqlite" or _is_pooled(wrapper)
+        connect = wrapper.get_new_connection
+
+        def abandonable(parameters: object) -> object:
+            return self._waits.connect(shard, partial(connect, parameters), in_place)
+
+        with _overriding(wrapper, get_new_connection=abandonable):
+            wrapper.ensure_connection()
+
+
+_database = cache(Database)
+
+
+def _is_pooled(wrapper: Any) -> bool:
+    return bool(getattr(wrapper, "pool", None))
+
+
+def _give_back(wrapper: Any, loan: Loan[Any]) -> None:
+    """A handler must not keep a pool's connection between transactions, or the other shards would get none."""
+    if loan.broken and _is_pooled(wrapper):
+        loan.connection.close()
+    if loan.broken or _is_pooled(wrapper):
+        wrapper.close()
+
+
+@contextmanager
+def _overriding(wrapper: Any, **values: object) -> Iterator[None]:
+    attributes = vars(wrapper)
+    previous = {name: attributes[name] for name in values if name in attributes}
+    attributes.update(values)
+    try:
+        yield
+    finally:
+        for name in values:
+            del attributes[name]
+        attributes.update(previous)
+
+
+@contextmanager
+def _joined(wrapper: Any, block: Block) -> Iterator[Any]:
+    """Tells Django of the transaction. With autocommit off, its `atomic` leaves the commit to the caller."""
+    def close() -> None:
+        block.spoil(rolled_back("the block has closed Django's connection"))
+
+    def connect() -> None:
+        block.fail(rolled_back("a new connection would not be fenced"))
+
+    with _overriding(wrapper, autocommit=False, needs_rollback=False, run_on_commit=[], close=close, connect=connect):
+        with transaction.atomic(wrapper.alias, savepoint=False), wrapper.cursor() as cursor:
+            yield cursor
+        if wrapper.needs_rollback:
+            block.fail(rolled_back("Django has marked the transaction for rollback"))
+        block.on_commit.append(partial(_run_hooks, wrapper, wrapper.run_on_commit))
+
+
+def _run_hooks(wrapper: Any, hooks: list[Any]) -> None:
+    wrapper.run_on_commit = hooks
+    wrapper.run_and_clear_commit_hooks()
+
+
+class WorkerCommand(BaseCommand):  # type: ignore[misc]
+    """A management command that runs a worker until SIGTERM or Ctrl-C. Set `config`, and define `handle_shard`."""
+
+    config: Config
+    options: dict[str, Any]
+    """The parsed command line. `config` may be a property that reads it."""
+
+    def handle_shard(self, shard: Shard) -> None:
+        """Runs in a thread for each shard, and must return when `shard.stopping` is set."""
+        raise NotImplementedError
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        self.options = options
+        if type(self).handle_shard is WorkerCommand.handle_shard:
+            raise CommandError("a WorkerCommand must define handle_shard(self, shard)")
+        connections.close_all()  # the system checks may have opened one in this thread
+        try:
+            run(self.config, self.handle_shard)
+        except WeirError as error:
+            raise CommandError(str(error)) from error

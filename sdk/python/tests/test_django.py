@@ -1,0 +1,139 @@
+"""What Django's transactions and connections mean in a fenced block."""
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import django
+import pytest
+from django.db import IntegrityError, connections, models, transaction
+from sql_fixtures import django_alias
+
+import weir
+import weir.django
+import weir.sql
+from weir._shard import ownership_of
+from weir.testing import eventually
+
+everywhere = pytest.mark.parametrize("store", ["psycopg2", "pymysql", "sqlite3"], indirect=True)
+on_postgres = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
+
+
+@pytest.fixture
+def alias(store):
+    yield django_alias(store.driver, store.address)
+    connections.close_all()
+
+
+@pytest.fixture
+def rows(store, alias):
+    class Row(models.Model):
+        v = models.IntegerField(primary_key=True)
+
+        class Meta:
+            app_label = db_table = store.table
+
+    return Row.objects.using(alias)
+
+
+@everywhere
+def test_inner_blocks_are_savepoints_and_hooks_follow_the_commit(store, alias, rows):
+    shard, heard = store.shard(1), []
+    with weir.django.atomic(shard, alias):
+        rows.create(v=1)
+        transaction.on_commit(lambda: heard.append(store.values()), alias)
+        for inner in (transaction.atomic(alias), weir.django.atomic(shard, alias)):
+            with pytest.raises(IntegrityError), inner:
+                transaction.on_commit(lambda: heard.append("undone"), alias)
+                rows.create(v=2)
+                rows.create(v=1)
+        rows.get_or_create(v=3)
+        assert len(list(rows.select_for_update().iterator())) == 2
+        with pytest.raises(RuntimeError, match="durable"), transaction.atomic(alias, durable=True):
+            pass
+    rows.create(v=4)
+    assert (heard, store.values()) == ([[1, 3]], [1, 3, 4])
+
+
+@everywhere
+@pytest.mark.parametrize("event", ["lapse", "caught error", "close"])
+def test_a_failed_block_raises_and_leaves_nothing_behind(store, alias, rows, event):
+    shard, heard = store.shard(1), []
+    with pytest.raises(weir.NotOwner if event == "lapse" else weir.sql.RolledBack), weir.django.atomic(shard, alias):
+        rows.create(v=1)
+        transaction.on_commit(lambda: heard.append(1), alias)
+        if event == "lapse":
+            ownership_of(shard).period.deadline = 0
+        elif event == "close":
+            django.db.close_old_connections()
+        else:
+            with suppress(IntegrityError):
+                rows.create(v=1)
+    with transaction.atomic(alias):
+        rows.create(v=2)
+    assert (heard, store.values()) == ([], [2])
+
+
+@everywhere
+def test_a_block_must_be_the_outermost(store, alias):
+    for outer in (transaction.atomic(alias), weir.django.atomic(store.shard(1, "1"), alias)):
+        with outer, pytest.raises(weir.WeirError, match="outermost"), weir.django.atomic(store.shard(1), alias):
+            pass
+
+
+@on_postgres
+def test_a_deferred_constraint_raises_the_error_of_django(store, alias, rows):
+    store.plain(f"ALTER TABLE {store.table} ADD parent int DEFAULT 9 REFERENCES {store.table} INITIALLY DEFERRED")
+    with pytest.raises(IntegrityError), weir.django.atomic(store.shard(1), alias):
+        rows.create(v=1)
+
+
+@on_postgres
+def test_only_a_lost_connection_is_retried(store, alias, rows):
+    calls = []
+
+    def step(cursor):
+        calls.append(rows.create(v=1))
+        if len(calls) == 1:
+            with transaction.atomic(alias):
+                cursor.execute("SELECT pg_terminate_backend(pg_backend_pid())")
+        rows.model(v=2).save(using=alias, force_update=True)
+
+    with pytest.raises(django.db.DatabaseError, match="did not affect"):
+        weir.django.Database(alias).run(store.shard(1), step)
+    assert len(calls) == 2
+
+
+@on_postgres
+def test_a_handler_works_in_failsafe_mode_and_its_connection_is_closed(store, alias, rows, weir_cluster):
+    opened = []
+
+    def handle(shard):
+        rows.count()
+        opened.append(connections[alias].connection)
+        shard.stopping.wait()
+
+    failsafe = weir.django.Database(alias).failsafe(600)
+    worker = weir_cluster.start(handle, store.group, count=1, lease=1, failsafe=failsafe)
+    eventually(lambda: opened)
+    shard, = worker.shards
+    weir_cluster.begin_outage()
+    assert not shard.stopping.wait(1)
+    with weir.django.atomic(shard, alias):
+        rows.create(v=1)
+    weir_cluster.end_outage()
+    worker.stop()
+    worker.ended.result(30)
+    assert opened[0].closed and store.values() == [1]
+
+
+@on_postgres
+@pytest.mark.skipif(django.VERSION < (5, 1), reason="Django has no pool")
+def test_threads_share_a_pool_of_one_connection(store):
+    alias = django_alias(store.driver, store.address, pool={"min_size": 1, "max_size": 1, "timeout": 5})
+    store.db, plain = weir.django.Database(alias), store.db
+    store.write(store.shard(1), 1)
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(store.write, store.shard(2), 2).result()
+    store.db = plain
+    connections[alias].close_pool()
+    assert store.values() == [1, 2]

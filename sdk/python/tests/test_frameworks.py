@@ -1,0 +1,101 @@
+"""Runs the examples of docs/shards/python-frameworks.md, verbatim, through a kill, a pause and a deploy."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+
+from weir.testing import eventually
+
+PAGE = Path(__file__).parents[3] / "docs/shards/python-frameworks.md"
+COMMANDS = {
+    "django": ["django", "bill", "--settings", "settings"],
+    "fastapi": ["uvicorn", "main:app", "--host", "127.0.0.1", "--port", "0"],
+}
+SCHEMA = """
+DROP TABLE IF EXISTS billing_event, billing_entry;
+CREATE TABLE billing_event (id serial PRIMARY KEY, account int);
+CREATE TABLE billing_entry (id serial PRIMARY KEY, event int, account int, token bigint)"""
+MODELS = """
+from django.db import models
+
+class Event(models.Model):
+    account = models.IntegerField()
+
+class Entry(models.Model):
+    event = models.IntegerField()
+    account = models.IntegerField()
+    token = models.BigIntegerField()
+"""
+BLOCKED = "SELECT pid FROM pg_locks WHERE relation = 'billing_entry'::regclass AND NOT granted"
+STALE = """SELECT late.id FROM billing_entry late JOIN billing_entry early
+ON late.account % 4 = early.account % 4 AND late.id > early.id AND late.token < early.token"""
+BATCH = 40
+
+
+def write_project(directory, address):
+    command, application = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    assert max(command.count("\n"), application.count("\n")) <= 25
+    url = urlsplit(address)
+    database = {
+        "ENGINE": "django.db.backends.postgresql",
+        "HOST": url.hostname, "PORT": url.port, "USER": url.username, "NAME": url.path[1:],
+    }
+    (directory / "billing/management/commands").mkdir(parents=True)
+    for name, text in {
+        "main.py": application,
+        "settings.py": f"SECRET_KEY = 'test'\nINSTALLED_APPS = ['billing']\nDATABASES = {dict(default=database)}",
+        "billing/__init__.py": "",
+        "billing/models.py": MODELS,
+        "billing/management/commands/bill.py": command,
+    }.items():
+        (directory / name).write_text(text)
+
+
+@pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
+@pytest.mark.parametrize("framework", COMMANDS)
+def test_an_example_books_each_event_once(store, framework, weir_cluster, tmp_path):
+    def start():
+        settings = {"WEIR_SERVERS": ",".join(weir_cluster.servers), "DATABASE_URL": store.address}
+        line = [sys.executable, "-m", *COMMANDS[framework]]
+        process = processes.enter_context(subprocess.Popen(line, cwd=tmp_path, env={**os.environ, **settings}))
+        processes.callback(process.kill)
+        return process
+
+    @contextmanager
+    def in_the_middle_of_batches():
+        """Holds each shard between reading its events and booking them, and afterwards waits for all events."""
+        with closing(store.connect()) as blocker:
+            blocker.cursor().execute("LOCK billing_entry")
+            store.plain(f"INSERT INTO billing_event (account) SELECT generate_series(1, {BATCH})")
+            eventually(lambda: len(store.plain(BLOCKED)) == 4)
+            yield
+        eventually(lambda: not store.plain("SELECT id FROM billing_event"))
+
+    write_project(tmp_path, store.address)
+    store.plain(SCHEMA)
+    with ExitStack() as processes:
+        killed = start()
+        with in_the_middle_of_batches():
+            killed.kill()
+            paused = start()
+        with in_the_middle_of_batches():
+            paused.send_signal(signal.SIGSTOP)
+            successor = start()
+        paused.send_signal(signal.SIGCONT)
+        with in_the_middle_of_batches():
+            start()
+            paused.terminate()
+            successor.terminate()
+        for replaced in (paused, successor):
+            assert replaced.wait(30) in (0, -signal.SIGTERM)  # uvicorn raises the signal again after its shutdown
+        with in_the_middle_of_batches():
+            pass
+    assert store.plain("SELECT event FROM billing_entry ORDER BY event") == list(range(1, 4 * BATCH + 1))
+    assert store.plain(STALE) == []

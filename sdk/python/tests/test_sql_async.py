@@ -1,0 +1,260 @@
+"""Awaitable transactions. The cases with a paused owner are in shards/shardsql/cases_test.go."""
+
+import asyncio
+import functools
+import itertools
+import socket
+import types
+from collections import Counter
+from contextlib import asynccontextmanager
+
+import pytest
+import sqlalchemy.orm
+from sql_fixtures import async_engine_for, connect_async, engine_for
+
+import weir
+import weir.sql
+import weir.sqlalchemy
+from weir._shard import ownership_of
+from weir.testing import eventually
+
+ENGINES = ["asyncpg engine"] + ([] if sqlalchemy.__version__.startswith("1.") else ["psycopg engine"])
+pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
+every_kind = pytest.mark.parametrize("kind", ["asyncpg", "psycopg", *ENGINES])
+
+
+def in_loop(test):
+    @functools.wraps(test)
+    def run(**fixtures):
+        asyncio.run(asyncio.wait_for(test(**fixtures), 120))
+
+    return run
+
+
+@asynccontextmanager
+async def database(kind, address, size=1, **options):
+    driver, _, has_engine = kind.partition(" ")
+    if has_engine:
+        engine = async_engine_for(driver, address, pool_size=size, max_overflow=0, **options)
+        yield weir.sqlalchemy.AsyncDatabase(engine)
+        assert engine.sync_engine.pool.checkedout() == 0
+        await engine.dispose()
+    else:
+        db = weir.sql.AsyncDatabase(lambda: connect_async(driver, address), size)
+        yield db
+        await db.close()
+
+
+async def execute(handle, statement):
+    await handle.execute(sqlalchemy.text(statement) if hasattr(handle, "run_sync") else statement)
+
+
+def writer(store, value):
+    return lambda handle: execute(handle, store.insert(value))
+
+
+@types.coroutine
+def at_each_await(coroutine, action):
+    """Runs a coroutine, and calls `action` whenever that suspends."""
+    resume = functools.partial(coroutine.send, None)
+    while True:
+        try:
+            awaited = resume()
+        except StopIteration:
+            return
+        action()
+        try:
+            resume = functools.partial(coroutine.send, (yield awaited))
+        except BaseException as error:
+            resume = functools.partial(coroutine.throw, error)
+
+
+@every_kind
+@pytest.mark.parametrize("times", [1, 2], ids=["once", "also during the cleanup"])
+@in_loop
+async def test_a_cancellation_at_every_await(store, kind, times):
+    async def work(shard):
+        async with getattr(db, "session", db.transaction)(shard) as handle:
+            await execute(handle, store.insert(point))
+            await asyncio.sleep(0)
+            await execute(handle, store.insert(-point))
+            finished.add(point)
+
+    async def cancelled_work(shard):
+        def count():
+            if point <= next(awaits) < point + times:
+                asyncio.current_task().cancel()
+
+        await at_each_await(work(shard), count)
+
+    def values(cursor):
+        cursor.execute(f"LOCK {store.table}; SELECT v FROM {store.table} WHERE abs(v) = {point} ORDER BY v")
+        return [v for v, in cursor]
+
+    finished = set()
+    store.write(store.shard(1), 0)
+    async with database(kind, store.address) as db:
+        await db.run(store.shard(1), lambda handle: execute(handle, "SELECT 1"))
+        for point in itertools.count(1):
+            shard, awaits = store.shard(2 * point), itertools.count(1)
+            task = asyncio.create_task(cancelled_work(shard))
+            await asyncio.wait([task])
+            if next(awaits) <= point:
+                task.result()
+                break
+            assert task.cancelled(), (point, task.exception())
+            assert ownership_of(shard).calls.count == 0
+            async with db.transaction(shard) as handle:  # it would commit what the cancelled one has left
+                await execute(handle, "SELECT 1")
+            written = await asyncio.to_thread(store.db.run, store.shard(2 * point + 1), values)
+            assert written == [] or (written == [-point, point] and point in finished)
+            with pytest.raises(weir.NotOwner):
+                await db.run(shard, writer(store, 1000))
+    assert point > 2 and point in store.values()
+
+
+@every_kind
+@in_loop
+async def test_a_task_that_outlives_its_block_joins_no_other(store, kind):
+    async def late(connection):
+        await resume.wait()
+        await execute(connection, store.insert(1))
+
+    resume = asyncio.Event()
+    async with database(kind, store.address) as db:
+        async with db.transaction(store.shard(1)) as handle:
+            stray = asyncio.create_task(late(handle.connection if kind == "psycopg" else handle))
+        async with db.transaction(store.shard(2, "1")) as handle:
+            resume.set()
+            with pytest.raises(Exception, match="SHARD_TX_ENDED|closed"):
+                await stray
+            await asyncio.create_task(execute(handle, store.insert(2)))
+    assert store.values() == [2]
+
+
+@every_kind
+@in_loop
+async def test_a_consumer_survives_a_lost_connection(store, kind):
+    shard, starts = store.shard(1), []
+
+    async def batch(handle, cursor):
+        starts.append(cursor.after.id)
+        cursor.take(0, (0, cursor.after.id + 1))
+        await execute(handle, store.insert(cursor.after.id + 1))
+        if len(starts) == 2:
+            await execute(handle, "SELECT pg_terminate_backend(pg_backend_pid())")
+        if len(starts) == 3:
+            shard.stopping.set()
+
+    async with database(kind, store.address) as db:
+        await db.consume(shard, "c", batch)
+    assert (starts, store.values(), shard.load) == ([0, 1, 1], [1, 2], 2)
+
+
+@in_loop
+async def test_a_refused_connection_is_retried(store):
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        addresses = iter([f"postgresql://app@127.0.0.1:{unused.getsockname()[1]}/app", store.address])
+        db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", next(addresses)))
+        await db.run(store.shard(1), writer(store, 1))
+    await db.close()
+    assert store.values() == [1]
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@in_loop
+async def test_a_session_has_checkpoints_listeners_and_the_engines_isolation(store, kind):
+    class Row(sqlalchemy.orm.declarative_base()):
+        __tablename__ = store.table
+        v = sqlalchemy.Column(sqlalchemy.Integer, primary_key=True)
+
+    heard = []
+    async with database(kind, store.address, isolation_level="SERIALIZABLE", pool_pre_ping=True) as db:
+        async with db.session(store.shard(1)) as session:
+            sqlalchemy.event.listen(session.sync_session, "after_commit", lambda _: heard.append(store.values()))
+            assert await session.scalar(sqlalchemy.text("SHOW transaction_isolation")) == "serializable"
+            session.add(Row(v=1))
+            await session.commit()
+            await execute(session, store.insert(2))
+            await session.rollback()
+            with pytest.raises(sqlalchemy.exc.IntegrityError):
+                async with session.begin_nested():
+                    await execute(session, store.insert(1))
+            assert [v async for v, in await session.stream(sqlalchemy.select(Row.v))] == [1]
+            session.add(Row(v=3))
+            assert store.values() == []
+        async with session.bind.engine.connect() as plain:
+            await execute(plain, store.insert(4))
+            await plain.commit()
+            await execute(plain, store.insert(5))
+    assert (heard[0], store.values()) == ([1, 3], [1, 3, 4])
+
+
+@in_loop
+async def test_a_function_of_the_wrong_kind_raises(store):
+    async def step(*_):
+        pass
+
+    shard = store.shard(1)
+    for mistake in (
+        lambda: store.db.run(shard, step),
+        lambda: store.db.poll(shard, lambda cursor: step(cursor.execute(store.insert(1)))),
+        lambda: store.db.consume(shard, "c", step),
+        lambda: weir.sql.Database(lambda: connect_async("asyncpg", store.address)).run(shard, print),
+        lambda: weir.sqlalchemy.Database(async_engine_for("asyncpg", store.address)),
+        lambda: weir.sqlalchemy.AsyncDatabase(engine_for("psycopg2", store.connect)),
+    ):
+        with pytest.raises(TypeError, match="Database"):
+            mistake()
+    async with database("asyncpg", store.address) as db:
+        with pytest.raises(TypeError, match="async def"):
+            await db.run(shard, lambda _: 0)
+    assert store.values() == []
+
+
+@every_kind
+@in_loop
+async def test_failsafe_mode_claims_and_confirms(store, kind):
+    async with database(kind, store.address) as db:
+        failsafe, shard = db.failsafe(600), store.shard(1)
+        await failsafe.claim(shard)
+        assert await asyncio.to_thread(failsafe.confirm, shard)
+        store.write(store.shard(2), 1)
+        assert not await asyncio.to_thread(failsafe.confirm, shard)
+
+
+@in_loop
+async def test_a_stop_lets_the_open_transaction_commit_and_begins_no_other(store, weir_cluster):
+    begun = []
+
+    async def handle(shard):
+        while True:
+            async with db.transaction(shard) as connection:
+                begun.append(shard)
+                await asyncio.to_thread(shard.stopping.wait)
+                await execute(connection, store.insert(len(begun)))
+
+    async with database("asyncpg", store.address) as db:
+        async with weir.Worker(weir_cluster.config(store.group, count=1, failsafe=db.failsafe(600)), handle):
+            await asyncio.to_thread(eventually, lambda: begun)
+    assert (len(begun), store.values()) == (1, [1])
+
+
+@in_loop
+async def test_500_busy_shards_share_10_connections_evenly(store):
+    shards = [store.shard(1, str(n), 500) for n in range(500)]
+    sessions = Counter()
+
+    async def step(connection):
+        sessions[connection.get_server_pid()] += 1
+        if sessions.total() == 5 * len(shards):
+            for shard in shards:
+                shard.stopping.set()
+        return 1
+
+    store.write(shards[0], 1)
+    async with database("asyncpg", store.address, size=10) as db:
+        await asyncio.gather(*(db.poll(shard, step) for shard in shards))
+    assert len(sessions) == 10
+    assert min(shard.load for shard in shards) >= 2
