@@ -21,7 +21,7 @@ from weir._sql.guard import guard_of
 from weir._sql.polling import Waker
 from weir._sql.positions import Position
 from weir._sql.turns import Turns
-from weir._sql.waits import TASKS
+from weir._sql.waits import TaskWaits
 
 __all__ = ["AsyncDatabase", "CommitUnknown", "Cursor", "Database", "Position", "RolledBack", "Waker"]
 
@@ -53,7 +53,7 @@ class Database(Fence[Any]):
         for idle in (self._idle, self._idle_to_confirm):
             with suppress(IndexError):
                 while True:
-                    self._discard(idle.pop())
+                    self._waits.close(idle.pop())
 
     @contextmanager
     def _borrow(self, shard: Shard) -> Iterator[Loan[Any]]:
@@ -81,7 +81,7 @@ class Database(Fence[Any]):
             raise
         finally:
             if loan.broken:
-                self._discard(connection)
+                self._waits.close(connection)
             else:
                 idle.append(connection)
             if loan.broken and not cancelled:
@@ -93,7 +93,7 @@ class Database(Fence[Any]):
             if not guard_of(connection):
                 self._prepare(connection)
         except BaseException:
-            self._discard(connection)
+            self._waits.close(connection)
             raise
         return connection
 
@@ -108,10 +108,6 @@ class Database(Fence[Any]):
     def _handle(self, connection: Any) -> Iterator[Any]:
         with closing(connection.cursor()) as cursor:
             yield cursor
-
-    def _discard(self, connection: Any) -> None:
-        with suppress(Exception):
-            connection.close()
 
 
 class AsyncDatabase(AsyncFence[Any]):
@@ -129,7 +125,7 @@ class AsyncDatabase(AsyncFence[Any]):
 
 
 class _BridgedDatabase(Database):
-    _waits = TASKS
+    _waits = TaskWaits(bridge.spawn)
 
     def _prepare(self, connection: Any) -> None:
         guard = async_guard_for(connection, shared=False)
@@ -140,10 +136,3 @@ class _BridgedDatabase(Database):
     @contextmanager
     def _handle(self, connection: Any) -> Iterator[Any]:
         yield connection if isinstance(guard_of(connection), Asyncpg) else connection.cursor()
-
-    def _discard(self, connection: Any) -> None:
-        with suppress(Exception):
-            if hasattr(connection, "terminate"):  # the `close` of asyncpg would wait for the server
-                connection.terminate()
-            else:
-                bridge.wait(connection.close())

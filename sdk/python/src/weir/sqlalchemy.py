@@ -19,7 +19,7 @@ from weir._sql.block import Block
 from weir._sql.fenced import Fence, Loan
 from weir._sql.orm import Binding
 from weir._sql.turns import Turns
-from weir._sql.waits import TASKS
+from weir._sql.waits import TaskWaits
 
 if TYPE_CHECKING:  # the module needs greenlet, which a blocking engine does not
     from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession
@@ -32,7 +32,7 @@ class Database(Fence[Connection]):
 
     def __init__(self, engine: Engine, idle_timeout: float | None = None, parallel: bool = False) -> None:
         super().__init__(idle_timeout, parallel)
-        if engine.dialect.is_async and self._waits is not TASKS:
+        if engine.dialect.is_async and not isinstance(self._waits, TaskWaits):
             raise TypeError("this engine has an async driver; use weir.sqlalchemy.AsyncDatabase")
         self._engine = engine
         self._turns = Turns(_capacity(engine.pool), self._waits)
@@ -127,7 +127,7 @@ class AsyncDatabase(AsyncFence["AsyncConnection"]):
 
 
 class _BridgedDatabase(Database):
-    _waits = TASKS
+    _waits = TaskWaits(greenlet_spawn)
 
     def __init__(self, engine: "AsyncEngine", idle_timeout: float | None) -> None:
         from sqlalchemy.ext import asyncio as extension

@@ -16,7 +16,6 @@ from weir._sql.polling import Waker
 
 H = TypeVar("H")
 T = TypeVar("T")
-Spawn = Callable[..., Awaitable[Any]]
 
 
 class AsyncFence(Generic[H]):
@@ -26,7 +25,7 @@ class AsyncFence(Generic[H]):
     shard's open transactions, for up to half of `stop_grace`.
     """
 
-    def __init__(self, fence: Fence[Any], spawn: Spawn) -> None:
+    def __init__(self, fence: Fence[Any], spawn: bridge.Spawn) -> None:
         bridge.greenlets()
         self._fence = fence
         self._spawn = spawn
@@ -80,7 +79,7 @@ class AsyncFence(Generic[H]):
 class _Failsafe(ConfirmsMany):
     """The worker confirms from a thread, but the connections belong to the event loop in which it has claimed."""
 
-    def __init__(self, fence: Fence[Any], spawn: Spawn) -> None:
+    def __init__(self, fence: Fence[Any], spawn: bridge.Spawn) -> None:
         self._fence = fence
         self._spawn = spawn
 

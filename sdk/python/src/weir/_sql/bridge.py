@@ -5,11 +5,12 @@ continues with the result or the exception, which may be a cancellation. SQLAlch
 """
 
 import inspect
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from functools import cache
 from typing import Any, TypeVar
 
 T = TypeVar("T")
+Spawn = Callable[..., Coroutine[Any, Any, Any]]
 
 
 @cache

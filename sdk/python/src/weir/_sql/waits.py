@@ -2,6 +2,7 @@
 
 import asyncio
 import contextvars
+import inspect
 import threading
 from collections.abc import Callable, Iterator
 from concurrent import futures
@@ -64,9 +65,13 @@ class Waits:
         try:
             wait_until(shard, lambda timeout: futures.wait([attempt], timeout).done)
         except BaseException:
-            attempt.add_done_callback(_close_result)
+            attempt.add_done_callback(lambda _: self.close(attempt.result()) if _has_result(attempt) else None)
             raise
         return attempt.result()
+
+    def close(self, connection: Any) -> None:
+        with suppress(Exception):
+            connection.close()
 
     @contextmanager
     def limited(self, seconds: float, interrupt: Callable[[], None]) -> Iterator[None]:
@@ -74,22 +79,47 @@ class Waits:
         yield
 
 
-def _close_result(attempt: "futures.Future[Any]") -> None:
-    with suppress(Exception):
-        attempt.result().close()
+def _has_result(ended: "futures.Future[Any] | asyncio.Task[Any]") -> bool:
+    return not ended.cancelled() and ended.exception() is None
 
 
 class TaskWaits(Waits):
-    """Suspends the task, from below `bridge.spawn`."""
+    """Suspends the task, from below `spawn`."""
+
+    def __init__(self, spawn: bridge.Spawn) -> None:
+        self._spawn = spawn
 
     def event(self) -> threading.Event:
         return _TaskEvent()
 
     def connect(self, shard: Shard, connect: Callable[[], T], in_place: bool = False) -> T:
+        """Connects in another task. Pools use `asyncio.wait_for`, which can lose a cancellation before Python 3.12."""
+        def run() -> T:
+            connection = connect()
+            if not is_wanted:
+                self.close(connection)
+            return connection
+
+        is_wanted = True
+        attempt: asyncio.Task[T] = asyncio.create_task(self._spawn(run))
+        attempt.add_done_callback(_has_result)  # an abandoned attempt's error is not worth asyncio's log entry
         try:
-            return connect()
+            wait_until(shard, lambda timeout: bridge.wait(asyncio.wait([attempt], timeout=timeout))[0])
+        except BaseException:
+            is_wanted = False
+            if not attempt.cancel() and _has_result(attempt):
+                self.close(attempt.result())
+            raise
+        try:
+            return attempt.result()
         except (OSError, asyncio.TimeoutError) as error:  # asyncpg does not wrap these, so they would not be retried
             raise WeirError("SHARD_DATABASE_WAIT", f"cannot connect to the database: {describe(error)}") from error
+
+    def close(self, connection: Any) -> None:
+        with suppress(Exception):
+            closing = getattr(connection, "terminate", connection.close)()  # asyncpg's close would wait for the server
+            if inspect.isawaitable(closing):
+                bridge.wait(closing)
 
     @contextmanager
     def limited(self, seconds: float, interrupt: Callable[[], None]) -> Iterator[None]:
@@ -131,4 +161,3 @@ class _TaskEvent(threading.Event):
 
 
 THREADS = Waits()
-TASKS = TaskWaits()
