@@ -97,6 +97,8 @@ async def test_a_cancellation_at_every_await(store, kind, times):
         await db.run(store.shard(1), lambda handle: execute(handle, "SELECT 1"))
         for point in itertools.count(1):
             shard, awaits = store.shard(2 * point), itertools.count(1)
+            if times > 1:  # a claim has many awaits, and no rollback
+                await db.failsafe(600).claim(shard)
             task = asyncio.create_task(cancelled_work(shard))
             await asyncio.wait([task])
             if next(awaits) <= point:

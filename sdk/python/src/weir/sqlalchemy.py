@@ -93,7 +93,10 @@ class Database(Fence[Connection]):
             # The outcome is settled, and SQLAlchemy discards a connection that has failed.
             with suppress(Exception), connection:
                 if loan.broken:
-                    connection.invalidate()
+                    self._discard(connection, loan.connection)
+
+    def _discard(self, connection: Connection, driver: Any) -> None:
+        connection.invalidate()
 
 
 def _capacity(pool: Any) -> float:
@@ -142,6 +145,13 @@ class _BridgedDatabase(Database):
     def _driver_of(self, pooled: Any) -> Any:
         async_guard_for(pooled.driver_connection, shared=True).cover(pooled.dbapi_connection)
         return pooled.driver_connection
+
+    def _discard(self, connection: Connection, driver: Any) -> None:
+        """Awaits nothing. If `invalidate` were cancelled while it closes a connection, the pool would keep that."""
+        if driver is not None and not connection.closed and not connection.invalidated:
+            connection.detach()
+            self._waits.close(driver)
+        connection.invalidate()
 
     @contextmanager
     def _joined(self, connection: Connection, block: Block) -> Iterator["AsyncConnection"]:
