@@ -103,6 +103,33 @@ def test_a_blocked_log_handler_delays_no_shard_and_its_backlog_is_bounded(weir_c
     eventually(lambda: "log handlers are too slow" in caplog.text)
 
 
+def test_an_exception_is_not_described_in_the_thread_of_the_lease(weir_cluster):
+    threads = set()
+
+    class Failure(Exception):
+        def __str__(self):
+            threads.add(threading.current_thread().name)
+            return "text"
+
+    def handle(shard):
+        raise Failure
+
+    worker = weir_cluster.start(handle, "g", count=1)
+    eventually(lambda: worker.metrics().get(("weir_worker_handler_failures_total", "HANDLER_FAILED")))
+    assert threads and "weir worker" not in threads
+
+
+def test_a_closed_event_loop_ends_its_worker(weir_cluster):
+    async def main():
+        weir_cluster.start(idle_task, "g", count=1)
+        return await asyncio.to_thread(weir_cluster.owner, "g", "0")
+
+    loop = asyncio.new_event_loop()
+    worker = loop.run_until_complete(main())
+    loop.close()
+    assert "use async with" in str(worker.ended.exception(30))
+
+
 def test_the_kit_moves_and_resizes_coroutine_handlers_in_an_ordinary_test(weir_cluster):
     first = weir_cluster.start(idle_task, "g", count=1, resizable=True)
     assert weir_cluster.owner("g", "0") is first

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from weir._errors import describe
 from weir._lease import now
 from weir._open_calls import OpenCalls
 from weir._shard import Assignment
@@ -36,6 +37,8 @@ class Call:
         self.done = False
         self.result: object = None
         self.error: BaseException | None = None
+        self.detail = ""  # describes the error, whose __str__ must not run in the worker's thread
+        self._finished = False
         self.loop: asyncio.AbstractEventLoop | None = None
         self._task: asyncio.Task[None] | None = None
         self._wake = wake
@@ -82,6 +85,8 @@ class Call:
         async def run() -> None:
             try:
                 self.result = await function(self.argument)
+                if inspect.iscoroutine(self.result):
+                    raise TypeError("the function has returned a coroutine, which has not run; await it")
             except BaseException as error:  # includes sys.exit(), which would stop the loop
                 self.error = error
 
@@ -94,7 +99,15 @@ class Call:
             self.error = RuntimeError("the event loop is closed")
             self._finish()
 
+    def end_if_loop_is_closed(self) -> None:
+        """A task of a closed loop can never run again, so it is not hung."""
+        if self.loop and self.loop.is_closed() and not self._finished:
+            self.error = RuntimeError("the event loop is closed")
+            self._finish()
+
     def _finish(self) -> None:
+        self._finished = True
+        self.detail = "" if self.error is None else describe(self.error)
         self._inner.close(self._complete)
 
     def _complete(self) -> None:

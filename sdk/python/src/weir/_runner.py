@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from weir._calls import Call, Caller
 from weir._config import Config
-from weir._errors import Fatal, Fenced, NotOwner, clip, describe
+from weir._errors import Fatal, Fenced, NotOwner, clip
 from weir._failsafe import start_claim
 from weir._lease import DRIFT, now
 from weir._log import log
@@ -135,6 +135,7 @@ class Runner:
     def _supervise(self, call: Call) -> None:
         ownership = self._ownership
         self._handlers.progress_seen |= ownership.progressed_at is not None
+        call.end_if_loop_is_closed()
         self._watch_event_loop(call)
         self._watch_executor(call)
         self._limit_open_calls()
@@ -202,7 +203,7 @@ class Runner:
         if self._warm_up:
             self._warm_up.cancel()  # its state is no longer needed
         error = call.error if call else None
-        report = self._classify(error)
+        report = self._classify(error, call.detail if call else "")
         report.detail = clip(report.detail, MAX_DETAIL)
         failed = report.reason not in ("", GOODBYE, LAPSE.reason)
         self._handlers.last_failed = failed
@@ -216,7 +217,7 @@ class Runner:
         self._remember(failed, report.detail)
         return report
 
-    def _classify(self, error: BaseException | None) -> pb.PlacementReport:
+    def _classify(self, error: BaseException | None, detail: str) -> pb.PlacementReport:
         """Cancellation makes libraries raise errors of their own, so an error that follows it is no failure.
 
         Nor may a worker that has lost its shard park it: the loss is the likely cause of its error.
@@ -230,7 +231,7 @@ class Runner:
             return pb.PlacementReport(reason=self._stop_reason)
         if error is None:
             return pb.PlacementReport(reason=RETURNED.reason, detail="the handler returned before it was told to stop")
-        detail = clip(describe(error), MAX_DETAIL)
+        detail = clip(detail, MAX_DETAIL)
         if isinstance(error, Fenced):
             return pb.PlacementReport(reason="FENCED", detail=detail, newer_token=error.newer_token)
         if isinstance(error, NotOwner):  # from a check with a margin, or in failsafe mode

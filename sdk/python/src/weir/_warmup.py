@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable
 
 from weir._calls import Call, Caller
-from weir._errors import clip, describe
+from weir._errors import clip
 from weir._lease import now
 from weir._log import log
 from weir._runner import MAX_DETAIL
@@ -45,7 +45,7 @@ class WarmUp:
             self._retry_at = now() + RETRY_AFTER
             self.call.cancel()
             log.warning("cannot warm up for shard %r", self.call.argument.name, exc_info=error)
-        detail = clip(describe(error), MAX_DETAIL)
+        detail = clip(self.call.detail, MAX_DETAIL)
         return pb.PlacementReport(placement=placement, what=pb.REPORT_KIND_START_FAILED, reason=FAILED, detail=detail)
 
 
