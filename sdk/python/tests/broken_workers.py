@@ -77,7 +77,7 @@ BUGS = {
     "relay": (NO_SESSION, ("api", "weir-unreachable", "other")),
     "relay-return": ("return to the leader", omit("session", "self.move_to = leader")),
     "one-cluster": ("without its cluster", ("cluster", "self.cluster.encode()", 'b""')),
-    "replaced-cluster": ("within 5 s", always("cluster", "now() - self._foreign_since >= REPLACED_AFTER")),
+    "replaced-cluster": (NO_SESSION, always("cluster", "now() - self._foreign_since >= REPLACED_AFTER")),
 
     "tls": ("did not open a session", ("credentials", "(ca, key, cert)", "(ca)")),
     "tls-name": ("agent's certificate", ("api", "server.weir", "n1.agent.weir")),

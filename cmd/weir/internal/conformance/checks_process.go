@@ -90,7 +90,7 @@ func checkWitness(t *trial) {
 	witness, incarnation := t.startWitness()
 	defer witness.close()
 	t.worker.signal(syscall.SIGKILL)
-	if !t.poll(patience, func() bool {
+	if !t.poll(startWithin+patience, func() bool {
 		return t.exit.GetIncarnation() == incarnation && t.exit.GetBootId() == t.registrations[0].GetBootId()
 	}) {
 		t.fail("the second worker did not report the exit, with the incarnation and the boot id of the first")
@@ -100,6 +100,8 @@ func checkWitness(t *trial) {
 func checkFalseWitness(t *trial) {
 	witness, _ := t.startWitness()
 	defer witness.close()
-	t.await("register from a second process", func() bool { return len(t.registrations) > 1 })
+	if !t.poll(startWithin+patience, func() bool { return len(t.registrations) > 1 }) {
+		t.fail("the second worker did not register")
+	}
 	t.forbid("reported the exit of a process that was only paused", func() bool { return t.exit != nil })
 }

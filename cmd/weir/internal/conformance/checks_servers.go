@@ -75,14 +75,16 @@ func checkOneCluster(t *trial) {
 
 func checkReplacedCluster(t *trial) {
 	t.awaitLease()
-	began := time.Now()
-	t.do(func() {
+	replace := func() {
 		t.servers[0].role = foreign
+		t.servers[0].visits = 0
 		t.send(closing("SERVER_STOPPING"))
-	})
+	}
+	t.do(replace)
+	t.await("call the server again", func() bool { return t.servers[0].visits > 0 })
+	t.observe(2 * observeFor)
+	t.replaceSession(func() { t.servers[0].role = leader }) // a worker that had exited so soon could join the wrong cluster
+	t.do(replace)
 	t.poll(5*time.Second, t.worker.hasExited)
 	t.awaitFailure()
-	if time.Since(began) < 5*time.Second {
-		t.fail("the worker has exited within 5 s, and could join the wrong cluster when it is restarted")
-	}
 }
