@@ -130,10 +130,9 @@ def test_a_handler_works_in_failsafe_mode_and_its_connection_is_closed(store, al
 @pytest.mark.skipif(django.VERSION < (5, 1), reason="Django has no pool")
 def test_threads_share_a_pool_of_one_connection(store):
     alias = django_alias(store.driver, store.address, pool={"min_size": 1, "max_size": 1, "timeout": 5})
-    store.db, plain = weir.django.Database(alias), store.db
-    store.write(store.shard(1), 1)
+    db = weir.django.Database(alias)
+    db.run(store.shard(1), lambda cursor: cursor.execute(store.insert(1)))
     with ThreadPoolExecutor(1) as thread:
-        thread.submit(store.write, store.shard(2), 2).result()
-    store.db = plain
+        thread.submit(db.run, store.shard(2), lambda cursor: cursor.execute(store.insert(2))).result()
     connections[alias].close_pool()
     assert store.values() == [1, 2]

@@ -138,8 +138,8 @@ class Runner:
         call.end_if_loop_is_closed()
         self._watch_event_loop(call)
         self._watch_executor(call)
-        self._limit_open_calls()
         loss = ownership.loss()
+        self._limit_open_calls(is_lost=loss is not None)
         if loss and loss != RETURNED:
             self._cancel()
             # The leader has ordered no stop, so nothing else would show that the shard does no work.
@@ -174,13 +174,13 @@ class Runner:
         since = max(since, ownership.progressed_at or self._began)
         ownership.set_stall("executor", "HANDLER_STUCK", detail, since, LOOP_BLOCKED_AFTER)
 
-    def _limit_open_calls(self) -> None:
+    def _limit_open_calls(self, is_lost: bool) -> None:
         """Keeps a database that does not respond from turning the handler into a hung one."""
         calls = self._ownership.calls
         grace = self._config.stop_grace
         if calls.closed and calls.count:  # the handler has returned, and left a call behind
             self._cancel()
-        if self._ownership.loss() or now() - self._cancelled_at >= grace / 2:
+        if is_lost or now() - self._cancelled_at >= grace / 2:
             calls.wind_down(patience=min(grace / 12, 1.0))
 
     def _stuck_detail(self) -> str:
