@@ -74,7 +74,8 @@ class Owner:
         elif layer == "django":
             from weir.django import Database
 
-            wrapper = django.db.connections[django_alias(driver, address)]
+            settings = {"isolation_level": None} if driver == "pymysql" else {}  # Django would override the setup's
+            wrapper = django.db.connections[django_alias(driver, address, **settings)]
             untraced = wrapper.get_new_connection
             wrapper.get_new_connection = lambda parameters: trace(untraced(parameters))
             self.db = Database(wrapper.alias, idle_timeout=idle_timeout, **options)
