@@ -16,7 +16,8 @@ const (
 	// their ids at the source.
 	Level5 = 5
 	// Level6 is not released yet. It records which workers give receipts for routed requests, and which may continue in failsafe mode.
-	// A failed warm-up ends its operator, and a resize can replace shards that do not run.
+	// A failed warm-up ends its operator, and a resize can replace shards that do not run. A group can be protected from removal, and a
+	// drain does not keep an ended worker from being evicted.
 	Level6 = 6
 	// HighestLevel is the highest level that this version understands. Release 0.4.0 froze level 5: changes to Apply go into level 6.
 	HighestLevel = Level6

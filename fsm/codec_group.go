@@ -11,7 +11,7 @@ func (m *CreateGroup) Code(c *wire.Coder) {
 	wire.Uint32(c, &m.Count)
 	wire.Slice(c, &m.Shards, wire.Str[string])
 	m.Placement.code(c)
-	codeMaxPerWorker(c, &m.MaxPerWorker)
+	codeGroupSettings(c, &m.MaxPerWorker, &m.Protected)
 }
 
 // Kind implements [Command].
@@ -31,11 +31,18 @@ func (*UpdateGroup) Kind() CommandKind { return KindUpdateGroup }
 func (m *UpdateGroup) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	m.Placement.code(c)
-	codeMaxPerWorker(c, &m.MaxPerWorker)
+	codeGroupSettings(c, &m.MaxPerWorker, &m.Protected)
 }
 
-func codeMaxPerWorker(c *wire.Coder, limit *uint32) {
-	wire.Trailing(c, limit, func(n *uint32, c *wire.Coder) { wire.Uint32(c, n) })
+// codeGroupSettings codes the fields that levels 5 and 6 append to CreateGroup and UpdateGroup.
+func codeGroupSettings(c *wire.Coder, maxPerWorker *uint32, protected *bool) {
+	if c.Decoding() {
+		*maxPerWorker, *protected = 0, false
+	}
+	wire.TrailingFields(c, func() bool { return *maxPerWorker != 0 || *protected }, func() {
+		wire.Uint32(c, maxPerWorker)
+		wire.TrailingFields(c, func() bool { return *protected }, func() { c.Bool(protected) })
+	})
 }
 
 // Kind implements [Command].
@@ -142,7 +149,7 @@ type changefeedTail5 struct {
 	maxPerWorker uint32
 	crashes      WorkerCrashes
 	resizing     Resizing
-	catalog      Catalog
+	rest         changefeedCatalogTail
 }
 
 func (t *changefeedTail5) code(c *wire.Coder) {
@@ -157,7 +164,18 @@ func (t *changefeedTail5) code(c *wire.Coder) {
 	c.Uint64(&t.crashes.TypicalMS)
 	wire.Str(c, &t.crashes.Last)
 	t.resizing.code(c)
-	wire.Trailing(c, &t.catalog, (*Catalog).code)
+	wire.Trailing(c, &t.rest, (*changefeedCatalogTail).code)
+}
+
+// changefeedCatalogTail holds the last field of level 5, and the one that level 6 appends.
+type changefeedCatalogTail struct {
+	catalog   Catalog
+	protected bool
+}
+
+func (t *changefeedCatalogTail) code(c *wire.Coder) {
+	t.catalog.code(c)
+	wire.TrailingFields(c, func() bool { return t.protected }, func() { c.Bool(&t.protected) })
 }
 
 // codeShardRun codes the fields that level 5 appends to the record of a shard's placement.

@@ -64,7 +64,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	level5 := changefeedLagTail{f.LagThresholdMS, changefeedTail5{f.MaxPerWorker, f.WorkerCrashes, f.Resizing, f.Catalog}}
+	level5 := changefeedLagTail{f.LagThresholdMS, changefeedTail5{f.MaxPerWorker, f.WorkerCrashes, f.Resizing, changefeedCatalogTail{f.Catalog, f.Protected}}}
 	last := changefeedTail4Last{f.Placement, changefeedGroupTail{f.Group, level5}}
 	level4 := changefeedTail4{f.Scope, changefeedTail4Rest{f.Verification, last}}
 	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, level4}}
@@ -75,7 +75,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 	last = level4.rest.last
 	f.Placement, f.Group, level5 = last.placement, last.rest.group, last.rest.rest
 	f.LagThresholdMS, f.MaxPerWorker, f.WorkerCrashes = level5.lagThresholdMS, level5.rest.maxPerWorker, level5.rest.crashes
-	f.Resizing, f.Catalog = level5.rest.resizing, level5.rest.catalog
+	f.Resizing, f.Catalog, f.Protected = level5.rest.resizing, level5.rest.rest.catalog, level5.rest.rest.protected
 }
 
 func (t *Table) code(c *wire.Coder) {

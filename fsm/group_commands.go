@@ -22,6 +22,8 @@ type CreateGroup struct {
 	Placement PlacementRules
 	// MaxPerWorker must be zero below [Level5].
 	MaxPerWorker uint32
+	// Protected must be false below [Level6].
+	Protected bool
 }
 
 func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
@@ -36,6 +38,7 @@ func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
 	group := Changefeed{
 		ID: s.meta.LastChangefeed, Name: m.Name, Status: ChangefeedRunning, SinkFenced: true, Run: s.nextRun(),
 		CreatedAt: x.index, StatusAt: x.index, StatusBy: x.by, Placement: m.Placement, Group: spec, MaxPerWorker: m.MaxPerWorker,
+		Protected: m.Protected,
 	}
 	s.setChangefeed(group)
 	for i := range int(m.Count) {
@@ -62,7 +65,7 @@ func (m *CreateGroup) admissible(s *State) Verdict {
 	if v := checkShardNames(m.Shards); !v.OK() {
 		return v
 	}
-	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker); !v.OK() {
+	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker, m.Protected); !v.OK() {
 		return v
 	}
 	if old, taken := s.ChangefeedOrGroup(m.Name); taken {
@@ -71,7 +74,10 @@ func (m *CreateGroup) admissible(s *State) Verdict {
 	return s.roomForDispatchers(int(m.Count) + len(m.Shards))
 }
 
-func (d *data) checkGroupRules(rules PlacementRules, maxPerWorker uint32) Verdict {
+func (d *data) checkGroupRules(rules PlacementRules, maxPerWorker uint32, protected bool) Verdict {
+	if v := d.RequireLevel(Level6); protected && !v.OK() {
+		return v
+	}
 	if v := d.RequireLevel(Level5); maxPerWorker != 0 && !v.OK() {
 		return v
 	}
@@ -151,21 +157,23 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 	return accepted(shardCountFacts(group, len(added)))
 }
 
-// UpdateGroup replaces the placement rules of a group, which may be running, and its limit of shards per worker.
+// UpdateGroup replaces the placement rules of a group, which may be running, its limit of shards per worker, and its protection.
 type UpdateGroup struct {
 	Name      string
 	Placement PlacementRules
 	// MaxPerWorker must be zero below [Level5].
 	MaxPerWorker uint32
+	// Protected must be false below [Level6].
+	Protected bool
 }
 
 func (m *UpdateGroup) apply(s *State, _ entryContext) Verdict {
-	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker); !v.OK() {
+	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker, m.Protected); !v.OK() {
 		return v
 	}
 	group, v := s.groupNamed(m.Name)
 	if v.OK() {
-		group.Placement, group.MaxPerWorker = m.Placement, m.MaxPerWorker
+		group.Placement, group.MaxPerWorker, group.Protected = m.Placement, m.MaxPerWorker, m.Protected
 		s.setChangefeed(group)
 	}
 	return v
@@ -221,6 +229,9 @@ type RemoveGroup struct{ Name string }
 
 func (m *RemoveGroup) apply(s *State, x entryContext) Verdict {
 	group, v := s.groupNamed(m.Name)
+	if group.Protected {
+		return rejected(GroupProtected, feedFacts(group))
+	}
 	if v.OK() {
 		s.startRemoval(group, x)
 	}

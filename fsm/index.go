@@ -19,7 +19,7 @@ func (s *State) setNode(n Node) {
 
 func (d *derived) indexNode(n Node) {
 	tree.Set(&d.nodeOf, n.Incarnation, n.Name)
-	if n.ended() && !n.Draining {
+	if n.ended() {
 		tree.Set(&d.endedNodes, n.Incarnation, n.Name)
 	}
 }

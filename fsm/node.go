@@ -127,11 +127,11 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 			return v
 		}
 	}
-	if limit := s.maxWorkers(); (!known || old.ended()) && s.hasLiveWorkers(m.Group, limit) {
+	if limit := s.MaxWorkers(); (!known || old.ended()) && s.hasLiveWorkers(m.Group, limit) {
 		return rejected(LimitReached, limitFacts(limitWorkers, uint64(limit), uint64(limit)))
 	}
 	if !known && !s.roomForNode(m.Group != "") {
-		return rejected(LimitReached, limitFacts("nodes", uint64(s.nodes.len()), uint64(s.meta.Policy.MaxNodes)))
+		return rejected(LimitReached, limitFacts(limitNodes, uint64(s.nodes.len()), uint64(s.meta.Policy.MaxNodes)))
 	}
 	s.meta.LastIncarnation++
 	n := Node{
@@ -160,11 +160,14 @@ func (m *RegisterNode) check() Verdict {
 	}
 }
 
-// limitWorkers names maxWorkers in a verdict.
-const limitWorkers = "live workers of one group (half of max_nodes)"
+// The names of MaxWorkers and Policy.MaxNodes in a verdict.
+const (
+	limitWorkers = "live workers of one group (half of max_nodes)"
+	limitNodes   = "nodes"
+)
 
-// maxWorkers keeps one group from shutting out the nodes of all others.
-func (s *State) maxWorkers() int { return (int(s.meta.Policy.MaxNodes) + 1) / 2 }
+// MaxWorkers limits the live workers of one group from [Level5] on, so that it cannot shut out the nodes of all others.
+func (d *data) MaxWorkers() int { return (int(d.meta.Policy.MaxNodes) + 1) / 2 }
 
 // hasLiveWorkers reports whether a group has at least that many workers that have not ended. It is false below [Level5].
 func (s *State) hasLiveWorkers(group string, count int) bool {
@@ -181,34 +184,39 @@ func (s *State) hasLiveWorkers(group string, count int) bool {
 
 // roomForNode reports whether a new name can register. At the limit it evicts the ended node with the lowest incarnation. From
 // [Level5] on, ended workers go first, and a worker evicts no agent, which may only be down and would lose its labels and pins.
+//
+// A drain protects a name, since a node that returns should still be drained. From [Level6] on, a worker's drain only makes it the last
+// worker to go: autoscaled workers never return, and their names would fill the cluster.
 func (s *State) roomForNode(worker bool) bool {
 	if s.nodes.len() < int(s.meta.Policy.MaxNodes) {
 		return true
 	}
-	if s.meta.Level >= Level5 {
-		if n, ok := s.oldestEndedWorker(); ok {
-			s.evictNode(n)
-			return true
-		}
-		if worker {
-			return false
-		}
+	if s.meta.Level >= Level5 && s.evictOldest(func(n Node) bool { return n.Group != "" && !n.Draining }) {
+		return true
 	}
-	_, name, ok := tree.Min(&s.endedNodes)
-	if ok {
-		n, _ := s.Node(name)
-		s.evictNode(n)
+	if s.meta.Level >= Level6 && s.evictOldest(func(n Node) bool { return n.Group != "" }) {
+		return true
 	}
-	return ok
+	if s.meta.Level >= Level5 && worker {
+		return false
+	}
+	return s.evictOldest(func(n Node) bool { return !n.Draining })
 }
 
-func (s *State) oldestEndedWorker() (Node, bool) {
+// evictOldest evicts the first eligible node that has ended, and reports whether there was one.
+func (s *State) evictOldest(eligible func(Node) bool) bool {
+	var oldest Node
 	for _, name := range tree.All(&s.endedNodes) {
-		if n, _ := s.Node(name); n.Group != "" {
-			return n, true
+		if n, _ := s.Node(name); eligible(n) {
+			oldest = n
+			break
 		}
 	}
-	return Node{}, false
+	if oldest.Name == "" {
+		return false
+	}
+	s.evictNode(oldest)
+	return true
 }
 
 // ended reports whether the node's newest incarnation has expired, shut down or exited.

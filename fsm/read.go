@@ -115,7 +115,7 @@ func (f *Changefeed) target(schema, name string) target {
 // Dispatcher returns a dispatcher.
 func (d *data) Dispatcher(id DispatcherID) (Dispatcher, bool) { return d.dispatchers.get(id) }
 
-// ActiveNodeCount returns the number of nodes that have not ended, or are draining.
+// ActiveNodeCount returns the number of nodes that have not ended.
 func (d *data) ActiveNodeCount() int { return d.nodes.len() - tree.Len(&d.endedNodes) }
 
 // DispatcherCount returns the number of dispatchers.

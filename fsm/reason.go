@@ -107,8 +107,10 @@ const (
 	ResizeTooLarge
 	GroupResized
 	GroupResizing
+	// Feature level 6.
+	GroupProtected
 
-	lastReason = GroupResizing
+	lastReason = GroupProtected
 )
 
 // String returns the stable code.
@@ -142,6 +144,7 @@ func (r Reason) String() string {
 		UnknownGroup: "UNKNOWN_GROUP", GroupExists: "GROUP_EXISTS", GroupPaused: "GROUP_PAUSED", GroupRemoving: "GROUP_REMOVING",
 		UnknownShard: "UNKNOWN_SHARD", ShardParked: "SHARD_PARKED", ShardDispatcher: "SHARD_DISPATCHER", NodeNotEligible: "NODE_NOT_ELIGIBLE",
 		ResizeUnsupported: "RESIZE_UNSUPPORTED", ResizeTooLarge: "RESIZE_TOO_LARGE", GroupResized: "GROUP_RESIZED", GroupResizing: "GROUP_RESIZING",
+		GroupProtected: "GROUP_PROTECTED",
 	}, r)
 }
 

@@ -124,6 +124,8 @@ type Changefeed struct {
 	WorkerCrashes WorkerCrashes
 	Catalog       Catalog
 	Resizing      Resizing
+	// Protected keeps a group from being removed. It is false below level 6.
+	Protected bool
 }
 
 // Table is a table of a changefeed, or a shard of a group.

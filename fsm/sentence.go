@@ -160,9 +160,15 @@ func commonSentences() map[Reason]func(Facts) explanation {
 				return says("worker %s has %d shards, and its group allows %d", f.Node, used, limit).
 					next("choose another worker, or raise the limit with: weir group update GROUP --max-shards-per-worker N")
 			}
-			return says("the limit of %s%s is reached", name, prefixed(" for node ", string(f.Node))).
-				because("%d of %d", used, limit).
-				next("reduce usage, or raise the limit with: weir policy set")
+			reached := says("the limit of %s%s is reached", name, prefixed(" for node ", string(f.Node))).because("%d of %d", used, limit)
+			switch name {
+			case limitWorkers:
+				return reached.next("run fewer workers, or raise the limit with: weir policy set max_nodes=N")
+			case limitNodes:
+				return reached.next("remove ended nodes with weir node remove, or raise the limit with: weir policy set max_nodes=N")
+			default:
+				return reached.next("reduce usage, or raise the limit with: weir policy set")
+			}
 		},
 		Malformed: func(f Facts) explanation {
 			return says("the request is malformed").because("%s", DisplayText(f.Detail))
@@ -440,6 +446,10 @@ func groupSentences() map[Reason]func(Facts) explanation {
 		},
 		GroupPaused: func(f Facts) explanation {
 			return says("group %s is paused", f.Changefeed).next("resume it with: weir group resume %s", f.Changefeed)
+		},
+		GroupProtected: func(f Facts) explanation {
+			return says("group %s is protected from removal", f.Changefeed).
+				next("if it is the right group, first run: weir group update %s --no-protect", f.Changefeed)
 		},
 		GroupRemoving: func(f Facts) explanation {
 			return says("group %s is being removed; its name is free when its last shard has stopped", f.Changefeed)

@@ -58,7 +58,7 @@ type data struct {
 // verifies them.
 type derived struct {
 	nodeOf              tree.Map[Incarnation, NodeName]
-	endedNodes          tree.Map[Incarnation, NodeName] // candidates for eviction: ended and not draining
+	endedNodes          tree.Map[Incarnation, NodeName] // candidates for eviction
 	feedByName          tree.Map[string, ChangefeedID]
 	tableByTarget       tree.Map[target, TableID] // downstream table -> the live table that replicates into it
 	tableNames          tree.Map[TableID, string] // cached "schema.name"

@@ -110,7 +110,7 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.GroupPaused: codes.FailedPrecondition, fsm.GroupRemoving: codes.FailedPrecondition, fsm.ShardParked: codes.FailedPrecondition,
 		fsm.ShardDispatcher: codes.FailedPrecondition, fsm.NodeNotEligible: codes.FailedPrecondition,
 		fsm.ResizeUnsupported: codes.FailedPrecondition, fsm.ResizeTooLarge: codes.FailedPrecondition,
-		fsm.GroupResized: codes.FailedPrecondition, fsm.GroupResizing: codes.FailedPrecondition,
+		fsm.GroupResized: codes.FailedPrecondition, fsm.GroupResizing: codes.FailedPrecondition, fsm.GroupProtected: codes.FailedPrecondition,
 		// These are never a command's verdict. If one is, it must be reported as an internal error.
 		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted,
 	}

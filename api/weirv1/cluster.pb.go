@@ -479,9 +479,13 @@ type GetStatusResponse struct {
 	// The highest feature level that every voter has announced, if that is above level; otherwise 0.
 	AvailableLevel uint32 `protobuf:"varint,14,opt,name=available_level,json=availableLevel,proto3" json:"available_level,omitempty"`
 	// Number of shard groups, their shards and their workers. dispatchers, running_operators and nodes count nothing of a group.
-	Groups        uint32 `protobuf:"varint,15,opt,name=groups,proto3" json:"groups,omitempty"`
-	Shards        uint64 `protobuf:"varint,16,opt,name=shards,proto3" json:"shards,omitempty"`
-	Workers       uint32 `protobuf:"varint,17,opt,name=workers,proto3" json:"workers,omitempty"`
+	Groups  uint32 `protobuf:"varint,15,opt,name=groups,proto3" json:"groups,omitempty"`
+	Shards  uint64 `protobuf:"varint,16,opt,name=shards,proto3" json:"shards,omitempty"`
+	Workers uint32 `protobuf:"varint,17,opt,name=workers,proto3" json:"workers,omitempty"`
+	// What the limits of available_level would reject. Not set with skip_counts.
+	UpgradeWarnings []*Problem `protobuf:"bytes,18,rep,name=upgrade_warnings,json=upgradeWarnings,proto3" json:"upgrade_warnings,omitempty"`
+	// The groups to which the caller's certificate is limited, if it is. All counts and lists then cover only those.
+	CallerGroups  []string `protobuf:"bytes,19,rep,name=caller_groups,json=callerGroups,proto3" json:"caller_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -635,6 +639,20 @@ func (x *GetStatusResponse) GetWorkers() uint32 {
 	return 0
 }
 
+func (x *GetStatusResponse) GetUpgradeWarnings() []*Problem {
+	if x != nil {
+		return x.UpgradeWarnings
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetCallerGroups() []string {
+	if x != nil {
+		return x.CallerGroups
+	}
+	return nil
+}
+
 // GetServerStatusRequest has no parameters.
 type GetServerStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -691,7 +709,11 @@ type GetServerStatusResponse struct {
 	// The listen address of the HTTP API and the console, whose host may be a wildcard; empty if the server has neither.
 	HttpAddress string `protobuf:"bytes,9,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
 	// The servers that a call passes from this one to the leader, including both; empty if this server knows no way there.
-	LeaderPath    []string `protobuf:"bytes,10,rep,name=leader_path,json=leaderPath,proto3" json:"leader_path,omitempty"`
+	LeaderPath []string `protobuf:"bytes,10,rep,name=leader_path,json=leaderPath,proto3" json:"leader_path,omitempty"`
+	// The server's wall clock in Unix milliseconds; 0 from releases up to 0.4.0.
+	WallUnixMs int64 `protobuf:"varint,11,opt,name=wall_unix_ms,json=wallUnixMs,proto3" json:"wall_unix_ms,omitempty"`
+	// The nodes that this server is turning away. Set only for other servers, which report them as concerns.
+	RejectedNodes []*RejectedNodes `protobuf:"bytes,12,rep,name=rejected_nodes,json=rejectedNodes,proto3" json:"rejected_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -796,6 +818,125 @@ func (x *GetServerStatusResponse) GetLeaderPath() []string {
 	return nil
 }
 
+func (x *GetServerStatusResponse) GetWallUnixMs() int64 {
+	if x != nil {
+		return x.WallUnixMs
+	}
+	return 0
+}
+
+func (x *GetServerStatusResponse) GetRejectedNodes() []*RejectedNodes {
+	if x != nil {
+		return x.RejectedNodes
+	}
+	return nil
+}
+
+// RejectedNodes describes the nodes of one group that a server has rejected for one reason, and that have not registered since.
+type RejectedNodes struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for agents, and for callers whose group is not known.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The reason code, message and next step of the latest rejection.
+	Reason   string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Message  string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	NextStep string `protobuf:"bytes,4,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
+	// The number of names, and one of them. A rejection that precedes the request has no name.
+	Count uint32 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
+	Node  string `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`
+	// Time since the first and the latest rejection.
+	FirstAgeMs    uint64 `protobuf:"varint,7,opt,name=first_age_ms,json=firstAgeMs,proto3" json:"first_age_ms,omitempty"`
+	LastAgeMs     uint64 `protobuf:"varint,8,opt,name=last_age_ms,json=lastAgeMs,proto3" json:"last_age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RejectedNodes) Reset() {
+	*x = RejectedNodes{}
+	mi := &file_weir_v1_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RejectedNodes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RejectedNodes) ProtoMessage() {}
+
+func (x *RejectedNodes) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RejectedNodes.ProtoReflect.Descriptor instead.
+func (*RejectedNodes) Descriptor() ([]byte, []int) {
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RejectedNodes) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *RejectedNodes) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *RejectedNodes) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *RejectedNodes) GetNextStep() string {
+	if x != nil {
+		return x.NextStep
+	}
+	return ""
+}
+
+func (x *RejectedNodes) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *RejectedNodes) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *RejectedNodes) GetFirstAgeMs() uint64 {
+	if x != nil {
+		return x.FirstAgeMs
+	}
+	return 0
+}
+
+func (x *RejectedNodes) GetLastAgeMs() uint64 {
+	if x != nil {
+		return x.LastAgeMs
+	}
+	return 0
+}
+
 // HashAtRequest names a log index.
 type HashAtRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -806,7 +947,7 @@ type HashAtRequest struct {
 
 func (x *HashAtRequest) Reset() {
 	*x = HashAtRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[6]
+	mi := &file_weir_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +959,7 @@ func (x *HashAtRequest) String() string {
 func (*HashAtRequest) ProtoMessage() {}
 
 func (x *HashAtRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[6]
+	mi := &file_weir_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +972,7 @@ func (x *HashAtRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAtRequest.ProtoReflect.Descriptor instead.
 func (*HashAtRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HashAtRequest) GetIndex() uint64 {
@@ -852,7 +993,7 @@ type HashAtResponse struct {
 
 func (x *HashAtResponse) Reset() {
 	*x = HashAtResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[7]
+	mi := &file_weir_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -864,7 +1005,7 @@ func (x *HashAtResponse) String() string {
 func (*HashAtResponse) ProtoMessage() {}
 
 func (x *HashAtResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[7]
+	mi := &file_weir_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -877,7 +1018,7 @@ func (x *HashAtResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAtResponse.ProtoReflect.Descriptor instead.
 func (*HashAtResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HashAtResponse) GetHeader() *ResponseHeader {
@@ -907,7 +1048,7 @@ type AnnounceServerRequest struct {
 
 func (x *AnnounceServerRequest) Reset() {
 	*x = AnnounceServerRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[8]
+	mi := &file_weir_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1060,7 @@ func (x *AnnounceServerRequest) String() string {
 func (*AnnounceServerRequest) ProtoMessage() {}
 
 func (x *AnnounceServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[8]
+	mi := &file_weir_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1073,7 @@ func (x *AnnounceServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceServerRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceServerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AnnounceServerRequest) GetHeader() *RequestHeader {
@@ -973,7 +1114,7 @@ type AnnounceServerResponse struct {
 
 func (x *AnnounceServerResponse) Reset() {
 	*x = AnnounceServerResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[9]
+	mi := &file_weir_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -985,7 +1126,7 @@ func (x *AnnounceServerResponse) String() string {
 func (*AnnounceServerResponse) ProtoMessage() {}
 
 func (x *AnnounceServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[9]
+	mi := &file_weir_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -998,7 +1139,7 @@ func (x *AnnounceServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceServerResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceServerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AnnounceServerResponse) GetHeader() *ResponseHeader {
@@ -1018,7 +1159,7 @@ type Policy struct {
 	MaxPlacementsPerNode uint32 `protobuf:"varint,2,opt,name=max_placements_per_node,json=maxPlacementsPerNode,proto3" json:"max_placements_per_node,omitempty"`
 	// Maximum number of concurrent operators. Further requests get LIMIT_REACHED, except removals and pauses.
 	MaxOperators uint32 `protobuf:"varint,3,opt,name=max_operators,json=maxOperators,proto3" json:"max_operators,omitempty"`
-	// Maximum number of workers and agents on record. A new name evicts the oldest ended one without a drain, or is rejected.
+	// Maximum number of workers and agents on record. A new name evicts an ended one, but no drained agent, or is rejected.
 	MaxNodes uint32 `protobuf:"varint,4,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"`
 	// Number of responses in the cache that deduplicates requests.
 	KeepRequests uint32 `protobuf:"varint,5,opt,name=keep_requests,json=keepRequests,proto3" json:"keep_requests,omitempty"`
@@ -1069,7 +1210,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[10]
+	mi := &file_weir_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1222,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[10]
+	mi := &file_weir_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1235,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Policy) GetMaxDispatchers() uint64 {
@@ -1282,7 +1423,7 @@ type GetPolicyRequest struct {
 
 func (x *GetPolicyRequest) Reset() {
 	*x = GetPolicyRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[11]
+	mi := &file_weir_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1435,7 @@ func (x *GetPolicyRequest) String() string {
 func (*GetPolicyRequest) ProtoMessage() {}
 
 func (x *GetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[11]
+	mi := &file_weir_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1448,7 @@ func (x *GetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*GetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetPolicyRequest) GetRead() *ReadOptions {
@@ -1328,7 +1469,7 @@ type GetPolicyResponse struct {
 
 func (x *GetPolicyResponse) Reset() {
 	*x = GetPolicyResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[12]
+	mi := &file_weir_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1481,7 @@ func (x *GetPolicyResponse) String() string {
 func (*GetPolicyResponse) ProtoMessage() {}
 
 func (x *GetPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[12]
+	mi := &file_weir_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1494,7 @@ func (x *GetPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetPolicyResponse) GetHeader() *ResponseHeader {
@@ -1384,7 +1525,7 @@ type SetPolicyRequest struct {
 
 func (x *SetPolicyRequest) Reset() {
 	*x = SetPolicyRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[13]
+	mi := &file_weir_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1537,7 @@ func (x *SetPolicyRequest) String() string {
 func (*SetPolicyRequest) ProtoMessage() {}
 
 func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[13]
+	mi := &file_weir_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1550,7 @@ func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetPolicyRequest) GetHeader() *RequestHeader {
@@ -1443,7 +1584,7 @@ type SetPolicyResponse struct {
 
 func (x *SetPolicyResponse) Reset() {
 	*x = SetPolicyResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[14]
+	mi := &file_weir_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1596,7 @@ func (x *SetPolicyResponse) String() string {
 func (*SetPolicyResponse) ProtoMessage() {}
 
 func (x *SetPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[14]
+	mi := &file_weir_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1609,7 @@ func (x *SetPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetPolicyResponse) GetHeader() *ResponseHeader {
@@ -1490,7 +1631,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[15]
+	mi := &file_weir_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1643,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[15]
+	mi := &file_weir_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1656,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UpgradeClusterRequest) GetHeader() *RequestHeader {
@@ -1534,16 +1675,18 @@ func (x *UpgradeClusterRequest) GetLevel() uint32 {
 
 // UpgradeClusterResponse reports the feature level in force from this entry on.
 type UpgradeClusterResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Level         uint32                 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Level  uint32                 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
+	// What the limits of the new level will reject.
+	Warnings      []*Problem `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[16]
+	mi := &file_weir_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1698,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[16]
+	mi := &file_weir_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1711,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UpgradeClusterResponse) GetHeader() *ResponseHeader {
@@ -1583,6 +1726,13 @@ func (x *UpgradeClusterResponse) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *UpgradeClusterResponse) GetWarnings() []*Problem {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 var File_weir_v1_cluster_proto protoreflect.FileDescriptor
@@ -1621,7 +1771,7 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12#\n" +
 	"\rprobe_members\x18\x02 \x01(\bR\fprobeMembers\x12\x1f\n" +
 	"\vskip_counts\x18\x03 \x01(\bR\n" +
-	"skipCounts\"\xb0\x04\n" +
+	"skipCounts\"\x92\x05\n" +
 	"\x11GetStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
@@ -1642,8 +1792,10 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x0favailable_level\x18\x0e \x01(\rR\x0eavailableLevel\x12\x16\n" +
 	"\x06groups\x18\x0f \x01(\rR\x06groups\x12\x16\n" +
 	"\x06shards\x18\x10 \x01(\x04R\x06shards\x12\x18\n" +
-	"\aworkers\x18\x11 \x01(\rR\aworkers\"\x18\n" +
-	"\x16GetServerStatusRequest\"\xf8\x02\n" +
+	"\aworkers\x18\x11 \x01(\rR\aworkers\x12;\n" +
+	"\x10upgrade_warnings\x18\x12 \x03(\v2\x10.weir.v1.ProblemR\x0fupgradeWarnings\x12#\n" +
+	"\rcaller_groups\x18\x13 \x03(\tR\fcallerGroups\"\x18\n" +
+	"\x16GetServerStatusRequest\"\xd9\x03\n" +
 	"\x17GetServerStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12!\n" +
@@ -1657,7 +1809,20 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\fhttp_address\x18\t \x01(\tR\vhttpAddress\x12\x1f\n" +
 	"\vleader_path\x18\n" +
 	" \x03(\tR\n" +
-	"leaderPath\"%\n" +
+	"leaderPath\x12 \n" +
+	"\fwall_unix_ms\x18\v \x01(\x03R\n" +
+	"wallUnixMs\x12=\n" +
+	"\x0erejected_nodes\x18\f \x03(\v2\x16.weir.v1.RejectedNodesR\rrejectedNodes\"\xe0\x01\n" +
+	"\rRejectedNodes\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x1b\n" +
+	"\tnext_step\x18\x04 \x01(\tR\bnextStep\x12\x14\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\x12\x12\n" +
+	"\x04node\x18\x06 \x01(\tR\x04node\x12 \n" +
+	"\ffirst_age_ms\x18\a \x01(\x04R\n" +
+	"firstAgeMs\x12\x1e\n" +
+	"\vlast_age_ms\x18\b \x01(\x04R\tlastAgeMs\"%\n" +
 	"\rHashAtRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"f\n" +
 	"\x0eHashAtResponse\x12/\n" +
@@ -1721,10 +1886,11 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"]\n" +
 	"\x15UpgradeClusterRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x14\n" +
-	"\x05level\x18\x02 \x01(\rR\x05level\"_\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level\"\x8d\x01\n" +
 	"\x16UpgradeClusterResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x14\n" +
-	"\x05level\x18\x02 \x01(\rR\x05level*@\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level\x12,\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x10.weir.v1.ProblemR\bwarnings*@\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vROLE_LEADER\x10\x01\x12\x11\n" +
@@ -1757,7 +1923,7 @@ func file_weir_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_weir_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_weir_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_weir_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                       // 0: weir.v1.Role
 	(DiskState)(0),                  // 1: weir.v1.DiskState
@@ -1767,64 +1933,69 @@ var file_weir_v1_cluster_proto_goTypes = []any{
 	(*GetStatusResponse)(nil),       // 5: weir.v1.GetStatusResponse
 	(*GetServerStatusRequest)(nil),  // 6: weir.v1.GetServerStatusRequest
 	(*GetServerStatusResponse)(nil), // 7: weir.v1.GetServerStatusResponse
-	(*HashAtRequest)(nil),           // 8: weir.v1.HashAtRequest
-	(*HashAtResponse)(nil),          // 9: weir.v1.HashAtResponse
-	(*AnnounceServerRequest)(nil),   // 10: weir.v1.AnnounceServerRequest
-	(*AnnounceServerResponse)(nil),  // 11: weir.v1.AnnounceServerResponse
-	(*Policy)(nil),                  // 12: weir.v1.Policy
-	(*GetPolicyRequest)(nil),        // 13: weir.v1.GetPolicyRequest
-	(*GetPolicyResponse)(nil),       // 14: weir.v1.GetPolicyResponse
-	(*SetPolicyRequest)(nil),        // 15: weir.v1.SetPolicyRequest
-	(*SetPolicyResponse)(nil),       // 16: weir.v1.SetPolicyResponse
-	(*UpgradeClusterRequest)(nil),   // 17: weir.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),  // 18: weir.v1.UpgradeClusterResponse
-	(*Digest)(nil),                  // 19: weir.v1.Digest
-	(*ReadOptions)(nil),             // 20: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),          // 21: weir.v1.ResponseHeader
-	(*RequestHeader)(nil),           // 22: weir.v1.RequestHeader
+	(*RejectedNodes)(nil),           // 8: weir.v1.RejectedNodes
+	(*HashAtRequest)(nil),           // 9: weir.v1.HashAtRequest
+	(*HashAtResponse)(nil),          // 10: weir.v1.HashAtResponse
+	(*AnnounceServerRequest)(nil),   // 11: weir.v1.AnnounceServerRequest
+	(*AnnounceServerResponse)(nil),  // 12: weir.v1.AnnounceServerResponse
+	(*Policy)(nil),                  // 13: weir.v1.Policy
+	(*GetPolicyRequest)(nil),        // 14: weir.v1.GetPolicyRequest
+	(*GetPolicyResponse)(nil),       // 15: weir.v1.GetPolicyResponse
+	(*SetPolicyRequest)(nil),        // 16: weir.v1.SetPolicyRequest
+	(*SetPolicyResponse)(nil),       // 17: weir.v1.SetPolicyResponse
+	(*UpgradeClusterRequest)(nil),   // 18: weir.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),  // 19: weir.v1.UpgradeClusterResponse
+	(*Digest)(nil),                  // 20: weir.v1.Digest
+	(*ReadOptions)(nil),             // 21: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),          // 22: weir.v1.ResponseHeader
+	(*Problem)(nil),                 // 23: weir.v1.Problem
+	(*RequestHeader)(nil),           // 24: weir.v1.RequestHeader
 }
 var file_weir_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Member.role:type_name -> weir.v1.Role
-	19, // 1: weir.v1.Member.hash:type_name -> weir.v1.Digest
+	20, // 1: weir.v1.Member.hash:type_name -> weir.v1.Digest
 	3,  // 2: weir.v1.Member.disk:type_name -> weir.v1.DiskStatus
 	1,  // 3: weir.v1.DiskStatus.state:type_name -> weir.v1.DiskState
-	20, // 4: weir.v1.GetStatusRequest.read:type_name -> weir.v1.ReadOptions
-	21, // 5: weir.v1.GetStatusResponse.header:type_name -> weir.v1.ResponseHeader
+	21, // 4: weir.v1.GetStatusRequest.read:type_name -> weir.v1.ReadOptions
+	22, // 5: weir.v1.GetStatusResponse.header:type_name -> weir.v1.ResponseHeader
 	2,  // 6: weir.v1.GetStatusResponse.members:type_name -> weir.v1.Member
-	21, // 7: weir.v1.GetServerStatusResponse.header:type_name -> weir.v1.ResponseHeader
-	0,  // 8: weir.v1.GetServerStatusResponse.role:type_name -> weir.v1.Role
-	3,  // 9: weir.v1.GetServerStatusResponse.disk:type_name -> weir.v1.DiskStatus
-	21, // 10: weir.v1.HashAtResponse.header:type_name -> weir.v1.ResponseHeader
-	19, // 11: weir.v1.HashAtResponse.hash:type_name -> weir.v1.Digest
-	22, // 12: weir.v1.AnnounceServerRequest.header:type_name -> weir.v1.RequestHeader
-	21, // 13: weir.v1.AnnounceServerResponse.header:type_name -> weir.v1.ResponseHeader
-	20, // 14: weir.v1.GetPolicyRequest.read:type_name -> weir.v1.ReadOptions
-	21, // 15: weir.v1.GetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
-	12, // 16: weir.v1.GetPolicyResponse.policy:type_name -> weir.v1.Policy
-	22, // 17: weir.v1.SetPolicyRequest.header:type_name -> weir.v1.RequestHeader
-	12, // 18: weir.v1.SetPolicyRequest.policy:type_name -> weir.v1.Policy
-	21, // 19: weir.v1.SetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
-	22, // 20: weir.v1.UpgradeClusterRequest.header:type_name -> weir.v1.RequestHeader
-	21, // 21: weir.v1.UpgradeClusterResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 22: weir.v1.Cluster.GetStatus:input_type -> weir.v1.GetStatusRequest
-	6,  // 23: weir.v1.Cluster.GetServerStatus:input_type -> weir.v1.GetServerStatusRequest
-	8,  // 24: weir.v1.Cluster.HashAt:input_type -> weir.v1.HashAtRequest
-	13, // 25: weir.v1.Cluster.GetPolicy:input_type -> weir.v1.GetPolicyRequest
-	15, // 26: weir.v1.Cluster.SetPolicy:input_type -> weir.v1.SetPolicyRequest
-	10, // 27: weir.v1.Cluster.AnnounceServer:input_type -> weir.v1.AnnounceServerRequest
-	17, // 28: weir.v1.Cluster.UpgradeCluster:input_type -> weir.v1.UpgradeClusterRequest
-	5,  // 29: weir.v1.Cluster.GetStatus:output_type -> weir.v1.GetStatusResponse
-	7,  // 30: weir.v1.Cluster.GetServerStatus:output_type -> weir.v1.GetServerStatusResponse
-	9,  // 31: weir.v1.Cluster.HashAt:output_type -> weir.v1.HashAtResponse
-	14, // 32: weir.v1.Cluster.GetPolicy:output_type -> weir.v1.GetPolicyResponse
-	16, // 33: weir.v1.Cluster.SetPolicy:output_type -> weir.v1.SetPolicyResponse
-	11, // 34: weir.v1.Cluster.AnnounceServer:output_type -> weir.v1.AnnounceServerResponse
-	18, // 35: weir.v1.Cluster.UpgradeCluster:output_type -> weir.v1.UpgradeClusterResponse
-	29, // [29:36] is the sub-list for method output_type
-	22, // [22:29] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	23, // 7: weir.v1.GetStatusResponse.upgrade_warnings:type_name -> weir.v1.Problem
+	22, // 8: weir.v1.GetServerStatusResponse.header:type_name -> weir.v1.ResponseHeader
+	0,  // 9: weir.v1.GetServerStatusResponse.role:type_name -> weir.v1.Role
+	3,  // 10: weir.v1.GetServerStatusResponse.disk:type_name -> weir.v1.DiskStatus
+	8,  // 11: weir.v1.GetServerStatusResponse.rejected_nodes:type_name -> weir.v1.RejectedNodes
+	22, // 12: weir.v1.HashAtResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 13: weir.v1.HashAtResponse.hash:type_name -> weir.v1.Digest
+	24, // 14: weir.v1.AnnounceServerRequest.header:type_name -> weir.v1.RequestHeader
+	22, // 15: weir.v1.AnnounceServerResponse.header:type_name -> weir.v1.ResponseHeader
+	21, // 16: weir.v1.GetPolicyRequest.read:type_name -> weir.v1.ReadOptions
+	22, // 17: weir.v1.GetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
+	13, // 18: weir.v1.GetPolicyResponse.policy:type_name -> weir.v1.Policy
+	24, // 19: weir.v1.SetPolicyRequest.header:type_name -> weir.v1.RequestHeader
+	13, // 20: weir.v1.SetPolicyRequest.policy:type_name -> weir.v1.Policy
+	22, // 21: weir.v1.SetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
+	24, // 22: weir.v1.UpgradeClusterRequest.header:type_name -> weir.v1.RequestHeader
+	22, // 23: weir.v1.UpgradeClusterResponse.header:type_name -> weir.v1.ResponseHeader
+	23, // 24: weir.v1.UpgradeClusterResponse.warnings:type_name -> weir.v1.Problem
+	4,  // 25: weir.v1.Cluster.GetStatus:input_type -> weir.v1.GetStatusRequest
+	6,  // 26: weir.v1.Cluster.GetServerStatus:input_type -> weir.v1.GetServerStatusRequest
+	9,  // 27: weir.v1.Cluster.HashAt:input_type -> weir.v1.HashAtRequest
+	14, // 28: weir.v1.Cluster.GetPolicy:input_type -> weir.v1.GetPolicyRequest
+	16, // 29: weir.v1.Cluster.SetPolicy:input_type -> weir.v1.SetPolicyRequest
+	11, // 30: weir.v1.Cluster.AnnounceServer:input_type -> weir.v1.AnnounceServerRequest
+	18, // 31: weir.v1.Cluster.UpgradeCluster:input_type -> weir.v1.UpgradeClusterRequest
+	5,  // 32: weir.v1.Cluster.GetStatus:output_type -> weir.v1.GetStatusResponse
+	7,  // 33: weir.v1.Cluster.GetServerStatus:output_type -> weir.v1.GetServerStatusResponse
+	10, // 34: weir.v1.Cluster.HashAt:output_type -> weir.v1.HashAtResponse
+	15, // 35: weir.v1.Cluster.GetPolicy:output_type -> weir.v1.GetPolicyResponse
+	17, // 36: weir.v1.Cluster.SetPolicy:output_type -> weir.v1.SetPolicyResponse
+	12, // 37: weir.v1.Cluster.AnnounceServer:output_type -> weir.v1.AnnounceServerResponse
+	19, // 38: weir.v1.Cluster.UpgradeCluster:output_type -> weir.v1.UpgradeClusterResponse
+	32, // [32:39] is the sub-list for method output_type
+	25, // [25:32] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_cluster_proto_init() }
@@ -1833,14 +2004,14 @@ func file_weir_v1_cluster_proto_init() {
 		return
 	}
 	file_weir_v1_common_proto_init()
-	file_weir_v1_cluster_proto_msgTypes[10].OneofWrappers = []any{}
+	file_weir_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_cluster_proto_rawDesc), len(file_weir_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

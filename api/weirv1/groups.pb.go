@@ -109,7 +109,9 @@ type Group struct {
 	// Number of shards that a resize has yet to replace.
 	ResizeLeft uint32 `protobuf:"varint,15,opt,name=resize_left,json=resizeLeft,proto3" json:"resize_left,omitempty"`
 	// Not set while it is off.
-	AutoResize    *AutoResize `protobuf:"bytes,16,opt,name=auto_resize,json=autoResize,proto3" json:"auto_resize,omitempty"`
+	AutoResize *AutoResize `protobuf:"bytes,16,opt,name=auto_resize,json=autoResize,proto3" json:"auto_resize,omitempty"`
+	// RemoveGroup is rejected with GROUP_PROTECTED.
+	Protected     bool `protobuf:"varint,17,opt,name=protected,proto3" json:"protected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,6 +256,13 @@ func (x *Group) GetAutoResize() *AutoResize {
 		return x.AutoResize
 	}
 	return nil
+}
+
+func (x *Group) GetProtected() bool {
+	if x != nil {
+		return x.Protected
+	}
+	return false
 }
 
 // AutoResize lets the scheduler split and merge shards by their load per second, averaged over the policy's load window.
@@ -706,8 +715,10 @@ type CreateGroupRequest struct {
 	Placement *PlacementRules `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
 	// The most shards that one worker may have; 0 for no limit. A limit needs feature level 5.
 	MaxShardsPerWorker uint32 `protobuf:"varint,6,opt,name=max_shards_per_worker,json=maxShardsPerWorker,proto3" json:"max_shards_per_worker,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Protect the group from removal. This needs feature level 6.
+	Protected     bool `protobuf:"varint,7,opt,name=protected,proto3" json:"protected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateGroupRequest) Reset() {
@@ -780,6 +791,13 @@ func (x *CreateGroupRequest) GetMaxShardsPerWorker() uint32 {
 		return x.MaxShardsPerWorker
 	}
 	return 0
+}
+
+func (x *CreateGroupRequest) GetProtected() bool {
+	if x != nil {
+		return x.Protected
+	}
+	return false
 }
 
 // CreateGroupResponse holds the new group's id.
@@ -1082,13 +1100,15 @@ type UpdateGroupRequest struct {
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// The new rules. A rule that is not set is removed.
 	Placement *PlacementRules `protobuf:"bytes,3,opt,name=placement,proto3" json:"placement,omitempty"`
-	// The fields to change: "require", "spread_by", "max_shards_per_worker". The others keep their values. Empty means all fields
-	// of placement, and max_shards_per_worker unless it is 0.
+	// The fields to change: "require", "spread_by", "max_shards_per_worker", "protected". The others keep their values. Empty means
+	// all fields of placement, and those of the other two that are set.
 	UpdateFields []string `protobuf:"bytes,4,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	// As in CreateGroupRequest. Shards above a lowered limit move if other workers have room, and otherwise keep running.
 	MaxShardsPerWorker uint32 `protobuf:"varint,5,opt,name=max_shards_per_worker,json=maxShardsPerWorker,proto3" json:"max_shards_per_worker,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// As in CreateGroupRequest.
+	Protected     bool `protobuf:"varint,6,opt,name=protected,proto3" json:"protected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateGroupRequest) Reset() {
@@ -1154,6 +1174,13 @@ func (x *UpdateGroupRequest) GetMaxShardsPerWorker() uint32 {
 		return x.MaxShardsPerWorker
 	}
 	return 0
+}
+
+func (x *UpdateGroupRequest) GetProtected() bool {
+	if x != nil {
+		return x.Protected
+	}
+	return false
 }
 
 // UpdateGroupResponse confirms the change.
@@ -2334,7 +2361,7 @@ var File_weir_v1_groups_proto protoreflect.FileDescriptor
 
 const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\x93\x04\n" +
+	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\xb1\x04\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -2355,7 +2382,8 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\vresize_left\x18\x0f \x01(\rR\n" +
 	"resizeLeft\x124\n" +
 	"\vauto_resize\x18\x10 \x01(\v2\x13.weir.v1.AutoResizeR\n" +
-	"autoResize\"\x84\x01\n" +
+	"autoResize\x12\x1c\n" +
+	"\tprotected\x18\x11 \x01(\bR\tprotected\"\x84\x01\n" +
 	"\n" +
 	"AutoResize\x12\x1b\n" +
 	"\tmin_count\x18\x01 \x01(\rR\bminCount\x12\x1b\n" +
@@ -2401,14 +2429,15 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\vpinned_node\x18\x10 \x01(\tR\n" +
 	"pinnedNode\x12\x14\n" +
 	"\x05count\x18\x11 \x01(\rR\x05count\x12\"\n" +
-	"\fpredecessors\x18\x12 \x01(\tR\fpredecessors\"\xf0\x01\n" +
+	"\fpredecessors\x18\x12 \x01(\tR\fpredecessors\"\x8e\x02\n" +
 	"\x12CreateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x16\n" +
 	"\x06shards\x18\x04 \x03(\tR\x06shards\x125\n" +
 	"\tplacement\x18\x05 \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\x121\n" +
-	"\x15max_shards_per_worker\x18\x06 \x01(\rR\x12maxShardsPerWorker\"V\n" +
+	"\x15max_shards_per_worker\x18\x06 \x01(\rR\x12maxShardsPerWorker\x12\x1c\n" +
+	"\tprotected\x18\a \x01(\bR\tprotected\"V\n" +
 	"\x13CreateGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\"t\n" +
@@ -2427,13 +2456,14 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x12ListGroupsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12&\n" +
 	"\x06groups\x18\x02 \x03(\v2\x0e.weir.v1.GroupR\x06groups\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xe7\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\x85\x02\n" +
 	"\x12UpdateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
 	"\tplacement\x18\x03 \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\x12#\n" +
 	"\rupdate_fields\x18\x04 \x03(\tR\fupdateFields\x121\n" +
-	"\x15max_shards_per_worker\x18\x05 \x01(\rR\x12maxShardsPerWorker\"F\n" +
+	"\x15max_shards_per_worker\x18\x05 \x01(\rR\x12maxShardsPerWorker\x12\x1c\n" +
+	"\tprotected\x18\x06 \x01(\bR\tprotected\"F\n" +
 	"\x13UpdateGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x85\x01\n" +
 	"\x13ChangeShardsRequest\x12.\n" +

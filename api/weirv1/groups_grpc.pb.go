@@ -48,7 +48,7 @@ type GroupsClient interface {
 	GetGroup(ctx context.Context, in *GetGroupRequest, opts ...grpc.CallOption) (*GetGroupResponse, error)
 	// ListGroups lists the groups, oldest first, including those being removed.
 	ListGroups(ctx context.Context, in *ListGroupsRequest, opts ...grpc.CallOption) (*ListGroupsResponse, error)
-	// UpdateGroup changes a group's placement rules or its limit of shards per worker. The group need not be paused.
+	// UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The group need not be paused.
 	UpdateGroup(ctx context.Context, in *UpdateGroupRequest, opts ...grpc.CallOption) (*UpdateGroupResponse, error)
 	// ChangeShards adds and removes named shards.
 	ChangeShards(ctx context.Context, in *ChangeShardsRequest, opts ...grpc.CallOption) (*ChangeShardsResponse, error)
@@ -233,7 +233,7 @@ type GroupsServer interface {
 	GetGroup(context.Context, *GetGroupRequest) (*GetGroupResponse, error)
 	// ListGroups lists the groups, oldest first, including those being removed.
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
-	// UpdateGroup changes a group's placement rules or its limit of shards per worker. The group need not be paused.
+	// UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The group need not be paused.
 	UpdateGroup(context.Context, *UpdateGroupRequest) (*UpdateGroupResponse, error)
 	// ChangeShards adds and removes named shards.
 	ChangeShards(context.Context, *ChangeShardsRequest) (*ChangeShardsResponse, error)

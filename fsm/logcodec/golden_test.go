@@ -29,7 +29,7 @@ func fill(v reflect.Value, n *uint64) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for declared, field := range v.Fields() {
-			if v.Type() == reflect.TypeFor[fsm.RegisterNode]() && declared.Name == "Group" || declared.Name == "Recopy" ||
+			if v.Type() == reflect.TypeFor[fsm.RegisterNode]() && declared.Name == "Group" || declared.Name == "Recopy" || declared.Name == "Protected" ||
 				declared.Name == "WarmUpMS" || declared.Name == "Resizable" || declared.Name == "Receipts" || declared.Name == "FailsafeMS" {
 				continue
 			}

@@ -6,7 +6,7 @@ func buildCreateGroup(a *args) fsm.Command {
 	shards, _ := a.list("shards")
 	return &fsm.CreateGroup{
 		Name: a.word("a group"), Count: uint32(a.number("count", 0, 32)), Shards: shards, Placement: a.placementRules(),
-		MaxPerWorker: uint32(a.number("max-per-worker", 0, 32)),
+		MaxPerWorker: uint32(a.number("max-per-worker", 0, 32)), Protected: a.boolean("protected", false),
 	}
 }
 
@@ -17,7 +17,10 @@ func buildChangeShards(a *args) fsm.Command {
 }
 
 func buildUpdateGroup(a *args) fsm.Command {
-	return &fsm.UpdateGroup{Name: a.word("a group"), Placement: a.placementRules(), MaxPerWorker: uint32(a.number("max-per-worker", 0, 32))}
+	return &fsm.UpdateGroup{
+		Name: a.word("a group"), Placement: a.placementRules(), MaxPerWorker: uint32(a.number("max-per-worker", 0, 32)),
+		Protected: a.boolean("protected", false),
+	}
 }
 
 func buildPauseGroup(a *args) fsm.Command { return &fsm.PauseGroup{Name: a.word("a group")} }

@@ -99,7 +99,7 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 		fsm.UnknownServer: true, fsm.ServerExists: true, fsm.ServerRemoved: true,
 		fsm.CertRevoked: true, fsm.NotRevoked: true, fsm.RevocationUnsafe: true, fsm.DispatcherPinned: true, fsm.LabelsMissing: true,
 	}
-	for r := fsm.UnknownGroup; r <= fsm.GroupResizing; r++ { // package oracle has the random logs with groups
+	for r := fsm.UnknownGroup; r <= fsm.GroupProtected; r++ { // package oracle has the random logs with groups
 		never[r] = true
 	}
 	for _, r := range fsm.Reasons() {

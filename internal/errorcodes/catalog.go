@@ -50,6 +50,7 @@ var catalog = []section{
 		{"UNKNOWN_GROUP UNKNOWN_SHARD", "No group or shard has that name.", "List them with `weir group list` or `weir group shards`."},
 		{"GROUP_EXISTS", "A group has that name.", "Choose another name, or remove the group first."},
 		{"GROUP_PAUSED", "The group is paused.", "Run `weir group resume`."},
+		{"GROUP_PROTECTED", "The group is protected from removal.", "If it is the right group, run `weir group update GROUP --no-protect`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
 		{"SHARD_PARKED", "A worker has reported a fatal error for the shard.", "Fix the cause, then run `weir group resume`."},
 		{"SHARD_DISPATCHER", "The commands for dispatchers cannot split, merge or remove a shard.", "Use `weir group split`, `merge` or `drop`."},

@@ -48,6 +48,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Group":          constant,
 			"LagThresholdMS": shown,
 			"MaxPerWorker":   constant, // no world has a limit
+			"Protected":      constant, // or protects a group
 			"WorkerCrashes":  backoff,
 			"Resizing":       taken,
 		}},

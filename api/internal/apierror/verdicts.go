@@ -100,7 +100,8 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.NotAdjacent, fsm.OtherChangefeed, fsm.TriggerDispatcher, fsm.BarrierWriting, fsm.ItemRefused,
 		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved,
 		fsm.RevocationUnsafe, fsm.DispatcherPinned, fsm.LabelsMissing, fsm.GroupPaused, fsm.GroupRemoving, fsm.ShardParked,
-		fsm.ShardDispatcher, fsm.NodeNotEligible, fsm.ResizeUnsupported, fsm.ResizeTooLarge, fsm.GroupResized, fsm.GroupResizing:
+		fsm.ShardDispatcher, fsm.NodeNotEligible, fsm.ResizeUnsupported, fsm.ResizeTooLarge, fsm.GroupResized, fsm.GroupResizing,
+		fsm.GroupProtected:
 		return codes.FailedPrecondition
 	default:
 		return codes.Internal

@@ -15,7 +15,8 @@ func groupCommandOf(view *fsm.View, req Request) (command fsm.Command, err error
 	case *weirv1.CreateGroupRequest:
 		create := &fsm.CreateGroup{Name: r.GetName(), Count: r.GetCount(), Shards: r.GetShards(), MaxPerWorker: r.GetMaxShardsPerWorker()}
 		create.Placement, err = placementRules(view, "placement", r.GetPlacement())
-		err = cmp.Or(err, checkMaxPerWorker(view, create.MaxPerWorker))
+		create.Protected = r.GetProtected()
+		err = cmp.Or(err, checkGroupSettings(view, create.MaxPerWorker, create.Protected))
 		command = create
 	case *weirv1.UpdateGroupRequest:
 		command, err = updateGroup(view, r)
@@ -47,25 +48,32 @@ func groupCommandOf(view *fsm.View, req Request) (command fsm.Command, err error
 	return command, requireLevel4(view)
 }
 
-// updateGroup keeps the settings that a request leaves alone, because the command replaces them all. A client of release 0.3.0
-// does not know the limit of shards per worker, and must not remove it.
+// updateGroup keeps the settings that a request leaves alone, because the command replaces them all. A client of an earlier release
+// does not know the later settings, and must not remove them.
 func updateGroup(view *fsm.View, req *weirv1.UpdateGroupRequest) (_ fsm.Command, err error) {
 	group, _ := view.Group(req.GetName())
-	update := &fsm.UpdateGroup{Name: req.GetName(), Placement: group.Placement, MaxPerWorker: group.MaxPerWorker}
+	update := &fsm.UpdateGroup{Name: req.GetName(), Placement: group.Placement, MaxPerWorker: group.MaxPerWorker, Protected: group.Protected}
 	named := req.GetUpdateFields()
-	rules := slices.DeleteFunc(slices.Clone(named), func(field string) bool { return field == "max_shards_per_worker" })
-	if len(rules) < len(named) || (len(named) == 0 && req.GetMaxShardsPerWorker() != 0) {
+	rules := slices.DeleteFunc(slices.Clone(named), func(field string) bool { return field == "max_shards_per_worker" || field == "protected" })
+	if slices.Contains(named, "protected") || (len(named) == 0 && req.GetProtected()) {
+		update.Protected = req.GetProtected()
+	}
+	if slices.Contains(named, "max_shards_per_worker") || (len(named) == 0 && req.GetMaxShardsPerWorker() != 0) {
 		update.MaxPerWorker = req.GetMaxShardsPerWorker()
 	}
 	if len(rules) > 0 || len(named) == 0 {
 		update.Placement, err = mergedRules(view, group.Placement, "placement", req.GetPlacement(), rules)
 	}
-	return update, cmp.Or(err, checkMaxPerWorker(view, update.MaxPerWorker))
+	return update, cmp.Or(err, checkGroupSettings(view, update.MaxPerWorker, update.Protected))
 }
 
-func checkMaxPerWorker(view *fsm.View, limit uint32) error {
-	if limit == 0 {
+func checkGroupSettings(view *fsm.View, maxPerWorker uint32, protected bool) error {
+	switch {
+	case protected:
+		return requireLevel(view, fsm.Level6)
+	case maxPerWorker != 0:
+		return requireLevel(view, fsm.Level5)
+	default:
 		return nil
 	}
-	return requireLevel(view, fsm.Level5)
 }

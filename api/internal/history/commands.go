@@ -157,7 +157,7 @@ func describeGroupOrNodeRequest(command fsm.Command) *event {
 	case *fsm.ChangeShards:
 		return aboutGroup(c.Group, "changed its shards"+settings(c, "group"))
 	case *fsm.UpdateGroup:
-		return aboutGroup(c.Name, "got new placement rules"+settings(c, "name"))
+		return aboutGroup(c.Name, "got new settings"+settings(c, "name"))
 	case *fsm.ResizeGroup:
 		if c.Count == 0 {
 			return aboutGroup(c.Name, "got new settings for automatic resizing"+settings(c, "name"))

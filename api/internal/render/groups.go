@@ -20,7 +20,7 @@ func Group(g fsm.Changefeed) *weirv1.Group {
 	}
 	out := &weirv1.Group{
 		Id: uint64(g.ID), Name: g.Name, Status: status, Count: g.ShardCount(), Placement: placementRules(g.Placement), CreatedAt: g.CreatedAt,
-		MaxShardsPerWorker: g.MaxPerWorker, Resized: g.IsResized(), ResizeLeft: g.Resizing.Left,
+		MaxShardsPerWorker: g.MaxPerWorker, Resized: g.IsResized(), ResizeLeft: g.Resizing.Left, Protected: g.Protected,
 	}
 	if a := g.Resizing.Auto; a != (fsm.AutoResize{}) {
 		out.AutoResize = &weirv1.AutoResize{MinCount: a.MinCount, MaxCount: a.MaxCount, SplitLoad: a.SplitRate, MergeLoad: a.MergeRate}

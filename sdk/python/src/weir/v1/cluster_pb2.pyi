@@ -64,7 +64,7 @@ class GetServerStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetServerStatusResponse(_message.Message):
-    __slots__ = ["applied_index", "cluster", "contact_age_ms", "disk", "header", "http_address", "in_contact", "leader_path", "role", "version"]
+    __slots__ = ["applied_index", "cluster", "contact_age_ms", "disk", "header", "http_address", "in_contact", "leader_path", "rejected_nodes", "role", "version", "wall_unix_ms"]
     APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     CONTACT_AGE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -73,8 +73,10 @@ class GetServerStatusResponse(_message.Message):
     HTTP_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     IN_CONTACT_FIELD_NUMBER: _ClassVar[int]
     LEADER_PATH_FIELD_NUMBER: _ClassVar[int]
+    REJECTED_NODES_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
+    WALL_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
     applied_index: int
     cluster: str
     contact_age_ms: int
@@ -83,9 +85,11 @@ class GetServerStatusResponse(_message.Message):
     http_address: str
     in_contact: bool
     leader_path: _containers.RepeatedScalarFieldContainer[str]
+    rejected_nodes: _containers.RepeatedCompositeFieldContainer[RejectedNodes]
     role: Role
     version: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., applied_index: _Optional[int] = ..., in_contact: bool = ..., contact_age_ms: _Optional[int] = ..., disk: _Optional[_Union[DiskStatus, _Mapping]] = ..., version: _Optional[str] = ..., http_address: _Optional[str] = ..., leader_path: _Optional[_Iterable[str]] = ...) -> None: ...
+    wall_unix_ms: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., applied_index: _Optional[int] = ..., in_contact: bool = ..., contact_age_ms: _Optional[int] = ..., disk: _Optional[_Union[DiskStatus, _Mapping]] = ..., version: _Optional[str] = ..., http_address: _Optional[str] = ..., leader_path: _Optional[_Iterable[str]] = ..., wall_unix_ms: _Optional[int] = ..., rejected_nodes: _Optional[_Iterable[_Union[RejectedNodes, _Mapping]]] = ...) -> None: ...
 
 class GetStatusRequest(_message.Message):
     __slots__ = ["probe_members", "read", "skip_counts"]
@@ -98,8 +102,9 @@ class GetStatusRequest(_message.Message):
     def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., probe_members: bool = ..., skip_counts: bool = ...) -> None: ...
 
 class GetStatusResponse(_message.Message):
-    __slots__ = ["available_level", "cluster", "common_index", "dispatchers", "generation", "groups", "hashes_equal", "header", "leader", "leader_address", "level", "members", "nodes", "running_operators", "shards", "term", "workers"]
+    __slots__ = ["available_level", "caller_groups", "cluster", "common_index", "dispatchers", "generation", "groups", "hashes_equal", "header", "leader", "leader_address", "level", "members", "nodes", "running_operators", "shards", "term", "upgrade_warnings", "workers"]
     AVAILABLE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    CALLER_GROUPS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     COMMON_INDEX_FIELD_NUMBER: _ClassVar[int]
     DISPATCHERS_FIELD_NUMBER: _ClassVar[int]
@@ -115,8 +120,10 @@ class GetStatusResponse(_message.Message):
     RUNNING_OPERATORS_FIELD_NUMBER: _ClassVar[int]
     SHARDS_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
+    UPGRADE_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     available_level: int
+    caller_groups: _containers.RepeatedScalarFieldContainer[str]
     cluster: str
     common_index: int
     dispatchers: int
@@ -132,8 +139,9 @@ class GetStatusResponse(_message.Message):
     running_operators: int
     shards: int
     term: int
+    upgrade_warnings: _containers.RepeatedCompositeFieldContainer[_common_pb2.Problem]
     workers: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., leader: _Optional[str] = ..., leader_address: _Optional[str] = ..., term: _Optional[int] = ..., generation: _Optional[int] = ..., level: _Optional[int] = ..., dispatchers: _Optional[int] = ..., running_operators: _Optional[int] = ..., nodes: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., common_index: _Optional[int] = ..., hashes_equal: bool = ..., available_level: _Optional[int] = ..., groups: _Optional[int] = ..., shards: _Optional[int] = ..., workers: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., leader: _Optional[str] = ..., leader_address: _Optional[str] = ..., term: _Optional[int] = ..., generation: _Optional[int] = ..., level: _Optional[int] = ..., dispatchers: _Optional[int] = ..., running_operators: _Optional[int] = ..., nodes: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., common_index: _Optional[int] = ..., hashes_equal: bool = ..., available_level: _Optional[int] = ..., groups: _Optional[int] = ..., shards: _Optional[int] = ..., workers: _Optional[int] = ..., upgrade_warnings: _Optional[_Iterable[_Union[_common_pb2.Problem, _Mapping]]] = ..., caller_groups: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class HashAtRequest(_message.Message):
     __slots__ = ["index"]
@@ -241,6 +249,26 @@ class Policy(_message.Message):
     spread_changefeeds: bool
     def __init__(self, max_dispatchers: _Optional[int] = ..., max_placements_per_node: _Optional[int] = ..., max_operators: _Optional[int] = ..., max_nodes: _Optional[int] = ..., keep_requests: _Optional[int] = ..., keep_requests_ms: _Optional[int] = ..., keep_operators: _Optional[int] = ..., keep_history: _Optional[int] = ..., keep_history_each: _Optional[int] = ..., healthy_ms: _Optional[int] = ..., keep_barriers: _Optional[int] = ..., operator_deadline_ms: _Optional[int] = ..., barrier_deadline_ms: _Optional[int] = ..., cancel_stuck: bool = ..., fence_stuck: bool = ..., fence_stuck_ms: _Optional[int] = ..., fail_after: _Optional[int] = ..., drain_at_once: _Optional[int] = ..., split_rows_per_second: _Optional[int] = ..., merge_rows_per_second: _Optional[int] = ..., load_window_ms: _Optional[int] = ..., balance_off: bool = ..., spread_changefeeds: bool = ..., moves_per_minute: _Optional[int] = ..., pack_rows_per_second: _Optional[int] = ...) -> None: ...
 
+class RejectedNodes(_message.Message):
+    __slots__ = ["count", "first_age_ms", "group", "last_age_ms", "message", "next_step", "node", "reason"]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    FIRST_AGE_MS_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    LAST_AGE_MS_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    NEXT_STEP_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    count: int
+    first_age_ms: int
+    group: str
+    last_age_ms: int
+    message: str
+    next_step: str
+    node: str
+    reason: str
+    def __init__(self, group: _Optional[str] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., next_step: _Optional[str] = ..., count: _Optional[int] = ..., node: _Optional[str] = ..., first_age_ms: _Optional[int] = ..., last_age_ms: _Optional[int] = ...) -> None: ...
+
 class SetPolicyRequest(_message.Message):
     __slots__ = ["header", "policy", "update_fields"]
     HEADER_FIELD_NUMBER: _ClassVar[int]
@@ -266,12 +294,14 @@ class UpgradeClusterRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., level: _Optional[int] = ...) -> None: ...
 
 class UpgradeClusterResponse(_message.Message):
-    __slots__ = ["header", "level"]
+    __slots__ = ["header", "level", "warnings"]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     LEVEL_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     level: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., level: _Optional[int] = ...) -> None: ...
+    warnings: _containers.RepeatedCompositeFieldContainer[_common_pb2.Problem]
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., level: _Optional[int] = ..., warnings: _Optional[_Iterable[_Union[_common_pb2.Problem, _Mapping]]] = ...) -> None: ...
 
 class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

@@ -47,20 +47,22 @@ class ChangeShardsResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., added: _Optional[int] = ...) -> None: ...
 
 class CreateGroupRequest(_message.Message):
-    __slots__ = ["count", "header", "max_shards_per_worker", "name", "placement", "shards"]
+    __slots__ = ["count", "header", "max_shards_per_worker", "name", "placement", "protected", "shards"]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     MAX_SHARDS_PER_WORKER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
+    PROTECTED_FIELD_NUMBER: _ClassVar[int]
     SHARDS_FIELD_NUMBER: _ClassVar[int]
     count: int
     header: _common_pb2.RequestHeader
     max_shards_per_worker: int
     name: str
     placement: _changefeeds_pb2.PlacementRules
+    protected: bool
     shards: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., count: _Optional[int] = ..., shards: _Optional[_Iterable[str]] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., max_shards_per_worker: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., count: _Optional[int] = ..., shards: _Optional[_Iterable[str]] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ...) -> None: ...
 
 class CreateGroupResponse(_message.Message):
     __slots__ = ["header", "id"]
@@ -109,7 +111,7 @@ class GetOwnerResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., owner: _Optional[_Union[Owner, _Mapping]] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ["auto_resize", "concerns", "count", "created_at", "health", "id", "max_shards_per_worker", "name", "parked", "placement", "resize_left", "resized", "running", "shards", "status", "workers"]
+    __slots__ = ["auto_resize", "concerns", "count", "created_at", "health", "id", "max_shards_per_worker", "name", "parked", "placement", "protected", "resize_left", "resized", "running", "shards", "status", "workers"]
     AUTO_RESIZE_FIELD_NUMBER: _ClassVar[int]
     CONCERNS_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -120,6 +122,7 @@ class Group(_message.Message):
     NAME_FIELD_NUMBER: _ClassVar[int]
     PARKED_FIELD_NUMBER: _ClassVar[int]
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
+    PROTECTED_FIELD_NUMBER: _ClassVar[int]
     RESIZED_FIELD_NUMBER: _ClassVar[int]
     RESIZE_LEFT_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
@@ -136,13 +139,14 @@ class Group(_message.Message):
     name: str
     parked: int
     placement: _changefeeds_pb2.PlacementRules
+    protected: bool
     resize_left: int
     resized: bool
     running: int
     shards: int
     status: GroupStatus
     workers: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ..., protected: bool = ...) -> None: ...
 
 class ListGroupsRequest(_message.Message):
     __slots__ = ["page_size", "page_token", "read"]
@@ -333,18 +337,20 @@ class Shard(_message.Message):
     def __init__(self, name: _Optional[str] = ..., dispatcher: _Optional[int] = ..., phase: _Optional[_Union[_dispatchers_pb2.Phase, str]] = ..., node: _Optional[str] = ..., token: _Optional[int] = ..., failures: _Optional[int] = ..., parked: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., load: _Optional[int] = ..., working: bool = ..., error: _Optional[str] = ..., output: _Optional[str] = ..., since_unix_ms: _Optional[int] = ..., next_attempt_unix_ms: _Optional[int] = ..., pinned_node: _Optional[str] = ..., count: _Optional[int] = ..., predecessors: _Optional[str] = ...) -> None: ...
 
 class UpdateGroupRequest(_message.Message):
-    __slots__ = ["header", "max_shards_per_worker", "name", "placement", "update_fields"]
+    __slots__ = ["header", "max_shards_per_worker", "name", "placement", "protected", "update_fields"]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     MAX_SHARDS_PER_WORKER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
+    PROTECTED_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELDS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     max_shards_per_worker: int
     name: str
     placement: _changefeeds_pb2.PlacementRules
+    protected: bool
     update_fields: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., update_fields: _Optional[_Iterable[str]] = ..., max_shards_per_worker: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., update_fields: _Optional[_Iterable[str]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ...) -> None: ...
 
 class UpdateGroupResponse(_message.Message):
     __slots__ = ["header"]

@@ -112,7 +112,7 @@ class GroupsServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def UpdateGroup(self, request, context):
-        """UpdateGroup changes a group's placement rules or its limit of shards per worker. The group need not be paused.
+        """UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The group need not be paused.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
