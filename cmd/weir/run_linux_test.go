@@ -162,7 +162,7 @@ wait`
 	_, err := server.api.CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Name: "jobs", Count: 2})
 	require.NoError(t, err)
 	wrapper := process.Launch(t, server.wrapper(t, "jobs", "--", "sh", "-c", script, "--help, a b"))
-	const failure, output = "the command exited with status 7", "no route | [redacted]"
+	const failure, output = "the command exited with status 7", "no route | password=[redacted]"
 	var token uint64
 	wait(t, "a running and a failed shard", func(ctx context.Context) string {
 		resp, err := weirv1.NewGroupsClient(server.api).ListShards(ctx, &weirv1.ListShardsRequest{Group: "jobs"})

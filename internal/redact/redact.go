@@ -7,6 +7,7 @@ package redact
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher/address"
@@ -19,21 +20,16 @@ const Placeholder = "[redacted]"
 // usually a fencing token.
 //
 //nolint:gosec // a pattern, not a credential
-const secretNames = `pass(word|wd|phrase)|pwd|secret|credential|authorization|(api|access|private|auth)[_-]?(key|token)`
+const secretNames = `pass(word|wd|phrase)|pwd|secret|credential|authorization|(api|access|private|auth|account)[_-]?(key|token)`
 
 var (
-	secretName = regexp.MustCompile(`(?i)` + secretNames)
-	// beforeSecret matches what precedes a secret in an assignment, a header, a command line or SQL.
-	beforeSecret = regexp.MustCompile(`(?i)((` + secretNames + `|\bpass\b)\w*|token)\\*["']?\s*[=:]|` +
-		`\bbearer\s|--password\s|password\s+E?\\*['"$]|identified\s+(by|with|via)\s`)
-	// noSecret matches the two common texts that begin like a secret: MySQL's hint whether a password was given, and a fencing token.
-	noSecret = regexp.MustCompile(`(?i)^(password: (yes|no)\)|token\\*"?\s*[=:]\s*\\*"?\d+(\.\d+)?([\s,;)}"\\]|$))`)
-	// plainUserInfo matches the password of a URI if it has none of the characters that make its end uncertain.
-	plainUserInfo = regexp.MustCompile(`(://[^\s:/@]*:)[^\s@=?]+@`)
+	secretName    = regexp.MustCompile(`(?i)` + secretNames)
+	schemeAndUser = regexp.MustCompile(`^(\w+=)?["'(\x60]*[\w+]+://[\w.-]*:`)
 	privateKey    = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]*PRIVATE KEY`)
 	word          = regexp.MustCompile(`\S+`)
-	// moduleSource matches a file of a Go module in a stack trace, which otherwise looks like USER/PASSWORD@HOST:PORT.
-	moduleSource = regexp.MustCompile(`^[\w.!/-]+@v\d[\w.+/-]*\.(go|s):\d+$`)
+	// noCredentials matches what only looks like USER/PASSWORD@HOST:PORT: a file of a Go module in a stack trace, the digest of an
+	// image, and a path that ends in an email address.
+	noCredentials = regexp.MustCompile(`^["']?[\w.!+/-]+@(v\d[\w.+/-]*\.(go|s):\d+|sha256:[0-9a-f]+["']?:?|[\w.-]+\.[a-z]+["']?:)$`)
 )
 
 // MaxLine bounds the work per line, which is quadratic in the number of URIs in it. The rest of a longer line is removed.
@@ -42,8 +38,8 @@ const MaxLine = 16 << 10
 // IsSecretName reports whether a setting or a JSON key of that name is likely to hold a secret.
 func IsSecretName(name string) bool { return secretName.MatchString(name) }
 
-// Text cuts each line where its first secret begins. The rest of the line goes too, because the end of an unescaped password cannot be
-// told from what follows it. A private key takes all following lines with it. Filtering the result again changes nothing.
+// Text replaces each secret, and keeps what follows it, which is usually the cause of an error. If the end of a secret is uncertain, the
+// rest of its line goes too. A private key takes all following lines with it. Filtering the result again changes nothing.
 func Text(text string) string {
 	if key := privateKey.FindStringIndex(text); key != nil {
 		return Text(text[:key[0]] + Placeholder)
@@ -73,48 +69,49 @@ func Truncated(text string, limit int) string {
 	return strings.Clone(strings.ToValidUTF8(text, ""))
 }
 
-// cleanLine keeps what follows a URI's password if its end is certain, because that is usually the cause of an error.
+// span is a part of a line.
+type span struct{ from, to int }
+
 func cleanLine(line string) string {
-	if len(line) <= MaxLine && strings.Count(line, "@") == 1 {
-		if at := plainUserInfo.FindStringSubmatchIndex(line); at != nil {
-			before, after := line[:at[3]], line[at[1]:]
-			if safePrefix(before) == len(before) {
-				return before + Placeholder + "@" + cleanLine(after)
-			}
+	if len(line) > MaxLine { // cut between words, since half a URI would not be recognized
+		return cleanLine(line[:strings.LastIndexByte(line[:MaxLine-len(Placeholder)], ' ')+1] + Placeholder)
+	}
+	if !strings.ContainsAny(line, "=: \t@%") {
+		return line
+	}
+	secrets, masked := namedSecrets(line)
+	secrets = append(secrets, credentials(masked)...)
+	slices.SortFunc(secrets, func(a, b span) int { return a.from - b.from })
+	var out strings.Builder
+	done := 0
+	for i, secret := range secrets {
+		if i == 0 || secret.from > done {
+			out.WriteString(line[done:secret.from] + Placeholder)
 		}
+		done = max(done, secret.to)
 	}
-	if keep := safePrefix(line); keep < len(line) {
-		return line[:keep] + Placeholder
-	}
-	return line
+	return out.String() + line[done:]
 }
 
-// safePrefix returns the length of the line's part before any secret.
-func safePrefix(line string) int {
-	keep := len(line)
-	if keep > MaxLine { // cut between words, since half a URI would not be recognized
-		keep = strings.LastIndexByte(line[:MaxLine], ' ') + 1
-	}
-	if strings.ContainsAny(line, "=: \t") {
-		for _, match := range beforeSecret.FindAllStringIndex(line[:keep], -1) {
-			if !noSecret.MatchString(line[match[0]:]) {
-				keep = match[1]
-				break
-			}
-		}
-	}
+// credentials finds the passwords in URIs and connection strings. An unescaped one may contain anything, even spaces, so it is taken to
+// reach to the line's last @.
+func credentials(line string) []span {
 	if !strings.ContainsAny(line, "@=%") {
-		return keep
+		return nil
 	}
-	for _, at := range word.FindAllStringIndex(line[:keep], -1) {
-		rest := line[at[0]:min(len(line), at[0]+MaxLine)]
-		candidate := word.FindString(rest)
+	for _, at := range word.FindAllStringIndex(line, -1) {
+		from, candidate := at[0], line[at[0]:at[1]]
 		if strings.Contains(candidate, "://") {
-			candidate = rest // a password may contain spaces
+			candidate = line[from:]
 		}
-		if strings.ContainsAny(candidate, "@=%") && address.HoldsPassword(candidate) && !moduleSource.MatchString(candidate) {
-			return at[0]
+		if !strings.ContainsAny(candidate, "@=%") || !address.HoldsPassword(candidate) || noCredentials.MatchString(candidate) {
+			continue
 		}
+		to := strings.LastIndexByte(line, '@')
+		if to < from || address.HoldsPassword("postgres://"+line[to+1:]) {
+			return []span{{from, len(line)}}
+		}
+		return []span{{from + len(schemeAndUser.FindString(line[from:to])), to}}
 	}
-	return keep
+	return nil
 }
