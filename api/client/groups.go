@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"iter"
+	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
 )
@@ -27,6 +28,49 @@ func (c *Client) Groups(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv
 // ChangeShards adds and removes named shards. The header is optional.
 func (c *Client) ChangeShards(ctx context.Context, req *weirv1.ChangeShardsRequest) (*weirv1.ChangeShardsResponse, error) {
 	return weirv1.NewGroupsClient(c).ChangeShards(ctx, req)
+}
+
+// UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The header is optional.
+func (c *Client) UpdateGroup(ctx context.Context, req *weirv1.UpdateGroupRequest) (*weirv1.ResponseHeader, error) {
+	resp, err := weirv1.NewGroupsClient(c).UpdateGroup(ctx, req)
+	return resp.GetHeader(), err
+}
+
+// ResizeGroup begins a resize, which is complete when the group's ResizeLeft is 0. The header is optional.
+func (c *Client) ResizeGroup(ctx context.Context, req *weirv1.ResizeGroupRequest) (*weirv1.ResponseHeader, error) {
+	resp, err := weirv1.NewGroupsClient(c).ResizeGroup(ctx, req)
+	return resp.GetHeader(), err
+}
+
+// PauseGroup begins to stop every shard of a group.
+func (c *Client) PauseGroup(ctx context.Context, name string) (*weirv1.ResponseHeader, error) {
+	resp, err := weirv1.NewGroupsClient(c).PauseGroup(ctx, &weirv1.PauseGroupRequest{Name: name})
+	return resp.GetHeader(), err
+}
+
+// ResumeGroup resumes a group and all its shards or, if some are named, only those.
+func (c *Client) ResumeGroup(ctx context.Context, name string, shards ...string) (*weirv1.ResponseHeader, error) {
+	resp, err := weirv1.NewGroupsClient(c).ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: name, Shards: shards})
+	return resp.GetHeader(), err
+}
+
+// RemoveGroup begins the removal of a group. Its name is free when its last shard has stopped.
+func (c *Client) RemoveGroup(ctx context.Context, name string) (*weirv1.ResponseHeader, error) {
+	resp, err := weirv1.NewGroupsClient(c).RemoveGroup(ctx, &weirv1.RemoveGroupRequest{Name: name})
+	return resp.GetHeader(), err
+}
+
+// MoveShard begins to move a shard from any owner, or from none, to a worker, whose name may omit the prefix GROUP/.
+// [Client.WaitOperator] waits for the result.
+func (c *Client) MoveShard(ctx context.Context, group, shard, worker string) (*weirv1.Admission, error) {
+	owner, err := c.Owner(ctx, &weirv1.GetOwnerRequest{Group: group, Subject: &weirv1.GetOwnerRequest_Shard{Shard: shard}})
+	if err != nil {
+		return nil, err
+	}
+	return c.AdmitOperator(ctx, &weirv1.OperatorSpec{
+		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: owner.GetDispatcher(), FromAny: owner.GetNode() != "",
+		To: group + "/" + strings.TrimPrefix(worker, group+"/"),
+	})
 }
 
 // Shards yields a group's shards, oldest first. Each page is a separate read. Iteration stops after yielding an error.

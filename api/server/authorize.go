@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
@@ -129,6 +130,10 @@ func serverNamedBy(req any) string {
 // callerKey is the context key of an authorized caller's identity.
 type callerKey struct{}
 
+func withCaller(ctx context.Context, caller identity.Identity) context.Context {
+	return scope.With(context.WithValue(ctx, callerKey{}, caller), caller)
+}
+
 // authorizeUnary checks a call, and returns a context that carries the caller. Without mutual TLS, which is optional only
 // on loopback, every call is allowed.
 func (s *Server) authorizeUnary(ctx context.Context, method string, req any) (context.Context, error) {
@@ -143,7 +148,7 @@ func (s *Server) authorizeUnary(ctx context.Context, method string, req any) (co
 	if err != nil {
 		return nil, s.explainDenial(caller, method, req, err)
 	}
-	return context.WithValue(ctx, callerKey{}, caller), nil
+	return withCaller(ctx, caller), nil
 }
 
 // authorize returns the caller of a call or stream, if it may use the method.
@@ -168,6 +173,9 @@ func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity
 	if !ok || len(names) > 1 || peer.Role != identity.Server {
 		return peer, denied("certificate %s cannot call on behalf of %.150q", peer, names[0]).
 			Next("remove the %s metadata", outcome.MetaCaller)
+	}
+	if caller.Role.Limited() {
+		caller.Groups = identity.NewGroups(metadata.ValueFromIncomingContext(ctx, outcome.MetaCallerGroups)...)
 	}
 	return caller, s.checkForwarder(peer)
 }
@@ -221,6 +229,9 @@ func (s *Server) checkNotWithdrawn(id identity.Identity) error {
 	if v := view.CheckNotRevoked(id.String()); !v.OK() && (!isServer || !s.inConfiguration(server)) {
 		return &apierror.RejectedError{Verdict: v}
 	}
+	if id.Role.Limited() { // the revocation of a bare name, which may predate the limited roles, lists only the unlimited ones
+		return s.checkNotWithdrawn(identity.Identity{Name: id.Name, Role: id.Role.Unlimited()})
+	}
 	return nil
 }
 
@@ -238,7 +249,7 @@ func (s *Server) checkRole(caller identity.Identity, method string) error {
 	switch {
 	case !listed:
 		return denied("no role may call %s", method)
-	case !slices.Contains(p.roles, caller.Role):
+	case !slices.Contains(p.roles, caller.Role.Unlimited()):
 		return denied("certificate %s has the role %s, which may not call %s", caller, caller.Role, method).
 			Next("use a certificate from: weir tls issue %s NAME", p.roles[0])
 	default:
@@ -250,7 +261,7 @@ func (s *Server) checkRole(caller identity.Identity, method string) error {
 // caller's certificate name. It uses the full name, NAME.ROLE.weir, which cannot be mistaken for a name in another role or
 // for an internal requester such as "scheduler".
 func (s *Server) bindRequest(caller identity.Identity, method string, req any) error {
-	if err := s.checkSubject(caller, s.permissions[method], req); err != nil {
+	if err := s.checkSubject(caller, method, req); err != nil {
 		return err
 	}
 	if dry, ok := req.(*weirv1.DryRunRequest); ok {
@@ -263,9 +274,12 @@ func (s *Server) bindRequest(caller identity.Identity, method string, req any) e
 }
 
 // checkSubject rejects a request about a node, server or group for which the caller's certificate does not stand.
-func (s *Server) checkSubject(caller identity.Identity, p permission, req any) error {
+func (s *Server) checkSubject(caller identity.Identity, method string, req any) error {
+	p := s.permissions[method]
 	register, _ := req.(*weirv1.RegisterRequest)
 	switch {
+	case caller.Role.Limited():
+		return confineTeam(caller, method, req)
 	case caller.Role == identity.Worker:
 		return s.confineWorker(caller, req)
 	case register.GetGroup() != "":

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -31,6 +32,9 @@ func (s *Server) ListBarriers(
 	view, header, err := s.view(ctx, req)
 	if err != nil {
 		return nil, err
+	}
+	if scope.Of(ctx).Limited() { // a team has no changefeeds
+		return &weirv1.ListBarriersResponse{Header: header}, nil
 	}
 	only := fsm.ChangefeedID(0)
 	if name := req.GetChangefeed(); name != "" {

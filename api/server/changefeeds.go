@@ -6,6 +6,7 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -100,6 +101,9 @@ func (s *Server) ListChangefeeds(
 	view, header, err := s.view(ctx, req)
 	if err != nil {
 		return nil, err
+	}
+	if scope.Of(ctx).Limited() { // a team has no changefeeds
+		return &weirv1.ListChangefeedsResponse{Header: header}, nil
 	}
 	resp, size := &weirv1.ListChangefeedsResponse{Header: header}, pageSize(req.GetPageSize())
 	for feed := range view.Changefeeds() {

@@ -14,8 +14,11 @@ import (
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // probeTimeout bounds each of a probe's two rounds of RPCs.
@@ -46,8 +49,15 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	if _, worker := workerOf(ctx); worker { // it needs only the servers and the log time
 		return resp, nil
 	}
-	if !req.GetSkipCounts() {
+	visible := scope.Of(ctx)
+	resp.CallerGroups = visible.Groups()
+	switch {
+	case req.GetSkipCounts():
+	case visible.Limited():
+		countTeamsWork(view, visible.Groups(), resp)
+	default:
 		countWork(view, resp)
+		resp.UpgradeWarnings = upgradeWarnings(view, resp.GetAvailableLevel())
 	}
 	if req.GetProbeMembers() {
 		s.probe(ctx, resp)
@@ -149,9 +159,10 @@ func (s *Server) memberStatus(ctx context.Context, m *weirv1.Member) (*weirv1.Ge
 		return nil, err
 	}
 	ctx = metadata.AppendToOutgoingContext(ctx, outcome.MetaProber, string(s.config.ID))
+	sentMS := s.config.Wall()
 	resp, err := peer.GetServerStatus(ctx, &weirv1.GetServerStatusRequest{})
 	if err == nil {
-		s.noteResponse(fsm.ServerID(m.GetId()), resp)
+		s.noteResponse(fsm.ServerID(m.GetId()), resp, sentMS)
 	}
 	return resp, err
 }
@@ -192,9 +203,13 @@ func (s *Server) GetServerStatus(
 	resp := &weirv1.GetServerStatusResponse{
 		Header: s.localHeader(), AppliedIndex: s.replica.AppliedIndex(), InContact: contact,
 		ContactAgeMs: uint64(max(age, 0).Milliseconds()), Version: s.config.Version, LeaderPath: s.offeredPath(),
+		WallUnixMs: s.config.Wall(),
 	}
 	if view, _, ok := s.replica.Local(); ok {
 		resp.Cluster = view.Meta().Cluster
+		if caller, secure := ctx.Value(callerKey{}).(identity.Identity); !secure || caller.Role == identity.Server {
+			resp.RejectedNodes = s.rejections.Export(view, clock.Wall())
+		}
 	}
 	if listener := s.config.HTTP.Listener; listener != nil {
 		resp.HttpAddress = listener.Addr().String()

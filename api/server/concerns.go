@@ -10,8 +10,10 @@ import (
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/replication/health"
 )
 
@@ -31,8 +33,23 @@ func (s *Server) ListConcerns(ctx context.Context, req *weirv1.ListConcernsReque
 	if err != nil {
 		return nil, err
 	}
-	all := s.concerns(ctx, view)
+	visible := scope.Of(ctx)
+	all := slices.DeleteFunc(s.concerns(ctx, view), func(x *weirv1.Concern) bool { return !showsConcern(visible, x) })
 	return &weirv1.ListConcernsResponse{Header: header, Concerns: all[:min(len(all), pageSize(req.GetLimit()))], Total: uint32(len(all))}, nil
+}
+
+// showsConcern reports whether a caller may see a concern. Besides those of its groups, a team gets the few that threaten its work and
+// cannot name another group.
+func showsConcern(visible scope.Scope, x *weirv1.Concern) bool {
+	switch x.GetReason() {
+	case outcome.ReasonServerFenced, reasonServerUnreachable, reasonAPIUnreachable:
+		return true
+	case reasonCertificateExpiring:
+		id, _ := identity.Parse(strings.TrimPrefix(x.GetSubject(), "certificate "))
+		return !visible.Limited() || id.Role == identity.Worker && visible.Has(id.Name)
+	default:
+		return visible.Has(x.GetGroup())
+	}
 }
 
 // concerns returns all concerns, the most urgent first. It probes the other servers.
@@ -46,7 +63,8 @@ func (s *Server) concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern
 	for group := range view.Groups() {
 		c.all = append(c.all, s.renderGroup(view, group).GetConcerns()...)
 	}
-	c.all = append(c.all, s.removedGroupConcerns(view)...)
+	c.all = append(c.all, s.missingGroupConcerns(view)...)
+	c.checkRejectedNodes()
 	c.checkOperators()
 	c.checkCertificates()
 	c.checkFileLimit()

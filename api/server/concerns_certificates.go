@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 const (
@@ -30,7 +28,7 @@ func (c *concernList) checkCertificates() {
 			Cause:   "A running process uses it, and cannot reach the servers from then on.",
 			NextStep: "Issue it again, and copy the files to every process that has it. A process of release 0.3.0 or earlier presents " +
 				"them only at its next connection.",
-			Command: fmt.Sprintf("weir tls issue %s %s --force", e.Of.Role, shellword.Quote(e.Of.Name)),
+			Command: e.Of.IssueCommand() + " --force",
 		}
 		if e.OfCA {
 			listedCA = true
@@ -44,13 +42,4 @@ func (c *concernList) checkCertificates() {
 		}
 		c.add(x)
 	}
-}
-
-// rejectionOf explains why a group may have no workers. It returns "" unless this server has recently rejected one.
-func (s *Server) rejectionOf(group string) string {
-	text, ok := s.certificates.Rejection(identity.Identity{Name: group, Role: identity.Worker})
-	if !ok {
-		return ""
-	}
-	return fmt.Sprintf("Server %s has recently rejected a worker: %s.", s.config.ID, text)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -45,12 +46,13 @@ func (s *Server) ListDispatchers(
 		return nil, err
 	}
 	resp, size := &weirv1.ListDispatchersResponse{Header: header}, pageSize(req.GetPageSize())
+	visible := scope.Of(ctx)
 	for id, row := range filter.candidates(view, fsm.DispatcherID(after), s.limits.Scan) {
 		if row == nil { // scan limit reached
 			resp.NextPageToken = numberPage(filters, uint64(id))
 			break
 		}
-		if !filter.matches(view, *row) {
+		if !filter.matches(view, *row) || !visible.HasDispatcher(view, id) {
 			continue
 		}
 		if n := len(resp.GetDispatchers()); n == size {

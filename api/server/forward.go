@@ -116,6 +116,9 @@ func (s *Server) onBehalf(ctx context.Context, route leaderRoute) context.Contex
 	}
 	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok {
 		out = metadata.AppendToOutgoingContext(out, outcome.MetaCaller, caller.String())
+		if caller.Role.Limited() {
+			out = metadata.AppendToOutgoingContext(out, outcome.MetaCallerGroups, string(caller.Groups))
+		}
 	}
 	for _, key := range []string{outcome.MetaHedge, outcome.MetaCluster, outcome.MetaSecondCluster, outcome.MetaDetour} {
 		if values := metadata.ValueFromIncomingContext(ctx, key); len(values) > 0 {

@@ -58,3 +58,21 @@ func countWork(view *fsm.View, resp *weirv1.GetStatusResponse) {
 		}
 	}
 }
+
+// countTeamsWork is countWork for a caller that is limited to some groups.
+func countTeamsWork(view *fsm.View, groups []string, resp *weirv1.GetStatusResponse) {
+	for _, name := range groups {
+		for n := range view.Workers(name) {
+			resp.Shards += uint64(view.Load(n.Incarnation).Placements)
+			if n.Status == fsm.NodeStatusLive {
+				resp.Workers++
+			}
+		}
+		if group, exists := view.Group(name); exists {
+			resp.Groups++
+			for range view.AbsentDispatchers(group.ID) {
+				resp.Shards++
+			}
+		}
+	}
+}

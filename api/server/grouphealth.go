@@ -1,7 +1,8 @@
 package server
 
 import (
-	"strings"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/weir-project/weir/api/internal/render"
@@ -22,7 +23,7 @@ func (s *Server) GroupHealth(view *fsm.View, group fsm.Changefeed) grouphealth.H
 }
 
 func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *grouphealth.Evaluator {
-	in := grouphealth.Input{View: view, WallMS: s.config.Wall()}
+	in := grouphealth.Input{View: view, WallMS: s.config.Wall(), Rejections: s.rejectionsOf(view, group.Name)}
 	if s.config.Soft != nil {
 		in.Progress = s.config.Soft.Progress
 	}
@@ -60,15 +61,31 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 	return out
 }
 
-// removedGroupConcerns reports the workers that may outlast their groups.
-func (s *Server) removedGroupConcerns(view *fsm.View) (concerns []*weirv1.Concern) {
-	seen := map[string]bool{}
+// MissingGroups returns the health of each name that has workers, or rejected ones, but no group. It is meant for the server's metrics.
+func (s *Server) MissingGroups(view *fsm.View) map[string]grouphealth.Health {
+	names := map[string]bool{}
+	for _, name := range s.rejections.Groups() {
+		names[name] = true
+	}
 	for straggler := range view.Stragglers() {
-		if _, exists := view.Group(straggler.Group); !exists && !seen[straggler.Group] {
-			seen[straggler.Group] = true
-			group := fsm.Changefeed{Name: straggler.Group}
-			concerns = append(concerns, s.groupConcerns(view, group, &grouphealth.Health{Findings: s.groupEvaluator(view, group).Stragglers()})...)
+		names[straggler.Group] = true
+	}
+	for n := range view.Nodes() {
+		names[n.Group] = true
+	}
+	missing := map[string]grouphealth.Health{}
+	for name := range names {
+		if _, exists := view.Group(name); !exists && name != "" {
+			missing[name] = s.groupEvaluator(view, fsm.Changefeed{Name: name}).EvaluateMissing()
 		}
+	}
+	return missing
+}
+
+func (s *Server) missingGroupConcerns(view *fsm.View) (concerns []*weirv1.Concern) {
+	missing := s.MissingGroups(view)
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		concerns = append(concerns, s.groupConcerns(view, fsm.Changefeed{Name: name}, new(missing[name]))...)
 	}
 	return concerns
 }
@@ -84,10 +101,7 @@ func (s *Server) groupConcerns(view *fsm.View, group fsm.Changefeed, h *grouphea
 			Summary: render.ValidText(f.Summary), Cause: render.ValidText(f.Cause),
 		}
 		unowned := f.Reason == grouphealth.ReasonNoWorker || (f.Reason == grouphealth.ReasonShardUnowned && h.Workers == 0)
-		if rejection := s.rejectionOf(group.Name); unowned && rejection != "" {
-			x.Cause, x.Detail = strings.TrimSpace(x.GetCause()+" "+rejection), x.GetDetail()+". "+rejection
-			x.NextStep, x.Command = "Remove the cause of that rejection, or start a worker.", ""
-		} else if unowned {
+		if unowned {
 			s.blameUnreachableLeader(x)
 		}
 		if f.NeedsAction {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/grouphealth"
 )
@@ -110,7 +111,7 @@ func (s *Server) ListGroups(ctx context.Context, req *weirv1.ListGroupsRequest) 
 	}
 	resp := &weirv1.ListGroupsResponse{Header: header}
 	for group := range view.Groups() {
-		if uint64(group.ID) <= after {
+		if uint64(group.ID) <= after || !scope.Of(ctx).Has(group.Name) {
 			continue
 		}
 		if len(resp.GetGroups()) == pageSize(req.GetPageSize()) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -23,6 +24,8 @@ import (
 //  1. It is counted against its certificate's quota, before its request is read.
 //  2. Each of its messages is compared with the limits of package bounds, before it is decoded.
 //  3. The text that a node has written is truncated, and its secrets are removed.
+//
+// On the way out, its response is counted until it has been sent, and its result is recorded (results.go).
 
 // A throttled client has receiveTimeout to send a request, and a worker has sendTimeout to read an update of a watch. Both would
 // otherwise stay in memory, the latter with the old state that it describes.
@@ -34,10 +37,19 @@ const (
 // intake is the state of one call.
 type intake struct {
 	server  *Server
+	method  string
 	caller  identity.Identity
 	account *quota.Account
 	conn    *quota.Conn
 	abort   context.CancelFunc // nil unless the connection is throttled
+	// first is atomic because a session may still be receiving when its handler returns.
+	first atomic.Pointer[firstMessage]
+}
+
+// firstMessage is a call's request, with the id that the caller has given it. The leader may replace the id in the request.
+type firstMessage struct {
+	request proto.Message
+	id      string
 }
 
 type abortKey struct{}
@@ -53,16 +65,17 @@ func makeAbortable(ctx context.Context, _ *tap.Info) (context.Context, error) {
 
 // admitCall counts a call until done is called. A call whose metadata names a caller that it may not speak for counts as its peer's,
 // and is then denied by the interceptor.
-func (s *Server) admitCall(ctx context.Context, kind quota.Kind) (in intake, done func(), err error) {
+func (s *Server) admitCall(ctx context.Context, method string, kind quota.Kind) (in *intake, done func(), err error) {
 	peer, _ := grpctls.Peer(ctx)
 	caller, _ := s.callerOf(ctx, peer)
-	in = intake{server: s, caller: caller, account: s.quotas.Of(caller), conn: quota.ConnOf(ctx)}
+	in = &intake{server: s, method: method, caller: caller, account: s.quotas.Of(caller), conn: quota.ConnOf(ctx)}
 	in.abort, _ = ctx.Value(abortKey{}).(context.CancelFunc)
 	done, err = in.account.Open(kind)
 	if err != nil {
 		in.conn.ChargeRejection()
-		s.certificates.NoteRejection(caller, err)
-		return in, nil, s.toStatus(err, false).Err()
+		err = s.toStatus(err, false).Err()
+		in.finish(ctx, nil, err)
+		return nil, nil, err
 	}
 	return in, done, nil
 }
@@ -75,6 +88,13 @@ func (in *intake) receive(read func(any) error, m proto.Message, memory *bounds.
 	}
 	if err := in.decode(incoming, memory); err != nil {
 		return &relayedError{status: in.server.toStatus(err, false)}
+	}
+	if in.first.Load() == nil {
+		first := &firstMessage{request: m}
+		if change, ok := m.(mutation); ok {
+			first.id = change.GetHeader().GetRequestId()
+		}
+		in.first.Store(first)
 	}
 	return nil
 }
@@ -134,8 +154,9 @@ func (s *Server) withIntake(service *grpc.ServiceDesc) *grpc.ServiceDesc {
 	guarded := *service
 	guarded.Methods = slices.Clone(service.Methods)
 	for i, method := range service.Methods {
+		name := "/" + service.ServiceName + "/" + method.MethodName
 		guarded.Methods[i].Handler = func(impl any, ctx context.Context, read func(any) error, next grpc.UnaryServerInterceptor) (any, error) {
-			in, done, err := s.admitCall(ctx, quota.Short)
+			in, done, err := s.admitCall(ctx, name, quota.Short)
 			if err != nil {
 				return nil, err
 			}
@@ -143,16 +164,37 @@ func (s *Server) withIntake(service *grpc.ServiceDesc) *grpc.ServiceDesc {
 			memory := in.account.Memory()
 			defer memory.Release()
 			resp, err := method.Handler(impl, ctx, func(m any) error { return in.promptly(read, m.(proto.Message), memory) }, next)
+			var outgoing any
+			if err == nil {
+				outgoing, err = in.respond(ctx, resp.(proto.Message))
+			}
 			if err != nil {
 				in.conn.ChargeRejection()
-				return nil, err
 			}
-			in.conn.ChargeResponse(resp.(proto.Message))
-			return resp, nil
+			in.finish(ctx, resp, err)
+			return outgoing, err
 		}
 	}
 	return &guarded
 }
+
+// respond charges a unary response to its caller, and returns it in the form that the transport needs.
+func (in *intake) respond(ctx context.Context, resp proto.Message) (any, error) {
+	in.conn.ChargeResponse(resp)
+	_, mutates := in.first.Load().request.(mutation)
+	switch sent, err := in.account.Send(resp, mutates); {
+	case err != nil:
+		return nil, in.server.toStatus(err, false).Err()
+	case sent == nil:
+	case overHTTP(ctx): // the gateway ends the context once it has written the response
+		context.AfterFunc(ctx, sent)
+	default:
+		return &bounds.Outgoing{Message: resp, Sent: sent}, nil
+	}
+	return resp, nil
+}
+
+func overHTTP(ctx context.Context) bool { return grpc.ServerTransportStreamFromContext(ctx) == nil }
 
 // interceptStream passes a stream through the intake, and then authorizes it.
 func (s *Server) interceptStream(impl any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
@@ -160,25 +202,27 @@ func (s *Server) interceptStream(impl any, stream grpc.ServerStream, info *grpc.
 	if info.FullMethod == weirv1.NodeSession_Session_FullMethodName {
 		kind = quota.Session
 	}
-	in, done, err := s.admitCall(stream.Context(), kind)
+	in, done, err := s.admitCall(stream.Context(), info.FullMethod, kind)
 	if err != nil {
 		return err
 	}
 	defer done()
 	defer in.conn.ChargeRejection() // a stream is meant to last
-	return s.authorizeStream(impl, &checkedStream{ServerStream: stream, intake: in, kind: kind}, info, func(impl any, stream grpc.ServerStream) error {
+	err = s.authorizeStream(impl, &checkedStream{ServerStream: stream, intake: in, kind: kind}, info, func(impl any, stream grpc.ServerStream) error {
 		if err := s.checkCallersCluster(stream.Context()); err != nil {
 			return err
 		}
 		return handler(impl, stream)
 	})
+	in.finish(stream.Context(), nil, err)
+	return err
 }
 
 // checkedStream receives its messages through the intake.
 type checkedStream struct {
 	grpc.ServerStream
 
-	intake intake
+	intake *intake
 	kind   quota.Kind
 }
 
@@ -190,8 +234,21 @@ func (c *checkedStream) RecvMsg(m any) error {
 }
 
 func (c *checkedStream) SendMsg(m any) error {
-	if c.kind == quota.Watch && c.intake.account.IsWorker() {
+	if c.kind == quota.Session { // it ends by itself if its node stops reading, and its leases must not depend on other calls
+		c.intake.noteClose(m.(*weirv1.SessionResponse).GetClose())
+		return c.ServerStream.SendMsg(m)
+	}
+	if c.intake.account.IsWorker() {
 		defer c.intake.abortAfter(sendTimeout)()
+	}
+	switch sent, err := c.intake.account.Send(m.(proto.Message), false); {
+	case err != nil:
+		return &relayedError{status: c.intake.server.toStatus(err, false)}
+	case sent == nil:
+	case overHTTP(c.Context()):
+		defer sent()
+	default:
+		m = &bounds.Outgoing{Message: m.(proto.Message), Sent: sent}
 	}
 	return c.ServerStream.SendMsg(m)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -36,7 +37,6 @@ func (s *Server) interceptUnary(
 	defer s.calls.Add(-1)
 	ctx, err := s.authorizeUnary(ctx, info.FullMethod, req)
 	if err != nil {
-		s.config.Logger.Debug("denied", "method", info.FullMethod, "error", err)
 		return nil, s.toStatus(err, false).Err()
 	}
 	if s.responseTypes[info.FullMethod] == nil {
@@ -44,6 +44,9 @@ func (s *Server) interceptUnary(
 	}
 	if err := s.checkCallersCluster(ctx); err != nil {
 		return nil, err
+	}
+	if scope.Of(ctx).Limited() {
+		handler = s.teamHandler(handler)
 	}
 	_, bounded := ctx.Deadline()
 	if _, worker := workerOf(ctx); worker || !bounded { // a worker may not hold a call open by asking for a future index

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/api/internal/commands"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/replication/health"
@@ -30,6 +31,9 @@ func (s *Server) ListTroubledSpans(ctx context.Context, req *weirv1.ListTroubled
 	view, header, err := s.view(ctx, req)
 	if err != nil {
 		return nil, err
+	}
+	if scope.Of(ctx).Limited() { // a team has no changefeeds
+		return &weirv1.ListTroubledSpansResponse{Header: header}, nil
 	}
 	feeds := slices.Collect(view.Changefeeds())
 	if req.GetChangefeed() != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -20,11 +21,12 @@ func (s *Server) ListNodes(ctx context.Context, req *weirv1.ListNodesRequest) (*
 		return nil, err
 	}
 	resp, size := &weirv1.ListNodesResponse{Header: header}, pageSize(req.GetPageSize())
+	visible := scope.Of(ctx)
 	for node := range view.Nodes() {
 		if !first && string(node.Name) <= after || !listsNode(&node, req.GetGroup(), req.GetIncludeGroups()) {
 			continue
 		}
-		if req.GetOmitEndedWorkers() && node.Group != "" && node.EndedAt != 0 {
+		if req.GetOmitEndedWorkers() && node.Group != "" && node.EndedAt != 0 || !visible.Has(node.Group) {
 			continue
 		}
 		if n := len(resp.GetNodes()); n == size {

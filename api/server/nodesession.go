@@ -25,7 +25,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity"
 )
 
 // Register implements weir.v1.
@@ -58,7 +57,6 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 	if now, _, ok := s.replica.Local(); ok { // the earlier view may predate the cluster id
 		view = now
 	}
-	s.certificates.ForgetRejection(identity.Identity{Name: req.GetGroup(), Role: identity.Worker})
 	node, _ := view.NodeOf(v.Facts.Incarnation)
 	return &weirv1.RegisterResponse{
 		Header: s.verdictHeader(v), Cluster: view.Meta().Cluster, Incarnation: uint64(v.Facts.Incarnation),

@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -67,8 +68,9 @@ func (s *Server) ListOperators(
 	}
 	resp, size := &weirv1.ListOperatorsResponse{Header: header}, pageSize(req.GetPageSize())
 	shards := req.GetIncludeGroups() || req.GetChangefeed() != "" || req.GetDispatcher() != 0 || req.GetNode() != ""
+	visible := scope.Of(ctx)
 	for op := range operators {
-		if !operatorMatches(req, op) || !shards && render.IsShardOperator(view, &op) {
+		if !operatorMatches(req, op) || !shards && render.IsShardOperator(view, &op) || !visible.HasOperator(view, &op) {
 			continue
 		}
 		if n := len(resp.GetOperators()); n == size {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -54,7 +55,7 @@ func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipReq
 			return nil, err
 		}
 	}
-	resp, more, err := ownershipPage(view, req, skip)
+	resp, more, err := ownershipPage(view, scope.Of(ctx), req, skip)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipReq
 	return resp, err
 }
 
-func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64) (*weirv1.ListOwnershipResponse, bool, error) {
+func ownershipPage(view *fsm.View, visible scope.Scope, req *weirv1.ListOwnershipRequest, skip uint64) (*weirv1.ListOwnershipResponse, bool, error) {
 	if name := req.GetChangefeed(); name != "" {
 		if _, err := changefeedOrGroupNamed(view, name); err != nil {
 			return nil, false, err
@@ -79,7 +80,7 @@ func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64
 	}
 	group, _ := view.Group(req.GetChangefeed())
 	for n := range view.Nodes() {
-		if !listsNode(&n, group.Name, req.GetIncludeGroups()) {
+		if !listsNode(&n, group.Name, req.GetIncludeGroups()) || !visible.Has(n.Group) {
 			continue
 		}
 		p.resp.Nodes = append(p.resp.Nodes, render.Node(view, n))
@@ -90,7 +91,7 @@ func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64
 	if n := req.GetPageSize(); n != 0 && n < maxOwnershipPage {
 		limit = int(n)
 	}
-	for feed, table := range tablesInOrder(view, req.GetChangefeed(), req.GetIncludeGroups()) {
+	for feed, table := range tablesInOrder(view, visible, req.GetChangefeed(), req.GetIncludeGroups()) {
 		for row := range view.DispatchersOfTable(table.ID) {
 			switch rows := len(p.resp.GetIds()); {
 			case skip > 0:
@@ -106,10 +107,10 @@ func ownershipPage(view *fsm.View, req *weirv1.ListOwnershipRequest, skip uint64
 }
 
 // tablesInOrder yields the tables of one changefeed or group, or of all, each with its changefeed or group.
-func tablesInOrder(view *fsm.View, only string, includeGroups bool) iter.Seq2[*fsm.Changefeed, fsm.Table] {
+func tablesInOrder(view *fsm.View, visible scope.Scope, only string, includeGroups bool) iter.Seq2[*fsm.Changefeed, fsm.Table] {
 	return func(yield func(*fsm.Changefeed, fsm.Table) bool) {
 		for feed := range view.ChangefeedsAndGroups() {
-			if only != feed.Name && (only != "" || feed.IsGroup() && !includeGroups) {
+			if only != feed.Name && (only != "" || feed.IsGroup() && !includeGroups) || !visible.Has(feed.WorkerGroup()) {
 				continue
 			}
 			for table := range view.Tables(feed.ID) {

@@ -66,7 +66,7 @@ func (s *Server) offeredPath() []string {
 }
 
 // noteResponse records a member's status as a probe, unless another server has taken over that member's address.
-func (s *Server) noteResponse(id fsm.ServerID, resp *weirv1.GetServerStatusResponse) {
+func (s *Server) noteResponse(id fsm.ServerID, resp *weirv1.GetServerStatusResponse, sentMS int64) {
 	view, _, ok := s.replica.Local()
 	if !ok || checkResponder(resp.GetHeader(), id) != nil || checkCluster(view, resp.GetCluster()) != nil {
 		return
@@ -76,6 +76,8 @@ func (s *Server) noteResponse(id fsm.ServerID, resp *weirv1.GetServerStatusRespo
 		path = append(path, fsm.ServerID(hop))
 	}
 	s.links.Responded(id, path, clock.Wall())
+	s.rejections.Import(id, resp.GetRejectedNodes(), clock.Wall())
+	s.clocks.observe(id, sentMS, resp.GetWallUnixMs(), s.config.Wall())
 }
 
 // noteProber records that another member can call this server.

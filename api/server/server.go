@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/weir-project/weir/api/internal/audit"
 	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/gateway"
@@ -22,6 +23,7 @@ import (
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/quota"
 	"github.com/weir-project/weir/api/internal/reach"
+	"github.com/weir-project/weir/api/internal/rejections"
 	"github.com/weir-project/weir/api/internal/replication/inspector"
 	"github.com/weir-project/weir/api/internal/replication/jobs"
 	"github.com/weir-project/weir/api/internal/replication/reconciler"
@@ -29,6 +31,7 @@ import (
 	"github.com/weir-project/weir/api/internal/replication/verification"
 	"github.com/weir-project/weir/api/internal/watch"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/grpctls"
@@ -86,6 +89,9 @@ type Server struct {
 	bounds       *bounds.Checker
 	quotas       *quota.Table
 	certificates *identity.Store // nil without TLS
+	rejections   rejections.Table
+	audit        *audit.Log
+	clocks       clockOffsets
 
 	host       *host.Host
 	tasks      *taskboard.Board
@@ -168,6 +174,7 @@ func New(config Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.certificates.OnRejection(s.connectionRejected)
 	grpctls.Deny(config.Credentials, s.checkNotWithdrawn)
 	s.syncWithLeadership()
 	return s, nil
@@ -182,6 +189,7 @@ func (s *Server) assemble() {
 		Silent:     s.silent,
 		Leadership: func() host.Leadership { return host.Leadership(s.replica.Leadership()) },
 	})
+	s.audit = audit.New(c.Logger.Named("audit"))
 	s.tasks = taskboard.New(s.host)
 	s.jobs = jobs.New(jobs.Config{Host: s.host, Tasks: s.tasks, MaxCommand: s.limits.Command, HeardAge: s.heardAge})
 	s.inspector = inspector.New(s.host, s.tasks)
@@ -205,7 +213,7 @@ func (s *Server) options() []grpc.ServerOption {
 		creds = grpctls.New(nil, s.config.Logger)
 	}
 	return []grpc.ServerOption{
-		grpc.Creds(s.quotas.Throttle(creds, s.certificates.NoteRejection)),
+		grpc.Creds(s.quotas.Throttle(creds, s.connectionRejected)),
 		grpc.ForceServerCodecV2(bounds.Codec()),
 		grpc.InTapHandle(makeAbortable),
 		grpc.MaxRecvMsgSize(maxReceive),
@@ -227,6 +235,7 @@ func (s *Server) options() []grpc.ServerOption {
 
 // Run serves until the context is done, and returns after all the server's goroutines have exited. Call it only once.
 func (s *Server) Run(ctx context.Context) error {
+	defer s.audit.Flush()
 	defer s.lanes.close()
 	defer s.workerLanes.close()
 	defer s.watches.Wait()
@@ -313,6 +322,7 @@ func (s *Server) monitor() {
 			return
 		case <-connect.C():
 			s.connectToMembers()
+			s.audit.Sweep(clock.Wall())
 		case <-ticker.C():
 			if inContact, _ := s.replica.Contact(); inContact {
 				s.lastContactMS.Store(s.config.Wall())

@@ -24,7 +24,7 @@ func (s *Server) authorizeStream(srv any, stream grpc.ServerStream, info *grpc.S
 	if err != nil {
 		return s.toStatus(err, false).Err()
 	}
-	ctx, cancel := context.WithCancelCause(context.WithValue(stream.Context(), callerKey{}, caller))
+	ctx, cancel := context.WithCancelCause(withCaller(stream.Context(), caller))
 	defer cancel(nil)
 	a := &authorizedStream{ServerStream: stream, server: s, peer: peer, caller: caller, method: info.FullMethod, ctx: ctx, cancel: cancel}
 	defer s.streams.add(a)()

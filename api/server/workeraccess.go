@@ -102,11 +102,7 @@ func (s *Server) admitWorkerChange(ctx context.Context, req any) (done func(), e
 			return func() {}, nil // it frees shards, and its registration has been counted
 		}
 	}
-	done, err = account.Change()
-	if err != nil {
-		s.certificates.NoteRejection(id, err)
-	}
-	return done, err
+	return account.Change()
 }
 
 // scopeRequestID moves the id of a worker's mutation into a namespace of its group. Request ids are otherwise shared by all callers,
@@ -142,13 +138,13 @@ func groupNamedBy(req any) string {
 	}
 }
 
-// explainDenial adds the certificate that a group's workers need to a denial, and remembers it for that group's health.
+// explainDenial adds the certificate that a group's workers need to a denial.
 func (s *Server) explainDenial(caller identity.Identity, method string, req any, err error) error {
 	group := groupNamedBy(req)
 	if fsm.CheckGroupName(group) != nil {
 		return err
 	}
-	if p := s.permissions[method]; apierror.Is(err, apierror.PermissionDenied) && !slices.Contains(p.roles, caller.Role) {
+	if p := s.permissions[method]; apierror.Is(err, apierror.PermissionDenied) && !slices.Contains(p.roles, caller.Role.Unlimited()) {
 		others := ""
 		if p.actsAs == nil {
 			others = fmt.Sprintf(", or for any other purpose from: weir tls issue %s NAME", p.roles[0])
@@ -156,7 +152,6 @@ func (s *Server) explainDenial(caller identity.Identity, method string, req any,
 		err = denied("certificate %s has the role %s, which may not call %s", caller, caller.Role, method).
 			Next("use a certificate from: weir tls issue worker %s%s", group, others)
 	}
-	s.certificates.NoteRejection(identity.Identity{Name: group, Role: identity.Worker}, err)
 	return err
 }
 

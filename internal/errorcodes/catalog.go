@@ -51,6 +51,7 @@ var catalog = []section{
 		{"GROUP_EXISTS", "A group has that name.", "Choose another name, or remove the group first."},
 		{"GROUP_PAUSED", "The group is paused.", "Run `weir group resume`."},
 		{"GROUP_PROTECTED", "The group is protected from removal.", "If it is the right group, run `weir group update GROUP --no-protect`."},
+		{"NOT_CONFIRMED", "The command would stop live work, and its question was not answered with yes.", "Answer yes, or add `--yes`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
 		{"SHARD_PARKED", "A worker has reported a fatal error for the shard.", "Fix the cause, then run `weir group resume`."},
 		{"SHARD_DISPATCHER", "The commands for dispatchers cannot split, merge or remove a shard.", "Use `weir group split`, `merge` or `drop`."},
@@ -419,6 +420,9 @@ var catalog = []section{
 		{"TABLE_CHANGING TABLE_LOCKED", "The table was being altered, or was locked, for a minute.", "Verify it after the migration."},
 	}},
 	{"Concerns", "`weir cluster concerns` lists these, besides codes from the other sections.", []entry{
+		{"WORKERS_REJECTED NODES_REJECTED", "The servers turn away workers of a group, or other nodes.", "Follow the next step of the quoted rejection."},
+		{"WORKERS_WITHOUT_GROUP", "Live workers are idle, because their group does not exist.", "Create the group, or stop the workers."},
+		{"WORKERS_INELIGIBLE", "Live workers are idle, because they lack a required label.", "Label, drain or stop them."},
 		{"NO_WORKER", "No worker of the group can take its waiting shards.", "Start a worker, or end a drain."},
 		{
 			"WORKER_MAY_CONTINUE",
@@ -463,6 +467,7 @@ var catalog = []section{
 			"[Recover the cluster](operate/troubleshooting.md#the-servers-were-rolled-back), then resume.",
 		},
 		{"SERVER_DATA_REPAIRED", "A server has replaced damaged data.", "Check its disk and memory, then restart it."},
+		{"SERVER_CLOCK_SKEW", "A server's wall clock is at least 5 s from the median of all servers.", "Check its time synchronization."},
 		{"SERVER_LAGGING SERVER_DISK_SLOW", "A server is behind the leader, or its disk is slow.", "Check its disk and network."},
 		{
 			"SLOT_AT_RISK WAL_RETAINED",

@@ -3,6 +3,7 @@
 package grouphealth
 
 import (
+	"slices"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -51,6 +52,8 @@ type Health struct {
 	Shards, Running, Workers int
 	// A shard that is not working counts as the first of these that applies, unless it is in a brief handover.
 	Parked, Failing, Unowned, Stalled int
+	// Idle counts the workers that have no shard, by the reason for that.
+	Idle map[string]int
 	// Findings has at most one element for each reason code, however many shards are affected.
 	Findings []Finding
 }
@@ -78,6 +81,8 @@ type Input struct {
 	Progress func(fsm.DispatcherID) (session.Progress, bool)
 	// Suspects returns the workers that the scheduler avoids. The scheduler is in a higher layer, so the caller asks it.
 	Suspects func() []Suspect
+	// Rejections describes the workers that the servers turn away.
+	Rejections []Rejection
 	// OpenFor returns for how long a concern of the group has been open, if the history has its beginning and not its end.
 	OpenFor func(reason string) (time.Duration, bool)
 }
@@ -114,8 +119,9 @@ func (e *Evaluator) Evaluate() Health {
 	h := Health{
 		Shards: c.shards, Running: c.working, Workers: e.countWorkers((*worker).heard),
 		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count,
-		Findings: append(e.findings(&c), e.Stragglers()...),
+		Idle: e.idleWorkers(),
 	}
+	h.Findings = e.withRejections(slices.Concat(e.findings(&c), e.Stragglers(), e.ineligibleWorkers()))
 	switch {
 	case e.group.Status == fsm.ChangefeedIsRemoving:
 		h.State = Removing

@@ -91,9 +91,8 @@ func (a *Authority) Issue(dir string, now time.Time, validFor time.Duration, rep
 		return err
 	}
 	for _, id := range ids {
-		if _, ok := Parse(id.String()); !ok {
-			return errorf(ReasonWrongName, "%q cannot be part of a DNS name", id.Name).
-				Next("use up to %d ASCII letters, digits, hyphens, underscores and inner dots", maxName)
+		if err := id.check(); err != nil {
+			return err
 		}
 		if err := id.FilesIn(dir).checkAbsent("add --force to renew the certificate"); err != nil && !replace {
 			return err
@@ -101,7 +100,7 @@ func (a *Authority) Issue(dir string, now time.Time, validFor time.Duration, rep
 	}
 	for _, id := range ids {
 		template := &x509.Certificate{
-			Subject: pkix.Name{CommonName: fmt.Sprintf("%.*s", maxCommonName, id)}, DNSNames: []string{id.String()},
+			Subject: pkix.Name{CommonName: fmt.Sprintf("%.*s", maxCommonName, id)}, DNSNames: id.dnsNames(),
 			NotBefore: now.Add(-backdate), NotAfter: now.Add(validFor), BasicConstraintsValid: true,
 			KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 		}
@@ -124,6 +123,14 @@ func (a *Authority) Issue(dir string, now time.Time, validFor time.Duration, rep
 		return err
 	}
 	return nil
+}
+
+func (id Identity) check() error {
+	if _, ok := Parse(id.String()); !ok {
+		return errorf(ReasonWrongName, "%q cannot be part of a DNS name", id.Name).
+			Next("use up to %d ASCII letters, digits, hyphens, underscores and inner dots", maxName)
+	}
+	return id.checkGroups()
 }
 
 // TrustedBy reports whether the bundle at path contains this CA.

@@ -55,11 +55,12 @@ func (s *Store) Accept(ctx context.Context, raw net.Conn, protocols ...string) (
 	}
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		if err := c.verifyPeer(e.UnverifiedCertificates); err != nil {
-			if ids := identities(e.UnverifiedCertificates[0]); len(ids) == 1 {
-				s.NoteRejection(ids[0], err)
-			}
+			s.noteRejection(c, err)
 			return nil, err
 		}
+	}
+	if _, byVerifyPeer := errors.AsType[*Error](err); byVerifyPeer {
+		s.noteRejection(c, err)
 	}
 	return nil, c.explainHandshake(err)
 }

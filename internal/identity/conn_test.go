@@ -123,7 +123,7 @@ func TestBadCertificatesAreNamedOnBothSides(t *testing.T) {
 		"future server":      {client, at(s1, day), ReasonNotYetValid, ReasonRejected, "s1.server.weir"},
 		"foreign client":     {foreign(ann), server, ReasonUntrusted, ReasonUntrusted, "ann.operator.weir"},
 		"foreign server":     {client, foreign(s1), ReasonUntrusted, ReasonRejected, "s1.server.weir"},
-		"agent as server":    {client, at(Identity{"n1", Agent}, 0), ReasonWrongRole, ReasonRejected, "n1.agent.weir"},
+		"agent as server":    {client, at(Identity{Name: "n1", Role: Agent}, 0), ReasonWrongRole, ReasonRejected, "n1.agent.weir"},
 		"operator as server": {server, client, ReasonWrongRole, ReasonRejected, "ann.operator.weir"},
 		"plaintext client":   {nil, server, ReasonRequired, ReasonRequired, "--tls-cert"},
 		"plaintext server":   {client, nil, ReasonNotEnabled, ReasonNotEnabled, "--tls-cert"},
@@ -156,7 +156,7 @@ func TestUnusableFilesKeepThePreviousSet(t *testing.T) {
 		"deleted":            func(f Files) { require.NoError(t, os.Remove(f.Key)) },
 		"expired":            func(f Files) { install(issue(t, ca, s1, -20*day), f) },
 		"foreign":            func(f Files) { install(issue(t, newCA(t), s1, 0), f) },
-		"another name":       func(f Files) { install(issue(t, ca, Identity{"s2", Server}, 0), f) },
+		"another name":       func(f Files) { install(issue(t, ca, Identity{Name: "s2", Role: Server}, 0), f) },
 	} {
 		server := start(t, issue(t, ca, s1, -day), 0)
 		before := server.Status().Expiry

@@ -15,8 +15,8 @@ import (
 const day = 24 * time.Hour
 
 var (
-	s1  = Identity{"s1", Server}
-	ann = Identity{"ann", Operator}
+	s1  = Identity{Name: "s1", Role: Server}
+	ann = Identity{Name: "ann", Role: Operator}
 )
 
 func newCA(t *testing.T) *Authority {
@@ -126,7 +126,7 @@ func TestIssuingPreservesExistingFiles(t *testing.T) {
 
 	requireReason(t, ca.Issue(dir, now, day, false, ann, s1), ReasonFileExists, "--force")
 	for _, name := range []string{"", "../a", "a b", "*", "a.", "a,b", "é", "a\n", strings.Repeat("a", 129)} {
-		requireReason(t, ca.Issue(dir, now, day, true, ann, Identity{name, Agent}), ReasonWrongName)
+		requireReason(t, ca.Issue(dir, now, day, true, ann, Identity{Name: name, Role: Agent}), ReasonWrongName)
 	}
 	require.NoFileExists(t, ann.FilesIn(dir).Key)
 
@@ -138,7 +138,7 @@ func TestIssuingPreservesExistingFiles(t *testing.T) {
 		require.Equal(t, os.FileMode(0o600), info.Mode())
 	}
 	for _, name := range []string{"DB_1", "host.example.com", "s1.server", strings.Repeat("a", 128)} {
-		require.NoError(t, start(t, issue(t, ca, Identity{name, Agent}, 0), 0).Require(name, Agent))
+		require.NoError(t, start(t, issue(t, ca, Identity{Name: name, Role: Agent}, 0), 0).Require(name, Agent))
 	}
 }
 

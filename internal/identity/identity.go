@@ -27,6 +27,9 @@ const (
 	Reader   Role = "reader"
 	// Worker is shared by all workers of a shard group. Its name is the group's.
 	Worker Role = "worker"
+	// GroupOperator and GroupReader are limited to the groups that their certificate names; see groups.go.
+	GroupOperator Role = "group-operator"
+	GroupReader   Role = "group-reader"
 )
 
 // ServerName is an additional DNS name of every server certificate, for clients that verify a host name.
@@ -35,18 +38,20 @@ const ServerName = "server.weir"
 // maxName is the state machine's limit on node names.
 const maxName = 128
 
-var dnsName = regexp.MustCompile(`^(\w[\w-]*(?:\.[\w-]+)*)\.(server|agent|operator|reader|worker)\.weir$`)
+var dnsName = regexp.MustCompile(`^(\w[\w-]*(?:\.[\w-]+)*)\.(server|agent|operator|reader|worker|group-operator|group-reader)\.weir$`)
 
 // Identity is the holder of a certificate.
 type Identity struct {
 	Name string
 	Role Role
+	// Groups is empty unless the role is limited.
+	Groups Groups
 }
 
 // String returns the DNS name.
 func (id Identity) String() string { return id.Name + "." + string(id.Role) + ".weir" }
 
-// Parse is the inverse of [Identity.String].
+// Parse is the inverse of [Identity.String], which omits the groups.
 func Parse(name string) (Identity, bool) {
 	m := dnsName.FindStringSubmatch(name)
 	if m == nil || len(m[1]) > maxName {
@@ -75,6 +80,9 @@ func identities(cert *x509.Certificate) []Identity {
 		if id, ok := Parse(name); ok && !slices.Contains(all, id) {
 			all = append(all, id)
 		}
+	}
+	for i := range all {
+		all[i].Groups = groupsIn(cert)
 	}
 	return all
 }

@@ -3,12 +3,13 @@ package identity
 import (
 	"cmp"
 	"maps"
+	"net"
 	"slices"
 	"time"
 )
 
 // A server sees the certificate of everything that connects to it, including workers, which have no monitoring of their own. This file
-// keeps what an administrator needs of that: when each name expires, and why a name was last rejected. The methods do nothing on a nil
+// has what an administrator needs of that: when each name expires, and which names are rejected. The methods do nothing on a nil
 // Store.
 
 // Expiry is the earliest expiry among the certificates of one name.
@@ -55,47 +56,24 @@ func (s *Store) Expiries() []Expiry {
 	return all
 }
 
-const (
-	rejectionMemory = 10 * time.Minute
-	// maxRejectedNames bounds the memory that unauthenticated peers can take by inventing names.
-	maxRejectedNames = 1024
-)
+// RejectionFunc is told of a client whose certificate is not trusted. Anybody can claim a name, and claimed is zero without one.
+type RejectionFunc func(claimed Identity, from net.Addr, err error)
 
-type rejection struct {
-	text string
-	at   time.Time
+// OnRejection sets the function that is called for each rejected certificate. It must not block.
+func (s *Store) OnRejection(f RejectionFunc) {
+	if s != nil {
+		s.onRejection.Store(&f)
+	}
 }
 
-// NoteRejection remembers why a name was rejected.
-func (s *Store) NoteRejection(id Identity, err error) {
-	if s == nil {
+func (s *Store) noteRejection(c *Conn, err error) {
+	f := s.onRejection.Load()
+	if f == nil || !c.accepted || len(c.chain) == 0 {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, known := s.rejections[id]; !known && len(s.rejections) >= maxRejectedNames {
-		clear(s.rejections) // a client that matters tries again within seconds
+	var claimed Identity
+	if ids := identities(c.chain[0]); len(ids) == 1 {
+		claimed = ids[0]
 	}
-	s.rejections[id] = rejection{err.Error(), s.now()}
-}
-
-// Rejection returns why a name was last rejected, if that was recently.
-func (s *Store) Rejection(id Identity) (text string, ok bool) {
-	if s == nil {
-		return "", false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r, ok := s.rejections[id]
-	return r.text, ok && s.now().Sub(r.at) < rejectionMemory
-}
-
-// ForgetRejection is called when a name has been admitted.
-func (s *Store) ForgetRejection(id Identity) {
-	if s == nil {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.rejections, id)
+	(*f)(claimed, c.RemoteAddr(), err)
 }

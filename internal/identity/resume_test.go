@@ -48,7 +48,7 @@ func TestATicketExtendsNobodysAccess(t *testing.T) {
 			require.False(t, l.works())
 		},
 		"another server": func(t *testing.T, client, server *process) {
-			require.False(t, connect(t, client, start(t, issue(t, ca, Identity{"s2", Server}, 0), 0)).resumed(t))
+			require.False(t, connect(t, client, start(t, issue(t, ca, Identity{Name: "s2", Role: Server}, 0), 0)).resumed(t))
 			require.True(t, connect(t, client, server).resumed(t))
 		},
 	} {

@@ -105,8 +105,9 @@ type Store struct {
 
 	mu sync.Mutex
 	// conns has the expiry of the peer for each connection that was accepted, and the zero value for those that were dialed.
-	conns      map[*Conn]Expiry
-	rejections map[Identity]rejection
+	conns map[*Conn]Expiry
+
+	onRejection atomic.Pointer[RejectionFunc]
 
 	// Only poll uses these.
 	seen     contents
@@ -150,7 +151,7 @@ func load(files Files, log hclog.Logger, now func() time.Time) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{files: files, log: log, now: now, seen: c, conns: map[*Conn]Expiry{}, rejections: map[Identity]rejection{}}
+	s := &Store{files: files, log: log, now: now, seen: c, conns: map[*Conn]Expiry{}}
 	s.current.Store(set)
 	s.warnOfExpiry()
 	return s, nil
@@ -271,7 +272,7 @@ func (s *Store) closeUntrusted() {
 		v, err := set.trust.verify(c.chain, now)
 		if err != nil {
 			s.log.Warn("closing a connection; the peer reconnects if it has a newer certificate", "peer", c.RemoteAddr().String(), "error", err)
-			s.NoteRejection(c.Peer, err)
+			s.noteRejection(c, err)
 			_ = c.Close()
 		}
 		c.checked, c.expiry = set, v.expiry

@@ -42,6 +42,9 @@ func (t *trust) verify(chain []*x509.Certificate, now time.Time) (verified, erro
 			describe(leaf), leaf.DNSNames[:min(len(leaf.DNSNames), 8)]).
 			Next("create one with: %s", issueCommand(leaf))
 	}
+	if err := ids[0].checkGroups(); err != nil {
+		return verified{}, err
+	}
 	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if ids[0].Role == Server {
 		usages = append(usages, x509.ExtKeyUsageServerAuth)
@@ -110,8 +113,8 @@ func describe(cert *x509.Certificate) string {
 }
 
 func issueCommand(cert *x509.Certificate) string {
-	if ids := identities(cert); len(ids) == 1 {
-		return fmt.Sprintf("weir tls issue %s %s --force", ids[0].Role, ids[0].Name)
+	if ids := identities(cert); len(ids) == 1 && ids[0].checkGroups() == nil {
+		return ids[0].IssueCommand() + " --force"
 	}
 	return "weir tls issue ROLE NAME"
 }

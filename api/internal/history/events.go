@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -54,10 +55,10 @@ func (r *Recorder) Events(
 	if len(stored.records) > 0 {
 		resp.OldestUnixMs = slices.MinFunc(stored.records, func(a, b *record) int { return a.compare(b.key) }).unixMS
 	}
-	size := 0
+	size, visible := 0, scope.Of(ctx)
 	for _, candidate := range slices.Backward(stored.between(req.GetSinceUnixMs(), first.unixMS)) {
 		e := &event{}
-		if candidate.compare(first) > 0 || proto.Unmarshal(candidate.payload, e) != nil || !matches(req, e) {
+		if candidate.compare(first) > 0 || proto.Unmarshal(candidate.payload, e) != nil || !matches(req, e) || !visible.Has(e.GetGroup()) {
 			continue
 		}
 		if len(resp.GetEvents()) == pageSize || size >= render.LargePage {

@@ -129,6 +129,8 @@ const (
 	MetaRelayedTo = "weir-relayed-to"
 	// MetaCaller is the certificate name of a forwarded call's original caller. Only servers may send it.
 	MetaCaller = "weir-caller"
+	// MetaCallerGroups lists the groups of that caller, if its role is limited.
+	MetaCallerGroups = "weir-caller-groups"
 	// MetaDialed is the address at which the client reached the server, and MetaUnreachable lists addresses to which it cannot
 	// connect. A follower uses them to choose between redirecting a call and relaying it.
 	MetaDialed      = "weir-dialed"

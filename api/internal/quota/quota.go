@@ -73,6 +73,7 @@ type Account struct {
 
 	open           [kinds]atomic.Int64
 	connections    atomic.Int64
+	unsent         atomic.Int64 // bytes
 	bytes, changes *rate.Limiter
 	verdicts       atomic.Pointer[rate.Limiter]
 	querying       chan struct{}
@@ -93,6 +94,10 @@ func (t *Table) Of(id identity.Identity) *Account {
 // IsWorker reports whether the certificate is that of a group.
 func (a *Account) IsWorker() bool { return a.id.Role == identity.Worker }
 
+func (a *Account) unlimited() bool {
+	return a.id.Role == identity.Server || a.id == identity.Identity{}
+}
+
 func (a *Account) exceeded(limit int, what, remedy string) error {
 	return &apierror.Error{
 		Kind: apierror.Overloaded, Want: uint64(limit), RetryAfter: retryDelay,
@@ -105,12 +110,15 @@ func (a *Account) exceeded(limit int, what, remedy string) error {
 func (a *Account) Open(kind Kind) (done func(), err error) {
 	limit := Calls
 	switch {
-	case a.id.Role == identity.Server || a.id == identity.Identity{}:
+	case a.unlimited():
 		return func() {}, nil
 	case a.IsWorker() && kind == Short:
 		limit = WorkerCalls
 	case a.IsWorker() && kind == Watch:
 		limit = WorkerWatches
+	}
+	if kind != Session && a.unsent.Load() >= 2*a.unsentLimit() {
+		return nil, a.tooMuchUnsent()
 	}
 	open := &a.open[kind]
 	if open.Add(1) > int64(limit) {

@@ -139,13 +139,13 @@ func TestConnectionsAreLimited(t *testing.T) {
 	conn, _, err := pair(t, grpctls.New(ca.Store("s1.server"), nil), grpctls.New(ca.Store("g.worker"), nil))
 	require.NoError(t, err)
 	var rejected identity.Identity
-	server := quota.NewTable().Throttle(handshaken{conn: conn}, func(id identity.Identity, _ error) { rejected = id })
+	server := quota.NewTable().Throttle(handshaken{conn: conn}, func(id identity.Identity, _ net.Addr, _ error) { rejected = id })
 	var last net.Conn
 	for range quota.Calls {
 		last, _, err = server.ServerHandshake(nil)
 		require.NoError(t, err)
 	}
-	_, _, err = server.ServerHandshake(nil)
+	_, _, err = server.ServerHandshake(new(net.TCPConn))
 	require.True(t, apierror.Is(err, apierror.Overloaded))
 	require.Equal(t, worker("g"), rejected)
 	_ = last.Close()

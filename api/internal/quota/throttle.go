@@ -33,29 +33,33 @@ const (
 	textCost      = 16
 )
 
-// Throttle returns credentials that limit the connections of workers and readers. rejected is called for one that is beyond the limit.
-func (t *Table) Throttle(creds credentials.TransportCredentials, rejected func(identity.Identity, error)) credentials.TransportCredentials {
+// Throttle returns credentials that limit the connections of workers, readers and teams. rejected is called for one that is beyond the limit.
+func (t *Table) Throttle(creds credentials.TransportCredentials, rejected identity.RejectionFunc) credentials.TransportCredentials {
 	return throttling{creds, t, rejected}
+}
+
+func throttled(role identity.Role) bool {
+	return role == identity.Worker || role == identity.Reader || role.Limited()
 }
 
 type throttling struct {
 	credentials.TransportCredentials
 
 	table    *Table
-	rejected func(identity.Identity, error)
+	rejected identity.RejectionFunc
 }
 
 func (t throttling) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := t.TransportCredentials.ServerHandshake(raw)
 	secure, ok := conn.(*identity.Conn)
-	if !ok || (secure.Peer.Role != identity.Worker && secure.Peer.Role != identity.Reader) {
+	if !ok || !throttled(secure.Peer.Role) {
 		return conn, info, err
 	}
 	a := t.table.Of(secure.Peer)
 	if a.connections.Add(1) > Calls {
 		a.connections.Add(-1)
 		err := a.exceeded(Calls, "connections to one server", "find the process that keeps connecting")
-		t.rejected(secure.Peer, err)
+		t.rejected(secure.Peer, raw.RemoteAddr(), err)
 		_ = conn.Close()
 		return nil, nil, err
 	}

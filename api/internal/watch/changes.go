@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -32,6 +33,10 @@ func (s *subject) matches(f *weirv1.ChangeFilter) bool {
 		(f.GetNode() == "" || slices.Contains(s.nodes, fsm.NodeName(f.GetNode()))) &&
 		(f.GetDispatcher() == 0 || slices.Contains(s.dispatchers, fsm.DispatcherID(f.GetDispatcher()))) &&
 		(f.GetOperator() == 0 || slices.Contains(s.operators[:], fsm.OpID(f.GetOperator())))
+}
+
+func (s *subject) within(visible scope.Scope) bool {
+	return !visible.Limited() || s.ofGroup && visible.Has(s.changefeed)
 }
 
 // selectsGroups reports whether a filter asks for groups, or names the objects that it wants. A client that predates groups would

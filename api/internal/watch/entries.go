@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/commandtext"
@@ -30,7 +31,7 @@ func (e *Engine) OldestEntries(
 	}
 	r, size := e.newReplayer(view, after), 0
 	err = r.each(ctx, min(through, after+maxReplay), func(replayed *replayedEntry) bool {
-		if entry := describeEntry(replayed, req); entry != nil {
+		if entry := describeEntry(replayed, req, scope.Of(ctx)); entry != nil {
 			page, size = append(page, entry), size+proto.Size(entry)
 		}
 		return len(page) < pageSize && size < render.LargePage
@@ -54,7 +55,7 @@ func (e *Engine) NewestEntries(
 	}
 	size := 0
 	err = e.newReplayer(view, border).each(ctx, through, func(replayed *replayedEntry) bool {
-		if entry := describeEntry(replayed, req); entry != nil {
+		if entry := describeEntry(replayed, req, scope.Of(ctx)); entry != nil {
 			page, size = append(page, entry), size+proto.Size(entry)
 		}
 		for len(page) > pageSize || (len(page) > 1 && size > render.LargePage) {
@@ -67,12 +68,12 @@ func (e *Engine) NewestEntries(
 }
 
 // describeEntry returns nil for an entry that the request does not select.
-func describeEntry(replayed *replayedEntry, req *weirv1.ListEntriesRequest) *weirv1.LogEntry {
+func describeEntry(replayed *replayedEntry, req *weirv1.ListEntriesRequest, visible scope.Scope) *weirv1.LogEntry {
 	f := req.GetFilter()
-	out := &weirv1.LogEntry{Index: replayed.Index, Term: replayed.Term, TimeMs: replayed.diff.After.Meta().TimeMS, CommandCount: uint32(len(replayed.Proposals))}
+	out := &weirv1.LogEntry{Index: replayed.Index, Term: replayed.Term, TimeMs: replayed.diff.After.Meta().TimeMS}
 	size := 0
 	for c := range changesOf(replayed.diff) {
-		if !c.matches(f) {
+		if !c.matches(f) || !c.within(visible) {
 			continue
 		}
 		out.ChangeCount++
@@ -81,6 +82,26 @@ func describeEntry(replayed *replayedEntry, req *weirv1.ListEntriesRequest) *wei
 			out.Changes, size = append(out.Changes, message), size+proto.Size(message)
 		}
 	}
+	switch {
+	case !visible.Limited():
+		return withCommands(out, replayed, req)
+	case out.GetChangeCount() > 0:
+		// A team gets no commands, because one can concern several groups. A placeholder carries the entry's time of day.
+		withheld := &weirv1.LogCommand{Kind: "withheld", Verdict: &weirv1.Verdict{Accepted: true, Reason: fsm.Accepted.String()}}
+		for i := range replayed.Proposals {
+			withheld.WallMs = max(withheld.GetWallMs(), replayed.Proposals[i].WallMS)
+		}
+		out.Commands, out.CommandCount = []*weirv1.LogCommand{withheld}, 1
+		return out
+	default:
+		return nil
+	}
+}
+
+// withCommands completes an entry that has its changes. It returns nil if the request selects neither a change nor a command.
+func withCommands(out *weirv1.LogEntry, replayed *replayedEntry, req *weirv1.ListEntriesRequest) *weirv1.LogEntry {
+	f := req.GetFilter()
+	out.CommandCount = uint32(len(replayed.Proposals))
 	selected, unfiltered := out.GetChangeCount() > 0, new(subject).matches(f)
 	var named, others []int // the commands that name the filter's objects are listed in preference
 	for i := range replayed.Proposals {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/conns"
+	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -23,7 +24,7 @@ func (e *Engine) Serve(ctx context.Context, req *weirv1.WatchRequest, send func(
 	if err := CheckFilter(req.GetFilter()); err != nil {
 		return err
 	}
-	w := &watcher{engine: e, req: req, send: send}
+	w := &watcher{engine: e, req: req, send: send, scope: scope.Of(ctx)}
 	if err := w.start(ctx); err != nil {
 		return err
 	}
@@ -45,6 +46,7 @@ func (e *Engine) Serve(ctx context.Context, req *weirv1.WatchRequest, send func(
 type watcher struct {
 	engine *Engine
 	req    *weirv1.WatchRequest
+	scope  scope.Scope
 	send   func(*weirv1.WatchResponse) error
 
 	// index is the last entry whose changes have all been sent or are pending.
@@ -152,7 +154,7 @@ func (w *watcher) add(batch *changeBatch) error {
 	}
 	for i := range batch.changes {
 		c := &batch.changes[i]
-		if !c.matches(w.req.GetFilter()) {
+		if !c.matches(w.req.GetFilter()) || !c.within(w.scope) {
 			continue
 		}
 		if len(w.pending) > 0 && w.pendingSize+c.size > watchResponseSize {

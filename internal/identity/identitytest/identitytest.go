@@ -2,6 +2,7 @@
 package identitytest
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -25,10 +26,12 @@ func New(tb testing.TB) CA {
 	return CA{a, tb}
 }
 
-// Files issues a certificate for NAME.ROLE into a new directory.
+// Files issues a certificate for NAME.ROLE, or NAME.ROLE:GROUP,..., into a new directory.
 func (ca CA) Files(name string, validFor time.Duration) identity.Files {
+	name, groups, _ := strings.Cut(name, ":")
 	id, ok := identity.Parse(name + ".weir")
 	require.True(ca.tb, ok, name)
+	id.Groups = identity.Groups(groups)
 	dir := ca.tb.TempDir()
 	require.NoError(ca.tb, ca.Issue(dir, clock.Wall(), validFor, false, id))
 	return id.FilesIn(dir)

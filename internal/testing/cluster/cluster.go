@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
 	_ "github.com/weir-project/weir/internal/oneprocessor" // every user of this package runs under synctest
+	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -40,6 +41,8 @@ type Config struct {
 	// Configure may change a replica's configuration before each start of its server, for example to add a hook to Faults. The
 	// hooks Send and Answered connect the replica to the network, and must stay.
 	Configure func(*Server, *raftnode.Config)
+	// ConfigurePlane is Configure for the rest of a server, for example to give its API a certificate or an HTTP listener.
+	ConfigurePlane func(*Server, *plane.Config)
 }
 
 // Cluster is a set of servers and the network that connects them to each other and to their clients. Its methods can fail the

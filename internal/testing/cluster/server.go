@@ -156,6 +156,9 @@ func (s *Server) start() {
 	if c.config.HistoryDir != "" {
 		config.HistoryDir = filepath.Join(c.config.HistoryDir, s.ID)
 	}
+	if c.config.ConfigurePlane != nil {
+		c.config.ConfigurePlane(s, &config)
+	}
 	opened, err := plane.New(config)
 	require.NoError(c.t, err)
 	ctx, cancel := context.WithCancel(context.Background()) // the test's context ends before its workers have deregistered

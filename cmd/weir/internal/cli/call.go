@@ -27,6 +27,8 @@ type Env struct {
 	Stdout, Stderr io.Writer
 	// Terminal is true if Stdout is a terminal, which allows redrawing.
 	Terminal bool
+	// Interactive is true if a person has typed the command, and can answer a question.
+	Interactive bool
 	// User is recorded as the requester, for display only.
 	User string
 	// Getenv reads the environment, which is empty if Getenv is nil.
@@ -66,6 +68,7 @@ type Mutation struct {
 	RequestID string `placeholder:"ID" help:"Idempotency key: the same command with the same id is applied once and returns its first response. Default: a new id."`
 	DryRun    bool   `help:"Show whether the request would be accepted, without applying it."`
 	At        uint64 `placeholder:"INDEX" help:"With --dry-run: use the state after this log entry. Default: the current state."`
+	Yes       bool   `help:"Do not ask before stopping live work. Scripts are never asked."`
 }
 
 // call holds the state of one CLI invocation.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -29,23 +30,30 @@ type groupCommands struct {
 	Merge   groupMerge   `cmd:"" help:"Merge a shard with its other half."`
 	Add     groupAdd     `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
 	Drop    groupDrop    `cmd:"" help:"Stop and remove named shards."`
-	Update  groupUpdate  `cmd:"" help:"Change a group's placement rules, or its limit of shards per worker."`
+	Update  groupUpdate  `cmd:"" help:"Change a group's placement rules, its limit of shards per worker, or its protection."`
 	Pause   groupPause   `cmd:"" help:"Stop every shard of a group."`
 	Resume  groupResume  `cmd:"" help:"Resume a paused group, or shards that are parked or isolated."`
 	Remove  groupRemove  `cmd:"" help:"Remove a group and its shards."`
 }
 
-// WorkerLimitFlag holds a group's limit of shards per worker.
-type WorkerLimitFlag struct {
+// GroupSettingFlags holds the settings of a group besides its placement rules.
+type GroupSettingFlags struct {
 	MaxShardsPerWorker *uint32 `placeholder:"N" help:"Give no worker more shards than this, even if some then have no owner. 0, the default, means no limit."`
+	Protect            *bool   `negatable:"" help:"Reject every removal of the group, until an update with --no-protect."`
 }
 
-// limit returns the flag's value, and the feature level that a request with it needs.
-func (f *WorkerLimitFlag) limit() (limit, level uint32) {
-	if f.MaxShardsPerWorker == nil {
-		return 0, fsm.Level4
+// settings returns the flags that were given, and the feature level that a request with them needs.
+func (f *GroupSettingFlags) settings() (given *weirv1.UpdateGroupRequest, level uint32) {
+	given, level = &weirv1.UpdateGroupRequest{}, fsm.Level4
+	if f.MaxShardsPerWorker != nil {
+		given.MaxShardsPerWorker, level = *f.MaxShardsPerWorker, fsm.Level5
+		given.UpdateFields = append(given.UpdateFields, "max_shards_per_worker")
 	}
-	return *f.MaxShardsPerWorker, fsm.Level5
+	if f.Protect != nil {
+		given.Protected, level = *f.Protect, fsm.Level6
+		given.UpdateFields = append(given.UpdateFields, "protected")
+	}
+	return given, level
 }
 
 type groupCreate struct {
@@ -56,7 +64,7 @@ type groupCreate struct {
 	Named  bool   `xor:"kind" help:"Create a group whose shards you add and drop by name."`
 
 	PlacementFlags
-	WorkerLimitFlag
+	GroupSettingFlags
 }
 
 // Run creates a group.
@@ -80,8 +88,11 @@ func (c *groupCreate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	limit, level := c.limit()
-	req := &weirv1.CreateGroupRequest{Header: header, Name: c.Name, Count: c.Shards, Placement: rules, MaxShardsPerWorker: limit}
+	settings, level := c.settings()
+	req := &weirv1.CreateGroupRequest{
+		Header: header, Name: c.Name, Count: c.Shards, Placement: rules,
+		MaxShardsPerWorker: settings.GetMaxShardsPerWorker(), Protected: settings.GetProtected(),
+	}
 	return x.mutateAtLevel(level, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).CreateGroup(ctx, req)
 		if err != nil {
@@ -101,13 +112,14 @@ type groupUpdate struct {
 	Group string `arg:"" help:"Name of the group."`
 
 	PlacementFlags
-	WorkerLimitFlag
+	GroupSettingFlags
 }
 
-// Run changes a group's placement rules, or its limit of shards per worker.
+// Run changes a group's settings.
 func (c *groupUpdate) Run(x *call) error {
-	if !c.given() && c.MaxShardsPerWorker == nil {
-		return usage("nothing to update").Next("use --require, --spread-by or --max-shards-per-worker")
+	req, level := c.settings()
+	if !c.given() && len(req.GetUpdateFields()) == 0 {
+		return usage("nothing to update").Next("use --require, --spread-by, --max-shards-per-worker, --protect or --no-protect")
 	}
 	rules, fields, err := c.rules()
 	if err != nil {
@@ -117,15 +129,15 @@ func (c *groupUpdate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	if c.MaxShardsPerWorker != nil {
-		fields = append(fields, "max_shards_per_worker")
-	}
-	limit, level := c.limit()
-	req := &weirv1.UpdateGroupRequest{Header: header, Name: c.Group, Placement: rules, UpdateFields: fields, MaxShardsPerWorker: limit}
+	req.Header, req.Name, req.Placement = header, c.Group, rules
+	req.UpdateFields = slices.Concat(fields, req.GetUpdateFields())
 	return x.mutateAtLevel(level, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).UpdateGroup(ctx, req)
 		if err != nil {
 			return err
+		}
+		if !c.given() && c.MaxShardsPerWorker == nil {
+			return x.printDone(r.GetHeader(), Done{Group: c.Group}, "group %s is %sprotected from removal", c.Group, describeIf(!*c.Protect, "not "))
 		}
 		return x.printDone(r.GetHeader(), Done{Group: c.Group, Warnings: x.warnUnmatched(ctx, c.Group, rules)},
 			"the placement rules of group %s are updated; the scheduler moves its shards where necessary", c.Group)

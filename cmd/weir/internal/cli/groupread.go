@@ -80,6 +80,7 @@ func (x *call) printGroup(row *show.Group) error {
 		{"requires", show.Labels(row.Require)},
 		{"spread by", row.SpreadBy},
 		{"most per worker", unlessZero(uint64(row.MaxShardsPerWorker))},
+		{"protected", describeIf(row.Protected, "from removal")},
 	}...)); err != nil {
 		return err
 	}

@@ -58,6 +58,6 @@ func isCommon(f *kong.Flag, flags []*kong.Flag) bool {
 	}
 	// A process has flags of its own with the names of global ones, and so has a command that only reads with --at.
 	ofConnection := has("stale") && globalFlags["--"+f.Name] > 0
-	ofMutation := has("dry-run") && slices.Contains([]string{"request-id", "dry-run", "at"}, f.Name)
+	ofMutation := has("dry-run") && slices.Contains([]string{"request-id", "dry-run", "at", "yes"}, f.Name)
 	return ofConnection || ofMutation || f.Name == "help" || f.Name == "version"
 }

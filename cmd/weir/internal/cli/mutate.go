@@ -67,7 +67,7 @@ func (x *call) checkFirst(ctx context.Context, api *client.Client, m Mutation, r
 
 func (x *call) mutateWith(ctx context.Context, api *client.Client, m Mutation, req proto.Message, do sendFunc) error {
 	if !m.DryRun {
-		return x.sent.send(ctx, api, do)
+		return x.confirmed(ctx, m.Yes, req, func(ctx context.Context) error { return x.sent.send(ctx, api, do) })
 	}
 	dry, err := dryRun(req)
 	if err != nil {

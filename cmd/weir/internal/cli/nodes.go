@@ -165,7 +165,7 @@ func (c *nodeFence) Run(x *call) error {
 			}
 			future = "it is also drained, and gets no work until: weir node clear " + name
 		}
-		return x.printDone(r.GetHeader(), Done{Node: c.Name, Incarnation: fenced},
+		return x.printDone(r.GetHeader(), Done{Node: c.Name, Incarnation: fenced, Warnings: x.warn(x.failsafeWorker(ctx, c.Name))},
 			"node %s, incarnation %s, is fenced; its dispatchers are reassigned when its lease expires\n%s", c.Name, fenced, future)
 	})
 }
@@ -197,6 +197,7 @@ func (c *nodeRemove) Run(x *call) error {
 	}
 	req := &weirv1.RemoveNodeRequest{Header: header, Name: c.Name}
 	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		warnings := x.failsafeWorker(ctx, c.Name)
 		r, err := weirv1.NewSchedulingClient(conn).RemoveNode(ctx, req)
 		if err != nil {
 			return err
@@ -205,6 +206,6 @@ func (c *nodeRemove) Run(x *call) error {
 		if r.GetUnpinned() > 0 {
 			pins = ", and " + count(int(r.GetUnpinned()), "pin") + " to it"
 		}
-		return x.printDone(r.GetHeader(), Done{Node: c.Name, Unpinned: r.GetUnpinned()}, "node %s is removed%s", c.Name, pins)
+		return x.printDone(r.GetHeader(), Done{Node: c.Name, Unpinned: r.GetUnpinned(), Warnings: x.warn(warnings)}, "node %s is removed%s", c.Name, pins)
 	})
 }

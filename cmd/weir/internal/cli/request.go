@@ -111,7 +111,7 @@ func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 
 // incidental are the flags and arguments that do not change what a command requests.
 var incidental = []string{
-	"servers", "dir", "timeout", "output", "stale", "request-id", "dry-run", "at", "wait", "for", "file", "tls-ca", "tls-cert", "tls-key",
+	"servers", "dir", "timeout", "output", "stale", "request-id", "dry-run", "at", "wait", "for", "file", "tls-ca", "tls-cert", "tls-key", "yes",
 }
 
 // fingerprint hashes the parsed command line. Zero values are left out, so that a later release can add flags.

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // tlsRevokeCmd needs no --request-id, because revoking a name again changes nothing.
@@ -16,14 +17,25 @@ type tlsRevokeCmd struct {
 
 	Name string `arg:"" help:"NAME.ROLE, such as n1.agent; or NAME, for that name in every role."`
 	Why  string `help:"Reason to record."`
+	Yes  bool   `help:"Do not ask before stopping live work. Scripts are never asked."`
 }
 
 // Run revokes a name.
 func (c *tlsRevokeCmd) Run(x *call) error {
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		resp, err := weirv1.NewRevocationsClient(api).Revoke(ctx, &weirv1.RevokeRequest{Name: c.Name, Why: c.Why})
+		req := &weirv1.RevokeRequest{Name: c.Name, Why: c.Why}
+		var resp *weirv1.RevokeResponse
+		err := x.confirmed(ctx, c.Yes, req, func(ctx context.Context) (err error) {
+			resp, err = weirv1.NewRevocationsClient(api).Revoke(ctx, req)
+			return err
+		})
 		if err != nil {
 			return err
+		}
+		for _, id := range identity.Expand(c.Name) {
+			if id.Role == identity.Worker && c.TLSCert != "" {
+				x.noteProblems(x.cutOffWorkers(id.Name))
+			}
 		}
 		if c.TLSCert == "" {
 			x.note("weir: this cluster does not use TLS, so the revocation has no effect until it does")

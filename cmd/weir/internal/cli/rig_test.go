@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/test/bufconn"
 
+	"google.golang.org/grpc/credentials"
+
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/fence/clock"
@@ -27,6 +29,8 @@ import (
 // rig runs commands through the real client against a real API server. No agent runs: the test registers nodes and reports for
 // them.
 type rig struct {
+	credentials credentials.TransportCredentials // nil without TLS
+
 	t       *testing.T
 	timeout string
 	dial    func(context.Context, string) (net.Conn, error)
@@ -118,7 +122,7 @@ func (r *rig) atLevel(level uint32) *rig {
 }
 
 func (r *rig) connect(config client.Config) (*client.Client, error) {
-	config.Dial = r.dial
+	config.Dial, config.Credentials = r.dial, r.credentials
 	return client.New(config)
 }
 

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -16,10 +18,14 @@ const heartbeatWait = 6 * time.Second
 
 // stragglers returns a warning of workers in failsafe mode that a command to stop has not reached. It is best effort: the command has
 // succeeded either way.
-func (x *call) stragglers(group string) (warnings []*weirv1.Problem) {
+func (x *call) stragglers(group string) []*weirv1.Problem {
 	ctx, cancel := context.WithTimeout(x.Context, x.flags.Timeout+heartbeatWait)
 	defer cancel()
 	x.awaitHeartbeats(ctx, group)
+	return x.knownStragglers(ctx, group)
+}
+
+func (x *call) knownStragglers(ctx context.Context, group string) (warnings []*weirv1.Problem) {
 	found, err := x.api.Group(ctx, group, nil)
 	concerns := found.GetConcerns()
 	if err != nil { // the group is gone
@@ -28,13 +34,57 @@ func (x *call) stragglers(group string) (warnings []*weirv1.Problem) {
 	}
 	for _, c := range concerns {
 		if c.GetReason() == grouphealth.ReasonWorkerMayContinue && c.GetGroup() == group {
-			warnings = append(warnings, &weirv1.Problem{
-				Reason: c.GetReason(), Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING, Detail: c.GetDetail(),
-				Remedy: "if the work must stop sooner, stop those processes",
-			})
+			warnings = append(warnings, continuing(c.GetDetail()))
 		}
 	}
 	return warnings
+}
+
+// failsafeWorker warns if a command that fences or forgets a worker may not stop its work. Call it while the worker's row exists.
+func (x *call) failsafeWorker(ctx context.Context, name string) []*weirv1.Problem {
+	if !strings.Contains(name, "/") {
+		return nil
+	}
+	n, _ := x.api.Node(ctx, name, nil) // the command itself reports a missing worker
+	switch {
+	case n.GetFailsafeMs() == 0:
+		return nil
+	case n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_EXPIRED: // only the servers know whether its shards have been claimed since
+		return x.knownStragglers(ctx, n.GetGroup())
+	case n.GetPlacements() > 0:
+		return mayContinue("worker "+name+", if it is out of the servers' reach,", n.GetFailsafeMs())
+	default:
+		return nil
+	}
+}
+
+// cutOffWorkers warns that a group's workers in failsafe mode may outlast the revocation of their certificate.
+func (x *call) cutOffWorkers(group string) []*weirv1.Problem {
+	ctx, cancel := x.withDeadline()
+	defer cancel()
+	workers, _ := x.api.Workers(ctx, group, nil)
+	var longestMS uint32
+	for _, n := range workers {
+		if n.GetPlacements() > 0 {
+			longestMS = max(longestMS, n.GetFailsafeMs())
+		}
+	}
+	if longestMS == 0 {
+		return x.knownStragglers(ctx, group)
+	}
+	return mayContinue("workers of group "+group, longestMS)
+}
+
+func mayContinue(who string, failsafeMS uint32) []*weirv1.Problem {
+	return []*weirv1.Problem{continuing(fmt.Sprintf("%s may keep committing in failsafe mode for %v after the last lease, "+
+		"or until other workers have claimed the shards", who, time.Duration(failsafeMS)*time.Millisecond))}
+}
+
+func continuing(detail string) *weirv1.Problem {
+	return &weirv1.Problem{
+		Reason: grouphealth.ReasonWorkerMayContinue, Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING, Detail: detail,
+		Remedy: "if the work must stop sooner, stop those processes",
+	}
 }
 
 // awaitHeartbeats waits until each worker that could continue has been heard again. One that was cut off a moment ago still looks alive.

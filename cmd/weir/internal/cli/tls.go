@@ -78,6 +78,7 @@ type tlsIssueCmd struct {
 	Force    bool     `help:"Replace existing certificates and keys."`
 
 	Host   []string `placeholder:"HOST" help:"For a server: host name or IP address at which browsers reach the console; repeatable. Default: those of the replaced certificate."`
+	Group  []string `sep:"none" placeholder:"GROUP" help:"For an operator or reader: give access only to this group; repeatable. ROLE becomes group-operator or group-reader."`
 	PKCS12 bool     `name:"pkcs12" help:"For an operator or reader: also write NAME.ROLE.p12 for browsers, and print its password."`
 }
 
@@ -101,14 +102,9 @@ func (c *tlsIssueCmd) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	var ids []identity.Identity
-	for _, name := range c.Names {
-		if err := fsm.CheckGroupName(name); err != nil && identity.Role(c.Role) == identity.Worker {
-			return usage("a worker's certificate is named after its group, which %q cannot be", name).Because("%v", err)
-		}
-		if id := (identity.Identity{Name: name, Role: identity.Role(c.Role)}); !slices.Contains(ids, id) {
-			ids = append(ids, id)
-		}
+	ids, err := c.identities()
+	if err != nil {
+		return err
 	}
 	out, now := expandHome(orElse(c.Out, c.CA)), time.Now()
 	if err := ca.Issue(out, now, lifetime, c.Force, ids...); err != nil {
@@ -128,6 +124,38 @@ func (c *tlsIssueCmd) Run(x *call) error {
 		}
 	}
 	return nil
+}
+
+func (c *tlsIssueCmd) identities() (ids []identity.Identity, err error) {
+	role := identity.Role(c.Role)
+	switch {
+	case len(c.Group) == 0:
+	case role == identity.Operator:
+		role = identity.GroupOperator
+	case role == identity.Reader:
+		role = identity.GroupReader
+	default:
+		return nil, usage("--group applies only to an operator's or reader's certificate").Next("omit it")
+	}
+	// The flag is split here, because the parser would drop an empty value. An unset variable must not yield an unlimited certificate.
+	var groups []string
+	for _, list := range c.Group {
+		groups = append(groups, strings.Split(list, ",")...)
+	}
+	for _, group := range groups {
+		if err := fsm.CheckGroupName(group); err != nil {
+			return nil, usage("--group %q is invalid", group).Because("%v", err)
+		}
+	}
+	for _, name := range c.Names {
+		if err := fsm.CheckGroupName(name); err != nil && role == identity.Worker {
+			return nil, usage("a worker's certificate is named after its group, which %q cannot be", name).Because("%v", err)
+		}
+		if id := (identity.Identity{Name: name, Role: role, Groups: identity.NewGroups(groups...)}); !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
 }
 
 // finish reports an issued certificate, and writes its PKCS #12 file if one is requested.

@@ -13,11 +13,12 @@ import (
 // clusterUpgrade has no --dry-run: cluster status says whether an upgrade is available.
 type clusterUpgrade struct {
 	RequestID string `placeholder:"ID" help:"Retry the request with this id; it is applied once. Default: a new id."`
+	Yes       bool   `help:"Do not ask if the new level's limits would reject workers. Scripts are never asked."`
 }
 
 // Run raises the feature level.
 func (c *clusterUpgrade) Run(x *call) error {
-	m := Mutation{RequestID: c.RequestID}
+	m := Mutation{RequestID: c.RequestID, Yes: c.Yes}
 	header, err := x.header(m)
 	if err != nil {
 		return err
@@ -34,6 +35,6 @@ func (c *clusterUpgrade) Run(x *call) error {
 		if err := rejectPartialUpgrade(ctx, x.api, r.GetLevel()); err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{}, "the cluster is at feature level %d", r.GetLevel())
+		return x.printDone(r.GetHeader(), Done{Warnings: x.warn(r.GetWarnings())}, "the cluster is at feature level %d", r.GetLevel())
 	})
 }

@@ -65,14 +65,14 @@ func (x *exporter) serve(listener net.Listener, sec security) (stop func()) {
 		ErrorLog: sec.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
 	}))
 	mux.Handle("GET /debug/pprof/", profileHandler(sec.store != nil))
-	return serveHTTP(&http.Server{Handler: withoutWorkers(mux), ReadHeaderTimeout: scrapeTimeout, ConnContext: withConn}, listener, sec.log)
+	return serveHTTP(&http.Server{Handler: withoutGroupCertificates(mux), ReadHeaderTimeout: scrapeTimeout, ConnContext: withConn}, listener, sec.log)
 }
 
-// withoutWorkers rejects the certificates of groups, because metrics name other groups, changefeeds and tables.
-func withoutWorkers(next http.Handler) http.Handler {
+// withoutGroupCertificates rejects the certificates of workers and teams, because metrics name other groups, changefeeds and tables.
+func withoutGroupCertificates(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn, _ := r.Context().Value(connKey{}).(net.Conn)
-		if identity.PeerOf(conn).Role == identity.Worker {
+		if role := identity.PeerOf(conn).Role; role == identity.Worker || role.Limited() {
 			http.Error(w, "PERMISSION_DENIED: metrics need a certificate from: weir tls issue reader NAME", http.StatusForbidden)
 			return
 		}

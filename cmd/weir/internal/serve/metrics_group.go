@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -13,6 +14,8 @@ import (
 // addGroups adds the health of each group to the leader's status. It removes the workers from the leases: the alerts on those are
 // meant for agents, and autoscaled workers would add a time series with every new name.
 func (s *serverStatus) addGroups(p *plane.Plane) {
+	s.rejections = map[[2]string]uint64{}
+	p.API.EachRejectionCount(func(group, reason string, count uint64) { s.rejections[[2]string{group, reason}] = count })
 	view, _, ok := p.Node.Local()
 	if !ok || !s.leading {
 		return
@@ -21,6 +24,7 @@ func (s *serverStatus) addGroups(p *plane.Plane) {
 		n, _ := view.Node(l.Node)
 		return n.Group != ""
 	})
+	s.missingGroups = p.API.MissingGroups(view)
 	s.groups = map[string]grouphealth.Health{}
 	for group := range view.Groups() {
 		s.groups[group.Name] = p.API.GroupHealth(view, group)
@@ -42,6 +46,10 @@ func groupMetrics() []family[serverStatus] {
 			[]string{"group", "health"}, emitGroupHealth),
 		labeled(prometheus.GaugeValue, "weir_group_concern", "Present for each concern of the group: 1 if it requires action, 0 for a warning.",
 			[]string{"group", "reason"}, emitGroupConcerns),
+		labeled(prometheus.GaugeValue, "weir_group_idle_workers", "Live workers without a shard: no_group, paused, draining, labels or standby.",
+			[]string{"group", "reason"}, emitIdleWorkers),
+		labeled(prometheus.CounterValue, "weir_group_rejections_total", "Attempts of workers that this server has rejected. Agents and unknown groups have no group.",
+			[]string{"group", "reason"}, emitRejections),
 	}
 }
 
@@ -61,10 +69,32 @@ func emitGroupHealth(s serverStatus, emit func(float64, ...string)) {
 	}
 }
 
+// groupsAndMissing includes the names that have workers but no group.
+func (s *serverStatus) groupsAndMissing() map[string]grouphealth.Health {
+	all := map[string]grouphealth.Health{}
+	maps.Copy(all, s.groups)
+	maps.Copy(all, s.missingGroups)
+	return all
+}
+
 func emitGroupConcerns(s serverStatus, emit func(float64, ...string)) {
-	for group, h := range s.groups {
+	for group, h := range s.groupsAndMissing() {
 		for _, f := range h.Findings {
 			emit(boolValue(f.NeedsAction), group, f.Reason)
 		}
+	}
+}
+
+func emitIdleWorkers(s serverStatus, emit func(float64, ...string)) {
+	for group, h := range s.groupsAndMissing() {
+		for reason, count := range h.Idle {
+			emit(float64(count), group, reason)
+		}
+	}
+}
+
+func emitRejections(s serverStatus, emit func(float64, ...string)) {
+	for labels, count := range s.rejections {
+		emit(float64(count), labels[:]...)
 	}
 }

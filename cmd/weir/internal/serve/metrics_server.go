@@ -27,6 +27,8 @@ type serverStatus struct {
 	watermarks       []control.WatermarkInfo
 	health           map[string]health.Health // by changefeed
 	groups           map[string]grouphealth.Health
+	missingGroups    map[string]grouphealth.Health
+	rejections       map[[2]string]uint64 // by group and reason
 	concerns         []*weirv1.Concern
 	disk             raftnode.DiskStatus
 	followers        []raftnode.FollowerLag

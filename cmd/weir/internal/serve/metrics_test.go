@@ -65,7 +65,9 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 			{Reason: "OPERATOR_STUCK", Severity: weirv1.Severity_SEVERITY_ACTION_REQUIRED, Node: "n", Changefeed: "f"},
 			{Reason: "OPERATOR_STUCK", Severity: weirv1.Severity_SEVERITY_ACTION_REQUIRED, Node: "n", Changefeed: "g"},
 		},
+		rejections: map[[2]string]uint64{{"g", "LIMIT_REACHED"}: 3},
 		groups: map[string]grouphealth.Health{"g": {
+			Idle:  map[string]int{"standby": 1},
 			State: grouphealth.Degraded, Shards: 4, Parked: 1, Findings: []grouphealth.Finding{{Reason: "SHARD_PARKED", NeedsAction: true}},
 		}},
 		leases: []control.LeaseInfo{{Node: "n1", Heard: true, HeardAge: 100 * time.Millisecond, GateOpen: true}},

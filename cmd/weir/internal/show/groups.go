@@ -18,6 +18,7 @@ type Group struct {
 	Require            map[string]string `json:"require,omitempty"`
 	SpreadBy           string            `json:"spread_by,omitempty"`
 	MaxShardsPerWorker uint32            `json:"max_shards_per_worker,omitempty"`
+	Protected          bool              `json:"protected,omitempty"`
 	CreatedAt          uint64            `json:"created_at"`
 	Shards             uint32            `json:"shards"`
 	Running            uint32            `json:"running"`
@@ -59,6 +60,7 @@ func GroupRow(g *weirv1.Group) Group {
 		Require: g.GetPlacement().GetRequire(), SpreadBy: g.GetPlacement().GetSpreadBy(), CreatedAt: g.GetCreatedAt(),
 		Shards: g.GetShards(), Running: g.GetRunning(), Parked: g.GetParked(), Workers: g.GetWorkers(), Health: g.GetHealth(),
 		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Concerns: []Concern{}, Resized: g.GetResized(), ResizeLeft: g.GetResizeLeft(),
+		Protected: g.GetProtected(),
 	}
 	if a := g.GetAutoResize(); a != nil {
 		row.AutoResize = &AutoResize{Min: a.GetMinCount(), Max: a.GetMaxCount(), SplitLoad: a.GetSplitLoad(), MergeLoad: a.GetMergeLoad()}

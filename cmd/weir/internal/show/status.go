@@ -31,6 +31,8 @@ type Status struct {
 	Groups       []Group      `json:"groups"`
 	Agents       []Node       `json:"agents"`
 	Cluster      Cluster      `json:"cluster"`
+	// CallerGroups is set if the caller's certificate shows only those groups.
+	CallerGroups []string `json:"caller_groups,omitempty"`
 
 	// leaderless is set if no server that responds has a leader. The stored state then still calls everything live and running.
 	leaderless bool
@@ -45,7 +47,7 @@ const (
 // StatusOf builds the summary. Changefeeds and groups that are not healthy come first.
 func StatusOf(in *StatusInput) *Status {
 	s := &Status{Cluster: ClusterRow(in.Cluster), Concerns: []Concern{}, Changefeeds: []Changefeed{}, Groups: []Group{}, Agents: []Node{}}
-	s.Stale = s.Cluster.Stale
+	s.Stale, s.CallerGroups = s.Cluster.Stale, in.Cluster.GetCallerGroups()
 	s.leaderless = s.Stale && !slices.ContainsFunc(s.Cluster.Members, func(m Member) bool { return m.InContact })
 	for _, c := range in.Concerns.GetConcerns() {
 		s.Concerns = append(s.Concerns, ConcernRow(c))

@@ -27,11 +27,14 @@ func (s *Status) Sections(limit int) [][]string {
 		sections = append(sections, s.changefeedLines(limit), s.copyLines(limit), s.groupLines(limit),
 			slices.Concat(Paragraph("Agents:  ", textIf(s.replicates(), s.agentText(limit))), Paragraph("Servers: ", s.serverText())))
 	}
+	sections = append(sections, Paragraph("This certificate shows only: ", strings.Join(s.CallerGroups, ", ")))
 	return slices.DeleteFunc(sections, func(lines []string) bool { return len(lines) == 0 })
 }
 
 // replicates is false for a cluster that only has groups. Its status says nothing of changefeeds and agents.
-func (s *Status) replicates() bool { return len(s.Groups) == 0 || len(s.Changefeeds)+len(s.Agents) > 0 }
+func (s *Status) replicates() bool {
+	return len(s.Groups)+len(s.CallerGroups) == 0 || len(s.Changefeeds)+len(s.Agents) > 0
+}
 
 func (s *Status) stoppedText() string {
 	return textIf(s.replicates(), counted(len(s.Changefeeds), "changefeed")+" and ") + counted(len(s.Groups), "group")
@@ -49,7 +52,7 @@ func (g *Grid) lines() []string {
 }
 
 func (s *Status) changefeedLines(limit int) []string {
-	if len(s.Changefeeds)+len(s.Groups) == 0 {
+	if len(s.Changefeeds)+len(s.Groups)+len(s.CallerGroups) == 0 {
 		return []string{"The cluster has no work yet; see: weir help group create, or weir help changefeed create"}
 	}
 	g := NewGrid("CHANGEFEED", "STATUS", "HEALTH", "LAG", "ROWS/S")

@@ -172,6 +172,7 @@ export function groupPage({ name = "" }) {
       plural(group.shards, group.count > 0 ? "numbered shard" : "named shard"),
       required && `, on workers with ${required}`,
       group.placement?.spreadBy && `, spread by ${group.placement.spreadBy}`,
+      group.protected && ", protected from removal",
     ],
     actions: group && [groupActions(group), buttonLink(href("map", { changefeed: name }), "Owners over time")],
   });

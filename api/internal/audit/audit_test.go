@@ -1,0 +1,43 @@
+package audit_test
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/internal/audit"
+	"github.com/weir-project/weir/internal/identity"
+)
+
+func TestAFloodIsCountedAndHidesNoChange(t *testing.T) {
+	const calls = 100_000
+	for callers, mostLines := range map[int]int{1: 40, calls: 5100} {
+		var out bytes.Buffer
+		log, now := audit.New(hclog.New(&hclog.LoggerOptions{Output: &out})), time.Unix(1e9, 0)
+		for i := range calls {
+			now = now.Add(time.Millisecond)
+			caller := identity.Identity{Name: fmt.Sprint("g", i%callers), Role: identity.Worker}
+			log.Write(&audit.Record{Caller: caller, Method: "RemoveGroup", Result: "PERMISSION_DENIED"}, now)
+			log.Sweep(now)
+		}
+		log.Flush()
+		require.Less(t, strings.Count(out.String(), "\n"), mostLines)
+		total := strings.Count(out.String(), "call: ")
+		for _, match := range regexp.MustCompile(`count=(\d+)`).FindAllStringSubmatch(out.String(), -1) {
+			omitted, _ := strconv.Atoi(match[1])
+			total += omitted
+		}
+		require.Equal(t, calls, total)
+
+		out.Reset()
+		log.Write(&audit.Record{Caller: identity.Identity{Name: "ann", Role: identity.Operator}, Method: "RemoveGroup", Result: audit.OK}, now)
+		require.Contains(t, out.String(), "caller=ann.operator.weir method=RemoveGroup result=OK")
+	}
+}

@@ -1,0 +1,86 @@
+package audit
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/weir-project/weir/internal/redact"
+)
+
+// These bound the description of a request, and the work for it.
+const (
+	maxRequest = 1024
+	maxValue   = 256
+	maxItems   = 8
+)
+
+// describe returns the fields of a request as PATH=VALUE. Each value is filtered by itself, so a secret hides no other field.
+func describe(request proto.Message) string {
+	if request == nil {
+		return ""
+	}
+	var d description
+	d.message("", request.ProtoReflect())
+	text := strings.TrimSpace(d.String())
+	if len(text) > maxRequest {
+		return strings.ToValidUTF8(text[:maxRequest], "") + "..."
+	}
+	return text
+}
+
+type description struct{ strings.Builder }
+
+func (d *description) message(prefix string, m protoreflect.Message) {
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		f := fields.Get(i)
+		switch path := prefix + string(f.Name()); {
+		case !m.Has(f), path == "header", path == "read":
+		case f.IsList():
+			d.list(path, f, m.Get(f).List())
+		case f.IsMap():
+			m.Get(f).Map().Range(func(key protoreflect.MapKey, value protoreflect.Value) bool {
+				d.text(path, key.String()+"="+value.String())
+				return d.Len() <= maxRequest
+			})
+		default:
+			d.value(path, f, m.Get(f))
+		}
+	}
+}
+
+func (d *description) list(path string, f protoreflect.FieldDescriptor, items protoreflect.List) {
+	if items.Len() > maxItems {
+		d.text(path+".length", strconv.Itoa(items.Len()))
+	}
+	for i := range min(items.Len(), maxItems) {
+		d.value(path, f, items.Get(i))
+	}
+}
+
+func (d *description) value(path string, f protoreflect.FieldDescriptor, v protoreflect.Value) {
+	switch {
+	case d.Len() > maxRequest:
+	case f.Kind() == protoreflect.BytesKind, f.Message() != nil && f.Message().Name() == "Key": // the keys of a user's rows
+		d.text(path, redact.Placeholder)
+	case f.Message() != nil:
+		d.message(path+".", v.Message())
+	case f.Enum() != nil && f.Enum().Values().ByNumber(v.Enum()) != nil:
+		d.text(path, string(f.Enum().Values().ByNumber(v.Enum()).Name()))
+	default:
+		d.text(path, v.String())
+	}
+}
+
+// text quotes a value that could pass for several fields.
+func (d *description) text(path, value string) {
+	value = redact.Truncated(redact.Argument(value[:min(len(value), redact.MaxLine)]), maxValue)
+	if strings.Contains(value, " ") || !strconv.CanBackquote(value) {
+		value = strconv.Quote(value)
+	}
+	_, _ = fmt.Fprintf(d, "%s=%s ", path, value)
+}
