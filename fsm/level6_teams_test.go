@@ -30,7 +30,8 @@ func TestADrainedWorkerThatHasEndedGivesUpItsNameLast(t *testing.T) {
 	for level, want := range map[uint32]fsm.Reason{fsm.Level5: fsm.LimitReached, fsm.Level6: fsm.Accepted} {
 		c := newCrashCluster(t, level)
 		policy := c.s.Meta().Policy
-		policy.MaxNodes = 3
+		live := c.s.ActiveNodeCount()
+		policy.MaxNodes = uint32(live) + 3
 		c.ok(&fsm.SetPolicy{Policy: policy})
 		register := func(name fsm.NodeName, group string) fsm.Reason {
 			return c.do(&fsm.RegisterNode{Node: name, Group: group, LeaseMS: 2000, ClockClass: 1, Protocol: 1}).Reason
@@ -43,7 +44,7 @@ func TestADrainedWorkerThatHasEndedGivesUpItsNameLast(t *testing.T) {
 			c.expire(name)
 		}
 		c.expire("jobs/plain")
-		require.Zero(t, c.s.ActiveNodeCount(), "ended nodes slow down nobody's heartbeats")
+		require.Equal(t, live, c.s.ActiveNodeCount(), "ended nodes slow down nobody's heartbeats")
 
 		require.Equal(t, fsm.Accepted, register("a/w", "a"))
 		_, kept := c.s.Node("jobs/drained")
