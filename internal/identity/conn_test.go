@@ -269,10 +269,10 @@ func TestAServerKnowsWhenItsClientsExpireAndWhyItRejectedOne(t *testing.T) {
 	require.True(t, expiries[1].WarnFrom.After(server.now()))
 
 	server.skew = 3 * day
+	rejected := map[Identity]error{}
+	server.OnRejection(func(claimed Identity, _ net.Addr, err error) { rejected[claimed] = err })
 	connect(t, client, server)
-	why, rejected := server.Rejection(ann)
-	require.True(t, rejected)
-	require.Contains(t, why, ReasonExpired)
+	require.ErrorContains(t, rejected[ann], ReasonExpired)
 
 	renewed := issue(t, ca, ann, 0)
 	write(t, files.Cert, read(t, renewed.Cert))
