@@ -1,8 +1,8 @@
 package redact
 
 import (
-	"slices"
 	"regexp"
+	"slices"
 	"strings"
 )
 
