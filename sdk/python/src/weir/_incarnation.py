@@ -11,6 +11,7 @@ from weir._errors import WeirError
 from weir._failsafe import Confirmer
 from weir._lease import IncarnationEnded, Lease, now
 from weir._log import log
+from weir._pace import Pace
 from weir._placements import Placements
 from weir._runner import GOODBYE, Handlers
 from weir._session import Session
@@ -65,10 +66,7 @@ class Incarnation:
         self._caller = handlers.caller
         self._servers = servers
         self._waker = waker
-        usable = tenure.lease - tenure.max_write
-        self._period: float = max(registered.heartbeat_ms / 1000, min(usable / 10, 1.0))
-        # A leader may lengthen the period as long as two thirds of the lease, and 5 s, remain to outlast an election.
-        self._longest_period = min(usable / 3, usable - 5)
+        self._pace = Pace(registered.heartbeat_ms / 1000, tenure.lease - tenure.max_write)
         self._heartbeat_at = -math.inf
         self._heartbeat_due = 0.0
         self._session: Session | None = None
@@ -182,6 +180,7 @@ class Incarnation:
                     session.send(pb.SessionRequest(list=self.placements.pairs()))
                 case "close":
                     self._on_close(session, message.close)
+                    self._spread_out(session)
         if session and now() - session.heard_at > self._patience(session):
             self._timeouts += not session.renewed
             session.note_timeout()
@@ -190,9 +189,10 @@ class Incarnation:
     def _patience(self, session: Session) -> float:
         """A lost machine sends no reset, so a new session gets little time. That grows, for a leader that is slow."""
         half = self.lease.seconds / 2
+        crowded = self._pace.patience(self.lease.period.valid())
         if session.accepted or session.renewed:
-            return half
-        return min(max(half / 5, 0.5) * (1 + self._timeouts // 2), half)
+            return half + crowded / 2
+        return max(min(max(half / 5, 0.5) * (1 + self._timeouts // 2), half), crowded)
 
     def _on_ack(self, session: Session, ack: pb.Ack) -> None:
         if not self.lease.renew(ack):
@@ -203,8 +203,11 @@ class Incarnation:
         self._timeouts = 0
         if ack.seq >= self._leaving_from and not ack.handing_over:
             self._stop_at = 0.0
-        if ack.next_heartbeat_ms and self._longest_period > self._period and not self.placements.leaving:
-            self._heartbeat_due = min(now() + ack.next_heartbeat_ms / 1000, self._heartbeat_at + self._longest_period)
+        if ack.next_heartbeat_ms and not self.placements.leaving:
+            requested = now() - self._heartbeat_at + ack.next_heartbeat_ms / 1000
+            self._heartbeat_due = self._heartbeat_at + self._pace.follow(requested)
+        else:
+            self._pace.follow(0)
         if ack.members_hash != self._members_hash:
             self._members_hash = ack.members_hash
             threading.Thread(target=self._learn_members, name="weir members", daemon=True).start()
@@ -237,11 +240,18 @@ class Incarnation:
         failures = 0 if self._leader else self._failures
         self._reconnect_at = now() + backoff(failures, RECONNECT_AFTER, min(self.lease.seconds / 20, 0.5))
 
+    def _spread_out(self, closed: Session) -> None:
+        """Neither a redirect nor a timeout is followed by this delay, since too little of the lease would be left."""
+        if closed.renewed or not self._leader:
+            until_heartbeat = self._heartbeat_due - now() if closed.renewed else 0.0
+            delay = self._pace.reconnect_in(self.lease.period.valid(), until_heartbeat)
+            self._reconnect_at = max(self._reconnect_at, now() + delay)
+
     def _send(self, session: Session) -> None:
         may_be_early = now() - self._heartbeat_at >= EARLY_HEARTBEAT_GAP
         if now() >= self._heartbeat_due or (may_be_early and self.placements.have_new_stalls()):
             self._heartbeat_at = now()
-            self._heartbeat_due = now() + self._period
+            self._heartbeat_due = now() + self._pace.next()
             session.send(pb.SessionRequest(heartbeat=self._heartbeat()))
         reports = self.placements.due_reports()
         for first in range(0, len(reports), REPORTS_PER_MESSAGE):
