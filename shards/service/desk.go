@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/weir-project/weir/internal/shardkey"
 )
@@ -10,6 +11,8 @@ import (
 // desk admits requests to the shards of one service.
 type desk struct {
 	courier *courier
+	// nests is set once this worker has made or received a call from within a request.
+	nests atomic.Bool
 
 	mu      sync.RWMutex
 	tenures shardkey.Index[*tenure]

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,9 +29,7 @@ type tenure struct {
 
 	requests inFlight
 	results  results
-	// called is a key of this shard that a request has called, or nil.
-	called atomic.Pointer[string]
-	tables sync.Map // the evictor of each *Keyed
+	tables   sync.Map // the evictor of each *Keyed
 }
 
 func (t *tenure) state() *worker.Shard { return (*worker.Shard)(t.shard) }
@@ -50,7 +49,7 @@ func (t *tenure) admit(ctx context.Context, key string, n nesting) *request {
 		return nil
 	}
 	if n != outermost {
-		t.called.Store(new(key))
+		t.desk.nests.Store(true)
 	}
 	r := t.newRequest(ctx, key, n)
 	r.late = late
@@ -103,7 +102,7 @@ func (t *tenure) background(f func(context.Context) error) {
 }
 
 // The result of a merge starts only when all its predecessors have stopped. If one of them has stopped while another's request has yet to
-// call it, that call can find no owner. A shard that gets such calls therefore stays open for mergeOverlap, and a later call fails.
+// call it, that call can find no owner. In a service that makes such calls, a shard therefore stays open for mergeOverlap, and a later call fails.
 const (
 	mergeOverlap = 500 * time.Millisecond
 	// routerLag is how much later than the worker its router may learn of a stop.
@@ -117,13 +116,14 @@ func (t *tenure) drain() {
 			t.losePatience()
 		}
 	})()
-	if key := t.called.Load(); key != nil && t.isMerging(*key) {
+	if t.desk.nests.Load() && t.shard.Count() > 0 && t.isMerging() {
 		_ = clock.Sleep(t.state().Lasting(), clock.SystemTimers{}, mergeOverlap)
 	}
 	<-t.requests.drain()
 }
 
-func (t *tenure) isMerging(key string) bool {
+func (t *tenure) isMerging() bool {
+	key := anyKey(t.shard.Keys())
 	for waited := time.Duration(0); waited < routerLag; waited += firstRetry {
 		if route, _, _ := t.desk.courier.router.Route(key); route.Token != t.shard.Token() {
 			return route.Merging
@@ -131,6 +131,15 @@ func (t *tenure) isMerging(key string) bool {
 		_ = clock.Sleep(t.state().Lasting(), clock.SystemTimers{}, firstRetry)
 	}
 	return false
+}
+
+// anyKey takes about as many attempts as the shard's count.
+func anyKey(keys shards.Keys) string {
+	for i := 0; ; i++ {
+		if key := strconv.Itoa(i); keys.Contains(key) {
+			return key
+		}
+	}
 }
 
 // evictor holds the state of a shard's keys.

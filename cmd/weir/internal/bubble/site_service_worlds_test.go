@@ -29,6 +29,8 @@ func TestAShardLeavesAWorkerWhoseWarmUpHangs(t *testing.T) {
 	runServices(t, 3684, 1) // its owner is killed
 }
 
+func TestAShardServesItsFirstNestedCallDuringAMerge(t *testing.T) { runServices(t, 5161, 1) }
+
 func runServices(t *testing.T, first uint64, runs int) {
 	for seed := first; seed < first+uint64(runs); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
