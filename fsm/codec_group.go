@@ -234,10 +234,10 @@ func (r *Resizing) code(c *wire.Coder) {
 // codeTail5 codes the fields that levels 5 and 6 append to an operator.
 func (o *Operator) codeTail5(c *wire.Coder) {
 	if c.Decoding() {
-		o.Warming, o.Warm, o.Count, o.Children = false, false, 0, nil
+		o.Warming, o.Warm, o.Superseded, o.Count, o.Children = false, false, false, 0, nil
 	}
-	warm := func() bool { return o.Warm }
-	hasMore := func() bool { return o.Count != 0 || len(o.Children) > 0 || warm() }
+	level6 := func() bool { return o.Warm || o.Superseded }
+	hasMore := func() bool { return o.Count != 0 || len(o.Children) > 0 || level6() }
 	wire.TrailingFields(c, func() bool { return o.Warming || hasMore() }, func() {
 		c.Bool(&o.Warming)
 		wire.TrailingFields(c, hasMore, func() {
@@ -247,7 +247,10 @@ func (o *Operator) codeTail5(c *wire.Coder) {
 				wire.Uint32(c, &child.Number)
 				c.Bool(&child.Warming)
 			})
-			wire.TrailingFields(c, warm, func() { c.Bool(&o.Warm) })
+			wire.TrailingFields(c, level6, func() {
+				c.Bool(&o.Warm)
+				c.Bool(&o.Superseded)
+			})
 		})
 	})
 }

@@ -204,7 +204,11 @@ func (s *State) targetsOf(rows []Dispatcher, names []NodeName, children int) ([]
 func (s *State) completeReshard(rows []Dispatcher, op Operator, x entryContext) {
 	group, _ := s.ChangefeedByID(ChangefeedID(s.feedOf(rows[0])))
 	s.noteResharded(group.ID, &op)
+	isDetour := op.Superseded || group.Resizing.Left > 0 && op.Count != group.Resizing.Count
 	made := s.replaceShards(&group, rows, op.Count, op.Children, x)
+	if isDetour && s.guardsWarmUps() {
+		group.Resizing.Left = s.shardsLeft(&group)
+	}
 	s.setChangefeed(group)
 	for _, child := range made {
 		op.Made = append(op.Made, child.ID)

@@ -132,17 +132,41 @@ func (s *State) beginResize(group *Changefeed, count uint32, x entryContext) Ver
 		return v
 	}
 	group.Resizing.Count, group.Resizing.Left, group.Resizing.ChangedMS = count, uint32(left), s.meta.TimeMS
-	for _, op := range slices.Collect(s.Operators()) {
-		if op.IsReshard() && op.Changefeed == group.Name && op.Count != count && !op.Aborting {
-			s.abort(op, OpCanceled, endCause{reason: GroupResizing.String(), detail: prefixed("by ", x.by)}, x)
-		}
-	}
+	s.supersedeSteps(group, x)
 	if atOnce {
 		for _, step := range steps {
 			s.replaceStopped(group, step.Sources, count, x)
 		}
 	}
 	return accepted(Facts{})
+}
+
+// supersedeSteps cancels the splits and merges that lead to another count than the group's. From level 6 on, one that is stopping its
+// shards finishes instead: its new shards are warm, whereas the old ones would have to load again. That needs a group so small that no
+// later step can exceed the limit.
+func (s *State) supersedeSteps(group *Changefeed, x entryContext) {
+	count, toReplace := group.Resizing.Count, int(group.Resizing.Left)
+	for _, op := range slices.Collect(s.Operators()) {
+		if op.IsReshard() && op.Changefeed == group.Name && op.Count != count && !op.Aborting {
+			toReplace += len(op.Children)
+			if s.guardsWarmUps() && !op.Warming && !group.stopped() && max(toReplace, int(count)) <= maxSpans {
+				op.Superseded = true
+				s.setOperator(op)
+				continue
+			}
+			s.abort(op, OpCanceled, endCause{reason: GroupResizing.String(), detail: prefixed("by ", x.by)}, x)
+		}
+	}
+}
+
+// shardsLeft counts the shards that do not have the group's count.
+func (d *data) shardsLeft(group *Changefeed) (left uint32) {
+	for t := range d.Shards(group.ID) {
+		if group.KeysOf(&t).Count != group.ShardCount() {
+			left++
+		}
+	}
+	return left
 }
 
 func (d *data) hasStopped(group *Changefeed) bool {
@@ -236,7 +260,7 @@ func (u numberSets) join(a, b uint32) {
 func (d *data) checkKeys(group *Changefeed) error {
 	const rule = "each key has one shard"
 	var all, firstOfCount []ShardKeys
-	left, seen := uint32(0), make(map[uint32]bool)
+	left, seen := d.shardsLeft(group), make(map[uint32]bool)
 	for t := range d.Shards(group.ID) {
 		k := group.KeysOf(&t)
 		if k.Number >= k.Count || k.Name() != t.Name {
@@ -245,9 +269,6 @@ func (d *data) checkKeys(group *Changefeed) error {
 		if !seen[k.Count] {
 			seen[k.Count] = true
 			firstOfCount = append(firstOfCount, k)
-		}
-		if k.Count != group.ShardCount() {
-			left++
 		}
 		all = append(all, k)
 	}

@@ -230,6 +230,8 @@ type Operator struct {
 	Warming bool
 	// Warm means that the destination of a warming Move is ready, and waits for [HandOver]. It is false below level 6.
 	Warm bool
+	// Superseded means that a resize to another count came after this split or merge had begun to stop its shards. It is false below level 6.
+	Superseded bool
 	// Moved means that a Move's origin has stopped and its destination has been ordered to start.
 	Moved bool
 	// Aborting means that the operator will finish with AbortResult, leaving the dispatcher absent, once the stop is

@@ -31,6 +31,8 @@ func TestAShardLeavesAWorkerWhoseWarmUpHangs(t *testing.T) {
 
 func TestAShardServesItsFirstNestedCallDuringAMerge(t *testing.T) { runServices(t, 5161, 1) }
 
+func TestAResizeLetsTheHandoverOfAnEarlierOneFinish(t *testing.T) { runServices(t, 6283, 1) }
+
 func runServices(t *testing.T, first uint64, runs int) {
 	for seed := first; seed < first+uint64(runs); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
