@@ -104,6 +104,8 @@ type Cursor struct {
 
 	// ResizeAtMS is the state-machine time before which plans do not compare a group's loads with its limits again.
 	ResizeAtMS uint64
+	// InterruptAtMS is the earliest time for a service's next handovers.
+	InterruptAtMS uint64
 	// The fields above belong to the changefeeds. The cursors of the groups are behind a pointer so that Cursor stays comparable.
 	groups *groupCursors
 }

@@ -93,7 +93,9 @@ type planner struct {
 	next     Cursor
 	scanned  int // absent dispatchers scanned
 	children int // shards that the plan's splits and merges create
-	skipped  int // dispatchers and changefeeds that dispatchersOf has passed over
+	// interrupted is the share of a service's keys that the plan hands over.
+	interrupted float64
+	skipped     int // dispatchers and changefeeds that dispatchersOf has passed over
 	// shardPolicies is the result of hasShardPolicies, and absent the number of absent shards, or 0 until it is first needed.
 	shardPolicies bool
 	absent        uint64

@@ -20,7 +20,7 @@ const (
 // resize proposes the splits and merges that a group's resize still needs, or else those that its loads call for.
 func (p *planner) resize() {
 	failure := p.in.View.WarmUpFailureOf(fsm.WarmUpSubject{Group: p.group.ID})
-	if p.group.Status != fsm.ChangefeedRunning || !p.hasReshardRoom() || p.nowMS < warmup.RetryAtMS(&failure) {
+	if p.group.Status != fsm.ChangefeedRunning || !p.hasReshardRoom() || !p.mayInterrupt() || p.nowMS < warmup.RetryAtMS(&failure) {
 		return
 	}
 	switch r := p.group.Resizing; {
@@ -89,7 +89,8 @@ func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 		return false
 	}
 	p.proposeReshard(command, why)
-	return p.hasReshardRoom() && p.children < max(minChildrenPerPlan, int(count)/childShare)
+	p.noteInterruption(command.Sources...)
+	return p.hasReshardRoom() && p.mayInterrupt() && p.children < max(minChildrenPerPlan, int(count)/childShare)
 }
 
 // chooseTargets returns the command for a step, and how many of its new shards have a worker.

@@ -27,7 +27,7 @@ func (p *planner) steerWarmUps() {
 		case p.left == 0 || (p.in.SkipOperator != nil && p.in.SkipOperator(*op)):
 		case p.losesDestination(op):
 			p.propose(&fsm.CancelOperator{Op: op.ID}, "its destination is draining or shutting down")
-		case op.Warm && p.nodeOf[op.ToIncarnation] != nil:
+		case op.Warm && p.nodeOf[op.ToIncarnation] != nil && p.mayInterrupt():
 			p.handOver(op)
 		}
 	}
@@ -99,6 +99,7 @@ func (p *planner) handOver(op *fsm.Operator) {
 	}
 	p.propose(&fsm.HandOver{Op: op.ID}, "its destination has warmed up")
 	p.ops.arriving[op.ToIncarnation] = true
+	p.noteInterruption(op.Dispatcher)
 }
 
 // mayWarmAhead reports whether a move may begin although its destination accepts no handover yet.

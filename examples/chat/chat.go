@@ -42,9 +42,21 @@ func openChat() *chat {
 	if err != nil {
 		log.Fatal(err)
 	}
-	db.SetMaxOpenConns(8)
-	db.SetMaxIdleConns(8)
+	db.SetMaxOpenConns(connections)
+	db.SetMaxIdleConns(connections)
+	fillPool(db)
 	return &chat{db: db}
+}
+
+const connections = 4
+
+// fillPool connects before the worker joins its group. The first requests of its shards would otherwise wait for that.
+func fillPool(db *sql.DB) {
+	for range connections {
+		if conn, err := db.Conn(context.Background()); err == nil { // after an error, the requests try again
+			defer func() { _ = conn.Close() }()
+		}
+	}
 }
 
 func (c *chat) load(ctx context.Context, s *shards.Shard, name string) (loaded *room, err error) {
@@ -63,7 +75,7 @@ func (c *chat) load(ctx context.Context, s *shards.Shard, name string) (loaded *
 			loaded.messages = append(loaded.messages, text)
 		}
 		return rows.Err()
-	})
+	}, shardsql.ReadOnly())
 	return loaded, err
 }
 

@@ -9,7 +9,9 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync/atomic"
+	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
@@ -81,6 +83,7 @@ func checkAddress(address string, customDialer bool) error {
 // successors are ready. The middleware continues to forward requests after that, but ends its streams, so that the server can shut down.
 // Run returns an error if a flush has ever failed.
 func (s *Service[T]) Run(ctx context.Context) error {
+	defer s.linger(ctx)
 	defer s.courier.retire()
 	config, handler := s.Worker()
 	err := shards.Run(ctx, config, handler)
@@ -88,6 +91,17 @@ func (s *Service[T]) Run(ctx context.Context) error {
 		return errors.Join(err, unflushed)
 	}
 	return err
+}
+
+// staleRoutes is how long peers may take to learn that this worker's last shard has left.
+const staleRoutes = time.Second
+
+// linger keeps the caller from closing its listener while peers may still send to it. A request that crosses the closing of its
+// connection cannot be repeated, because its sender does not know whether it was executed.
+func (s *Service[T]) linger(ctx context.Context) {
+	if s.courier.meter.Received.Load() > 0 {
+		_ = clock.Sleep(context.WithoutCancel(ctx), clock.SystemTimers{}, staleRoutes)
+	}
 }
 
 // Worker returns the arguments with which Run calls [shards.Run]. A test passes them to shardstest instead.

@@ -1,0 +1,27 @@
+package scheduler
+
+import "github.com/weir-project/weir/fsm"
+
+// After a handover, a service loads the shard's keys again, and their streams reconnect. If that happened to most shards at once, every
+// request would queue behind it. A plan therefore stops once it has reached interruptedPerPlan of the keys, so a whole group takes
+// about 3 s. Named shards have no known share, and are not paced.
+const (
+	interruptedPerPlan = 1.0 / 16
+	// interruptEveryMS is just below the scheduler's period. It holds back the plans that events cause in between.
+	interruptEveryMS = 150
+)
+
+func (p *planner) mayInterrupt() bool {
+	return p.nowMS >= p.from.InterruptAtMS && p.interrupted < interruptedPerPlan
+}
+
+func (p *planner) noteInterruption(shards ...fsm.DispatcherID) {
+	for _, id := range shards {
+		row, _ := p.in.View.Dispatcher(id)
+		owner, _ := p.in.View.NodeOf(row.Incarnation)
+		if shard, _ := p.in.View.Table(row.Table); owner.Receipts && p.group.ShardCount() > 0 { // only services give receipts
+			p.interrupted += 1 / float64(p.group.KeysOf(&shard).Count)
+			p.next.InterruptAtMS = p.nowMS + interruptEveryMS
+		}
+	}
+}
