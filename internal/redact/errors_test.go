@@ -1,10 +1,14 @@
 package redact_test
 
 import (
+	"cmp"
+	"encoding/json"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/internal/redact"
 )
@@ -38,6 +42,8 @@ unable to read secret: Error making API request.
 invalid bearer token: token is expired
 refresh token: dial tcp 10.0.0.7:443: connection refused
 refresh token: EOF
+DETAIL:  Key (id)=(7) already exists.
+Command '['mysql', '-p', '--port', '3306']' returned non-zero exit status 1.
 open /run/secrets: permission denied
 open /run/secrets/db_password: no such file or directory
 read the password: context deadline exceeded
@@ -66,6 +72,10 @@ func TestOnlyTheValueIsRemoved(t *testing.T) {
 		`Get "https://api.example/v1?access_token=*&page=2": i/o timeout`:  tokens,
 		`Put "https://b.example/k?X-Amz-Signature=*": connection reset`:    tokens,
 		"AccountName=a;AccountKey=*;EndpointSuffix=example is unreachable": tokens,
+		"['mysql', '-p*', 'app'] failed":                                   passwords,
+		"['tool', '--password', '*', 'app'] failed":                        passwords,
+		"curl -u 'app:*' failed":                                           passwords,
+		"mysqldump -h db -p* app: exit status 2":                           tokens,
 		"token: * has expired":                                             tokens,
 		"secret: * is invalid":                                             tokens,
 		"Authorization: *: 401 Unauthorized":                               {"Bearer hunter2", "Basic hunter2", "Token hunter2"},
@@ -80,5 +90,21 @@ func TestOnlyTheValueIsRemoved(t *testing.T) {
 				assert.Equal(t, want, got, value)
 			}
 		}
+	}
+}
+
+// The texts were raised by psycopg 2 and 3, asyncpg, SQLAlchemy, PyMySQL, requests, urllib, subprocess, PyJWT, oauthlib, PyYAML, pydantic,
+// gRPC and Node.js, with local PostgreSQL, MariaDB and HTTP servers. One without "keeps" has no secret.
+func TestCapturedErrorsLoseSecretsAndKeepCauses(t *testing.T) {
+	data, err := os.ReadFile("testdata/captured.json")
+	require.NoError(t, err)
+	var captured []map[string]string
+	require.NoError(t, json.Unmarshal(data, &captured))
+	require.NotEmpty(t, captured)
+	for _, c := range captured {
+		got := redact.Text(c["text"])
+		assert.NotRegexp(t, "Xq7|hunter2|Zk", got)
+		assert.Contains(t, got, cmp.Or(c["keeps"], c["text"]))
+		assert.Equal(t, got, redact.Text(got))
 	}
 }

@@ -21,7 +21,7 @@ const lookaround = 64
 
 var (
 	// beforeSecret matches what precedes a secret in an assignment, a header, a command line or SQL.
-	beforeSecret = regexp.MustCompile(`(?i)((` + secretNames + `|\bpass\b)\w*|token)\\*["']?\s*(=>|:=|=|:)|[?&](sig|[\w-]*signature)=|` +
+	beforeSecret = regexp.MustCompile(`(?i)((` + secretNames + `|\bpass\b)\w*|token)\\*["']?\s*(=>|:=|=|:)|[?&](key|sig|[\w-]*signature)=|` +
 		`\bbearer\s|--password\s|password\s+E?\\*['"$]|identified\s+(by|with|via)\s`)
 	// noSecret matches what only begins like a secret: MySQL's hint whether a password was given, a fencing token, the names of errors,
 	// of services and of files, and sentences about bearer tokens.

@@ -79,8 +79,9 @@ func cleanLine(line string) string {
 	if !strings.ContainsAny(line, "=: \t@%") {
 		return line
 	}
+	line, result := cutResult(line)
 	secrets, masked := namedSecrets(line)
-	secrets = append(secrets, credentials(masked)...)
+	secrets = slices.Concat(secrets, unnamedSecrets(line), credentials(masked))
 	slices.SortFunc(secrets, func(a, b span) int { return a.from - b.from })
 	var out strings.Builder
 	done := 0
@@ -90,7 +91,7 @@ func cleanLine(line string) string {
 		}
 		done = max(done, secret.to)
 	}
-	return out.String() + line[done:]
+	return out.String() + line[done:] + result
 }
 
 // credentials finds the passwords in URIs and connection strings. An unescaped one may contain anything, even spaces, so it is taken to
