@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -107,6 +108,9 @@ func (c *tlsIssueCmd) Run(x *call) error {
 		return err
 	}
 	out, now := expandHome(orElse(c.Out, c.CA)), time.Now()
+	if err := checkStillLimited(out, ids); err != nil {
+		return err
+	}
 	if err := ca.Issue(out, now, lifetime, c.Force, ids...); err != nil {
 		return err
 	}
@@ -156,6 +160,22 @@ func (c *tlsIssueCmd) identities() (ids []identity.Identity, err error) {
 		}
 	}
 	return ids, nil
+}
+
+// checkStillLimited rejects the renewal of a team's certificate without --group, which would give the team the whole cluster.
+func checkStillLimited(dir string, ids []identity.Identity) error {
+	limited := map[identity.Role]identity.Role{identity.Operator: identity.GroupOperator, identity.Reader: identity.GroupReader}
+	issued := func(id identity.Identity) bool {
+		_, err := os.Stat(id.FilesIn(dir).Cert)
+		return err == nil
+	}
+	for _, id := range ids {
+		if team := (identity.Identity{Name: id.Name, Role: limited[id.Role]}); team.Role != "" && issued(team) && !issued(id) {
+			return usage("%s is limited to groups, but the new certificate would cover the whole cluster", team.FilesIn(dir).Cert).
+				Next("give the groups again with --group, or delete that file to lift the limit")
+		}
+	}
+	return nil
 }
 
 // finish reports an issued certificate, and writes its PKCS #12 file if one is requested.
