@@ -264,6 +264,9 @@ func (s *Server) bindRequest(caller identity.Identity, method string, req any) e
 	if err := s.checkSubject(caller, method, req); err != nil {
 		return err
 	}
+	if caller.Role.Limited() {
+		includeGroups(req)
+	}
 	if dry, ok := req.(*weirv1.DryRunRequest); ok {
 		req = dryRequest(dry)
 	}

@@ -54,6 +54,12 @@ func (s *Server) noteRejectedCall(caller identity.Identity, method string, req a
 	if group != "" && groupOfWorker(node) != group { // the group's team will read the name
 		node = ""
 	}
+	if caller.Role == identity.Worker && group != caller.Name { // only the audit log names the other group
+		f = &failure{
+			Message: advice.With("its certificate belongs to another group", "use a certificate from: weir tls issue worker "+group),
+			reason:  f.reason,
+		}
+	}
 	if caller.Role == identity.Agent && group == "" {
 		node = cmp.Or(node, caller.Name)
 	}

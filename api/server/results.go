@@ -66,7 +66,7 @@ func (in *intake) finish(ctx context.Context, resp any, err error) {
 	}
 	record := audit.Record{
 		Caller: in.caller, Method: in.method, Request: first.request, RequestID: first.id, Result: f.reason, Error: f.Problem(),
-		Routine: slices.Contains(roles, identity.Agent) || in.caller.Role == identity.Worker,
+		Routine: slices.Contains(roles, identity.Agent) || in.caller.Role == identity.Worker, Shard: s.shardNamedBy(first.request),
 	}
 	if p, ok := peer.FromContext(ctx); ok {
 		record.Address = p.Addr
@@ -85,6 +85,21 @@ func (in *intake) finish(ctx context.Context, resp any, err error) {
 		}
 	}
 	s.audit.Write(&record, clock.Wall())
+}
+
+// shardNamedBy returns GROUP/SHARD for the first shard that a request names by its id, or "".
+func (s *Server) shardNamedBy(req any) string {
+	named, _ := targetsOf(req)
+	id := fsm.DispatcherID(cmp.Or(named.dispatchers...))
+	if id == 0 {
+		return ""
+	}
+	if view, ok := s.host.Applied(); ok {
+		if group, shard, ok := view.ShardOf(id); ok {
+			return group + "/" + shard
+		}
+	}
+	return ""
 }
 
 // connectionRejected records a client that is turned away before its first call. It implements identity.RejectionFunc.

@@ -70,20 +70,47 @@ func targetsOf(req any) (targets, bool) {
 	}
 }
 
-// filtersOf is targetsOf for the requests whose handlers apply the scope. A filter counts as a target if its handler looks it up,
-// because the error would reveal whether the object exists.
+// filtersOf is targetsOf for the requests whose handlers apply the scope. A name in a filter counts as a target, because an empty
+// result would claim that nothing has happened in a group that the caller cannot see.
 func filtersOf(req any) (targets, bool) {
 	switch r := req.(type) {
-	case *weirv1.GetStatusRequest, *weirv1.ListGroupsRequest, *weirv1.ListNodesRequest, *weirv1.ListOperatorsRequest,
-		*weirv1.ListConcernsRequest, *weirv1.ListEventsRequest, *weirv1.ListEntriesRequest, *weirv1.WatchRequest,
+	case *weirv1.GetStatusRequest, *weirv1.ListGroupsRequest, *weirv1.ListConcernsRequest,
 		*weirv1.ListChangefeedsRequest, *weirv1.ListBarriersRequest, *weirv1.ListTroubledSpansRequest:
 		return targets{}, true
+	case *weirv1.ListNodesRequest:
+		return targets{groups: []string{r.GetGroup()}}, true
+	case *weirv1.ListOperatorsRequest:
+		return targets{groups: []string{r.GetChangefeed()}, nodes: []string{r.GetNode()}}, true
+	case *weirv1.ListEventsRequest:
+		return targets{groups: []string{r.GetGroup(), r.GetChangefeed()}, nodes: []string{r.GetNode()}}, true
+	case *weirv1.ListEntriesRequest, *weirv1.WatchRequest:
+		filter := r.(interface{ GetFilter() *weirv1.ChangeFilter }).GetFilter()
+		return targets{groups: []string{filter.GetChangefeed()}, nodes: []string{filter.GetNode()}}, true
 	case *weirv1.ListOwnershipRequest:
 		return targets{groups: []string{r.GetChangefeed()}}, true
 	case *weirv1.ListDispatchersRequest:
 		return targets{groups: []string{r.GetChangefeed()}, nodes: []string{r.GetNode()}}, true
 	default:
 		return targets{}, false
+	}
+}
+
+// includeGroups extends a team's list or watch to groups, without which it would always be empty. ListNodes stays as it is, because
+// clients show its default result as the agents.
+func includeGroups(req any) {
+	switch r := req.(type) {
+	case *weirv1.ListOperatorsRequest:
+		r.IncludeGroups = true
+	case *weirv1.ListDispatchersRequest:
+		r.IncludeGroups = true
+	case *weirv1.ListOwnershipRequest:
+		r.IncludeGroups = true
+	case *weirv1.ListEntriesRequest:
+		r.Filter = cmp.Or(r.GetFilter(), &weirv1.ChangeFilter{})
+		r.Filter.IncludeGroups = true
+	case *weirv1.WatchRequest:
+		r.Filter = cmp.Or(r.GetFilter(), &weirv1.ChangeFilter{})
+		r.Filter.IncludeGroups = true
 	}
 }
 

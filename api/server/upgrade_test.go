@@ -70,3 +70,21 @@ func TestUpgradeWaitsForARestartedServerToAnnounceItsLevel(t *testing.T) {
 		require.EqualValues(t, fsm.HighestLevel, resp.GetLevel())
 	})
 }
+
+func TestAWorkerThatNeedsAHigherLevelIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 3)
+		setLevel(t, c, fsm.Level3) // the last one without groups
+		conn, ctx := c.Conn("s2"), within(t, 20*time.Second)
+		_, err := weirv1.NewNodeSessionClient(conn).Register(ctx, &weirv1.RegisterRequest{
+			Header: header("one"), Node: "g/w", Group: "g", LeaseMs: 10_000, ClockClass: 1, Protocol: 1,
+		})
+		require.Error(t, err)
+		concerns, err := weirv1.NewOverviewClient(conn).ListConcerns(ctx, &weirv1.ListConcernsRequest{})
+		require.NoError(t, err)
+		require.Contains(t, concerns.String(), "Rejected g/w with FEATURE_LEVEL")
+		counts := map[string]uint64{}
+		c.Server("s1").API.EachRejectionCount(func(group, reason string, n uint64) { counts[group+" "+reason] = n })
+		require.Equal(t, map[string]uint64{"g FEATURE_LEVEL": 1}, counts)
+	})
+}

@@ -58,6 +58,9 @@ func (e *Evaluator) withRejections(all []Finding) []Finding {
 	if len(causes) == 0 {
 		return all
 	}
+	for i := range len(steps) - 1 { // a step that ends in a command has no period, and would run into the next
+		steps[i] = advice.Sentence(steps[i])
+	}
 	f.Cause, f.NextStep = strings.Join(causes, " "), strings.Join(steps, " ")
 	f.Detail = f.Cause
 	for i := range all {

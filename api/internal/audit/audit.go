@@ -45,6 +45,8 @@ type Record struct {
 	// Request is nil if the call has ended before its request was decoded.
 	Request   proto.Message
 	RequestID string
+	// Shard is GROUP/SHARD if the request names a shard only by its id, which cannot be looked up once the shard is gone.
+	Shard string
 	// Result is OK or a reason code.
 	Result, Error string
 	Index         uint64
@@ -118,6 +120,7 @@ func (l *Log) Write(r *Record, now time.Time) {
 	fields = appendSet(fields, "via", r.Via)
 	fields = append(fields, "method", r.Method)
 	fields = appendSet(fields, "request", describe(r.Request))
+	fields = appendSet(fields, "shard", r.Shard)
 	fields = appendSet(fields, "request_id", redact.Truncated(r.RequestID, maxValue))
 	fields = append(fields, "result", r.Result)
 	fields = appendSet(fields, "index", r.Index)

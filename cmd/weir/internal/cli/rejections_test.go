@@ -39,6 +39,9 @@ func (c *sharedCluster) metrics() string {
 }
 
 // Each reason has a group of its name. Its worker reaches only a follower, which rejects some attempts without the leader.
+//
+// EXIT_TOO_RECENT is missing because the leader waits out that time before it proposes a registration. FEATURE_LEVEL needs an older
+// cluster than this one can be: see TestAWorkerThatNeedsAHigherLevelIsReported in api/server.
 func TestEveryRejectionOfAWorkerIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type request = *weirv1.RegisterRequest
@@ -49,16 +52,19 @@ func TestEveryRejectionOfAWorkerIsReported(t *testing.T) {
 			"WRONG_CLUSTER":      func(r request) { r.Cluster = "another" },
 			"GENERATION_TOO_OLD": func(r request) { r.HighestGeneration = 1 << 27 },
 			"REQUEST_TOO_NEW":    func(r request) { r.Header.RequestTimeMs = 1 << 62 },
+			"REQUEST_TOO_OLD":    func(r request) { r.Header.RequestTimeMs = 2 },
 			"REQUEST_ID_REUSED":  func(r request) { r.Header.RequestId, r.Address = "same", r.GetHeader().GetRequestId() },
 			"PERMISSION_DENIED":  func(r request) { r.Node = "elsewhere/w" },
 			"NODE_LIVE":          func(r request) { r.Node = "node_live/0" },
-			"LIMIT_REACHED":      nil, "GROUP_RESIZED": nil, "OVERLOADED": nil,
+			"LIMIT_REACHED":      nil, "GROUP_RESIZED": nil, "OVERLOADED": nil, "DISK_SPACE_LOW": nil,
 			"TLS_CERT_REVOKED": nil, identity.ReasonExpired: nil, identity.ReasonUntrusted: nil,
 		}
 		conns := map[string]*grpc.ClientConn{}
 		for reason := range spoil {
 			group := strings.ToLower(reason)
-			c.apply(&fsm.CreateGroup{Name: group, Count: 1})
+			if reason != "DISK_SPACE_LOW" {
+				c.apply(&fsm.CreateGroup{Name: group, Count: 1})
+			}
 			files := c.ca.Files(group+".worker", time.Hour)
 			switch reason {
 			case identity.ReasonExpired:
@@ -74,7 +80,8 @@ func TestEveryRejectionOfAWorkerIsReported(t *testing.T) {
 			t.Cleanup(store.Close)
 			conns[reason] = c.conn(store, c.follower)
 		}
-		time.Sleep(3 * time.Second)
+		c.must("policy set keep_requests_ms=60000")
+		time.Sleep(62 * time.Second) // the certificate expires, and the deduplication window moves
 		c.must("policy set max_nodes=10")
 		c.must("tls revoke tls_cert_revoked.worker")
 		for group, workers := range map[string]int{"limit_reached": 5, "node_live": 1, "group_resized": 1} {
@@ -83,6 +90,8 @@ func TestEveryRejectionOfAWorkerIsReported(t *testing.T) {
 			}
 		}
 		c.apply(&fsm.ResizeGroup{Name: "group_resized", Count: 2})
+		c.lowDisks.Store(true)
+		time.Sleep(3 * time.Second)
 
 		began := time.Now()
 		for range 3 {
@@ -93,6 +102,11 @@ func TestEveryRejectionOfAWorkerIsReported(t *testing.T) {
 			time.Sleep(time.Second / 2)
 			for _, reason := range slices.Sorted(maps.Keys(spoil)) {
 				req := registration(strings.ToLower(reason), "w")
+				if reason == "DISK_SPACE_LOW" { // it rejects no registration, but the first worker's creation of its group
+					_, _ = weirv1.NewGroupsClient(conns[reason]).CreateGroup(t.Context(),
+						&weirv1.CreateGroupRequest{Header: req.GetHeader(), Name: req.GetGroup(), Count: 1})
+					continue
+				}
 				if spoil[reason] != nil {
 					spoil[reason](req)
 				}
@@ -121,6 +135,11 @@ func TestEveryRejectionOfAWorkerIsReported(t *testing.T) {
 		require.NoError(t, session.Send(&weirv1.SessionRequest{Message: &weirv1.SessionRequest_Hello{Hello: hello}}))
 		time.Sleep(time.Second)
 		require.Contains(t, c.must("group get malformed").stdout, "PROTOCOL_UNKNOWN")
+
+		_, err = weirv1.NewNodeSessionClient(c.conn(c.ca.Store("malformed.worker"), c.leader)).Register(t.Context(), registration("wrong_cluster", "w"))
+		require.Error(t, err)
+		time.Sleep(time.Second)
+		require.Contains(t, c.must("cluster concerns -o json").stdout, "weir tls issue worker wrong_cluster. Check the addresses", "two next steps")
 	})
 }
 

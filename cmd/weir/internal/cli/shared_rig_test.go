@@ -39,9 +39,12 @@ type sharedCluster struct {
 	leader, follower *cluster.Server
 	http             map[string]*bufconn.Listener
 	skewMS           map[string]*atomic.Int64
+	lowDisks         atomic.Bool // of the followers, since a leader would hand over
 	logMu            sync.Mutex
 	log              bytes.Buffer
 }
+
+const diskSize = 100 << 30
 
 func newSharedCluster(t *testing.T) *sharedCluster {
 	c := &sharedCluster{ca: identitytest.New(t), http: map[string]*bufconn.Listener{}, skewMS: map[string]*atomic.Int64{}}
@@ -51,6 +54,12 @@ func newSharedCluster(t *testing.T) *sharedCluster {
 			skewMS := new(atomic.Int64)
 			c.http[s.ID], c.skewMS[s.ID] = bufconn.Listen(1<<16), skewMS
 			config.TLS, config.HTTP.Listener = c.ca.Store(s.ID+".server"), c.http[s.ID]
+			config.Raft.Faults.DiskSpace = func() (free, total int64) {
+				if c.lowDisks.Load() && s != c.leader {
+					return 1 << 20, diskSize
+				}
+				return diskSize, diskSize
+			}
 			config.Wall = func() int64 { return time.Now().UnixMilli() + skewMS.Load() }
 		},
 	})

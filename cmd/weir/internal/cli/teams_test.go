@@ -162,6 +162,8 @@ func TestATeamNeitherChangesNorSeesAnotherGroup(t *testing.T) {
 			_, err := weirv1.NewNodeSessionClient(c.conn(c.ca.Store("n.agent"), c.follower)).Register(t.Context(), registration(group, "x"))
 			require.Error(t, err)
 		}
+		_, err := weirv1.NewNodeSessionClient(c.conn(c.ca.Store("zebra.worker"), c.leader)).Register(t.Context(), registration("lemur", "y"))
+		require.Error(t, err, "the resulting concern of lemur must not name this certificate")
 		c.must("group update zebra --spread-by zone --request-id by-admin")
 		c.apply(&fsm.CreateChangefeed{Name: "taken", Source: "custom:zebra", Sink: "custom:zebra", SinkFenced: true, Tables: []fsm.TableSpec{{Name: "zebra"}}})
 		time.Sleep(11 * time.Second) // history and renewals
@@ -221,6 +223,12 @@ func TestATeamRunsItsOwnGroup(t *testing.T) {
 		} {
 			reader.must(line)
 		}
+		watch := fmt.Sprintf("watch --after 2 --until %d", c.view().Meta().Index)
+		for _, line := range []string{watch, "log list", "operator list --finished", "dispatcher list", "dispatcher owners", "events", "node list --groups"} {
+			assert.Contains(t, reader.must(line).stdout, "lemur", line)
+			assert.Contains(t, reader.must(line+" --group lemur").stdout, "lemur", line)
+			assert.Contains(t, reader.run(line+" --group lemru").stderr, "PERMISSION_DENIED", line)
+		}
 		require.Contains(t, reader.run("group pause lemur").stderr, "PERMISSION_DENIED")
 		for _, line := range []string{
 			"group create new --named --protect", "group add new a b", "group drop new a", "group update new --spread-by zone",
@@ -250,6 +258,7 @@ func TestATeamRunsItsOwnGroup(t *testing.T) {
 		}
 		done(api.MoveShard(ctx, "lemur", "0", other))
 		require.Contains(t, team.must("group owner lemur --shard 0").stdout, "lemur/"+other)
+		assert.Regexp(t, `AdmitOperator request=".*" shard=lemur/0 `, c.auditLog())
 		done(api.PauseGroup(ctx, "lemur"))
 		require.Contains(t, team.must("group list").stdout, "paused")
 		done(api.ResizeGroup(ctx, &weirv1.ResizeGroupRequest{Name: "lemur", Count: 4}))
@@ -275,6 +284,7 @@ func TestAnEmptyGroupYieldsNoUnlimitedCertificate(t *testing.T) {
 		require.NotZero(t, run(append([]string{"tls", "issue", "operator", "ann", "--ca", dir}, flags...)...), flags)
 	}
 	require.Zero(t, run("tls", "issue", "operator", "ann", "--ca", dir, "--group", "b,a", "--group", "c"))
+	require.NotZero(t, run("tls", "issue", "operator", "ann", "--ca", dir, "--force"), "a renewal that forgets the groups")
 	require.NoFileExists(t, filepath.Join(dir, "ann.operator.crt"))
 	want := identity.Identity{Name: "ann", Role: identity.GroupOperator, Groups: "a,b,c"}
 	store, err := identity.Open(want.FilesIn(dir), nil)
