@@ -5,6 +5,7 @@ from contextlib import suppress
 
 import django
 import pytest
+from asgiref.sync import sync_to_async
 from django.db import IntegrityError, connections, models, transaction
 from sql_fixtures import django_alias
 
@@ -136,3 +137,59 @@ def test_threads_share_a_pool_of_one_connection(store):
         thread.submit(db.run, store.shard(2), lambda cursor: cursor.execute(store.insert(2))).result()
     connections[alias].close_pool()
     assert store.values() == [1, 2]
+
+
+@on_postgres
+def test_a_generator_cannot_write_after_the_commit(store, alias, rows):
+    def step(_):
+        yield rows.create(v=1)
+
+    with pytest.raises(TypeError, match="generator"):
+        list(weir.django.Database(alias).run(store.shard(1), step))
+    assert store.values() == []
+
+
+def terminate(store, alias):
+    with connections[alias].cursor() as cursor:
+        cursor.execute("SELECT pg_backend_pid()")
+        pid, = cursor.fetchone()
+    eventually(lambda: store.plain(f"SELECT pg_terminate_backend({pid})") == [False])
+
+
+@on_postgres
+def test_a_handler_that_catches_errors_reconnects_outside_a_block(store, alias, rows, weir_cluster):
+    def handle(shard):
+        terminate(store, alias)
+        for value in (1, 2):
+            with suppress(django.db.Error):
+                rows.create(v=value)
+        shard.stopping.wait()
+
+    weir_cluster.start(handle, store.group, count=1)
+    eventually(lambda: store.values() == [2], timeout=10)
+
+
+@on_postgres
+def test_a_hook_reaches_another_alias_after_a_restart(store, alias, rows):
+    other = django_alias(store.driver, store.address)
+    terminate(store, alias)
+    terminate(store, other)
+    weir.django.Database(other).run(store.shard(1), lambda _: transaction.on_commit(lambda: rows.create(v=1), other))
+    assert store.values() == [1]
+
+
+@on_postgres
+def test_each_task_has_a_thread_for_sync_to_async(store, alias, weir_cluster):
+    opened = {}
+
+    async def handle(shard):
+        def step(_):
+            opened[shard.name] = connections[alias].connection
+            return 0
+
+        await sync_to_async(weir.django.Database(alias).poll)(shard, step)
+
+    worker = weir_cluster.start(handle, store.group, count=2)
+    eventually(lambda: len(opened) == 2, timeout=10)
+    worker.stop()
+    eventually(lambda: all(connection.closed for connection in opened.values()))

@@ -16,6 +16,7 @@ import weir
 import weir.sql
 import weir.sqlalchemy
 from weir._shard import ownership_of
+from weir._sql import fenced
 from weir.testing import eventually
 
 ENGINES = ["asyncpg engine"] + ([] if sqlalchemy.__version__.startswith("1.") else ["psycopg engine"])
@@ -260,3 +261,38 @@ async def test_500_busy_shards_share_10_connections_evenly(store):
         await asyncio.gather(*(db.poll(shard, step) for shard in shards))
     assert len(sessions) == 10
     assert min(shard.load for shard in shards) >= 2
+
+
+@every_kind
+@in_loop
+async def test_repeated_timeouts_are_a_stall_and_leave_no_statement_running(store, kind, monkeypatch):
+    def running():
+        return store.plain(f"SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query = '{slow}'")
+
+    monkeypatch.setattr(fenced, "FAILING_STALL", 0)
+    shard, slow = store.shard(1), f"SELECT pg_sleep(60) AS {store.table}"
+    async with database(kind, store.address) as db:
+        for _ in range(2):
+            assert ownership_of(shard).stall() is None
+            task = asyncio.create_task(db.run(shard, lambda handle: execute(handle, slow)))
+            await asyncio.to_thread(eventually, running)
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(task, 0)
+            await asyncio.to_thread(eventually, lambda: not running(), timeout=10)
+        assert "time out" in ownership_of(shard).stall().detail
+        await db.run(shard, writer(store, 1))
+        assert ownership_of(shard).stall() is None
+
+
+@pytest.mark.skipif(not hasattr(asyncio, "TaskGroup"), reason="Python has no task groups")
+@in_loop
+async def test_a_conflict_in_a_task_group_is_retried(store):
+    statements = iter(["DO $$ BEGIN RAISE serialization_failure; END $$", store.insert(1)])
+
+    async def step(connection):
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(connection.execute(next(statements)))
+
+    async with database("asyncpg", store.address) as db:
+        await db.run(store.shard(1), step)
+    assert store.values() == [1]

@@ -86,6 +86,21 @@ def test_fatal_parks_the_shard(weir_cluster):
     assert "bad data" in first_shard(weir_cluster)["detail"]
 
 
+@pytest.mark.skipif(not hasattr(asyncio, "TaskGroup"), reason="Python has no task groups")
+def test_fatal_in_a_task_group_parks_the_shard(weir_cluster):
+    async def fail(error):
+        raise error
+
+    async def handle(shard):
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(fail(ValueError()))
+            tasks.create_task(fail(weir.Fatal("bad data")))
+
+    worker = weir_cluster.start(handle, "g", count=1)
+    eventually(lambda: worker.ready and first_shard(weir_cluster).get("parked"))
+    assert "bad data" in first_shard(weir_cluster)["detail"]
+
+
 def test_a_stuck_handler_is_stopped_and_its_successor_doubted(weir_cluster, monkeypatch):
     shards, stalls = [], []
 

@@ -4,7 +4,8 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractContextManager, ExitStack, suppress
+from contextvars import ContextVar
 from typing import Any
 
 from weir._errors import describe
@@ -17,6 +18,10 @@ PING_EVERY = 0.5
 
 # Integrations add functions that release what a call's thread has opened. They run in that thread.
 thread_cleanups: list[Callable[[], object]] = []
+# They also add context managers, which each call's task enters.
+task_scopes: list[Callable[[], AbstractContextManager[None]]] = []
+# Lets an integration leave the rest of the process alone, such as the requests of a web server.
+in_call = ContextVar("weir_in_call", default=False)
 
 
 def is_async(function: object) -> bool:
@@ -64,6 +69,7 @@ class Call:
 
     def run_in_thread(self, function: Callable[[Any], object]) -> None:
         def run() -> None:
+            in_call.set(True)
             try:
                 self.result = function(self.argument)
                 if inspect.isawaitable(self.result):
@@ -83,8 +89,12 @@ class Call:
 
     def run_in_loop(self, loop: asyncio.AbstractEventLoop, function: Callable[[Any], Any]) -> None:
         async def run() -> None:
+            in_call.set(True)
             try:
-                self.result = await function(self.argument)
+                with ExitStack() as scopes:
+                    for scope in task_scopes:
+                        scopes.enter_context(scope())
+                    self.result = await function(self.argument)
                 if inspect.iscoroutine(self.result):
                     raise TypeError("the function has returned a coroutine, which has not run; await it")
             except BaseException as error:  # includes sys.exit(), which would stop the loop

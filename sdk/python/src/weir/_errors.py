@@ -40,8 +40,22 @@ class Fatal(Exception):
     """A handler raises this if no retry and no other worker can help. The shard is parked until `weir group resume`."""
 
 
+def leaves(error: BaseException) -> list[BaseException]:
+    """Returns the exceptions inside an exception group, as from `asyncio.TaskGroup`, or else the error itself."""
+    if not any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__):  # Python 3.10 has a backport
+        return [error]
+    return [leaf for inner in getattr(error, "exceptions", ()) for leaf in leaves(inner)]
+
+
+def decisive(error: BaseException) -> BaseException:
+    """Returns the exception of a group that decides what happens to the shard. A fenced owner must not park it."""
+    errors = leaves(error)
+    return next(leaf for kind in (Fenced, Fatal, BaseException) for leaf in errors if isinstance(leaf, kind))
+
+
 def describe(error: BaseException) -> str:
     """Returns one line about an exception, even if its `__str__` fails."""
+    error = decisive(error)
     try:
         text = str(error)
     except Exception:

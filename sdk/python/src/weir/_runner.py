@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from weir._calls import Call, Caller
 from weir._config import Config
-from weir._errors import Fatal, Fenced, NotOwner, clip
+from weir._errors import Fatal, Fenced, NotOwner, clip, decisive
 from weir._failsafe import start_claim
 from weir._lease import DRIFT, now
 from weir._log import log
@@ -203,7 +203,7 @@ class Runner:
         if self._warm_up:
             self._warm_up.cancel()  # its state is no longer needed
         error = call.error if call else None
-        report = self._classify(error, call.detail if call else "")
+        report = self._classify(None if error is None else decisive(error), call.detail if call else "")
         report.detail = clip(report.detail, MAX_DETAIL)
         failed = report.reason not in ("", GOODBYE, LAPSE.reason)
         self._handlers.last_failed = failed

@@ -8,19 +8,18 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError
 from django.db import DEFAULT_DB_ALIAS, connections, transaction
 
-from weir._calls import thread_cleanups
 from weir._config import Config
 from weir._errors import WeirError
 from weir._run import run
 from weir._shard import Shard
+from weir._sql import django_connections
 from weir._sql.block import Block, rolled_back
 from weir._sql.fenced import Fence, Loan
 from weir._sql.guard import guard_of
 
 __all__ = ["Database", "WorkerCommand", "atomic"]
 
-# Django opens a connection for each thread, and closes it only at the end of a request.
-thread_cleanups.append(connections.close_all)
+django_connections.install()
 
 
 @contextmanager
@@ -75,6 +74,8 @@ class Database(Fence[Any]):
 
         with _overriding(wrapper, get_new_connection=abandonable):
             wrapper.ensure_connection()
+        if not in_place:  # a pool or SQLite would connect without having lost a server
+            django_connections.check_others(wrapper)
 
 
 _database = cache(Database)

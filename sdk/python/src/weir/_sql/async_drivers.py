@@ -15,6 +15,9 @@ from weir._sql.dialects import Link, Owner
 from weir._sql.drivers import Psycopg
 from weir._sql.guard import Guard, Hooks, Method, guard_of, outside_block
 
+# For how long a cancelled task waits for the server to receive the cancellation of its statement.
+CANCEL_TIMEOUT = 0.5
+
 # The blocks that the current task has entered, or inside which it was created.
 _entered: ContextVar[frozenset[Block]] = ContextVar("weir_blocks", default=frozenset())
 
@@ -121,7 +124,13 @@ class Asyncpg(AsyncGuard):
     async def _send(self, method: Method, protocol: Any, /, *args: Any, **kwargs: Any) -> Any:
         statement = args[0] if args else kwargs["state"]
         self._admit(self._connection, sql=statement if isinstance(statement, str) else statement.query)
-        return await method(protocol, *args, **kwargs)
+        try:
+            return await method(protocol, *args, **kwargs)
+        except asyncio.CancelledError:
+            # SQLAlchemy may now terminate the connection, which would drop asyncpg's request to cancel the statement.
+            if self._shared and self._loan and (requests := getattr(self._connection, "_cancellations", None)):
+                await asyncio.wait(requests, timeout=CANCEL_TIMEOUT)
+            raise
 
 
 DRIVERS: dict[str, type[AsyncGuard]] = {"psycopg.AsyncConnection": AsyncPsycopg, "asyncpg.Connection": Asyncpg}

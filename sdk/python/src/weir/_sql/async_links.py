@@ -1,7 +1,8 @@
 """Sends the fence's own statements through the async drivers, from below `bridge.spawn`."""
 
+import threading
 from collections.abc import Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
 from weir._sql.bridge import wait
@@ -44,7 +45,24 @@ class PsycopgLink(PostgreSQL):
         wait(self.connection.commit())
 
     def rollback(self) -> None:
-        wait(self.connection.rollback())
+        try:
+            wait(self.connection.rollback())
+        except Exception:
+            self._cancel_statement()
+            raise
+
+    def _cancel_statement(self) -> None:
+        """Older versions of psycopg leave a cancelled task's statement running, with its session and its locks.
+
+        The connection is discarded after a failed rollback, so a late request cannot cancel another statement.
+        """
+        def send() -> None:
+            with suppress(Exception):
+                request.cancel()
+
+        if self.connection.info.transaction_status.name == "ACTIVE":
+            request = self.connection.pgconn.get_cancel()
+            threading.Thread(target=send, name="weir cancel", daemon=True).start()
 
 
 class AsyncpgLink(PostgreSQL):

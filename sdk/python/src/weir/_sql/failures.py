@@ -2,7 +2,7 @@
 
 from enum import Enum, auto
 
-from weir._errors import WeirError
+from weir._errors import WeirError, leaves
 
 
 class CommitUnknown(WeirError):
@@ -32,6 +32,11 @@ ASYNCPG_DISCONNECTIONS = ("connection is closed", "cannot switch to state")
 
 
 def classify(error: BaseException) -> Failure:
+    """An exception group has the last of its members' kinds in `Failure`, so that a retry hides no other error."""
+    return max(map(_classify_leaf, leaves(error)), key=lambda failure: failure.value)
+
+
+def _classify_leaf(error: BaseException) -> Failure:
     error = _unwrapped(error)
     names = {kind.__name__ for kind in type(error).__mro__}
     if isinstance(error, WeirError) and error.reason == "SHARD_DATABASE_WAIT":

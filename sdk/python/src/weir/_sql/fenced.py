@@ -1,5 +1,6 @@
 """Fenced transactions, on any source of connections."""
 
+import asyncio
 import inspect
 import logging
 from abc import ABC, abstractmethod
@@ -10,7 +11,7 @@ from typing import Any, Generic, TypeVar
 
 from weir._calls import is_async
 from weir._config import Failsafe
-from weir._errors import WeirError, describe
+from weir._errors import WeirError, decisive, describe
 from weir._lease import now
 from weir._open_calls import Use
 from weir._shard import Shard, ownership_of
@@ -42,6 +43,8 @@ OUTAGE_MEMORY = 60.0
 # For how long a cancelled task waits for its rollback.
 ROLLBACK_TIMEOUT = 1.0
 TRANSIENT = (Failure.CONFLICT, Failure.DISCONNECTED)
+# What a transaction sees of a timeout around it, or inside it.
+TIMEOUTS = (asyncio.CancelledError, asyncio.TimeoutError, TimeoutError)
 
 
 @dataclass
@@ -129,19 +132,31 @@ class Fence(ABC, Generic[H]):
                 self._claim(shard, state, call)
             with self._fenced(state.owner, read_only, call) as entered:
                 yield entered
-        except Exception as error:
-            if classify(error) in TRANSIENT or isinstance(error, (CommitUnknown, RolledBack)):
-                state.failing_since = state.failing_since or began
-                detail = f"its transactions fail, most recently with this error: {describe(error)}"
-                ownership.set_stall(
-                    self, "SHARD_DATABASE_WAIT", detail, state.failing_since, FAILING_STALL, now() + OUTAGE_MEMORY,
-                )
+        except BaseException as error:
+            self._note_failure(shard, error, began)
             raise
         finally:
             ownership.clear_stall(call)
         state.failing_since = None
         ownership.clear_stall(self)
         shard.progress()
+
+    def _note_failure(self, shard: Shard, error: BaseException, began: float) -> None:
+        """Reports transactions that keep failing, since the handler may catch their errors."""
+        state, cause = self._state(shard), decisive(error)
+        if classify(error) in TRANSIENT or isinstance(cause, (CommitUnknown, RolledBack)):
+            detail = f"its transactions fail, most recently with this error: {describe(error)}"
+        elif not isinstance(cause, TIMEOUTS) or shard.stopping.is_set():
+            return
+        elif state.failing_since is None:  # a single cancellation may be that of a request whose client has left
+            state.failing_since = began
+            return
+        else:
+            detail = "its transactions time out or are canceled before they commit"
+        state.failing_since = state.failing_since or began
+        ownership_of(shard).set_stall(
+            self, "SHARD_DATABASE_WAIT", detail, state.failing_since, FAILING_STALL, now() + OUTAGE_MEMORY,
+        )
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:
         """Calls `function` in a transaction, and repeats both after a conflict or a lost connection."""
@@ -365,7 +380,7 @@ class Fence(ABC, Generic[H]):
 
 
 def synchronous(function: Callable[..., T]) -> Callable[..., T]:
-    """Rejects a coroutine, whose transaction would commit without its work."""
+    """Rejects a coroutine or a generator, whose transaction would commit without its work."""
     def rejection() -> TypeError:
         return TypeError(f"nothing would await the coroutine from {function!r}; use AsyncDatabase, and await each call")
 
@@ -374,6 +389,9 @@ def synchronous(function: Callable[..., T]) -> Callable[..., T]:
         if inspect.iscoroutine(result):
             result.close()
             raise rejection()
+        # A generator expression follows the function's work, and usually converts rows that have been fetched.
+        if inspect.isasyncgen(result) or (inspect.isgenerator(result) and result.gi_code.co_name != "<genexpr>"):
+            raise TypeError(f"the generator from {function!r} would run after the fenced transaction; return a list")
         return result
 
     if is_async(function):

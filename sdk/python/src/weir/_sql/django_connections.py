@@ -1,0 +1,68 @@
+"""Closes a handler's connections. Django does that only between requests, and a handler has none."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from asgiref.sync import SyncToAsync
+from django.db import connections
+from django.db.backends.signals import connection_created
+
+from weir._calls import in_call, task_scopes, thread_cleanups
+from weir._sql.failures import Failure, classify
+
+
+def install() -> None:
+    thread_cleanups.append(connections.close_all)
+    task_scopes.append(_own_thread)
+    connection_created.connect(_watch)
+
+
+def check_others(reconnected: Any) -> None:
+    """The restart that has ended one connection may have ended the thread's others, which `on_commit` hooks need."""
+    for alias in connections:
+        with suppress(Exception):  # the driver of an unused alias may be missing
+            if alias != reconnected.alias:
+                _close_if_lost(connections[alias])
+
+
+def _close_if_lost(wrapper: Any) -> None:
+    """Inside a transaction, a new connection would commit the later statements without the earlier ones."""
+    if wrapper.connection is not None and wrapper.autocommit and not wrapper.is_usable():
+        wrapper.close()
+
+
+def _watch(connection: Any, **_: object) -> None:
+    if in_call.get() and _execute not in connection.execute_wrappers:
+        connection.execute_wrappers.insert(0, _execute)  # an open `execute_wrapper` block will remove the last one
+
+
+def _execute(execute: Callable[..., object], sql: str, params: object, many: bool, context: dict[str, Any]) -> object:
+    try:
+        return execute(sql, params, many, context)
+    except Exception as error:
+        if classify(error) == Failure.DISCONNECTED:
+            with suppress(Exception):
+                _close_if_lost(context["connection"])
+        raise
+
+
+class _ThreadKey:
+    """Identifies a thread of `sync_to_async`, which refers to it weakly."""
+
+
+@contextmanager
+def _own_thread() -> Iterator[None]:
+    """Gives a task its own thread for `sync_to_async`. In the shared one, a shard that polls would starve the others.
+
+    asgiref's `ThreadSensitiveContext` does the same, but its exit blocks the event loop until the thread is idle.
+    """
+    key: Any = _ThreadKey()
+    SyncToAsync.thread_sensitive_context.set(key)
+    try:
+        yield
+    finally:
+        if executor := SyncToAsync.context_to_thread_executor.pop(key, None):
+            with suppress(RuntimeError):  # the interpreter is exiting
+                executor.submit(connections.close_all)
+            executor.shutdown(wait=False)
