@@ -183,3 +183,29 @@ func TestAShardThatDoesNotRunCanBeSplitFromLevel6(t *testing.T) {
 		}
 	}
 }
+
+func TestAResizeContinuesAfterAStepThatWasAlreadyStoppingItsShards(t *testing.T) {
+	for level, want := range map[uint32]fsm.OpResult{fsm.Level5: fsm.OpCanceled, fsm.Level6: fsm.OpDone} {
+		for _, count := range []uint32{2, 4} {
+			s := newWarmingState(t, level)
+			s.do(&fsm.ResizeGroup{Name: "g", Count: 1})
+			id, shard := s.merge("g/b")
+			s.report("g/b", shard, fsm.Epoch(id), fsm.ReportRunning)
+			s.do(&fsm.ResizeGroup{Name: "g", Count: count})
+
+			var snapshot bytes.Buffer
+			require.NoError(t, logcodec.WriteSnapshot(&snapshot, s.View()))
+			restored, err := logcodec.ReadSnapshot(&snapshot)
+			require.NoError(t, err)
+			s.State = restored
+
+			s.report("g/a", 1, s.row(1).Epoch, fsm.ReportStopped)
+			s.report("g/a", 2, s.row(2).Epoch, fsm.ReportStopped)
+			op, _ := s.Operator(id)
+			require.Equal(t, want, op.Result)
+			if group, _ := s.Group("g"); want == fsm.OpDone {
+				require.Equal(t, []uint32{count, 1}, []uint32{group.Resizing.Count, group.Resizing.Left})
+			}
+		}
+	}
+}
