@@ -190,7 +190,7 @@ func TestAResizeContinuesAfterAStepThatWasAlreadyStoppingItsShards(t *testing.T)
 			s := newWarmingState(t, level)
 			s.do(&fsm.ResizeGroup{Name: "g", Count: 1})
 			id, shard := s.merge("g/b")
-			s.report("g/b", shard, fsm.Epoch(id), fsm.ReportRunning)
+			s.report("g/b", shard, fsm.Epoch(id), fsm.ReportWarm)
 			s.do(&fsm.ResizeGroup{Name: "g", Count: count})
 
 			var snapshot bytes.Buffer

@@ -3,13 +3,17 @@ package shards
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"sync/atomic"
 	"time"
+
+	"google.golang.org/grpc/metadata"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/shardkey"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
@@ -54,12 +58,22 @@ func (g *groupPresence) ensure(ctx context.Context, create bool) (exists bool, e
 		return false, err
 	case !isRemoving(found):
 		g.notePresence()
-		return true, g.config.checkCount(found.GetGroup().GetCount())
+		return true, g.checkCount(ctx, found.GetGroup().GetCount())
 	case create && g.config.Count > 0:
 		return false, fmt.Errorf("%v: the group is created again when its removal has finished", fsm.GroupRemoving)
 	default:
 		return false, nil
 	}
+}
+
+// checkCount tells the servers of a mismatch, which would otherwise show only in this worker's log.
+func (g *groupPresence) checkCount(ctx context.Context, actual uint32) error {
+	err := g.config.checkCount(actual)
+	if err != nil {
+		ctx = metadata.AppendToOutgoingContext(ctx, shardkey.MetaExpectedCount, strconv.Itoa(g.config.Count))
+		_, _ = g.groups.GetGroup(ctx, &weirv1.GetGroupRequest{Name: g.config.Group, SettingsOnly: true})
+	}
+	return err
 }
 
 func isRemoving(found *weirv1.GetGroupResponse) bool {

@@ -260,6 +260,7 @@ func TestRacingWorkersCreateOneGroup(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 4, g.GetWorkers(), "the default names differ within a process")
 		require.Equal(t, g.GetCount(), g.GetRunning())
+		require.Contains(t, g.String(), "SHARD_COUNT_MISMATCH")
 		for _, loser := range results[5-g.GetCount()] {
 			require.ErrorIs(t, <-loser, shards.ErrCountMismatch)
 		}

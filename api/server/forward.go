@@ -22,6 +22,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/shardkey"
 )
 
 // connectWait bounds a forwarded call's wait for a connection, to leave the caller time to try another server.
@@ -131,7 +132,7 @@ func (s *Server) onBehalf(ctx context.Context, route leaderRoute) context.Contex
 			out = metadata.AppendToOutgoingContext(out, outcome.MetaCallerGroups, string(caller.Groups))
 		}
 	}
-	for _, key := range []string{outcome.MetaHedge, outcome.MetaCluster, outcome.MetaSecondCluster, outcome.MetaDetour} {
+	for _, key := range []string{outcome.MetaHedge, outcome.MetaCluster, outcome.MetaSecondCluster, outcome.MetaDetour, shardkey.MetaExpectedCount} {
 		if values := metadata.ValueFromIncomingContext(ctx, key); len(values) > 0 {
 			out = metadata.AppendToOutgoingContext(out, key, values[0])
 		}

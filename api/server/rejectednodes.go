@@ -2,8 +2,13 @@ package server
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"slices"
+	"strconv"
 	"time"
+
+	"google.golang.org/grpc/metadata"
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/rejections"
@@ -15,6 +20,7 @@ import (
 	"github.com/weir-project/weir/internal/grouphealth"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/shardkey"
 )
 
 const reasonNodesRejected = "NODES_REJECTED"
@@ -74,6 +80,19 @@ func (in *intake) noteClose(closed *weirv1.Close) {
 		s, node := in.server, nodeNamedBy(first.request)
 		s.noteRejectedNode(s.existingGroup(groupOfWorker(node)), node, &failure{Message: advice.With(closed.GetText(), ""), reason: reason})
 	}
+}
+
+// noteCountMismatch records the one rejection that workers decide by themselves.
+func (s *Server) noteCountMismatch(ctx context.Context, group *fsm.Changefeed) {
+	expected, err := strconv.ParseUint(cmp.Or(metadata.ValueFromIncomingContext(ctx, shardkey.MetaExpectedCount)...), 10, 32)
+	caller, secure := ctx.Value(callerKey{}).(identity.Identity)
+	if err != nil || expected == uint64(group.ShardCount()) || secure && caller.Role != identity.Worker {
+		return
+	}
+	problem := fmt.Sprintf("it expects a count of %d, which the group does not have", expected)
+	s.noteRejectedNode(group.Name, "", &failure{
+		Message: advice.With(problem, "correct the worker's count, or resize the group"), reason: "SHARD_COUNT_MISMATCH",
+	})
 }
 
 // existingGroup returns "" unless the group exists, so that a caller cannot fill the table and the metrics with invented names.

@@ -78,3 +78,6 @@ func (x *Index[V]) Values() (all []V) {
 	}
 	return all
 }
+
+// MetaExpectedCount is the metadata of a GetGroup call with which a worker says that it exits, because it expects that other count.
+const MetaExpectedCount = "weir-expected-count"

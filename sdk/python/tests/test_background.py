@@ -86,6 +86,7 @@ def test_a_worker_that_has_ended_fails_the_probe_until_it_is_replaced(weir_clust
     weir_cluster.start(idle, "g", count=3).ended.exception(30)
     assert any(r.levelname == "ERROR" and "SHARD_COUNT_MISMATCH" in r.getMessage() for r in caplog.records)
     assert status() == 503
+    assert "SHARD_COUNT_MISMATCH" in str(weir_cluster.command("group", "get", "g"))
     weir_cluster.start(idle, "g", count=2)
     assert status() == 200
     server.shutdown()

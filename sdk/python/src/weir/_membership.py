@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Callable
+from contextlib import suppress
 
 from weir._api import Servers, backoff, is_retryable, new_header
 from weir._config import Config, check_count, identify
@@ -105,11 +106,21 @@ class Membership:
             self._create_group()
             return self._ensure_group(create=False)  # another worker may have won the race, with another count
         if group.status != groups.GROUP_STATUS_REMOVING:
-            check_count(self._config, group.count)
+            self._check_count(request, group.count)
             return True
         if create and self._config.count:
             raise WeirError("GROUP_REMOVING", "the group is created again when its removal has finished")
         return False
+
+    def _check_count(self, request: groups.GetGroupRequest, actual: int) -> None:
+        """Tells the servers of a mismatch, which would otherwise show only in this worker's log."""
+        try:
+            check_count(self._config, actual)
+        except WeirError:
+            metadata = (("weir-expected-count", str(self._config.count)),)
+            with suppress(WeirError):
+                self._servers.call("Groups/GetGroup", request, groups.GetGroupResponse, metadata)
+            raise
 
     def _create_group(self) -> None:
         request = groups.CreateGroupRequest(header=new_header(), name=self._config.group, count=self._config.count)
