@@ -55,6 +55,7 @@ type courier struct {
 	Options
 
 	group         string
+	home          groupInProcess
 	self          string // this worker's address; empty for a client
 	downloadGrace time.Duration
 	router        *shards.Router
@@ -88,6 +89,7 @@ func newCourier(group shards.Config, o Options) (*courier, error) {
 	c := &courier{Options: o, group: group.Group, router: router, downloadGrace: max(o.StreamGrace, cmp.Or(group.StopGrace, shards.DefaultStopGrace))}
 	c.hold.limit = usage{requests: int64(cmp.Or(o.MaxHeld, 4096)), bytes: cmp.Or(o.MaxHeldBytes, max(64<<20, o.MaxBody))}
 	c.hold.queues = map[string]*queue{}
+	c.home = groupInProcess{cmp.Or(group.Process, shards.DefaultProcess), group.Group}
 	c.retired, c.retire = context.WithCancel(context.Background())
 	c.http, c.quiet = c.newTransport(), log.New(io.Discard, "", 0)
 	return c, nil
@@ -127,8 +129,12 @@ func NewClient(group shards.Config, options Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	openClients.Store(c, nil)
 	return &Client{c}, nil
 }
 
 // Close releases the client's connections.
-func (c *Client) Close() { c.courier.close() }
+func (c *Client) Close() {
+	openClients.Delete(c.courier)
+	c.courier.close()
+}

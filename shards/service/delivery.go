@@ -41,9 +41,6 @@ func (d destination) peer() traffic.Peer { return traffic.Peer{Node: d.Node, Add
 
 // deliver has the request executed, and returns the result of its last remote attempt.
 func (c *courier) deliver(ctx context.Context, p parcel) error {
-	if r := requestOf(ctx); r != nil && r.tenure.desk.courier.group == c.group {
-		r.tenure.desk.nests.Store(true)
-	}
 	if p.local != nil && p.local() {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 // desk admits requests to the shards of one service.
 type desk struct {
 	courier *courier
-	// nests is set once this worker has made or received a call from within a request.
+	// nests is set once this worker has received a call from within a request, which may be that of another group.
 	nests atomic.Bool
 
 	mu      sync.RWMutex

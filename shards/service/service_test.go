@@ -269,7 +269,7 @@ func (w *world) via(m *member) caller {
 		address = m.address
 	} else {
 		var err error
-		client, err = service.NewClient(w.Config(shards.Config{Group: "g"}), w.options)
+		client, err = service.NewClient(w.Config(shards.Config{Group: "g", Process: new(shards.Process)}), w.options)
 		require.NoError(w.t, err)
 		w.t.Cleanup(client.Close)
 	}

@@ -116,7 +116,7 @@ func (t *tenure) drain() {
 			t.losePatience()
 		}
 	})()
-	if t.desk.nests.Load() && t.shard.Count() > 0 && t.isMerging() {
+	if nests := t.desk.nests.Load() || t.desk.courier.home.hasClient(); nests && t.shard.Count() > 0 && t.isMerging() {
 		_ = clock.Sleep(t.state().Lasting(), clock.SystemTimers{}, mergeOverlap)
 	}
 	<-t.requests.drain()

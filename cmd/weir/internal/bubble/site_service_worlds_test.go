@@ -29,7 +29,7 @@ func TestAShardLeavesAWorkerWhoseWarmUpHangs(t *testing.T) {
 	runServices(t, 3684, 1) // its owner is killed
 }
 
-func TestAShardServesItsFirstNestedCallDuringAMerge(t *testing.T) { runServices(t, 5161, 1) }
+func TestAShardServesItsFirstNestedCallDuringAMerge(t *testing.T) { runServices(t, 7209, 1) }
 
 func TestAResizeLetsTheHandoverOfAnEarlierOneFinish(t *testing.T) { runServices(t, 6283, 1) }
 
