@@ -144,8 +144,14 @@ func (f *serviceFacts) disturbances(id string) set {
 }
 
 // loaded returns by when a shard must serve, if its warm-up could begin at the given time. That begins again if its worker shuts down.
+// It also does if the first one hangs, which nobody can know before its timeout.
 func (f *serviceFacts) loaded(free time.Duration) time.Duration {
 	end := free + f.service.Load + Slack
+	for _, load := range f.service.FailedLoads {
+		if load.Length() >= f.service.WarmUpTimeout-Slack && (load.From-free).Abs() <= 2*Slack {
+			end = max(end, load.From+f.service.WarmUpTimeout+f.service.Load+Slack)
+		}
+	}
 	for _, d := range f.disturbances("") {
 		if d.touches(Interval{free, end}) {
 			end = max(end, d.To+f.service.Load+Slack)

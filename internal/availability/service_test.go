@@ -64,6 +64,9 @@ func TestCheckService(t *testing.T) {
 		run.Shards[1].Ownerships = []Ownership{owns("b", 0, 111), owns("b", 116, end)}
 		return run
 	}
+	failedLoad := func(from, to, served float64) ServiceRun {
+		return serviceOf(failover(served), call(100, served, Served)).with(func(r *ServiceRun) { r.FailedLoads = []Interval{span(from, to)} })
+	}
 	election := func(r *ServiceRun) { r.Outages = []Interval{span(50, 50)} }
 	errorEachSecond := func(r *ServiceRun) {
 		r.Faults[0].Unreachable = false
@@ -93,6 +96,11 @@ func TestCheckService(t *testing.T) {
 		"a nested call in a failover": {serviceOf(failover(116), of(call(105, 106, Failed), "1", "0")), ""},
 		"a lost entry":                {serviceOf(failover(116), of(call(99, 100, Unknown), "1")).with(func(r *ServiceRun) { r.Calls[0].Entry = "a" }), ""},
 		"an exit":                     {serviceOf(failover(116)).with(func(r *ServiceRun) { r.Workers[0].Crashed = true }), Exit},
+
+		"a failover's warm-up hangs": {failedLoad(110, 125, 131), ""},
+		"it hangs past its timeout":  {failedLoad(110, 130, 136), SlowCall},
+		"it fails at once":           {failedLoad(110, 111, 131), SlowCall},
+		"an earlier warm-up hangs":   {failedLoad(100, 125, 121), SlowCall},
 
 		"a stop waits for a failover": {waitsForCallOf("0"), ""},
 		"a stop waits for itself":     {waitsForCallOf("1"), SlowCall},
