@@ -46,6 +46,8 @@ type choice struct {
 	crashes uint32
 	// urgent means that the shard's owner is shutting down, so its move cannot wait for a particular worker.
 	urgent bool
+	// needsProven is the result of startWasCanceled.
+	needsProven bool
 }
 
 // choose returns the best destination for a dispatcher. It returns nil if there is none, or if the best has no room now. The
@@ -68,7 +70,7 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 		c.retried, c.elsewhere = c.streak.failedOn, triesElsewhere(row)
 	}
 	if row.Phase == fsm.Absent {
-		c.crashes = p.crashesOf(row).Count
+		c.crashes, c.needsProven = p.crashesOf(row).Count, p.startWasCanceled(row)
 	}
 	if split || (!f.packed && p.isTrigger(row)) {
 		c.siblings = p.spread.of(p.spreadGroupOf(row))
@@ -117,6 +119,9 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 func (p *planner) standing(c *choice, m *member) (r rank) {
 	if !p.shardPolicies || !p.overlooks(c, m) {
 		r = rank(m.trust) * rankTrust
+	}
+	if c.needsProven && m.warms && !m.proven {
+		r += rankFailedHere
 	}
 	if m.starts <= 0 {
 		r += rankBusy

@@ -14,6 +14,7 @@ import (
 //     the handovers wait for that probe.
 //  3. A worker that is shutting down loses its shards in any case, so it tries the best destination that there is, however poor.
 //  4. A shard whose owner is departing or gone does not wait for a worker on which a warm-up has timed out, if a proven one has room.
+//     On a worker that runs nothing yet, its own start can be that warm-up.
 
 // leavingRetryMS replaces a shard's backoff while its owner is shutting down.
 const leavingRetryMS = 1_000
@@ -36,7 +37,7 @@ func (p *planner) steerWarmUps() {
 
 // leaveHangingWorkers applies rule 4. Nothing else would end a start whose warm-up hangs.
 func (p *planner) leaveHangingWorkers() {
-	if !p.hasWarmUpFailures {
+	if !p.hasWarmUpFailures && !p.hasStartOnIdleWorker() {
 		return
 	}
 	pool := p.pool(p.feedByID(p.group.ID))
@@ -48,10 +49,47 @@ func (p *planner) leaveHangingWorkers() {
 		if to == nil || op.Changefeed != p.group.Name || p.left == 0 || (p.in.SkipOperator != nil && p.in.SkipOperator(op)) {
 			continue
 		}
-		if f := p.warmUpFailureOn(to); f.Reason == fsm.WarmUpTimedOut && warmup.Recent(p.in.View, f) && p.cannotWait(&op) {
+		f := p.warmUpFailureOn(to)
+		if timedOut := f.Reason == fsm.WarmUpTimedOut && warmup.Recent(p.in.View, f) || p.startTimedOut(&op, to); timedOut && p.cannotWait(&op) {
 			p.propose(&fsm.CancelOperator{Op: op.ID}, "a warm-up has timed out at its destination, and its shard cannot wait")
 		}
 	}
+}
+
+func (p *planner) hasStartOnIdleWorker() bool {
+	return slices.ContainsFunc(p.nodes, func(n *node) bool { return n.warms && p.ops.arriving[n.incarnation] && p.runsNothing(n) })
+}
+
+func (p *planner) runsNothing(n *node) bool {
+	running, _ := p.in.View.RunningSet(p.group.ID, n.incarnation)
+	return running == 0
+}
+
+// startTimedOut leaves a cold start of the whole group alone. No worker has shown then that it loads faster, only that it began earlier.
+func (p *planner) startTimedOut(op *fsm.Operator, to *node) bool {
+	row, _ := p.in.View.Dispatcher(op.Dispatcher)
+	worker, _ := p.in.View.NodeOf(to.incarnation)
+	if !to.warms || row.Phase != fsm.Starting || p.nowMS < op.SinceMS+uint64(worker.WarmUpMS) || !p.runsNothing(to) {
+		return false
+	}
+	for _, other := range p.in.View.Shards(p.group.ID) {
+		if other.Phase == fsm.Running && other.PhaseMS <= row.PhaseMS {
+			return true
+		}
+	}
+	return false
+}
+
+// startWasCanceled reports whether an absent shard has last been stopped before it ran. It then prefers a proven worker, where rule 4
+// does not interrupt it again.
+func (p *planner) startWasCanceled(row fsm.Dispatcher) (canceled bool) {
+	if !p.isGroup() {
+		return false
+	}
+	for r := range p.in.View.History(row.ID) {
+		canceled = !r.HasRun && r.Reason == fsm.EndedByOperator
+	}
+	return canceled
 }
 
 // cannotWait reports whether an operator still needs a warm-up for a shard that has no owner, or is about to lose it.

@@ -27,6 +27,7 @@ func TestRandomServices(t *testing.T) { runServices(t, testflag.Seed(), testflag
 func TestAShardLeavesAWorkerWhoseWarmUpHangs(t *testing.T) {
 	runServices(t, 3178, 1) // its owner shuts down
 	runServices(t, 3684, 1) // its owner is killed
+	runServices(t, 7413, 1) // no other warm-up has timed out on that worker
 }
 
 func TestAShardServesItsFirstNestedCallDuringAMerge(t *testing.T) { runServices(t, 7209, 1) }
