@@ -7,8 +7,6 @@ import (
 	"net"
 	"regexp"
 	"strings"
-
-	"software.sslmate.com/src/go-pkcs12"
 )
 
 var hostName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,62}(\.[a-z0-9][a-z0-9_-]{0,62})*$`)
@@ -68,9 +66,14 @@ func hostsOf(path string) (hosts []string) {
 	return hosts
 }
 
+// PKCS12Encoder is supplied by the caller, because every worker links this package, and none needs a library for that format.
+type PKCS12Encoder interface {
+	Encode(key any, certificate *x509.Certificate, chain []*x509.Certificate, password string) ([]byte, error)
+}
+
 // WritePKCS12 writes the certificate and key as one file that browsers import, beside the certificate. The password is
 // random, because the format's key derivation is too fast to protect a chosen one.
-func (f Files) WritePKCS12() (path, password string, err error) {
+func (f Files) WritePKCS12(encoder PKCS12Encoder) (path, password string, err error) {
 	c, err := f.read()
 	if err != nil {
 		return "", "", err
@@ -80,7 +83,7 @@ func (f Files) WritePKCS12() (path, password string, err error) {
 		return "", "", err
 	}
 	path, password = strings.TrimSuffix(f.Cert, ".crt")+".p12", rand.Text()
-	data, err := pkcs12.Modern2023.Encode(key, chain[0], chain[1:], password)
+	data, err := encoder.Encode(key, chain[0], chain[1:], password)
 	if err != nil {
 		return "", "", fmt.Errorf("encode %s: %w", path, err)
 	}

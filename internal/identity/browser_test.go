@@ -52,7 +52,7 @@ func TestInvalidHostsAreRejected(t *testing.T) {
 
 func TestPKCS12HoldsTheCertificateUnderAPassword(t *testing.T) {
 	files := identitytest.New(t).Files("ann.operator", time.Hour)
-	path, password, err := files.WritePKCS12()
+	path, password, err := files.WritePKCS12(pkcs12.Modern2023)
 	require.NoError(t, err)
 	info, err := os.Stat(path)
 	require.NoError(t, err)

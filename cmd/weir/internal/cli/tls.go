@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
+	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
@@ -184,7 +185,7 @@ func (c *tlsIssueCmd) finish(x *call, id identity.Identity, files identity.Files
 	if err != nil || !c.PKCS12 {
 		return err
 	}
-	path, password, err := files.WritePKCS12()
+	path, password, err := files.WritePKCS12(pkcs12.Modern2023)
 	if err != nil {
 		return err
 	}
