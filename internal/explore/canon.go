@@ -93,6 +93,7 @@ func (c *canon) operator(sh *shape, op *fsm.Operator) {
 	c.incarnation(sh, op.To, op.ToIncarnation)
 	c.bool(op.Warming)
 	c.bool(op.Warm)
+	c.bool(op.Superseded)
 	c.bool(op.Moved)
 	c.bool(op.Aborting)
 	c.bool(op.Drop)

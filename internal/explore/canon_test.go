@@ -65,7 +65,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 		}},
 		{fsm.Operator{}, map[string]string{
 			"ID": number, "Kind": taken, "Dispatcher": taken, "Changefeed": shown, "Table": shown, "From": taken, "FromIncarnation": taken,
-			"To": taken, "ToIncarnation": taken, "Epoch": follows, "Warming": taken, "Warm": taken,
+			"To": taken, "ToIncarnation": taken, "Epoch": follows, "Warming": taken, "Warm": taken, "Superseded": taken,
 			"Moved": taken, "Aborting": taken, "AbortResult": shown, "Drop": taken,
 			"By": shown, "Since": when, "SinceMS": when, "DeadlineMS": when, "StuckAt": taken, "Spans": taken, "Targets": taken,
 			"Sources": taken, "Made": shown, "Result": shown, "Reason": shown, "Detail": shown, "Ended": when, "EndedMS": when,
