@@ -7,12 +7,13 @@ import "github.com/weir-project/weir/fsm"
 // about 3 s. Named shards have no known share, and are not paced.
 const (
 	interruptedPerPlan = 1.0 / 16
-	// interruptEveryMS is just below the scheduler's period. It holds back the plans that events cause in between.
-	interruptEveryMS = 150
+	// interruptEveryMS is the scheduler's period. It holds back the plans that events cause in between. Log time advances in ticks, so a
+	// periodic plan may seem to be early by up to tickSlackMS.
+	interruptEveryMS, tickSlackMS = 200, 100
 )
 
 func (p *planner) mayInterrupt() bool {
-	return p.nowMS >= p.from.InterruptAtMS && p.interrupted < interruptedPerPlan
+	return p.nowMS+tickSlackMS >= p.from.InterruptAtMS && p.interrupted < interruptedPerPlan
 }
 
 func (p *planner) noteInterruption(shards ...fsm.DispatcherID) {
@@ -21,7 +22,7 @@ func (p *planner) noteInterruption(shards ...fsm.DispatcherID) {
 		owner, _ := p.in.View.NodeOf(row.Incarnation)
 		if shard, _ := p.in.View.Table(row.Table); owner.Receipts && p.group.ShardCount() > 0 { // only services give receipts
 			p.interrupted += 1 / float64(p.group.KeysOf(&shard).Count)
-			p.next.InterruptAtMS = p.nowMS + interruptEveryMS
+			p.next.InterruptAtMS = max(p.nowMS, p.from.InterruptAtMS) + interruptEveryMS
 		}
 	}
 }
