@@ -7,7 +7,7 @@ import (
 )
 
 // One instant on the system's lease clock and on Go's monotonic clock.
-var originBoot, originGo = clock.System().Now().Boot, clock.Wall()
+var originBoot, originGo = clock.System().Now().Boot, clock.Wall() //nolint:gochecknoglobals // they never change
 
 // Elapsed returns the time since the origin of the node's clock. It is for scheduling retransmissions and measuring progress.
 // Only the gate decides whether the lease is valid.

@@ -13,7 +13,7 @@ type groupInProcess struct {
 }
 
 // openClients has the *courier of each open [Client] as its keys.
-var openClients sync.Map
+var openClients sync.Map //nolint:gochecknoglobals // a client and a service are created separately
 
 // hasClient reports whether the process has a client of the group. A service's requests can then call each other, and since its
 // workers run the same program, each knows that before the first such call.

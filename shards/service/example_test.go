@@ -30,7 +30,7 @@ func Example() {
 
 	path := func(r *http.Request) string { return r.URL.Path }
 	hello := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = fmt.Fprintln(w, "shard", svc.Owned(r.Context()).Shard.Name(), "at", address)
+		_, _ = fmt.Fprintln(w, "shard", svc.Owned(r.Context()).Name(), "at", address)
 	})
 	server := &http.Server{Addr: address, Handler: svc.HTTP(path, hello), ReadHeaderTimeout: 5 * time.Second}
 	go func() {
