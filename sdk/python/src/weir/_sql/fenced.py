@@ -212,7 +212,7 @@ class Fence(ABC, Generic[H]):
 
         def step() -> bool:
             # The stop may have begun while the call waited for a connection.
-            items = self._run(shard, lambda _, handle: 0 if shard.stopping.is_set() else function(handle))
+            items = self.run(shard, lambda handle: 0 if shard.stopping.is_set() else function(handle))
             shard.load += items
             return bool(items)
 
