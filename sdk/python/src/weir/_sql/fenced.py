@@ -71,6 +71,10 @@ class _State:
     failing_since: float | None = None
 
 
+class _Stopping(Exception):
+    """Ends a poll's transaction without a commit, because the stop has begun while it waited for a connection."""
+
+
 class Fence(ABC, Generic[H]):
     """The methods that every `Database` has. Any thread may call them."""
 
@@ -210,9 +214,16 @@ class Fence(ABC, Generic[H]):
         """
         function = synchronous(function)
 
+        def unless_stopping(handle: H) -> int:
+            if shard.stopping.is_set():
+                raise _Stopping
+            return function(handle)
+
         def step() -> bool:
-            # The stop may have begun while the call waited for a connection.
-            items = self.run(shard, lambda handle: 0 if shard.stopping.is_set() else function(handle))
+            try:
+                items = self.run(shard, unless_stopping)
+            except _Stopping:
+                return False
             shard.load += items
             return bool(items)
 
