@@ -105,7 +105,7 @@ BUGS = {
     "identity": ("differs from the settings", ("membership", "config.weight", "100")),
     "host-label": ("lacks the label", ("config", '"host": label, ', "")),
     "create-group": ("had been removed", ("membership", "create=not self._generation", "create=True")),
-    "count-mismatch": (NO_EXIT, omit("membership", "check_count(self._config, group.count)")),
+    "count-mismatch": (NO_EXIT, omit("membership", "check_count(self._config, actual)")),
     "changed-count": ("another count", ("placements", "check_count(self", "(self")),
     "resize": ("another count", ("shard", "int = work.shard_count", "int = 4")),
 

@@ -98,7 +98,7 @@ def test_workers_of_both_languages_prove_each_others_exits(start, weir_cluster, 
 
 def test_a_hung_handler_ends_the_process_after_the_other_shards_are_handed_over(start, weir_cluster):
     worker = start(*python("""
-        print("start")
+        print("start\\n", end="")  # one write, because two handlers print at once
         time.sleep(60) if shard.name == "0" else shard.stopping.wait()
     """, count=2, stop_grace=0.5, lease=3, name="a", lock_dir="off"))
     assert [worker.stdout.readline() for _ in range(2)] == ["start\n"] * 2
