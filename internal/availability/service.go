@@ -10,11 +10,18 @@ type ServiceRun struct {
 	// Load is how long a warm-up takes. WarmUpTimeout and StreamGrace are the workers' settings.
 	Load, WarmUpTimeout, StreamGrace time.Duration
 
-	Calls   []Call
-	Streams []Stream
-	Faults  []Fault
-	// FailedLoads are the warm-ups that failed or hung.
-	FailedLoads []Interval
+	Calls       []Call
+	Streams     []Stream
+	Faults      []Fault
+	FailedLoads []FailedLoad
+}
+
+// FailedLoad is a warm-up that failed or hung.
+type FailedLoad struct {
+	Interval
+
+	// Keys are those of its shard.
+	Keys []string
 }
 
 // Outcome is what a caller has learned of its request.

@@ -10,12 +10,16 @@ import (
 type serviceFacts struct {
 	*facts
 
-	service *ServiceRun
+	service     *ServiceRun
+	failedLoads set
 }
 
 // newServiceFacts does not count a worker as healthy during its faults.
 func newServiceFacts(run *ServiceRun) *serviceFacts {
 	f := &serviceFacts{facts: newFacts(&run.Run), service: run}
+	for _, load := range run.FailedLoads {
+		f.failedLoads = union(f.failedLoads, set{load.Interval})
+	}
 	f.unstaffed = set{run.Span}
 	for _, w := range f.workers {
 		healthy := w.eligible
@@ -106,7 +110,7 @@ func (f *serviceFacts) failovers(s *Shard) (excused set) {
 	for _, gap := range f.gaps(s) {
 		for _, o := range obstacles {
 			if o.touches(gap) {
-				excused = union(excused, set{{o.From, f.loaded(o.To)}}.within(Interval{gap.From, gap.To + commitTime}))
+				excused = union(excused, set{{o.From, f.loaded(f.afterHang(s.Name, o.To))}}.within(Interval{gap.From, gap.To + commitTime}))
 			}
 		}
 	}
@@ -118,13 +122,35 @@ func (f *serviceFacts) forcedStops(s *Shard) (stops []Interval) {
 	for _, o := range s.Ownerships {
 		for _, leaving := range f.workers[o.Worker].Ineligible {
 			handover := Interval{leaving.From, leaving.From + f.service.WarmUpTimeout}
-			calm := handover.Without(union(f.disturbances(o.Worker), f.service.FailedLoads))
+			calm := handover.Without(union(f.disturbances(o.Worker), f.failedLoads, f.stillLoading(s, o, leaving.From)))
 			if o.Held.To >= leaving.From && !slices.ContainsFunc(calm, func(i Interval) bool { return i.Length() >= f.service.Load+Slack }) {
 				stops = append(stops, Interval{o.Held.To, o.Held.To})
 			}
 		}
 	}
 	return stops
+}
+
+// stillLoading returns the rest of a failover's warm-up, if its worker began to shut down during it. Finishing that warm-up serves the key
+// sooner than starting again elsewhere would, but leaves the successor less time.
+func (f *serviceFacts) stillLoading(s *Shard, o Ownership, shutdown time.Duration) set {
+	rest := Interval{shutdown, o.Held.From}
+	if rest.Length() <= 0 || rest.Length() > f.service.Load || !f.gaps(s).covers(rest) {
+		return nil
+	}
+	return set{rest}
+}
+
+// afterHang returns when a warm-up of the key can begin, if the one that is under way or begins at the given time hangs. Nobody can know
+// that before its timeout.
+func (f *serviceFacts) afterHang(key string, free time.Duration) time.Duration {
+	next := free
+	for _, load := range f.service.FailedLoads {
+		if slices.Contains(load.Keys, key) && load.Length() >= f.service.WarmUpTimeout-Slack && load.From <= free+2*Slack {
+			next = max(next, load.From+f.service.WarmUpTimeout)
+		}
+	}
+	return next
 }
 
 // disturbances returns the events that can end a move away from the worker, or keep it from beginning.
@@ -144,14 +170,8 @@ func (f *serviceFacts) disturbances(id string) set {
 }
 
 // loaded returns by when a shard must serve, if its warm-up could begin at the given time. That begins again if its worker shuts down.
-// It also does if the first one hangs, which nobody can know before its timeout.
 func (f *serviceFacts) loaded(free time.Duration) time.Duration {
 	end := free + f.service.Load + Slack
-	for _, load := range f.service.FailedLoads {
-		if load.Length() >= f.service.WarmUpTimeout-Slack && (load.From-free).Abs() <= 2*Slack {
-			end = max(end, load.From+f.service.WarmUpTimeout+f.service.Load+Slack)
-		}
-	}
 	for _, d := range f.disturbances("") {
 		if d.touches(Interval{free, end}) {
 			end = max(end, d.To+f.service.Load+Slack)
@@ -192,7 +212,7 @@ func (f *serviceFacts) evidentlyUnserved() (times set) {
 
 // troubled returns when health may be other than ok. Only a trial shows that a worker has been repaired, and trials become rarer.
 func (f *serviceFacts) troubled() set {
-	trouble := slices.Concat(f.leaderless, f.service.FailedLoads)
+	trouble := slices.Concat(f.leaderless, f.failedLoads)
 	for _, l := range f.losses {
 		trouble = append(trouble, Interval{l.at, f.expiry(l.at)})
 	}

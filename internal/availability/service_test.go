@@ -64,8 +64,20 @@ func TestCheckService(t *testing.T) {
 		run.Shards[1].Ownerships = []Ownership{owns("b", 0, 111), owns("b", 116, end)}
 		return run
 	}
+	loadFails := func(key string, from, to float64) func(*ServiceRun) {
+		return func(r *ServiceRun) { r.FailedLoads = []FailedLoad{{span(from, to), []string{key}}} }
+	}
 	failedLoad := func(from, to, served float64) ServiceRun {
-		return serviceOf(failover(served), call(100, served, Served)).with(func(r *ServiceRun) { r.FailedLoads = []Interval{span(from, to)} })
+		return serviceOf(failover(served), call(100, served, Served)).with(loadFails("0", from, to))
+	}
+	// Worker c loads the key from 110 s to 120 s, and has to stop 15 s after its shutdown has begun.
+	leavesAt := func(shutdown float64) ServiceRun {
+		stop := shutdown + 15
+		run := serviceOf(failover(115), call(stop, stop+5, Served))
+		run.Load = sec(10)
+		run.Workers = append(run.Workers, Worker{ID: "c", Alive: span(0, end), Ineligible: []Interval{span(shutdown, end)}})
+		run.Shards[0].Ownerships = []Ownership{owns("a", 0, 100), owns("c", 120, stop), owns("b", stop+5, end)}
+		return run
 	}
 	election := func(r *ServiceRun) { r.Outages = []Interval{span(50, 50)} }
 	errorEachSecond := func(r *ServiceRun) {
@@ -100,14 +112,21 @@ func TestCheckService(t *testing.T) {
 		"a failover's warm-up hangs": {failedLoad(110, 125, 131), ""},
 		"it hangs past its timeout":  {failedLoad(110, 130, 136), SlowCall},
 		"it fails at once":           {failedLoad(110, 111, 131), SlowCall},
-		"an earlier warm-up hangs":   {failedLoad(100, 125, 121), SlowCall},
+		"an earlier warm-up hangs":   {failedLoad(100, 125, 121), ""},
+		"it has timed out sooner":    {failedLoad(100, 125, 125), SlowCall},
+		"a later warm-up hangs":      {failedLoad(116, 131, 137), SlowCall},
+		"another key's one hangs":    {failedLoad(110, 125, 131).with(loadFails("1", 110, 125)), SlowCall},
+
+		"a shutdown during a failover": {leavesAt(112), ""},
+		"a shutdown before a failover": {leavesAt(108), SlowCall},
+		"a shutdown after a failover":  {leavesAt(121), SlowCall},
 
 		"a stop waits for a failover": {waitsForCallOf("0"), ""},
 		"a stop waits for itself":     {waitsForCallOf("1"), SlowCall},
 
 		"a cold start in a deploy":  {cold(), SlowCall},
-		"no time for a warm-up":     {cold().with(func(r *ServiceRun) { r.FailedLoads = []Interval{span(85, 96)} }), ""},
-		"time for a second warm-up": {cold().with(func(r *ServiceRun) { r.FailedLoads = []Interval{span(85, 86)} }), SlowCall},
+		"no time for a warm-up":     {cold().with(loadFails("0", 85, 96)), ""},
+		"time for a second warm-up": {cold().with(loadFails("0", 85, 86)), SlowCall},
 
 		"a stream ends with its shard":  {moved().streamingUntil(101), ""},
 		"a stream outlasts its shard":   {moved().streamingUntil(103), StaleStream},

@@ -49,7 +49,7 @@ type serviceRecords struct {
 	calls       []availability.Call
 	streams     []availability.Stream
 	faults      []*availability.Fault
-	failedLoads []period
+	failedLoads []availability.FailedLoad
 }
 
 // routingKeys has a key for each remainder of the hash, so that keysOf applies.
@@ -158,8 +158,14 @@ func (w *serviceWorker) load(ctx context.Context, shard shards.Assignment) (coun
 		pause(ctx, a.warmUp)
 		return state, ctx.Err()
 	}
-	began := s.now()
-	defer a.change(func() { a.served.failedLoads = append(a.served.failedLoads, period{From: began, To: s.now()}) })
+	failed := availability.FailedLoad{Interval: period{From: s.now()}}
+	for _, key := range a.keysOf(shard.Name, shard.Count) {
+		failed.Keys = append(failed.Keys, strconv.Itoa(key))
+	}
+	defer a.change(func() {
+		failed.To = s.now()
+		a.served.failedLoads = append(a.served.failedLoads, failed)
+	})
 	pause(ctx, 200*time.Millisecond)
 	switch fault {
 	case loadHangs:
