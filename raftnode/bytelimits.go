@@ -109,19 +109,11 @@ func (s *logSizes) trailing(last, snapshot uint64) uint64 {
 }
 
 // limitLogBytes lowers the library's counts while the entries are large. The library reads them at its next SnapshotInterval.
-func (w *watchdog) limitLogBytes() {
+func (w *watchdog) limitLogBytes(want *raft.ReloadableConfig) {
 	n, snapshot := w.n, w.snaps.index.Load()
-	have := n.raft.ReloadableConfig()
-	want := have
 	want.SnapshotThreshold = n.cfg.SnapshotThreshold
 	if n.logs.sizes.after(snapshot) >= max(snapshotBytes, w.snaps.size.Load()) {
 		want.SnapshotThreshold = 1
 	}
 	want.TrailingLogs = min(uint64(max(0, n.cfg.TrailingLogs)), max(MinTrailingLogs, n.logs.sizes.trailing(n.raft.LastIndex(), snapshot)))
-	if want == have {
-		return
-	}
-	if err := n.raft.ReloadConfig(want); err != nil {
-		w.log.Error("cannot adjust the compaction of the log", "error", err)
-	}
 }

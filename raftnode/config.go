@@ -25,7 +25,7 @@ type Peer struct {
 
 // Timing scales all Raft timeouts together, which preserves the ratios that safety and liveness depend on.
 type Timing struct {
-	// Multiplier is 1 to 10; zero means 1. Raise it on slow disks or networks.
+	// Multiplier is 1 to 10; zero means 1. Raise it on slow disks or networks. Thousands of nodes raise it by themselves.
 	Multiplier int
 }
 

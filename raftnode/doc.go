@@ -48,6 +48,8 @@
 //     TestStepDownSkipsAFollowerThatJustDied, TestTransferThatNeverEndsStopsTheServer.
 //   - leadership.go: A leader whose disk hangs keeps sending heartbeats, and steps down once they fail.
 //     TestTrap_a_leader_whose_disk_hangs_is_not_replaced, TestStore_that_hangs_ends_the_leader_so_that_another_takes_over.
+//   - stretch.go: It uses a heartbeat's success only for its leader lease, which cannot be reloaded, unlike its other timeouts.
+//     TestStretch_the_leader_of_many_nodes_keeps_its_term_through_a_stall.
 //
 // Replication and reads:
 //

@@ -126,7 +126,7 @@ func (l *leadership) commitLimit() time.Duration {
 }
 
 // stepDownTimeout bounds each phase of stepping down.
-func (l *leadership) stepDownTimeout() time.Duration { return 3 * l.n.cfg.Timing.Election() }
+func (l *leadership) stepDownTimeout() time.Duration { return 3 * l.n.timing().Election() }
 
 // establish starts a leader term: it applies BeginTerm, begins a generation if one is needed, and calls Config.Lead.
 func (l *leadership) establish(ctx context.Context) {

@@ -37,6 +37,8 @@ type machine struct {
 	// applied is the index up to which state contains the log. It is written under mu and read without it, so that a
 	// long Apply does not block the inbox.
 	applied atomic.Uint64
+	// activeNodes is read without mu too; see stretch.go.
+	activeNodes atomic.Int64
 	// view caches a view of state until the next change. It is created on demand, because a view makes the following Apply
 	// copy every tree node that it writes.
 	view atomic.Pointer[fsm.View]
@@ -152,6 +154,7 @@ func (m *machine) checkCluster() *FaultError {
 func (m *machine) publish(index uint64) {
 	m.view.Store(nil)
 	m.applied.Store(max(m.applied.Load(), index))
+	m.activeNodes.Store(int64(m.state.ActiveNodeCount()))
 	if m.changed != nil {
 		close(m.changed)
 		m.changed = nil

@@ -97,5 +97,5 @@ func (n *Node) quorumAge() time.Duration {
 // caughtUp reports whether a follower is accepting entries and is at most one AppendEntries call behind this leader.
 func (n *Node) caughtUp(id fsm.ServerID) bool {
 	p := n.progressOf(id)
-	return n.since(p.stored) <= n.cfg.ContactTimeout && p.matched+maxAppendEntries >= n.raft.CommitIndex()
+	return n.since(p.stored) <= n.contactTimeout() && p.matched+maxAppendEntries >= n.raft.CommitIndex()
 }

@@ -73,7 +73,7 @@ func (n *Node) Run(parent context.Context) error {
 // transferAndWait transfers leadership and waits for the new leader. The library reports success as soon as the election
 // starts, when the candidate may still need this server's vote.
 func (n *Node) transferAndWait(ctx context.Context) error {
-	if err := n.transfer(ctx, 2*n.cfg.Timing.Election()); err != nil {
+	if err := n.transfer(ctx, 2*n.timing().Election()); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.lead.stepDownTimeout())
@@ -162,6 +162,7 @@ func (n *Node) shutdown() error {
 		raftErr = future.Error()
 		_ = n.logs.flush() // the disk guard reports a failure
 		<-n.gate.quorum.routines.idle()
+		<-n.transport.routines.idle()
 	})
 	if !n.waitIdle(&raftEnds, n.cfg.ShutdownTimeout) {
 		return errors.Join(err, fmt.Errorf("stop Raft: timed out after %v; the stores stay open until exit", n.cfg.ShutdownTimeout))
@@ -206,14 +207,14 @@ func (n *Node) Contact() (ok bool, age time.Duration) {
 		return false, never
 	}
 	age = n.contactAge()
-	return age <= n.cfg.ContactTimeout, age
+	return age <= n.contactTimeout(), age
 }
 
 // HasQuorum reports whether this server leads, and a majority of the voters has responded lately. Unlike [Node.Contact], it stays
 // true while an entry waits for a disk, because [Node.Confirm] still succeeds then.
 func (n *Node) HasQuorum() bool {
 	_, leads := n.lead.leading()
-	return leads && min(n.since(n.contact.Load()), n.quorumAge()) <= n.cfg.ContactTimeout
+	return leads && min(n.since(n.contact.Load()), n.quorumAge()) <= n.contactTimeout()
 }
 
 // never is the age of an event that has not happened.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -35,6 +36,9 @@ type transport struct {
 	faults *FaultHooks
 	node   atomic.Pointer[Node] // set once the node runs
 	silent atomic.Uint64        // the latest term passed to silence
+	// heartbeating is the set of raft.ServerID with a heartbeat in one of the routines; see stretch.go.
+	heartbeating sync.Map
+	routines     group
 }
 
 var errSteppedDown = errors.New("this server is stepping down from the term")
@@ -51,11 +55,12 @@ func (*transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// AppendEntries sends a request of the library, unless it is redundant; see pacing.go.
+// AppendEntries sends a request of the library, unless it is redundant; see pacing.go and stretch.go.
 func (t *transport) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse,
 ) error {
-	if n := t.node.Load(); n != nil && n.holdRedundant(fsm.ServerID(id), q) {
+	n := t.node.Load()
+	if n != nil && (n.heartbeatInBackground(raft.Server{ID: id, Address: to}, q) || n.holdRedundant(fsm.ServerID(id), q)) {
 		*a = raft.AppendEntriesResponse{Term: q.Term, Success: true}
 		return nil
 	}

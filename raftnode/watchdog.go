@@ -91,6 +91,20 @@ func newWatchdog(n *Node) *watchdog {
 
 func (w *watchdog) hasRoom() bool { return !w.space.reading().low && !w.n.guard.isFull() }
 
+// reconfigure is the only caller of ReloadConfig, which replaces all settings at once.
+func (w *watchdog) reconfigure() {
+	have := w.n.raft.ReloadableConfig()
+	want := have
+	w.limitLogBytes(&want)
+	w.n.stretchTimeouts(&want)
+	if want == have {
+		return
+	}
+	if err := w.n.raft.ReloadConfig(want); err != nil {
+		w.log.Error("cannot adjust Raft's timeouts and the compaction of its log", "error", err)
+	}
+}
+
 func (w *watchdog) run(ctx context.Context) {
 	if w.space.enabled() {
 		var disk group // may hang with the disk
@@ -99,7 +113,7 @@ func (w *watchdog) run(ctx context.Context) {
 	}
 	w.every(ctx, func() {
 		w.checkSnapshots()
-		w.limitLogBytes()
+		w.reconfigure()
 		term, leads := w.n.lead.leading()
 		if term != w.term {
 			w.term = term

@@ -88,7 +88,7 @@ type serverCmd struct {
 	Agent       bool   `help:"Host dispatchers in this process too."`
 	Node        string `placeholder:"NAME" help:"With --agent: the node's name. Default: the server's."`
 	Ledger      string `type:"path" placeholder:"FILE" help:"With --agent: record lease transitions and sink calls in this file."`
-	TimingTimes int    `name:"timing-multiplier" default:"1" help:"Multiply Raft timeouts by 1 to 10, for slow networks or thousands of workers."`
+	TimingTimes int    `name:"timing-multiplier" default:"1" help:"Multiply Raft timeouts by 1 to 10, for slow disks or networks."`
 
 	WaitForName       time.Duration `default:"5s" help:"With --agent: how long to wait for the previous incarnation's lease to expire."`
 	SnapshotThreshold uint64        `placeholder:"ENTRIES" help:"Log entries between snapshots. Default: 8192."`
