@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/dialer"
 )
 
 // errNoStream is returned by NewStream. NodeDialer, Backup and Watch open their streams directly.
@@ -36,7 +37,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, _ .
 	}
 	ctx, cancel := c.withCallTimeout(ctx)
 	defer cancel()
-	k := &call{client: c, method: method, req: req, resp: resp, attemptTimeout: c.attemptTimeout(method, req)}
+	k := &call{client: c, method: method, req: req, resp: resp, attemptTimeout: max(c.attemptTimeout(method, req), dialer.Patience(ctx))}
 	if e := k.run(ctx); e != nil {
 		return e
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/dialer"
 )
 
 // Node is the runtime of a worker process. It registers with the cluster and runs the resulting incarnation. When the cluster
@@ -49,8 +50,9 @@ func New(cfg Config) (*Node, error) {
 // when the lease expires.
 func (n *Node) Run(ctx context.Context) error {
 	short := 0 // consecutive incarnations whose gate never opened; each one lengthens the wait before the next registration
-	for first := true; ; first = false {
-		reg, err := n.register(ctx, first, short)
+	var previous *Incarnation
+	for {
+		reg, err := n.register(ctx, previous, short)
 		if ctx.Err() != nil {
 			return n.await(nil)
 		}
@@ -61,6 +63,10 @@ func (n *Node) Run(ctx context.Context) error {
 		if err != nil {
 			return errors.Join(fmt.Errorf("start incarnation %v: %w", reg.Incarnation, err), n.await(nil))
 		}
+		if previous != nil {
+			inc.pace.inherit(previous.pace)
+		}
+		previous = inc
 		n.mu.Lock()
 		n.current = inc
 		n.mu.Unlock()
@@ -83,19 +89,29 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 }
 
+// crowdedBackoff times a node's patience is the longest delay between its registrations. That is half a minute in the largest fleet, in
+// which a leader on two CPUs registers all 10,000 nodes.
+const crowdedBackoff = 6
+
 // register retries until it gets an incarnation, ctx is done, or the error is permanent. attempt is the number of failures with
-// which the backoff begins.
-func (n *Node) register(ctx context.Context, first bool, attempt int) (session.Registered, error) {
-	began := n.Elapsed()
+// which the backoff begins, and previous is nil at the first registration.
+//
+// Much of a large fleet can expire together. If all those nodes repeated their requests each second, the leader would respond to none in time.
+func (n *Node) register(ctx context.Context, previous *Incarnation, attempt int) (session.Registered, error) {
+	began, limits := n.Elapsed(), &n.cfg.Limits
+	var patience time.Duration
+	if previous != nil {
+		patience = previous.patience()
+	}
 	for {
 		if attempt > 0 {
-			wait := Backoff(string(n.cfg.Node), attempt, n.cfg.Limits.BackoffMin, n.cfg.Limits.BackoffMax)
+			wait := Backoff(string(n.cfg.Node), attempt, max(limits.BackoffMin, patience), max(limits.BackoffMax, crowdedBackoff*patience))
 			if err := clock.Sleep(ctx, n.cfg.Timers, wait); err != nil {
 				return session.Registered{}, err
 			}
 		}
 		attempt++
-		call, cancel := context.WithTimeout(ctx, n.cfg.Limits.RegisterTimeout)
+		call, cancel := context.WithTimeout(dialer.WithPatience(ctx, patience), max(limits.RegisterTimeout, patience))
 		reg, err := n.cfg.Dialer.Register(call, n.registration())
 		cancel()
 		if err == nil {
@@ -105,7 +121,7 @@ func (n *Node) register(ctx context.Context, first bool, attempt int) (session.R
 		if ctx.Err() != nil {
 			return session.Registered{}, context.Cause(ctx)
 		}
-		if n.permanent(err, first && n.nameIsTaken(err, n.Elapsed()-began)) {
+		if n.permanent(err, previous == nil && n.nameIsTaken(err, n.Elapsed()-began)) {
 			return session.Registered{}, fmt.Errorf("register node %s: %w", n.cfg.Node, err)
 		}
 		n.log.Warn("registration failed; retrying", "attempt", attempt, "error", err)

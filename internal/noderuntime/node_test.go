@@ -149,7 +149,8 @@ type rig struct {
 	lastEffect    time.Time
 	dropped       []bool // for each cancelled runner, whether its hard context was cancelled too
 	aborts        []string
-	patience      []time.Duration // of each attempt to open a session
+	patience      []time.Duration // of each attempt to open a session, and of each failed registration
+	overloaded    bool            // registrations fail
 }
 
 func newRig(t *testing.T) *rig {
@@ -181,10 +182,14 @@ func (r *rig) locked(do func()) {
 	do()
 }
 
-func (r *rig) Register(_ context.Context, reg session.Registration) (session.Registered, error) {
+func (r *rig) Register(ctx context.Context, reg session.Registration) (session.Registered, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.registrations = append(r.registrations, reg)
+	if r.overloaded {
+		r.patience = append(r.patience, dialer.Patience(ctx))
+		return session.Registered{}, context.DeadlineExceeded
+	}
 	return session.Registered{Incarnation: fsm.Incarnation(len(r.registrations)), LeaseMS: uint32(testLease.Milliseconds()), Term: 1}, nil
 }
 

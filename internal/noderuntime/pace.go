@@ -22,6 +22,13 @@ type pace struct {
 	interval time.Duration
 }
 
+// inherit starts an incarnation's pace with what its predecessor knew of the fleet, which matters most before the first ack.
+func (p *pace) inherit(previous *pace) {
+	previous.mu.Lock()
+	defer previous.mu.Unlock()
+	p.interval = previous.interval
+}
+
 // sent is called for every heartbeat.
 func (p *pace) sent(seq uint64, now time.Duration) {
 	p.mu.Lock()

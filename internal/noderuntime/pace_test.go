@@ -66,3 +66,24 @@ func TestANodeOfALargeFleetHurriesOnlyWhileThatCanSaveItsLease(t *testing.T) {
 		require.NoError(t, r.shutDown())
 	})
 }
+
+func TestANodeOfALargeFleetRegistersAgainWithPatience(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const period = 600 * time.Millisecond
+		const patience = lapsedPatience * period / 2
+		r := newPacedRig(t, period)
+		pass(3 * period)
+		r.locked(func() { r.overloaded, r.patience = true, nil })
+		r.expire()
+		pass(time.Millisecond)
+		r.locked(func() { require.Equal(t, []time.Duration{patience}, r.patience, "a node that has expired alone must not wait") })
+		pass(time.Minute)
+		r.locked(func() {
+			require.Less(t, len(r.patience), 25, "a node of a small fleet would have tried 60 times")
+			r.overloaded, r.silent, r.patience = false, true, nil
+		})
+		pass(crowdedBackoff * patience)
+		r.locked(func() { require.Equal(t, patience, r.patience[0], "the new incarnation's first session") })
+		require.NoError(t, r.shutDown())
+	})
+}
