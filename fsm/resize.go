@@ -159,6 +159,21 @@ func (s *State) supersedeSteps(group *Changefeed, x entryContext) {
 	}
 }
 
+// ShardsToReplace returns what a resize still has to do, and zero once it is complete. A superseded split or merge can make shards of
+// another count even though all present ones have the group's.
+func (d *data) ShardsToReplace(group *Changefeed) uint32 {
+	left := group.Resizing.Left
+	if left > 0 || !group.IsResized() {
+		return left
+	}
+	for op := range d.Operators() {
+		if op.Superseded && op.Changefeed == group.Name && op.Count != group.Resizing.Count {
+			left += uint32(len(op.Children))
+		}
+	}
+	return left
+}
+
 // shardsLeft counts the shards that do not have the group's count.
 func (d *data) shardsLeft(group *Changefeed) (left uint32) {
 	for t := range d.Shards(group.ID) {

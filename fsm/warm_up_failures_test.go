@@ -198,6 +198,9 @@ func TestAResizeContinuesAfterAStepThatWasAlreadyStoppingItsShards(t *testing.T)
 			restored, err := logcodec.ReadSnapshot(&snapshot)
 			require.NoError(t, err)
 			s.State = restored
+			if group, _ := s.Group("g"); want == fsm.OpDone {
+				require.NotZero(t, s.ShardsToReplace(&group), "the resize is not complete while the merge runs")
+			}
 
 			s.report("g/a", 1, s.row(1).Epoch, fsm.ReportStopped)
 			s.report("g/a", 2, s.row(2).Epoch, fsm.ReportStopped)

@@ -52,7 +52,7 @@ func groupSubject(group fsm.Changefeed) string { return "group " + group.Name }
 // renderGroup renders a group with its counts, health and concerns.
 func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group {
 	h := s.GroupHealth(view, group)
-	out := countedGroup(group, &h)
+	out := countedGroup(view, group, &h)
 	out.Health = string(h.State)
 	if h.State == grouphealth.OK && !s.host.Leadership().Leading {
 		out.Health = string(grouphealth.Unknown)
@@ -115,8 +115,9 @@ func (s *Server) groupConcerns(view *fsm.View, group fsm.Changefeed, h *grouphea
 	return concerns
 }
 
-func countedGroup(group fsm.Changefeed, h *grouphealth.Health) *weirv1.Group {
+func countedGroup(view *fsm.View, group fsm.Changefeed, h *grouphealth.Health) *weirv1.Group {
 	out := render.Group(group)
+	out.ResizeLeft = view.ShardsToReplace(&group)
 	out.Shards, out.Running, out.Parked, out.Workers = uint32(h.Shards), uint32(h.Running), uint32(h.Parked), uint32(h.Workers)
 	return out
 }

@@ -94,7 +94,7 @@ func (s *Server) GetGroup(ctx context.Context, req *weirv1.GetGroupRequest) (*we
 	}
 	if req.GetSettingsOnly() {
 		s.noteCountMismatch(ctx, &group)
-		return &weirv1.GetGroupResponse{Header: header, Group: countedGroup(group, &grouphealth.Health{})}, nil
+		return &weirv1.GetGroupResponse{Header: header, Group: countedGroup(view, group, &grouphealth.Health{})}, nil
 	}
 	return &weirv1.GetGroupResponse{Header: header, Group: s.renderGroup(view, group)}, nil
 }

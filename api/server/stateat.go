@@ -88,7 +88,7 @@ func sumNodes(view *fsm.View, out *weirv1.StateSummary) {
 
 func sumGroups(view *fsm.View, out *weirv1.StateSummary) {
 	for group := range view.Groups() {
-		out.Groups = append(out.Groups, countedGroup(group, new(grouphealth.New(grouphealth.Input{View: view}, group).Evaluate())))
+		out.Groups = append(out.Groups, countedGroup(view, group, new(grouphealth.New(grouphealth.Input{View: view}, group).Evaluate())))
 	}
 }
 
