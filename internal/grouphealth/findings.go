@@ -96,9 +96,13 @@ func restartPatienceMS(t *tally) uint64 {
 }
 
 func (e *Evaluator) noWorker(c *census, waiting int) Finding {
+	cause := "All of its workers are draining."
+	if len(e.workers) == 0 {
+		cause = "It has no live worker. Its workers have not been started, are down or fenced, or cannot reach the servers."
+	}
 	return Finding{
 		Reason: ReasonNoWorker, NeedsAction: true, SinceMS: cmp.Or(c.unowned.sinceMS, c.failing.sinceMS, c.isolated.sinceMS),
-		Summary: e.summarize(waiting, c, "waiting for a worker"), Cause: "All of its workers are down, fenced or draining.",
+		Summary: e.summarize(waiting, c, "waiting for a worker"), Cause: cause,
 		Detail:   fmt.Sprintf("no worker can take shards; waiting shards: %d of %d", waiting, c.shards),
 		NextStep: "Start a worker, or end a drain. Pause the group if it should not run.", Command: "weir group get " + e.group.Name,
 	}
