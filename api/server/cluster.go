@@ -159,7 +159,7 @@ func (s *Server) memberStatus(ctx context.Context, m *weirv1.Member) (*weirv1.Ge
 		return nil, err
 	}
 	ctx = metadata.AppendToOutgoingContext(ctx, outcome.MetaProber, string(s.config.ID))
-	sentMS := s.config.Wall()
+	sentMS := s.clocks.OwnMS()
 	resp, err := peer.GetServerStatus(ctx, &weirv1.GetServerStatusRequest{})
 	if err == nil {
 		s.noteResponse(fsm.ServerID(m.GetId()), resp, sentMS)
@@ -203,7 +203,7 @@ func (s *Server) GetServerStatus(
 	resp := &weirv1.GetServerStatusResponse{
 		Header: s.localHeader(), AppliedIndex: s.replica.AppliedIndex(), InContact: contact,
 		ContactAgeMs: uint64(max(age, 0).Milliseconds()), Version: s.config.Version, LeaderPath: s.offeredPath(),
-		WallUnixMs: s.config.Wall(),
+		WallUnixMs: s.clocks.OwnMS(),
 	}
 	if view, _, ok := s.replica.Local(); ok {
 		resp.Cluster = view.Meta().Cluster

@@ -34,7 +34,7 @@ func (c *concernList) checkServers(ctx context.Context) {
 	// The timeout of a probe is so short that a busy server can miss one.
 	s.eachMember(ctx, slices.DeleteFunc(slices.Clone(members), (*weirv1.Member).GetReachable), s.probeStatus)
 	c.checkLeader(members)
-	c.checkClocks(members)
+	c.checkClocks()
 	for _, m := range members {
 		explained := c.checkDirectory(m) || c.checkState(fsm.ServerID(m.GetId())) || c.checkAPI(m)
 		if !explained {

@@ -35,7 +35,7 @@ func (s *Server) findLeader() (leaderRoute, []fsm.ServerID) {
 	switch {
 	case lead.Leading, lead.Leader == s.config.ID, contact && lead.Leader == "":
 		return leaderRoute{}, nil
-	case !contact && s.config.Wall()-s.lastContactMS.Load() < reach.BrokenAfter.Milliseconds():
+	case !contact && s.clocks.OwnMS()-s.lastContactMS.Load() < reach.BrokenAfter.Milliseconds():
 		return leaderRoute{}, nil // in an election, the probes still show the lost leader
 	case !contact:
 		lead.Leader = ""
@@ -77,7 +77,7 @@ func (s *Server) noteResponse(id fsm.ServerID, resp *weirv1.GetServerStatusRespo
 	}
 	s.links.Responded(id, path, clock.Wall())
 	s.rejections.Import(id, resp.GetRejectedNodes(), clock.Wall())
-	s.clocks.observe(id, sentMS, resp.GetWallUnixMs(), s.config.Wall())
+	s.clocks.Observe(string(id), sentMS, resp.GetWallUnixMs(), clock.Wall())
 }
 
 // noteProber records that another member can call this server.

@@ -29,6 +29,7 @@ import (
 	"github.com/weir-project/weir/api/internal/replication/reconciler"
 	"github.com/weir-project/weir/api/internal/replication/taskboard"
 	"github.com/weir-project/weir/api/internal/replication/verification"
+	"github.com/weir-project/weir/api/internal/wallclocks"
 	"github.com/weir-project/weir/api/internal/watch"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
@@ -91,7 +92,7 @@ type Server struct {
 	certificates *identity.Store // nil without TLS
 	rejections   rejections.Table
 	audit        *audit.Log
-	clocks       clockOffsets
+	clocks       *wallclocks.Clocks
 
 	host       *host.Host
 	tasks      *taskboard.Board
@@ -183,6 +184,8 @@ func New(config Config) (*Server, error) {
 // assemble creates the parts to which the handlers delegate.
 func (s *Server) assemble() {
 	c := &s.config
+	s.clocks = wallclocks.New(string(c.ID), c.Wall)
+	c.Wall = func() int64 { return s.clocks.AgreedMS(clock.Wall()) }
 	s.log, _ = s.replica.(Log)
 	s.host = host.New(host.Config{
 		ID: c.ID, Replica: s.replica, Soft: c.Soft, Timers: c.Timers, Logger: c.Logger, Wall: c.Wall, Tick: c.Tick, TimeLeft: c.TimeLeft,
@@ -325,7 +328,7 @@ func (s *Server) monitor() {
 			s.audit.Sweep(clock.Wall())
 		case <-ticker.C():
 			if inContact, _ := s.replica.Contact(); inContact {
-				s.lastContactMS.Store(s.config.Wall())
+				s.lastContactMS.Store(s.clocks.OwnMS())
 			}
 			s.syncWithLeadership()
 			s.watches.Age(host.SweepPeriod)

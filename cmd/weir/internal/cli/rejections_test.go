@@ -149,6 +149,7 @@ func TestIdleWorkersAndAWrongClockAreReported(t *testing.T) {
 		c.startGroup("removed")
 		c.startGroup("picky")
 		require.Contains(t, c.must("status").stdout, "Nothing needs attention")
+		began := time.Now()
 		c.must("group remove removed")
 		c.must("node set picky/w1 --label zone=a")
 		c.must("group update picky --require zone=a")
@@ -159,6 +160,11 @@ func TestIdleWorkersAndAWrongClockAreReported(t *testing.T) {
 		assert.Contains(t, concerns, "The labels zone=a are required, but missing from picky/w2.")
 		assert.Contains(t, concerns, "The clock of server "+c.leader.ID+" is 2h0m0s behind")
 		assert.Equal(t, 1, strings.Count(concerns, "SERVER_CLOCK_SKEW"))
+		listed, err := weirv1.NewOverviewClient(c.conn(c.ca.Store("ann.reader"), c.leader)).ListConcerns(t.Context(), &weirv1.ListConcernsRequest{})
+		require.NoError(t, err)
+		for _, concern := range listed.GetConcerns() {
+			assert.WithinRange(t, time.UnixMilli(concern.GetSinceUnixMs()), began.Add(-time.Second), time.Now(), concern.GetReason())
+		}
 		assert.Contains(t, metrics, `weir_group_idle_workers{group="removed",reason="no_group"} 2`)
 		assert.Contains(t, metrics, `weir_group_idle_workers{group="picky",reason="labels"} 1`)
 		assert.Contains(t, metrics, `weir_group_concern{group="removed",reason="WORKERS_WITHOUT_GROUP"} 1`)
