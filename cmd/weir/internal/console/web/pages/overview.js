@@ -8,7 +8,7 @@
 
 import { changefeedList, clusterStatus, groupList, isWorking, leaderless, nodeList } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { capitalize, count, plural } from "../lib/format.js";
+import { capitalize, clockTime, count, plural } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { concernCards, concernList, needsAction } from "../ui/concerns.js";
 import { recentEvents } from "../ui/events.js";
@@ -36,6 +36,12 @@ function withoutLeader(concerns) {
   return { level: "action", title: "No quorum: work has stopped, except in failsafe mode", text };
 }
 
+/** @param {number | undefined} loadedMs */
+function silence(loadedMs) {
+  const since = loadedMs ? ` It last did at ${clockTime(loadedMs)}.` : "";
+  return `The server does not respond.${since} Open the console of another server, or run weir status to see which ones are down.`;
+}
+
 /** @param {api.Concern[]} concerns */
 function affected(concerns) {
   const names = [...new Set(concerns.map(({ changefeed, subject }) => (changefeed ? `changefeed ${changefeed}` : subject)))];
@@ -47,8 +53,8 @@ function affected(concerns) {
  * @returns {Verdict}
  */
 function verdict() {
-  const { data, error } = concernList();
-  if (error) return unknown(error.reason ? capitalize(error.message) : "The server does not respond.");
+  const { data, error, loadedMs } = concernList();
+  if (error) return unknown(error.reason ? capitalize(error.message) : silence(loadedMs));
   if (!data) return { title: "Overview", text: "Checking the cluster…" };
   if (data.header?.stale || leaderless()) return withoutLeader(data.concerns);
   const { concerns, total } = data;
