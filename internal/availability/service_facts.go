@@ -52,6 +52,9 @@ func (f *serviceFacts) excuseKeys() map[string]set {
 		for _, s := range f.Shards {
 			for _, held := range fault.holdings(s) {
 				excuses[s.Name] = union(excuses[s.Name], tolerated.within(held))
+				if tolerated.has(held.To - 1) {
+					excuses[s.Name] = union(excuses[s.Name], fault.errorsInDrain(held.To, f.gaps(&s)))
+				}
 			}
 		}
 	}

@@ -18,6 +18,17 @@ func (fault *Fault) holdings(keys ...Shard) (all []Interval) {
 	return all
 }
 
+// errorsInDrain returns when the worker failed requests between the stop of a key's shard and its next owner. A stopping shard still
+// admits the calls of other requests.
+func (fault *Fault) errorsInDrain(stop time.Duration, gaps set) (times []Interval) {
+	for _, at := range fault.Errors {
+		if at >= stop && gaps.covers(Interval{stop, at}) {
+			times = append(times, Interval{at, at + 1})
+		}
+	}
+	return times
+}
+
 // evidentAt returns when Weir must know of the fault, if the worker had shards at the given times. It is the fault's end if they
 // show too little.
 func (fault *Fault) evidentAt(held set) time.Duration {

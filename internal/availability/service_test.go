@@ -86,6 +86,12 @@ func TestCheckService(t *testing.T) {
 			r.Faults[0].Errors = append(r.Faults[0].Errors, at)
 		}
 	}
+	failsInDrain := func(stop, at float64) ServiceRun {
+		run := unreachable(130, call(at, at, Failed)).with(errorEachSecond)
+		run.Shards[0].Ownerships = []Ownership{owns("a", 0, stop), owns("b", stop+0.5, end)}
+		run.Faults[0].Errors = slices.Sorted(slices.Values(append(run.Faults[0].Errors, sec(at))))
+		return run
+	}
 	for name, test := range map[string]struct {
 		run  ServiceRun
 		want Kind
@@ -140,11 +146,14 @@ func TestCheckService(t *testing.T) {
 		"no healthy worker": {unreachable(130, call(55, 56, NotExecuted)).with(func(r *ServiceRun) {
 			r.Workers[1].Ineligible = []Interval{span(45, 50)}
 		}), ""},
-		"errors being counted": {unreachable(130, call(55, 56, Failed)).with(errorEachSecond), ""},
-		"errors that stay":     {unreachable(130, call(60, 61, Failed)).with(errorEachSecond), FailedCall},
-		"a trial":              {unreachable(130, call(131, 132, NotExecuted)), ""},
-		"an early trial":       {unreachable(110, call(111, 112, NotExecuted)), FailedCall},
-		"a long trial":         {unreachable(130, call(150, 151, NotExecuted)), FailedCall},
+		"errors being counted":  {unreachable(130, call(55, 56, Failed)).with(errorEachSecond), ""},
+		"errors that stay":      {unreachable(130, call(60, 61, Failed)).with(errorEachSecond), FailedCall},
+		"an error in the drain": {failsInDrain(50, 50.2), ""},
+		"an error after it":     {failsInDrain(50, 50.7), FailedCall},
+		"a drain that is late":  {failsInDrain(70, 70.2), FailedCall},
+		"a trial":               {unreachable(130, call(131, 132, NotExecuted)), ""},
+		"an early trial":        {unreachable(110, call(111, 112, NotExecuted)), FailedCall},
+		"a long trial":          {unreachable(130, call(150, 151, NotExecuted)), FailedCall},
 		"a trial with two shards": {unreachable(130, call(135, 136, NotExecuted)).with(func(r *ServiceRun) {
 			r.Shards[1].Ownerships = []Ownership{owns("b", 0, 132), owns("a", 132, end)}
 		}), FailedCall},
