@@ -2,6 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from dataclasses import make_dataclass
 
 import django
 import pytest
@@ -147,6 +148,67 @@ def test_a_generator_cannot_write_after_the_commit(store, alias, rows):
     with pytest.raises(TypeError, match="generator"):
         list(weir.django.Database(alias).run(store.shard(1), step))
     assert store.values() == []
+
+
+@on_postgres
+def test_a_lazy_result_fails_its_transaction(store, alias, rows):
+    Batch = make_dataclass("Batch", ["rows"])
+    shard, db = store.shard(1), weir.django.Database(alias)
+    for lazy in (
+        rows.filter(v=1), rows.values_list("v"), rows.raw(store.insert(2) + " RETURNING v"), rows.iterator(),
+        (rows.create(v=v) for v in [2]), map(lambda v: rows.create(v=v), [2]),
+        (1, {"rows": [rows.all()]}), Batch(rows.all()),
+    ):
+        def step(*_):
+            rows.create(v=1)
+            return lazy
+
+        for call in (lambda: db.run(shard, step), weir.django.atomic(shard, alias)(step)):
+            with pytest.raises(TypeError, match="list"):
+                call()
+    assert store.values() == []
+
+
+@on_postgres
+def test_an_evaluated_result_needs_no_further_query(store, alias, rows):
+    @weir.django.atomic(store.shard(1), alias)
+    def add(v):
+        rows.create(v=v)
+        found = rows.order_by("v")
+        return len(found), found, rows.none()
+
+    results = [add(v=1), add(v=2)]
+    store.plain(f"DELETE FROM {store.table}")
+    assert [[row.v for row in found] for _, found, _ in results] == [[1], [1, 2]]
+
+
+def test_the_decorator_rejects_a_coroutine_function():
+    async def step():
+        pass
+
+    with pytest.raises(TypeError, match="await"):
+        weir.django.atomic(None)(step)
+
+
+@everywhere
+def test_an_inner_block_honors_read_only(store, alias, rows):
+    shard = store.shard(1)
+    with weir.django.atomic(shard, alias, read_only=True):
+        with weir.django.atomic(shard, alias, read_only=True):
+            assert rows.count() == 0
+        with pytest.raises(weir.WeirError, match="read_only=True"), weir.django.atomic(shard, alias):
+            pass
+    with weir.django.atomic(shard, alias):
+        rows.create(v=1)
+        if store.driver != "sqlite3":  # there, the option has no effect in an outer block either
+            refusal = django.db.InternalError if store.driver == "psycopg2" else weir.WeirError
+            with pytest.raises(refusal, match="read-only"), weir.django.atomic(shard, alias, read_only=True):
+                rows.create(v=2)
+        if store.driver != "pymysql":
+            with weir.django.atomic(shard, alias, read_only=True):
+                assert rows.count() == 1
+        rows.create(v=3)
+    assert store.values() == [1, 3]
 
 
 def terminate(store, alias):

@@ -149,6 +149,18 @@ def test_only_the_engine_works_after_the_block(store, engine, db):
     assert store.values() == [3]
 
 
+def test_a_lazy_result_raises_instead_of_running_unfenced(store, db, row):
+    shard = store.shard(1)
+    with db.session(shard) as session:
+        of_block = session.query(row)
+    of_function = db.run(shard, lambda connection: Session(bind=connection).query(row))
+    writes = db.run(shard, lambda connection: (connection.execute(text(store.insert(v))) for v in [1]))
+    for late in (of_block.all, of_function.all, of_function.delete, lambda: list(writes)):
+        with pytest.raises(Exception, match="SHARD_TX_ENDED"):
+            late()
+    assert store.values() == []
+
+
 def test_a_closed_connection_takes_no_transaction_into_the_pool(store, engine, db):
     with pytest.raises(weir.sql.RolledBack), db.transaction(store.shard(1)) as connection:
         connection.execute(text(store.insert(1)))

@@ -1,9 +1,9 @@
 """Fenced transactions on Django's own connections, and a worker as a management command."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from functools import cache, partial
-from typing import Any
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
+from functools import cache, partial, wraps
+from typing import Any, TypeVar
 
 from django.core.management.base import BaseCommand, CommandError
 from django.db import DEFAULT_DB_ALIAS, connections, transaction
@@ -14,25 +14,75 @@ from weir._run import run
 from weir._shard import Shard
 from weir._sql import django_connections
 from weir._sql.block import Block, rolled_back
+from weir._sql.django_results import eager
 from weir._sql.fenced import Fence, Loan
 from weir._sql.guard import guard_of
 
 __all__ = ["Database", "WorkerCommand", "atomic"]
 
+T = TypeVar("T")
+
 django_connections.install()
 
 
-@contextmanager
-def atomic(shard: Shard, using: str | None = None, read_only: bool = False) -> Iterator[None]:
+def atomic(shard: Shard, using: str | None = None, read_only: bool = False) -> "_Atomic":
     """Is `django.db.transaction.atomic`, in a transaction that only the shard's current owner can commit.
 
     It must be the outermost atomic block. Inner ones are savepoints, and `on_commit` waits for the fenced commit.
     """
-    alias = using or DEFAULT_DB_ALIAS
+    return _Atomic(partial(_block, shard, using or DEFAULT_DB_ALIAS, read_only))
+
+
+class _Atomic:
+    """A context manager, and like Django's also a decorator."""
+
+    def __init__(self, new_block: Callable[[], AbstractContextManager[None]]) -> None:
+        self._new_block = new_block
+        self._block = new_block()
+
+    def __enter__(self) -> None:
+        self._block.__enter__()
+
+    def __exit__(self, *raised: Any) -> None:
+        self._block.__exit__(*raised)
+
+    def __call__(self, function: Callable[..., T]) -> Callable[..., T]:
+        checked = eager(function)
+
+        @wraps(function)
+        def call(*args: Any, **kwargs: Any) -> T:
+            with self._new_block():
+                return checked(*args, **kwargs)
+
+        return call
+
+
+@contextmanager
+def _block(shard: Shard, alias: str, read_only: bool) -> Iterator[None]:
     guard = guard_of(connections[alias].connection)
-    is_nested = guard and guard.block and guard.block.link.shard is shard
-    with transaction.atomic(alias) if is_nested else _database(alias).transaction(shard, read_only):
+    outer = guard.block.link if guard and guard.block else None
+    if outer is None or outer.shard is not shard:
+        with _database(alias).transaction(shard, read_only):
+            yield
+        return
+    if outer.read_only and not read_only:  # the outer block has not checked the token
+        raise WeirError("SHARD_FENCE_UNAVAILABLE", "a block inside one with read_only=True needs that option too")
+    with transaction.atomic(alias):
+        if read_only and not outer.read_only:
+            _forbid_writes(connections[alias])
         yield
+
+
+def _forbid_writes(wrapper: Any) -> None:
+    """Lasts until the end of the current savepoint. On SQLite, `read_only` never has an effect."""
+    if wrapper.vendor == "mysql":
+        raise WeirError(
+            "SHARD_FENCE_UNAVAILABLE",
+            "MySQL cannot make a part of a transaction read-only; give both blocks the same read_only",
+        )
+    if wrapper.vendor == "postgresql":
+        with wrapper.cursor() as cursor:
+            cursor.execute("SET LOCAL transaction_read_only = on")
 
 
 class Database(Fence[Any]):
@@ -44,6 +94,9 @@ class Database(Fence[Any]):
     def __init__(self, using: str | None = None, idle_timeout: float | None = None, parallel: bool = False) -> None:
         super().__init__(idle_timeout, parallel)
         self._alias = using or DEFAULT_DB_ALIAS
+
+    def _checked(self, function: Callable[..., T]) -> Callable[..., T]:
+        return eager(function)
 
     @contextmanager
     def _borrow(self, shard: Shard) -> Iterator[Loan[Any]]:

@@ -75,7 +75,7 @@ class Link(ABC):
         self.shard = owner.shard
         self.owner_row = f"{self.shard.group}/{self.shard.name}"
         self._owner = owner
-        self._read_only = read_only  # such a transaction holds nothing, except on SQLite
+        self.read_only = read_only  # such a transaction holds nothing, except on SQLite
         self._values = dict(owner.values)
         if not self._values:
             self._describe(owner.shard)
@@ -246,7 +246,7 @@ class PostgreSQL(Link):
 
     def hold(self, idle: float) -> bool:
         statement = sql.POSTGRES_HOLD_BY_FUNCTION if self._owner.by_function else sql.POSTGRES_HOLD
-        if self._read_only:
+        if self.read_only:
             statement = "SELECT set_config('transaction_read_only', 'on', true)"
         # The setting ends with the transaction, which tells is_intact of a commit or rollback in between.
         marked = statement.replace("SELECT ", "SELECT set_config('weir.token', '${token}', true) AS mark, ", 1)
@@ -324,13 +324,13 @@ class MySQL(Link):
     def transacting(self) -> Iterator[None]:
         slots: Slots = ownership_of(self.shard).attachments.setdefault(Slots, Slots())  # for all of the shard's pools
         only_first: AbstractContextManager[int] = nullcontext(0)
-        with slots.take() if self._owner.parallel and not self._read_only else only_first as slot:
+        with slots.take() if self._owner.parallel and not self.read_only else only_first as slot:
             self._values["lock"] = self._lock(self._values["owner_row"], self.shard.token, slot)
             self._entered = False
             yield
 
     def hold(self, idle: float) -> bool:
-        if self._read_only:
+        if self.read_only:
             self.execute("START TRANSACTION READ ONLY")
             return True
         parallel = self._owner.parallel
@@ -346,7 +346,7 @@ class MySQL(Link):
         return self.execute(sql.MYSQL_HOLD) > 0
 
     def is_intact(self) -> bool:
-        if self._read_only:
+        if self.read_only:
             return True
         if not self._owner.parallel:
             return self.query(sql.MYSQL_VERIFY) == [(1,)]
@@ -361,17 +361,17 @@ class MySQL(Link):
 
     def may_have_committed(self) -> bool:
         """A nonce that has outlasted its transaction was committed. A savepoint is gone either way."""
-        return not self._read_only and (self._owner.parallel or self.is_intact())
+        return not self.read_only and (self._owner.parallel or self.is_intact())
 
     def commit(self) -> None:
-        if self._read_only:  # a rollback also discards whatever has followed the transaction's end
+        if self.read_only:  # a rollback also discards whatever has followed the transaction's end
             self.connection.rollback()
             return
         self.execute(sql.MYSQL_LEAVE)  # this commits
         self._entered = False
 
     def rollback(self) -> None:
-        if self._read_only:
+        if self.read_only:
             self.connection.rollback()
             return
         if not self._entered:  # a SET that has failed may still have taken the named lock

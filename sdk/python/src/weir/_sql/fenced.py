@@ -93,6 +93,10 @@ class Fence(ABC, Generic[H]):
     def _borrow_to_confirm(self, shard: Shard) -> AbstractContextManager[Loan[H]]:
         return self._borrow(shard)
 
+    def _checked(self, function: Callable[..., T]) -> Callable[..., T]:
+        """Makes a function raise if it would leave work for after its transaction."""
+        return synchronous(function)
+
     def failsafe(self, limit: float) -> Failsafe:
         """Returns the `Config.failsafe` with which transactions continue for `limit` seconds without the cluster."""
         return Failsafe(limit, self._claim_early, self._confirmation())
@@ -164,7 +168,7 @@ class Fence(ABC, Generic[H]):
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:
         """Calls `function` in a transaction, and repeats both after a conflict or a lost connection."""
-        function = synchronous(function)
+        function = self._checked(function)
         return self._run(shard, lambda _, handle: function(handle), retry_for, read_only)
 
     def _run(
@@ -212,7 +216,7 @@ class Fence(ABC, Generic[H]):
 
         While that is 0, the calls are up to `interval` seconds apart, unless `wake_on` ends the wait.
         """
-        function = synchronous(function)
+        function = self._checked(function)
 
         def unless_stopping(handle: H) -> int:
             if shard.stopping.is_set():
@@ -240,7 +244,7 @@ class Fence(ABC, Generic[H]):
         No event may become visible after one with a higher position; see docs/shards/cursors.md.
         """
         consumer = Consumer(name)
-        function = synchronous(function)
+        function = self._checked(function)
 
         def batch(block: Block, handle: H) -> int | None:
             def call(cursor: Cursor) -> None:
@@ -395,12 +399,12 @@ def synchronous(function: Callable[..., T]) -> Callable[..., T]:
     def rejection() -> TypeError:
         return TypeError(f"nothing would await the coroutine from {function!r}; use AsyncDatabase, and await each call")
 
-    def call(*args: Any) -> T:
-        result = function(*args)
+    def call(*args: Any, **kwargs: Any) -> T:
+        result = function(*args, **kwargs)
         if inspect.iscoroutine(result):
             result.close()
             raise rejection()
-        # A generator expression follows the function's work, and usually converts rows that have been fetched.
+        # A generator expression usually converts rows that have been fetched. The guard refuses its late statements.
         if inspect.isasyncgen(result) or (inspect.isgenerator(result) and result.gi_code.co_name != "<genexpr>"):
             raise TypeError(f"the generator from {function!r} would run after the fenced transaction; return a list")
         return result
