@@ -9,7 +9,9 @@ from contextvars import ContextVar
 from typing import Any
 
 from weir._errors import describe
+from weir._jobs import Jobs
 from weir._lease import now
+from weir._log import log
 from weir._open_calls import OpenCalls
 from weir._shard import Assignment
 
@@ -31,19 +33,24 @@ def is_async(function: object) -> bool:
 class Call:
     """One call of a function of the user's. `result` and `error` may be read once `done` is set.
 
-    It is not done before its `inner` calls are, since cancelling a task does not stop the threads that it has started.
+    Cancelling a task does not stop the threads that it has started. A handler, which has `inner` calls, is therefore
+    not done before those and its `jobs` are. `on_return` does not wait for the jobs, so that their next check fails.
     """
 
     def __init__(
-        self, argument: Assignment, wake: Callable[[], None], on_return: Callable[["Call"], None], inner: OpenCalls,
+        self, argument: Assignment, wake: Callable[[], None], on_return: Callable[["Call"], None],
+        inner: OpenCalls | None,
     ) -> None:
-        self._inner = inner
+        self._is_handler = inner is not None
+        self._inner = inner or OpenCalls()
+        self.jobs = Jobs()
         self.argument = argument
         self.done = False
         self.result: object = None
         self.error: BaseException | None = None
         self.detail = ""  # describes the error, whose __str__ must not run in the worker's thread
         self._finished = False
+        self._survived_at = ""  # where the task was waiting when its cancellation was last repeated
         self.loop: asyncio.AbstractEventLoop | None = None
         self._task: asyncio.Task[None] | None = None
         self._wake = wake
@@ -66,6 +73,29 @@ class Call:
         """Has no effect on the shard, or on a function that runs in a thread."""
         if self.loop and not self.done:
             _post(self.loop, lambda: self._task and self._task.cancel())
+
+    def repeat_cancellation(self) -> None:
+        """asyncio delivers a cancellation only once, and a bare `except` or a library can swallow it."""
+        if self.loop and not self._finished:
+            _post(self.loop, self._cancel_again)
+
+    def _cancel_again(self) -> None:
+        if not self._task or self._task.done():
+            return
+        is_first = not self._survived_at
+        self._survived_at = _position(self._task)
+        if is_first:
+            log.warning("the task of shard %r still waits at %s after its cancellation; canceling it again. Re-raise "
+                        "asyncio.CancelledError, or test shard.stopping", self.argument.name, self._survived_at)
+        self._task.cancel()
+
+    def obstacle(self) -> str:
+        """Says why a cancelled call is not done, and what to change."""
+        if self._finished and (job := self.jobs.unfinished()):
+            return f"its call of {job} still runs in an executor; make that function honor shard.stopping"
+        if self._survived_at and not self._finished:
+            return f"it ignores every cancellation, and waits at {self._survived_at}; re-raise asyncio.CancelledError"
+        return "make it honor shard.stopping or its cancellation"
 
     def run_in_thread(self, function: Callable[[Any], object]) -> None:
         def run() -> None:
@@ -91,6 +121,8 @@ class Call:
         async def run() -> None:
             in_call.set(True)
             try:
+                if self._is_handler:
+                    self.jobs.follow_current_task()
                 with ExitStack() as scopes:
                     for scope in task_scopes:
                         scopes.enter_context(scope())
@@ -122,8 +154,22 @@ class Call:
 
     def _complete(self) -> None:
         self._on_return(self)
+        self.jobs.close(self._set_done)
+
+    def _set_done(self) -> None:
         self.done = True
         self._wake()
+
+
+def _position(task: "asyncio.Task[None]") -> str:
+    """Returns the innermost line outside asyncio at which a task is suspended."""
+    position = "an unknown line"
+    coroutine: Any = task.get_coro()
+    while frame := getattr(coroutine, "cr_frame", None):
+        if not frame.f_globals.get("__name__", "").startswith("asyncio."):
+            position = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+        coroutine = coroutine.cr_await
+    return position
 
 
 def _post(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> bool:
@@ -142,8 +188,6 @@ class Caller:
         self._wake = wake
         self._pinged_at = now()
         self._waiting = False
-        self.executor_busy_since: float | None = None
-        """When the loop's default executor, which serves `asyncio.to_thread`, got a job that it has yet to run."""
 
     def waking(self, wake: Callable[[], None]) -> "Caller":
         """Returns a caller with the same event loop, for another thread."""
@@ -153,7 +197,7 @@ class Caller:
         self, function: Callable[[Any], object], argument: Assignment,
         on_return: Callable[[Call], None] = lambda _: None, inner: OpenCalls | None = None,
     ) -> Call:
-        call = Call(argument, self._wake, on_return, inner or OpenCalls())
+        call = Call(argument, self._wake, on_return, inner)
         if self._loop and is_async(function):
             call.run_in_loop(self._loop, function)
         else:
@@ -173,10 +217,3 @@ class Caller:
 
     def _respond(self) -> None:
         self._waiting = False
-        if self._loop and self.executor_busy_since is None:
-            with suppress(RuntimeError):  # the executor is shut down
-                self._loop.run_in_executor(None, now).add_done_callback(self._on_executed)
-                self.executor_busy_since = now()
-
-    def _on_executed(self, _: object) -> None:
-        self.executor_busy_since = None

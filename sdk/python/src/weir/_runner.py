@@ -23,6 +23,9 @@ LOOP_BLOCKED_AFTER = 3.0
 # A run without progress is held against its shard for this long. The shard may try other workers before it returns.
 FRUITLESS_MEMORY = 600.0
 MIN_RETRY_STALL = 60.0
+# After which share of stop_grace a task's cancellation is repeated, and how often. Each repetition also interrupts the
+# task's cleanup, which may only begin at half of stop_grace if a transaction was open.
+REPEAT_CANCEL_AFTER, REPEAT_CANCEL_EVERY = 0.75, 0.02
 
 
 class FruitlessRun(NamedTuple):
@@ -76,6 +79,7 @@ class Runner:
         self._stuck = False
         self._counted_load = 0
         self._cancelled_at = math.inf
+        self._repeated_at = -math.inf
         self._report: pb.PlacementReport | None = None
         self._report_at = math.inf
         handlers.starts += 1
@@ -140,10 +144,12 @@ class Runner:
         self._watch_executor(call)
         loss = ownership.loss()
         self._limit_open_calls(is_lost=loss is not None)
-        if loss and loss != RETURNED:
+        if loss and (loss != RETURNED or self._stop_reason is None):
             self._cancel()
             # The leader has ordered no stop, so nothing else would show that the shard does no work.
             detail = f"the handler has not returned since it lost the shard: {loss.detail}"
+            if loss == RETURNED:
+                detail = f"the handler has ended, but {call.obstacle()}"
             ownership.set_stall("lost", "HANDLER_STOPPING", detail, self._cancelled_at, LINGER_AFTER)
         if ownership.is_ready and self._ready_at < self._began:
             self._ready_at = now()
@@ -152,8 +158,15 @@ class Runner:
             self._stuck = True
             ownership.set_stall(self, "HANDLER_STUCK", self._stuck_detail(), last)
             self._cancel()
-        if not self.hung and now() - self._cancelled_at > self._config.stop_grace:
-            self._declare_hung()
+        self._enforce_stop(call)
+
+    def _enforce_stop(self, call: Call) -> None:
+        grace, waited = self._config.stop_grace, now() - self._cancelled_at
+        if waited >= REPEAT_CANCEL_AFTER * grace and now() - self._repeated_at >= REPEAT_CANCEL_EVERY * grace:
+            self._repeated_at = now()
+            call.repeat_cancellation()
+        if not self.hung and waited > grace:
+            self._declare_hung(call)
 
     def _watch_event_loop(self, call: Call) -> None:
         since = self._handlers.caller.loop_blocked_since() if call.loop else None
@@ -164,13 +177,14 @@ class Runner:
         self._ownership.set_stall("loop", "HANDLER_STUCK", detail, since, LOOP_BLOCKED_AFTER)
 
     def _watch_executor(self, call: Call) -> None:
-        """A call that `asyncio.to_thread` has queued cannot report its own wait, so any silent shard is suspected."""
+        """A function that `asyncio.to_thread` has queued cannot report its own wait."""
         ownership = self._ownership
-        since = self._handlers.caller.executor_busy_since
-        if since is None or not call.loop or ownership.calls.count:
+        since = call.jobs.starved_since()
+        if since is None:
             ownership.clear_stall("executor")
             return
-        detail = "all threads of asyncio.to_thread are busy; use weir.sql.AsyncDatabase, or a handler without async"
+        detail = ("all threads of asyncio.to_thread, or of another executor, are busy; use weir.sql.AsyncDatabase, "
+                  "a larger executor, or a handler without async")
         since = max(since, ownership.progressed_at or self._began)
         ownership.set_stall("executor", "HANDLER_STUCK", detail, since, LOOP_BLOCKED_AFTER)
 
@@ -186,11 +200,11 @@ class Runner:
     def _stuck_detail(self) -> str:
         return f"the handler made no progress for {self._config.progress_deadline:g} s and was cancelled"
 
-    def _declare_hung(self) -> None:
+    def _declare_hung(self, call: Call) -> None:
         self.hung = True
         detail = (
             f"the handler of shard {self.shard.name!r} has not returned {self._config.stop_grace:g} s after it was "
-            "told to stop; make it honor shard.stopping or its cancellation, or raise stop_grace"
+            f"told to stop; {call.obstacle()}, or raise stop_grace"
         )
         stall = self._ownership.stall()
         for source in ("lost", RETRYING):

@@ -1,0 +1,126 @@
+"""Follows the functions that a handler's tasks pass to an executor, as with `asyncio.to_thread` or `sync_to_async`.
+
+Cancelling a task does not stop such a function, so the shard must not be reported as stopped before it has returned.
+"""
+
+import asyncio
+import socket
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextvars import Context, ContextVar
+from functools import partial
+from typing import Any, NamedTuple
+
+from weir._lease import now
+
+_current: ContextVar["Jobs | None"] = ContextVar("weir_jobs", default=None)
+
+
+class _Job(NamedTuple):
+    name: str
+    queued_at: float
+    is_lookup: bool
+
+
+class Jobs:
+    """The unfinished jobs of one handler. Any thread may use it."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._open: dict[Future[Any], _Job] = {}
+        self._last_ended = 0.0
+        self._closed = False
+        self._on_drained: Callable[[], None] | None = None
+
+    def follow_current_task(self) -> None:
+        """Also covers the tasks that it creates, which inherit its context."""
+        _current.set(self)
+        # asyncio has no hook for this. Replacing the default executor would miss the others, and discard the user's.
+        loop: Any = asyncio.get_running_loop()
+        if not vars(loop).get("_weir_follows_jobs"):
+            loop._weir_follows_jobs = True
+            loop.run_in_executor = partial(_run_in_executor, loop.run_in_executor)
+
+    def add(self, future: Future[Any], job: _Job) -> None:
+        with self._lock:
+            if self._closed:  # a task that has outlived the handler may now work for the whole process
+                return
+            self._open[future] = job
+        future.add_done_callback(self._remove)
+
+    def close(self, on_drained: Callable[[], None]) -> None:
+        """Calls `on_drained` once the jobs so far have ended."""
+        with self._lock:
+            self._closed = True
+            self._on_drained = on_drained
+        self._notify_if_drained()
+
+    def unfinished(self) -> str:
+        """Names a job that the handler's end has to wait for. A name lookup has no effect, and can be very slow."""
+        with self._lock:
+            return next((job.name for job in self._open.values() if not job.is_lookup), "")
+
+    def starved_since(self) -> float | None:
+        """Returns since when the handler has had jobs, but no thread for any of them."""
+        with self._lock:
+            if not self._open or any(future.running() for future in self._open):
+                return None
+            return max(self._last_ended, next(iter(self._open.values())).queued_at)
+
+    def _remove(self, future: Future[Any]) -> None:
+        with self._lock:
+            del self._open[future]
+            if not future.cancelled():
+                self._last_ended = now()
+        self._notify_if_drained()
+
+    def _notify_if_drained(self) -> None:
+        if self._closed and not self.unfinished():
+            with self._lock:
+                on_drained, self._on_drained = self._on_drained, None
+            if on_drained:
+                on_drained()
+
+
+def _run_in_executor(original: Callable[..., Any], executor: Any, func: Callable[..., Any], *args: Any) -> Any:
+    jobs = _current.get()
+    if jobs is None:
+        return original(executor, func, *args)
+    submit = executor.submit if executor is not None else partial(_submit_to_default, original)
+    return original(_Followed(jobs, submit), func, *args)
+
+
+class _Followed(NamedTuple):
+    """Stands in for an executor. Only its own future tells when a job has ended; asyncio's is done once cancelled."""
+
+    jobs: Jobs
+    submit_unfollowed: Callable[..., Future[Any]]
+
+    def submit(self, function: Callable[..., Any], /, *args: Any) -> Future[Any]:
+        future = self.submit_unfollowed(function, *args)
+        is_lookup = function is socket.getaddrinfo or function is socket.getnameinfo
+        self.jobs.add(future, _Job(_name_of(function), now(), is_lookup))
+        return future
+
+
+def _submit_to_default(run_in_executor: Callable[..., Any], function: Callable[..., Any], *args: Any) -> Future[Any]:
+    """A loop does not expose its default executor, or that executor's futures."""
+    future: Future[Any] = Future()
+
+    def run() -> None:
+        if future.set_running_or_notify_cancel():
+            try:
+                future.set_result(function(*args))
+            except BaseException as error:
+                future.set_exception(error)
+
+    run_in_executor(None, run).add_done_callback(lambda _: future.cancel())  # a shutdown may have dropped the job
+    return future
+
+
+def _name_of(function: object) -> str:
+    while isinstance(function, partial):
+        is_to_thread = isinstance(getattr(function.func, "__self__", None), Context) and function.args
+        function = function.args[0] if is_to_thread else function.func
+    return str(getattr(function, "__qualname__", type(function).__qualname__))
