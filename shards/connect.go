@@ -51,6 +51,7 @@ func defaultServers(getenv func(string) string) ([]string, error) {
 }
 
 // permanent reports whether a call will keep failing until a person changes the configuration of this process or of the cluster.
+// Any other rejection, such as a full quota, may end by itself. is_permanent in the Python package must agree.
 func permanent(err error) bool {
 	if errors.Is(err, ErrCountMismatch) {
 		return true

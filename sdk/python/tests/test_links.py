@@ -73,7 +73,7 @@ def test_a_worker_is_relayed_while_its_link_to_the_leader_is_silent(link_to, tmp
 
         def renewed_at():
             session = worker._incarnation._session
-            return session._address if session and session.renewed else None
+            return session.address if session and session.renewed else None
 
         link.open.clear()
         eventually(lambda: renewed_at() not in (None, leader))

@@ -33,6 +33,10 @@ OPTIONS = [
 ]
 # The servers report some errors with this class. Those without a reason code come from the transport.
 RETRYABLE_CLASSES = ("not_proposed", "unknown")
+PERMANENT_REASONS = (
+    "PERMISSION_DENIED", "WRONG_CLUSTER", "PROTOCOL_UNKNOWN", "FEATURE_LEVEL", "CHANGEFEED_EXISTS", "GROUP_RESIZED",
+    "MALFORMED", "SHARD_COUNT_MISMATCH",
+)
 
 
 def new_header() -> RequestHeader:
@@ -47,6 +51,16 @@ def backoff(failures: int, shortest: float, longest: float) -> float:
 
 def is_retryable(error: WeirError) -> bool:
     return error.facts.get("class") in RETRYABLE_CLASSES
+
+
+def is_permanent(error: WeirError) -> bool:
+    """Reports whether a call keeps failing until a person changes this process or the cluster, as Go's package does.
+
+    Any other rejection, such as a full quota, may end by itself, so the call is repeated with a new request id.
+    """
+    if is_retryable(error):
+        return False
+    return error.reason in PERMANENT_REASONS or error.reason.startswith("TLS_") or error.facts.get("class") == "invalid"
 
 
 def error_of(cause: grpc.RpcError) -> WeirError:
@@ -143,10 +157,11 @@ class Servers:
         return self._config._link(channel) if self._config._link else channel
 
     def connect(self, address: str) -> grpc.Channel:
-        if self.credentials.current is None:
+        current = self.credentials.current
+        if current is None:
             return grpc.insecure_channel(address, OPTIONS)
-        options = [*OPTIONS, ("grpc.ssl_target_name_override", "server.weir")]
-        return grpc.secure_channel(address, self.credentials.current, options)
+        tls = [("grpc.ssl_target_name_override", "server.weir"), ("grpc.ssl_session_cache", current.tickets(address))]
+        return grpc.secure_channel(address, current.files, [*OPTIONS, *tls])
 
     def channel(self, address: str) -> AbstractContextManager[grpc.Channel]:
         self.credentials.reload()
@@ -196,6 +211,14 @@ class Servers:
         except WeirError:
             return False
         return True
+
+    def stand_by(self, in_use: str) -> None:
+        """Connects to the other members, so that an election needs no handshake. A load balancer would hide them."""
+        members = self.pin.members
+        if in_use in members:
+            for address in members:
+                if address != in_use:
+                    self.probe(address)
 
     def attempt(self, address: str, method: str, request: Any, response_type: type[T], metadata: Metadata = ()) -> T:
         """Calls one server. `method` is SERVICE/METHOD."""

@@ -2,6 +2,7 @@
 
 import math
 import queue
+import random
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -29,6 +30,8 @@ EARLY_HEARTBEAT_GAP = 0.25
 REPORTS_PER_MESSAGE = 100
 # How long a process with a hung handler waits for the leader to acknowledge the handover of its other shards.
 HANDOVER_SECONDS = 3.0
+# gRPC reopens a lost connection only for a call, so each standby connection gets one this often, or up to twice that.
+STANDBY_EVERY = 30.0
 
 
 class Waker:
@@ -75,6 +78,7 @@ class Incarnation:
         self._failures = 0  # sessions that have ended since the last ack
         self._timeouts = 0  # those of them that never responded
         self._members_hash = 0
+        self._standby_at = math.inf
         self._was_valid = False
         self._leaving_from = math.inf  # the first heartbeat that asks for a handover
         self._stop_at = math.inf
@@ -211,6 +215,11 @@ class Incarnation:
         if ack.members_hash != self._members_hash:
             self._members_hash = ack.members_hash
             threading.Thread(target=self._learn_members, name="weir members", daemon=True).start()
+        if now() >= self._standby_at:
+            self._standby_at = now() + STANDBY_EVERY * random.uniform(1, 2)
+            threading.Thread(
+                target=self._servers.stand_by, args=(session.address,), name="weir standby", daemon=True,
+            ).start()
         if session.move_to:  # right after a renewal, the most time is left for a new session
             self._leader = ""
             self._on_close(session, pb.Close(text="a better connection is available", leader=session.move_to))
@@ -223,6 +232,7 @@ class Incarnation:
             self._members_hash = 0
         else:
             self._servers.learn([member.address for member in listed.members])
+            self._standby_at = 0.0
 
     def _on_close(self, session: Session, close: pb.Close) -> None:
         if close.reason == "STALE_INCARNATION":

@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable
 from contextlib import suppress
 
-from weir._api import Servers, backoff, is_retryable, new_header
+from weir._api import Servers, backoff, is_permanent, is_retryable, new_header
 from weir._config import Config, check_count, identify
 from weir._errors import WeirError
 from weir._incarnation import GENERATION_SHIFT, PROTOCOL
@@ -15,7 +15,7 @@ from weir.v1 import session_pb2 as pb
 
 # For how long these rejections are retried. A new cluster serves requests before it has raised its feature level, and
 # the name of a crashed predecessor is free after at most the longest lease.
-PATIENCE = {"FEATURE_LEVEL": 15.0, "NODE_LIVE": 60.0, "GENERATION_TOO_OLD": math.inf, "GROUP_REMOVING": math.inf}
+PATIENCE = {"FEATURE_LEVEL": 15.0, "NODE_LIVE": 60.0}
 WARN_EVERY = 10.0
 GOODBYE_SECONDS = 2.0
 LIST_SECONDS = 5.0
@@ -69,7 +69,7 @@ class Membership:
         # A worker that has joined once waits for a rejected certificate to be renewed.
         elif not (self._generation and error.reason.startswith("TLS_")):
             since = rejected_since.setdefault(error.reason, now())
-            if now() - since >= PATIENCE.get(error.reason, 0.0):
+            if now() - since >= PATIENCE.get(error.reason, 0.0 if is_permanent(error) else math.inf):
                 raise error
 
     def _join(self) -> pb.RegisterResponse:

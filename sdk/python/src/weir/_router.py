@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import grpc
 
-from weir._api import Servers, backoff, is_retryable
+from weir._api import Servers, backoff, is_permanent
 from weir._cluster import cluster_of
 from weir._config import Config, check_count
 from weir._errors import CountMismatch, WeirError
@@ -19,7 +19,7 @@ from weir._lease import now
 from weir._log import log
 from weir._runtime import require_grpc, require_process
 from weir._survey import Survey
-from weir.v1.groups_pb2 import WatchOwnersRequest, WatchOwnersResponse
+from weir.v1.groups_pb2 import GetGroupRequest, GetGroupResponse, WatchOwnersRequest, WatchOwnersResponse
 
 # A server sends an update at least every 4 s. A lost machine sends no reset, so only silence shows that it is gone.
 FIRST_UPDATE_WITHIN = 3.0
@@ -121,7 +121,7 @@ class Router:
                 self._watch()
             except WeirError as error:
                 log.info("cannot follow the owners of group %s: %s", self._config.group, error)
-                if not is_retryable(error) and not self._outlasts(error):
+                if self._fails_lookups(error):
                     with self._changed:
                         self._error = error
                         self._notify()
@@ -129,10 +129,21 @@ class Router:
             self._closed.wait(backoff(self._failures, 0.2, 1.0))
         self._servers.close()
 
-    def _outlasts(self, error: WeirError) -> bool:
+    def _fails_lookups(self, error: WeirError) -> bool:
         """The known owners stay useful after any error that workers in failsafe mode outlast too."""
-        is_about_group = isinstance(error, CountMismatch) or error.reason == "UNKNOWN_GROUP"
-        return self._config.failsafe is not None and self._owners is not None and not is_about_group
+        if error.reason == "UNKNOWN_GROUP":
+            return self._is_group_missing()
+        outlasts = self._config.failsafe and self._owners is not None and not isinstance(error, CountMismatch)
+        return is_permanent(error) and not outlasts
+
+    def _is_group_missing(self) -> bool:
+        """A follower serves a watch from its own state, which may predate the group. This read reaches the leader."""
+        request = GetGroupRequest(name=self._config.group, settings_only=True)
+        try:
+            self._servers.call("Groups/GetGroup", request, GetGroupResponse)
+        except WeirError as error:
+            return error.reason == "UNKNOWN_GROUP"
+        return False
 
     def _watch(self) -> None:
         self._silent_at = now() + FIRST_UPDATE_WITHIN

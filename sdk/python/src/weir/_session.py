@@ -27,7 +27,7 @@ class Session:
         self.accepted = False
         self.move_to = ""  # where a new session would need no relay, or have a renewed certificate
         self._outbox: queue.SimpleQueue[pb.SessionRequest | None] = queue.SimpleQueue()
-        self._address = address
+        self.address = address
         self._servers = servers
         self._wake = wake
         self._closed = threading.Event()
@@ -43,7 +43,7 @@ class Session:
         self._outbox.put(message)
 
     def note_timeout(self) -> None:
-        self._servers.timed_out(self._address, was_working=self.accepted or self.renewed)
+        self._servers.timed_out(self.address, was_working=self.accepted or self.renewed)
 
     def close(self) -> None:
         self._closed.set()
@@ -66,20 +66,20 @@ class Session:
             self._read_header()
             for message in self._stream:
                 if message.HasField("close"):
-                    self._servers.turned_away(self._address)
+                    self._servers.turned_away(self.address)
                 rejected = message.close.reason == "WRONG_CLUSTER"  # by a server up to release 0.4.0
                 error = WeirError("WRONG_CLUSTER", message.close.text) if rejected else None
-                self._servers.pin.check(self._address, "", error)
+                self._servers.pin.check(self.address, "", error)
                 self.inbox.put(message)
                 self._wake()
         except grpc.RpcError as cause:
-            self._servers.fail(self._address, cause)
+            self._servers.fail(self.address, cause)
 
     def _read_header(self) -> None:
         header = dict(self._stream.initial_metadata() or ())
         self.accepted = header.get("weir-session") == "accepted"
         if self.accepted:
-            self._servers.responded(self._address)
+            self._servers.responded(self.address)
         leader = header.get("weir-relayed-to", "")
         if leader or self._credentials:
             threading.Thread(target=self._await_better, args=(leader,), name="weir session", daemon=True).start()
@@ -88,5 +88,5 @@ class Session:
         while not self.move_to and not self._closed.wait(RETURN_EVERY * random.uniform(1, 2)):
             if leader and self._servers.probe(leader):
                 self.move_to = leader
-            elif self._servers.accepts_renewal(self._address, self._credentials):
-                self.move_to = self._address
+            elif self._servers.accepts_renewal(self.address, self._credentials):
+                self.move_to = self.address
