@@ -13,6 +13,7 @@ from pathlib import Path
 
 LAPSED = "after its lease had ended"
 NO_EXIT = "did not exit"
+NO_PAUSE = "pause between attempts"
 NO_REPORT = "did not send a final report"
 NO_SESSION = "did not open a new session"
 NO_WORK = "did not print"
@@ -61,6 +62,8 @@ BUGS = {
     "shutdown": ("say goodbye", always("worker", "self._membership.goodbye(registered)")),
 
     "register-retry": ("but ended", ("membership", '"FEATURE_LEVEL": 15.0, ', "")),
+    "register-quota": ("but ended", always("membership", "is_permanent(error)")),
+    "register-invalid": (NO_EXIT, never("api", 'error.facts.get("class") == "invalid"')),
     "register-denied": (NO_EXIT, omit("membership", "raise error")),
     "session-denied": (NO_EXIT, never("incarnation", 'close.reason == "PERMISSION_DENIED"')),
     "protocol-unknown": (NO_EXIT, ("incarnation", "PROTOCOL_UNKNOWN", "-")),
@@ -70,6 +73,15 @@ BUGS = {
     "running-set": ("before the ack", ("placements", "in_running_set: bool = False", "in_running_set: bool = True")),
     "stop-reasons": ('instead of "LEASE_LAPSED"', ("runner", "reason=loss.reason", 'reason="HANDLER_FAILED"')),
     "lost-goodbye": (NO_EXIT, ("membership", "GOODBYE_SECONDS)", "math.inf)")),
+
+    "heartbeat-period": ("twice as often", ("incarnation", "self._pace.next()", "0")),
+    "register-backoff": (NO_PAUSE, omit("membership", "sleep(backoff(failures, 0.2, 0.5))")),
+    "backoff": (NO_PAUSE, always("incarnation", "now() >= self._reconnect_at")),
+    "backoff-limit": ("at most 500 ms", ("api", "min(shortest * 1.15 ** min(failures, 100), longest)",
+                                         "shortest * 2 ** failures")),
+    "connection-reuse": ("a new connection", never("channels", "not self._closed")),
+    "drift": ("drift for a stall", ("lease", "* DRIFT", "")),
+    "short-stall": ("far too slowly", ("lease", "DRIFT = 1.25", "DRIFT = 2.5")),
 
     "next-server": (STAYS, ("incarnation", "self._servers.next_address()", "self._config.servers[0]")),
     "redirect": (STAYS, ("incarnation", "self._leader or ", "")),
@@ -83,6 +95,12 @@ BUGS = {
     "tls-name": ("agent's certificate", ("api", "server.weir", "n1.agent.weir")),
     "tls-renewal": ("renewed certificate", always("api", "latest is in_use")),
     "tls-bad-renewal": (STAYS, ("credentials", "context.load_cert_chain", "#")),
+
+    "pacing": ("kept its period", never("pace", "requested > 0")),
+    "pacing-limit": ("most of its lease", ("pace", "min(requested, self._longest)", "requested")),
+    "paced-reconnect": ("long before", omit("incarnation", "self._spread_out(session)")),
+    "standby": ("connect to the other member", never("api", "in_use in members")),
+    "tls-resumption": ("full handshake", ("api", "grpc.ssl_session_cache", "other")),
 
     "witness": ("did not report the exit", never("exits", 'record["lock"] == free')),
     "false-witness": ("only paused", omit("exits", "fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)")),
@@ -131,6 +149,15 @@ BUGS = {
     "unconfirmed": (NO_REPORT, always("permit", "now() - self._asked_at < self._lease")),
     "slow-confirm": ("give up a confirmation", omit("failsafe", "self._abandon(attempts[-1])")),
     "stale-read": ("from memory", always("permit", "now() - self._asked_at < MAX_STALENESS")),
+
+    "route": ('address "first"', ("keys", '"big"', '"little"')),
+    "route-move": ('address ""', ("router", "for o in update.owners]", "for o in update.owners if o.token]")),
+    "route-fragment": ("middle of an update", never("router", "response.fragment")),
+    "route-resize": ('address "second"', ("router", "o.count or update.count", "update.count")),
+    "route-outage": ("no server responded", always("router", "is_permanent(error)")),
+    "route-stale": ("older table", never("router", "(update.generation, update.index) < self._version")),
+    "route-follower": ("still finds the group", ("router", "return self._is_group_missing()", "return True")),
+    "route-removed": ('address ""', ("router", "return self._is_group_missing()", "return False")),
 }
 
 

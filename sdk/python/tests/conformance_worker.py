@@ -91,6 +91,15 @@ def store(event):
     return in_loop if sys.argv[1] == "asyncio" else lambda shard: obey(ask(event, shard=shard.name)) == "ok"
 
 
+def route(router):
+    while True:
+        address = ""
+        with suppress(TimeoutError, weir.WeirError):
+            address = router.owner("order-17", timeout=0.02).address
+        ask("route", address=address)
+        time.sleep(0.02)
+
+
 settings = {key.removesuffix("_ms"): value / 1000 if key.endswith("_ms") else value for key, value in settings.items()}
 if "warm_up" in settings:
     settings.update(warm_up_timeout=settings["warm_up"], warm_up=warm_up)
@@ -98,4 +107,6 @@ if "failsafe" in settings:
     settings["failsafe"] = weir.Failsafe(settings["failsafe"], store("claim"), store("confirm"))
 if settings.pop("probes", False):
     ask("probes", port=weir.serve_probes(0, "127.0.0.1").server_port)
+if settings.pop("router", False):
+    threading.Thread(target=route, args=[weir.Router(weir.Config("conformance"))], daemon=True).start()
 weir.run(weir.Config("conformance", **settings), in_task if sys.argv[1] == "asyncio" else in_thread)

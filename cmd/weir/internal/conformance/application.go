@@ -19,6 +19,7 @@ const (
 	onClaim   = "claim"
 	onConfirm = "confirm"
 	onProbes  = "probes"
+	onRoute   = "route"
 )
 
 // hold stands for a reply that is withheld until the check sets another.

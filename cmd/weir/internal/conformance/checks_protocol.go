@@ -12,8 +12,12 @@ import (
 func protocolChecks() []check {
 	temporary := rejectWith(status.Error(codes.Unavailable, "the connection has failed"),
 		rejection(codes.FailedPrecondition, "FEATURE_LEVEL", "rejected"), rejection(codes.FailedPrecondition, "GENERATION_TOO_OLD", "rejected"))
+	undecided := rejectWith(rejection(codes.ResourceExhausted, "LIMIT_REACHED", "rejected"), rejection(codes.FailedPrecondition, "NEW_REASON", "rejected"))
+	invalid := rejectWith(rejection(codes.InvalidArgument, "NEW_REASON", "invalid"))
 	return []check{
 		{"register-retry", "A registration is retried after a temporary error.", temporary, (*trial).awaitLease},
+		{"register-quota", "So is one that meets a limit, or an unknown rejection.", undecided, (*trial).awaitLease},
+		{"register-invalid", "An invalid registration ends the worker.", invalid, (*trial).awaitFailure},
 		{"register-denied", "A registration that is denied ends the worker.", rejectWith(denial()), (*trial).awaitFailure},
 		{"session-denied", "A session that is denied ends a worker without a lease.", nil, checkSessionDenied},
 		{"protocol-unknown", "PROTOCOL_UNKNOWN ends the worker.", nil, checkProtocolUnknown},

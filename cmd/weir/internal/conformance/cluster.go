@@ -35,6 +35,7 @@ type cluster struct {
 
 	mu sync.Mutex
 	ledger
+	ownerWatch
 
 	// What the cluster does.
 	withholdsAcks, withholdsReportAcks bool
@@ -43,6 +44,8 @@ type cluster struct {
 	generation, term, index            uint64
 	ackTerm                            uint64 // replaces term in acks
 	elapsed                            time.Duration
+	clockRate                          float64 // of the leader's clock; replaces elapsed
+	nextHeartbeat                      time.Duration
 	shortensLease, deniesFailsafe      bool
 	handsOver                          bool   // to the successors of a leaving worker
 	count                              uint32 // of the group; 0 if it does not exist
@@ -53,7 +56,9 @@ type cluster struct {
 
 	// What has happened.
 	registrations []*weirv1.RegisterRequest
-	incarnation   uint64 // 0 while none is live
+	registeredAt  []time.Time
+	refusedAt     []time.Time // of each rejected session
+	incarnation   uint64      // 0 while none is live
 	lease         time.Duration
 	sessions      int
 	outbox        chan *weirv1.SessionResponse // of the latest session
@@ -112,7 +117,7 @@ func (c *cluster) GetGroup(context.Context, *weirv1.GetGroupRequest) (*weirv1.Ge
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.count == 0 {
-		return nil, rejection(codes.NotFound, "UNKNOWN_GROUP", "rejected")
+		return nil, unknownGroup()
 	}
 	return &weirv1.GetGroupResponse{Group: &weirv1.Group{Name: Group, Count: c.count, Status: weirv1.GroupStatus_GROUP_STATUS_RUNNING}}, nil
 }
@@ -140,6 +145,7 @@ func (c *cluster) ReportExit(_ context.Context, r *weirv1.ReportExitRequest) (*w
 func (c *cluster) Register(_ context.Context, r *weirv1.RegisterRequest) (response *weirv1.RegisterResponse, err error) {
 	c.inOrder(func() {
 		c.registrations = append(c.registrations, r)
+		c.registeredAt = append(c.registeredAt, time.Now())
 		c.checkRegistration(r)
 		if len(c.rejections) > 0 {
 			err, c.rejections = c.rejections[0], c.rejections[1:]
@@ -246,6 +252,7 @@ func (c *cluster) open(hello *weirv1.Hello, from route, outbox chan *weirv1.Sess
 		refusal = closing(fsm.StaleIncarnation.String())
 	}
 	if refusal != nil {
+		c.refusedAt = append(c.refusedAt, time.Now())
 		outbox <- refusal
 		return nil, nil
 	}
@@ -297,7 +304,10 @@ func (c *cluster) onHeartbeat(h *weirv1.Heartbeat) {
 func (c *cluster) acknowledge(h heartbeat) {
 	ack := &weirv1.Ack{
 		Seq: h.GetSeq(), Term: c.term, Index: c.index, ElapsedNs: uint64(c.elapsed),
-		HandingOver: c.handsOver && h.GetLeaving(), MembersHash: uint64(c.members),
+		HandingOver: c.handsOver && h.GetLeaving(), MembersHash: uint64(c.members), NextHeartbeatMs: uint32(c.nextHeartbeat.Milliseconds()),
+	}
+	if c.clockRate != 0 && len(c.heartbeats) > 1 { // the worker's own interval encloses the one between these arrivals
+		ack.ElapsedNs = uint64(c.clockRate * float64(h.arrived.Sub(c.heartbeats[len(c.heartbeats)-2].arrived)))
 	}
 	if c.ackTerm != 0 {
 		ack.Term = c.ackTerm

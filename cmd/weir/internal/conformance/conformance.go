@@ -51,14 +51,17 @@ type feature struct {
 func features() []feature {
 	return []feature{
 		{"protocol", protocolChecks()},
+		{"timing", timingChecks()},
 		{"servers", serverChecks()},
 		{"tls", tlsChecks()},
+		{"fleet", fleetChecks()},
 		{"exits", exitChecks()},
 		{"handlers", handlerChecks()},
 		{"settings", settingsChecks()},
 		{"probes", probeChecks()},
 		{"warm-up", warmUpChecks()},
 		{"failsafe", failsafeChecks()},
+		{"router", routerChecks()},
 	}
 }
 

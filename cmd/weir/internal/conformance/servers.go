@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"context"
+	"net"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -30,6 +31,28 @@ type server struct {
 	address string
 	role    role
 	visits  int
+	// connections has all that were accepted, including closed ones.
+	connections []net.Conn
+}
+
+// recordingListener notes the connections of a server.
+type recordingListener struct {
+	net.Listener
+
+	cluster *cluster
+	server  *server
+}
+
+// Accept implements net.Listener.
+func (l recordingListener) Accept() (net.Conn, error) {
+	connection, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	l.cluster.mu.Lock()
+	defer l.cluster.mu.Unlock()
+	l.server.connections = append(l.server.connections, connection)
+	return connection, nil
 }
 
 // route is how a call has arrived.
@@ -37,6 +60,7 @@ type route struct {
 	server      int
 	metadata    metadata.MD
 	certificate string // the client's serial number
+	resumed     bool   // the TLS session
 }
 
 func (c *cluster) routeOf(ctx context.Context) (r route) {
@@ -47,6 +71,7 @@ func (c *cluster) routeOf(ctx context.Context) (r route) {
 	}
 	if info, ok := from.AuthInfo.(credentials.TLSInfo); ok {
 		r.certificate = info.State.PeerCertificates[0].SerialNumber.String()
+		r.resumed = info.State.DidResume
 	}
 	return r
 }

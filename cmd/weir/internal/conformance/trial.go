@@ -87,9 +87,9 @@ func (t *trial) run(ctx context.Context, k check, output *string) {
 	defer web.Close() //nolint:errcheck // the check is over
 	t.start("http://" + callbacks.Addr().String())
 	defer func() { *output = t.worker.close() }()
-	go api.Serve(first)     //nolint:errcheck // the worker would fail to connect
-	go api.Serve(second)    //nolint:errcheck // likewise
-	go web.Serve(callbacks) //nolint:errcheck // likewise
+	go api.Serve(recordingListener{first, t.cluster, &t.servers[0]})  //nolint:errcheck // the worker would fail to connect
+	go api.Serve(recordingListener{second, t.cluster, &t.servers[1]}) //nolint:errcheck // likewise
+	go web.Serve(callbacks)                                           //nolint:errcheck // likewise
 	t.poll(startWithin, func() bool { return t.servers[0].visits+t.servers[1].visits+t.handshakes > 0 || t.worker.hasExited() })
 	k.run(t)
 	t.inOrder(func() {})

@@ -20,18 +20,18 @@ import (
 
 // goWorker is the worker of docs/reference/conformance.md on the package shards. Its fields are those of WEIR_CONFORMANCE.
 type goWorker struct {
-	Callbacks, Name, Address string
-	Labels                   map[string]string
-	Weight                   uint32
-	Count                    int
-	Resizable, Probes        bool
-	ReportsReady             bool `json:"reports_ready"`
-	Lease                    int  `json:"lease_ms"`
-	MaxWrite                 int  `json:"max_write_ms"`
-	StopGrace                int  `json:"stop_grace_ms"`
-	ProgressDeadline         int  `json:"progress_deadline_ms"`
-	WarmUp                   int  `json:"warm_up_ms"`
-	Failsafe                 int  `json:"failsafe_ms"`
+	Callbacks, Name, Address  string
+	Labels                    map[string]string
+	Weight                    uint32
+	Count                     int
+	Resizable, Probes, Router bool
+	ReportsReady              bool `json:"reports_ready"`
+	Lease                     int  `json:"lease_ms"`
+	MaxWrite                  int  `json:"max_write_ms"`
+	StopGrace                 int  `json:"stop_grace_ms"`
+	ProgressDeadline          int  `json:"progress_deadline_ms"`
+	WarmUp                    int  `json:"warm_up_ms"`
+	Failsafe                  int  `json:"failsafe_ms"`
 }
 
 var errReturn = errors.New("return without an error")
@@ -70,7 +70,25 @@ func runWorker() error {
 			return err
 		}
 	}
+	if w.Router {
+		router, err := shards.NewRouter(config)
+		if err != nil {
+			return err
+		}
+		defer router.Close()
+		go w.route(ctx, router)
+	}
 	return shards.Run(ctx, config, w.handle)
+}
+
+func (w *goWorker) route(ctx context.Context, router *shards.Router) {
+	for ctx.Err() == nil {
+		lookup, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+		owner, _ := router.Owner(lookup, "order-17") // after an error, the address is empty
+		cancel()
+		_ = w.ask(ctx, "route?address="+owner.Address)
+		time.Sleep(20 * time.Millisecond)
+	}
 }
 
 func (w *goWorker) ask(ctx context.Context, path string) error {
