@@ -76,6 +76,9 @@ func (e *errorRate) review(now time.Duration, baseline counts) {
 		percent, e.worse = 0, 0
 	case e.failing() && own.errors*peers.requests >= outlierFactor*(peers.errors+1)*own.requests:
 		e.worse++
+	case e.failing() && peers.errors == 0:
+		// A busy worker fills a window long before quiet peers have had enough requests, so theirs stays open.
+		baseline = e.baseline
 	default:
 		e.worse = 0
 	}

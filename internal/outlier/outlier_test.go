@@ -91,6 +91,14 @@ func TestOnlyAProblemOfTheWorkerEjectsIt(t *testing.T) {
 				t.Unreached, t.Received = unreached("w1", "a"), 0
 			}
 		}, 1, 1},
+		"a quiet peer": {func(worker int, t *session.Traffic) {
+			switch worker {
+			case 0:
+				failures(20)(0, t)
+			case 1:
+				t.Requests++
+			}
+		}, 1, 1},
 		"idle peers": {func(worker int, t *session.Traffic) {
 			if worker == 0 {
 				failures(20)(0, t)
