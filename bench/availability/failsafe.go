@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/database"
 )
@@ -110,6 +112,16 @@ func (b *bench) loseServers(ctx context.Context, c *cluster.Cluster, survivors [
 	}
 	sleep(ctx, 2*serviceSettle)
 	observe(rateWindow + 2*time.Second)
+	for {
+		moving, err := isMoving(ctx, c)
+		if err != nil {
+			return err
+		}
+		if !moving {
+			break
+		}
+		observe(time.Second)
+	}
 	for _, s := range survivors {
 		s.tokens, err = s.readTokens(ctx)
 		if err != nil {
@@ -129,6 +141,17 @@ func (b *bench) loseServers(ctx context.Context, c *cluster.Cluster, survivors [
 	}
 	observe(afterReturn)
 	return requireRunning(ctx, c, survivors)
+}
+
+// isMoving reports whether an operator is open. An ordinary balancing move would end after the outage, and count as a restart.
+func isMoving(ctx context.Context, c *cluster.Cluster) (bool, error) {
+	api, err := client.New(client.Config{Addresses: c.Addresses()})
+	if err != nil {
+		return false, err
+	}
+	defer api.Close()
+	open, err := weirv1.NewOperatorsClient(api).ListOperators(ctx, &weirv1.ListOperatorsRequest{IncludeGroups: true})
+	return len(open.GetOperators()) > 0, err
 }
 
 // requireRunning shows that the workers have found the servers again. Their work alone would look the same if they had not.
