@@ -1,5 +1,11 @@
 package scheduler
 
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
 // The shards of a service can run while their callers are not served. Package outlier finds the workers that are to blame for that.
 
 // vacateEjected moves the shards of ejected workers to the others.
@@ -9,6 +15,15 @@ func (p *planner) vacateEjected() {
 			p.vacate(n, "its worker does not serve its requests", func(*feed) bool { return true })
 		}
 	}
+}
+
+// warmsUpInVain reports whether one of the scheduler's moves leads to a worker that has been ejected since, while another has room. An
+// owner that is shutting down has no time for a second warm-up after this one.
+func (p *planner) warmsUpInVain(op *fsm.Operator) bool {
+	if to := p.nodeOf[op.ToIncarnation]; op.By != By || to == nil || !to.ejected {
+		return false
+	}
+	return slices.ContainsFunc(p.pool(p.feedByID(p.group.ID)).members, func(m member) bool { return !m.ejected && m.placements < m.capacity })
 }
 
 // judgeOutliers keeps shards away from ejected workers, and further shards from those on trial.

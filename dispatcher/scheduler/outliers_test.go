@@ -20,3 +20,34 @@ func TestAWorkerOnTrialGetsOneOfManyShards(t *testing.T) {
 	require.Len(t, w.shardsOn(tried), 1)
 	require.Len(t, w.shardsOn(sound), 7)
 }
+
+func TestAWarmUpOnAnEjectedWorkerEndsIfAnotherHasRoom(t *testing.T) {
+	w := newGroupWorld(t, 1)
+	w.worker("g", "origin")
+	w.scheduleFor(1000)
+	for _, name := range []string{"a", "b"} {
+		w.must(&fsm.RegisterNode{
+			Node: fsm.WorkerName("g", name), Group: "g", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1, WarmUpMS: 15_000,
+		})
+	}
+	w.must(&fsm.StartDrain{Node: "g/origin"})
+	destination := func(isEjected func(fsm.Incarnation) bool) (to fsm.Incarnation, id fsm.OpID) {
+		for range 3 {
+			for _, p := range w.place(scheduler.Input{Outlier: func(inc fsm.Incarnation) (bool, bool) { return isEjected(inc), false }}).Proposals {
+				w.mustPropose(p)
+			}
+			w.wait(200)
+		}
+		for op := range w.s.View().Operators() {
+			require.True(t, op.Warming)
+			return op.ToIncarnation, op.ID
+		}
+		require.Fail(t, "no move")
+		return 0, 0
+	}
+	first, move := destination(func(fsm.Incarnation) bool { return false })
+	_, same := destination(func(fsm.Incarnation) bool { return true })
+	require.Equal(t, move, same, "no worker is better")
+	second, _ := destination(func(inc fsm.Incarnation) bool { return inc == first })
+	require.NotEqual(t, first, second)
+}

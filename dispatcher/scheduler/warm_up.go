@@ -28,6 +28,8 @@ func (p *planner) steerWarmUps() {
 		case p.left == 0 || (p.in.SkipOperator != nil && p.in.SkipOperator(*op)):
 		case p.losesDestination(op):
 			p.propose(&fsm.CancelOperator{Op: op.ID}, "its destination is draining or shutting down")
+		case p.warmsUpInVain(op):
+			p.propose(&fsm.CancelOperator{Op: op.ID}, "its destination does not serve its requests")
 		case op.Warm && p.nodeOf[op.ToIncarnation] != nil && p.mayInterrupt():
 			p.handOver(op)
 		}
