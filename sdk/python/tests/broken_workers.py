@@ -74,8 +74,8 @@ BUGS = {
     "stop-reasons": ('instead of "LEASE_LAPSED"', ("runner", "reason=loss.reason", 'reason="HANDLER_FAILED"')),
     "lost-goodbye": (NO_EXIT, ("membership", "GOODBYE_SECONDS)", "math.inf)")),
 
-    "heartbeat-period": ("twice as often", ("incarnation", "self._pace.next()", "0")),
-    "register-backoff": (NO_PAUSE, omit("membership", "sleep(backoff(failures, 0.2, 0.5))")),
+    "heartbeat-period": ("twice as often", ("incarnation", "self.pace.next()", "0")),
+    "register-backoff": (NO_PAUSE, omit("membership", "sleep(max(backoff(failures, 0.2, 0.5), crowded))")),
     "backoff": (NO_PAUSE, always("incarnation", "now() >= self._reconnect_at")),
     "backoff-limit": ("at most 500 ms", ("api", "min(shortest * 1.15 ** min(failures, 100), longest)",
                                          "shortest * 2 ** failures")),

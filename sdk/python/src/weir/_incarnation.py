@@ -69,7 +69,7 @@ class Incarnation:
         self._caller = handlers.caller
         self._servers = servers
         self._waker = waker
-        self._pace = Pace(registered.heartbeat_ms / 1000, tenure.lease - tenure.max_write)
+        self.pace = Pace(registered.heartbeat_ms / 1000, tenure.lease - tenure.max_write)
         self._heartbeat_at = -math.inf
         self._heartbeat_due = 0.0
         self._session: Session | None = None
@@ -193,7 +193,7 @@ class Incarnation:
     def _patience(self, session: Session) -> float:
         """A lost machine sends no reset, so a new session gets little time. That grows, for a leader that is slow."""
         half = self.lease.seconds / 2
-        crowded = self._pace.patience(self.lease.period.valid())
+        crowded = self.pace.patience(self.lease.period.valid())
         if session.accepted or session.renewed:
             return half + crowded / 2
         return max(min(max(half / 5, 0.5) * (1 + self._timeouts // 2), half), crowded)
@@ -209,9 +209,9 @@ class Incarnation:
             self._stop_at = 0.0
         if ack.next_heartbeat_ms and not self.placements.leaving:
             requested = now() - self._heartbeat_at + ack.next_heartbeat_ms / 1000
-            self._heartbeat_due = self._heartbeat_at + self._pace.follow(requested)
+            self._heartbeat_due = self._heartbeat_at + self.pace.follow(requested)
         else:
-            self._pace.follow(0)
+            self.pace.follow(0)
         if ack.members_hash != self._members_hash:
             self._members_hash = ack.members_hash
             threading.Thread(target=self._learn_members, name="weir members", daemon=True).start()
@@ -254,14 +254,14 @@ class Incarnation:
         """Neither a redirect nor a timeout is followed by this delay, since too little of the lease would be left."""
         if closed.renewed or not self._leader:
             until_heartbeat = self._heartbeat_due - now() if closed.renewed else 0.0
-            delay = self._pace.reconnect_in(self.lease.period.valid(), until_heartbeat)
+            delay = self.pace.reconnect_in(self.lease.period.valid(), until_heartbeat)
             self._reconnect_at = max(self._reconnect_at, now() + delay)
 
     def _send(self, session: Session) -> None:
         may_be_early = now() - self._heartbeat_at >= EARLY_HEARTBEAT_GAP
         if now() >= self._heartbeat_due or (may_be_early and self.placements.have_new_stalls()):
             self._heartbeat_at = now()
-            self._heartbeat_due = now() + self._pace.next()
+            self._heartbeat_due = now() + self.pace.next()
             session.send(pb.SessionRequest(heartbeat=self._heartbeat()))
         reports = self.placements.due_reports()
         for first in range(0, len(reports), REPORTS_PER_MESSAGE):

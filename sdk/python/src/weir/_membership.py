@@ -10,6 +10,7 @@ from weir._errors import WeirError
 from weir._incarnation import GENERATION_SHIFT, PROTOCOL
 from weir._lease import CLOCK_CLASS, now
 from weir._log import log
+from weir._pace import Pace
 from weir.v1 import groups_pb2 as groups
 from weir.v1 import session_pb2 as pb
 
@@ -41,7 +42,7 @@ class Membership:
         self._request.highest_generation = max(self._request.highest_generation, generation)
 
     def register(
-        self, stop_requested: Callable[[], bool], sleep: Callable[[float], None],
+        self, stop_requested: Callable[[], bool], sleep: Callable[[float], None], pace: Pace | None,
     ) -> pb.RegisterResponse | None:
         """Returns a new incarnation, or None if the worker is stopped first. It raises if retrying cannot help."""
         self._request.header.CopyFrom(new_header())
@@ -57,7 +58,8 @@ class Membership:
                     warned_at = now()
                     log.warning("%s cannot register; retrying: %s", self.node, error)
             failures += 1
-            sleep(backoff(failures, 0.2, 0.5))
+            crowded = pace.register_in(failures) if pace else 0.0
+            sleep(max(backoff(failures, 0.2, 0.5), crowded))
         return None
 
     def _tolerate(self, error: WeirError, rejected_since: dict[str, float]) -> None:

@@ -4,6 +4,8 @@ import random
 
 # Once the lease has lapsed, haste can no longer save it. This factor keeps the time between attempts below the lease.
 LAPSED_PATIENCE = 3
+# This many times that patience is half a minute in the largest fleet, in which a leader can register all its workers.
+CROWDED_BACKOFF = 6
 
 
 class Pace:
@@ -14,6 +16,10 @@ class Pace:
         # A leader may lengthen the period as long as two thirds of the lease, and 5 s, remain to outlast an election.
         self._longest = min(usable_lease / 3, usable_lease - 5)
         self._interval = 0.0
+
+    def inherit(self, previous: "Pace") -> None:
+        """Takes over what the previous incarnation knew of the fleet, which matters most before the first ack."""
+        self._interval = previous._interval
 
     def follow(self, requested: float) -> float:
         """Returns the time from the latest heartbeat to the next. A request of zero is none."""
@@ -35,3 +41,7 @@ class Pace:
         """After an election, each worker of a large fleet first tries when its next heartbeat is due."""
         patience = self.patience(leased)
         return max(until_heartbeat, 0.0) + random.uniform(0, patience / 2) if patience else 0.0
+
+    def register_in(self, failures: int) -> float:
+        """Much of a large fleet can expire together, and its leader would then respond to no registration in time."""
+        return self.patience(leased=False) * min(1 << min(failures - 1, 8), CROWDED_BACKOFF) * random.uniform(0.5, 1.0)

@@ -20,6 +20,7 @@ from weir._incarnation import HandlerHung, Incarnation, Waker
 from weir._lease import IncarnationEnded
 from weir._log import log
 from weir._membership import Membership
+from weir._pace import Pace
 from weir._runner import Handlers
 from weir._runtime import require_grpc, require_process, running_loop
 from weir._shard import Shard, Tenure, ownership_of
@@ -221,7 +222,7 @@ class Worker:
         self._proof.join()
         released = True
         try:
-            while registered := self._membership.register(self._is_stopping, self._waker.sleep):
+            while registered := self._membership.register(self._is_stopping, self._waker.sleep, self._pace()):
                 released = False
                 self._proof.record(self.node, registered.incarnation)
                 try:
@@ -242,11 +243,17 @@ class Worker:
             wake=self._waker.wake, lowest_token=self._membership.lowest_token,
         )
         self._lapses += self._incarnation.lapses if self._incarnation else 0
+        previous = self._pace()
         self._incarnation = Incarnation(registered, tenure, self._handlers, self._servers, self._waker)
+        if previous:
+            self._incarnation.pace.inherit(previous)
         try:
             self._incarnation.run(self._is_stopping)
         finally:
             self._membership.observe_generation(self._incarnation.highest_generation())
+
+    def _pace(self) -> Pace | None:
+        return self._incarnation.pace if self._incarnation else None
 
     def metrics(self) -> dict[tuple[str, str], float]:
         """Returns the values of the worker metrics in docs/reference/metrics.md, by name and label `reason`."""
