@@ -144,11 +144,12 @@ def test_the_kit_moves_and_resizes_coroutine_handlers_in_an_ordinary_test(weir_c
 
 
 HUNG_TESTS = """
-import os, time
+import os, threading, time
 
 def test_hung(weir_cluster):
-    weir_cluster.start(lambda shard: time.sleep(60), "g", count=1, stop_grace=0.1, lease=1)
-    weir_cluster.owner("g", "0")
+    started = threading.Event()  # if the short lease lapses, the cluster may never list the shard as running
+    weir_cluster.start(lambda shard: started.set() or time.sleep(60), "g", count=1, stop_grace=0.1, lease=1)
+    assert started.wait(30)
 
 def test_next(weir_cluster):
     worker = weir_cluster.start(lambda shard: shard.stopping.wait(), "g", count=2)
