@@ -40,6 +40,7 @@ type tableCopy struct {
 	borrowed *pooledConn
 	conn     *pgconn.PgConn // of borrowed
 	table    *table
+	check    keyCheck
 	rows     *pgconn.ResultReader // nil if the table is missing or fully read
 	limit    uint64               // end of the WAL once the table was locked against DDL
 
@@ -170,8 +171,9 @@ func (c *tableCopy) query(ctx context.Context, name fsm.TableRef) error {
 	if _, err := querySimple(ctx, c.conn, "SET LOCAL "+printPath); err != nil {
 		return loc.translateError("read the catalog", err)
 	}
-	c.rows = c.conn.ExecParams(ctx, "SELECT "+selectList(c.table.Columns)+" FROM ONLY "+quoteTable(name)+where(c.table.spanFilter(c.spec.Span)),
-		nil, nil, nil, nil)
+	c.check = keyCheckOf(c.conn, c.table)
+	c.rows = c.conn.ExecParams(ctx, "SELECT "+selectList(c.table.Columns)+string(c.check)+" FROM ONLY "+quoteTable(name)+
+		where(c.table.spanFilter(c.spec.Span)), nil, nil, nil, nil)
 	return nil
 }
 
@@ -230,6 +232,10 @@ func (c *tableCopy) next() ([]dispatcher.Change, error) {
 func (c *tableCopy) change(values [][]byte) (dispatcher.Change, *changelog.Problem) {
 	if len(values) == 0 {
 		return dispatcher.Change{}, c.upstream.loc.rowTooLarge(c.table.ref())
+	}
+	values, p := c.check.apply(c.table, values)
+	if p != nil {
+		return dispatcher.Change{}, p
 	}
 	change := dispatcher.Change{Op: dispatcher.OpUpsert, Table: c.spec.Table, Columns: make([]dispatcher.Column, len(values))}
 	for i, raw := range values {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -244,15 +245,15 @@ func (c *pagedCopy) read(ctx context.Context, conn *pgconn.PgConn, gap *dispatch
 	p := c.newPage(gap)
 	hasRoom := func() bool { return problem == nil && !p.abandoned && p.rows < c.limit && p.bytes < 2*pageBytes }
 	list, formats := p.selection(c.table)
+	check := keyCheckOf(conn, c.table)
+	if check != "" && formats != nil {
+		formats = append(formats, pgx.TextFormatCode)
+	}
 	for i := 0; i < len(ranges) && hasRoom(); i++ {
-		result := conn.ExecParams(ctx, "SELECT "+list+" FROM ONLY "+quoteTable(c.table.ref())+within(ranges[i])+
+		result := conn.ExecParams(ctx, "SELECT "+list+string(check)+" FROM ONLY "+quoteTable(c.table.ref())+within(ranges[i])+
 			" ORDER BY "+selectList(c.table.indexKey())+" LIMIT "+strconv.Itoa(c.limit-p.rows), nil, nil, nil, formats)
 		for hasRoom() && result.NextRow() {
-			if len(result.Values()) == 0 { // see sizeLimiter
-				problem = c.access.upstream.loc.rowTooLarge(c.access.name)
-			} else {
-				problem = p.add(result.Values())
-			}
+			problem = c.addRow(p, check, result.Values())
 		}
 		if _, err := result.Close(); err != nil {
 			return nil, err
@@ -266,6 +267,17 @@ func (c *pagedCopy) read(ctx context.Context, conn *pgconn.PgConn, gap *dispatch
 		return p, nil
 	}
 	return p, c.total.update(ctx, conn, c.table, within(strings.Join(ranges, " OR ")), gap.Rows, p)
+}
+
+func (c *pagedCopy) addRow(p *page, check keyCheck, values [][]byte) *changelog.Problem {
+	if len(values) == 0 { // see sizeLimiter
+		return c.access.upstream.loc.rowTooLarge(c.access.name)
+	}
+	values, problem := check.apply(c.table, values)
+	if problem != nil {
+		return problem
+	}
+	return p.add(values)
 }
 
 // insertPosition returns the end of the WAL. Every transaction that an earlier snapshot sees has committed before it.
