@@ -19,6 +19,8 @@ type Parent struct {
 	// at a sink, as with an expression, a user-defined type or a range of text.
 	Strategy string
 	Key      []string
+	// Columns names its columns in their order. It is empty if that is the order of the partition, or is not known.
+	Columns []string
 }
 
 // Inheritance lists the ordinary tables from which a table inherits.

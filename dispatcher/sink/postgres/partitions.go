@@ -101,13 +101,13 @@ func (partitions) Lock(ctx context.Context, tx sqltoken.Tx, root string) error {
 
 // CreateParent implements [replica.Partitions]. The parent has no primary key and allows NULL, because each partition has its own
 // key, and a constraint of the parent would have to hold in all of them.
-func (partitions) CreateParent(ctx context.Context, tx sqltoken.Tx, name, like string, source *schema.Parent) error {
+func (partitions) CreateParent(ctx context.Context, tx sqltoken.Tx, name, like string, source *schema.Parent, declarative bool) error {
 	namespace, _ := splitTable(name)
 	if err := ensureSchema(ctx, tx, namespace); err != nil {
 		return err
 	}
 	rest := ", CONSTRAINT " + parentMark + " CHECK (false) NO INHERIT)"
-	if source != nil {
+	if declarative {
 		if !slices.Contains([]string{"RANGE", "LIST", "HASH"}, source.Strategy) {
 			return replica.Reject("table %s has an unknown partitioning strategy", name)
 		}
@@ -117,12 +117,21 @@ func (partitions) CreateParent(ctx context.Context, tx sqltoken.Tx, name, like s
 		}
 		rest = ") PARTITION BY " + source.Strategy + " (" + strings.Join(key, ", ") + ")"
 	}
-	if err := replica.Exec(ctx, tx, "CREATE TABLE "+quoteTable(name)+" (LIKE "+quoteTable(like)+" INCLUDING GENERATED"+rest); err != nil {
+	var columns string
+	if err := tx.QueryRowContext(ctx, parentColumnsQuery, quoteTable(like), source.Columns).Scan(&columns); err != nil {
 		return err
 	}
-	return execGenerated(ctx, tx, `SELECT string_agg(format('ALTER TABLE %s ALTER COLUMN %I DROP NOT NULL', attrelid::regclass, attname), '; ')
-FROM pg_attribute WHERE attrelid = $1::text::regclass AND attnum > 0 AND attnotnull`, quoteTable(name))
+	return replica.Exec(ctx, tx, "CREATE TABLE "+quoteTable(name)+" ("+columns+rest)
 }
+
+// parentColumnsQuery returns the definitions of the columns of the table $1 without their constraints and defaults. Those that $2 names
+// come first, in that order.
+const parentColumnsQuery = `SELECT string_agg(concat_ws(' ', quote_ident(attname), format_type(atttypid, atttypmod),
+		'COLLATE ' || nullif(attcollation, (SELECT typcollation FROM pg_type WHERE oid = atttypid))::regcollation,
+		(SELECT format('GENERATED ALWAYS AS (%s) %s', pg_get_expr(adbin, adrelid), CASE attgenerated WHEN 's' THEN 'STORED' ELSE 'VIRTUAL' END)
+			FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum AND attgenerated <> '')),
+	', ' ORDER BY array_position($2::text[], attname::text), attnum)
+FROM pg_attribute WHERE attrelid = $1::text::regclass AND attnum > 0 AND NOT attisdropped`
 
 // execGenerated runs the statements that a query of the sink's catalog returns, if any.
 func execGenerated(ctx context.Context, tx sqltoken.Tx, query string, args ...any) error {

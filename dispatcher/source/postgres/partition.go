@@ -28,6 +28,7 @@ type parent struct {
 	Bound    string   `json:"bound"`
 	Strategy string   `json:"strategy"` // r: range, l: list, h: hash
 	Key      []string `json:"key"`
+	Columns  []string `json:"columns,omitempty"`
 }
 
 // partitioning returns nil if the table is nil or its parents are unknown.
@@ -40,6 +41,7 @@ func (t *table) partitioning() *schema.Partitioning {
 	for _, p := range t.Parents {
 		out.Parents = append(out.Parents, schema.Parent{
 			ID: p.OID, Name: fsm.TableRef{Schema: p.Schema, Name: p.Name}, Bound: p.Bound, Strategy: strategies[p.Strategy], Key: p.Key,
+			Columns: p.Columns,
 		})
 	}
 	return out

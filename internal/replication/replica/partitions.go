@@ -24,8 +24,9 @@ type Partitions interface {
 	Family(ctx context.Context, tx sqltoken.Tx, table string) ([]string, error)
 	// Lock excludes other writers that attach to the same tree, until the transaction ends.
 	Lock(ctx context.Context, tx sqltoken.Tx, root string) error
-	// CreateParent creates a parent with the columns of another table. If source is nil, partitions inherit from it.
-	CreateParent(ctx context.Context, tx sqltoken.Tx, name, like string, source *schema.Parent) error
+	// CreateParent creates a parent with the columns of another table, in the source's order. Unless it is declarative, partitions
+	// inherit from it.
+	CreateParent(ctx context.Context, tx sqltoken.Tx, name, like string, source *schema.Parent, declarative bool) error
 	// Attach gives the child the parent's columns and constraints, and attaches it. The root gets the columns that it lacks.
 	Attach(ctx context.Context, tx sqltoken.Tx, child, parent, root, bound string) error
 	Detach(ctx context.Context, tx sqltoken.Tx, child, parent string) error
@@ -192,13 +193,11 @@ func (a *attachment) build(ctx context.Context) error {
 
 func (a *attachment) createParent(ctx context.Context, i int, declarative bool) error {
 	source := &a.source.Partitioning.Parents[i-1]
-	if !declarative {
-		source = nil
-	} else if len(source.Key) == 0 {
+	if declarative && len(source.Key) == 0 {
 		return (&Layout{Name: a.names[0]}).mismatch("its parent %s has a partition key that cannot be reproduced, such as an expression", a.names[i]).
 			Next("create that table at the sink as a partition of %s", a.names[min(i+1, len(a.names)-1)])
 	}
-	return a.db.Partitions.CreateParent(ctx, a.tx, a.names[i], a.names[0], source)
+	return a.db.Partitions.CreateParent(ctx, a.tx, a.names[i], a.names[0], source, declarative)
 }
 
 // checkTypes rejects a parent whose types would change values, before the replica is converted to them.
