@@ -13,12 +13,15 @@ const replicaRole = "SET session_replication_role = replica"
 
 // sideEffectQuery finds a trigger, foreign key, rule or policy that would act on this session's writes to a table or its
 // partitions. A foreign key counts only if it cascades or sets values, because any other merely fails the write. An UPDATE
-// rule counts even if it is disabled, because PostgreSQL then still forbids ON CONFLICT.
+// rule counts even if it is disabled, because PostgreSQL then still forbids ON CONFLICT. The trigger of pg_repack does not
+// count. It only carries writes over to the table's next file, and has to fire.
 const sideEffectQuery = `WITH target AS (
 	SELECT root, root || ARRAY(SELECT relid::oid FROM pg_partition_tree(root)) AS tree FROM ` + oid + ` AS t (root)
 )
 SELECT kind, name::text, enabled = 'O', current_user FROM (
 	SELECT 'trigger', tgname, tgenabled FROM target, pg_trigger WHERE tgrelid = ANY (tree) AND NOT tgisinternal
+		AND NOT EXISTS (SELECT FROM pg_depend JOIN pg_extension e ON e.oid = refobjid
+			WHERE classid = 'pg_proc'::regclass AND objid = tgfoid AND deptype = 'e' AND extname = 'pg_repack' OFFSET 0)
 	UNION ALL
 	SELECT 'foreign key', conname, tgenabled FROM target, pg_trigger JOIN pg_constraint c ON c.oid = tgconstraint
 		WHERE tgrelid = ANY (tree) AND confrelid = tgrelid AND (confdeltype IN ('c', 'n', 'd') OR confupdtype IN ('c', 'n', 'd'))
