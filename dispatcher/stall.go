@@ -51,7 +51,7 @@ func holdOf(r HoldReporter) (s stallCause) {
 // stall returns the most specific cause that applies. a.mu must be held.
 func (a *activity) stall(now time.Duration) stallCause {
 	atSink, atSource := holdOf(a.sinkHold), holdOf(a.sourceHold)
-	if atSink.reason == ReasonSinkSlow { // the call is queued behind others that make progress
+	if atSink.reason == ReasonSinkSlow { // the call is queued behind others that make progress, or builds an index
 		a.statement = stopwatch{true, now}
 		atSink = stallCause{}
 	}

@@ -196,7 +196,9 @@ func (s *Server) assemble() {
 	s.tasks = taskboard.New(s.host)
 	s.jobs = jobs.New(jobs.Config{Host: s.host, Tasks: s.tasks, MaxCommand: s.limits.Command, HeardAge: s.heardAge})
 	s.inspector = inspector.New(s.host, s.tasks)
-	s.reconciler = reconciler.New(s.host, s.tasks)
+	s.reconciler = reconciler.New(s.host, s.tasks, func(ctx context.Context, table fsm.TableID) (*weirv1.TableVerification, error) {
+		return s.verifier.VerifyReplica(ctx, table)
+	})
 	s.verifier = verification.New(s.host, s.tasks, s.reconciler)
 	s.watches = watch.New(s.host, s.log, s.limits.Watchers, s.limits.WatchBuffer)
 	s.history = history.New(s.host, historySource{s}, c.HistoryDir)

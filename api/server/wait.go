@@ -138,7 +138,11 @@ func (s *Server) differing(ctx context.Context, view *fsm.View, feed fsm.Changef
 		}
 	}
 	if len(outcome.Unsettled) > 0 {
-		return describe(outcome.Unsettled[0]), sinkPollPeriod, verification.CheckRunning(view, feed)
+		pause = sinkPollPeriod
+		if outcome.Verifying() {
+			pause = time.Second
+		}
+		return describe(outcome.Unsettled[0]), pause, verification.CheckRunning(view, feed)
 	}
 	// A round in the background may have repaired a table since the sink's positions were read.
 	if outcome.Changed(feed) {

@@ -45,21 +45,24 @@ const (
 	CatalogAction_CATALOG_ACTION_LINK CatalogAction = 8
 	// Record that the table differs, because Weir may not copy it.
 	CatalogAction_CATALOG_ACTION_MARK CatalogAction = 9
+	// Compare all rows once the difference is certain, and send the verdict with later reconciliations.
+	CatalogAction_CATALOG_ACTION_VERIFY CatalogAction = 10
 )
 
 // Enum value maps for CatalogAction.
 var (
 	CatalogAction_name = map[int32]string{
-		0: "CATALOG_ACTION_UNSPECIFIED",
-		1: "CATALOG_ACTION_REPORT",
-		2: "CATALOG_ACTION_BIND",
-		3: "CATALOG_ACTION_RECORD",
-		4: "CATALOG_ACTION_JOIN",
-		5: "CATALOG_ACTION_DISPLACE",
-		6: "CATALOG_ACTION_COPY",
-		7: "CATALOG_ACTION_RESPELL",
-		8: "CATALOG_ACTION_LINK",
-		9: "CATALOG_ACTION_MARK",
+		0:  "CATALOG_ACTION_UNSPECIFIED",
+		1:  "CATALOG_ACTION_REPORT",
+		2:  "CATALOG_ACTION_BIND",
+		3:  "CATALOG_ACTION_RECORD",
+		4:  "CATALOG_ACTION_JOIN",
+		5:  "CATALOG_ACTION_DISPLACE",
+		6:  "CATALOG_ACTION_COPY",
+		7:  "CATALOG_ACTION_RESPELL",
+		8:  "CATALOG_ACTION_LINK",
+		9:  "CATALOG_ACTION_MARK",
+		10: "CATALOG_ACTION_VERIFY",
 	}
 	CatalogAction_value = map[string]int32{
 		"CATALOG_ACTION_UNSPECIFIED": 0,
@@ -72,6 +75,7 @@ var (
 		"CATALOG_ACTION_RESPELL":     7,
 		"CATALOG_ACTION_LINK":        8,
 		"CATALOG_ACTION_MARK":        9,
+		"CATALOG_ACTION_VERIFY":      10,
 	}
 )
 
@@ -116,7 +120,9 @@ type Reconciliation struct {
 	Origin string `protobuf:"bytes,7,opt,name=origin,proto3" json:"origin,omitempty"`
 	Cursor string `protobuf:"bytes,8,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Every table within the scope was either replicated or an outsider at some time.
-	Surveyed      bool `protobuf:"varint,9,opt,name=surveyed,proto3" json:"surveyed,omitempty"`
+	Surveyed bool `protobuf:"varint,9,opt,name=surveyed,proto3" json:"surveyed,omitempty"`
+	// The leader understands CATALOG_ACTION_VERIFY.
+	Verifies      bool `protobuf:"varint,10,opt,name=verifies,proto3" json:"verifies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -214,6 +220,13 @@ func (x *Reconciliation) GetSurveyed() bool {
 	return false
 }
 
+func (x *Reconciliation) GetVerifies() bool {
+	if x != nil {
+		return x.Verifies
+	}
+	return false
+}
+
 // KnownTable is a table of the changefeed.
 type KnownTable struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -228,7 +241,9 @@ type KnownTable struct {
 	// From an earlier result: the table needs no comparison while it and its replica have this digest.
 	Checked uint64 `protobuf:"fixed64,6,opt,name=checked,proto3" json:"checked,omitempty"`
 	// In a result: the table was compared with a complete replica, and they agree.
-	InOrder       bool `protobuf:"varint,7,opt,name=in_order,json=inOrder,proto3" json:"in_order,omitempty"`
+	InOrder bool `protobuf:"varint,7,opt,name=in_order,json=inOrder,proto3" json:"in_order,omitempty"`
+	// In a request: the outcome of the last verification that a difference has asked for.
+	Verdict       *DoubtVerdict `protobuf:"bytes,8,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -312,6 +327,86 @@ func (x *KnownTable) GetInOrder() bool {
 	return false
 }
 
+func (x *KnownTable) GetVerdict() *DoubtVerdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
+// DoubtVerdict is the result of comparing the rows of a replica that someone else had changed.
+type DoubtVerdict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The version of the difference that asked for it.
+	Doubt uint64 `protobuf:"fixed64,1,opt,name=doubt,proto3" json:"doubt,omitempty"`
+	// A row of the source is missing at the sink, or has other values there.
+	WrongRows bool `protobuf:"varint,2,opt,name=wrong_rows,json=wrongRows,proto3" json:"wrong_rows,omitempty"`
+	// The sink has rows that the source lacks.
+	ExtraRows bool `protobuf:"varint,3,opt,name=extra_rows,json=extraRows,proto3" json:"extra_rows,omitempty"`
+	// The cluster has since recorded that the table differs.
+	Marked        bool `protobuf:"varint,4,opt,name=marked,proto3" json:"marked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DoubtVerdict) Reset() {
+	*x = DoubtVerdict{}
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DoubtVerdict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DoubtVerdict) ProtoMessage() {}
+
+func (x *DoubtVerdict) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DoubtVerdict.ProtoReflect.Descriptor instead.
+func (*DoubtVerdict) Descriptor() ([]byte, []int) {
+	return file_weir_v1_reconciliation_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DoubtVerdict) GetDoubt() uint64 {
+	if x != nil {
+		return x.Doubt
+	}
+	return 0
+}
+
+func (x *DoubtVerdict) GetWrongRows() bool {
+	if x != nil {
+		return x.WrongRows
+	}
+	return false
+}
+
+func (x *DoubtVerdict) GetExtraRows() bool {
+	if x != nil {
+		return x.ExtraRows
+	}
+	return false
+}
+
+func (x *DoubtVerdict) GetMarked() bool {
+	if x != nil {
+		return x.Marked
+	}
+	return false
+}
+
 // TableStamp is what the last reconciliation saw of a table. The cluster stores it without interpreting it.
 type TableStamp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -326,7 +421,7 @@ type TableStamp struct {
 
 func (x *TableStamp) Reset() {
 	*x = TableStamp{}
-	mi := &file_weir_v1_reconciliation_proto_msgTypes[2]
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -338,7 +433,7 @@ func (x *TableStamp) String() string {
 func (*TableStamp) ProtoMessage() {}
 
 func (x *TableStamp) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_reconciliation_proto_msgTypes[2]
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -351,7 +446,7 @@ func (x *TableStamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableStamp.ProtoReflect.Descriptor instead.
 func (*TableStamp) Descriptor() ([]byte, []int) {
-	return file_weir_v1_reconciliation_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_reconciliation_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TableStamp) GetFile() uint32 {
@@ -403,7 +498,7 @@ type Outsider struct {
 
 func (x *Outsider) Reset() {
 	*x = Outsider{}
-	mi := &file_weir_v1_reconciliation_proto_msgTypes[3]
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +510,7 @@ func (x *Outsider) String() string {
 func (*Outsider) ProtoMessage() {}
 
 func (x *Outsider) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_reconciliation_proto_msgTypes[3]
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +523,7 @@ func (x *Outsider) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outsider.ProtoReflect.Descriptor instead.
 func (*Outsider) Descriptor() ([]byte, []int) {
-	return file_weir_v1_reconciliation_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_reconciliation_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Outsider) GetSourceId() uint32 {
@@ -476,14 +571,16 @@ type CatalogDifference struct {
 	NextStep string `protobuf:"bytes,12,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
 	Command  string `protobuf:"bytes,13,opt,name=command,proto3" json:"command,omitempty"`
 	// SQL to run at the sink.
-	Statement     string `protobuf:"bytes,14,opt,name=statement,proto3" json:"statement,omitempty"`
+	Statement string `protobuf:"bytes,14,opt,name=statement,proto3" json:"statement,omitempty"`
+	// Health must not be ok even while it is being repaired.
+	Degrades      bool `protobuf:"varint,15,opt,name=degrades,proto3" json:"degrades,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogDifference) Reset() {
 	*x = CatalogDifference{}
-	mi := &file_weir_v1_reconciliation_proto_msgTypes[4]
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -495,7 +592,7 @@ func (x *CatalogDifference) String() string {
 func (*CatalogDifference) ProtoMessage() {}
 
 func (x *CatalogDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_reconciliation_proto_msgTypes[4]
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -508,7 +605,7 @@ func (x *CatalogDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDifference.ProtoReflect.Descriptor instead.
 func (*CatalogDifference) Descriptor() ([]byte, []int) {
-	return file_weir_v1_reconciliation_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_reconciliation_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CatalogDifference) GetAction() CatalogAction {
@@ -609,6 +706,13 @@ func (x *CatalogDifference) GetStatement() string {
 	return ""
 }
 
+func (x *CatalogDifference) GetDegrades() bool {
+	if x != nil {
+		return x.Degrades
+	}
+	return false
+}
+
 // ReconciliationResult is what a comparison of the catalogs has found.
 type ReconciliationResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -627,7 +731,7 @@ type ReconciliationResult struct {
 
 func (x *ReconciliationResult) Reset() {
 	*x = ReconciliationResult{}
-	mi := &file_weir_v1_reconciliation_proto_msgTypes[5]
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -639,7 +743,7 @@ func (x *ReconciliationResult) String() string {
 func (*ReconciliationResult) ProtoMessage() {}
 
 func (x *ReconciliationResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_reconciliation_proto_msgTypes[5]
+	mi := &file_weir_v1_reconciliation_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -652,7 +756,7 @@ func (x *ReconciliationResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconciliationResult.ProtoReflect.Descriptor instead.
 func (*ReconciliationResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_reconciliation_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_reconciliation_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReconciliationResult) GetOrigin() string {
@@ -694,7 +798,7 @@ var File_weir_v1_reconciliation_proto protoreflect.FileDescriptor
 
 const file_weir_v1_reconciliation_proto_rawDesc = "" +
 	"\n" +
-	"\x1cweir/v1/reconciliation.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x14weir/v1/tables.proto\"\xd6\x02\n" +
+	"\x1cweir/v1/reconciliation.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x14weir/v1/tables.proto\"\xf2\x02\n" +
 	"\x0eReconciliation\x12)\n" +
 	"\x05known\x18\x01 \x03(\v2\x13.weir.v1.KnownTableR\x05known\x12/\n" +
 	"\toutsiders\x18\x02 \x03(\v2\x11.weir.v1.OutsiderR\toutsiders\x122\n" +
@@ -705,7 +809,9 @@ const file_weir_v1_reconciliation_proto_rawDesc = "" +
 	"stores_ids\x18\x06 \x01(\bR\tstoresIds\x12\x16\n" +
 	"\x06origin\x18\a \x01(\tR\x06origin\x12\x16\n" +
 	"\x06cursor\x18\b \x01(\tR\x06cursor\x12\x1a\n" +
-	"\bsurveyed\x18\t \x01(\bR\bsurveyed\"\xeb\x01\n" +
+	"\bsurveyed\x18\t \x01(\bR\bsurveyed\x12\x1a\n" +
+	"\bverifies\x18\n" +
+	" \x01(\bR\bverifies\"\x9c\x02\n" +
 	"\n" +
 	"KnownTable\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12'\n" +
@@ -714,7 +820,15 @@ const file_weir_v1_reconciliation_proto_rawDesc = "" +
 	"\x05start\x18\x04 \x01(\v2\x11.weir.v1.PositionR\x05start\x12)\n" +
 	"\x05stamp\x18\x05 \x01(\v2\x13.weir.v1.TableStampR\x05stamp\x12\x18\n" +
 	"\achecked\x18\x06 \x01(\x06R\achecked\x12\x19\n" +
-	"\bin_order\x18\a \x01(\bR\ainOrder\"\x93\x01\n" +
+	"\bin_order\x18\a \x01(\bR\ainOrder\x12/\n" +
+	"\averdict\x18\b \x01(\v2\x15.weir.v1.DoubtVerdictR\averdict\"z\n" +
+	"\fDoubtVerdict\x12\x14\n" +
+	"\x05doubt\x18\x01 \x01(\x06R\x05doubt\x12\x1d\n" +
+	"\n" +
+	"wrong_rows\x18\x02 \x01(\bR\twrongRows\x12\x1d\n" +
+	"\n" +
+	"extra_rows\x18\x03 \x01(\bR\textraRows\x12\x16\n" +
+	"\x06marked\x18\x04 \x01(\bR\x06marked\"\x93\x01\n" +
 	"\n" +
 	"TableStamp\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\rR\x04file\x12!\n" +
@@ -725,7 +839,7 @@ const file_weir_v1_reconciliation_proto_rawDesc = "" +
 	"\bOutsider\x12\x1b\n" +
 	"\tsource_id\x18\x01 \x01(\rR\bsourceId\x12\x1a\n" +
 	"\bstanding\x18\x02 \x01(\rR\bstanding\x12'\n" +
-	"\x05table\x18\x03 \x01(\v2\x11.weir.v1.TableRefR\x05table\"\xb8\x03\n" +
+	"\x05table\x18\x03 \x01(\v2\x11.weir.v1.TableRefR\x05table\"\xd4\x03\n" +
 	"\x11CatalogDifference\x12.\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x16.weir.v1.CatalogActionR\x06action\x12\x19\n" +
 	"\btable_id\x18\x02 \x01(\x03R\atableId\x12\x1b\n" +
@@ -744,13 +858,14 @@ const file_weir_v1_reconciliation_proto_rawDesc = "" +
 	"\x06detail\x18\v \x01(\tR\x06detail\x12\x1b\n" +
 	"\tnext_step\x18\f \x01(\tR\bnextStep\x12\x18\n" +
 	"\acommand\x18\r \x01(\tR\acommand\x12\x1c\n" +
-	"\tstatement\x18\x0e \x01(\tR\tstatement\"\xcb\x01\n" +
+	"\tstatement\x18\x0e \x01(\tR\tstatement\x12\x1a\n" +
+	"\bdegrades\x18\x0f \x01(\bR\bdegrades\"\xcb\x01\n" +
 	"\x14ReconciliationResult\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\tR\x06origin\x12\x16\n" +
 	"\x06forget\x18\x02 \x01(\bR\x06forget\x12\x16\n" +
 	"\x06cursor\x18\x03 \x01(\tR\x06cursor\x12<\n" +
 	"\vdifferences\x18\x04 \x03(\v2\x1a.weir.v1.CatalogDifferenceR\vdifferences\x12-\n" +
-	"\aupdates\x18\x05 \x03(\v2\x13.weir.v1.KnownTableR\aupdates*\x9b\x02\n" +
+	"\aupdates\x18\x05 \x03(\v2\x13.weir.v1.KnownTableR\aupdates*\xb6\x02\n" +
 	"\rCatalogAction\x12\x1e\n" +
 	"\x1aCATALOG_ACTION_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15CATALOG_ACTION_REPORT\x10\x01\x12\x17\n" +
@@ -761,7 +876,9 @@ const file_weir_v1_reconciliation_proto_rawDesc = "" +
 	"\x13CATALOG_ACTION_COPY\x10\x06\x12\x1a\n" +
 	"\x16CATALOG_ACTION_RESPELL\x10\a\x12\x17\n" +
 	"\x13CATALOG_ACTION_LINK\x10\b\x12\x17\n" +
-	"\x13CATALOG_ACTION_MARK\x10\tB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
+	"\x13CATALOG_ACTION_MARK\x10\t\x12\x19\n" +
+	"\x15CATALOG_ACTION_VERIFY\x10\n" +
+	"B0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_reconciliation_proto_rawDescOnce sync.Once
@@ -776,37 +893,39 @@ func file_weir_v1_reconciliation_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_reconciliation_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_reconciliation_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_weir_v1_reconciliation_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_weir_v1_reconciliation_proto_goTypes = []any{
 	(CatalogAction)(0),           // 0: weir.v1.CatalogAction
 	(*Reconciliation)(nil),       // 1: weir.v1.Reconciliation
 	(*KnownTable)(nil),           // 2: weir.v1.KnownTable
-	(*TableStamp)(nil),           // 3: weir.v1.TableStamp
-	(*Outsider)(nil),             // 4: weir.v1.Outsider
-	(*CatalogDifference)(nil),    // 5: weir.v1.CatalogDifference
-	(*ReconciliationResult)(nil), // 6: weir.v1.ReconciliationResult
-	(*TablePatterns)(nil),        // 7: weir.v1.TablePatterns
-	(*Position)(nil),             // 8: weir.v1.Position
-	(*TableRef)(nil),             // 9: weir.v1.TableRef
+	(*DoubtVerdict)(nil),         // 3: weir.v1.DoubtVerdict
+	(*TableStamp)(nil),           // 4: weir.v1.TableStamp
+	(*Outsider)(nil),             // 5: weir.v1.Outsider
+	(*CatalogDifference)(nil),    // 6: weir.v1.CatalogDifference
+	(*ReconciliationResult)(nil), // 7: weir.v1.ReconciliationResult
+	(*TablePatterns)(nil),        // 8: weir.v1.TablePatterns
+	(*Position)(nil),             // 9: weir.v1.Position
+	(*TableRef)(nil),             // 10: weir.v1.TableRef
 }
 var file_weir_v1_reconciliation_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.Reconciliation.known:type_name -> weir.v1.KnownTable
-	4,  // 1: weir.v1.Reconciliation.outsiders:type_name -> weir.v1.Outsider
-	7,  // 2: weir.v1.Reconciliation.patterns:type_name -> weir.v1.TablePatterns
-	8,  // 3: weir.v1.Reconciliation.watermark:type_name -> weir.v1.Position
-	9,  // 4: weir.v1.KnownTable.table:type_name -> weir.v1.TableRef
-	8,  // 5: weir.v1.KnownTable.start:type_name -> weir.v1.Position
-	3,  // 6: weir.v1.KnownTable.stamp:type_name -> weir.v1.TableStamp
-	9,  // 7: weir.v1.Outsider.table:type_name -> weir.v1.TableRef
-	0,  // 8: weir.v1.CatalogDifference.action:type_name -> weir.v1.CatalogAction
-	9,  // 9: weir.v1.CatalogDifference.table:type_name -> weir.v1.TableRef
-	5,  // 10: weir.v1.ReconciliationResult.differences:type_name -> weir.v1.CatalogDifference
-	2,  // 11: weir.v1.ReconciliationResult.updates:type_name -> weir.v1.KnownTable
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	5,  // 1: weir.v1.Reconciliation.outsiders:type_name -> weir.v1.Outsider
+	8,  // 2: weir.v1.Reconciliation.patterns:type_name -> weir.v1.TablePatterns
+	9,  // 3: weir.v1.Reconciliation.watermark:type_name -> weir.v1.Position
+	10, // 4: weir.v1.KnownTable.table:type_name -> weir.v1.TableRef
+	9,  // 5: weir.v1.KnownTable.start:type_name -> weir.v1.Position
+	4,  // 6: weir.v1.KnownTable.stamp:type_name -> weir.v1.TableStamp
+	3,  // 7: weir.v1.KnownTable.verdict:type_name -> weir.v1.DoubtVerdict
+	10, // 8: weir.v1.Outsider.table:type_name -> weir.v1.TableRef
+	0,  // 9: weir.v1.CatalogDifference.action:type_name -> weir.v1.CatalogAction
+	10, // 10: weir.v1.CatalogDifference.table:type_name -> weir.v1.TableRef
+	6,  // 11: weir.v1.ReconciliationResult.differences:type_name -> weir.v1.CatalogDifference
+	2,  // 12: weir.v1.ReconciliationResult.updates:type_name -> weir.v1.KnownTable
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_reconciliation_proto_init() }
@@ -822,7 +941,7 @@ func file_weir_v1_reconciliation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_reconciliation_proto_rawDesc), len(file_weir_v1_reconciliation_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

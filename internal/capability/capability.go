@@ -11,7 +11,11 @@ const (
 	RecordedCopies = "recorded-copies"
 	// Reconcile means that the agent compares and repairs tables, and that its triggers report tables by their ids.
 	Reconcile = "reconcile"
+	// IdentifyReplicas means that the agent's reconciliations notice a replica that someone else has replaced.
+	IdentifyReplicas = "identify-replicas"
 )
 
 // OfAgent returns the capabilities of this release's agent.
-func OfAgent() []string { return []string{CheckAccess, InspectSource, Reconcile, RecordedCopies} }
+func OfAgent() []string {
+	return []string{CheckAccess, IdentifyReplicas, InspectSource, Reconcile, RecordedCopies}
+}

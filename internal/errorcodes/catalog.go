@@ -213,7 +213,11 @@ var catalog = []section{
 			"Run `weir source slots URI --leaked`, or raise the limit.",
 		},
 		{"TABLE_NOT_REPLICABLE", "The WAL omits changes of the table.", "Run the `ALTER TABLE` in the message, or `weir table drop`."},
-		{"SOURCE_ENCODING ROW_TOO_LARGE", "A value is not UTF-8, or a row exceeds 512 MiB as text.", "Correct the row, then `weir table copy`."},
+		{
+			"SOURCE_ENCODING ROW_TOO_LARGE",
+			"A value is not UTF-8, a key changes in the conversion to UTF-8, or a row exceeds 512 MiB as text.",
+			"Correct the row, then `weir table copy`.",
+		},
 		{"COPY_NEEDED COPY_DEFERRED", "The table is about to be copied again.", "Wait."},
 		{"NEEDS_PGOUTPUT", "The changefeed reads wal2json.", "[Migrate it](replication/wal2json.md#migrate-to-pgoutput)."},
 		{
@@ -226,6 +230,7 @@ var catalog = []section{
 			"A warning: the owners of tables could run code as the source's user, who is a superuser.",
 			"[Use a role of Weir's own](replication/security.md#database-roles).",
 		},
+		{"CHANGE_UNDETECTED", "A warning: only a verification would find the effect of a certain change.", "Follow its remedy."},
 		{"DURABILITY_RELAXED", "A warning: the source or sink can lose commits in a crash.", "Change the named server setting."},
 		{"WAL_RETENTION_UNLIMITED", "A warning: a stalled changefeed can fill the source's disk.", "Set `max_slot_wal_keep_size`."},
 		{
@@ -365,6 +370,11 @@ var catalog = []section{
 			"TABLE_NOT_REPLICATED",
 			"A source table has a selected name, but [has not joined the changefeed](replication/tables.md#reconciliation).",
 			"Run the command that `weir changefeed get` shows.",
+		},
+		{
+			"REPLICA_UNVERIFIED",
+			"Someone has [replaced or rewritten a replica](replication/sink-problems.md#a-replica-was-replaced), and Weir is comparing its rows.",
+			"Wait.",
 		},
 		{
 			"REPLICA_LEFT_OVER",

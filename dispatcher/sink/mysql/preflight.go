@@ -73,14 +73,25 @@ func (l *location) checkPrivileges(ctx context.Context, conn *sql.Conn, tables [
 		})
 	}
 	denied, err := firstDenied(ctx, conn, tables)
+	at := strings.LastIndexByte(account, '@')
+	if denied == "" && err == nil && lacksProcess(ctx, conn) {
+		problems = append(problems, preflight.Undetected(
+			"a table that is truncated and filled again at the sink, because account "+account+" may not read InnoDB's table ids",
+			fmt.Sprintf("run GRANT PROCESS ON *.* TO %s@%s", quote(account[:max(at, 0)]), quote(account[at+1:]))))
+	}
 	if denied != "" {
-		at := strings.LastIndexByte(account, '@')
 		problems = append(problems, preflight.Problem{
 			Reason: replica.ReasonDenied, Detail: fmt.Sprintf("account %s lacks %s at the sink, %s", account, denied, l.describe()),
 			Remedy: "run " + l.grant(account[:max(at, 0)], account[at+1:]),
 		})
 	}
 	return problems, err
+}
+
+// lacksProcess reads a table that both products have, and that needs the same privilege as the ids of tables.
+func lacksProcess(ctx context.Context, conn *sql.Conn) bool {
+	var transactions int
+	return hasErrorNumber(conn.QueryRowContext(ctx, "SELECT count(*) FROM information_schema.innodb_trx").Scan(&transactions), needsProcess)
 }
 
 // firstDenied describes the privileges that the account lacks on the first table that it cannot write. One grant on the

@@ -3,6 +3,7 @@
 package mysql
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,7 +34,8 @@ func TestPreflightRemediesGiveAccess(t *testing.T) {
 				for statement := range strings.SplitSeq(statements, "; ") {
 					query(t, admin, statement)
 				}
-				require.Empty(t, check(d))
+				// A grant on the database does not include PROCESS, whose lack is only a warning.
+				require.Empty(t, slices.DeleteFunc(check(d), func(p preflight.Problem) bool { return p.Reason == preflight.ReasonUndetected }))
 			}
 
 			missing := admin
@@ -48,6 +50,11 @@ func TestPreflightRemediesGiveAccess(t *testing.T) {
 			remedy(guest, "SINK_DENIED", "Access denied")
 			query(t, admin, "REVOKE INSERT, UPDATE, DELETE, CREATE ON "+admin.Name+".* FROM "+account)
 			remedy(guest, "SINK_DENIED", "lacks INSERT, UPDATE, DELETE, CREATE on table")
+			warnings := check(guest)
+			require.Len(t, warnings, 1)
+			require.True(t, warnings[0].Warning)
+			query(t, admin, strings.TrimPrefix(warnings[0].Remedy, "run "))
+			require.Empty(t, check(guest))
 			require.Empty(t, query(t, admin, "SHOW TABLES"), "the check writes nothing")
 		})
 	}

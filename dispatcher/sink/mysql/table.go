@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -20,17 +19,6 @@ type tables struct {
 
 // typeCommentPrefix starts the column comment that records the source type.
 const typeCommentPrefix = "source type: "
-
-// Outlines implements [replica.Tables].
-func (tables) Outlines(ctx context.Context, tx sqltoken.Tx) (map[string]*replica.Outline, error) {
-	all := map[string]*replica.Outline{}
-	const query = `SELECT table_name AS name, concat_ws(' ', column_name, column_type, column_key, extra, collation_name) AS definition
-		FROM information_schema.columns WHERE table_schema = DATABASE() ORDER BY ordinal_position`
-	return all, eachRow(ctx, tx, query, func(row map[string]string) {
-		all[row["name"]] = cmp.Or(all[row["name"]], &replica.Outline{})
-		all[row["name"]].Version += row["definition"] + ","
-	})
-}
 
 // Layout implements [replica.Tables].
 func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*replica.Layout, error) {
@@ -72,8 +60,8 @@ func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*repl
 }
 
 // eachRow calls do with each row of a query, keyed by column name. NULLs are left out.
-func eachRow(ctx context.Context, tx sqltoken.Tx, query string, do func(map[string]string)) (err error) {
-	rows, err := tx.QueryContext(ctx, query)
+func eachRow(ctx context.Context, tx sqltoken.Tx, query string, do func(map[string]string), args ...any) (err error) {
+	rows, err := tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,10 @@ package postgres
 
 import (
 	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/internal/replication/replica"
@@ -42,8 +46,25 @@ func createPlaceholder(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout)
 		"CREATE UNIQUE INDEX "+quote(placeholderPrefix+id)+" ON "+quoteTable(tbl.Name)+" ("+tbl.KeyList()+") WHERE false")
 }
 
-// BuildKey implements [replica.KeyDeferrer]. The build may outlast the statement timeout, but the wait for its lock keeps the lock
-// timeout, so that it does not hold up the readers that queue behind it.
+// AwaitLock implements [replica.KeyDeferrer]. Unlike a barrier, it gives up after some seconds, so that the dispatcher can be stopped or moved
+// before it tries again.
+func (tables) AwaitLock(ctx context.Context, tx sqltoken.Tx, table string) error {
+	var statementTimeout, lockTimeout string
+	err := tx.QueryRowContext(ctx, "SELECT current_setting('statement_timeout'), current_setting('lock_timeout')").Scan(&statementTimeout, &lockTimeout)
+	if err != nil {
+		return err
+	}
+	if err := replica.Exec(ctx, tx, noTimeouts); err != nil {
+		return err
+	}
+	err = retryLocksUpTo(ctx, tx, longWaitEvery, func(ctx context.Context) error { return replica.Exec(ctx, tx, "LOCK TABLE ONLY "+quoteTable(table)) })
+	if err != nil {
+		return err
+	}
+	return replica.Exec(ctx, tx, "SELECT set_config('statement_timeout', $1, true), set_config('lock_timeout', $2, true)", statementTimeout, lockTimeout)
+}
+
+// BuildKey implements [replica.KeyDeferrer]. The build may outlast the statement timeout.
 func (tables) BuildKey(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout) error {
 	table := quoteTable(tbl.Name)
 	if err := replica.Exec(ctx, tx, "LOCK TABLE ONLY "+table); err != nil {
@@ -64,7 +85,11 @@ func (tables) BuildKey(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout)
 	if err := replica.Exec(ctx, tx, setTimeout, "0"); err != nil {
 		return err
 	}
-	if err := replica.Exec(ctx, tx, "ALTER TABLE ONLY "+table+" ADD PRIMARY KEY ("+tbl.KeyList()+")"); err != nil {
+	err = replica.Exec(ctx, tx, "ALTER TABLE ONLY "+table+" ADD PRIMARY KEY ("+tbl.KeyList()+")")
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && isConflict(err) {
+		return fmt.Errorf("%s: %w", e.Detail, e) // only the detail has the key
+	}
+	if err != nil {
 		return err
 	}
 	return replica.Exec(ctx, tx, setTimeout, timeout)

@@ -3,7 +3,9 @@
 package postgres
 
 import (
+	"database/sql"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -105,4 +107,69 @@ func TestAPublishedDatabaseDefersNoKey(t *testing.T) {
 	f := sinktest.NewTracked(t, p)
 	require.NoError(t, f.Write(f.Add("t"), pageOfMany(0, 10, "a")))
 	require.Equal(t, []string{"primary"}, p.Query(t, indexKinds))
+}
+
+func TestAKeyThatCannotBeBuiltFailsNoBarrier(t *testing.T) {
+	const wider = sinktest.Plain + "; n integer"
+	for name, c := range map[string]struct {
+		step  schema.Step
+		state string
+	}{
+		"a new copy":   {sinktest.Recopy("t", sinktest.Plain, schema.CopyReplace), sinktest.Copying},
+		"a new column": {sinktest.Step("t", "t", wider, sinktest.AddColumn("n", "integer", "")), sinktest.Copying},
+		"a merge":      {sinktest.Recopy("t", sinktest.Plain, schema.CopyMerge), "SCHEMA_MISMATCH"},
+		"a drop":       {sinktest.Step("t", "", ""), sinktest.Complete},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newFixture(t)
+			f := sinktest.NewStaging(t, p)
+			w := f.Add("t")
+			require.NoError(t, f.Write(w, pageOfMany(0, 10, "a")))
+			p.Query(t, "INSERT INTO t VALUES (5, 'by hand')")
+			f.Migrate(c.step)
+			require.Equal(t, c.state, sinktest.State(t, w))
+			if c.state == sinktest.Copying {
+				require.Equal(t, []string{"primary"}, p.Query(t, indexKinds))
+				require.Empty(t, p.Query(t, "TABLE t"))
+			}
+		})
+	}
+}
+
+func TestAKeyIsBuiltBesideTheUsersUniqueIndex(t *testing.T) {
+	p := newFixture(t)
+	f := sinktest.NewTracked(t, p)
+	w := f.Add("t")
+	require.NoError(t, f.Write(w, pageOfMany(0, 10, "a")))
+	p.Query(t, "CREATE UNIQUE INDEX mine ON t (id)")
+	last := pageOfMany(10, 20, "a")
+	last.Copy.Done = true
+	require.NoError(t, f.Write(w, last))
+	require.Equal(t, []string{"mine", "t_pkey"}, p.Query(t, "SELECT indexname FROM pg_indexes WHERE tablename = 't' ORDER BY 1"))
+}
+
+// A reader that arrives while the build waits for an earlier one must get its turn before that one ends.
+func TestAWaitingKeyBuildLetsReadersPass(t *testing.T) {
+	p := newFixture(t)
+	f := sinktest.NewTracked(t, p)
+	w := f.Add("t")
+	require.NoError(t, f.Write(w, pageOfMany(0, 10, "a")))
+	pool, err := sql.Open("pgx", p.URI)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, pool.Close()) }()
+	reader, err := pool.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = reader.ExecContext(t.Context(), "SELECT FROM t")
+	require.NoError(t, err)
+
+	last, written := pageOfMany(10, 20, "a"), make(chan error, 1)
+	last.Copy.Done = true
+	go func() { written <- f.Write(w, last) }()
+	const waits = "SELECT FROM pg_locks WHERE relation = 't'::regclass AND NOT granted"
+	for len(written) == 0 && len(p.Query(t, waits)) == 0 {
+		time.Sleep(time.Millisecond)
+	}
+	require.Equal(t, []string{"10"}, p.Query(t, "SELECT count(*) FROM t"))
+	require.NoError(t, reader.Commit())
+	require.NoError(t, <-written, "the build has held up the reader until its own timeout")
 }

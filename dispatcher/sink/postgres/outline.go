@@ -10,12 +10,33 @@ import (
 	"github.com/weir-project/weir/internal/replication/replica"
 )
 
+// traitsOfTable is an expression for the [replica.Traits] of the relation c, as JSON. If the user has partitioned a replica, its
+// rows are in the files of the partitions. pg_partition_tree would lock those.
+const traitsOfTable = `json_build_object(
+	'Storage', CASE WHEN c.relkind <> 'p' THEN ARRAY[concat_ws(' ', 'file', c.oid, c.relfilenode)] ELSE ARRAY(
+		WITH RECURSIVE tree (id) AS (SELECT c.oid UNION ALL SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = id)
+		SELECT concat_ws(' ', 'file', id, (SELECT relfilenode FROM pg_class WHERE oid = id)) FROM tree ORDER BY id) END,
+	'Definition', ARRAY(SELECT concat_ws(' ', 'column', attnum, atttypid, atttypmod, attname) FROM pg_attribute
+		WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum))::text`
+
+// Traits implements [replica.Tables].
+func (tables) Traits(ctx context.Context, tx sqltoken.Tx, table string) (traits replica.Traits, err error) {
+	var text string
+	schema, name := splitTable(table)
+	err = tx.QueryRowContext(ctx, "SELECT coalesce((SELECT "+traitsOfTable+" FROM pg_class c WHERE c.oid = "+oid+"), '{}')", schema, name).Scan(&text)
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &traits)
+	}
+	return traits, err
+}
+
 // outlinesQuery gives each table a version, which consists of the ids of the transactions that have written its catalog rows.
 const outlinesQuery = `SELECT nspname::text, relname::text, c.oid::bigint, relfilenode::bigint, relkind = 'p', concat_ws('/', c.oid, c.xmin,
 		ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 ORDER BY attnum),
 		ARRAY(SELECT xmin FROM pg_index WHERE indrelid = c.oid AND indisunique ORDER BY indexrelid)),
 	(SELECT coalesce(json_agg(json_build_array(s.nspname, p.relname) ORDER BY inhseqno), '[]')::text
-		FROM pg_inherits JOIN pg_class p ON p.oid = inhparent JOIN pg_namespace s ON s.oid = p.relnamespace WHERE inhrelid = c.oid)
+		FROM pg_inherits JOIN pg_class p ON p.oid = inhparent JOIN pg_namespace s ON s.oid = p.relnamespace WHERE inhrelid = c.oid),
+	` + traitsOfTable + `
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind IN ('r', 'p', 'f', 'v') AND relpersistence <> 't' AND c.oid >= 16384`
 
 // Outlines implements [replica.Tables].
@@ -28,12 +49,12 @@ func (tables) Outlines(ctx context.Context, tx sqltoken.Tx) (all map[string]*rep
 	all = map[string]*replica.Outline{}
 	for rows.Next() {
 		var o replica.Outline
-		var text string
+		var text, traits string
 		var parents [][2]string
-		if err := rows.Scan(&o.Table.Schema, &o.Table.Name, &o.ID, &o.File, &o.Partitioned, &o.Version, &text); err != nil {
+		if err := rows.Scan(&o.Table.Schema, &o.Table.Name, &o.ID, &o.File, &o.Partitioned, &o.Version, &text, &traits); err != nil {
 			return nil, err
 		}
-		if err := json.Unmarshal([]byte(text), &parents); err != nil {
+		if err := errors.Join(json.Unmarshal([]byte(text), &parents), json.Unmarshal([]byte(traits), &o.Traits)); err != nil {
 			return nil, err
 		}
 		for _, parent := range parents {

@@ -94,7 +94,8 @@ func TestAPipelinedWriteChecksItsTable(t *testing.T) {
 			require.Equal(t, reason, sinktest.Stop(t, err).Reason, change)
 		} else {
 			require.NoError(t, err, change)
-			require.Equal(t, []string{`b|[{"name":"id","type":"bigint"}]`}, p.Query(t, "SELECT v, key_columns FROM t, weir_tables"), change)
+			const written = "SELECT v, key_columns::jsonb #- '{0,identity}' FROM t, weir_tables"
+			require.Equal(t, []string{`b|[{"name": "id", "type": "bigint"}]`}, p.Query(t, written), change)
 		}
 	}
 }

@@ -124,13 +124,14 @@ func readLayout(ctx context.Context, tx sqltoken.Tx, table, structureQuery strin
 	coalesce(k.operators, ''), coalesce(k.operand, ''),
 	coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum) - 1, -1),
 	(a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = '',
-	a.attgenerated <> '', a.attidentity = 'a', a.attnotnull, r.relkind = 'r', r.relpersistence = 'u', i.indpred IS NOT NULL,
+	a.attgenerated <> '', a.attidentity = 'a', a.attnotnull, r.relkind = 'r', r.relpersistence = 'u', placeholder.id IS NOT NULL,
 	NOT (has_schema_privilege(r.relnamespace, 'USAGE') AND has_any_column_privilege(r.oid, 'SELECT')) OR row_security_active(r.oid),
 	(SELECT min(u.indexrelid::regclass::text) FROM pg_index u WHERE u.indrelid = r.oid AND (u.indisexclusion
 		OR u.indisunique AND NOT (u.indkey::int2[])[0:u.indnkeyatts - 1] @> (i.indkey::int2[])[0:i.indnkeyatts - 1]))
 FROM pg_attribute a JOIN pg_class r ON r.oid = a.attrelid JOIN pg_type t ON t.oid = a.atttypid JOIN pg_namespace n ON n.oid = t.typnamespace
-	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND (i.indisprimary OR r.relkind = 'r' AND i.indexrelid = coalesce((`+pgkey.IndexQuery(oid)+`),
-		(`+placeholderQuery+`)))
+	CROSS JOIN (SELECT (`+placeholderQuery+`) OFFSET 0) AS placeholder (id)
+	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND CASE WHEN placeholder.id IS NOT NULL THEN i.indexrelid = placeholder.id
+		ELSE i.indisprimary OR r.relkind = 'r' AND i.indexrelid = (`+pgkey.IndexQuery(oid)+`) END
 	LEFT JOIN LATERAL (`+keyOperatorsQuery+`) AS k ON true
 WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, schema, name)
 	if err != nil {

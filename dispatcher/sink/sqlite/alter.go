@@ -17,7 +17,9 @@ type columns struct{}
 
 // Add implements [replica.Columns]. The column is never NOT NULL.
 func (columns) Add(ctx context.Context, e *replica.Event, tbl *replica.Layout, col *schema.Column, rows bool) error {
-	if err := replica.Exec(ctx, e.Tx, "ALTER TABLE "+quote(tbl.Name)+" ADD COLUMN "+quote(col.Name)+" "+declaredType(col.Type)); err != nil {
+	// The table keeps this text. The comment tells the column from one that someone adds in its place; see traits.go.
+	definition := quote(col.Name) + " /* replicated */ " + declaredType(col.Type)
+	if err := replica.Exec(ctx, e.Tx, "ALTER TABLE "+quote(tbl.Name)+" ADD COLUMN "+definition); err != nil {
 		return err
 	}
 	if err := recordType(ctx, e.Tx, tbl.Name, col.Name, col.Type); err != nil || !rows {

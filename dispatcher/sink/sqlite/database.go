@@ -25,7 +25,7 @@ func dialect() *replica.Database {
 		IsLossless: func(declared, source string) bool { // an unknown structure is checked again with the rows, which have it
 			return canStore(declared, source) || pgtype.Stored(source) == pgtype.Unknown
 		},
-		StoresBase:  storesBase,
+		StoresBase: storesBase, ReserveTraits: reserveTraits,
 		IsPermanent: isPermanent, IsTableFailure: isPermanent, IsDenied: func(error) bool { return false }, RecordsTypes: true,
 		MetadataExists: "SELECT count(*) > 0 FROM sqlite_schema WHERE type = 'table' AND name = ?",
 	}

@@ -13,24 +13,6 @@ import (
 // tables implements [replica.Tables].
 type tables struct{}
 
-// Outlines implements [replica.Tables].
-func (tables) Outlines(ctx context.Context, tx sqltoken.Tx) (all map[string]*replica.Outline, err error) {
-	rows, err := tx.QueryContext(ctx, "SELECT name, sql FROM sqlite_schema WHERE type IN ('table', 'view')")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, rows.Close()) }()
-	all = map[string]*replica.Outline{}
-	for rows.Next() {
-		var name, definition string
-		if err := rows.Scan(&name, &definition); err != nil {
-			return nil, err
-		}
-		all[name] = &replica.Outline{Version: definition}
-	}
-	return all, rows.Err()
-}
-
 // Layout implements [replica.Tables].
 func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *replica.Layout, err error) {
 	// Hidden columns of kinds 2 and 3 are generated.

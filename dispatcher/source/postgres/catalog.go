@@ -19,7 +19,8 @@ import (
 //  1. It lists all tables, with their ids, names and parents.
 //  2. It reads a version of each replicated table. That is all that an idle table costs.
 //  3. If the version is new to the caller, it reads the table's definition, and looks for changes that were not logged (unlogged.go).
-//  4. It looks for types whose values print differently now (spellings.go).
+//  4. It looks for tables that have left the publication and returned (republished.go).
+//  5. It looks for types whose values print differently now (spellings.go).
 
 // ReadCatalog returns a snapshot of a source's catalog. It serves the tasks of weir agent, and its types are not a stable API.
 func ReadCatalog(ctx context.Context, uri string, q *catalog.Query) (source *catalog.Source, err error) {
@@ -33,7 +34,8 @@ func ReadCatalog(ctx context.Context, uri string, q *catalog.Query) (source *cat
 		if _, err := querySimple(ctx, conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL jit = off"); err != nil {
 			return err
 		}
-		for _, step := range []func(context.Context) error{r.readServer, r.listTables, r.readLog, r.readVersions, r.readDetails, r.readSpellings} {
+		steps := []func(context.Context) error{r.readServer, r.listTables, r.readLog, r.readVersions, r.readDetails, r.readPublication, r.readSpellings}
+		for _, step := range steps {
 			if err := step(ctx); err != nil {
 				return err
 			}
@@ -57,6 +59,8 @@ type catalogReader struct {
 	// triggersTouched is set if an event trigger has been altered since the cursor, and so may have been off.
 	triggersTouched bool
 	replicated      []*catalog.Table
+	// publication is for the next cursor.
+	publication *publicationCursor
 }
 
 // snapshotBounds says which transactions a snapshot sees: all with an id below oldest, and none from next on. written is the end

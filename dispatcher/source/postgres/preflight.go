@@ -41,7 +41,7 @@ func Preflight(ctx context.Context, uri string, needs *Needs) (Findings, error) 
 	c := &checker{loc: &loc, needs: needs}
 	err = loc.withSlowConn(ctx, "check the prerequisites", func(conn *pgconn.PgConn) error {
 		c.conn = conn
-		steps := []func(context.Context) error{c.readFacts, c.checkTables, c.checkPlugin, c.checkSettings, c.checkCapacity}
+		steps := []func(context.Context) error{c.readFacts, c.checkTables, c.checkPlugin, c.checkSettings, c.checkCapacity, c.checkUndetected}
 		for _, step := range steps {
 			if err := step(ctx); err != nil {
 				return err

@@ -28,7 +28,8 @@ type catalogCursor struct {
 	Version     uint32       `json:"version,omitempty"`
 	Respellings []respelling `json:"respellings,omitempty"`
 	// Seen lists the transactions from Horizon on that have written a label or a field, so that none is judged twice.
-	Seen []uint32 `json:"seen,omitempty"`
+	Seen        []uint32           `json:"seen,omitempty"`
+	Publication *publicationCursor `json:"publication,omitempty"`
 
 	// isFirst is set if Horizon is from the changefeed's creation, when the labels were not counted.
 	isFirst bool
@@ -46,7 +47,7 @@ type respelling struct {
 
 // These keep the cursor below [fsm.MaxCatalogCursor]. What is left out costs at most a needless copy, or the protection of a table
 // that joins just after hundreds of renames.
-const maxRespellings, maxSeen = 250, 3000
+const maxRespellings, maxSeen = 250, 2500
 
 // parseCatalogCursor returns the zero cursor for text that it does not understand.
 func parseCatalogCursor(text string) (c catalogCursor) {
@@ -78,7 +79,7 @@ func (r *catalogReader) readSpellings(ctx context.Context) error {
 		return err
 	}
 	next := catalogCursor{Horizon: r.snapshot.oldest, Labels: totals.number(0), LastLabel: totals.number(1), Version: r.cursor.Version}
-	next.Respellings = slices.Clone(r.cursor.Respellings)
+	next.Respellings, next.Publication = slices.Clone(r.cursor.Respellings), r.publication
 	r.addRespellings(&next, items)
 	for i := range next.Respellings {
 		if s := &next.Respellings[i]; s.SettledAt == 0 && s.Until <= r.snapshot.oldest {

@@ -20,20 +20,28 @@ import (
 // eventTriggersSettingVersion is the first version with the setting event_triggers, which turns them off without leaving a trace.
 const eventTriggersSettingVersion = 17
 
+// rebuiltAtQuery is a subquery for [catalog.Details.RebuiltAt]. Whatever gives a table a new file also rebuilds the index of its key.
+const rebuiltAtQuery = `(SELECT min(lsn) - '0/0' FROM weir_source.changes logged WHERE table_id = table_oid AND kind = 'change'
+	AND logged.xmin = (SELECT c.xmin FROM pg_index JOIN pg_class c ON c.oid = indexrelid
+		WHERE indrelid = table_oid AND (indisprimary OR indisreplident) LIMIT 1))`
+
 // readDetails describes the tables that have changed.
 func (r *catalogReader) readDetails(ctx context.Context) error {
 	changed := slices.DeleteFunc(slices.Clone(r.replicated), func(t *catalog.Table) bool { return !r.query.Changed(t) })
 	if len(changed) == 0 {
 		return nil
 	}
-	logged, recordedAt := "NULL", "NULL"
+	logged, recordedAt, rebuiltAt := "NULL", "NULL", "NULL"
+	if r.hasRecords() && serverVersion(r.conn) >= eventTriggersSettingVersion {
+		rebuiltAt = rebuiltAtQuery
+	}
 	if r.hasRecords() {
 		recordedAt = "(SELECT max(lsn) - '0/0' FROM weir_source.changes WHERE table_id = table_oid)"
 		logged = "(SELECT definition FROM weir_source.changes WHERE table_id = table_oid AND origin = (SELECT weir_source.origin()) " +
 			"ORDER BY lsn DESC LIMIT 1)"
 	}
 	rows, err := queryParams(ctx, r.conn, "SELECT "+tableColumns()+", table_oid, "+logged+
-		", EXISTS (SELECT FROM pg_attribute WHERE attrelid = table_oid AND atthasmissing), "+recordedAt+
+		", EXISTS (SELECT FROM pg_attribute WHERE attrelid = table_oid AND atthasmissing), "+recordedAt+", "+rebuiltAt+
 		" FROM unnest($1::oid[]) AS table_oid", oidArray(changed))
 	if err != nil {
 		return err
@@ -53,7 +61,7 @@ func detailsOf(row textRow) (*catalog.Details, error) {
 	if err != nil {
 		return nil, err
 	}
-	details := &catalog.Details{Filled: row.at(7) == "t", RecordedAt: row.number(8)}
+	details := &catalog.Details{Filled: row.at(7) == "t", RecordedAt: row.number(8), RebuiltAt: row.number(9)}
 	if now.checkPublished() == nil {
 		details.Definition = new(now.forSink())
 	}

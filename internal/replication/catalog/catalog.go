@@ -53,6 +53,8 @@ type Table struct {
 	Version uint64
 	// Respellings lists the recent changes of how values of its types are printed.
 	Respellings []Respelling
+	// Republished is set if it may have left the publication and returned since the cursor, without that being logged.
+	Republished bool
 	// Details is nil unless the query has asked for them.
 	Details *Details
 }
@@ -73,6 +75,9 @@ type Details struct {
 	Definition *schema.Table
 	// RecordedAt is the position of the table's last logged change, or of the last request for its copy.
 	RecordedAt uint64
+	// RebuiltAt is the position of a logged change in the transaction that last rebuilt the table. It is 0 if there is none, or if the
+	// event triggers must have seen all of that transaction.
+	RebuiltAt uint64
 	// Unlogged is a hash of the definition if that is not the last logged one, and otherwise 0.
 	Unlogged uint32
 	// Filled is set if some column has a value for old rows that is stored only in the catalog. VACUUM FULL then alters that column.
@@ -91,6 +96,10 @@ type Sink interface {
 	// Compare returns nil if the replica, which exists, can hold the rows of the definition and is below the same parents.
 	// Columns without a type are compared by name.
 	Compare(ctx context.Context, table fsm.TableRef, definition *schema.Table) (*Mismatch, error)
+	// Accept records that the replica, which exists, is the changefeed's own as the snapshot has it. That ends its doubt.
+	Accept(ctx context.Context, table fsm.TableRef) error
+	// FirstKey returns a hash of the lowest key of a replica that has been written. It is never zero.
+	FirstKey(ctx context.Context, table fsm.TableRef) (hash uint32, empty bool, err error)
 	// Leftovers lists the tables that readers should no longer see. replicated has the changefeed's tables.
 	Leftovers(ctx context.Context, source *Source, replicated map[fsm.TableRef]bool) ([]Leftover, error)
 }
@@ -107,6 +116,21 @@ type Replica struct {
 	// ID and File are as in a [Table], and zero unless the sink is PostgreSQL. Version changes with the replica's definition.
 	ID, File uint32
 	Version  uint64
+
+	// Identified is set if the sink has recorded the replica's identity, which releases before 0.5.0 do not.
+	Identified bool
+	// Doubt is not zero if the table, its storage or one of its columns is not the one that Weir has written. It changes with each
+	// further such change.
+	Doubt uint64
+	// Weir itself may have caused the doubt if Outdated is set, or while the barrier at Begun is being written.
+	Outdated bool
+	Begun    fsm.Position
+	// HidesTruncation is set if emptying the table would cause no doubt.
+	HidesTruncation bool
+	// AlteredAt is the ts of its last barrier, and RewrittenAt that of the last one that has copied or truncated it, or changed a type.
+	AlteredAt, RewrittenAt uint64
+	// CopyIsKnown is set if the replica has had its identity since its last copy, and Merged if that copy has kept rows.
+	CopyIsKnown, Merged bool
 }
 
 // Mismatch says how a replica differs from a definition.
@@ -122,6 +146,8 @@ type Mismatch struct {
 type Leftover struct {
 	Table             fsm.TableRef
 	Detail, Statement string
+	// Unselected is set if the user has dropped it from the changefeed.
+	Unselected bool
 }
 
 // Hash returns a version for the printed form of its arguments. It is never zero.

@@ -36,7 +36,10 @@ func (e *evaluation) differenceConcern(f *inspection.Finding) Concern {
 	c := Concern{Command: e.command("changefeed check")}
 	c.Summary = e.summary("cannot be compared with the catalogs of its source and sink")
 	if f.Reason != inspection.ReasonNotReconciled {
-		predicates := map[string]string{inspection.ReasonNotReplicated: "is not replicated", inspection.ReasonLeftOver: "is left over at the sink"}
+		predicates := map[string]string{
+			inspection.ReasonNotReplicated: "is not replicated", inspection.ReasonLeftOver: "is left over at the sink",
+			inspection.ReasonUnverified: "may differ from its source",
+		}
 		c = e.tableConcern(fsm.Table{Schema: f.Table.Schema, Name: f.Table.Name}, cmp.Or(predicates[f.Reason], "differs from its source"), "")
 		c.Command, c.Statement = f.Command, f.Statement
 	}

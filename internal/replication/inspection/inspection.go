@@ -37,6 +37,8 @@ const (
 	ReasonLeftOver = "REPLICA_LEFT_OVER"
 	// ReasonDiffers means that a replica has wrong rows.
 	ReasonDiffers = "REPLICA_DIFFERS"
+	// ReasonUnverified means that someone else has replaced or rewritten a replica, and its rows have yet to be found equal.
+	ReasonUnverified = "REPLICA_UNVERIFIED"
 	// ReasonNotReconciled means that the changefeed's tables could not be compared with the catalogs for some time.
 	ReasonNotReconciled = "TABLES_NOT_RECONCILED"
 )

@@ -132,7 +132,7 @@ func (bw *batchWriter) prepareBatch(ctx context.Context, tx sqltoken.Tx, batch *
 	d, table := bw.cfg.Database, bw.definition(batch)
 	switch {
 	case table != nil && bw.staged:
-		return bw.checks.checkStaleReplica(ctx, tx, table)
+		return bw.checks.prepareStagedPage(ctx, tx, batch)
 	case table != nil:
 		return bw.checks.prepareCopy(ctx, tx, batch)
 	case bw.inOrder && d.DeferConstraints != "": // a constraint that the source defers need not hold after each row
@@ -190,7 +190,7 @@ func (bw *batchWriter) writeChanges(ctx context.Context, tx sqltoken.Tx, changes
 			return err
 		}
 	}
-	if err := d.buildKey(ctx, tx, tbl); err != nil {
+	if err := bw.buildKeyForWrite(ctx, tx, tbl); err != nil {
 		return err
 	}
 	return bw.writeChunks(ctx, tx, tbl, changes, allow)

@@ -19,6 +19,7 @@ import (
 type Outline struct {
 	// Version changes with the table's definition.
 	Version string
+	Traits
 	// The remaining fields are set only for PostgreSQL. ID and File are as in [catalog.Replica].
 	Table    fsm.TableRef
 	ID, File uint32
@@ -38,9 +39,12 @@ type sinkCatalog struct {
 	// claimed has the tables with a fence row of the changefeed, and claimedByOther those that another changefeed writes now.
 	claimed, claimedByOther map[string]bool
 	gapReasons              map[string]string // by the gaps' id
+	// outdated has the registrations that have changed while the outlines were read. begun is the last barrier in the journal.
+	outdated map[string]registration
+	begun    fsm.Position
 }
 
-// Catalog implements [verify.Sink]. It takes four queries, however many tables there are.
+// Catalog implements [verify.Sink]. The number of its queries does not depend on that of the tables.
 func (r *readBack) Catalog(ctx context.Context) (catalog.Sink, error) {
 	c := &sinkCatalog{
 		db: r.db, conn: r.conn, spec: &dispatcher.SinkSpec{Cluster: r.owner.Cluster, Changefeed: r.owner.Changefeed},
@@ -60,19 +64,28 @@ func (r *readBack) Catalog(ctx context.Context) (catalog.Sink, error) {
 		}
 	}
 	outlines, err := r.db.Tables.Outlines(ctx, r.conn)
+	if err != nil {
+		return nil, err
+	}
 	for name, outline := range outlines {
 		c.outlines[r.db.FoldTable(name)] = outline
 	}
-	return c, err
+	return c, c.findOwnChanges(ctx, r.owner.Run)
 }
 
-func (c *sinkCatalog) readRegistrations(ctx context.Context) error {
-	return c.db.eachRow(ctx, c.conn, "SELECT name, source_schema, source_table, key_columns FROM "+TablesTable, nil, func(rows *sql.Rows) error {
+func (c *sinkCatalog) readRegistrations(ctx context.Context) (err error) {
+	c.registrations, err = c.queryRegistrations(ctx)
+	return err
+}
+
+func (c *sinkCatalog) queryRegistrations(ctx context.Context) (map[string]registration, error) {
+	all := map[string]registration{}
+	return all, c.db.eachRow(ctx, c.conn, "SELECT name, source_schema, source_table, key_columns FROM "+TablesTable, nil, func(rows *sql.Rows) error {
 		var name, key string
 		var r registration
 		err := rows.Scan(&name, &r.source.Schema, &r.source.Name, &key)
 		err = errors.Join(err, r.decodeKey(key))
-		c.registrations[c.db.FoldTable(name)] = r
+		all[c.db.FoldTable(name)] = r
 		return err
 	})
 }
@@ -117,6 +130,7 @@ func (c *sinkCatalog) Replica(table fsm.TableRef) (r catalog.Replica) {
 	r.Written = r.Claimed && len(registered.key) > 0
 	if outline := c.outlines[name]; outline != nil {
 		r.Exists, r.ID, r.File, r.Version = true, outline.ID, outline.File, c.version(name)
+		c.describeIdentity(name, &r)
 	}
 	return r
 }
@@ -247,6 +261,9 @@ func (c *sinkCatalog) Leftovers(ctx context.Context, source *catalog.Source, rep
 		if err != nil {
 			return nil, err
 		}
+		if len(stray) == 0 {
+			stray = c.abandonedPartition(name, inUse)
+		}
 		found = append(found, stray...)
 	}
 	return found, nil
@@ -291,14 +308,29 @@ func (c *sinkCatalog) strayPartition(ctx context.Context, name string, source *c
 		if rows, err := c.db.hasRows(ctx, c.conn, tbl); !rows {
 			return nil, err
 		}
-		statement := "ALTER TABLE " + c.db.QuoteTable(name) + " NO INHERIT " + c.db.QuoteTable(parent)
-		if c.outlines[parent].Partitioned {
-			statement = "ALTER TABLE " + c.db.QuoteTable(parent) + " DETACH PARTITION " + c.db.QuoteTable(name)
-		}
 		return []catalog.Leftover{{
-			Table: outline.Table, Statement: statement,
+			Table: outline.Table, Statement: c.unlinkStatement(name, parent),
 			Detail: "at the sink it is a part of " + parent + ", which therefore returns rows that it does not have at the source",
 		}}, nil
 	}
 	return nil, nil
+}
+
+// abandonedPartition returns a replica that has left the changefeed, if it is still below a parent that is in use.
+func (c *sinkCatalog) abandonedPartition(name string, inUse map[string]bool) []catalog.Leftover {
+	outline := c.outlines[name]
+	if !c.isReplica(name) || len(outline.Parents) == 0 || !inUse[c.rootOf(name)] {
+		return nil
+	}
+	return []catalog.Leftover{{
+		Table: outline.Table, Statement: c.unlinkStatement(name, outline.Parents[0]), Unselected: true,
+		Detail: "it is no longer replicated, but at the sink it is still a part of " + outline.Parents[0] + ", which therefore returns its old rows",
+	}}
+}
+
+func (c *sinkCatalog) unlinkStatement(name, parent string) string {
+	if c.outlines[parent].Partitioned {
+		return "ALTER TABLE " + c.db.QuoteTable(parent) + " DETACH PARTITION " + c.db.QuoteTable(name)
+	}
+	return "ALTER TABLE " + c.db.QuoteTable(name) + " NO INHERIT " + c.db.QuoteTable(parent)
 }

@@ -82,6 +82,9 @@ type Database struct {
 	// that the database publishes every table in the replica's schema to subscribers.
 	StagingApart func(ctx context.Context, tx sqltoken.Tx, replica, name string) (apart string, published bool, err error)
 
+	// ReserveTraits, if set, keeps the database from giving the traits of an existing table to a later one.
+	ReserveTraits func(ctx context.Context, tx sqltoken.Tx) error
+
 	// Partitions is nil if the database keeps each partition as an unrelated table.
 	Partitions Partitions
 	// Rebuilder is set for a database without transactional DDL.
@@ -90,16 +93,16 @@ type Database struct {
 	Tables  Tables
 	Columns Columns
 	Rows    Rows
-
-	buildsKeys bool // see buildingKeys
 }
 
 // Tables inspects, creates, drops and renames tables. Every method runs in the given transaction.
 type Tables interface {
 	// Layout returns the current layout of a table, or nil if the table does not exist.
 	Layout(ctx context.Context, tx sqltoken.Tx, table string) (*Layout, error)
-	// Outlines describes all tables with one query, by name.
+	// Outlines describes all tables by name, without a query for each.
 	Outlines(ctx context.Context, tx sqltoken.Tx) (map[string]*Outline, error)
+	// Traits returns what identifies a table; see identity.go.
+	Traits(ctx context.Context, tx sqltoken.Tx, table string) (Traits, error)
 	// SideEffect names a trigger or similar object that would act on writes to a table, and how to remove it. It returns
 	// sql.ErrNoRows if there is none.
 	SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (object, remedy string, err error)
@@ -179,12 +182,6 @@ func (d *Database) layout(ctx context.Context, tx sqltoken.Tx, table string) (*L
 		return nil, nil
 	}
 	tbl.db = d
-	if d.buildsKeys {
-		if err := d.buildKey(ctx, tx, tbl); err != nil {
-			return nil, err
-		}
-		tbl.KeyDeferred = false
-	}
 	return tbl, nil
 }
 

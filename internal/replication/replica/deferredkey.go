@@ -13,8 +13,9 @@ import (
 // the primary key. The table's layout still has the key's columns, and is marked with [Layout.KeyDeferred].
 //
 // Without the index, nothing rejects a row that is loaded twice. The key stays deferred only while that cannot happen: one writer has
-// the whole table, and loads pages in key order, each in the transaction that advances the cursor. Any other write, and any schema
-// change, builds the key first. That happens in the write's own fenced transaction, so a successor finds either state complete.
+// the whole table, and loads pages in key order, each in the transaction that advances the cursor. Any other write builds the
+// key first. That happens in the write's own fenced transaction, so a successor finds either state complete. A barrier restarts an unfinished
+// copy, so it discards the rows and builds the key of the empty table (see reset). Rows whose key cannot be built thus never fail it.
 //
 // An interrupted build starts over, and a table that has left the cache must be read again. The key is therefore also built once the
 // table reaches maxDeferredBytes. The remaining pages then append to the index.
@@ -31,6 +32,8 @@ type KeyDeferrer interface {
 	MayDeferKeys(ctx context.Context, tx sqltoken.Tx) (bool, error)
 	// Size returns the bytes that building the key would read.
 	Size(ctx context.Context, tx sqltoken.Tx, table string) (int64, error)
+	// AwaitLock takes the lock that BuildKey needs, without keeping readers waiting for long. A barrier does that in its own way.
+	AwaitLock(ctx context.Context, tx sqltoken.Tx, table string) error
 	// BuildKey builds the key of a table whose layout has KeyDeferred, unless another writer has done so since.
 	BuildKey(ctx context.Context, tx sqltoken.Tx, tbl *Layout) error
 }
@@ -50,20 +53,31 @@ func leavesKeyDeferred(page *dispatcher.CopyProgress) bool {
 }
 
 // buildKeyIfDue builds a deferred key before a page is written, unless the page continues the load that has deferred it.
-func (d *Database) buildKeyIfDue(ctx context.Context, tx sqltoken.Tx, tbl *Layout, batch *dispatcher.Batch) error {
-	deferrer, ok := d.Tables.(KeyDeferrer)
+func (ft *fencedTable) buildKeyIfDue(ctx context.Context, tx sqltoken.Tx, tbl *Layout, batch *dispatcher.Batch) error {
+	deferrer, ok := ft.cfg.Database.Tables.(KeyDeferrer)
 	if !ok || !tbl.KeyDeferred {
 		return nil
 	}
-	rows := len(batch.Changes)
-	if batch.Raw != nil {
-		rows += batch.Raw.Rows
-	}
-	if continues := batch.Copy.Gap.Rows > uint64(rows); continues && leavesKeyDeferred(batch.Copy) {
+	if followsRows(batch) && leavesKeyDeferred(batch.Copy) {
 		if size, err := deferrer.Size(ctx, tx, tbl.Name); err != nil || size < maxDeferredBytes {
 			return err
 		}
 	}
+	return ft.buildKeyForWrite(ctx, tx, tbl)
+}
+
+// buildKeyForWrite is buildKey outside a barrier.
+func (ft *fencedTable) buildKeyForWrite(ctx context.Context, tx sqltoken.Tx, tbl *Layout) error {
+	d := ft.cfg.Database
+	deferrer, ok := d.Tables.(KeyDeferrer)
+	if !ok || !tbl.KeyDeferred {
+		return nil
+	}
+	if err := deferrer.AwaitLock(ctx, tx, tbl.Name); err != nil {
+		return err
+	}
+	ft.buildingKey.Store(true)
+	defer ft.buildingKey.Store(false)
 	return d.buildKey(ctx, tx, tbl)
 }
 
@@ -74,16 +88,13 @@ func (d *Database) buildKey(ctx context.Context, tx sqltoken.Tx, tbl *Layout) er
 	if !ok || !tbl.KeyDeferred {
 		return nil
 	}
-	if err := deferrer.BuildKey(ctx, tx, tbl); err != nil {
+	switch err := deferrer.BuildKey(ctx, tx, tbl); {
+	case err == nil:
+		return nil
+	case d.IsConflict(err):
+		return tbl.mismatch("its primary key cannot be built, because a key occurs twice (%s)", Excerpt(err.Error())).
+			Next("keep other clients from writing to the table at the sink, and copy it again")
+	default:
 		return fmt.Errorf("build the primary key of table %s: %w", tbl.Name, err)
 	}
-	return nil
-}
-
-// buildingKeys returns a database that builds the deferred key of each table whose layout it reads. Code that changes tables in
-// many ways then need not know that keys can be deferred.
-func (d *Database) buildingKeys() *Database {
-	building := *d
-	building.buildsKeys = true
-	return &building
 }

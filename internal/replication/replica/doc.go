@@ -8,7 +8,7 @@
 // # Metadata tables
 //
 //	weir_fence       the token and resume position of each claimed key range; see package sqltoken
-//	weir_tables      each replica's source table and primary key
+//	weir_tables      each replica's source table, primary key and identity
 //	weir_gaps        the key ranges that are being copied or skipped
 //	weir_ddl         the schema changes that have been applied
 //	weir_ddl_begun   those in progress, on a database without transactional DDL
@@ -34,5 +34,6 @@
 //  4. event.go: writing a barrier at most once. journal.go does that without transactional DDL.
 //  5. migration.go, reset.go and trees.go: schema changes from pgoutput. change.go and alter.go: those from wal2json.
 //  6. staging.go and swap.go: new copies that leave the old rows readable.
-//  7. pool.go: connections, and how abandoned statements are ended.
+//  7. identity.go: noticing that someone else has replaced a table or a column.
+//  8. pool.go: connections, and how abandoned statements are ended.
 package replica

@@ -22,7 +22,7 @@ import (
 //  1. checks its fencing token;
 //  2. looks for the record, and is done if this run has one;
 //  3. applies the change;
-//  4. stores the resulting gaps, the barrier's spec and the record.
+//  4. stores the resulting gaps and identities, the barrier's spec and the record.
 //
 // That needs transactional DDL, which PostgreSQL and SQLite have. journal.go has the protocol for MySQL.
 
@@ -41,6 +41,8 @@ type Event struct {
 	transactional bool        // DDL can be rolled back
 	stages        bool        // see staging.go
 	updates       []gapUpdate // stored with the record
+	// before has the replicas that had been written before the barrier, by their source tables.
+	before map[fsm.TableRef]*replicaBefore
 	// resumed is set if the journal shows that an earlier attempt was interrupted. step is the last DDL statement that it
 	// was about to send.
 	resumed        bool
@@ -104,6 +106,9 @@ func (e *Event) recorded(ctx context.Context, table string) (done bool, err erro
 
 func (e *Event) record(ctx context.Context) error {
 	if err := e.storeGaps(ctx); err != nil {
+		return err
+	}
+	if err := e.recordIdentities(ctx); err != nil {
 		return err
 	}
 	if err := e.recordSpec(ctx); err != nil {
@@ -181,6 +186,9 @@ func (e *Event) unsupported(why string) error {
 }
 
 func (e *Event) applyChange(ctx context.Context) error {
+	if err := e.readIdentities(ctx); err != nil {
+		return err
+	}
 	c := &e.DDL.Change
 	switch c.Kind {
 	case schema.KindNothing:

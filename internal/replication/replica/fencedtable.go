@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
@@ -21,6 +22,8 @@ type fencedTable struct {
 	stages, staged bool
 	// unusable, if set, is why the sink cannot use the table's name. table is then a pseudo-table.
 	unusable *dispatcher.Gap
+	// buildingKey is set while a write builds the deferred key, which is one long statement.
+	buildingKey atomic.Bool
 }
 
 // guarded runs fn and appends its ledger entry in one fenced transaction.

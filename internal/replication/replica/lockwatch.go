@@ -242,8 +242,11 @@ func (w *Writer) Hold() (reason, detail string, age time.Duration) {
 
 // ExplainHold implements [dispatcher.HoldExplainer].
 func (w *Writer) ExplainHold() (reason string, parts advice.Message, age time.Duration) {
-	if w.cfg.Hold == nil {
-		return "", advice.Message{}, 0
+	if w.cfg.Hold != nil {
+		reason, parts, age = w.cfg.Hold()
 	}
-	return w.cfg.Hold()
+	if reason == "" && w.buildingKey.Load() {
+		return dispatcher.ReasonSinkSlow, advice.Sayf("the sink is building the primary key of table %s", w.table), 0
+	}
+	return reason, parts, age
 }

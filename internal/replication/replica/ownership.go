@@ -21,8 +21,8 @@ import (
 
 // occupant describes what the sink has under a table's name, from the view of one changefeed.
 type occupant struct {
-	exists, rows bool
-	unique       bool // see Layout.Unique
+	exists, rows        bool
+	unique, keyDeferred bool // see Layout
 	// own is set if the table exists and the changefeed wrote it.
 	own bool
 	// claimedByOther is set if another changefeed holds a fence row.
@@ -43,7 +43,7 @@ func (d *Database) occupant(
 ) (o occupant, err error) {
 	tbl, err := d.layout(ctx, tx, name)
 	if tbl != nil {
-		o.exists, o.unique = true, tbl.Unique != ""
+		o.exists, o.unique, o.keyDeferred = true, tbl.Unique != "", tbl.KeyDeferred
 		o.rows, err = d.hasRows(ctx, tx, tbl)
 	}
 	if err != nil {

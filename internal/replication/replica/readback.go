@@ -19,7 +19,7 @@ type TextSession interface {
 	Text() verify.Conn
 }
 
-// ReadBack calls use with read access to the database, for a comparison with the source. It writes nothing.
+// ReadBack calls use with read access to the database, for a comparison with the source. It changes no replica.
 func (s *Sink) ReadBack(ctx context.Context, uri string, owner verify.Owner, use func(verify.Sink) error) error {
 	return s.administer(uri, func(d *Database, fence sqltoken.Config) error {
 		return d.ReadBack(ctx, fence, 0, owner, use)
@@ -34,7 +34,7 @@ func (d *Database) ReadBack(
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
-	defer func() { _ = conn.Close() }() // nothing was written
+	defer func() { _ = conn.Close() }() // each statement has committed
 	r := &readBack{db: d, conn: conn, product: product, owner: owner, existing: map[string]bool{}}
 	if product == 0 {
 		err = withSession(conn, func(s Session) error {

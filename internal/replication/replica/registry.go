@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
@@ -22,25 +21,42 @@ type KeyColumn struct {
 // registration is a replica's row in TablesTable. key is needed to compute the encoded key of a stored row; it is empty if
 // nothing has been written.
 type registration struct {
-	source fsm.TableRef
-	key    []KeyColumn
-	record *record
+	source   fsm.TableRef
+	key      []KeyColumn
+	record   *record
+	identity identity
+	// stored is the text from which those three were read.
+	stored string
 }
 
-// storedKeyColumn is an element of the column key_columns. The first one carries the record, which earlier releases ignore. A column of
-// its own would need the privilege to alter the table.
+// storedKeyColumn is an element of the column key_columns. The first one carries the record and the identity, which earlier releases
+// ignore. Columns of their own would need the privilege to alter the table.
 type storedKeyColumn struct {
 	KeyColumn
-	Record *record `json:"replica,omitempty"`
+	Record   *record  `json:"replica,omitempty"`
+	Identity identity `json:"identity,omitzero"`
 }
 
 func (r *registration) decodeKey(text string) error {
+	r.stored = text
 	var stored []storedKeyColumn
 	if err := json.Unmarshal([]byte(text), &stored); err != nil || len(stored) == 0 {
 		return err
 	}
 	r.key, r.record = convert(stored, func(c storedKeyColumn) KeyColumn { return c.KeyColumn }), stored[0].Record
+	r.identity = stored[0].Identity
 	return nil
+}
+
+// encodeKey is the reverse of decodeKey. A replica without a key has not been written, and needs no record or identity.
+func (r *registration) encodeKey() (string, error) {
+	stored := convert(r.key, func(c KeyColumn) storedKeyColumn { return storedKeyColumn{KeyColumn: c} })
+	if len(stored) == 0 {
+		return "[]", nil
+	}
+	stored[0].Record, stored[0].Identity = r.record, r.identity
+	text, err := json.Marshal(stored)
+	return string(text), err
 }
 
 // nameOf returns the name of a source table's replica, or "" if the sink cannot use one.
@@ -88,19 +104,6 @@ func (d *Database) checkRegistered(ctx context.Context, tx sqltoken.Tx, table st
 	return reg.source == source, err
 }
 
-// recordKey updates the table's recorded key columns if they have changed.
-func (d *Database) recordKey(ctx context.Context, tx sqltoken.Tx, table string, pk []dispatcher.Column) error {
-	have, err := d.registered(ctx, tx, table)
-	if err != nil {
-		return err
-	}
-	if key := keyColumns(pk); !slices.Equal(have.key, key) {
-		have.key = key
-		return d.storeRegistration(ctx, tx, table, have)
-	}
-	return nil
-}
-
 func keyColumns(pk []dispatcher.Column) []KeyColumn {
 	key := make([]KeyColumn, len(pk))
 	for i := range pk {
@@ -109,23 +112,15 @@ func keyColumns(pk []dispatcher.Column) []KeyColumn {
 	return key
 }
 
-// storeKey replaces a replica's key, and forgets its record.
+// storeKey replaces a replica's key, and forgets its record and its identity.
 func (d *Database) storeKey(ctx context.Context, tx sqltoken.Tx, table string, key []KeyColumn) error {
 	return d.storeRegistration(ctx, tx, table, registration{key: key})
 }
 
-// storeRegistration stores the key and the record. A replica without a key has not been written, and needs no record.
 func (d *Database) storeRegistration(ctx context.Context, tx sqltoken.Tx, table string, r registration) error {
-	stored := make([]storedKeyColumn, len(r.key))
-	for i := range r.key {
-		stored[i].KeyColumn = r.key[i]
-	}
-	if len(stored) > 0 {
-		stored[0].Record = r.record
-	}
-	text, err := json.Marshal(stored)
+	text, err := r.encodeKey()
 	if err != nil {
 		return fmt.Errorf("record key of table %s: %w", table, err)
 	}
-	return d.exec(ctx, tx, "UPDATE "+TablesTable+" SET key_columns = ? WHERE name = ?", string(text), table)
+	return d.exec(ctx, tx, "UPDATE "+TablesTable+" SET key_columns = ? WHERE name = ?", text, table)
 }

@@ -175,11 +175,16 @@ func (e *Event) reset(ctx context.Context, want *Layout, s *schema.Step) error {
 	if err := e.db.checkSideEffects(ctx, e.Tx, tbl.Name); err != nil {
 		return err
 	}
+	if s.Copy != schema.CopyMerge {
+		if err := e.empty(ctx, tbl); err != nil {
+			return err
+		}
+	}
+	if err := e.db.buildKey(ctx, e.Tx, tbl); err != nil {
+		return err
+	}
 	if s.Copy == schema.CopyMerge {
 		return e.reconcileTree(ctx, want, s)
-	}
-	if err := e.empty(ctx, tbl); err != nil {
-		return err
 	}
 	return e.reconcileEmpty(ctx, want, s)
 }

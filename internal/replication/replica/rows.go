@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// prepareWrite checks a table for side effects, records its key and returns its layout, or nil if there is nothing to write. If
+// prepareWrite checks a table for side effects, updates its registration and returns its layout, or nil if there is nothing to write. If
 // create is set, it creates a missing table in the same transaction.
 func (tc *tableCheck) prepareWrite(ctx context.Context, tx sqltoken.Tx, changes []dispatcher.Change, create bool) (*Layout, error) {
 	d, table := tc.cfg.Database, tc.table
@@ -41,7 +41,11 @@ func (tc *tableCheck) prepareWrite(ctx context.Context, tx sqltoken.Tx, changes 
 	if err := d.checkSideEffects(ctx, tx, table); err != nil {
 		return nil, err
 	}
-	return tbl, d.recordKey(ctx, tx, table, changes[0].PK)
+	// A writer that caches the layout gets here only if the table has changed, so it can afford to read the traits.
+	_, caches := d.Rows.(Pipeliner)
+	observes := caches && !tc.justIdentified
+	tc.justIdentified = false
+	return tbl, d.recordWrite(ctx, tx, table, keyColumns(changes[0].PK), observes)
 }
 
 // checkNeverWritten is called before a missing replica is created. If someone has dropped it, it needs a new copy instead.

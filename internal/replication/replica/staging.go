@@ -102,7 +102,8 @@ func (e *Event) staleSince(t *target) int64 {
 
 // restart prepares a table for a new copy, and returns its gap.
 func (e *Event) restart(ctx context.Context, t *target, want *Layout, s *schema.Step) (gap dispatcher.Gap, err error) {
-	if !t.exists || s.Copy == schema.CopyMerge || !e.mayStage(t) {
+	// A table whose key is deferred has only a part of its first copy, which is not worth keeping.
+	if !t.exists || s.Copy == schema.CopyMerge || !e.mayStage(t) || t.keyDeferred {
 		return gap, e.reset(ctx, want, s)
 	}
 	// An empty partition cannot be altered either while the others keep their rows.
@@ -278,13 +279,21 @@ func (tc *tableCheck) checkStaging(ctx context.Context, tx sqltoken.Tx, key []di
 	return staging, d.checkSideEffects(ctx, tx, staging.Name)
 }
 
-// checkStaleReplica compares the expressions of generated columns, whose text only the pages of a copy have.
-func (tc *tableCheck) checkStaleReplica(ctx context.Context, tx sqltoken.Tx, source *schema.Table) error {
+// prepareStagedPage checks that the earlier pages are still there. It also compares the expressions of the replica's generated columns,
+// whose text only the pages of a copy have.
+func (tc *tableCheck) prepareStagedPage(ctx context.Context, tx sqltoken.Tx, batch *dispatcher.Batch) error {
+	staging, err := tc.gaps(tx).staging(ctx, tc.table)
+	if staging != nil {
+		err = tc.checkEarlierPages(ctx, tx, staging, batch)
+	}
+	if err != nil {
+		return err
+	}
 	tbl, err := tc.cfg.Database.layout(ctx, tx, tc.table)
 	if tbl == nil {
 		return err
 	}
-	return tc.cfg.Database.checkExpressions(ctx, tx, tbl, source)
+	return tc.cfg.Database.checkExpressions(ctx, tx, tbl, batch.Copy.Table)
 }
 
 // progressGaps returns what replaces the stored gaps old after a page or a skip.

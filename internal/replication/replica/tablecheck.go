@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -19,6 +20,8 @@ var errFound = errors.New("found")
 type tableCheck struct {
 	*fencedTable
 	tableExists bool // cached; used only without transactional DDL
+	// justIdentified is set between the recording of a first page and the check of its rows.
+	justIdentified bool
 	// checked is the table as of the last write, or nil.
 	checked *checkedTable
 	// unsplittable is set if the last rows had a key by which the table must not be split; see checkSplit.
@@ -44,15 +47,18 @@ func (tc *tableCheck) checkRows(ctx context.Context, tx sqltoken.Tx, changes []d
 }
 
 // prepareCopy makes the table ready for a page of a copy. It creates a missing table, if that can be done in a transaction. It compares
-// the table with the source's definition, and attaches it if it is a partition. Finally it records the table's key, which marks the
-// table as this changefeed's replica.
+// the table with the source's definition, and attaches it if it is a partition. Finally it records the table's key and identity, which
+// mark the table as this changefeed's replica.
 func (tc *tableCheck) prepareCopy(ctx context.Context, tx sqltoken.Tx, batch *dispatcher.Batch) error {
 	d, table := tc.cfg.Database, batch.Copy.Table
 	tbl, err := d.layout(ctx, tx, tc.table)
 	switch {
 	case err != nil:
 	case tbl != nil:
-		err = d.buildKeyIfDue(ctx, tx, tbl, batch)
+		err = tc.checkEarlierPages(ctx, tx, tbl, batch)
+		if err == nil {
+			err = tc.buildKeyIfDue(ctx, tx, tbl, batch)
+		}
 	default:
 		err = tc.createForCopy(ctx, tx, batch.Copy)
 	}
@@ -66,7 +72,32 @@ func (tc *tableCheck) prepareCopy(ctx context.Context, tx sqltoken.Tx, batch *di
 	if err != nil || len(have.key) > 0 {
 		return err
 	}
-	return d.storeRegistration(ctx, tx, tc.table, registration{key: keyOf(table), record: d.recordOf(table, nil)})
+	tc.justIdentified = len(batch.Changes) > 0 || batch.Raw != nil
+	return d.recordFirstWrite(ctx, tx, tc.table, keyOf(table), d.recordOf(table, nil))
+}
+
+// followsRows reports whether earlier pages of a page's gap have had rows.
+func followsRows(page *dispatcher.Batch) bool {
+	rows := len(page.Changes)
+	if page.Raw != nil {
+		rows += page.Raw.Rows
+	}
+	return page.Copy.Gap.Rows > uint64(rows)
+}
+
+// checkEarlierPages restarts a copy whose table someone has emptied. Not every identity shows that, and none would before the copy ends.
+func (tc *tableCheck) checkEarlierPages(ctx context.Context, tx sqltoken.Tx, tbl *Layout, page *dispatcher.Batch) error {
+	if !followsRows(page) {
+		return nil
+	}
+	if rows, err := tc.cfg.Database.hasRows(ctx, tx, tbl); err != nil || rows {
+		return err
+	}
+	stored, err := tc.gaps(tx).overlapping(ctx, page.Copy.Gap.Span)
+	if err != nil || !slices.ContainsFunc(stored, func(g dispatcher.Gap) bool { return g.Rows > 0 }) { // only the sink knows what it has had
+		return err
+	}
+	return &dispatcher.StopError{Reason: dispatcher.ReasonCopyNeeded, Text: "table " + tbl.Name + " has been emptied at the sink during its copy"}
 }
 
 func (tc *tableCheck) createForCopy(ctx context.Context, tx sqltoken.Tx, page *dispatcher.CopyProgress) error {

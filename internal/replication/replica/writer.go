@@ -116,7 +116,7 @@ func (w *Writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() 
 	event := WriteEvent{Op: OpDDL, Resume: ddl.Key.Position}
 	err = w.calls.call(ctx, &event, func(ctx context.Context) (err error) {
 		e := Event{
-			Spec: &w.cfg.Spec, Token: w.guard.Token(), DDL: &ddl, db: w.cfg.Database.buildingKeys(), dialect: w.cfg.Dialect,
+			Spec: &w.cfg.Spec, Token: w.guard.Token(), DDL: &ddl, db: w.cfg.Database, dialect: w.cfg.Dialect,
 			transactional: w.cfg.Exclusive == nil, stages: w.stages,
 		}
 		if w.cfg.Exclusive != nil && ddl.Key.Position.Stage == fsm.StageDDL {

@@ -52,9 +52,9 @@ func withDatabases(ctx context.Context, task *weirv1.Task, use func(reconcile.Da
 			return err
 		}
 		deadline := clock.Wall().Add(probeBudget)
-		databases.Probe = func(ctx context.Context, table fsm.TableRef) (differs, known bool) {
+		databases.Probe = func(ctx context.Context, table fsm.TableRef) (reconcile.Sample, bool) {
 			if !task.GetReconciliation().GetRunning() || clock.Wall().After(deadline) {
-				return false, false
+				return reconcile.Sample{}, false
 			}
 			return probe(ctx, task.GetSource(), sink, table)
 		}
@@ -63,7 +63,7 @@ func withDatabases(ctx context.Context, task *weirv1.Task, use func(reconcile.Da
 }
 
 // probe compares the first page of a table with its replica. Rows that only the sink has do not count, because a merge keeps them.
-func probe(ctx context.Context, source string, sink verify.Sink, table fsm.TableRef) (differs, known bool) {
+func probe(ctx context.Context, source string, sink verify.Sink, table fsm.TableRef) (sample reconcile.Sample, known bool) {
 	var result *verify.Result
 	err := postgres.ReadBack(source, func(source verify.Source) (err error) {
 		result, err = verify.Compare(ctx, source, sink, verify.Request{Table: table, Patience: probePatience})
@@ -71,9 +71,10 @@ func probe(ctx context.Context, source string, sink verify.Sink, table fsm.Table
 	})
 	if err != nil {
 		o, isObstacle := errors.AsType[*verify.ObstacleError](err)
-		return false, isObstacle && o.Reason == postgres.ReasonNoRight // then it never will be known
+		return sample, isObstacle && o.Reason == postgres.ReasonNoRight // then it never will be known
 	}
-	return slices.ContainsFunc(result.Differences, func(d verify.Difference) bool { return d.Kind == verify.Missing || d.Kind == verify.Changed }), true
+	found := encodeSlice(result).GetFound()
+	return reconcile.Sample{Rows: found.GetRows(), Missing: found.GetMissing(), Changed: found.GetChanged()}, true
 }
 
 func reconcileTables(ctx context.Context, task *weirv1.Task) (result *weirv1.TaskResult, err error) {

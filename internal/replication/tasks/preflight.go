@@ -150,7 +150,8 @@ func (c *check) checkSource(ctx context.Context) error {
 		c.failSource(err)
 	}
 	for _, p := range found.Tables {
-		p.Warning = c.purpose == toReview && p.Reason == postgres.ReasonRowSecurity // the stream works, and only a new copy would not
+		// With row-level security, the stream works, and only a new copy would not.
+		p.Warning = p.Warning || (c.purpose == toReview && p.Reason == postgres.ReasonRowSecurity)
 		c.problems = append(c.problems, p)
 	}
 	switch c.purpose {

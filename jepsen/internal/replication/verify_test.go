@@ -131,9 +131,11 @@ func TestVerifyWithAnotherKeyOrder(t *testing.T) {
 		"CREATE TABLE numbers (id int PRIMARY KEY, n int)", "INSERT INTO numbers SELECT n, n FROM generate_series(1, 6000) n")
 	for _, f := range fanOut(t, source, sized([]product{sqlite}, allSinks), "--table", "words", "--table", "numbers,split=3") {
 		f.wait(t)
+		f.sink.exec(t, "ALTER TABLE numbers ADD note varchar(10)")
+		f.wait(t) // at MySQL, Weir verifies an altered table, and would repair it by itself
 		f.sink.exec(t, "DELETE FROM words WHERE n IN (1, 3000)", "UPDATE words SET n = 0 WHERE n = 2",
 			"INSERT INTO words VALUES ('', 'small', 0), ('zz', 'no such label', 0), ('A8', 'large', 0)",
-			"ALTER TABLE numbers ADD note varchar(10)", "UPDATE numbers SET note = 'mine'", "UPDATE numbers SET n = 0 WHERE id = 4000",
+			"UPDATE numbers SET note = 'mine'", "UPDATE numbers SET n = 0 WHERE id = 4000",
 			"DELETE FROM numbers WHERE id IN (1024, 1025, 6000)", "INSERT INTO numbers (id) VALUES (-1), (7000)")
 		found := f.verify(t)
 		words, numbers := found.table(t, "words"), found.table(t, "numbers")

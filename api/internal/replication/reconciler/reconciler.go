@@ -9,6 +9,8 @@
 //
 // The leader then repairs it if that is safe, and otherwise reports it, which degrades the changefeed's health. It also reports one whose
 // repair fails. Only the results of repairs are replicated, so a new leader finds the other differences again.
+//
+// A replica that someone else has replaced is reported at once, and has its rows verified (doubts.go).
 package reconciler
 
 import (
@@ -46,15 +48,16 @@ type Reconciler struct {
 	host     *host.Host
 	tasks    *taskboard.Board
 	observer observer
+	verify   VerifyFunc
 
 	mu    sync.Mutex // guards feeds, and their field watched
 	feeds map[fsm.ChangefeedID]*feedState
 }
 
 // New returns a reconciler that does nothing until it is called.
-func New(h *host.Host, tasks *taskboard.Board) *Reconciler {
+func New(h *host.Host, tasks *taskboard.Board, verify VerifyFunc) *Reconciler {
 	o, _ := h.Soft.(observer)
-	return &Reconciler{host: h, tasks: tasks, observer: o, feeds: map[fsm.ChangefeedID]*feedState{}}
+	return &Reconciler{host: h, tasks: tasks, observer: o, verify: verify, feeds: map[fsm.ChangefeedID]*feedState{}}
 }
 
 // Outcome is what a round has left to do.
@@ -70,6 +73,11 @@ type Outcome struct {
 	view *fsm.View // that the round has compared; nil if there was none
 }
 
+// Verifying reports whether only verifications are unsettled, which can take hours.
+func (o *Outcome) Verifying() bool {
+	return !slices.ContainsFunc(o.Unsettled, func(d *weirv1.CatalogDifference) bool { return !needsVerification(d) })
+}
+
 // Changed reports whether the changefeed has been repaired between an earlier state of it and the round.
 func (o *Outcome) Changed(feed fsm.Changefeed) bool {
 	if o.view == nil {
@@ -81,7 +89,7 @@ func (o *Outcome) Changed(feed fsm.Changefeed) bool {
 
 // isOutdated reports whether the watermark has passed the unsettled differences, or the user has added or dropped a reported table.
 func (o *Outcome) isOutdated(feed fsm.Changefeed) bool {
-	if len(o.Unsettled) > 0 && !feed.Watermark.Less(o.Position) {
+	if !o.Verifying() && !feed.Watermark.Less(o.Position) {
 		return true
 	}
 	if len(o.Reported) == 0 {
@@ -125,11 +133,17 @@ func (r *Reconciler) watch(ctx context.Context, id fsm.ChangefeedID, state *feed
 		defer r.mu.Unlock()
 		state.watched = false
 	}()
+	verifying, stop := context.WithCancel(ctx)
+	defer stop()
 	for {
 		outcome, err := r.Round(ctx, id)
 		_, failed := errors.AsType[*apierror.TaskError](err)
 		soon := (err != nil && !failed) || !r.tasks.AnyCan(capability.Reconcile)
-		if !r.pause(ctx, id, func(feed fsm.Changefeed) bool { return soon || outcome.isOutdated(feed) }) {
+		worthwhile := func(feed fsm.Changefeed) bool {
+			r.startVerifying(verifying, &state.doubts) // any round may have found a doubt, not only these
+			return soon || outcome.isOutdated(feed) || state.doubts.hasNews()
+		}
+		if !r.pause(ctx, id, worthwhile) {
 			return
 		}
 	}
@@ -179,7 +193,7 @@ func (r *Reconciler) Round(ctx context.Context, id fsm.ChangefeedID) (Outcome, e
 	current := &round{Reconciler: r, state: state, view: view, feed: feed, outcome: Outcome{view: view}}
 	err = current.run(ctx)
 	if !errors.Is(err, taskboard.ErrObsolete) && ctx.Err() == nil {
-		r.observer.ObserveTables(feed, state.findings(r.host.Wall(), err))
+		r.observer.ObserveTables(feed, state.findings(r.host.Wall(), &current.outcome, err))
 	}
 	return current.outcome, err
 }

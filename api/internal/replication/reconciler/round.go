@@ -35,6 +35,7 @@ func (r *round) run(ctx context.Context) error {
 	task := Task(r.view, r.feed, weirv1.TaskKind_TASK_KIND_RECONCILE_TABLES)
 	for _, known := range task.GetReconciliation().GetKnown() {
 		known.Checked = r.state.checked[fsm.TableID(known.GetId())]
+		known.Verdict = r.state.doubts.verdict(fsm.TableID(known.GetId()))
 	}
 	result, err := r.runTask(ctx, task)
 	if err != nil {
@@ -53,6 +54,7 @@ func (r *round) run(ctx context.Context) error {
 	}
 	r.outcome.Position = r.asOf
 	due := r.judge(r.host.Wall())
+	r.state.doubts.update(r.result.GetDifferences(), r.host.Wall())
 	if r.feed.Status != fsm.ChangefeedRunning {
 		return nil
 	}
@@ -61,11 +63,21 @@ func (r *round) run(ctx context.Context) error {
 
 // runTask runs a task on an agent that may run the changefeed, because another host may have an outdated file at a sink's path.
 func (r *round) runTask(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult, error) {
-	var excluded []fsm.Incarnation
+	var excluded, earlier []fsm.Incarnation
+	anyIdentifies := false
 	for n := range r.view.Nodes() {
-		if writesFile(r.feed) && n.Group == "" && !r.host.MayRun(r.view, n, r.feed) {
+		switch {
+		case n.Group != "":
+		case writesFile(r.feed) && !r.host.MayRun(r.view, n, r.feed):
 			excluded = append(excluded, n.Incarnation)
+		case r.tasks.Can(n, capability.IdentifyReplicas):
+			anyIdentifies = true
+		default:
+			earlier = append(earlier, n.Incarnation)
 		}
+	}
+	if anyIdentifies { // an agent of an earlier release would find no replica in doubt
+		excluded = append(excluded, earlier...)
 	}
 	return r.tasks.RunIf(ctx, task, func(view *fsm.View) bool {
 		now, _ := view.ChangefeedByID(r.feed.ID)
@@ -83,12 +95,20 @@ func isBookkeeping(d *weirv1.CatalogDifference) bool {
 func (r *round) judge(nowMS int64) (due []*suspect) {
 	watermark := r.feed.Watermark
 	for _, s := range r.state.observe(r.result.GetDifferences(), r.asOf) {
+		if s.GetDegrades() {
+			s.reported = true
+			s.reportedMS = cmp.Or(s.reportedMS, nowMS)
+		}
+		if s.GetAction() == weirv1.CatalogAction_CATALOG_ACTION_VERIFY {
+			r.outcome.Unsettled = append(r.outcome.Unsettled, s.CatalogDifference)
+			continue
+		}
 		pending := !s.GetCertain() && s.GetChangedAt() > watermark.TS
 		confirmed := s.GetCertain() || (!pending && !watermark.Less(s.foundAt))
 		repairable := r.canRepair(s)
 		if confirmed {
 			s.confirmedMS = cmp.Or(s.confirmedMS, nowMS)
-			s.reported = s.GetReason() != "" && (!repairable || nowMS-s.confirmedMS > repairPatienceMS)
+			s.reported = s.GetReason() != "" && (!repairable || s.GetDegrades() || nowMS-s.confirmedMS > repairPatienceMS)
 		}
 		if confirmed && repairable {
 			due = append(due, s)
@@ -103,6 +123,7 @@ func (r *round) judge(nowMS int64) (due []*suspect) {
 			r.outcome.Unsettled = append(r.outcome.Unsettled, s.CatalogDifference)
 		}
 	}
+	r.outcome.Unsettled = slices.DeleteFunc(r.outcome.Unsettled, func(d *weirv1.CatalogDifference) bool { return awaitsUser(d, r.outcome.Reported) })
 	return due
 }
 
@@ -219,7 +240,11 @@ func (r *round) propose(ctx context.Context, command fsm.Command) error {
 
 // mark records that a table which Weir may not copy differs. Only a verification clears that.
 func (r *round) mark(ctx context.Context, table fsm.TableID) error {
-	return r.propose(ctx, &fsm.RecordComparison{Table: table, Differs: true})
+	err := r.propose(ctx, &fsm.RecordComparison{Table: table, Differs: true})
+	if err == nil {
+		r.state.doubts.noteMarked(table)
+	}
+	return err
 }
 
 // request has an agent write the barriers that repair the differences, and returns a position after them.

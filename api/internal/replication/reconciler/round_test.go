@@ -32,6 +32,8 @@ func (r *rounds) judge(d *weirv1.CatalogDifference, watermark, asOf uint64) bool
 	return len(current.judge(r.nowMS)) > 0
 }
 
+func (r *rounds) findings() []inspection.Finding { return r.state.findings(r.nowMS, &Outcome{}, nil) }
+
 func difference(action weirv1.CatalogAction, version, changedAt uint64) *weirv1.CatalogDifference {
 	return &weirv1.CatalogDifference{Action: action, TableId: 1, Reason: "SCHEMA_MISMATCH", Version: version, ChangedAt: changedAt}
 }
@@ -43,11 +45,11 @@ func TestADifferenceCountsOnceItHasOutlastedTheWatermark(t *testing.T) {
 	require.False(t, r.judge(difference(copyIt, 2, 0), 30, 40), "the table has changed meanwhile")
 	require.False(t, r.judge(difference(copyIt, 2, 45), 40, 50), "a logged change is ahead")
 	require.True(t, r.judge(difference(copyIt, 2, 45), 45, 60))
-	require.Empty(t, r.state.findings(r.nowMS, nil), "the repair gets its chance")
+	require.Empty(t, r.findings(), "the repair gets its chance")
 
 	r.nowMS += repairPatienceMS + 1
 	require.True(t, r.judge(difference(copyIt, 2, 45), 60, 70))
-	require.Len(t, r.state.findings(r.nowMS, nil), 1)
+	require.Len(t, r.findings(), 1)
 
 	r.state.repairs[subjectOf(difference(copyIt, 2, 45))] = maxRepairs
 	require.False(t, r.judge(difference(copyIt, 2, 45), 70, 80))
@@ -56,18 +58,18 @@ func TestADifferenceCountsOnceItHasOutlastedTheWatermark(t *testing.T) {
 func TestWhatCannotBeRepairedIsReportedUntilItIsGone(t *testing.T) {
 	r, d := newRounds(), difference(weirv1.CatalogAction_CATALOG_ACTION_REPORT, 1, 0)
 	r.judge(d, 10, 20)
-	require.Empty(t, r.state.findings(r.nowMS, nil))
+	require.Empty(t, r.findings())
 	require.False(t, r.judge(d, 20, 30))
-	require.Len(t, r.state.findings(r.nowMS, nil), 1)
+	require.Len(t, r.findings(), 1)
 	r.state.observe(nil, fsm.At(40))
-	require.Empty(t, r.state.findings(r.nowMS, nil))
+	require.Empty(t, r.findings())
 }
 
 func TestRoundsThatKeepFailingAreReported(t *testing.T) {
 	r, failure := newRounds(), &apierror.TaskError{Failure: &weirv1.TaskFailure{Reason: "SINK_DENIED"}}
-	require.Empty(t, r.state.findings(1, failure))
-	findings := r.state.findings(1+failurePatienceMS, failure)
+	require.Empty(t, r.state.findings(1, &Outcome{}, failure))
+	findings := r.state.findings(1+failurePatienceMS, &Outcome{}, failure)
 	require.Len(t, findings, 1)
 	require.Equal(t, inspection.ReasonNotReconciled, findings[0].Reason)
-	require.Empty(t, r.state.findings(2+failurePatienceMS, nil))
+	require.Empty(t, r.state.findings(2+failurePatienceMS, &Outcome{}, nil))
 }

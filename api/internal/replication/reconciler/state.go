@@ -25,6 +25,7 @@ const (
 // feedState is what the leader remembers between the rounds of one changefeed.
 type feedState struct {
 	watched bool
+	doubts  doubts
 	// turn is held during a round, and guards the remaining fields.
 	turn chan struct{}
 
@@ -67,6 +68,8 @@ type suspect struct {
 	// confirmedMS is when any version of it first outlasted the watermark, or 0.
 	confirmedMS int64
 	reported    bool
+	// reportedMS is when it was first found to degrade health, or 0.
+	reportedMS int64
 }
 
 // follow discards what is known about another term, run, source or sink.
@@ -74,6 +77,7 @@ func (s *feedState) follow(view *fsm.View, feed fsm.Changefeed) {
 	if now := (epoch{view.Meta().Term, feed.Run, feed.Source, feed.Sink}); now != s.epoch {
 		s.epoch, s.failingSinceMS = now, 0
 		s.checked, s.suspects, s.repairs = map[fsm.TableID]uint64{}, map[subject]*suspect{}, map[subject]int{}
+		s.doubts.update(nil, 0)
 	}
 }
 
@@ -91,13 +95,14 @@ func (s *feedState) observe(differences []*weirv1.CatalogDifference, at fsm.Posi
 	return all
 }
 
-// findings returns the reported differences. err is the result of the round.
-func (s *feedState) findings(nowMS int64, err error) (findings []inspection.Finding) {
+// findings returns the reported differences. outcome and err are the result of the round.
+func (s *feedState) findings(nowMS int64, outcome *Outcome, err error) (findings []inspection.Finding) {
 	for _, d := range s.suspects {
-		if d.reported {
+		if d.reported && !awaitsUser(d.CatalogDifference, outcome.Reported) {
 			findings = append(findings, inspection.Finding{
-				Reason: d.GetReason(), NeedsAction: true, Table: nameOf(d.CatalogDifference), Detail: d.GetDetail(), NextStep: d.GetNextStep(),
-				Command: d.GetCommand(), Statement: d.GetStatement(), SinceMS: d.confirmedMS,
+				Reason: d.GetReason(), NeedsAction: true, Table: nameOf(d.CatalogDifference), NextStep: d.GetNextStep(),
+				Detail: d.GetDetail() + s.doubts.obstacle(fsm.TableID(d.GetTableId())), Command: d.GetCommand(), Statement: d.GetStatement(),
+				SinceMS: cmp.Or(d.reportedMS, d.confirmedMS),
 			})
 		}
 	}

@@ -21,7 +21,7 @@ func Task(view *fsm.View, feed fsm.Changefeed, kind weirv1.TaskKind) *weirv1.Tas
 	known := feed.Catalog
 	request := &weirv1.Reconciliation{
 		Patterns: nodewire.FromScope(feed.Scope), Watermark: nodewire.FromPosition(feed.Watermark), Running: feed.Status == fsm.ChangefeedRunning,
-		StoresIds: storesIDs(view), Origin: known.Origin, Surveyed: known.Surveyed, Cursor: known.Cursor,
+		StoresIds: storesIDs(view), Origin: known.Origin, Surveyed: known.Surveyed, Cursor: known.Cursor, Verifies: true,
 	}
 	for t := range view.Tables(feed.ID) {
 		if t.Trigger || t.Dropping {

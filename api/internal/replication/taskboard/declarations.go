@@ -78,6 +78,13 @@ func (b *Board) AnyCan(name string) bool {
 	return false
 }
 
+// Can reports whether an agent takes tasks and has declared a capability.
+func (b *Board) Can(n fsm.Node, name string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return takesTasks(n) && b.polls[n.Incarnation] && b.can(n.Incarnation, name)
+}
+
 // can requires b.mu.
 func (b *Board) can(inc fsm.Incarnation, name string) bool {
 	return slices.Contains(b.declared[inc].Capabilities, name)

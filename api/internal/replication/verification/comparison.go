@@ -86,6 +86,8 @@ type tablePass struct {
 	*tableComparison
 	slice *weirv1.Slice
 	scan  time.Duration
+	// untilWrong ends the pass at the first slice with a missing or changed row.
+	untilWrong bool
 
 	// Since the last slice that succeeded.
 	blockedFor time.Duration
@@ -148,6 +150,7 @@ func (p *tablePass) accept(result *weirv1.SliceResult) {
 	p.scan, p.blockedFor, p.failures = min(2*p.scan+slicePause, sliceScan), 0, 0
 	p.repaired = p.repaired || found.GetRepairedRows() > 0 || found.GetCopiedAgain()
 	p.differs = found.GetReason() != ""
+	p.ended = p.ended || (p.untilWrong && found.GetMissing()+found.GetChanged() > 0)
 }
 
 // retry records why a slice could not be compared. If the obstacle is temporary and has not lasted too long, it pauses

@@ -1,8 +1,9 @@
 // Package reconcile compares three lists: the source's tables within a changefeed's scope, the changefeed's tables, and the sink's
-// replicas. It changes nothing. It says how each difference can be repaired, and the leader does that once the difference has outlasted
+// replicas. It changes no table. It says how each difference can be repaired, and the leader does that once the difference has outlasted
 // the watermark (api/internal/replication/reconciler).
 //
-// membership.go compares the first two lists, and replicas.go compares each table with its replica.
+// membership.go compares the first two lists, replicas.go compares each table with its replica, and identity.go finds replicas that
+// someone has replaced.
 package reconcile
 
 import (
@@ -22,9 +23,12 @@ type Databases struct {
 	Source func(context.Context, *catalog.Query) (*catalog.Source, error)
 	// Sink is a snapshot from before the source's, so that it cannot be ahead. It is nil if the sink is not built in.
 	Sink catalog.Sink
-	// Probe reports whether the first rows of a table differ from its replica's. known is false if it cannot tell now.
-	Probe func(ctx context.Context, table fsm.TableRef) (differs, known bool)
+	// Probe compares the first rows of a table with its replica's. known is false if it cannot do so now.
+	Probe func(ctx context.Context, table fsm.TableRef) (sample Sample, known bool)
 }
+
+// Sample counts the source's rows that a probe has read, and those of them that the replica lacks or has with other values.
+type Sample struct{ Rows, Missing, Changed uint64 }
 
 // comparison is the state of one task.
 type comparison struct {

@@ -48,6 +48,7 @@ func (c *comparison) compareReplicas(ctx context.Context) error {
 		c.add(&weirv1.CatalogDifference{
 			Action: weirv1.CatalogAction_CATALOG_ACTION_REPORT, Table: protoOf(l.Table), Reason: inspection.ReasonLeftOver, Detail: l.Detail,
 			NextStep: "Run the statement below at the sink, after removing what depends on the table.", Statement: l.Statement,
+			Unselected: l.Unselected,
 		}, 0)
 	}
 	return err
@@ -64,12 +65,17 @@ type tableCheck struct {
 	stamp *weirv1.TableStamp
 	// differs is set once a difference has been added, and unfinished if the table has to be checked again for another reason.
 	differs, unfinished bool
+	// rebuilt is set while a new file at the source is unexplained. The stamp keeps the old one meanwhile.
+	rebuilt bool
 }
 
 func (t *tableCheck) run(ctx context.Context) error {
 	t.replica = t.replicaOf(t.name)
 	if t.stamp != nil {
 		t.checkSpelling(ctx)
+	}
+	if t.table.Republished && t.known.GetStamp().GetFile() != 0 {
+		t.evidence(ctx, weirv1.CatalogAction_CATALOG_ACTION_COPY, "it was out of the changefeed's publication for a while")
 	}
 	if t.stamp != nil && t.table.Details != nil {
 		t.checkUnlogged(ctx)
@@ -79,12 +85,16 @@ func (t *tableCheck) run(ctx context.Context) error {
 		if err := t.compareDefinition(ctx); err != nil {
 			return err
 		}
-		update.Checked, update.InOrder = t.digest(t.table), !t.differs && !t.replica.Incomplete
-		if t.differs || t.unfinished {
-			update.Checked = 0
-		}
+		update.Checked = t.digest(t.table)
 	}
-	if t.table.Details != nil || !proto.Equal(t.stamp, t.known.GetStamp()) {
+	if t.stamp != nil {
+		t.checkIdentity(ctx)
+	}
+	update.InOrder = t.table.Details != nil && !t.differs && !t.replica.Incomplete
+	if t.differs || t.unfinished || t.rebuilt {
+		update.Checked = 0
+	}
+	if t.table.Details != nil || update.GetChecked() == 0 || !proto.Equal(t.stamp, t.known.GetStamp()) {
 		t.result.Updates = append(t.result.Updates, update)
 	}
 	return nil
@@ -115,7 +125,7 @@ func (t *tableCheck) evidence(ctx context.Context, action weirv1.CatalogAction, 
 		return
 	}
 	if !t.canCopy() {
-		if differs, _ := t.Probe(ctx, t.name); !differs {
+		if sample, _ := t.Probe(ctx, t.name); sample.Missing+sample.Changed == 0 {
 			return
 		}
 		action = weirv1.CatalogAction_CATALOG_ACTION_MARK
@@ -148,6 +158,21 @@ func (t *tableCheck) checkUnlogged(ctx context.Context) {
 	// A logged change after one that was not is computed from an outdated definition, so the return to zero needs a copy too.
 	case d.Unlogged != old.GetUnlogged() && (!isFirst || d.Altered), d.DroppedUnlogged && t.source.HasTriggers:
 		t.evidence(ctx, weirv1.CatalogAction_CATALOG_ACTION_COPY, "it was altered at the source without a logged schema change")
+	case newFile:
+		t.checkRebuild()
+	}
+}
+
+// checkRebuild examines a new file from a transaction that has logged a change of the table. The event triggers may have been off for
+// another of its commands. Unless the barrier of that change has accounted for a rewrite, the rows are in doubt.
+func (t *tableCheck) checkRebuild() {
+	at := t.table.Details.RebuiltAt
+	if at <= max(t.task.GetStart().GetTs(), t.known.GetStart().GetTs(), t.replica.RewrittenAt) || !t.replica.Identified || !t.request.GetVerifies() {
+		return
+	}
+	t.stamp.File, t.rebuilt = t.known.GetStamp().GetFile(), true
+	if t.replica.AlteredAt >= at {
+		t.replica.Doubt = catalog.Hash(t.replica.Doubt, t.table.File)
 	}
 }
 
@@ -168,9 +193,7 @@ func (t *tableCheck) compareDefinition(ctx context.Context) error {
 		t.difference(repair, taskreason.Mismatch, "its replica has been dropped at the sink")
 	case t.replica.Exists:
 		mismatch, err := t.Sink.Compare(ctx, t.name, t.comparable(definition))
-		if mismatch == nil && err == nil {
-			t.checkReplicaFile(ctx)
-		} else if err == nil {
+		if mismatch != nil && err == nil {
 			t.addMismatch(mismatch)
 		}
 		return err
@@ -204,29 +227,4 @@ func (t *tableCheck) addMismatch(m *catalog.Mismatch) {
 	if m.Statement != "" {
 		d.NextStep, d.Command, d.Statement = "Run the statement below at the sink.", "", m.Statement
 	}
-}
-
-// checkReplicaFile finds a replica that was truncated, rewritten or replaced at the sink. Its new file could also come from VACUUM FULL or
-// from a barrier, so its first rows decide. A table that began without a copy lacks rows anyway.
-func (t *tableCheck) checkReplicaFile(ctx context.Context) {
-	old, file := t.stamp.GetReplicaFile(), t.replica.File
-	if t.stamp == nil || file == old {
-		return
-	}
-	copied := t.task.GetStart().GetStage() != weirv1.Stage_STAGE_ROWS && t.known.GetStart().GetStage() != weirv1.Stage_STAGE_ROWS
-	if copied && (old != 0 || file != t.replica.ID) {
-		differs, known := t.Probe(ctx, t.name)
-		if !known {
-			t.unfinished = true
-			return
-		}
-		if differs {
-			action := weirv1.CatalogAction_CATALOG_ACTION_MARK
-			if t.canCopy() {
-				action = weirv1.CatalogAction_CATALOG_ACTION_COPY
-			}
-			t.difference(action, inspection.ReasonDiffers, "its replica was emptied or rewritten at the sink").Certain = true
-		}
-	}
-	t.stamp.ReplicaFile = file
 }

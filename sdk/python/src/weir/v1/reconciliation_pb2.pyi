@@ -16,14 +16,16 @@ CATALOG_ACTION_RECORD: CatalogAction
 CATALOG_ACTION_REPORT: CatalogAction
 CATALOG_ACTION_RESPELL: CatalogAction
 CATALOG_ACTION_UNSPECIFIED: CatalogAction
+CATALOG_ACTION_VERIFY: CatalogAction
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class CatalogDifference(_message.Message):
-    __slots__ = ["action", "certain", "changed_at", "command", "detail", "next_step", "reason", "source_id", "standing", "statement", "table", "table_id", "unselected", "version"]
+    __slots__ = ["action", "certain", "changed_at", "command", "degrades", "detail", "next_step", "reason", "source_id", "standing", "statement", "table", "table_id", "unselected", "version"]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     CERTAIN_FIELD_NUMBER: _ClassVar[int]
     CHANGED_AT_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
+    DEGRADES_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     NEXT_STEP_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -38,6 +40,7 @@ class CatalogDifference(_message.Message):
     certain: bool
     changed_at: int
     command: str
+    degrades: bool
     detail: str
     next_step: str
     reason: str
@@ -48,10 +51,22 @@ class CatalogDifference(_message.Message):
     table_id: int
     unselected: bool
     version: int
-    def __init__(self, action: _Optional[_Union[CatalogAction, str]] = ..., table_id: _Optional[int] = ..., source_id: _Optional[int] = ..., table: _Optional[_Union[_tables_pb2.TableRef, _Mapping]] = ..., standing: _Optional[int] = ..., version: _Optional[int] = ..., changed_at: _Optional[int] = ..., certain: bool = ..., unselected: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., next_step: _Optional[str] = ..., command: _Optional[str] = ..., statement: _Optional[str] = ...) -> None: ...
+    def __init__(self, action: _Optional[_Union[CatalogAction, str]] = ..., table_id: _Optional[int] = ..., source_id: _Optional[int] = ..., table: _Optional[_Union[_tables_pb2.TableRef, _Mapping]] = ..., standing: _Optional[int] = ..., version: _Optional[int] = ..., changed_at: _Optional[int] = ..., certain: bool = ..., unselected: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., next_step: _Optional[str] = ..., command: _Optional[str] = ..., statement: _Optional[str] = ..., degrades: bool = ...) -> None: ...
+
+class DoubtVerdict(_message.Message):
+    __slots__ = ["doubt", "extra_rows", "marked", "wrong_rows"]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
+    EXTRA_ROWS_FIELD_NUMBER: _ClassVar[int]
+    MARKED_FIELD_NUMBER: _ClassVar[int]
+    WRONG_ROWS_FIELD_NUMBER: _ClassVar[int]
+    doubt: int
+    extra_rows: bool
+    marked: bool
+    wrong_rows: bool
+    def __init__(self, doubt: _Optional[int] = ..., wrong_rows: bool = ..., extra_rows: bool = ..., marked: bool = ...) -> None: ...
 
 class KnownTable(_message.Message):
-    __slots__ = ["checked", "id", "in_order", "source_id", "stamp", "start", "table"]
+    __slots__ = ["checked", "id", "in_order", "source_id", "stamp", "start", "table", "verdict"]
     CHECKED_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     IN_ORDER_FIELD_NUMBER: _ClassVar[int]
@@ -59,6 +74,7 @@ class KnownTable(_message.Message):
     STAMP_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
+    VERDICT_FIELD_NUMBER: _ClassVar[int]
     checked: int
     id: int
     in_order: bool
@@ -66,7 +82,8 @@ class KnownTable(_message.Message):
     stamp: TableStamp
     start: _common_pb2.Position
     table: _tables_pb2.TableRef
-    def __init__(self, id: _Optional[int] = ..., table: _Optional[_Union[_tables_pb2.TableRef, _Mapping]] = ..., source_id: _Optional[int] = ..., start: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., stamp: _Optional[_Union[TableStamp, _Mapping]] = ..., checked: _Optional[int] = ..., in_order: bool = ...) -> None: ...
+    verdict: DoubtVerdict
+    def __init__(self, id: _Optional[int] = ..., table: _Optional[_Union[_tables_pb2.TableRef, _Mapping]] = ..., source_id: _Optional[int] = ..., start: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., stamp: _Optional[_Union[TableStamp, _Mapping]] = ..., checked: _Optional[int] = ..., in_order: bool = ..., verdict: _Optional[_Union[DoubtVerdict, _Mapping]] = ...) -> None: ...
 
 class Outsider(_message.Message):
     __slots__ = ["source_id", "standing", "table"]
@@ -79,7 +96,7 @@ class Outsider(_message.Message):
     def __init__(self, source_id: _Optional[int] = ..., standing: _Optional[int] = ..., table: _Optional[_Union[_tables_pb2.TableRef, _Mapping]] = ...) -> None: ...
 
 class Reconciliation(_message.Message):
-    __slots__ = ["cursor", "known", "origin", "outsiders", "patterns", "running", "stores_ids", "surveyed", "watermark"]
+    __slots__ = ["cursor", "known", "origin", "outsiders", "patterns", "running", "stores_ids", "surveyed", "verifies", "watermark"]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
@@ -88,6 +105,7 @@ class Reconciliation(_message.Message):
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     STORES_IDS_FIELD_NUMBER: _ClassVar[int]
     SURVEYED_FIELD_NUMBER: _ClassVar[int]
+    VERIFIES_FIELD_NUMBER: _ClassVar[int]
     WATERMARK_FIELD_NUMBER: _ClassVar[int]
     cursor: str
     known: _containers.RepeatedCompositeFieldContainer[KnownTable]
@@ -97,8 +115,9 @@ class Reconciliation(_message.Message):
     running: bool
     stores_ids: bool
     surveyed: bool
+    verifies: bool
     watermark: _common_pb2.Position
-    def __init__(self, known: _Optional[_Iterable[_Union[KnownTable, _Mapping]]] = ..., outsiders: _Optional[_Iterable[_Union[Outsider, _Mapping]]] = ..., patterns: _Optional[_Union[_tables_pb2.TablePatterns, _Mapping]] = ..., watermark: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., running: bool = ..., stores_ids: bool = ..., origin: _Optional[str] = ..., cursor: _Optional[str] = ..., surveyed: bool = ...) -> None: ...
+    def __init__(self, known: _Optional[_Iterable[_Union[KnownTable, _Mapping]]] = ..., outsiders: _Optional[_Iterable[_Union[Outsider, _Mapping]]] = ..., patterns: _Optional[_Union[_tables_pb2.TablePatterns, _Mapping]] = ..., watermark: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., running: bool = ..., stores_ids: bool = ..., origin: _Optional[str] = ..., cursor: _Optional[str] = ..., surveyed: bool = ..., verifies: bool = ...) -> None: ...
 
 class ReconciliationResult(_message.Message):
     __slots__ = ["cursor", "differences", "forget", "origin", "updates"]

@@ -1,0 +1,153 @@
+//go:build full
+
+package replication
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// manyRows defines a table with more rows than the first page of a comparison has.
+func manyRows(name string) string {
+	return fmt.Sprintf("CREATE TABLE %[1]s (id int PRIMARY KEY, v text); INSERT INTO %[1]s SELECT n, 'a' FROM generate_series(1, 1500) n", name)
+}
+
+// lastCopy returns text that changes whenever a barrier copies a table again, or truncates it.
+func (f *feed) lastCopy(t *testing.T, table string) string {
+	registration := f.sink.value(t, "SELECT key_columns FROM weir_tables WHERE source_table = '"+table+"'")
+	_, after, _ := strings.Cut(registration, `"rewritten_at"`)
+	return after
+}
+
+func TestAReplacedReplicaIsCopiedAndARewrittenOneIsNot(t *testing.T) {
+	parallelWide(t)
+	source := sharedCluster(t).install(t, newDB(t, postgres15))
+	source.exec(t, manyRows("restored"), manyRows("outdated"), manyRows("nulled"), manyRows("emptied"), manyRows("compacted"))
+	feeds := fanOut(t, source, sized([]product{postgres, mariadb, sqlite}, allSinks), "--table", "public.*")
+	for _, f := range feeds {
+		f.wait(t)
+	}
+	// Each of the two dumps differs from the source in only its last row.
+	for _, f := range feeds {
+		f.sink.exec(t, "CREATE TABLE dump (id int PRIMARY KEY, v text)", "INSERT INTO dump SELECT * FROM restored WHERE id < 1500",
+			"DROP TABLE restored", "ALTER TABLE dump RENAME TO restored",
+			"CREATE TABLE dump (id int PRIMARY KEY, v text)", "INSERT INTO dump SELECT * FROM outdated", "INSERT INTO dump VALUES (1501, 'deleted')",
+			"DROP TABLE outdated", "ALTER TABLE dump RENAME TO outdated",
+			"ALTER TABLE nulled DROP COLUMN v", "ALTER TABLE nulled ADD COLUMN v text", f.sink.truncate("emptied"))
+	}
+	source.exec(t, "UPDATE emptied SET v = 'b' WHERE id = 700")
+	for _, f := range feeds {
+		f.wait(t)
+		require.NoError(t, compare(source, f.sink), f.sink.product)
+		f.sink.exec(t, f.sink.compact("compacted"))
+	}
+	for _, f := range feeds {
+		f.wait(t)
+		require.Empty(t, f.lastCopy(t, "compacted"), f.sink.product)
+		require.NotEmpty(t, f.lastCopy(t, "restored"), f.sink.product)
+		require.Equal(t, "ok", f.status(t).Health, f.sink.product)
+	}
+}
+
+func (d *db) truncate(table string) string {
+	if d.product == sqlite {
+		return "DELETE FROM " + table
+	}
+	return "TRUNCATE " + table
+}
+
+// compact returns a statement that rewrites a table without changing its rows.
+func (d *db) compact(table string) string {
+	switch {
+	case d.product == sqlite:
+		return "VACUUM"
+	case d.product.isMySQL():
+		return "OPTIMIZE TABLE " + table
+	default:
+		return "VACUUM FULL " + table
+	}
+}
+
+func TestHealthIsNotOKUntilAVerificationHasPassed(t *testing.T) {
+	c, source, sink := pair(t, orders)
+	f := c.create(t, source, sink, "--table", "orders")
+	f.wait(t)
+	unlock := source.begin(t, "SET LOCAL synchronous_commit = off; LOCK TABLE orders")
+	sink.exec(t, "VACUUM FULL orders")
+	_, err := f.try(t, "changefeed", "wait", f.name, "--for", "4s")
+	require.Error(t, err)
+	f.awaitConcern(t, "public.orders", "REPLICA_UNVERIFIED")
+	unlock("SELECT")
+	f.wait(t)
+	require.Equal(t, "ok", f.status(t).Health)
+}
+
+func TestRowsThatTheUserHasChosenSurviveAVerification(t *testing.T) {
+	c, source, sink := pair(t, ordersAs("merged"), ordersAs("partial"))
+	sink.exec(t, "CREATE TABLE merged (id int PRIMARY KEY, v text); INSERT INTO merged VALUES (9, 'kept')")
+	merged := c.create(t, source, sink, "--table", "merged", "--existing-rows", "merge", "--new-tables", "ignore")
+	partial := c.create(t, source, sink, "--table", "partial", "--start", "now", "--new-tables", "ignore")
+	source.exec(t, "INSERT INTO partial VALUES (3)")
+	merged.wait(t)
+	partial.wait(t)
+	sink.exec(t, "VACUUM FULL merged, partial")
+	merged.wait(t)
+	partial.wait(t)
+	require.Equal(t, "ok", merged.status(t).Health)
+	partial.awaitConcern(t, "public.partial", "REPLICA_DIFFERS")
+	require.Equal(t, "3 1", sink.value(t, "SELECT (SELECT count(*) FROM merged) || ' ' || (SELECT count(*) FROM partial)"))
+}
+
+func TestChangesThatHideBesideLoggedOnesAreRepaired(t *testing.T) {
+	t.Parallel()
+	source := sharedCluster(t).install(t, newDB(t, postgres18))
+	source.exec(t, ordersAs("rewritten"), ordersAs("absent"), ordersAs("widened"),
+		"CREATE TYPE mood AS ENUM ('a'); CREATE TABLE named (id int PRIMARY KEY, r regclass[], m mood)")
+	f := sharedCluster(t).create(t, source, newDB(t, postgres), "--table", "public.*")
+	require.Equal(t, 2, strings.Count(f.run(t, "changefeed", "check", f.name), "CHANGE_UNDETECTED"))
+	f.wait(t)
+	publication := source.value(t, "SELECT pubname FROM pg_publication")
+	source.exec(t, "ALTER TABLE rewritten ADD n int; SET LOCAL event_triggers = off; ALTER TABLE rewritten ALTER v TYPE text USING v || '!'",
+		"ALTER TABLE widened ALTER id TYPE bigint",
+		"SET LOCAL event_triggers = off; ALTER PUBLICATION "+publication+" DROP TABLE absent", "UPDATE absent SET v = 'missed'",
+		"SET LOCAL event_triggers = off; ALTER PUBLICATION "+publication+" ADD TABLE absent")
+	f.requireEqualAfterWait(t)
+	require.Equal(t, "ok", f.status(t).Health)
+}
+
+func TestAParentHasItsOwnColumnOrderAndNoAbandonedPartition(t *testing.T) {
+	tree := func(name string) string {
+		return strings.ReplaceAll(`CREATE TABLE @ (id int PRIMARY KEY, debit int, credit int) PARTITION BY RANGE (id);
+			CREATE TABLE @1 (credit int, id int PRIMARY KEY, debit int); ALTER TABLE @ ATTACH PARTITION @1 FOR VALUES FROM (0) TO (5);
+			INSERT INTO @ VALUES (1, 100, 0)`, "@", name)
+	}
+	c, source, sink := pair(t, tree("copied"))
+	f := c.create(t, source, sink, "--table", "public.*")
+	f.wait(t)
+	source.exec(t, tree("created"), "CREATE TABLE copied2 PARTITION OF copied FOR VALUES FROM (5) TO (9); INSERT INTO copied VALUES (5)")
+	f.wait(t)
+	const query = "SELECT * FROM copied UNION ALL SELECT * FROM created ORDER BY id"
+	require.Equal(t, source.rows(t, query), sink.rows(t, query))
+
+	f.run(t, "table", "drop", f.name, "--table", "copied2")
+	f.wait(t)
+	sink.exec(t, f.awaitConcern(t, "public.copied2", "REPLICA_LEFT_OVER").Statement)
+	f.wait(t)
+	require.Equal(t, "ok", f.status(t).Health)
+}
+
+func TestAKeyThatChangesInTheConversionIsReported(t *testing.T) {
+	t.Parallel()
+	c := sharedCluster(t)
+	source := c.install(t, newDB(t, postgres15).sibling(t, "ENCODING 'EUC_JP' LOCALE 'C' TEMPLATE template0"))
+	source.exec(t, `CREATE TABLE twice (n int, k text, PRIMARY KEY (n, k)); CREATE TABLE once (k text PRIMARY KEY, v text);
+		INSERT INTO twice SELECT n, CASE n WHEN 3000 THEN convert_from('\x8ff3fd', 'EUC_JP') ELSE 'a' END FROM generate_series(1, 4000) n;
+		INSERT INTO once SELECT convert_from('\xadb5', 'EUC_JP') || n, convert_from('\x8ff3fd', 'EUC_JP') FROM generate_series(1, 4000) n`)
+	f := c.create(t, source, newDB(t, postgres), "--table", "public.*")
+	require.Contains(t, f.run(t, "changefeed", "check", f.name), "CHANGE_UNDETECTED")
+	require.Equal(t, "SOURCE_ENCODING", f.awaitSkipped(t, "twice").Reason)
+	f.awaitEqual(t, "once")
+}
