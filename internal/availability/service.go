@@ -20,8 +20,9 @@ type ServiceRun struct {
 type FailedLoad struct {
 	Interval
 
-	// Keys are those of its shard.
+	// Keys are those of its shard. Hung means that it returned only when it was canceled.
 	Keys []string
+	Hung bool
 }
 
 // Outcome is what a caller has learned of its request.

@@ -149,8 +149,8 @@ func (f *serviceFacts) stillLoading(s *Shard, o Ownership, shutdown time.Duratio
 func (f *serviceFacts) afterHang(key string, free time.Duration) time.Duration {
 	next := free
 	for _, load := range f.service.FailedLoads {
-		if slices.Contains(load.Keys, key) && load.Length() >= f.service.WarmUpTimeout-Slack && load.From <= free+2*Slack {
-			next = max(next, load.From+f.service.WarmUpTimeout)
+		if slices.Contains(load.Keys, key) && load.Hung && load.From <= free+2*Slack {
+			next = max(next, min(load.To, load.From+f.service.WarmUpTimeout))
 		}
 	}
 	return next

@@ -65,7 +65,7 @@ func TestCheckService(t *testing.T) {
 		return run
 	}
 	loadFails := func(key string, from, to float64) func(*ServiceRun) {
-		return func(r *ServiceRun) { r.FailedLoads = []FailedLoad{{span(from, to), []string{key}}} }
+		return func(r *ServiceRun) { r.FailedLoads = []FailedLoad{{span(from, to), []string{key}, to-from > 1}} }
 	}
 	failedLoad := func(from, to, served float64) ServiceRun {
 		return serviceOf(failover(served), call(100, served, Served)).with(loadFails("0", from, to))
@@ -117,6 +117,8 @@ func TestCheckService(t *testing.T) {
 
 		"a failover's warm-up hangs": {failedLoad(110, 125, 131), ""},
 		"it hangs past its timeout":  {failedLoad(110, 130, 136), SlowCall},
+		"it is canceled early":       {failedLoad(110, 118, 124), ""},
+		"nothing follows that":       {failedLoad(110, 118, 131), SlowCall},
 		"it fails at once":           {failedLoad(110, 111, 131), SlowCall},
 		"an earlier warm-up hangs":   {failedLoad(100, 125, 121), ""},
 		"it has timed out sooner":    {failedLoad(100, 125, 125), SlowCall},

@@ -158,7 +158,7 @@ func (w *serviceWorker) load(ctx context.Context, shard shards.Assignment) (coun
 		pause(ctx, a.warmUp)
 		return state, ctx.Err()
 	}
-	failed := availability.FailedLoad{Interval: period{From: s.now()}}
+	failed := availability.FailedLoad{Interval: period{From: s.now()}, Hung: fault == loadHangs}
 	for _, key := range a.keysOf(shard.Name, shard.Count) {
 		failed.Keys = append(failed.Keys, strconv.Itoa(key))
 	}
