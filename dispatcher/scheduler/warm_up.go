@@ -67,15 +67,18 @@ func (p *planner) runsNothing(n *node) bool {
 	return running == 0
 }
 
-// startTimedOut leaves a cold start of the whole group alone. No worker has shown then that it loads faster, only that it began earlier.
+// startTimedOut leaves a slow cold start of the whole group alone, in which a running shard may only have begun to load earlier. Such a
+// shard shows that another worker does better if it ran before this start, has overtaken it in time, or is ahead by a whole timeout.
 func (p *planner) startTimedOut(op *fsm.Operator, to *node) bool {
 	row, _ := p.in.View.Dispatcher(op.Dispatcher)
 	worker, _ := p.in.View.NodeOf(to.incarnation)
-	if !to.warms || row.Phase != fsm.Starting || p.nowMS < op.SinceMS+uint64(worker.WarmUpMS) || !p.runsNothing(to) {
+	timeoutMS := uint64(worker.WarmUpMS)
+	if !to.warms || row.Phase != fsm.Starting || p.nowMS < op.SinceMS+timeoutMS || !p.runsNothing(to) {
 		return false
 	}
 	for _, other := range p.in.View.Shards(p.group.ID) {
-		if other.Phase == fsm.Running && other.PhaseMS <= row.PhaseMS {
+		overtook := other.Epoch > row.Epoch && other.PhaseMS <= op.SinceMS+timeoutMS
+		if other.Phase == fsm.Running && (other.PhaseMS <= row.PhaseMS || overtook || other.PhaseMS+timeoutMS <= p.nowMS) {
 			return true
 		}
 	}
