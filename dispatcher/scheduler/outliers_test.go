@@ -25,11 +25,8 @@ func TestAWarmUpOnAnEjectedWorkerEndsIfAnotherHasRoom(t *testing.T) {
 	w := newGroupWorld(t, 1)
 	w.worker("g", "origin")
 	w.scheduleFor(1000)
-	for _, name := range []string{"a", "b"} {
-		w.must(&fsm.RegisterNode{
-			Node: fsm.WorkerName("g", name), Group: "g", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1, WarmUpMS: 15_000,
-		})
-	}
+	w.warmingWorker("a")
+	w.warmingWorker("b")
 	w.must(&fsm.StartDrain{Node: "g/origin"})
 	destination := func(isEjected func(fsm.Incarnation) bool) (to fsm.Incarnation, id fsm.OpID) {
 		for range 3 {

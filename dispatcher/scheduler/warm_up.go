@@ -16,7 +16,8 @@ import (
 //  4. A shard whose owner is departing or gone does not wait for a worker on which a warm-up has timed out, if a proven one has room.
 //     On a worker that runs nothing yet, its own start can be that warm-up.
 
-// leavingRetryMS replaces a shard's backoff while its owner is shutting down.
+// leavingRetryMS replaces a shard's backoff while its owner is shutting down. The owner does not wait that long, so even after a
+// crash the backoff would spare no worker the shard, and only cost the shard its warm-up.
 const leavingRetryMS = 1_000
 
 // steerWarmUps hands over the shards whose destinations are ready. It cancels the operators whose destination has become unsuitable, as
@@ -170,7 +171,7 @@ func (p *planner) awaitsWarmUpRetry(row fsm.Dispatcher) bool {
 	}
 	f := p.in.View.WarmUpFailureOf(fsm.WarmUpSubject{Group: p.group.ID, Shard: row.ID})
 	dueMS := warmup.RetryAtMS(&f)
-	if p.ownerIsLeaving(row) && f.Reason != fsm.WarmUpCrashed {
+	if p.ownerIsLeaving(row) {
 		dueMS = min(dueMS, f.AtMS+leavingRetryMS)
 	}
 	return p.nowMS < dueMS
