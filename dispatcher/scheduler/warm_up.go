@@ -60,7 +60,8 @@ func (p *planner) leaveHangingWorkers() {
 }
 
 func (p *planner) hasStartOnIdleWorker() bool {
-	return slices.ContainsFunc(p.nodes, func(n *node) bool { return n.warms && p.ops.arriving[n.incarnation] && p.runsNothing(n) })
+	isStarting := func(n *node) bool { return n.warms && p.ops.arriving[n.incarnation] && p.runsNothing(n) }
+	return slices.ContainsFunc(p.nodes, isStarting) || slices.ContainsFunc(p.draining, isStarting)
 }
 
 func (p *planner) runsNothing(n *node) bool {

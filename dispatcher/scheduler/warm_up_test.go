@@ -19,10 +19,14 @@ func (w *world) warmingWorker(name string) fsm.Incarnation {
 
 // Two shards start together on two workers, and only one of them ever finishes loading.
 func TestAHangingStartEndsOnceAnotherWorkerHasDoneBetter(t *testing.T) {
-	for name, c := range map[string]struct{ hanging, otherRunsMS, canceledMS int }{
-		"overtaken in time":       {0, 1000, warmUpMS},
-		"overtaken after timeout": {0, 12_000, 12_000 + warmUpMS},
-		"the other began earlier": {1, 1000, 1000 + warmUpMS},
+	for name, c := range map[string]struct {
+		hanging, otherRunsMS, canceledMS int
+		leaves                           bool
+	}{
+		"overtaken in time":       {0, 1000, warmUpMS, false},
+		"its worker shuts down":   {0, 1000, warmUpMS, true},
+		"overtaken after timeout": {0, 12_000, 12_000 + warmUpMS, false},
+		"the other began earlier": {1, 1000, 1000 + warmUpMS, false},
 	} {
 		w := newGroupWorld(t, 2)
 		w.warmingWorker("a")
@@ -31,8 +35,9 @@ func TestAHangingStartEndsOnceAnotherWorkerHasDoneBetter(t *testing.T) {
 			w.mustPropose(p)
 		}
 		other, _ := w.s.Dispatcher(fsm.DispatcherID(2 - c.hanging))
+		in := scheduler.Input{Leaving: func(n fsm.Node) bool { return c.leaves && n.Incarnation != other.Incarnation }}
 		elapsedMS := 0
-		for ; elapsedMS < 3*warmUpMS && !cancels(w.place(scheduler.Input{})); elapsedMS += 200 {
+		for ; elapsedMS < 3*warmUpMS && !cancels(w.place(in)); elapsedMS += 200 {
 			if elapsedMS == c.otherRunsMS {
 				w.applyOrders(other.Incarnation)
 			}
