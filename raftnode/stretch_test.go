@@ -41,7 +41,7 @@ func TestStretch_the_leader_of_many_nodes_keeps_its_term_through_a_stall(t *test
 			time.Sleep(1500 * time.Millisecond)
 			require.False(t, leader.Node().Leadership().Leading, "the stretched lease has ended")
 			time.Sleep(3500 * time.Millisecond)
-			require.True(t, c.Follower(leader.ID).Node().Leadership().Term > before.Term, "the others have elected a successor")
+			require.Greater(t, c.Follower(leader.ID).Node().Leadership().Term, before.Term, "the others have elected a successor")
 		})
 	}
 }

@@ -76,7 +76,9 @@ func TestANodeOfALargeFleetRegistersAgainWithPatience(t *testing.T) {
 		r.locked(func() { r.overloaded, r.patience = true, nil })
 		r.expire()
 		pass(time.Millisecond)
-		r.locked(func() { require.Equal(t, []time.Duration{patience}, r.patience, "a node that has expired alone must not wait") })
+		r.locked(func() {
+			require.Equal(t, []time.Duration{patience}, r.patience, "a node that has expired alone must not wait")
+		})
 		pass(time.Minute)
 		r.locked(func() {
 			require.Less(t, len(r.patience), 25, "a node of a small fleet would have tried 60 times")

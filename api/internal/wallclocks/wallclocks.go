@@ -101,6 +101,8 @@ func (c *Clocks) readings(ownMS int64, now time.Time) []Reading {
 			all = append(all, Reading{Server: peer, Offset: time.Duration(s.unixMSAt(now)-ownMS) * time.Millisecond})
 		}
 	}
-	slices.SortFunc(all, func(a, b Reading) int { return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Server, b.Server)) })
+	slices.SortFunc(all, func(a, b Reading) int {
+		return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Server, b.Server))
+	})
 	return all
 }
