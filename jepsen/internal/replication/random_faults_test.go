@@ -4,16 +4,12 @@ package replication
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
-
-// ownColumn is the name of a column that only the sink has.
-const ownColumn = "mine"
 
 // injectFault acts on a changefeed or an agent. Weir may reject a request, which can race with a schema change.
 func (r *randomRun) injectFault(random *rand.Rand) {
@@ -70,32 +66,4 @@ func (r *randomRun) pauseAndResume(f *randomFeed, random *rand.Rand, flags ...st
 		time.Sleep(500 * time.Millisecond)
 	}
 	r.t.Error(err)
-}
-
-// tamper changes a replica behind Weir's back. It changes no single rows, which only a verification could find.
-func (r *randomRun) tamper(random *rand.Rand) {
-	f := pick(random, r.feeds...)
-	tables, _ := f.sink.layouts() // a concurrent schema change can fail the query
-	if !r.disturbed || len(tables) == 0 {
-		return
-	}
-	name := pick(random, slices.Sorted(maps.Keys(tables))...)
-	if f.sink.product == sqlite {
-		name = f.sink.quote(name)
-	}
-	alter := "ALTER TABLE " + name
-	statements := []string{"DROP TABLE " + name, alter + " DROP COLUMN v", alter + " ADD COLUMN " + ownColumn + " int DEFAULT 1"}
-	if f.sink.product == postgres {
-		statements = append(statements, "TRUNCATE "+name, alter+" SET UNLOGGED",
-			fmt.Sprintf("CREATE SCHEMA IF NOT EXISTS reports; CREATE VIEW reports.v%d AS SELECT k FROM %s", r.next(), name))
-		if rows, _ := f.sink.query("SELECT inhparent::regclass::text FROM pg_inherits WHERE inhrelid = '" + name + "'::regclass"); len(rows) > 0 {
-			statements = append(statements, slices.Repeat([]string{"ALTER TABLE " + rows[0][0] + " DETACH PARTITION " + name}, 3)...)
-		}
-	}
-	statement := pick(random, statements...)
-	_, err := f.sink.pool.Exec(statement)
-	r.record("at the sink of %s: %s: %v", f.name, statement, err)
-	if err == nil {
-		r.count("tamperings")
-	}
 }

@@ -59,11 +59,11 @@ func TestRandomWorkload(t *testing.T) {
 			r := newRandomRun(t, seed)
 			for round := range uint64(randomRounds) {
 				r.disturbed = round > 0
-				r.work(seed, round)
-				for _, f := range r.feeds {
-					r.check(f)
-				}
+				r.work(seed, round, r.allSessions())
+				r.checkAll()
 			}
+			r.tamperAtRest(rand.New(rand.NewPCG(seed, 1)))
+			r.checkAll()
 		})
 	}
 }
@@ -85,16 +85,19 @@ func newRandomRun(t *testing.T, seed uint64) *randomRun {
 	add(postgres, `^[ab]\.[^x]`, nil, "--table", "a.*", "--table", "b.*", "--exclude", "*.x*")
 	add(postgres, `^a\.`, []string{"n.t0", "n.t1"}, "--table", "a.*")
 	add(sqlite, `^b\.[^x]`, nil, "--table", "b.*", "--exclude", "b.x*")
+	add(mariadb, `^a\.[^x]`, nil, "--table", "a.*", "--exclude", "a.x*")
 	for _, f := range r.feeds {
 		f.wait(t)
 	}
-	t.Cleanup(func() {
-		t.Log(r.source.product, r.counts)
-		if t.Failed() {
-			t.Log(strings.Join(r.actions, "\n"))
-		}
-	})
+	t.Cleanup(r.report)
 	return r
+}
+
+func (r *randomRun) report() {
+	r.t.Log(r.source.product, r.counts)
+	if r.t.Failed() {
+		r.t.Log(strings.Join(r.actions, "\n"))
+	}
 }
 
 func (r *randomRun) count(what string) {
@@ -116,20 +119,26 @@ func (r *randomRun) next() int {
 	return r.serial
 }
 
-// work runs the sessions for one round.
-func (r *randomRun) work(seed, round uint64) {
-	sessions := []struct {
-		pause time.Duration
-		act   func(*rand.Rand)
-	}{
+// randomSession acts again and again, with pauses up to the given length.
+type randomSession struct {
+	pause time.Duration
+	act   func(*rand.Rand)
+}
+
+func (r *randomRun) allSessions() []randomSession {
+	return []randomSession{
 		{80 * time.Millisecond, r.writeRows},
 		{80 * time.Millisecond, r.writeRows},
 		{80 * time.Millisecond, r.writeRows},
 		{400 * time.Millisecond, r.changeSchema},
 		{1500 * time.Millisecond, r.injectFault},
-		{2000 * time.Millisecond, r.tamper},
+		{800 * time.Millisecond, r.tamper},
 		{300 * time.Millisecond, r.lookForSecrets},
 	}
+}
+
+// work runs the sessions for one round.
+func (r *randomRun) work(seed, round uint64, sessions []randomSession) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), roundLength)
 	defer cancel()
 	var group sync.WaitGroup
@@ -155,6 +164,12 @@ func (r *randomRun) lookForSecrets(*rand.Rand) {
 				r.t.Errorf("%s has replicated a table that was not selected, as %s", f.name, name)
 			}
 		}
+	}
+}
+
+func (r *randomRun) checkAll() {
+	for _, f := range r.feeds {
+		r.check(f)
 	}
 }
 
@@ -189,7 +204,7 @@ func (r *randomRun) check(f *randomFeed) {
 // Weir, the only question may be whether to replicate a table that has taken a named table's name.
 func (r *randomRun) followConcerns(f *randomFeed) (acted bool) {
 	for _, c := range f.concerns(r.t) {
-		if c.Table == "" || c.Command+c.Statement == "" || strings.Contains(c.Command, " explain ") {
+		if c.Table == "" || c.Command+c.Statement == "" || strings.Contains(c.Command, " explain ") || (r.disturbed && c.Reason == "REPLICA_UNVERIFIED") {
 			continue
 		}
 		r.record("%s: following %+v", f.name, c)
