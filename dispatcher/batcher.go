@@ -78,7 +78,8 @@ func (b *batcher) addLookahead() {
 
 // delay returns how long the batch may wait for more transactions.
 func (b *batcher) delay() time.Duration {
-	if b.rows > 0 {
+	// The first batch after a copy ends it, even if it has no rows.
+	if _, copying := b.activity.copyTime(b.node.elapsed()); b.rows > 0 || copying {
 		return b.node.cfg.Limits.BatchDelay
 	}
 	return b.node.cfg.Limits.ProgressDelay

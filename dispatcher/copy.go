@@ -39,6 +39,7 @@ func (c *spanCopy) finish() {
 		c.logCopy("copy finished", "rows", c.copied, "duration", took.Round(time.Millisecond))
 		c.copied = 0
 		c.updateStatus(func(s *WorkerStatus) { s.CopiedRows, s.CopyTotal = 0, 0 })
+		c.placement.MarkUrgent() // health is not ok until the leader knows
 	}
 }
 

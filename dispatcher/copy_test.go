@@ -136,3 +136,25 @@ func TestTriggersReaderReceivesTheWatermark(t *testing.T) {
 		require.NoError(t, r.stop())
 	})
 }
+
+// A copy ends with the next batch even if that has no rows. Neither that batch nor the heartbeat that reports it waits for its usual time.
+func TestTheEndOfACopyIsReportedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, streaming := newWorld(copied("a"), tx(10, 0)), make(chan struct{})
+		w.atEnd = nil
+		w.hook(stageRead, func(context.Context, func() error) error {
+			if w.count(stageRead) == 2 {
+				<-streaming
+			}
+			return nil
+		})
+		r := newRig(t, w, nil)
+		r.leader.order(startOrder(7, 50))
+		pass(time.Second + 10*time.Millisecond)
+		require.True(t, r.leader.heartbeat().Progress[0].Copying)
+		close(streaming)
+		pass(10 * time.Millisecond)
+		require.False(t, r.leader.heartbeat().Progress[0].Copying)
+		require.NoError(t, r.stop())
+	})
+}

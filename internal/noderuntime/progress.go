@@ -33,7 +33,7 @@ func (p *Placement) MarkProgress() {
 	}
 }
 
-// MarkUrgent is like [Placement.MarkProgress], and also sends a heartbeat early. It is for the beginning and the end of a stall.
+// MarkUrgent is like [Placement.MarkProgress], and also sends a heartbeat early. It is for changes of health.
 func (p *Placement) MarkUrgent() {
 	p.MarkProgress()
 	signal(p.inc.urgent)
