@@ -135,7 +135,7 @@ func TestMySQLSample(t *testing.T) {
 		t.Helper()
 		return fixtureOf(t, database.New(t, database.MySQL))
 	},
-		"a copy resumes", "a migration keeps rows")
+		"a copy resumes", "a migration keeps rows", "a replica that was swapped out is in doubt")
 }
 
 func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t, newFixture(t)) }

@@ -27,6 +27,7 @@ func dialect() *replica.Database {
 		},
 		StoresBase: storesBase, ReserveTraits: reserveTraits,
 		IsPermanent: isPermanent, IsTableFailure: isPermanent, IsDenied: func(error) bool { return false }, RecordsTypes: true,
+		Incarnation:    "SELECT schema_version || ?1 FROM pragma_schema_version",
 		MetadataExists: "SELECT count(*) > 0 FROM sqlite_schema WHERE type = 'table' AND name = ?",
 	}
 	d.Tables, d.Columns, d.Rows = tables{}, columns{}, rows{d}

@@ -48,6 +48,7 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 	}
 	err := w.calls.call(ctx, &event, func(ctx context.Context) error { return w.batches.writeWithLabels(ctx, &batch, &event, allow) })
 	if err != nil {
+		w.checks.incarnation = ""
 		w.checks.checked = nil // check the table again, because a type can change without changing the table's version
 	} else {
 		w.batches.loads.noteWrite()
@@ -80,6 +81,9 @@ func (bw *batchWriter) write(ctx context.Context, batch *dispatcher.Batch, event
 			tx = leasedTx{Tx: tx, allow: allow, loads: &bw.loads}
 		}
 		event.Rows, err = bw.writeBatch(ctx, tx, batch, allow)
+		if err != nil { // the rollback undoes what the transaction has recorded of the table
+			bw.checks.incarnation = ""
+		}
 		return sqltoken.Effect{Resume: new(toGuard(batch.Resume))}, err
 	}
 	err := bw.guarded(ctx, event, allow, apply)

@@ -82,6 +82,9 @@ type Database struct {
 	// that the database publishes every table in the replica's schema to subscribers.
 	StagingApart func(ctx context.Context, tx sqltoken.Tx, replica, name string) (apart string, published bool, err error)
 
+	// Incarnation queries a value that changes when another table takes the name that is its parameter. It must be much cheaper than
+	// reading the traits. It is empty for a [Pipeliner], whose version serves that purpose.
+	Incarnation string
 	// ReserveTraits, if set, keeps the database from giving the traits of an existing table to a later one.
 	ReserveTraits func(ctx context.Context, tx sqltoken.Tx) error
 

@@ -41,11 +41,26 @@ func (tc *tableCheck) prepareWrite(ctx context.Context, tx sqltoken.Tx, changes 
 	if err := d.checkSideEffects(ctx, tx, table); err != nil {
 		return nil, err
 	}
-	// A writer that caches the layout gets here only if the table has changed, so it can afford to read the traits.
-	_, caches := d.Rows.(Pipeliner)
-	observes := caches && !tc.justIdentified
-	tc.justIdentified = false
+	observes, err := tc.mayBeReplaced(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
 	return tbl, d.recordWrite(ctx, tx, table, keyColumns(changes[0].PK), observes)
+}
+
+// mayBeReplaced reports whether the table's traits are worth reading before a write.
+func (tc *tableCheck) mayBeReplaced(ctx context.Context, tx sqltoken.Tx) (bool, error) {
+	identified := tc.justIdentified
+	tc.justIdentified = false
+	query := tc.cfg.Database.Incarnation
+	if query == "" { // the writer caches the layout, and gets here only if the table has changed
+		return !identified, nil
+	}
+	last := tc.incarnation
+	if err := tx.QueryRowContext(ctx, query, tc.table).Scan(&tc.incarnation); err != nil {
+		return false, fmt.Errorf("identify table %s: %w", tc.table, err)
+	}
+	return !identified && tc.incarnation != last, nil
 }
 
 // checkNeverWritten is called before a missing replica is created. If someone has dropped it, it needs a new copy instead.

@@ -73,6 +73,7 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"a staged copy beside an old agent", stagingBesideAnOldAgent},
 		{"a staged copy is interrupted at its swap", swapInterrupted},
 		{"a replaced replica is in doubt", replacedReplica},
+		{"a replica that was swapped out is in doubt", swappedOutReplica},
 		{"a replaced column is in doubt", replacedColumn},
 		{"a table that is replaced during a copy", replacedDuringACopy},
 		{"barriers cause no doubt", ownChangesCauseNoDoubt},

@@ -3,6 +3,7 @@ package sinktest
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -80,6 +81,20 @@ func replacedReplica(t *testing.T, p *Fixture) {
 
 	f.Migrate(Recopy("u", Plain, schema.CopyOwn))
 	require.Zero(t, p.doubt(t, "u"), "a new copy has begun")
+}
+
+// swappedOutReplica: another table gets a write in the replica's place, and no reconciliation sees it.
+func swappedOutReplica(t *testing.T, p *Fixture) {
+	f := NewTracked(t, p)
+	w := f.Replica("t", Plain, Put(1, "a"))
+	require.NoError(t, f.stream(w, Put(1, "b")))
+	time.Sleep(time.Second) // MySQL's catalog has the time of a table's creation in seconds
+	p.Query(t, "ALTER TABLE t RENAME TO aside")
+	p.load(t, "t")
+	require.NoError(t, f.stream(w, Put(1, "c")))
+	p.Query(t, "DROP TABLE t")
+	p.Query(t, "ALTER TABLE aside RENAME TO t")
+	require.NotZero(t, p.doubt(t, "t"))
 }
 
 func replacedColumn(t *testing.T, p *Fixture) {
