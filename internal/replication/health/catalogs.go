@@ -41,7 +41,7 @@ func (e *evaluation) differenceConcern(f *inspection.Finding) Concern {
 			inspection.ReasonUnverified: "may differ from its source",
 		}
 		c = e.tableConcern(fsm.Table{Schema: f.Table.Schema, Name: f.Table.Name}, cmp.Or(predicates[f.Reason], "differs from its source"), "")
-		c.Command, c.Statement = f.Command, f.Statement
+		c.Command, c.Statement, c.NeedsAction = f.Command, f.Statement, f.NeedsAction
 	}
 	c.Reason, c.SinceMS = f.Reason, f.SinceMS
 	c.Cause, c.NextStep = advice.Sentence(truncate(f.Detail, maxDetail)), f.NextStep

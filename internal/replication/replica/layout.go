@@ -274,6 +274,9 @@ func (l *Layout) mismatch(format string, args ...any) *advice.Error {
 
 // incompatibility returns why the table cannot store rows of another layout, or "" if it can. Extra columns are allowed.
 func (l *Layout) incompatibility(want *Layout) string {
+	if len(want.Key) > 0 && len(l.Key) == 0 {
+		return fmt.Sprintf("it is a view or has no primary key, and needs the key (%s)", strings.Join(want.Key, ", "))
+	}
 	if len(want.Key) > 0 && !l.hasKey(want.Key) {
 		return fmt.Sprintf("its primary key is (%s), not (%s)", strings.Join(l.Key, ", "), strings.Join(want.Key, ", "))
 	}

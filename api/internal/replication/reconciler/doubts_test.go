@@ -21,6 +21,7 @@ func TestADoubtDegradesHealthAtOnce(t *testing.T) {
 	r := newRounds()
 	require.False(t, r.judge(inDoubt(1), 10, 20))
 	require.Len(t, r.findings(), 1)
+	require.False(t, r.findings()[0].NeedsAction)
 
 	duringABarrier := inDoubt(1)
 	duringABarrier.Certain, duringABarrier.Degrades = false, false
@@ -30,6 +31,17 @@ func TestADoubtDegradesHealthAtOnce(t *testing.T) {
 	r.judge(duringABarrier, 20, 30)
 	r.judge(duringABarrier, 40, 50)
 	require.Empty(t, r.findings(), "nor does it begin one")
+}
+
+func TestTheUserIsAskedForACopyOnlyIfWeirsOwnHasNotCome(t *testing.T) {
+	r, d := newRounds(), difference(weirv1.CatalogAction_CATALOG_ACTION_COPY, 1, 0)
+	d.Degrades, d.Command = true, "weir table copy"
+	r.judge(d, 10, 20)
+	require.False(t, r.findings()[0].NeedsAction)
+	require.Empty(t, r.findings()[0].Command)
+	r.nowMS += repairPatienceMS + 1
+	require.True(t, r.findings()[0].NeedsAction)
+	require.Equal(t, d.GetCommand(), r.findings()[0].Command)
 }
 
 func TestAVerdictCoversOnlyTheChangeThatCausedIt(t *testing.T) {

@@ -95,15 +95,27 @@ func (s *feedState) observe(differences []*weirv1.CatalogDifference, at fsm.Posi
 	return all
 }
 
+// finding describes a reported difference. One that degrades health at once needs no action while its verification or repair is under way.
+func (s *feedState) finding(d *suspect, nowMS int64) inspection.Finding {
+	obstacle := s.doubts.obstacle(fsm.TableID(d.GetTableId()))
+	f := inspection.Finding{
+		Reason: d.GetReason(), NeedsAction: true, Table: nameOf(d.CatalogDifference), Detail: d.GetDetail() + obstacle, NextStep: d.GetNextStep(),
+		Command: d.GetCommand(), Statement: d.GetStatement(), SinceMS: cmp.Or(d.reportedMS, d.confirmedMS),
+	}
+	switch {
+	case d.GetAction() == weirv1.CatalogAction_CATALOG_ACTION_VERIFY:
+		f.NeedsAction = obstacle != ""
+	case d.GetDegrades() && nowMS-d.reportedMS <= repairPatienceMS && s.repairs[subjectOf(d.CatalogDifference)] < maxRepairs:
+		f.NeedsAction, f.NextStep, f.Command = false, "Wait: Weir is about to copy the table again.", ""
+	}
+	return f
+}
+
 // findings returns the reported differences. outcome and err are the result of the round.
 func (s *feedState) findings(nowMS int64, outcome *Outcome, err error) (findings []inspection.Finding) {
 	for _, d := range s.suspects {
 		if d.reported && !awaitsUser(d.CatalogDifference, outcome.Reported) {
-			findings = append(findings, inspection.Finding{
-				Reason: d.GetReason(), NeedsAction: true, Table: nameOf(d.CatalogDifference), NextStep: d.GetNextStep(),
-				Detail: d.GetDetail() + s.doubts.obstacle(fsm.TableID(d.GetTableId())), Command: d.GetCommand(), Statement: d.GetStatement(),
-				SinceMS: cmp.Or(d.reportedMS, d.confirmedMS),
-			})
+			findings = append(findings, s.finding(d, nowMS))
 		}
 	}
 	slices.SortFunc(findings, func(a, b inspection.Finding) int {
