@@ -159,7 +159,7 @@ func replicaBugs() []seededBug {
 			mutant: mutant{
 				id: "contact-for-ever", breaks: "a partitioned server believes that it has contact",
 				file: "raftnode/run.go",
-				old:  "return age <= n.cfg.ContactTimeout, age",
+				old:  "return age <= n.contactTimeout(), age",
 				new:  "return true, age",
 			},
 			workload: "reads, sessions", fault: "a server is partitioned",

@@ -23,8 +23,9 @@ var (
 	codeLiteral = regexp.MustCompile("^[\"`]([A-Z][A-Z0-9_]{3,})([\"`]$|: )")
 	// These calls take column headings, enum prefixes and environment variables.
 	notCodeCall = regexp.MustCompile(`\b(NewGrid|AddColumnIfUsed|Word|Getenv)$`)
-	// These are successful results, environment variables, file markers, header values, and fallback names for invalid enum values.
-	notCode = regexp.MustCompile(`^(ACCEPTED|REPORT_COUNTED|REPORT_INERT|NONE|WEIR.*|CERTIFICATE|DENY|FORMAT|CLASS_|FAULT_|INDEX_CODE_)$`)
+	// These are successful results, environment variables, file markers, header values, fallback names for invalid enum values, and the
+	// code with which the conformance test imitates a later release.
+	notCode = regexp.MustCompile(`^(ACCEPTED|REPORT_COUNTED|REPORT_INERT|NONE|WEIR.*|CERTIFICATE|DENY|FORMAT|CLASS_|FAULT_|INDEX_CODE_|NEW_REASON)$`)
 
 	// suffixes completes the codes that are built at run time.
 	suffixes = map[string][]string{
