@@ -260,10 +260,15 @@ func TestRacingWorkersCreateOneGroup(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 4, g.GetWorkers(), "the default names differ within a process")
 		require.Equal(t, g.GetCount(), g.GetRunning())
-		require.Contains(t, g.String(), "SHARD_COUNT_MISMATCH")
 		for _, loser := range results[5-g.GetCount()] {
 			require.ErrorIs(t, <-loser, shards.ErrCountMismatch)
 		}
+
+		// A registration ends the concern, and the winners may have registered after the last loser was rejected.
+		require.ErrorIs(t, <-background(t, c.Config(group(4)), idle), shards.ErrCountMismatch)
+		g, err = c.Client().Group(t.Context(), "g", nil)
+		require.NoError(t, err)
+		require.Contains(t, g.String(), "SHARD_COUNT_MISMATCH")
 	})
 }
 
