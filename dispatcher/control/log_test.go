@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
@@ -33,6 +34,8 @@ type fakeLog struct {
 	*memlog.Log
 
 	clk clock.Clock
+	// viewDelay is the time.Duration for which View waits with its result, like a caller that is preempted.
+	viewDelay atomic.Int64
 
 	mu     sync.Mutex
 	frozen *fsm.View // what View shows instead of the state
@@ -47,6 +50,7 @@ func newFakeLog(clk clock.Clock) *fakeLog {
 }
 
 func (l *fakeLog) View() *fsm.View {
+	defer time.Sleep(time.Duration(l.viewDelay.Load()))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.frozen != nil {

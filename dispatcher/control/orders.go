@@ -83,6 +83,8 @@ func (r *leaderTerm) awaitRound(ctx context.Context, t clock.Timer, changed <-ch
 // reconcile queues each session's orders, and closes the sessions of incarnations that have ended. It reports whether any
 // session has outstanding orders.
 func (r *leaderTerm) reconcile(now clock.Reading) (outstanding bool, _ error) {
+	// The view must be the later of the two. It would otherwise lack a node that has just registered, whose session would be closed.
+	peers := r.sortedPeers()
 	view := r.fresh()
 	switch term := view.Meta().Term; {
 	case term > r.term:
@@ -91,7 +93,7 @@ func (r *leaderTerm) reconcile(now clock.Reading) (outstanding bool, _ error) {
 		return false, errors.New("the view is older than the term; it must contain the term's first entry")
 	}
 	r.planForNewShards(view)
-	for _, c := range r.sortedPeers() {
+	for _, c := range peers {
 		k := c.connected()
 		node, ok := view.NodeOf(c.inc)
 		if !ok || ended(node.Status) {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -293,5 +294,20 @@ func TestOrdersThatAFinalAcknowledgementOvertakesAreDerivedAgainAtOnce(t *testin
 		k.deriveOrders(current, now)
 		m, _ = k.next()
 		require.True(h.t, slices.ContainsFunc(m.Orders.Orders, func(o fsm.Order) bool { return o.Dispatcher == 1 && o.Kind == fsm.OrderStart }))
+	})
+}
+
+func TestASessionThatIsNewerThanTheLeadersViewStaysOpen(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.join("early")
+		for i := range 20 { // at some of these times, the loop that closes sessions is waiting with its view
+			h.log.viewDelay.Store(int64(50 * time.Millisecond))
+			h.log.Wake()
+			h.pass(time.Duration(1+10*i) * time.Millisecond)
+			h.log.viewDelay.Store(0)
+			late := h.join(fsm.NodeName(fmt.Sprint("late", i)))
+			h.pass(time.Second)
+			require.Empty(h.t, late.closed())
+		}
 	})
 }
