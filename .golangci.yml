@@ -341,6 +341,8 @@ linters:
             - "${base-path}/internal/*.go"
             - "${base-path}/internal/**/*.go"
             - "!${base-path}/internal/plane/*.go"
+            - "!${base-path}/internal/position/*.go" # converts to weir.v1
+            - "!${base-path}/internal/replication/sourcestatus/*.go" # converts to weir.v1
             - "!${base-path}/internal/replication/tasks/**"
             - "!${base-path}/internal/testing/**"
           deny:
@@ -414,6 +416,7 @@ linters:
             - "${base-path}/dispatcher/source/*.go"
             - "${base-path}/dispatcher/source/**/*.go"
             - "${base-path}/internal/replication/**/*.go"
+            - "!${base-path}/internal/replication/sourcestatus/*.go" # converts to weir.v1
             - "!${base-path}/internal/replication/tasks/**"
             - "!$test"
           deny:
@@ -490,6 +493,7 @@ linters:
             - "${base-path}/internal/replication/inspection/**"
             - "${base-path}/internal/replication/keyformat/**"
             - "${base-path}/internal/replication/slotname/**"
+            - "${base-path}/internal/replication/sourcestatus/**"
             - "${base-path}/internal/replication/tablepattern/**"
             - "${base-path}/internal/replication/taskreason/**"
             - "!${base-path}/api/internal/apitest/*.go"
@@ -500,6 +504,7 @@ linters:
             - github.com/weir-project/weir/internal/replication/inspection$
             - github.com/weir-project/weir/internal/replication/keyformat$
             - github.com/weir-project/weir/internal/replication/slotname$
+            - github.com/weir-project/weir/internal/replication/sourcestatus$
             - github.com/weir-project/weir/internal/replication/tablepattern$
             - github.com/weir-project/weir/internal/replication/taskreason$
           deny:
@@ -524,6 +529,7 @@ linters:
             - {pkg: github.com/weir-project/weir/internal/replication/health, desc: every worker links the client}
             - {pkg: github.com/weir-project/weir/internal/replication/inspection, desc: every worker links the client}
             - {pkg: github.com/weir-project/weir/internal/replication/keyformat, desc: every worker links the client}
+            - {pkg: github.com/weir-project/weir/internal/replication/sourcestatus, desc: every worker links the client}
         shards-import-no-replication:
           list-mode: lax
           files:

@@ -3,10 +3,10 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/replication/sourcestatus"
 )
 
 // healthSource is an optional extension of SoftState.
@@ -46,7 +46,7 @@ func (s *Server) healthToProto(ctx context.Context, view *fsm.View, feed fsm.Cha
 		out.RowsPerSecond = new(h.RowsPerSecond)
 	}
 	if h.Source != nil {
-		out.Source = render.SourceStatus(&h.Source.Report)
+		out.Source = sourcestatus.Encode(&h.Source.Report)
 		out.Source.ObservedUnixMs, out.Source.Stale = h.Source.ObservedMS, h.Source.Stale
 	}
 	for _, t := range h.Skipped {

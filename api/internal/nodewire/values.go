@@ -1,37 +1,20 @@
 package nodewire
 
 import (
-	"fmt"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/position"
 )
 
-// FromPosition returns the API's form of a position.
-func FromPosition(p fsm.Position) *weirv1.Position {
-	return &weirv1.Position{Ts: p.TS, Stage: weirv1.Stage_STAGE_NONE + weirv1.Stage(p.Stage)}
-}
+// FromPosition is [position.Encode].
+func FromPosition(p fsm.Position) *weirv1.Position { return position.Encode(p) }
 
-// ToPosition reads a position. Without a stage it lies after everything at its ts, or before everything if the ts is 0.
-func ToPosition(p *weirv1.Position) (fsm.Position, error) {
-	switch stage := p.GetStage(); {
-	case stage == weirv1.Stage_STAGE_UNSPECIFIED && p.GetTs() == 0:
-		return fsm.Position{}, nil
-	case stage == weirv1.Stage_STAGE_UNSPECIFIED:
-		return fsm.At(p.GetTs()), nil
-	case stage < 0 || stage > weirv1.Stage_STAGE_SYNC_POINT:
-		return fsm.Position{}, fmt.Errorf("position has the unknown stage %d", stage)
-	default:
-		return fsm.Position{TS: p.GetTs(), Stage: fsm.Stage(stage - weirv1.Stage_STAGE_NONE)}, nil
-	}
-}
+// ToPosition is [position.Decode].
+func ToPosition(p *weirv1.Position) (fsm.Position, error) { return position.Decode(p) }
 
-// IsZeroPosition reports whether a position is unset or the very beginning.
-func IsZeroPosition(p *weirv1.Position) bool {
-	at, err := ToPosition(p)
-	return err == nil && at == fsm.Position{}
-}
+// IsZeroPosition is [position.IsZero].
+func IsZeroPosition(p *weirv1.Position) bool { return position.IsZero(p) }
 
 // FromSpan encodes a span.
 func FromSpan(s fsm.Span) *weirv1.Span {

@@ -2,13 +2,11 @@ package render
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/labels"
-	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // Changefeed renders a changefeed without its health.
@@ -67,23 +65,4 @@ func verificationStatus(v fsm.Verification) *weirv1.VerificationStatus {
 		return nil
 	}
 	return &weirv1.VerificationStatus{EveryMs: v.EveryMS, FinishedUnixMs: v.FinishedMS, NotCompared: v.NotCompared}
-}
-
-// SourceStatus renders the last inspection of a changefeed's source.
-func SourceStatus(r *inspection.Report) *weirv1.SourceStatus {
-	out := &weirv1.SourceStatus{
-		Slot: r.Slot, WalStatus: r.WALStatus, ConfirmedLsn: r.Anchor, RetainedBytes: r.RetainedBytes, SafeWalBytes: r.SafeBytes,
-	}
-	for _, f := range r.Findings {
-		severity := weirv1.Severity_SEVERITY_WARNING
-		if f.NeedsAction {
-			severity = weirv1.Severity_SEVERITY_ACTION_REQUIRED
-		}
-		out.Findings = append(out.Findings, &weirv1.SourceFinding{
-			// The text can hold names from a database that is not UTF-8, which protobuf would reject.
-			Severity: severity, Reason: f.Reason, Detail: strings.ToValidUTF8(f.Detail, "?"), NextStep: strings.ToValidUTF8(f.NextStep, "?"),
-			Command: strings.ToValidUTF8(f.Command, "?"), SinceUnixMs: f.SinceMS,
-		})
-	}
-	return out
 }

@@ -2,13 +2,13 @@ package tasks
 
 import (
 	"context"
-	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/position"
 	"github.com/weir-project/weir/internal/replication/inspection"
-	"github.com/weir-project/weir/internal/replication/tasks/position"
+	"github.com/weir-project/weir/internal/replication/sourcestatus"
 )
 
 func inspectSource(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) ([]*weirv1.SourceStatus, error) {
@@ -19,7 +19,7 @@ func inspectSource(ctx context.Context, task *weirv1.Task, confirm postgres.Conf
 	reports, err := postgres.Inspect(ctx, task.GetSource(), requests, confirm)
 	sources := make([]*weirv1.SourceStatus, len(reports))
 	for i := range reports {
-		sources[i] = encodeReport(&reports[i])
+		sources[i] = sourcestatus.Encode(&reports[i])
 	}
 	return sources, err
 }
@@ -41,23 +41,4 @@ func inspectionsOf(task *weirv1.Task) ([]inspection.Request, error) {
 		}
 	}
 	return requests, nil
-}
-
-// encodeReport converts a report for the task's result.
-func encodeReport(r *inspection.Report) *weirv1.SourceStatus {
-	out := &weirv1.SourceStatus{
-		Slot: r.Slot, WalStatus: r.WALStatus, ConfirmedLsn: r.Anchor, RetainedBytes: r.RetainedBytes, SafeWalBytes: r.SafeBytes,
-	}
-	for _, f := range r.Findings {
-		severity := weirv1.Severity_SEVERITY_WARNING
-		if f.NeedsAction {
-			severity = weirv1.Severity_SEVERITY_ACTION_REQUIRED
-		}
-		out.Findings = append(out.Findings, &weirv1.SourceFinding{
-			// The text can hold names from a database that is not UTF-8, which protobuf would reject.
-			Severity: severity, Reason: f.Reason, Detail: strings.ToValidUTF8(f.Detail, "?"), NextStep: strings.ToValidUTF8(f.NextStep, "?"),
-			Command: strings.ToValidUTF8(f.Command, "?"), SinceUnixMs: f.SinceMS,
-		})
-	}
-	return out
 }

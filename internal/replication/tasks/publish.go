@@ -7,8 +7,8 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/internal/position"
 	"github.com/weir-project/weir/internal/replication/taskreason"
-	"github.com/weir-project/weir/internal/replication/tasks/position"
 )
 
 // ReasonNotPublished rejects a start position from before a table's changes were published.

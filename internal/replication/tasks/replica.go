@@ -7,8 +7,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/position"
 	"github.com/weir-project/weir/internal/replication/preflight"
-	"github.com/weir-project/weir/internal/replication/tasks/position"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/position"
 	"github.com/weir-project/weir/internal/replication/taskreason"
-	"github.com/weir-project/weir/internal/replication/tasks/position"
 )
 
 // maxListed is how many of a source's tables an error names.

@@ -15,10 +15,10 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/position"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
 	"github.com/weir-project/weir/internal/replication/tasks"
-	"github.com/weir-project/weir/internal/replication/tasks/position"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/position"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
-	"github.com/weir-project/weir/internal/replication/tasks/position"
 )
 
 // startNow is the --start value that skips the initial copy.

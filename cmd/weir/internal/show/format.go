@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/position"
 )
 
 // Token formats an epoch, operator id or incarnation as GENERATION.SEQUENCE, or "" for zero.
@@ -22,35 +23,17 @@ func Token(v uint64) string {
 // Position formats a position as TS or TS/STAGE.
 func Position(p *weirv1.Position) string { return ToPosition(p).String() }
 
-// ToPosition converts an API position.
+// ToPosition converts an API position. It drops a stage that only a newer server knows, so that the rest can still be shown.
 func ToPosition(p *weirv1.Position) fsm.Position {
-	switch p.GetStage() {
-	case weirv1.Stage_STAGE_UNSPECIFIED:
-		if p.GetTs() == 0 {
-			return fsm.Position{}
-		}
-		return fsm.At(p.GetTs())
-	case weirv1.Stage_STAGE_NONE:
-		return fsm.Position{TS: p.GetTs(), Stage: fsm.StageNone}
-	case weirv1.Stage_STAGE_ROWS:
-		return fsm.Position{TS: p.GetTs(), Stage: fsm.StageRows}
-	case weirv1.Stage_STAGE_DDL:
-		return fsm.Position{TS: p.GetTs(), Stage: fsm.StageDDL}
-	case weirv1.Stage_STAGE_SYNC_POINT:
-		return fsm.Position{TS: p.GetTs(), Stage: fsm.StageSyncPoint}
-	default:
+	at, err := position.Decode(p)
+	if err != nil {
 		return fsm.Position{TS: p.GetTs()}
 	}
+	return at
 }
 
-// FromPosition converts a position to its API form.
-func FromPosition(p fsm.Position) *weirv1.Position {
-	stages := [...]weirv1.Stage{
-		fsm.StageNone: weirv1.Stage_STAGE_NONE, fsm.StageRows: weirv1.Stage_STAGE_ROWS,
-		fsm.StageDDL: weirv1.Stage_STAGE_DDL, fsm.StageSyncPoint: weirv1.Stage_STAGE_SYNC_POINT,
-	}
-	return &weirv1.Position{Ts: p.TS, Stage: stages[p.Stage]}
-}
+// FromPosition is [position.Encode].
+func FromPosition(p fsm.Position) *weirv1.Position { return position.Encode(p) }
 
 // Keys formats a span as the half-open range of its keys.
 func Keys(s *weirv1.Span) string {

@@ -5,9 +5,9 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/position"
 	"github.com/weir-project/weir/internal/replication/catalog"
 	"github.com/weir-project/weir/internal/replication/inspection"
-	"github.com/weir-project/weir/internal/replication/tasks/position"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

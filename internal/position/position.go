@@ -1,4 +1,4 @@
-// Package position converts positions between the state machine and weir.v1, for the agent's tasks and the CLI.
+// Package position converts positions between the state machine and weir.v1, for the API, the agent's tasks and the CLI.
 package position
 
 import (
