@@ -10,6 +10,8 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
+// Most workloads run under random faults for a set time. These need particular faults at particular moments, such as a pause just as a
+// lease expires, so each injects its own until it has reached its minimum counts. This file has what they share.
 var (
 	_ script = (*kills)(nil)
 	_ script = (*admitRace)(nil)
@@ -39,6 +41,7 @@ func (c *composed) runScript(ctx context.Context, scheduler *fault.Scheduler, s 
 	return err
 }
 
+// verifyScript runs a scripted workload's own checks, and saves their results for [Recheck]. Other workloads have none.
 func (c *composed) verifyScript(ctx context.Context) error {
 	s, ok := c.execution.(script)
 	if !ok {

@@ -50,24 +50,37 @@ func (s *scan) field(f *field, content []byte, count *int32) error {
 	limit, name, values := f.limitFor(s.worker), string(f.desc.Name()), valuesIn(f.desc, content)
 	*count += int32(values)
 	s.size.Values += values
-	switch repeated := f.desc.IsList() || f.desc.IsMap(); {
-	case repeated && int(*count) > limit.Count:
+	repeated := f.desc.IsList() || f.desc.IsMap()
+	if repeated && int(*count) > limit.Count {
 		return tooLarge(int(*count), limit.Count, "%s has more than %d elements", name, limit.Count).Next("split the request")
-	case s.size.Values > s.maxValues:
-		return tooLarge(s.size.Values, s.maxValues, "the request has more than %d values", s.maxValues).Next("split it")
-	case f.nested != nil && !repeated && *count > 1: // the decoder would join the lists of all occurrences
-		return apierror.Malformed(name, "occurs more than once; encode each field once")
-	case f.nested != nil:
-		return s.message(f.nested, content)
-	case limit.Text:
-		s.size.TextBytes += min(len(content), 2*limit.Bytes)
-	case len(content) <= limit.Bytes || (!isString(f.desc) && !f.desc.IsMap()):
-	case len(content) > commandBytes:
-		return tooLarge(len(content), limit.Bytes, "%s is longer than %d bytes", name, limit.Bytes).Next("shorten it")
-	default:
-		return apierror.Malformed(name, fmt.Sprintf("is longer than %d bytes", limit.Bytes))
 	}
-	return nil
+	if s.size.Values > s.maxValues {
+		return tooLarge(s.size.Values, s.maxValues, "the request has more than %d values", s.maxValues).Next("split it")
+	}
+	if f.nested == nil {
+		return s.length(f, len(content))
+	}
+	if !repeated && *count > 1 { // the decoder would join the lists of all occurrences
+		return apierror.Malformed(name, "occurs more than once; encode each field once")
+	}
+	return s.message(f.nested, content)
+}
+
+// length checks the size in bytes of a value that is not a nested message.
+func (s *scan) length(f *field, size int) error {
+	limit, name := f.limitFor(s.worker), string(f.desc.Name())
+	if limit.Text { // long text is truncated later instead of being rejected
+		s.size.TextBytes += min(size, 2*limit.Bytes)
+		return nil
+	}
+	numeric := !isString(f.desc) && !f.desc.IsMap() // numbers are limited only by their count
+	if numeric || size <= limit.Bytes {
+		return nil
+	}
+	if size > commandBytes {
+		return tooLarge(size, limit.Bytes, "%s is longer than %d bytes", name, limit.Bytes).Next("shorten it")
+	}
+	return apierror.Malformed(name, fmt.Sprintf("is longer than %d bytes", limit.Bytes))
 }
 
 // valuesIn returns the number of values in one occurrence of a field. Only a packed list of numbers has several, and the last byte of

@@ -9,9 +9,11 @@ type Keys struct {
 	Modulus uint64
 }
 
-// layout returns the value of the column run. Release 0.3.0 stores 0 there, whatever the modulus.
+// layout encodes how a group's keys were divided when a row was claimed. It is stored in the column run, which the table has only because
+// it shares its definition with a sink's fence. Adding 1 keeps named shards, whose modulus is 0, apart from unknownLayout.
 func layout(modulus uint64) uint64 { return modulus + 1 }
 
+// unknownLayout is what release 0.3.0 stores, whatever the modulus.
 const unknownLayout = 0
 
 // overlaps reports whether a key can belong to both sets. By the Chinese remainder theorem, that is so if the remainders agree modulo

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 )
 
 // postgresRowLockers finds the sessions that have locked a row without the advisory lock of a fenced transaction.
@@ -30,15 +29,18 @@ const postgresDescribe = `SELECT concat_ws(', ', 'user ' || usename, 'applicatio
 FROM pg_stat_activity WHERE pid = ${pid}`
 
 type postgresSession struct {
-	pid              uint64
-	transaction      string
-	multi, onlyLocks bool
+	pid         uint64
+	transaction string
+
+	// Only postgresRowLockers returns the following.
+	viaMultixact   bool // it was found by reading xmax as the id of a multixact, and not of a transaction
+	onlyLockedRows bool // it has not written to the fence's tables, so it is no claim
 }
 
 // preemptPostgres names a transaction as well as its session, because a pooler passes the session on when the transaction ends. It also
 // requires that the row still has the old token after the sessions were listed, so that none of them belongs to a later owner.
 func (s store) preemptPostgres(ctx context.Context, row Row) (Blocker, error) {
-	sessions, stale, err := s.postgresHolders(ctx, row)
+	sessions, fenced, err := s.postgresHolders(ctx, row)
 	if err != nil {
 		return Blocker{}, err
 	}
@@ -53,7 +55,7 @@ func (s store) preemptPostgres(ctx context.Context, row Row) (Blocker, error) {
 			return Blocker{}, err
 		}
 		name := fmt.Sprintf("session %d (%s)", session.pid, details)
-		if !stale {
+		if !fenced {
 			return otherSession(row, name), nil
 		}
 		blocker = staleSession(row, name, "pg_signal_backend", s.exec(ctx, postgresTerminate, more))
@@ -61,7 +63,7 @@ func (s store) preemptPostgres(ctx context.Context, row Row) (Blocker, error) {
 	return blocker, nil
 }
 
-// postgresHolders returns sessions that hold the row, and whether they are fenced transactions.
+// postgresHolders returns sessions that hold the row, and whether they are fenced transactions, which alone may be terminated.
 func (s store) postgresHolders(ctx context.Context, row Row) (sessions []postgresSession, fenced bool, err error) {
 	more := values{"row": PostgreSQL.literal(row.Name)}
 	sessions, err = query(ctx, s.conn, s.expand(postgresFencedSessions, more), func(p *postgresSession) []any {
@@ -71,9 +73,25 @@ func (s store) postgresHolders(ctx context.Context, row Row) (sessions []postgre
 		return sessions, true, err
 	}
 	sessions, err = query(ctx, s.conn, s.expand(postgresRowLockers, more), func(p *postgresSession) []any {
-		return []any{&p.pid, &p.transaction, &p.multi, &p.onlyLocks}
+		return []any{&p.pid, &p.transaction, &p.viaMultixact, &p.onlyLockedRows}
 	})
-	// If both readings of xmax match running transactions, one is a coincidence, which ends with that transaction.
-	doubtful := slices.ContainsFunc(sessions, func(p postgresSession) bool { return !p.onlyLocks || p.multi != sessions[0].multi })
-	return sessions, row.layout == unknownLayout && !doubtful, err
+	return sessions, fencedByRelease030(row, sessions), err
+}
+
+// fencedByRelease030 reports whether a row's lockers are all transactions of release 0.3.0. Those take no advisory lock, so they can
+// be recognized only by ruling out everything else.
+func fencedByRelease030(row Row, lockers []postgresSession) bool {
+	if row.layout != unknownLayout {
+		return false // a later release owns the row, so the lockers are not its owner's transactions
+	}
+	for _, locker := range lockers {
+		if !locker.onlyLockedRows {
+			return false
+		}
+		if locker.viaMultixact != lockers[0].viaMultixact {
+			// Both readings of xmax match running transactions. One match is a coincidence, which ends with that transaction.
+			return false
+		}
+	}
+	return true
 }
