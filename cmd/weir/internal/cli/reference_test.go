@@ -26,52 +26,76 @@ func flagRow(f *kong.Flag) string {
 	return doctest.Row("`"+strings.ReplaceAll(f.String(), "|", `\|`)+"`", help)
 }
 
-func isRequestID(f *kong.Flag) bool { return f.Name == "request-id" }
+// The names under which the page lists the flags that many commands share.
+const (
+	connectionFlags = "CONNECTION"
+	requestFlags    = "REQUEST"
+)
 
-// commandsPage lists the commands. A flag that many commands share is explained once, in common.
-type commandsPage struct {
-	text   strings.Builder
-	common []string
+// sharedSet returns the set of shared flags to which a command's flag belongs, or "".
+func sharedSet(f *kong.Flag, node *kong.Node) string {
+	switch {
+	case !isCommon(f, node.Flags):
+		return ""
+	case globalFlags["--"+f.Name] > 0:
+		return connectionFlags
+	case slices.ContainsFunc(node.Flags, func(other *kong.Flag) bool { return other.Name == "request-id" }):
+		return requestFlags
+	default:
+		return ""
+	}
 }
 
-func (p *commandsPage) write(node *kong.Node, level string) {
-	fmt.Fprintf(&p.text, "\n%s weir %s\n\n%s\n", level, strings.TrimSuffix(node.Path(), " (delete)"), doctest.Prose(strings.TrimSpace(node.Help+"\n\n"+node.Detail)))
-	if len(node.Children) == 0 {
-		fmt.Fprintf(&p.text, "\n    weir %s\n", strings.TrimSpace(node.Summary()))
+// commandsPage gives each command's purpose and syntax. It leaves the meaning of a command's own flags to the help and the man pages.
+type commandsPage struct {
+	text   strings.Builder
+	shared map[string][]string // the rows of each set of shared flags
+}
+
+func (p *commandsPage) synopsis(node *kong.Node) string {
+	words := []string{"weir", strings.TrimSuffix(node.Path(), " (delete)")}
+	if len(node.Children) > 0 {
+		words = append(words, "<command>")
 	}
-	var rows, shared []string
 	for _, arg := range node.Positional {
-		rows = append(rows, doctest.Row("`"+arg.Summary()+"`", doctest.Prose(arg.Help)))
+		words = append(words, arg.Summary())
 	}
+	if slices.Contains([]string{"server", "server start", "agent"}, node.Path()) {
+		return "`" + strings.Join(words, " ") + "` with [settings](settings.md)"
+	}
+	var sets []string
 	for _, f := range node.Flags {
-		switch {
+		switch set := sharedSet(f, node); {
 		case f.Hidden:
-		case isCommon(f, node.Flags) && (f.Name != "dry-run" || slices.ContainsFunc(node.Flags, isRequestID)):
-			shared = append(shared, "`--"+f.Name+"`")
-			if !slices.Contains(p.common, flagRow(f)) {
-				p.common = append(p.common, flagRow(f))
+		case set != "":
+			sets = append(sets, "["+set+"]")
+			if !slices.Contains(p.shared[set], flagRow(f)) {
+				p.shared[set] = append(p.shared[set], flagRow(f))
 			}
+		case f.Required:
+			words = append(words, f.String())
 		default:
-			rows = append(rows, flagRow(f))
+			words = append(words, "["+f.String()+"]")
 		}
 	}
-	if node.Path() == "server" || node.Path() == "agent" {
-		p.text.WriteString("\n[Settings](settings.md) lists its flags.\n")
-	} else if len(rows) > 0 && node.Path() != "server start" {
-		p.text.WriteString(doctest.Heading("argument or flag", "meaning") + strings.Join(rows, ""))
-	}
-	if len(shared) > 0 {
-		fmt.Fprintf(&p.text, "\n[Common flags](#common-flags): %s.\n", strings.Join(shared, ", "))
+	return "`" + strings.Join(append(words, slices.Compact(sets)...), " ") + "`"
+}
+
+func (p *commandsPage) write(node *kong.Node) {
+	fmt.Fprintf(&p.text, "\n## weir %s\n\n%s: %s\n", node.Name, p.synopsis(node), doctest.Prose(node.Help))
+	if len(node.Children) > 0 {
+		p.text.WriteString("\n")
 	}
 	for _, child := range visibleChildren(node) {
-		p.write(child, "###")
+		fmt.Fprintf(&p.text, "- %s: %s\n", p.synopsis(child), doctest.Prose(child.Help))
 	}
 }
 
 func TestReferenceOfCommands(t *testing.T) {
-	var page commandsPage
-	page.text.WriteString("[Conventions](cli.md) has the exit codes, the JSON output and the rules for retries. " +
-		"A command also takes the flags of its parent.\n")
+	page := commandsPage{shared: map[string][]string{}}
+	page.text.WriteString("`weir help COMMAND` and the man pages explain each argument and flag. A command also takes the flags of its parent. " +
+		"`CONNECTION` and `REQUEST` stand for [common flags](#common-flags). [Conventions](cli.md) has the exit codes, the JSON output " +
+		"and the rules for retries.\n")
 	var section string
 	for _, node := range visibleChildren(grammar(t)) {
 		if node.Group.Title != section {
@@ -84,29 +108,44 @@ func TestReferenceOfCommands(t *testing.T) {
 	}
 	page.text.WriteString("\n")
 	for _, node := range visibleChildren(grammar(t)) {
-		page.write(node, "##")
+		page.write(node)
 	}
-	page.text.WriteString("\n## Common flags\n" + doctest.Heading("flag", "meaning") + strings.Join(page.common, ""))
+	page.text.WriteString("\n## Common flags\n")
+	for _, set := range []string{connectionFlags, requestFlags} {
+		page.text.WriteString(doctest.Heading("`"+set+"`", "meaning") + strings.Join(page.shared[set], ""))
+	}
 	doctest.RequireGenerated(t, referenceDir+"commands.md", "Commands", page.text.String())
 }
 
-func TestReferenceOfSettings(t *testing.T) {
-	page := "Each setting is a flag, a variable, or a key with the flag's name in the file that `--config` names; see " +
-		"[Configuration](../operate/configuration.md). " +
-		"The [policy](policy.md) has the settings of the whole cluster, and [`shards.Config`](../shards/workers.md#settings) those of a worker.\n"
-	for _, name := range []string{"server", "agent"} {
-		commands := grammar(t).Children
-		node := commands[slices.IndexFunc(commands, func(n *kong.Node) bool { return n.Name == name })]
-		flags := node.Flags
-		if node.DefaultCmd != nil {
-			flags = slices.Concat(flags, node.DefaultCmd.Flags)
-		}
-		page += "\n## weir " + name + "\n" + doctest.Heading("flag and default", "variable", "meaning")
-		for _, f := range flags {
-			if configurable(f) {
-				page += doctest.Row("`"+f.String()+"`", "`"+variableOf(f)+"`", doctest.Prose(f.Help))
-			}
+// settingRows returns a table row for each setting of a command.
+func settingRows(t *testing.T, command string) (rows []string) {
+	t.Helper()
+	commands := grammar(t).Children
+	node := commands[slices.IndexFunc(commands, func(n *kong.Node) bool { return n.Name == command })]
+	flags := node.Flags
+	if node.DefaultCmd != nil {
+		flags = slices.Concat(flags, node.DefaultCmd.Flags)
+	}
+	for _, f := range flags {
+		if configurable(f) {
+			rows = append(rows, doctest.Row("`"+f.String()+"`", doctest.Prose(f.Help)))
 		}
 	}
+	return rows
+}
+
+func TestReferenceOfSettings(t *testing.T) {
+	section := func(title string, rows []string) string {
+		return "\n## " + title + "\n" + doctest.Heading("flag and default", "meaning") + strings.Join(rows, "")
+	}
+	without := func(rows, others []string) []string {
+		return slices.DeleteFunc(slices.Clone(rows), func(row string) bool { return slices.Contains(others, row) })
+	}
+	server, agent := settingRows(t, "server"), settingRows(t, "agent")
+	onlyServer := without(server, agent)
+	page := "Each setting is a flag, a variable (`WEIR_LOG_LEVEL` for `--log-level`), " +
+		"or a key in a [configuration file](../operate/configuration.md). " +
+		"The [policy](policy.md) has the settings of the whole cluster, and [`shards.Config`](../shards/workers.md#settings) those of a worker.\n" +
+		section("Both", without(server, onlyServer)) + section("weir server", onlyServer) + section("weir agent", without(agent, server))
 	doctest.RequireGenerated(t, referenceDir+"settings.md", "Settings of servers and agents", page)
 }

@@ -29,16 +29,20 @@ func TestReferenceOfMetrics(t *testing.T) {
 		{"Agents", "weir_node_"},
 		{"Other", ""},
 	} {
-		page += "\n## " + section[0] + "\n" + doctest.Heading("metric", "type", "labels", "meaning")
+		page += "\n## " + section[0] + "\n" + doctest.Heading("metric", "type", "meaning")
 		for i, f := range families {
 			if f == nil || !strings.HasPrefix(f.GetName(), section[1]) {
 				continue
 			}
 			var labels []string
 			for _, label := range f.GetMetric()[0].GetLabel() {
-				labels = append(labels, "`"+label.GetName()+"`")
+				labels = append(labels, label.GetName())
 			}
-			page += doctest.Row("`"+f.GetName()+"`", strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), doctest.Prose(f.GetHelp()))
+			name := f.GetName()
+			if len(labels) > 0 {
+				name += "{" + strings.Join(labels, ", ") + "}"
+			}
+			page += doctest.Row("`"+name+"`", strings.ToLower(f.GetType().String()), doctest.Prose(f.GetHelp()))
 			families[i] = nil
 		}
 	}
