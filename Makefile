@@ -77,7 +77,7 @@ generate: ## generate Go and Python code and the OpenAPI document from the proto
 	sdk/python/generate
 	cp deploy/monitoring/alerts.yaml deploy/helm/weir/
 	go run ./internal/errorcodes/generate
-	go test ./api/server ./cmd/weir/internal/cli ./cmd/weir/internal/serve -run '^TestReferenceOf' -update
+	go test ./api/server ./cmd/weir/internal/cli ./cmd/weir/internal/serve ./docs -run '^TestReferenceOf' -update
 
 .PHONY: docs
 docs: ## build the manual as a site in tmp/site (needs MkDocs Material; ONLY=serve: serve it on loopback)
@@ -154,7 +154,6 @@ fuzz: ## fuzz every fuzz target for FUZZTIME=30s (ONLY=DIRECTORY:TARGET)
 bench.speed = cd bench && go run ./speed -weir ../bin/weir -etcd "$$(go tool -n server)" -docs ../docs/internals
 bench.rows = cd bench && go run ./rows -weir ../bin/weir -docs ../docs/internals
 bench.availability = cd bench && go run ./availability -weir ../bin/weir
-bench.election = cd bench && go run ./election
 bench.apply = cd bench && go run ./apply
 bench.console = $(NODE_MODULES) && cd bench && go test -tags full,nightly ./speed -run '^$$' -bench '^BenchmarkConsole$$' -benchtime 1x
 bench.hot-path = go test -tags full ./shards/internal/hotpath -run '^$$' -bench . -benchtime 1x -timeout 30m
@@ -167,7 +166,7 @@ bench.scheduler = mkdir -p tmp/scheduler-0.2.0 && \
 NODE_MODULES = npm ci --prefix cmd/weir/internal/console
 
 .PHONY: bench
-bench: build ## run a benchmark of docs/internals/performance.md (ONLY=hot-path, wake, speed, rows, availability, election, apply, console, triggers or scheduler)
+bench: build ## run a benchmark of docs/internals/performance.md (ONLY=hot-path, wake, speed, rows, availability, apply, console, triggers or scheduler)
 	$(call part) $(ARGS)
 
 .PHONY: packages
