@@ -1,6 +1,7 @@
 package results
 
 import (
+	"encoding/json"
 	"encoding/xml"
 	"os"
 	"path/filepath"
@@ -57,4 +58,18 @@ func TestPublishReplacesOnlyWhatWasMeasured(t *testing.T) {
 	assert.Contains(t, svg.Text, "a < b")
 
 	require.ErrorContains(t, New("rows", "PostgreSQL").Publish(docs), "<!-- rows -->")
+}
+
+// Other pages quote these tables, so an edit by hand would spread.
+func TestTheManualShowsTheStoredRounds(t *testing.T) {
+	const docs = "../../../docs/internals/"
+	page, err := os.ReadFile(docs + "performance.md")
+	require.NoError(t, err)
+	for _, name := range []string{"speed", "rows"} {
+		data, err := os.ReadFile(docs + "performance/" + name + ".json")
+		require.NoError(t, err)
+		var stored Report
+		require.NoError(t, json.Unmarshal(data, &stored))
+		assert.Contains(t, string(page), stored.table(false))
+	}
 }
