@@ -16,7 +16,9 @@ import (
 // as any other node if it alone is missing. It waits in the two situations that suggest an outage instead:
 //
 //   - No worker of its group is heard or tries to register, so nobody could take its shards.
-//   - Workers are still returning from a lapse, or finding a new leader.
+//   - Workers are still returning: from a lapse, to a new leader, to a leader that has turned them away, or late and in large numbers.
+//
+// The number of silent workers is no such sign, because they may have died together. Only those that come back show an overload.
 //
 // Like the grace, this only makes expiries later, and so plays no part in safety.
 
@@ -29,6 +31,9 @@ const (
 	headStart = 2 * time.Second
 	// everyGroup is the key of returns that show an outage of the cluster itself.
 	everyGroup = ""
+	// Late workers show an overload if they are at least minLate, and one in lateShare of all nodes. Fewer may just have bad links.
+	minLate   = 10
+	lateShare = 100
 
 	stragglersEvery = time.Second
 )
@@ -38,6 +43,9 @@ const (
 type arrivals struct {
 	mu                          sync.Mutex
 	returned, applied, deserted map[string]clock.Reading
+	// late has the workers, of any group, whose heartbeats have been late since lateSince.
+	late      map[fsm.Incarnation]struct{}
+	lateSince clock.Reading
 
 	// replaceableAt belongs to expiryLoop. It says since when a worker has been spared although a peer could take over.
 	replaceableAt map[fsm.Incarnation]clock.Reading
@@ -63,6 +71,21 @@ func (a *arrivals) within(times map[string]clock.Reading, group string, now cloc
 	return known && clock.MinElapsed(at, now) < d
 }
 
+// countLate records a late heartbeat, and reports whether enough workers have sent one within a lease. The count then starts again.
+func (a *arrivals) countLate(n *fsm.Node, enough int, now clock.Reading) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.late == nil || clock.MinElapsed(a.lateSince, now) > leaseOf(*n) {
+		a.late, a.lateSince = map[fsm.Incarnation]struct{}{}, now
+	}
+	a.late[n.Incarnation] = struct{}{}
+	if len(a.late) < enough {
+		return false
+	}
+	a.late = nil
+	return true
+}
+
 // NoteApplicant tells the leader that a worker has failed to join a group. A silent predecessor may hold its name or its quota.
 func (l *Leader) NoteApplicant(group string) {
 	if r := l.current(); r != nil {
@@ -86,6 +109,12 @@ func (r *leaderTerm) noteReturn(c *peer, n *fsm.Node, hb *session.Heartbeat, now
 	case info.Heard && !hb.GateOpen && info.HeardAge > leaseOf(*n)*3/4: // longer than a worker waits for an ack before it opens another session
 		r.tracker.Returned(uint64(n.Incarnation))
 		r.arrivals.note(r.arrivals.returned, n.Group, now)
+	case !hb.GateOpen && r.arrivals.within(r.arrivals.returned, everyGroup, now, leaseOf(*n)) && c.sinceOpen(now) < maxReturnWait:
+		r.tracker.Returned(uint64(n.Incarnation)) // in an overload, even a sound worker gets its acks too late
+	}
+	late := info.Heard && info.HeardAge > leaseOf(*n)/2 // the longest period is a third of the lease
+	if late && r.arrivals.countLate(n, max(minLate, r.recent().ActiveNodeCount()/lateShare), now) {
+		r.arrivals.note(r.arrivals.returned, everyGroup, now)
 	}
 }
 

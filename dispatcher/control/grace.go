@@ -110,6 +110,7 @@ func (r *leaderTerm) listen(now clock.Reading) (serving bool) {
 	}
 	if !serving {
 		r.closeSessions(quorumLost())
+		r.arrivals.note(r.arrivals.returned, everyGroup, now)
 	}
 	return serving
 }

@@ -36,6 +36,7 @@ type peer struct {
 	ackedAt      clock.Reading // when the latest acknowledged heartbeat was captured
 	period       time.Duration // between heartbeats, as that ack has requested
 	closedAt     clock.Reading // when the latest session ended
+	openAt       clock.Reading // of the latest heartbeat with an open gate, or else of the first
 	gateOpen     bool
 	gateReason   string
 	setEqual     bool
@@ -97,6 +98,13 @@ func (c *peer) sinceLastSeen(now clock.Reading) (time.Duration, bool) {
 	return clock.MinElapsed(c.heardAt, now), c.heard
 }
 
+// sinceOpen returns for how long the node has not reported a lease.
+func (c *peer) sinceOpen(now clock.Reading) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return clock.MinElapsed(c.openAt, now)
+}
+
 func (c *peer) heartbeatPeriod() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,6 +146,9 @@ func (c *peer) recordHeartbeat(hb *session.Heartbeat, at clock.Reading, setEqual
 	if !c.heard {
 		c.firstHeardAt = at
 		c.rates.since = at
+	}
+	if hb.GateOpen || !c.heard {
+		c.openAt = at
 	}
 	c.heard, c.heardAt = true, at
 	c.gateOpen, c.gateReason, c.setEqual = hb.GateOpen, hb.GateReason, setEqual
