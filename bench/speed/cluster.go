@@ -83,6 +83,10 @@ func (c *cluster) run(ctx context.Context, use func() error) error {
 	if err != nil {
 		return fmt.Errorf("%w (the servers' log is in %s)", err, c.dir)
 	}
+	if c.keep {
+		fmt.Fprintln(os.Stderr, "the servers' log is in", c.dir)
+		return nil
+	}
 	return os.RemoveAll(c.dir)
 }
 

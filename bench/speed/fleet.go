@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"sync"
@@ -120,12 +120,18 @@ func weirGroups(ctx context.Context, b *bench) error {
 	})
 }
 
+// fleetMemory is the size up to which the workers' process collects no garbage.
+const fleetMemory = 8 << 30
+
 // weirFleet adds the shards after the workers have joined, so that no balancing precedes the idle time.
 func weirFleet(ctx context.Context, b *bench) error {
 	return b.withFleet(ctx, func(ctx context.Context, f *fleet) error {
 		if err := f.join(ctx); err != nil {
 			return err
 		}
+		// A garbage collection would stall all workers at once for seconds, as it cannot in separate processes.
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(fleetMemory))
+		defer debug.SetGCPercent(debug.SetGCPercent(-1))
 		for group := range f.shape.groups() {
 			request := &weirv1.ChangeShardsRequest{Group: fmt.Sprint("g", group), Add: shardNames(0, fleetGroup)}
 			if _, err := weirv1.NewGroupsClient(f.admin).ChangeShards(ctx, request); err != nil {
@@ -141,7 +147,7 @@ func weirFleet(ctx context.Context, b *bench) error {
 		if err := f.awaitQuiet(ctx); err != nil {
 			return err
 		}
-		f.recordFleetCPU()
+		f.recordFleetCPU(f.shape.streamings()...)
 		for range f.shape.elections {
 			if err := f.loseLeader(ctx); err != nil {
 				return err
@@ -190,7 +196,6 @@ func isReady(ctx context.Context, process *shards.Process) bool {
 
 // awaitQuiet waits until balancing has ended, and the leader has slowed its ticks.
 func (f *fleet) awaitQuiet(ctx context.Context) error {
-	runtime.GC() // during an election, a collection would stall all workers at once, as it cannot in separate processes
 	for last, began := int64(-1), time.Now(); last != f.starts.Load(); time.Sleep(untilIdle) {
 		last = f.starts.Load()
 		if time.Since(began) > 3*time.Minute {
@@ -201,10 +206,12 @@ func (f *fleet) awaitQuiet(ctx context.Context) error {
 }
 
 // recordFleetCPU measures for two leases, because heartbeats and garbage collections come in waves.
-func (c *cluster) recordFleetCPU() {
+func (c *cluster) recordFleetCPU(comparisons ...streaming) {
 	percents := cpuPercentsDuring(2*shardLease, c.processes...)
-	c.record(cpuPercent(c.shape.figure("idle CPU of the leader"), 1), percents[c.leader])
-	c.record(cpuPercent(c.shape.figure("idle CPU of a follower"), 0), percents[(c.leader+1)%servers])
+	for _, s := range comparisons {
+		c.record(cpuPercent(c.shape.figure("idle CPU of the leader")+string(s), 1), percents[c.leader])
+		c.record(cpuPercent(c.shape.figure("idle CPU of a follower")+string(s), 0), percents[(c.leader+1)%servers])
+	}
 }
 
 // loseLeader kills the leader, and starts it again when every lease from before has ended. It counts the handlers that stop until all
@@ -248,8 +255,17 @@ func (f *fleet) shortestLease() time.Duration {
 	return least
 }
 
-// etcdFleet renews each lease as etcd's client does by itself, which is three times per lease.
 func etcdFleet(ctx context.Context, b *bench) error {
+	for _, s := range b.shape.streamings() {
+		if err := etcdLeases(ctx, b, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// etcdLeases renews each lease as etcd's client does by itself, which is three times per lease.
+func etcdLeases(ctx context.Context, b *bench, s streaming) error {
 	return b.withEtcd(ctx, func(e *etcdCluster) error {
 		ctx, cancel := context.WithCancel(ctx)
 		var running sync.WaitGroup
@@ -265,7 +281,12 @@ func etcdFleet(ctx context.Context, b *bench) error {
 			failures := make([]error, len(batch))
 			var granting sync.WaitGroup
 			for i := range batch {
-				granting.Go(func() { failures[i] = holdLease(ctx, client, &running, &lost) })
+				leases := client.Lease
+				if s == streamPerWorker {
+					leases = clientv3.NewLease(client)
+					context.AfterFunc(ctx, func() { _ = leases.Close() })
+				}
+				granting.Go(func() { failures[i] = holdLease(ctx, leases, &running, &lost) })
 			}
 			granting.Wait()
 			if err := errors.Join(failures...); err != nil {
@@ -273,7 +294,7 @@ func etcdFleet(ctx context.Context, b *bench) error {
 			}
 		}
 		time.Sleep(untilIdle)
-		e.recordFleetCPU()
+		e.recordFleetCPU(s)
 		if n := lost.Load(); n > 0 {
 			return fmt.Errorf("%d leases have expired", n)
 		}
@@ -281,7 +302,7 @@ func etcdFleet(ctx context.Context, b *bench) error {
 	})
 }
 
-func holdLease(ctx context.Context, client *clientv3.Client, running *sync.WaitGroup, lost *atomic.Int64) error {
+func holdLease(ctx context.Context, client clientv3.Lease, running *sync.WaitGroup, lost *atomic.Int64) error {
 	lease, err := client.Grant(ctx, int64(shardLease.Seconds()))
 	if err != nil {
 		return err

@@ -51,6 +51,22 @@ func (s *fleetShape) figure(name string) string {
 	return name
 }
 
+// streaming says how etcd's workers renew their leases, as the end of a figure's name. Each of Weir's workers has a stream of its own.
+// So has each of etcd's if it is a process, but those that share a client also share its stream.
+type streaming string
+
+const (
+	streamPerWorker     streaming = ""
+	streamPerConnection streaming = ", against shared streams"
+)
+
+func (s *fleetShape) streamings() []streaming {
+	if s.perConnection == 1 {
+		return []streaming{streamPerWorker}
+	}
+	return []streaming{streamPerWorker, streamPerConnection}
+}
+
 // tokenStore stands for the database of workers in failsafe mode.
 type tokenStore struct {
 	mu     sync.Mutex

@@ -56,6 +56,7 @@ type bench struct {
 	rounds     int
 	shape      fleetShape
 	profiles   bool
+	keep       bool
 	scaled     bool // the scaling workload has run
 	report     *results.Report
 }
@@ -88,6 +89,7 @@ func run(ctx context.Context) error {
 	flag.IntVar(&b.size, "size", 1_000_000, "dispatchers and keys in the restart and scaling workloads")
 	b.shape.addFlags()
 	flag.BoolVar(&b.profiles, "profiles", false, "have the servers of Weir serve profiles, two ports above their API")
+	flag.BoolVar(&b.keep, "keep", false, "keep the servers' data and log even after a success")
 	weirFlags := flag.String("weir-flags", "", "further flags for weir server")
 	only := flag.String("only", strings.Join(names, ","), "the workloads to run")
 	flag.IntVar(&b.rounds, "rounds", 5, "the number of rounds")
