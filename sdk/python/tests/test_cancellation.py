@@ -8,7 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
+from anyio.to_thread import current_default_thread_limiter, run_sync
 from asgiref.sync import sync_to_async
+from fastapi.concurrency import run_in_threadpool
 
 import weir
 from weir import _runner
@@ -20,6 +22,8 @@ IN_THREAD = {
     "child task": lambda function: asyncio.gather(asyncio.to_thread(function)),
     "own executor": lambda function: asyncio.get_running_loop().run_in_executor(ThreadPoolExecutor(1), function),
     "sync_to_async": lambda function: sync_to_async(function, thread_sensitive=False)(),
+    "AnyIO": run_sync,
+    "FastAPI": run_in_threadpool,
 }
 
 
@@ -106,6 +110,26 @@ def test_only_a_shard_that_waits_for_a_thread_is_reported(weir_cluster, release,
     assert eventually(starved) == ["0"]
     release.set()
     eventually(lambda: not starved())
+
+
+def test_a_wait_for_a_thread_of_anyio_is_reported_and_does_not_delay_the_stop(weir_cluster, monkeypatch):
+    monkeypatch.setattr(_runner, "LOOP_BLOCKED_AFTER", 0.3)
+    results = []
+
+    async def handle(shard):
+        results.append(await run_sync(pow, 2, 3))
+        with pytest.raises(ValueError):
+            await run_sync(int, "x")
+        limiter = current_default_thread_limiter()
+        limiter.total_tokens = 1
+        await limiter.acquire_on_behalf_of("a request")
+        await run_in_threadpool(results.append, "late")
+
+    worker = weir_cluster.start(handle, "g", count=1, stop_grace=2)
+    assert "executor" in eventually(lambda: results and ownership_of(worker.shards[0]).stall()).detail
+    worker.stop()
+    worker.ended.result(30)
+    assert results == [8]
 
 
 def test_a_swallowed_cancellation_is_repeated(weir_cluster, caplog):

@@ -1,18 +1,20 @@
-"""Follows the functions that a handler's tasks pass to an executor, as with `asyncio.to_thread` or `sync_to_async`.
+"""Follows the functions that a handler's tasks pass to a thread, through an executor or AnyIO.
 
 Cancelling a task does not stop such a function, so the shard must not be reported as stopped before it has returned.
 """
 
 import asyncio
+import importlib
 import socket
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import Context, ContextVar
-from functools import partial
+from functools import cache, partial
 from typing import Any, NamedTuple
 
 from weir._lease import now
+from weir._log import log
 
 _current: ContextVar["Jobs | None"] = ContextVar("weir_jobs", default=None)
 
@@ -41,8 +43,11 @@ class Jobs:
         if not vars(loop).get("_weir_follows_jobs"):
             loop._weir_follows_jobs = True
             loop.run_in_executor = partial(_run_in_executor, loop.run_in_executor)
+        _follow_anyio()
 
-    def add(self, future: Future[Any], job: _Job) -> None:
+    def add(self, future: Future[Any], function: object) -> None:
+        is_lookup = function is socket.getaddrinfo or function is socket.getnameinfo
+        job = _Job(_name_of(function), now(), is_lookup)
         with self._lock:
             if self._closed:  # a task that has outlived the handler may now work for the whole process
                 return
@@ -99,8 +104,7 @@ class _Followed(NamedTuple):
 
     def submit(self, function: Callable[..., Any], /, *args: Any) -> Future[Any]:
         future = self.submit_unfollowed(function, *args)
-        is_lookup = function is socket.getaddrinfo or function is socket.getnameinfo
-        self.jobs.add(future, _Job(_name_of(function), now(), is_lookup))
+        self.jobs.add(future, function)
         return future
 
 
@@ -117,6 +121,45 @@ def _submit_to_default(run_in_executor: Callable[..., Any], function: Callable[.
 
     run_in_executor(None, run).add_done_callback(lambda _: future.cancel())  # a shutdown may have dropped the job
     return future
+
+
+@cache
+def _follow_anyio() -> None:
+    """AnyIO, and thus FastAPI's `run_in_threadpool`, has threads of its own.
+
+    This wraps its backend, because the application may have imported `run_sync` by name.
+    """
+    try:
+        importlib.import_module("anyio")  # the handler could import it later
+    except ImportError:
+        return
+    try:
+        module = importlib.import_module("anyio._backends._asyncio")
+        backend: Any = getattr(module, "AsyncIOBackend", module)  # a class since AnyIO 4
+        backend.run_sync_in_worker_thread = staticmethod(partial(_run_in_anyio, backend.run_sync_in_worker_thread))
+    except (ImportError, AttributeError) as error:
+        log.warning("a shard cannot wait for the threads of this version of AnyIO (%s); use asyncio.to_thread", error)
+
+
+async def _run_in_anyio(original: Callable[..., Any], func: Callable[..., Any], *args: Any, **options: Any) -> Any:
+    jobs = _current.get()
+    if jobs is None:
+        return await original(func, *args, **options)
+    future: Future[None] = Future()
+
+    def run(*arguments: Any) -> Any:
+        if not future.set_running_or_notify_cancel():
+            return None
+        try:
+            return func(*arguments)
+        finally:
+            future.set_result(None)
+
+    jobs.add(future, func)
+    try:
+        return await original(run, *args, **options)
+    finally:
+        future.cancel()  # has no effect once the function has started
 
 
 def _name_of(function: object) -> str:
