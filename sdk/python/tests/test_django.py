@@ -1,6 +1,6 @@
 """What Django's transactions and connections mean in a fenced block."""
 
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import make_dataclass
 
@@ -52,7 +52,8 @@ def test_inner_blocks_are_savepoints_and_hooks_follow_the_commit(store, alias, r
         assert len(list(rows.select_for_update().iterator())) == 2
         with pytest.raises(RuntimeError, match="durable"), transaction.atomic(alias, durable=True):
             pass
-    rows.create(v=4)
+    with weir.django.unfenced():
+        rows.create(v=4)
     assert (heard, store.values()) == ([[1, 3]], [1, 3, 4])
 
 
@@ -70,7 +71,7 @@ def test_a_failed_block_raises_and_leaves_nothing_behind(store, alias, rows, eve
         else:
             with suppress(IntegrityError):
                 rows.create(v=1)
-    with transaction.atomic(alias):
+    with weir.django.unfenced(), transaction.atomic(alias):
         rows.create(v=2)
     assert (heard, store.values()) == ([], [2])
 
@@ -182,6 +183,63 @@ def test_an_evaluated_result_needs_no_further_query(store, alias, rows):
     assert [[row.v for row in found] for _, found, _ in results] == [[1], [1, 2]]
 
 
+@everywhere
+def test_what_leaves_a_block_can_read_but_not_write(store, alias, rows):
+    shard = store.shard(1)
+
+    @weir.django.atomic(shard, alias)
+    def add(v):
+        return rows.create(v=v)
+
+    def view():
+        with weir.django.atomic(shard, alias):
+            row, found, lazy = add(1), rows.all(), (rows.create(v=v) for v in [2])
+        for write in (
+            lambda: found.update(v=2), found.delete, row.delete, lambda: list(lazy),
+            lambda: found.bulk_create([rows.model(v=2)]), lambda: list(found.raw(store.insert(2))),
+        ):
+            with pytest.raises(weir.WeirError, match="SHARD_TX_ENDED.*unfenced"):
+                write()
+        assert [row.v for row in found] == [1]
+
+    view()
+    rows.create(v=3)  # as a middleware would
+    with pytest.raises(weir.WeirError, match="SHARD_TX_ENDED"):
+        add(4).delete()
+    assert store.values() == [1, 3, 4]
+
+
+@on_postgres
+@pytest.mark.parametrize("style", ["thread", "task"])
+def test_a_handler_writes_only_in_a_block_unless_it_says_so(store, alias, rows, weir_cluster, style):
+    other = weir.django.Database(django_alias(store.driver, store.address))
+    refusals, done = [], Future()
+
+    def write(*_):
+        try:
+            rows.create(v=1)
+        except weir.WeirError as error:
+            refusals.append(error.reason)
+
+    def handle(shard):
+        with weir.django.unfenced():
+            rows.create(v=2)
+        write()
+        other.run(shard, write)
+        weir.django.Database(alias).run(shard, lambda _: transaction.on_commit(write, alias))
+        done.set_result(None)
+        shard.stopping.wait()
+
+    async def handle_in_pool(shard):
+        await sync_to_async(handle, thread_sensitive=False, executor=pool)(shard)
+
+    pool = ThreadPoolExecutor(1)
+    pool.submit(rows.count).result()  # a request has opened the thread's connection
+    weir_cluster.start(handle if style == "thread" else handle_in_pool, store.group, count=1)
+    done.result(30)
+    assert (refusals, store.values()) == (["SHARD_TX_ENDED"] * 3, [2])
+
+
 def test_the_decorator_rejects_a_coroutine_function():
     async def step():
         pass
@@ -223,7 +281,7 @@ def test_a_handler_that_catches_errors_reconnects_outside_a_block(store, alias, 
     def handle(shard):
         terminate(store, alias)
         for value in (1, 2):
-            with suppress(django.db.Error):
+            with suppress(django.db.Error), weir.django.unfenced():
                 rows.create(v=value)
         shard.stopping.wait()
 

@@ -45,3 +45,19 @@ def test_every_database(syntax, sql, ending):
 ])
 def test_one_database(syntax, sql, ending):
     assert syntax.ending(sql) == ending
+
+
+@pytest.mark.parametrize("sql, word", [
+    ("SELECT \"update\", 'x; DELETE ' FROM t FOR UPDATE;", None),
+    ("(select 1 for no key update) union (select 2)", None),
+    ("/* DELETE */ WITH a AS (SELECT 1) TABLE a", None),
+    ("SET TIME ZONE 'UTC'", None),
+    ("-- SELECT\nupdate t set v = 1", "UPDATE"),
+    ("SELECT 1; TRUNCATE t", "TRUNCATE"),
+    ("SELECT * INTO u FROM t", "SELECT"),
+    ("WITH a AS (DELETE FROM t RETURNING v) SELECT * FROM a", "WITH"),
+    ("EXPLAIN ANALYZE UPDATE t SET v = 1", "EXPLAIN"),
+    (b"CALL p()", "CALL"),
+])
+def test_writes_are_told_from_reads(sql, word):
+    assert POSTGRES[False].writing(sql) == word

@@ -24,6 +24,7 @@ thread_cleanups: list[Callable[[], object]] = []
 task_scopes: list[Callable[[], AbstractContextManager[None]]] = []
 # Lets an integration leave the rest of the process alone, such as the requests of a web server.
 in_call = ContextVar("weir_in_call", default=False)
+in_handler = ContextVar("weir_in_handler", default=False)
 
 
 def is_async(function: object) -> bool:
@@ -100,6 +101,7 @@ class Call:
     def run_in_thread(self, function: Callable[[Any], object]) -> None:
         def run() -> None:
             in_call.set(True)
+            in_handler.set(self._is_handler)
             try:
                 self.result = function(self.argument)
                 if inspect.isawaitable(self.result):
@@ -120,6 +122,7 @@ class Call:
     def run_in_loop(self, loop: asyncio.AbstractEventLoop, function: Callable[[Any], Any]) -> None:
         async def run() -> None:
             in_call.set(True)
+            in_handler.set(self._is_handler)
             try:
                 if self._is_handler:
                     self.jobs.follow_current_task()

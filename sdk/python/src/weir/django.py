@@ -1,5 +1,6 @@
 """Fenced transactions on Django's own connections, and a worker as a management command."""
 
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import cache, partial, wraps
@@ -12,17 +13,18 @@ from weir._config import Config
 from weir._errors import WeirError
 from weir._run import run
 from weir._shard import Shard
-from weir._sql import django_connections
+from weir._sql import django_connections, django_writes
 from weir._sql.block import Block, rolled_back
 from weir._sql.django_results import eager
 from weir._sql.fenced import Fence, Loan
 from weir._sql.guard import guard_of
 
-__all__ = ["Database", "WorkerCommand", "atomic"]
+__all__ = ["Database", "WorkerCommand", "atomic", "unfenced"]
 
 T = TypeVar("T")
 
 django_connections.install()
+django_writes.install()
 
 
 def atomic(shard: Shard, using: str | None = None, read_only: bool = False) -> "_Atomic":
@@ -33,6 +35,16 @@ def atomic(shard: Shard, using: str | None = None, read_only: bool = False) -> "
     return _Atomic(partial(_block, shard, using or DEFAULT_DB_ALIAS, read_only))
 
 
+@contextmanager
+def unfenced() -> Iterator[None]:
+    """Allows writes outside a fenced block, which a stale owner can commit too. Inside a block, they stay fenced."""
+    previous = django_writes.allowed.set(True)
+    try:
+        yield
+    finally:
+        django_writes.allowed.reset(previous)
+
+
 class _Atomic:
     """A context manager, and like Django's also a decorator."""
 
@@ -41,6 +53,7 @@ class _Atomic:
         self._block = new_block()
 
     def __enter__(self) -> None:
+        django_writes.check_until_return(sys._getframe(1))
         self._block.__enter__()
 
     def __exit__(self, *raised: Any) -> None:
@@ -51,6 +64,7 @@ class _Atomic:
 
         @wraps(function)
         def call(*args: Any, **kwargs: Any) -> T:
+            django_writes.check_until_return(sys._getframe(1))
             with self._new_block():
                 return checked(*args, **kwargs)
 
@@ -101,6 +115,7 @@ class Database(Fence[Any]):
     @contextmanager
     def _borrow(self, shard: Shard) -> Iterator[Loan[Any]]:
         wrapper = connections[self._alias]
+        django_writes.watch(wrapper)  # it may have connected before this module was imported
         if wrapper.connection is None:
             self._connect(shard, wrapper)
         if wrapper.in_atomic_block or not wrapper.get_autocommit():

@@ -1,4 +1,4 @@
-"""Finds the statements that end a transaction, before they are sent.
+"""Finds the statements that end a transaction or write, before they are sent.
 
 A check of the connection's state would be too late for "ROLLBACK; UPDATE ...", which the server runs to its end. In
 PostgreSQL and SQLite, no procedure or trigger can commit its caller's transaction, so the first words of each statement
@@ -15,6 +15,13 @@ _COMMIT_OR_ROLLBACK = r"COMMIT |ROLLBACK (?!(WORK |TRANSACTION )?TO )"
 # Most SQL has no statement that begins with a comment or one of these words, and need not be split into tokens.
 _SUSPECT = re.compile(r";[\s\ufeff]*(?:[-/#]|ABORT|BEGIN|COMMIT|END|LOCK|PREPARE|ROLLBACK|START)", re.IGNORECASE)
 _MAINTENANCE = re.compile(r"\b(?:ANALYZE|CHECK|OPTIMIZE|REPAIR|(?:CACHE|LOAD)\s+INDEX)\s", re.IGNORECASE)
+# Any other kind of statement counts as a write.
+_HARMLESS = re.compile(
+    r"[( ]*(SELECT|WITH|VALUES|TABLE|SHOW|EXPLAIN|DESCRIBE|DECLARE|FETCH|CLOSE|SET|RESET|PRAGMA|LISTEN|UNLISTEN|NOTIFY"
+    r"|BEGIN|START|SAVEPOINT|RELEASE|COMMIT|ROLLBACK) "
+)
+_NESTED_WRITE = re.compile(r" (INTO|DELETE|(?<! FOR )(?<! KEY )UPDATE) ")
+_MAYBE_NESTED = re.compile(r";|\b(?:INTO|DELETE|UPDATE)\b", re.IGNORECASE)
 
 
 def _quoted(quote: str, backslashes: bool = False) -> str:
@@ -41,8 +48,7 @@ class Syntax:
         if not _SUSPECT.search(";" + text):
             return None
         in_body = False
-        for statement in " ".join(["", *self._tokens(text), ""]).split(";"):
-            words = statement.lstrip()
+        for words in self._statements(text):
             if in_body and words == "END ":
                 in_body = False
             elif self._ending.match(words):
@@ -50,6 +56,19 @@ class Syntax:
             elif self._compound.match(words):
                 in_body = True
         return None
+
+    def writing(self, sql: str | bytes) -> str | None:
+        """Returns the first word of a statement that may write. It cannot see into a function that a query calls."""
+        text = _text(sql)
+        if text.startswith("SELECT ") and not _MAYBE_NESTED.search(text):
+            return None
+        for words in self._statements(text):
+            if words and (not _HARMLESS.match(words) or _NESTED_WRITE.search(words)):
+                return words.partition(" ")[0]
+        return None
+
+    def _statements(self, text: str) -> Iterator[str]:
+        return map(str.lstrip, " ".join([*self._tokens(text), ""]).split(";"))
 
     def _tokens(self, text: str) -> Iterator[str]:
         position = 0
