@@ -36,12 +36,43 @@ func (s *Server) Unrevoke(ctx context.Context, req *weirv1.UnrevokeRequest) (*we
 	if err != nil {
 		return nil, err
 	}
+	view, err := s.replica.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range identity.Expand(req.GetName()) {
+		if err := checkNotCovered(view, id); err != nil {
+			return nil, err
+		}
+		names = append(names, coveredNames(id)...)
+	}
 	v, err := s.host.Propose(ctx, req.GetHeader(), &fsm.UnrevokeNames{Names: names, Caller: callerName(ctx)})
 	if err != nil {
 		return nil, err
 	}
 	s.config.Logger.Info("ended a revocation", "names", names, "by", req.GetHeader().GetBy())
 	return &weirv1.UnrevokeResponse{Header: s.verdictHeader(v), Names: names}, nil
+}
+
+// coveredNames returns the name of the team's certificate that an identity's revocation covers too, if there is one.
+func coveredNames(id identity.Identity) []string {
+	for _, role := range []identity.Role{identity.GroupOperator, identity.GroupReader} {
+		if role.Unlimited() == id.Role {
+			return []string{identity.Identity{Name: id.Name, Role: role}.String()}
+		}
+	}
+	return nil
+}
+
+// checkNotCovered rejects a team's name that the revocation of its unlimited role would keep out. Ending that one unasked could
+// readmit an administrator's leaked key.
+func checkNotCovered(view *fsm.View, id identity.Identity) error {
+	wider := identity.Identity{Name: id.Name, Role: id.Role.Unlimited()}
+	if !id.Role.Limited() || !view.Revoked(wider.String()) {
+		return nil
+	}
+	return apierror.Malformed("name", "is covered by the revocation of "+wider.String()).
+		Next("issue a certificate with another name, or restore both with: weir tls unrevoke %s", wider)
 }
 
 // namesToChange returns the full names that a request's name stands for, if every server can decode the commands.

@@ -73,6 +73,29 @@ func TestARevokedNameCanCallNothingUntilItIsUnrevoked(t *testing.T) {
 	})
 }
 
+func TestEveryNameThatRevokesATeamsCertificateRestoresIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, admin := newLevel4Cluster(t)
+		for _, role := range []string{"operator", "reader"} {
+			full, limited := "bob."+role, "bob.group-"+role
+			forms := []string{"bob", full, full + ".weir", limited}
+			for _, revoked := range forms {
+				for _, restored := range forms {
+					_, err := admin.Revoke(t.Context(), &weirv1.RevokeRequest{Name: revoked})
+					require.NoError(t, err)
+					_, err = admin.Unrevoke(t.Context(), &weirv1.UnrevokeRequest{Name: restored})
+					if restored == limited && revoked != limited {
+						require.ErrorContains(t, err, "weir tls unrevoke "+full, "it must not readmit the unlimited certificate")
+						_, err = admin.Unrevoke(t.Context(), &weirv1.UnrevokeRequest{Name: full})
+					}
+					require.NoError(t, err, "%s, then %s", revoked, restored)
+					require.False(t, c.Log.View().Revoked(full+".weir") || c.Log.View().Revoked(limited+".weir"))
+				}
+			}
+		}
+	})
+}
+
 func TestRevocationsThatWouldLockOutAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, admin := newLevel4Cluster(t)
