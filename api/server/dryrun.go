@@ -50,6 +50,9 @@ func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation) (
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
+	if v, exceeds := exceedsTeamQuota(ctx, view, req, command); exceeds {
+		return v, nil
+	}
 	return s.host.DryRun(view, s.host.Proposal(req.GetHeader(), req.GetHeader().GetRequestId(), command)), nil
 }
 

@@ -13,17 +13,24 @@ import (
 // mutate decides a request that changes something, and returns a rejection as an error. Most requests are complete: they are
 // converted to a command and proposed. The others become jobs, which propose once an agent has done its part.
 func (s *Server) mutate(ctx context.Context, req mutation) (fsm.Verdict, error) {
+	if len(quotaGroups(ctx, req)) > 0 {
+		return s.mutateWithinQuota(ctx, req)
+	}
 	view, err := s.host.LocalView()
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
+	return s.mutateAt(ctx, view, req)
+}
+
+func (s *Server) mutateAt(ctx context.Context, view *fsm.View, req mutation) (fsm.Verdict, error) {
 	if commands.NeedsAgent(view, req) {
 		return s.jobs.Decide(ctx, req)
 	}
 	if first, retry := commands.CachedVerdict(view, req); retry {
 		return first, s.host.Rejection(first)
 	}
-	command, err := commandOf(view, req)
+	command, err := commandOf(ctx, view, req)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
@@ -32,8 +39,11 @@ func (s *Server) mutate(ctx context.Context, req mutation) (fsm.Verdict, error) 
 
 // commandOf converts a request. The conversion can reject it, for example for an unknown changefeed. If the caller's fingerprint
 // identifies the request, the result is then a command that stores this rejection for retries.
-func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
+func commandOf(ctx context.Context, view *fsm.View, req mutation) (fsm.Command, error) {
 	command, err := commands.Of(view, req)
+	if v, exceeds := exceedsTeamQuota(ctx, view, req, command); err == nil && exceeds {
+		err = &apierror.RejectedError{Verdict: v}
+	}
 	if e, rejected := errors.AsType[*apierror.RejectedError](err); rejected {
 		if _, applies := commands.CallerFingerprint(view, req.GetHeader(), req.GetHeader().GetRequestId()); applies {
 			return &fsm.RecordVerdict{Reason: e.Verdict.Reason, Facts: e.Verdict.Facts}, nil

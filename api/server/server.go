@@ -118,6 +118,8 @@ type Server struct {
 
 	merging  sync.Mutex // see proposeMerged
 	removing sync.Mutex // makes a removal's quorum check see the previous removal
+	// addingShards is the turn of mutateWithinQuota.
+	addingShards chan struct{}
 
 	mu       sync.Mutex // guards sessions
 	sessions map[*sessionHandle]struct{}
@@ -139,6 +141,7 @@ func New(config Config) (*Server, error) {
 		peers:  conns.New(dialing),
 		quotas: quota.NewTable(), certificates: grpctls.StoreOf(config.Credentials),
 		hedges: map[string]bool{}, sessions: map[*sessionHandle]struct{}{}, terms: map[uint64]int{},
+		addingShards: make(chan struct{}, 1),
 	}
 	s.lanes, s.workerLanes = newLanes(s.peers, dialing, s.limits.Streams), newLanes(conns.New(dialing), dialing, s.limits.Streams)
 	s.assemble()

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -270,6 +271,57 @@ func TestATeamRunsItsOwnGroup(t *testing.T) {
 		c.must("tls revoke ann")
 		time.Sleep(time.Second)
 		require.Contains(t, team.run("group list").stderr, "TLS_CERT_REVOKED")
+	})
+}
+
+func TestATeamCannotTakeAllShards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharedCluster(t)
+		c.must("policy set max_dispatchers=48")
+		c.startGroup("lemur")
+		team := c.rigOf(t, "ann.group-operator:lemur,named,new")
+		refused := func(line string) {
+			t.Helper()
+			result := team.run(line)
+			require.Contains(t, result.stdout+result.stderr, "a quarter of max_dispatchers", line)
+		}
+		refused("group create new --shards 12 --request-id first")
+		refused("group create new --shards 12 --dry-run")
+		refused("group resize lemur --shards 16")
+		team.must("group create named --named")
+
+		api, err := team.connect(client.Config{Addresses: c.Addresses()})
+		require.NoError(t, err)
+		defer api.Close()
+		ctx, groups := t.Context(), weirv1.NewGroupsClient(api)
+		lemur, _ := c.view().Group("lemur")
+		_, shard, _ := c.view().Shard(lemur, "0")
+		_, err = groups.Reshard(ctx, &weirv1.ReshardRequest{Dispatchers: []uint64{uint64(shard.ID)}, Count: 12 * lemur.ShardCount()})
+		require.Equal(t, "LIMIT_REACHED", client.Reason(err))
+		for count, want := range map[uint32]string{16: "LIMIT_REACHED", 8: ""} {
+			auto := &weirv1.AutoResize{MinCount: lemur.ShardCount(), MaxCount: count, SplitLoad: 1000}
+			_, err = groups.ResizeGroup(ctx, &weirv1.ResizeGroupRequest{Name: "lemur", AutoResize: auto})
+			require.Equal(t, want, client.Reason(err))
+		}
+		var racing sync.WaitGroup
+		for i := range 20 {
+			racing.Go(func() {
+				_, err := groups.ChangeShards(ctx, &weirv1.ChangeShardsRequest{Group: "named", Add: []string{fmt.Sprint("s", i)}})
+				assert.Contains(t, []string{"", "LIMIT_REACHED"}, client.Reason(err))
+			})
+		}
+		racing.Wait()
+		named, _ := c.view().Group("named")
+		require.Len(t, slices.Collect(c.view().Tables(named.ID)), 12-8)
+
+		c.rigOf(t, "bob.group-operator:zebra").must("group create zebra --shards 12")
+		c.must("group add named a b")
+		team.must("group add named a")
+		team.must("group drop named a")
+		refused("group add named c")
+		c.must("policy set max_dispatchers=400")
+		refused("group create new --shards 12 --request-id first")
+		team.must("group create new --shards 12")
 	})
 }
 

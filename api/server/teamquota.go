@@ -1,0 +1,118 @@
+package server
+
+import (
+	"context"
+	"math"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity"
+)
+
+// The groups of a team's certificate share a quota of shards, so that one team cannot use up max_dispatchers. The state machine
+// knows no certificates, so the leader checks the quota before it proposes.
+
+const (
+	// teamShare leaves a margin: a group with shards of mixed sizes can reach twice its claim if the scheduler splits before it merges.
+	teamShare       = 4
+	limitTeamShards = "shards for one team (a quarter of max_dispatchers)"
+)
+
+// quotaGroups returns the groups whose quota a request counts against, if any.
+func quotaGroups(ctx context.Context, req mutation) []string {
+	switch req.(type) {
+	case *weirv1.CreateGroupRequest, *weirv1.ChangeShardsRequest, *weirv1.ResizeGroupRequest, *weirv1.ReshardRequest:
+		caller, _ := ctx.Value(callerKey{}).(identity.Identity)
+		return caller.Groups.All()
+	default:
+		return nil
+	}
+}
+
+// mutateWithinQuota decides one request at a time, because concurrent ones would all count on the same room. All teams share the
+// turn, since their groups can overlap.
+func (s *Server) mutateWithinQuota(ctx context.Context, req mutation) (fsm.Verdict, error) {
+	select {
+	case s.addingShards <- struct{}{}:
+		defer func() { <-s.addingShards }()
+	case <-ctx.Done():
+		return fsm.Verdict{}, ctx.Err()
+	}
+	view, err := s.replica.Read(ctx)
+	if err != nil {
+		return fsm.Verdict{}, err
+	}
+	return s.mutateAt(context.WithoutCancel(ctx), view, req) // the turn must last until the outcome is known
+}
+
+// exceedsTeamQuota passes a command that adds no shard, so that a team above its quota can shrink.
+func exceedsTeamQuota(ctx context.Context, view *fsm.View, req mutation, command fsm.Command) (rejection fsm.Verdict, exceeds bool) {
+	groups := quotaGroups(ctx, req)
+	if len(groups) == 0 {
+		return rejection, false
+	}
+	need := addedShards(view, command)
+	if _, retry := view.Request(fsm.RequestID(req.GetHeader().GetRequestId())); retry || need <= 0 {
+		return rejection, false
+	}
+	for _, name := range groups {
+		need += claimedShards(view, name)
+	}
+	limit := view.Meta().Policy.MaxDispatchers / teamShare
+	facts := fsm.Facts{Limit: limitTeamShards, Have: uint64(need), Want: limit}
+	return fsm.Verdict{Reason: fsm.LimitReached, Facts: facts, Index: view.Meta().Index}, uint64(need) > limit
+}
+
+// claimedShards includes the shards that are still stopping, and those that a group can get without a further request.
+func claimedShards(view *fsm.View, name string) (shards int) {
+	group, exists := view.Group(name)
+	if !exists {
+		return 0
+	}
+	for range view.Tables(group.ID) {
+		shards++
+	}
+	if !group.IsResized() {
+		return shards
+	}
+	for op := range view.Operators() {
+		if op.Changefeed == name {
+			shards += max(0, len(op.Children)-len(op.Subjects()))
+		}
+	}
+	return max(shards, int(group.ShardCount()), int(group.Resizing.Auto.MaxCount))
+}
+
+// addedShards returns the most that a command adds to its group's claim.
+func addedShards(view *fsm.View, command fsm.Command) (added int) {
+	switch c := command.(type) {
+	case *fsm.CreateGroup:
+		if _, exists := view.Group(c.Name); !exists {
+			added = int(c.Count) + len(c.Shards)
+		}
+	case *fsm.ChangeShards:
+		group, _ := view.Group(c.Group)
+		for _, name := range c.Add {
+			if _, _, exists := view.Shard(group, name); !exists {
+				added++
+			}
+		}
+	case *fsm.ResizeGroup:
+		added = int(max(c.Count, c.Auto.MaxCount)) - claimedShards(view, c.Name)
+	case *fsm.Reshard:
+		added = int(math.Round(shareOfKeys(view, c.Sources)*float64(c.Count))) - len(c.Sources)
+	}
+	return added
+}
+
+// shareOfKeys returns the fraction of their group's keys that numbered shards have.
+func shareOfKeys(view *fsm.View, shards []fsm.DispatcherID) (share float64) {
+	for _, id := range shards {
+		row, _ := view.Dispatcher(id)
+		shard, _ := view.Table(row.Table)
+		if group, _ := view.ChangefeedByID(shard.Changefeed); group.Group.Kind == fsm.GroupCounted {
+			share += 1 / float64(group.KeysOf(&shard).Count)
+		}
+	}
+	return share
+}
