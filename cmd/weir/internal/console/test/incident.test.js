@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { keys, tableOf } from "../web/lib/format.js";
+import { clockTime, keys, tableOf } from "../web/lib/format.js";
 import { href } from "../web/lib/route.js";
 import { audit } from "./audit.js";
 import { call, eventually, executablePath, launch, TIMEOUT_MS } from "./browser.js";
@@ -449,8 +449,17 @@ describe("the console", { skip }, () => {
     await visit("map");
     await legend("n2 0 expired").waitFor();
     cluster.kill("s1");
+    const killedMs = Date.now();
     await page.getByRole("alert").getByText("Connection lost.").waitFor();
     assert.ok(await legend("n1").isVisible());
+
+    await visit("");
+    const verdict = await page.getByText("The server does not respond.").innerText();
+    const lastSeconds = Array.from({ length: 15 }, (_, i) => `It last did at ${clockTime(killedMs + 1000 - i * 1000)}.`);
+    assert.ok(
+      lastSeconds.some((sentence) => verdict.includes(sentence)),
+      verdict,
+    );
   });
 
   it("says when the certificate lacks a permission", async (t) => {

@@ -7,9 +7,9 @@ import { invalidate } from "../lib/frame.js";
 import { asApiError } from "./client.js";
 
 /**
- * If a result has both a value and an error, the value is the last one that could be loaded, which was at loadedMs.
+ * If a result has both a value and an error, the value is the last one that could be loaded.
  * @template T
- * @typedef {{ data?: T, error?: ApiError, loadedMs?: number }} Result
+ * @typedef {{ data?: T, error?: ApiError }} Result
  */
 /** @typedef {Result<unknown> & { load: (previous: never) => Promise<unknown>, period: number, busy: boolean, used: boolean }} Slot */
 
@@ -44,7 +44,6 @@ async function refresh(slot) {
   try {
     slot.data = await slot.load(/** @type {never} */ (slot.data));
     slot.error = undefined;
-    slot.loadedMs = Date.now();
   } catch (error) {
     slot.error = asApiError(error);
     if (slot.error.final) slot.data = undefined;

@@ -6,7 +6,7 @@
 /** @import { View } from "../ui/widgets.js" */
 /** @typedef {{ level?: keyof typeof TONES, title: string, text: string }} Verdict */
 
-import { changefeedList, clusterStatus, groupList, isWorking, leaderless, nodeList } from "../data/cluster.js";
+import { changefeedList, clusterStatus, groupList, isWorking, leaderless, nodeList, serverStatus } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
 import { capitalize, clockTime, count, plural } from "../lib/format.js";
 import { href } from "../lib/route.js";
@@ -36,9 +36,10 @@ function withoutLeader(concerns) {
   return { level: "action", title: "No quorum: work has stopped, except in failsafe mode", text };
 }
 
-/** @param {number | undefined} loadedMs */
-function silence(loadedMs) {
-  const since = loadedMs ? ` It last did at ${clockTime(loadedMs)}.` : "";
+/** Every page keeps the server's status, so its time is known even if the outage began on another page. */
+function silence() {
+  const { data } = serverStatus();
+  const since = data ? ` It last did at ${clockTime(data.receivedAt)}.` : "";
   return `The server does not respond.${since} Open the console of another server, or run weir status to see which ones are down.`;
 }
 
@@ -53,8 +54,8 @@ function affected(concerns) {
  * @returns {Verdict}
  */
 function verdict() {
-  const { data, error, loadedMs } = concernList();
-  if (error) return unknown(error.reason ? capitalize(error.message) : silence(loadedMs));
+  const { data, error } = concernList();
+  if (error) return unknown(error.reason ? capitalize(error.message) : silence());
   if (!data) return { title: "Overview", text: "Checking the cluster…" };
   if (data.header?.stale || leaderless()) return withoutLeader(data.concerns);
   const { concerns, total } = data;
