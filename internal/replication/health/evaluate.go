@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // Health must not be ok while a part of a changefeed is not replicating, but a planned move must not raise an alert either.
@@ -108,6 +109,9 @@ type evaluation struct {
 // newEvaluation checks what all tables of a changefeed share.
 func newEvaluation(in Input, feed fsm.Changefeed) *evaluation {
 	e := &evaluation{Input: in, feed: feed, meta: in.View.Meta(), lagMS: -1}
+	if len(e.Differences) == 0 { // a new leader may not have found them again yet
+		e.Differences, _ = inspection.SplitCursor(feed.Catalog.Cursor)
+	}
 	e.inspected = e.source()
 	e.checkBarriers()
 	if feed.Status == fsm.ChangefeedRunning {

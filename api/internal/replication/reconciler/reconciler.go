@@ -8,12 +8,13 @@
 //  3. A later round finds it again, and the table has not changed at the source in between.
 //
 // The leader then repairs it if that is safe, and otherwise reports it, which degrades the changefeed's health. It also reports one whose
-// repair fails. Only the results of repairs are replicated, so a new leader finds the other differences again.
+// repair fails. A new leader finds the differences again, and until then health shows the findings that its predecessor has stored.
 //
 // A replica that someone else has replaced is reported at once, and has its rows verified (doubts.go).
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -193,7 +194,11 @@ func (r *Reconciler) Round(ctx context.Context, id fsm.ChangefeedID) (Outcome, e
 	current := &round{Reconciler: r, state: state, view: view, feed: feed, outcome: Outcome{view: view}}
 	err = current.run(ctx)
 	if !errors.Is(err, taskboard.ErrObsolete) && ctx.Err() == nil {
-		r.observer.ObserveTables(feed, state.findings(r.host.Wall(), &current.outcome, err))
+		findings := state.findings(r.host.Wall(), &current.outcome, err)
+		r.observer.ObserveTables(feed, findings)
+		if len(findings) > 0 || state.refutesStored() {
+			err = cmp.Or(err, current.storeFindings(ctx, findings))
+		}
 	}
 	return current.outcome, err
 }

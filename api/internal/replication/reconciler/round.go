@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/capability"
+	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // itemsPerCommand keeps a command below its size limit.
@@ -275,12 +276,13 @@ func (r *round) storeStamps(ctx context.Context, repairedAt fsm.Position) error 
 			stamps = append(stamps, fsm.TableStamp{Table: t.ID, Stamp: stamp})
 		}
 	}
-	changed := len(stamps) > 0 || r.result.GetCursor() != r.feed.Catalog.Cursor || repairedAt != fsm.Position{}
+	findings, cursor := inspection.SplitCursor(r.feed.Catalog.Cursor)
+	changed := len(stamps) > 0 || r.result.GetCursor() != cursor || repairedAt != fsm.Position{}
 	for first := 0; changed && storesIDs(r.view) && (first == 0 || first < len(stamps)); first += itemsPerCommand {
 		command := &fsm.RecordStamps{ID: r.feed.ID, Run: r.feed.Run, Cursor: r.feed.Catalog.Cursor, RepairedAt: repairedAt}
 		command.Stamps = stamps[first:min(first+itemsPerCommand, len(stamps))]
 		if first+itemsPerCommand >= len(stamps) {
-			command.Cursor = r.result.GetCursor()
+			command.Cursor = inspection.JoinCursor(findings, r.result.GetCursor())
 		}
 		if err := r.propose(ctx, command); err != nil {
 			return err
@@ -288,6 +290,24 @@ func (r *round) storeStamps(ctx context.Context, repairedAt fsm.Position) error 
 	}
 	r.remember()
 	return nil
+}
+
+// storeFindings replaces the findings that the next leader begins with.
+func (r *round) storeFindings(ctx context.Context, findings []inspection.Finding) error {
+	view, err := r.host.LeaderView() // the round may have stored a new cursor
+	if err != nil {
+		return err
+	}
+	if view.Meta().Term != r.view.Meta().Term {
+		return taskboard.ErrObsolete
+	}
+	feed, _ := view.ChangefeedByID(r.feed.ID)
+	_, rest := inspection.SplitCursor(feed.Catalog.Cursor)
+	cursor := inspection.JoinCursor(findings, rest)
+	if cursor == feed.Catalog.Cursor || !storesIDs(view) {
+		return nil
+	}
+	return r.propose(ctx, &fsm.RecordStamps{ID: r.feed.ID, Run: r.feed.Run, Cursor: cursor})
 }
 
 func (r *round) remember() {

@@ -73,3 +73,15 @@ func TestRoundsThatKeepFailingAreReported(t *testing.T) {
 	require.Equal(t, inspection.ReasonNotReconciled, findings[0].Reason)
 	require.Empty(t, r.state.findings(2+failurePatienceMS, &Outcome{}, nil))
 }
+
+func TestStoredFindingsLastUntilANewLeaderKnowsBetter(t *testing.T) {
+	r, d := newRounds(), difference(weirv1.CatalogAction_CATALOG_ACTION_REPORT, 1, 0)
+	require.False(t, r.state.refutesStored(), "no round has had a result")
+	r.judge(d, 10, 20)
+	r.judge(d, 15, 30)
+	require.Empty(t, r.findings())
+	require.False(t, r.state.refutesStored(), "the watermark has yet to confirm the difference")
+	later := difference(weirv1.CatalogAction_CATALOG_ACTION_COPY, 1, 0)
+	r.judge(later, 15, 40)
+	require.True(t, r.state.refutesStored(), "no former leader has seen this difference")
+}

@@ -36,6 +36,8 @@ type feedState struct {
 	// repairs counts the repairs of each subject since its table was last found in order.
 	repairs        map[subject]int
 	failingSinceMS int64
+	// compared is set once a round has had a result.
+	compared bool
 }
 
 // epoch is what a feedState is valid for.
@@ -70,12 +72,14 @@ type suspect struct {
 	reported    bool
 	// reportedMS is when it was first found to degrade health, or 0.
 	reportedMS int64
+	// inherited is set if the first round has found it, so that a former leader may have reported it.
+	inherited bool
 }
 
 // follow discards what is known about another term, run, source or sink.
 func (s *feedState) follow(view *fsm.View, feed fsm.Changefeed) {
 	if now := (epoch{view.Meta().Term, feed.Run, feed.Source, feed.Sink}); now != s.epoch {
-		s.epoch, s.failingSinceMS = now, 0
+		s.epoch, s.failingSinceMS, s.compared = now, 0, false
 		s.checked, s.suspects, s.repairs = map[fsm.TableID]uint64{}, map[subject]*suspect{}, map[subject]int{}
 		s.doubts.update(nil, 0)
 	}
@@ -85,14 +89,25 @@ func (s *feedState) follow(view *fsm.View, feed fsm.Changefeed) {
 func (s *feedState) observe(differences []*weirv1.CatalogDifference, at fsm.Position) []*suspect {
 	all, next := make([]*suspect, len(differences)), make(map[subject]*suspect, len(differences))
 	for i, d := range differences {
-		all[i] = cmp.Or(s.suspects[subjectOf(d)], &suspect{})
+		all[i] = cmp.Or(s.suspects[subjectOf(d)], &suspect{inherited: !s.compared})
 		if all[i].CatalogDifference == nil || all[i].GetVersion() != d.GetVersion() {
 			all[i].foundAt = at
 		}
 		all[i].CatalogDifference, next[subjectOf(d)] = d, all[i]
 	}
-	s.suspects = next
+	s.suspects, s.compared = next, true
 	return all
+}
+
+// refutesStored reports whether the lack of findings shows that the stored ones are gone. They may be a former leader's, and it can take
+// several rounds to confirm a difference again.
+func (s *feedState) refutesStored() bool {
+	for _, d := range s.suspects {
+		if d.inherited && d.GetReason() != "" {
+			return false
+		}
+	}
+	return s.compared
 }
 
 // finding describes a reported difference. One that degrades health at once needs no action while its verification or repair is under way.
