@@ -76,7 +76,8 @@ func (l *location) checkPrivileges(ctx context.Context, conn *sql.Conn, tables [
 	at := strings.LastIndexByte(account, '@')
 	if denied == "" && err == nil && lacksProcess(ctx, conn) {
 		problems = append(problems, preflight.Undetected(
-			"a table that is truncated and filled again at the sink, because account "+account+" may not read InnoDB's table ids",
+			"IMPORT TABLESPACE at the sink, because account "+account+" may not read InnoDB's table ids; "+
+				"any TRUNCATE on that server, and any restart, also has all replicas verified",
 			fmt.Sprintf("run GRANT PROCESS ON *.* TO %s@%s", quote(account[:max(at, 0)]), quote(account[at+1:]))))
 	}
 	if denied != "" {

@@ -56,16 +56,39 @@ func (t tables) outlines(ctx context.Context, tx sqltoken.Tx, only string) (map[
 	if err != nil {
 		return nil, err
 	}
+	state, err := serverState(ctx, tx, ids == nil)
+	if err != nil {
+		return nil, err
+	}
 	const created = "SELECT table_name AS name, concat('created ', create_time) AS trait FROM information_schema.tables"
 	return all, eachRow(ctx, tx, created+where, func(row map[string]string) {
 		if outline := all[row["name"]]; outline != nil {
 			outline.Definition = append(outline.Definition, row["trait"])
+			outline.Server = state
 			outline.Storage = ids[t.server.foldTable(maskLetters(t.server.config.DBName+"/"+row["name"]))]
 		}
 	}, args...)
 }
 
-// tableIDs returns the ids of the database's tables and of their partitions, by the result of decodeFileName. It returns none if the account may
+// serverState needs no privilege.
+func serverState(ctx context.Context, tx sqltoken.Tx, countTruncations bool) (state replica.ServerState, err error) {
+	// Above its counter of 24 bits, the number has the second in which the server started. Uptime would have to be rounded.
+	if err := tx.QueryRowContext(ctx, "SELECT concat(uuid_short() >> 24)").Scan(&state.Start); err != nil {
+		return state, err
+	}
+	status := map[string]string{}
+	const query = "SHOW GLOBAL STATUS WHERE variable_name IN ('Com_truncate', 'Innodb_lsn_current', 'Innodb_lsn_last_checkpoint')"
+	err = eachRow(ctx, tx, query, func(row map[string]string) { status[row["Variable_name"]] = row["Value"] })
+	if countTruncations {
+		state.Truncations = status["Com_truncate"] + " since " + state.Start
+	}
+	// MySQL lacks these two.
+	state.LSN, _ = strconv.ParseUint(status["Innodb_lsn_current"], 10, 64)
+	state.Checkpoint, _ = strconv.ParseUint(status["Innodb_lsn_last_checkpoint"], 10, 64)
+	return state, err
+}
+
+// tableIDs returns the ids of the database's tables and of their partitions, by the result of decodeFileName. It returns nil if the account may
 // not read them.
 func (s *server) tableIDs(ctx context.Context, tx sqltoken.Tx, only string) (map[string][]string, error) {
 	ids := map[string][]string{}

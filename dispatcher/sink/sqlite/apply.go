@@ -21,6 +21,10 @@ type rows struct{ db *replica.Database }
 func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) (err error) {
 	s := statements{db: r.db, tx: tx, table: tbl.Name, prepared: make(map[string]*sql.Stmt)}
 	defer func() { err = errors.Join(err, s.close()) }()
+	last, err := readLastRows(ctx, tx, tbl.Name, replicatedColumns(tbl))
+	if err != nil {
+		return err
+	}
 	stored := tbl.UnwrapDomains(changes)
 	for i := range changes {
 		if err := recordMissingTypes(ctx, tx, tbl, changes[i].Columns); err != nil {
@@ -30,7 +34,7 @@ func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, ch
 			return fmt.Errorf("%s %s: %w", changes[i].Op, tbl.Name, err)
 		}
 	}
-	return nil
+	return last.record(ctx, tx, tbl, stored)
 }
 
 // statements caches the prepared statements of one batch.

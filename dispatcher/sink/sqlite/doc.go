@@ -30,7 +30,8 @@
 //
 // Fence rows are keyed by name and outlive their tables, so a stale token cannot write to a recreated table. Metadata tables
 // have the prefix weir_: weir_tables and weir_columns describe the source of each replica, weir_ddl and weir_syncpoints
-// record the barriers written, and weir_gaps holds the key ranges that are being copied or skipped.
+// record the barriers written, weir_gaps holds the key ranges that are being copied or skipped, and weir_last_rows the keys
+// that were written last.
 //
 // # Limits
 //

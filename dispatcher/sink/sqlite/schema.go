@@ -12,6 +12,7 @@ const columnsTable = replica.ReservedPrefix + "columns"
 // metadataTables returns the statements that create the metadata tables.
 func metadataTables() []string {
 	return []string{
+		createLastRows,
 		"CREATE TABLE IF NOT EXISTS " + replica.TablesTable + ` (
 	name          TEXT NOT NULL COLLATE NOCASE PRIMARY KEY,
 	source_schema TEXT NOT NULL,

@@ -89,6 +89,14 @@ func (tables) Drop(ctx context.Context, tx sqltoken.Tx, table string) error {
 	if err := replica.Exec(ctx, tx, "DROP TABLE IF EXISTS "+quote(table)); err != nil {
 		return err
 	}
+	return deleteMetadata(ctx, tx, table)
+}
+
+func deleteMetadata(ctx context.Context, tx sqltoken.Tx, table string) error {
+	err := replica.Exec(ctx, tx, "DELETE FROM "+lastRowsTable+" WHERE table_name = ?", table)
+	if err != nil && !isPermanent(err) { // a file of an earlier release lacks the table
+		return err
+	}
 	return replica.Exec(ctx, tx, "DELETE FROM "+columnsTable+" WHERE table_name = ?", table)
 }
 
@@ -97,7 +105,7 @@ func (tables) Rename(ctx context.Context, tx sqltoken.Tx, from, to string, exist
 	steps := []string{to}
 	if sameName(from, to) {
 		steps = []string{replica.ReservedPrefix + "renamed", to}
-	} else if err := replica.Exec(ctx, tx, "DELETE FROM "+columnsTable+" WHERE table_name = ?", to); err != nil { // stale metadata
+	} else if err := deleteMetadata(ctx, tx, to); err != nil { // it is stale
 		return err
 	}
 	for old, i := from, 0; exists && i < len(steps); i++ {
@@ -105,6 +113,9 @@ func (tables) Rename(ctx context.Context, tx sqltoken.Tx, from, to string, exist
 			return err
 		}
 		old = steps[i]
+	}
+	if err := replica.Exec(ctx, tx, "UPDATE "+lastRowsTable+" SET table_name = ? WHERE table_name = ?", to, from); err != nil {
+		return err
 	}
 	return replica.Exec(ctx, tx, "UPDATE "+columnsTable+" SET table_name = ? WHERE table_name = ?", to, from)
 }

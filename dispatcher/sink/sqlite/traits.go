@@ -43,7 +43,22 @@ func (tables) Traits(ctx context.Context, tx sqltoken.Tx, table string) (replica
 	return replica.Traits{}, err
 }
 
-func outlines(ctx context.Context, tx sqltoken.Tx, condition string, args ...any) (all map[string]*replica.Outline, err error) {
+func outlines(ctx context.Context, tx sqltoken.Tx, condition string, args ...any) (map[string]*replica.Outline, error) {
+	all, err := definitions(ctx, tx, condition, args...)
+	if err != nil {
+		return nil, err
+	}
+	for name, outline := range all {
+		trait, err := lastRowsTrait(ctx, tx, name)
+		if err != nil {
+			return nil, err
+		}
+		outline.Rows = []string{trait}
+	}
+	return all, nil
+}
+
+func definitions(ctx context.Context, tx sqltoken.Tx, condition string, args ...any) (all map[string]*replica.Outline, err error) {
 	rows, err := tx.QueryContext(ctx, "SELECT rowid, name, sql FROM sqlite_schema WHERE type IN ('table', 'view')"+condition, args...)
 	if err != nil {
 		return nil, err

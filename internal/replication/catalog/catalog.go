@@ -125,7 +125,11 @@ type Replica struct {
 	// Weir itself may have caused the doubt if Outdated is set, or while the barrier at Begun is being written.
 	Outdated bool
 	Begun    fsm.Position
-	// HidesTruncation is set if emptying the table would cause no doubt.
+	// ServerDoubt is like Doubt, for an event at the server that need not have affected this table. That is a restart, or if
+	// CountsTruncations is set, also the truncation of any table.
+	ServerDoubt       uint64
+	CountsTruncations bool
+	// HidesTruncation is set if emptying the table may cause no doubt.
 	HidesTruncation bool
 	// AlteredAt is the ts of its last barrier, and RewrittenAt that of the last one that has copied or truncated it, or changed a type.
 	AlteredAt, RewrittenAt uint64

@@ -44,7 +44,7 @@ type sinkCatalog struct {
 	begun    fsm.Position
 }
 
-// Catalog implements [verify.Sink]. The number of its queries does not depend on that of the tables.
+// Catalog implements [verify.Sink]. The number of its round trips does not depend on that of the tables.
 func (r *readBack) Catalog(ctx context.Context) (catalog.Sink, error) {
 	c := &sinkCatalog{
 		db: r.db, conn: r.conn, spec: &dispatcher.SinkSpec{Cluster: r.owner.Cluster, Changefeed: r.owner.Changefeed},

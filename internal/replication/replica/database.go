@@ -102,7 +102,7 @@ type Database struct {
 type Tables interface {
 	// Layout returns the current layout of a table, or nil if the table does not exist.
 	Layout(ctx context.Context, tx sqltoken.Tx, table string) (*Layout, error)
-	// Outlines describes all tables by name, without a query for each.
+	// Outlines describes all tables by name, without a round trip for each.
 	Outlines(ctx context.Context, tx sqltoken.Tx) (map[string]*Outline, error)
 	// Traits returns what identifies a table; see identity.go.
 	Traits(ctx context.Context, tx sqltoken.Tx, table string) (Traits, error)

@@ -31,11 +31,15 @@ type Traits struct {
 	Storage []string
 	// Definition changes when a column or the table is replaced. It is empty if there is no such table.
 	Definition []string
+	// Rows changes when someone else changes the rows that Weir has written last. Only SQLite has it, in place of Storage.
+	Rows []string
+	// Server is the state of the server when the traits were read (identityserver.go).
+	Server ServerState
 }
 
 // hashes returns the traits in the form in which they are stored.
 func (t *Traits) hashes() string {
-	return strings.Join(convert(slices.Concat(t.Storage, t.Definition), func(trait string) string { return digest(trait)[:8] }), " ")
+	return strings.Join(convert(slices.Concat(t.Storage, t.Definition, t.Rows), func(trait string) string { return digest(trait)[:8] }), " ")
 }
 
 // lacksAny reports whether one of the stored traits is gone.
@@ -64,6 +68,8 @@ type identity struct {
 	Merged bool `json:"merged,omitempty"`
 	// Inherited is set if the last copy is older than the identity, so that Merged is not known.
 	Inherited bool `json:"inherited,omitempty"`
+	// Server is recorded only at MySQL and MariaDB.
+	Server serverRecord `json:"server,omitzero"`
 	// AlteredAt and RewrittenAt are as in [catalog.Replica].
 	AlteredAt   uint64 `json:"altered_at,omitempty,string"`
 	RewrittenAt uint64 `json:"rewritten_at,omitempty,string"`
@@ -73,6 +79,9 @@ func (id identity) isRecorded() bool { return id.Traits != "" }
 
 // observe returns the identity of a table that has been found with the traits, which Weir has not changed since it recorded id.
 func (id identity) observe(now *Traits) identity {
+	if !id.isRecorded() {
+		id.Server = id.Server.renewed(now.Server)
+	}
 	if now.lacksAny(id.Traits) {
 		id = id.doubted(now)
 	}
@@ -81,7 +90,8 @@ func (id identity) observe(now *Traits) identity {
 }
 
 func (id identity) doubted(cause *Traits) identity {
-	id.Doubt = catalog.Hash(id.Doubt, id.Traits, cause.hashes())
+	id.Doubt = catalog.Hash(id.Doubt, id.Traits, cause.hashes(), cause.Server.Start)
+	id.Server.Start, id.Server.ChangedAt = cause.Server.Start, cause.Server.LSN
 	return id
 }
 

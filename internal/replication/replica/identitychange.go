@@ -146,6 +146,7 @@ func (e *Event) recordIdentity(ctx context.Context, s *schema.Step, update *gapU
 func (e *Event) identityAfter(ctx context.Context, s *schema.Step, update *gapUpdate, now *Traits) (id identity, err error) {
 	before, explained := e.before[s.From], true
 	id.Traits, id.AlteredAt, id.RewrittenAt = now.hashes(), e.DDL.Key.Position.TS, e.DDL.Key.Position.TS
+	id.Server = serverAfter(s, update, before, now.Server)
 	switch {
 	case update.isStaged():
 		id.Staging, err = e.stagingTraits(ctx, update)
@@ -169,6 +170,20 @@ func (e *Event) identityAfter(ctx context.Context, s *schema.Step, update *gapUp
 		id = id.doubted(now)
 	}
 	return id, err
+}
+
+// serverAfter returns a replica's record of the server after a step. before is nil if Weir has not written the table.
+func serverAfter(s *schema.Step, update *gapUpdate, before *replicaBefore, now ServerState) serverRecord {
+	switch {
+	case before == nil && (update.isStaged() || s.Copy == schema.CopyMerge): // someone else has filled it
+		return serverRecord{ChangedAt: now.LSN}.renewed(now)
+	case before == nil:
+		return serverRecord{}.renewed(now)
+	case update.gap != nil, s.Truncate:
+		return before.identity.Server.renewed(now)
+	default:
+		return before.identity.Server
+	}
 }
 
 func (e *Event) stagingTraits(ctx context.Context, update *gapUpdate) (string, error) {

@@ -74,6 +74,9 @@ func (c *sinkCatalog) describeIdentity(name string, r *catalog.Replica) {
 	r.CopyIsKnown, r.Merged = id.isRecorded() && !id.Inherited, id.Merged
 	r.AlteredAt, r.RewrittenAt = id.AlteredAt, id.RewrittenAt
 	r.HidesTruncation = len(c.outlines[name].Storage) == 0
+	if id.isRecorded() {
+		id.Server.describe(c.outlines[name].Server, r)
+	}
 	if r.Doubt != 0 {
 		_, r.Outdated = c.outdated[name]
 		r.Begun = c.begun
@@ -87,6 +90,7 @@ func (c *sinkCatalog) Accept(ctx context.Context, table fsm.TableRef) error {
 	registered, outline := c.registrations[c.db.FoldTable(name)], c.outlines[c.db.FoldTable(name)]
 	id := &registered.identity
 	id.Inherited = id.Inherited || !id.isRecorded()
+	id.Server = id.observe(&outline.Traits).Server.renewed(outline.Server)
 	id.Traits, id.Staging, id.Doubt = outline.hashes(), "", 0
 	text, err := registered.encodeKey()
 	if err != nil {

@@ -41,7 +41,7 @@ func (tc *tableCheck) prepareWrite(ctx context.Context, tx sqltoken.Tx, changes 
 	if err := d.checkSideEffects(ctx, tx, table); err != nil {
 		return nil, err
 	}
-	observes, err := tc.mayBeReplaced(ctx, tx)
+	observes, err := tc.mayBeReplaced(ctx, tx, tbl)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (tc *tableCheck) prepareWrite(ctx context.Context, tx sqltoken.Tx, changes 
 }
 
 // mayBeReplaced reports whether the table's traits are worth reading before a write.
-func (tc *tableCheck) mayBeReplaced(ctx context.Context, tx sqltoken.Tx) (bool, error) {
+func (tc *tableCheck) mayBeReplaced(ctx context.Context, tx sqltoken.Tx, tbl *Layout) (bool, error) {
 	identified := tc.justIdentified
 	tc.justIdentified = false
 	query := tc.cfg.Database.Incarnation
@@ -60,6 +60,8 @@ func (tc *tableCheck) mayBeReplaced(ctx context.Context, tx sqltoken.Tx) (bool, 
 	if err := tx.QueryRowContext(ctx, query, tc.table).Scan(&tc.incarnation); err != nil {
 		return false, fmt.Errorf("identify table %s: %w", tc.table, err)
 	}
+	// MySQL's result does not change twice within a second, in which another column can take the name of a replicated one.
+	tc.incarnation += fmt.Sprint(convert(tbl.Columns, func(c Column) string { return c.Name }))
 	return !identified && tc.incarnation != last, nil
 }
 

@@ -22,7 +22,7 @@ type tableCheck struct {
 	tableExists bool // cached; used only without transactional DDL
 	// justIdentified is set between the recording of a first page and the check of its rows.
 	justIdentified bool
-	// incarnation is the result of [Database.Incarnation] as of the last write, or empty.
+	// incarnation is the result of [Database.Incarnation] and the names of the columns as of the last write, or empty.
 	incarnation string
 	// checked is the table as of the last write, or nil.
 	checked *checkedTable

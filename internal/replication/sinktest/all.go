@@ -74,6 +74,8 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"a staged copy is interrupted at its swap", swapInterrupted},
 		{"a replaced replica is in doubt", replacedReplica},
 		{"a replica that was swapped out is in doubt", swappedOutReplica},
+		{"a replica whose column was swapped out is in doubt", swappedOutColumn},
+		{"a replica that was emptied and reloaded is in doubt", reloadedReplica},
 		{"a replaced column is in doubt", replacedColumn},
 		{"a table that is replaced during a copy", replacedDuringACopy},
 		{"barriers cause no doubt", ownChangesCauseNoDoubt},

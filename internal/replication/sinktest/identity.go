@@ -2,6 +2,7 @@ package sinktest
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,13 +44,19 @@ func (p *Fixture) doubt(t *testing.T, table string) uint64 {
 	return r.Doubt
 }
 
-// accept accepts table t as it was before meanwhile has run.
-func (p *Fixture) accept(t *testing.T, meanwhile func()) {
+// acceptBefore accepts table t as it was before meanwhile has run.
+func (p *Fixture) acceptBefore(t *testing.T, meanwhile func()) {
 	t.Helper()
 	p.withCatalog(t, func(sink catalog.Sink) {
 		meanwhile()
 		require.NoError(t, sink.Accept(t.Context(), public("t").Ref()))
 	})
+}
+
+// Accept does what a reconciliation does after it has verified table t.
+func (p *Fixture) Accept(t *testing.T) {
+	t.Helper()
+	p.acceptBefore(t, func() {})
 }
 
 // restore replaces a table with the same one each time, as the restore of a dump does.
@@ -67,11 +74,11 @@ func replacedReplica(t *testing.T, p *Fixture) {
 	p.restore(t, "t")
 	first := p.doubt(t, "t")
 	require.NotZero(t, first)
-	p.accept(t, func() {})
+	p.Accept(t)
 	require.Zero(t, p.doubt(t, "t"))
 
 	p.restore(t, "t")
-	p.accept(t, func() { p.restore(t, "t") })
+	p.acceptBefore(t, func() { p.restore(t, "t") })
 	second := p.doubt(t, "t")
 	require.NotContains(t, []uint64{0, first}, second, "the table was replaced again after its verification")
 	require.NoError(t, f.stream(w, Put(2, "b")))
@@ -97,6 +104,43 @@ func swappedOutReplica(t *testing.T, p *Fixture) {
 	require.NotZero(t, p.doubt(t, "t"))
 }
 
+// swappedOutColumn is swappedOutReplica for a column. The last write is after the swap, and so shows nothing.
+func swappedOutColumn(t *testing.T, p *Fixture) {
+	f := NewTracked(t, p)
+	w := f.Replica("t", Plain, Put(1, "a"))
+	require.NoError(t, f.stream(w, Put(1, "b")))
+	p.Query(t, "ALTER TABLE t RENAME COLUMN v TO aside")
+	p.Query(t, "ALTER TABLE t ADD COLUMN v TEXT")
+	require.NoError(t, f.stream(w, Put(1, "c")))
+	p.Query(t, "ALTER TABLE t DROP COLUMN v")
+	p.Query(t, "ALTER TABLE t RENAME COLUMN aside TO v")
+	require.NoError(t, f.stream(w, Put(2, "d")))
+	require.NotZero(t, p.doubt(t, "t"))
+}
+
+// reloadedReplica: the dump lacks only one change, and the next write comes before any reconciliation.
+func reloadedReplica(t *testing.T, p *Fixture) {
+	empty := "TRUNCATE t"
+	if strings.HasPrefix(p.URI, "sqlite:") {
+		empty = "DELETE FROM t"
+	}
+	f := NewTracked(t, p)
+	w := f.Replica("t", Plain, Put(1, "a"), Put(2, "a"), Put(3, "a"))
+	p.Query(t, "ALTER TABLE t ADD COLUMN mine integer")
+	for _, lost := range []dispatcher.Change{Put(2, "b"), Put(4, "b"), Delete(2)} {
+		p.Accept(t)
+		require.NoError(t, f.stream(w, lost))
+		p.Query(t, "UPDATE t SET mine = 1")
+		require.Zero(t, p.doubt(t, "t"))
+		p.Query(t, empty)
+		p.Query(t, "INSERT INTO t (id, v) VALUES (1, 'a'), (2, 'a'), (3, 'a')")
+		doubt := p.doubt(t, "t")
+		require.NotZero(t, doubt)
+		require.NoError(t, f.stream(w, Put(3, "a")))
+		require.Equal(t, doubt, p.doubt(t, "t"))
+	}
+}
+
 func replacedColumn(t *testing.T, p *Fixture) {
 	f := NewTracked(t, p)
 	f.Replica("t", Plain, Put(1, "a"))
@@ -106,7 +150,7 @@ func replacedColumn(t *testing.T, p *Fixture) {
 		p.Query(t, "ALTER TABLE t DROP COLUMN "+p.Quote(column))
 		p.Query(t, "ALTER TABLE t ADD COLUMN "+p.Quote(column)+" TEXT")
 		require.NotZero(t, p.doubt(t, "t"))
-		p.accept(t, func() {})
+		p.Accept(t)
 	}
 }
 
@@ -178,7 +222,7 @@ func replicaWithoutIdentity(t *testing.T, p *Fixture) {
 	require.NoError(t, f.stream(w, Put(2, "b")))
 	f.Migrate(Step("t", "t", Plain+"; n integer", AddColumn("n", "integer", "")))
 	require.False(t, p.Describe(t, "t").Identified)
-	p.accept(t, func() {})
+	p.Accept(t)
 	require.Zero(t, p.doubt(t, "t"))
 	require.False(t, p.Describe(t, "t").CopyIsKnown)
 	require.Equal(t, Complete, State(t, w))

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // manyRows defines a table with more rows than the first page of a comparison has.
@@ -83,6 +85,48 @@ func TestHealthIsNotOKUntilAVerificationHasPassed(t *testing.T) {
 	unlock("SELECT")
 	f.wait(t)
 	require.Equal(t, "ok", f.status(t).Health)
+}
+
+func TestANewLeaderKeepsReportingADifference(t *testing.T) {
+	t.Parallel()
+	c := ownCluster(t, process.Weir(t))
+	source, sink := c.install(t, newDB(t, postgres15)), newDB(t, postgres)
+	source.exec(t, orders)
+	f := c.create(t, source, sink, "--table", "orders")
+	f.wait(t)
+	sink.exec(t, "ALTER TABLE orders SET UNLOGGED")
+	_, err := f.try(t, "changefeed", "wait", f.name)
+	require.Error(t, err)
+	before := f.awaitConcern(t, "public.orders", "SCHEMA_MISMATCH")
+	elect := func() {
+		server := c.Processes()[0]
+		server.Stop(waitLimit)
+		require.NoError(t, server.Start())
+		c.awaitAgents(t)
+	}
+	f.pause(t) // so that the new leader cannot find it again
+	elect()
+	require.Contains(t, f.concerns(t), before)
+	f.run(t, "changefeed", "resume", f.name)
+	for range 20 {
+		require.NotEqual(t, "ok", f.status(t).Health)
+	}
+	sink.exec(t, before.Statement)
+	f.wait(t)
+	require.Equal(t, "ok", f.status(t).Health)
+}
+
+func TestAReloadedReplicaIsCopiedWhereTheCatalogHidesThat(t *testing.T) {
+	t.Parallel()
+	c := sharedCluster(t)
+	source, sink := c.install(t, newDB(t, postgres15)), newDB(t, sqlite)
+	source.exec(t, manyRows("t"))
+	f := c.create(t, source, sink, "--table", "t")
+	f.wait(t)
+	source.exec(t, "UPDATE t SET v = 'b' WHERE id = 1400")
+	f.wait(t)
+	sink.exec(t, "BEGIN IMMEDIATE; CREATE TEMP TABLE dump AS SELECT id, 'a' FROM t; DELETE FROM t; INSERT INTO t SELECT * FROM dump; COMMIT")
+	f.requireEqualAfterWait(t)
 }
 
 func TestRowsThatTheUserHasChosenSurviveAVerification(t *testing.T) {

@@ -25,9 +25,14 @@ func (t *tableCheck) checkIdentity(ctx context.Context) {
 	if old := t.stamp.GetReplicaFile(); !r.Identified && !r.Incomplete && r.File != 0 && old != 0 && old != r.File {
 		r.Doubt = catalog.Hash(old, r.File, r.Version)
 	}
+	cause := t.causeOfDoubt()
+	// A table that began without a copy would fail its verification although nothing has happened to it.
+	if r.ServerDoubt != 0 && t.beganWithCopy() && t.request.GetVerifies() {
+		r.Doubt = catalog.Hash(r.Doubt, r.ServerDoubt)
+	}
 	switch {
 	case r.Doubt != 0:
-		t.resolveDoubt(ctx)
+		t.resolveDoubt(ctx, cause)
 	case t.differs || t.unfinished:
 	case r.Incomplete, r.Identified && !r.HidesTruncation:
 		t.stamp.ReplicaFile = r.File
@@ -39,7 +44,20 @@ func (t *tableCheck) checkIdentity(ctx context.Context) {
 	}
 }
 
-func (t *tableCheck) resolveDoubt(ctx context.Context) {
+func (t *tableCheck) causeOfDoubt() string {
+	switch {
+	case t.rebuilt:
+		return "it may have been rewritten at the source without a logged schema change"
+	case t.replica.Doubt != 0:
+		return "someone else has replaced, truncated or rewritten its replica, or a column of it"
+	case t.replica.CountsTruncations:
+		return "the sink's server has restarted or truncated a table, so that without the privilege PROCESS its replica is in doubt"
+	default:
+		return "the sink's server may have lost rows of its replica in a restart, or before Weir had the privilege PROCESS"
+	}
+}
+
+func (t *tableCheck) resolveDoubt(ctx context.Context, cause string) {
 	r, verdict := &t.replica, t.known.GetVerdict()
 	watermark, _ := position.Decode(t.request.GetWatermark()) // the leader has encoded it
 	certain := !r.Outdated && !watermark.Less(r.Begun)
@@ -47,10 +65,6 @@ func (t *tableCheck) resolveDoubt(ctx context.Context) {
 	wrong := verdict.GetWrongRows() || (verdict.GetExtraRows() && !r.Merged)
 	// The user may have chosen a difference. A table that began without a copy lacks rows, and an earlier release may have merged it.
 	unchosen := t.beganWithCopy() && (verdict.GetWrongRows() || r.CopyIsKnown)
-	cause := "someone else has replaced, truncated or rewritten its replica, or a column of it"
-	if t.rebuilt {
-		cause = "it may have been rewritten at the source without a logged schema change"
-	}
 	switch {
 	case !t.request.GetVerifies(): // the leader is of release 0.4.0, and the doubt stays for a later one
 		if ready {
@@ -60,6 +74,9 @@ func (t *tableCheck) resolveDoubt(ctx context.Context) {
 		d := t.difference(weirv1.CatalogAction_CATALOG_ACTION_VERIFY, inspection.ReasonUnverified, cause+", and its rows have yet to be verified")
 		d.Version, d.Degrades, d.Certain = r.Doubt, certain, ready
 		d.NextStep = "Wait with the command below. Weir compares all rows, and copies the table again if they differ."
+		if r.CountsTruncations {
+			d.NextStep += " To avoid needless verifications, run GRANT PROCESS ON *.* for the sink's account."
+		}
 		d.Command = "weir changefeed wait " + shellword.Quote(t.task.GetChangefeed())
 	case !wrong, verdict.GetMarked(): // the cluster keeps a mark until a verification finds the table equal
 		t.accept(ctx)
