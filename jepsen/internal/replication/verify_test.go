@@ -100,6 +100,11 @@ func TestVerifyFindsAndRepairsPlantedDifferences(t *testing.T) {
 }
 
 func plantAndRepair(t *testing.T, f *feed, tables []valueTable) (planted int) {
+	// At SQLite, Weir would notice a change of the row that it has written last, and repair the table by itself.
+	for _, v := range tables {
+		f.source.exec(t, fmt.Sprintf("INSERT INTO %[1]s SELECT 5000, k, v FROM %[1]s LIMIT 1", v.name))
+	}
+	f.wait(t)
 	for _, v := range tables {
 		f.sink.exec(t, fmt.Sprintf("INSERT INTO %[1]s SELECT id + 900, k, v FROM %[1]s WHERE id BETWEEN 100 AND 199", v.name),
 			"DELETE FROM "+v.name+" WHERE id BETWEEN 100 AND 199", "UPDATE "+v.name+" SET v = k WHERE id BETWEEN 300 AND 399")
@@ -132,6 +137,8 @@ func TestVerifyWithAnotherKeyOrder(t *testing.T) {
 	for _, f := range fanOut(t, source, sized([]product{sqlite}, allSinks), "--table", "words", "--table", "numbers,split=3") {
 		f.wait(t)
 		f.sink.exec(t, "ALTER TABLE numbers ADD note varchar(10)")
+		// At SQLite, Weir watches the rows that it has written last, so those must not be among the planted ones.
+		source.exec(t, "UPDATE words SET n = n WHERE n = 5", "UPDATE numbers SET n = n WHERE id = 5")
 		f.wait(t) // at MySQL, Weir verifies an altered table, and would repair it by itself
 		f.sink.exec(t, "DELETE FROM words WHERE n IN (1, 3000)", "UPDATE words SET n = 0 WHERE n = 2",
 			"INSERT INTO words VALUES ('', 'small', 0), ('zz', 'no such label', 0), ('A8', 'large', 0)",

@@ -34,7 +34,7 @@ func TestScheduledVerificationReportsADifferenceUntilItIsRepaired(t *testing.T) 
 	f := c.create(t, source, sink, "--table", "a", "--verify-every", "1s")
 	f.wait(t)
 	f.awaitHealthReason(t, "ok", "")
-	sink.exec(t, "DELETE FROM a WHERE id = 2")
+	sink.exec(t, "DELETE FROM a WHERE id = 1") // not the last row, which Weir would repair by itself
 	f.awaitHealthReason(t, "degraded", "REPLICA_DIFFERS")
 	require.Contains(t, c.run(t, "cluster", "concerns"), "weir changefeed verify "+f.name+" --table public.a")
 
