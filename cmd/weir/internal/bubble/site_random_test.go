@@ -64,7 +64,7 @@ func (s *site) runRandomWorld(calm, printsResult bool) {
 	s.conclude(s.violations(), printsResult)
 }
 
-// conclude prints the result even if the availability checker finds violations, because some of those are known. It prints none
+// conclude prints the result even if the availability checker finds violations, so that the summary can name their kinds. It prints none
 // after any other failure.
 func (s *site) conclude(found []availability.Violation, printsResult bool) {
 	s.t.Helper()

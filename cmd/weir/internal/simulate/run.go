@@ -57,16 +57,10 @@ func runSeed(ctx context.Context, s settings, seed uint64) (runResult, string, e
 		return runResult{}, string(out), fmt.Errorf("timed out after %v", s.limit)
 	}
 	p, err := resultOf(out, err)
-	if err == nil && s.worlds {
-		err = knownViolations().compare(seed, p.Violations)
-	}
-	if err == nil && s.services {
-		err = violationList{}.compare(seed, p.Violations)
-	}
 	return p, string(out), err
 }
 
-// resultOf decodes the output of a run. A world with violations fails as a test, but still has a result.
+// resultOf decodes the output of a run.
 func resultOf(out []byte, exit error) (p runResult, err error) {
 	m := resultLine.FindSubmatch(out)
 	if m == nil {
@@ -75,7 +69,10 @@ func resultOf(out []byte, exit error) (p runResult, err error) {
 	if err := json.Unmarshal(m[1], &p); err != nil {
 		return p, fmt.Errorf("decode the run's result: %w", err)
 	}
-	if exit != nil && len(p.Violations) == 0 {
+	if len(p.Violations) > 0 {
+		return p, fmt.Errorf("the world has the violations %q", p.Violations)
+	}
+	if exit != nil {
 		return p, fmt.Errorf("the run failed: %w", exit)
 	}
 	return p, nil

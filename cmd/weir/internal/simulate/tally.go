@@ -27,7 +27,6 @@ type tally struct {
 	smallestAt   uint64          // seed
 	longestAt    uint64          // seed
 	ages         []time.Duration // of the aged clusters that passed
-	violating    []uint64        // seeds of the worlds with known violations
 }
 
 func newTally(s settings, out io.Writer) *tally {
@@ -121,9 +120,6 @@ func (t *tally) add(seed uint64, p runResult) {
 		t.longestAt = seed
 	}
 	a.Measures = a.Measures.Plus(p.Measures)
-	if len(p.Violations) > 0 {
-		t.violating = append(t.violating, seed)
-	}
 }
 
 func (t *tally) report() {
@@ -169,9 +165,6 @@ func (t *tally) reportWorlds() {
 		}
 		t.printf("%d defects were checked for containment, each for at least %v, and for %v in all\n",
 			len(contained), slices.Min(contained).Round(time.Millisecond), sum.Round(time.Second))
-	}
-	if len(t.violating) > 0 {
-		t.printf("%d worlds have known violations: seeds %v\n", len(t.violating), slices.Sorted(slices.Values(t.violating)))
 	}
 }
 
