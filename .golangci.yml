@@ -308,6 +308,7 @@ linters:
           files:
             - "${base-path}/dispatcher/scheduler/*.go"
             - "${base-path}/dispatcher/scheduler/**/*.go"
+            - "${base-path}/internal/crashpolicy/*.go"
             - "${base-path}/internal/warmup/*.go"
             - "!$test"
           allow:
@@ -326,6 +327,7 @@ linters:
             - strings$
             - github.com/weir-project/weir/fsm$
             - github.com/weir-project/weir/dispatcher/scheduler/
+            - github.com/weir-project/weir/internal/crashpolicy$
             - github.com/weir-project/weir/internal/warmup$
         api-knows-no-raft:
           list-mode: lax

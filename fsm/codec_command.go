@@ -240,6 +240,13 @@ func (m *ReportExit) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Str(c, &m.BootID)
 	m.Exit.code(c)
+	if c.Decoding() {
+		m.Shard, m.Cause = "", ""
+	}
+	wire.TrailingFields(c, m.hasEvidence, func() {
+		wire.Str(c, &m.Shard)
+		wire.Str(c, &m.Cause)
+	})
 }
 
 // Code implements [Command].

@@ -16,7 +16,7 @@ import "fmt"
 // A single crash, a network partition or a lost quorum does not meet the second condition. Nodes that are killed repeatedly for
 // another reason do not meet the third, because the changefeed advances between the kills.
 //
-// Shards have no watermark, and can be told apart from each other. From level 5 on, shard_crashes.go has their rule instead.
+// Shards have no watermark, and can be told apart from each other. From level 5 on, their losses are recorded instead (worker_losses.go).
 
 const (
 	// crashSoonMS is how long after its start a placement can be blamed for the death of its node.

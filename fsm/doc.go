@@ -51,8 +51,9 @@
 //	warm_up_failures.go            the records of failed warm-ups
 //	shard_keys.go                  the keys that a shard owns
 //	reshard.go, resize.go          splitting and merging shards; the count that a group is to reach
-//	shard_crashes.go               the crashes in which a shard was lost
-//	worker_crashes.go              the crashes of young workers
+//	worker_losses.go               the workers that were lost, and their shards
+//	level5_shard_crashes.go        for replay: the crashes in which a shard was lost
+//	level5_worker_crashes.go       for replay: the crashes of young workers
 //	straggler.go                   expired workers that may continue in failsafe mode
 //
 // Barriers and progress:

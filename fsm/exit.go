@@ -31,6 +31,9 @@ type ReportExit struct {
 	Node   NodeName
 	BootID string // with which the node has registered
 	Exit   Exit
+	// Shard names the shard whose code has ended the process, and Cause says how, as far as the process has left that for its witness.
+	// Both need [Level6].
+	Shard, Cause string
 }
 
 // The reason code and details recorded for the placements of a node that exited without a graceful shutdown.
@@ -76,7 +79,12 @@ func (m *RegisterNode) supersede(s *State, old Node, x entryContext) Verdict {
 	return v
 }
 
+func (m *ReportExit) hasEvidence() bool { return m.Shard != "" || m.Cause != "" }
+
 func (m *ReportExit) apply(s *State, x entryContext) Verdict {
+	if v := s.RequireLevel(Level6); m.hasEvidence() && !v.OK() {
+		return v
+	}
 	if r, ok := s.stragglers.get(m.Exit.Incarnation); ok && r.Node == m.Node && m.BootID != "" && m.BootID == r.BootID {
 		return s.forgetStraggler(r)
 	}
@@ -92,6 +100,7 @@ func (m *ReportExit) apply(s *State, x entryContext) Verdict {
 		why := endCause{reason: EndedByExit, detail: seenByParent}
 		if s.recordsShardRuns(&n) {
 			why.detail, why.agoMS = seenByWitness, min(m.Exit.WaitedMS, n.LeaseMS)
+			why.culprit, why.exitCause = m.Shard, truncateUTF8(m.Cause)
 		}
 		s.endIncarnation(n, NodeStatusExited, why, x)
 	}

@@ -213,6 +213,7 @@ func (m *ResumeGroup) apply(s *State, x entryContext) Verdict {
 	case len(shards) == 0:
 		shards = s.tablesOfFeed(group.ID)
 		group.WorkerCrashes = WorkerCrashes{}
+		s.forgetWorkerLosses(group.ID)
 		s.forgetWarmUpFailures(group.ID)
 	case group.stopped():
 		return rejected(GroupPaused, feedFacts(group))

@@ -42,6 +42,7 @@ func (s *State) resumeShards(shards []Table) (unparked int) {
 			s.setTable(t)
 		}
 		for _, row := range s.dispatchersOfTable(t.ID) {
+			s.forgetLossOfShard(row.ID)
 			if row.Failures > 0 {
 				row.Failures = 0
 				s.setDispatcher(row)
@@ -49,4 +50,16 @@ func (s *State) resumeShards(shards []Table) (unparked int) {
 		}
 	}
 	return unparked
+}
+
+// recordsShardRuns reports whether the node is a worker whose crashes and runs are recorded. As in lossOf, the recorded level
+// decides, so that scenario files of earlier releases keep their output.
+func (d *data) recordsShardRuns(n *Node) bool { return n.Group != "" && d.meta.Level >= Level5 }
+
+// ranMS returns for how long the placement has been in the phase Running, or zero if it is in another.
+func (d *data) ranMS(row *Dispatcher) uint64 {
+	if row.Phase != Running {
+		return 0
+	}
+	return d.meta.TimeMS - row.PhaseMS
 }

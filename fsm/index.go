@@ -50,6 +50,7 @@ func (s *State) setChangefeed(f Changefeed) {
 func (s *State) dropChangefeed(f Changefeed) {
 	s.neededBelow = 0
 	s.changefeeds.drop(&s.hash, f.ID)
+	s.forgetWorkerLosses(f.ID)
 	s.forgetWarmUpFailures(f.ID)
 	tree.Delete(&s.feedByName, f.Name)
 }
@@ -108,6 +109,7 @@ func (s *State) dropDispatcher(row Dispatcher) {
 	old, _ := s.dispatchers.drop(&s.hash, row.ID)
 	feed := s.feedOf(old)
 	s.moveInIndexes(old, Dispatcher{}, feed)
+	s.forgetLossOfShard(row.ID)
 	s.forgetWarmUpFailure(WarmUpSubject{Group: ChangefeedID(feed), Shard: row.ID})
 	s.updateTallies(old, -1)
 	s.spans.del(old)

@@ -133,6 +133,7 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 	if !known && !s.roomForNode(m.Group != "") {
 		return rejected(LimitReached, limitFacts(limitNodes, uint64(s.nodes.len()), uint64(s.meta.Policy.MaxNodes)))
 	}
+	s.recordSurvival(&old, m.BootID)
 	s.meta.LastIncarnation++
 	n := Node{
 		Name: m.Node, Incarnation: s.meta.LastIncarnation, Status: NodeStatusLive, LastTick: x.index,
@@ -292,7 +293,11 @@ func (m *Goodbye) apply(s *State, x entryContext) Verdict {
 // to stop proceed; Moves, and splits and merges of shards, that have it as a destination are aborted.
 func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryContext) {
 	lost := s.lossOf(n, why)
-	if s.recordsShardRuns(&n) && crashed(&n, why) {
+	switch {
+	case !s.recordsShardRuns(&n) || !crashed(&n, why):
+	case s.meta.Level >= Level6:
+		s.recordLoss(&n, why)
+	default:
 		s.recordCrash(n, why)
 	}
 	s.endWarmUpsOn(&n, why, x)

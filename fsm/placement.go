@@ -31,6 +31,8 @@ type endCause struct {
 	fatal bool
 	// agoMS is how long before its report a worker has exited.
 	agoMS uint32
+	// culprit and exitCause are the Shard and the Cause of a ReportExit.
+	culprit, exitCause string
 }
 
 // matches reports whether (inc, epoch) is the dispatcher's current placement.
@@ -280,6 +282,7 @@ func (d *data) ranHealthy(row *Dispatcher) bool {
 // has run for Policy.HealthyMS. Below level 4 only countFailure clears the count, so a move or a lost node leaves it as it is.
 func (s *State) forgiveFailures(row *Dispatcher) {
 	s.creditRun(row)
+	s.recordRun(row)
 	if s.atLevel(Level4) && s.ranHealthy(row) {
 		row.Failures = 0
 	}

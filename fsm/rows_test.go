@@ -108,6 +108,8 @@ func TestField_B67_EveryFieldIsInTheSnapshotAndInTheHash(t *testing.T) {
 	checkRow(t, SectionPins, (*pin).code)
 	checkRow(t, SectionStragglers, (*Straggler).code)
 	checkRow(t, SectionWarmUpFailures, (*WarmUpFailure).code)
+	checkRow(t, SectionWorkerLosses, (*WorkerLoss).code)
+	checkRow(t, SectionShardLosses, (*ShardLoss).code)
 }
 
 // TestEveryRowTypeOfTheStateIsASection fails when a kind of row is added to the state and not to snapshots.
@@ -121,7 +123,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 			rows++
 		}
 	}
-	require.Equal(t, int(SectionWarmUpFailures), rows)
+	require.Equal(t, int(SectionShardLosses), rows)
 	require.Contains(t, Section(rows+1).String(), "unknown")
 }
 

@@ -30,6 +30,8 @@ const (
 	SectionPins           // empty below level 4
 	SectionStragglers     // empty below level 6
 	SectionWarmUpFailures // empty below level 6
+	SectionWorkerLosses   // empty below level 6
+	SectionShardLosses    // empty below level 6
 )
 
 // String returns the section's name.
@@ -39,7 +41,7 @@ func (s Section) String() string {
 		SectionTables: "tables", SectionDispatchers: "dispatchers", SectionOperators: "operators",
 		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
 		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations", SectionPins: "pins", SectionStragglers: "stragglers",
-		SectionWarmUpFailures: "warm-up-failures",
+		SectionWarmUpFailures: "warm-up-failures", SectionWorkerLosses: "worker-losses", SectionShardLosses: "shard-losses",
 	}, s)
 }
 
@@ -54,7 +56,7 @@ func (v *View) Rows() iter.Seq2[Section, []byte] {
 			emitDispatchers(v, yield) && emit(&v.operators, yield) && emit(&v.finishedOps, yield) &&
 			emit(&v.requests, yield) && emit(&v.history, yield) &&
 			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield) && emit(&v.pins, yield) &&
-			emit(&v.stragglers, yield) && emit(&v.warmUpFailures, yield)
+			emit(&v.stragglers, yield) && emit(&v.warmUpFailures, yield) && emit(&v.workerLosses, yield) && emit(&v.shardLosses, yield)
 	}
 }
 
@@ -151,6 +153,10 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 		return decodeRow(s, &s.stragglers, c, nil)
 	case SectionWarmUpFailures:
 		return decodeRow(s, &s.warmUpFailures, c, nil)
+	case SectionWorkerLosses:
+		return decodeRow(s, &s.workerLosses, c, nil)
+	case SectionShardLosses:
+		return decodeRow(s, &s.shardLosses, c, nil)
 	default:
 		return fmt.Errorf("%w: unknown section %d", ErrRows, section)
 	}

@@ -50,6 +50,8 @@ type data struct {
 	stragglers    rowset[Incarnation, Straggler]
 
 	warmUpFailures rowset[WarmUpSubject, WarmUpFailure]
+	workerLosses   rowset[pair, WorkerLoss]
+	shardLosses    rowset[DispatcherID, ShardLoss]
 
 	derived
 }
@@ -135,6 +137,9 @@ func newData() data {
 			func(r Straggler) Incarnation { return r.Incarnation }, (*Straggler).code),
 		warmUpFailures: newRowset(SectionWarmUpFailures, compareWarmUpSubjects,
 			func(r WarmUpFailure) WarmUpSubject { return r.WarmUpSubject }, (*WarmUpFailure).code),
+		workerLosses: newRowset(SectionWorkerLosses, comparePairs, func(r WorkerLoss) pair { return r.key() }, (*WorkerLoss).code),
+		shardLosses: newRowset(SectionShardLosses, cmp.Compare[DispatcherID],
+			func(r ShardLoss) DispatcherID { return r.Shard }, (*ShardLoss).code),
 		derived: newDerived(),
 	}
 }
@@ -181,7 +186,8 @@ func (d *data) cloneData() data {
 		dispatchers: d.dispatchers.clone(), operators: d.operators.clone(), finishedOps: d.finishedOps.clone(),
 		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), endedBarriers: d.endedBarriers.clone(),
 		revocations: d.revocations.clone(), pins: d.pins.clone(), stragglers: d.stragglers.clone(),
-		warmUpFailures: d.warmUpFailures.clone(), derived: d.cloneDerived(),
+		warmUpFailures: d.warmUpFailures.clone(), workerLosses: d.workerLosses.clone(), shardLosses: d.shardLosses.clone(),
+		derived: d.cloneDerived(),
 	}
 }
 
@@ -226,7 +232,7 @@ func (d *data) ownScratch() {
 	d.requests.scratch, d.history.scratch = new(requestRow), new(PlacementRecord)
 	d.barriers.scratch, d.endedBarriers.scratch = new(Barrier), new(Barrier)
 	d.revocations.scratch, d.pins.scratch, d.stragglers.scratch = new(Revocation), new(pin), new(Straggler)
-	d.warmUpFailures.scratch = new(WarmUpFailure)
+	d.warmUpFailures.scratch, d.workerLosses.scratch, d.shardLosses.scratch = new(WarmUpFailure), new(WorkerLoss), new(ShardLoss)
 	d.hash.coder = wire.Coder{}
 }
 

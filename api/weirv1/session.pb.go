@@ -849,7 +849,11 @@ type ReportExitRequest struct {
 	Node        string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	Incarnation uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// Boot id of the supervisor's host.
-	BootId        string `protobuf:"bytes,4,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	BootId string `protobuf:"bytes,4,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	// The shard whose code has ended a worker's process, if the process has left its name. Ignored below feature level 6.
+	Shard string `protobuf:"bytes,5,opt,name=shard,proto3" json:"shard,omitempty"`
+	// One line on how that process has ended, if known. Ignored below feature level 6.
+	Cause         string `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -908,6 +912,20 @@ func (x *ReportExitRequest) GetIncarnation() uint64 {
 func (x *ReportExitRequest) GetBootId() string {
 	if x != nil {
 		return x.BootId
+	}
+	return ""
+}
+
+func (x *ReportExitRequest) GetShard() string {
+	if x != nil {
+		return x.Shard
+	}
+	return ""
+}
+
+func (x *ReportExitRequest) GetCause() string {
+	if x != nil {
+		return x.Cause
 	}
 	return ""
 }
@@ -3412,12 +3430,14 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x124\n" +
 	"\astopped\x18\x04 \x03(\v2\x1a.weir.v1.PlacementPositionR\astopped\"B\n" +
 	"\x0fGoodbyeResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x92\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xbe\x01\n" +
 	"\x11ReportExitRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x17\n" +
-	"\aboot_id\x18\x04 \x01(\tR\x06bootId\"E\n" +
+	"\aboot_id\x18\x04 \x01(\tR\x06bootId\x12\x14\n" +
+	"\x05shard\x18\x05 \x01(\tR\x05shard\x12\x14\n" +
+	"\x05cause\x18\x06 \x01(\tR\x05cause\"E\n" +
 	"\x12ReportExitResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xfb\x01\n" +
 	"\x05Hello\x12\x18\n" +

@@ -37,6 +37,11 @@ func (o *outliers) standing(inc fsm.Incarnation) (ejected, onTrial bool) {
 	return v.Ejected, v.OnTrial
 }
 
+// failing implements scheduler.Input.Failing.
+func (o *outliers) failing(inc fsm.Incarnation) bool {
+	return o.verdict(inc).Problem == outlier.Failing
+}
+
 // findOutliers renews the verdicts twice in each heartbeat period, and reports whether the scheduler has something new to act on.
 func (r *leaderTerm) findOutliers(view *fsm.View) (changed bool) {
 	o, now := &r.outliers, r.cfg.Clock.Now()

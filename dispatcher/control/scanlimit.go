@@ -15,7 +15,7 @@ type scanLimiter struct {
 }
 
 const (
-	// restFactor is how many times as long as a scan the rest after it lasts.
+	// After a scan, the next one waits for restFactor times its duration, so that scans take about 1 % of a core.
 	restFactor = 100
 	// manyNodes is the size of the smallest fleet whose scans are worth timing.
 	manyNodes = 200

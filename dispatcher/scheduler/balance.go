@@ -210,7 +210,7 @@ func (b *balancer) needsTransfer(pair pair) bool {
 
 func (b *balancer) mayReceive(pair pair, urgent bool) bool {
 	to := pair.to
-	if !to.free() || b.waiting[to] || (b.shardPolicies && b.suspectsOn(to, 2) > 0) {
+	if !to.free() || b.waiting[to] {
 		return false
 	}
 	return pair.cold || (b.joined(to) && to.rateKnown && (urgent || !b.restartsNext(to)))

@@ -1,6 +1,9 @@
 package scheduler
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
+)
 
 // rank orders the members of a pool as destinations for one dispatcher. It packs these criteria into an integer, most
 // important first, and lower is better:
@@ -42,8 +45,8 @@ type choice struct {
 	// For a shard, retried is streak.failedOn if it has failed repeatedly, and elsewhere means that this outweighs the load.
 	retried   map[fsm.NodeName]int
 	elsewhere bool
-	// crashes is the number of workers that an absent shard may have killed.
-	crashes uint32
+	// crashes is zero unless the shard is absent.
+	crashes crashpolicy.Shard
 	// urgent means that the shard's owner is shutting down, so its move cannot wait for a particular worker.
 	urgent bool
 	// needsProven is the result of startWasCanceled.
@@ -70,7 +73,7 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 		c.retried, c.elsewhere = c.streak.failedOn, triesElsewhere(row)
 	}
 	if row.Phase == fsm.Absent {
-		c.crashes, c.needsProven = p.crashesOf(row).Count, p.startWasCanceled(row)
+		c.crashes, c.needsProven = p.crashesOf(row), p.startWasCanceled(row)
 	}
 	if split || (!f.packed && p.isTrigger(row)) {
 		c.siblings = p.spread.of(p.spreadGroupOf(row))
@@ -89,7 +92,7 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 	var best *member
 	var bestRank rank
 	var lowest float64
-	ordinary := !c.failing && c.crashes < 2 && !c.packed && len(pool.zones) == 1
+	ordinary := !c.failing && c.crashes.Strikes < 2 && !c.packed && len(pool.zones) == 1
 	for i := range pool.members {
 		m := &pool.members[i]
 		if m.placements >= m.capacity || (m.incarnation == row.Incarnation && p.leaves(row)) {
@@ -135,8 +138,8 @@ func (p *planner) overlooks(c *choice, m *member) bool {
 	switch m.trust { //nolint:exhaustive // the other records always matter
 	case waiting: // one failed move may have been a rare error, so it delays only further moves
 		return !c.urgent
-	case onProbation: // a stranded shard has nothing to lose, and a suspect's crashes say more unless the worker is likely to crash anyway
-		return stranded || (c.crashes >= fsm.RepeatedCrashes && m.ageMS >= p.doomedMS())
+	case onProbation: // a stranded shard has nothing to lose, and telling suspects apart takes every worker
+		return stranded || c.crashes.Suspect
 	case suspect, failsToLoad: // it may have been repaired, while the trusted workers have broken
 		return stranded
 	default:
@@ -183,8 +186,8 @@ func (p *planner) shardPreference(c *choice, m *member) rank {
 		return rankFailedHere // the move has failed, and the shard is known to work where it came from
 	case c.elsewhere:
 		return rank(c.retried[m.name]) * rankFailedHere
-	case c.crashes > 1:
-		return rank(p.suspectsOn(m.node, c.crashes)) * rankFailedHere
+	case c.crashes.Strikes > 1:
+		return rank(p.rivalsOn(m.node, c.crashes.Strikes)) * rankFailedHere
 	default:
 		return 0
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
 )
 
 // Explanation says why a dispatcher is on its node, or why it has none. Code is stable, and Text is a sentence for people.
@@ -154,14 +155,14 @@ func (e *explainer) whyQueued() (code, text string) {
 	hasRoom := slices.ContainsFunc(e.members.members, func(m member) bool { return m.placements < m.capacity })
 	switch {
 	case crashes.Isolated():
-		return "isolated", fmt.Sprintf("it was lost with %d workers in a row, and waits for up to %v if a worker is empty, or else for up to %v; "+
-			"start another worker, or fix the cause and run: weir group resume %s", crashes.Count,
-			seconds(risksEmptyWorker.delayMS(crashes)+maxHoldMS), seconds(risksAllShards.delayMS(crashes)+maxHoldMS), e.feed.Name)
+		return "isolated", fmt.Sprintf("it was lost with %d workers in a row, and waits for %v if a worker is empty, or else for up to %v; "+
+			"start another worker, or fix the cause and run: weir group resume %s", crashes.Strikes,
+			seconds(crashes.BackoffMS(crashpolicy.EmptyWorker)), seconds(crashes.BackoffMS(crashpolicy.OnlyWorker)), e.feed.Name)
 	case !hasRoom && e.isGroup():
 		return "all-full", "every worker has as many shards as the group allows; start another worker, or raise --max-shards-per-worker"
-	case crashes.Count >= fsm.RepeatedCrashes:
+	case crashes.Suspect:
 		return "suspected", fmt.Sprintf("it was lost with %d workers in a row, and waits up to %v while the other suspects are tried",
-			crashes.Count, seconds(maxHoldMS))
+			crashes.Strikes, seconds(crashpolicy.HoldMS))
 	default:
 		return "queued", "it waits for its turn, because the number of concurrent starts is limited"
 	}

@@ -42,11 +42,8 @@ func (p *planner) winsTie(c *choice, m, other *member) bool {
 	) < 0
 }
 
-// maturity is a worker's age, as far as that makes it less likely to crash.
+// maturity ranks a worker that has just joined below the others.
 func (p *planner) maturity(n *node) uint64 {
-	if outliveMS := p.outliveMS(); outliveMS > 0 {
-		return min(n.ageMS, outliveMS)
-	}
 	if p.joined(n) {
 		return 1
 	}

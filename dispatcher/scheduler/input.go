@@ -17,6 +17,8 @@ type Input struct {
 	Leaving func(fsm.Node) bool
 	// Outlier, if set, reports whether a worker should have no shard, or only one, because it has failed to serve its callers.
 	Outlier func(fsm.Incarnation) (ejected, onTrial bool)
+	// Failing, if set, reports whether a worker fails many of its requests, whatever the cause.
+	Failing func(fsm.Incarnation) bool
 	// Supports reports whether a node has the source and the sink of a changefeed; nil means that every node has.
 	Supports func(fsm.Incarnation, fsm.Changefeed) bool
 	// WhyUnsupported, if set, says why Supports is false, for explanations.

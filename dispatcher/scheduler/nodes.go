@@ -34,9 +34,9 @@ type node struct {
 	rate, load  float64
 	rateKnown   bool
 	// probing means that a dispatcher is moving to the node although it runs nothing of that changefeed yet.
-	probing     bool
-	busiest     map[*feed]float64 // see busiestByFeed
-	crashCounts map[uint32]int    // see planner.crashCounts
+	probing      bool
+	busiest      map[*feed]float64 // see busiestByFeed
+	strikeCounts map[int]int       // see planner.strikeCounts
 }
 
 // free reports whether the node has room for one more start.

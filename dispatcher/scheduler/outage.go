@@ -22,7 +22,7 @@ func (p *planner) failuresThatCount(row fsm.Dispatcher) uint32 {
 		switch {
 		case r.EndedMS < p.recoveredMS[feed.ID]:
 			earlier, counted = true, 0
-		case r.Reason == sourceError && r.PlacedAt < feed.WatermarkAt:
+		case r.Reason == sourceError && r.PlacedAt < feed.WatermarkAt: // it has advanced since that start, so this failure began a new outage
 			earlier, counted = true, 1
 		default:
 			counted++

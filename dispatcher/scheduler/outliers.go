@@ -42,3 +42,12 @@ func (m *member) judgeOutlier() {
 		m.trust, m.proven = max(m.trust, onProbation), false
 	}
 }
+
+// needsComparison reports whether the requests of a shard's worker fail while all its peers are idle. Only a peer's error rate can show that the
+// worker is the cause, so balancing must not wait for the cooldown.
+func (p *planner) needsComparison(row fsm.Dispatcher) bool {
+	if p.in.Failing == nil || !p.isGroup() || !p.in.Failing(row.Incarnation) {
+		return false
+	}
+	return !slices.ContainsFunc(p.nodes, func(n *node) bool { return n.incarnation != row.Incarnation && n.placements > 0 })
+}

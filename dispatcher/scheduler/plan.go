@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
 )
 
 // Plan is the result of one scheduling round.
@@ -86,6 +87,7 @@ type planner struct {
 	left     int // proposals that still fit into the round
 	slots    int // operators that may still be admitted
 	past     *past
+	crashes  *crashpolicy.Assessment
 	spread   spread
 	feeds    map[fsm.ChangefeedID]*feed
 	tables   map[fsm.TableID]*feed
@@ -116,7 +118,7 @@ func (r *round) planner(f *fleet) *planner {
 	from := r.in.From.of(f)
 	p := &planner{
 		round: r, fleet: f, from: from, next: from, left: r.in.Limits.Round, slots: r.freeSlots(), movesLeft: -1,
-		past: r.pastOf(f), shardPolicies: r.hasShardPolicies(f), spread: newSpread(r.in, f.nodes),
+		past: r.pastOf(f), crashes: crashpolicy.Assess(r.in.View, &f.group), shardPolicies: r.hasShardPolicies(f), spread: newSpread(r.in, f.nodes),
 		feeds: make(map[fsm.ChangefeedID]*feed), tables: make(map[fsm.TableID]*feed), taken: make(map[fsm.DispatcherID]bool),
 	}
 	for range r.in.View.WarmUpFailures(f.group.ID) {
@@ -157,8 +159,8 @@ func (p *planner) assign(row fsm.Dispatcher, to *member, rate float64) {
 	if !p.isGroup() { // a shard has no siblings
 		p.spread.add(p.spreadGroupOf(row), to.node)
 	}
-	if count := p.crashesOf(row).Count; count > 1 {
-		p.crashCounts(to.node)[count]++
+	if count := p.crashesOf(row).Strikes; count > 1 {
+		p.strikeCounts(to.node)[count]++
 	}
 	to.placements++
 	to.starts--
@@ -218,14 +220,14 @@ func (p *planner) undisturbed(row fsm.Dispatcher) bool {
 		return false
 	}
 	if p.shardPolicies {
-		return p.crashesOf(row).Count < 2 && (row.Failures == 0 || p.nowMS-row.PhaseMS >= provingMS)
+		return p.crashesOf(row).Strikes < 2 && (row.Failures == 0 || p.nowMS-row.PhaseMS >= provingMS)
 	}
 	return row.Failures == 0 || p.nowMS-row.PhaseMS >= p.meta.Policy.HealthyMS
 }
 
 // cooledDown reports whether a dispatcher may be interrupted for an optimization.
 func (p *planner) cooledDown(row fsm.Dispatcher) bool {
-	return p.undisturbed(row) && p.nowMS-row.PhaseMS >= p.in.Limits.CooldownMS
+	return p.undisturbed(row) && (p.nowMS-row.PhaseMS >= p.in.Limits.CooldownMS || p.needsComparison(row))
 }
 
 // isSplit reports whether a dispatcher has only a part of its table.

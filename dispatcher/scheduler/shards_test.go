@@ -94,6 +94,14 @@ func TestTheRetriesOfALargeGroupAreSpreadOutOnlyDuringItsOutage(t *testing.T) {
 	require.Empty(t, slices.Collect(w.s.AbsentDispatchers(1)))
 }
 
+func TestAShardThatFailsAfterAMoveGoesBack(t *testing.T) {
+	w := newGroupWorld(t, 4)
+	origin := w.worker("g", "origin")
+	w.scheduleFor(40_000)
+	require.Equal(t, 1, w.failOn(20_000, w.worker("g", "broken")))
+	require.Len(t, w.shardsOn(origin), 4)
+}
+
 func TestABrokenShardMakesNoWorkerSuspect(t *testing.T) {
 	w := newGroupWorld(t, 9)
 	for _, name := range []string{"a", "b", "c"} {
@@ -179,8 +187,7 @@ func TestAShardThatKillsItsWorkersIsFoundAndKeptApart(t *testing.T) {
 				w.crash(row.Incarnation)
 				w.worker("g", fmt.Sprint("restart", len(victims)))
 			}
-			shard, _ := w.s.Table(poison)
-			require.True(t, shard.Crashes.Isolated())
+			require.True(t, w.evidence(poison).Isolated())
 			if workers == 1 {
 				require.Equal(t, "isolated", w.explain(poison))
 				require.LessOrEqual(t, len(victims), 10, "with no worker to spare, the retries become rare")
@@ -210,8 +217,7 @@ func (w *world) isolate(id fsm.DispatcherID) {
 		w.crash(inc)
 	}
 	w.must(&fsm.PinDispatcher{Dispatcher: id})
-	shard, _ := w.s.Table(fsm.TableID(id))
-	require.True(w.t, shard.Crashes.Isolated())
+	require.True(w.t, w.evidence(id).Isolated())
 }
 
 // A worker that fails every shard is soon the emptiest, and the repeated failures of one shard do not make it suspect.
@@ -235,9 +241,11 @@ func TestASuspectGoesToAnOldWorkerWhenYoungOnesCrashWithoutIt(t *testing.T) {
 	old := w.worker("g", "old")
 	w.scheduleFor(100_000)
 	w.isolate(healthy)
-	idle := w.worker("g", "idle")
-	w.scheduleFor(400)
-	w.crash(idle)
+	for range 2 {
+		idle := w.worker("g", "idle")
+		w.scheduleFor(400)
+		w.crash(idle)
+	}
 	w.worker("g", "young")
 	w.scheduleFor(400)
 	require.Len(t, w.shardsOn(old), 4)

@@ -32,8 +32,8 @@ const (
 // shardRun is an ended placement of a shard.
 type shardRun struct {
 	fsm.PlacementRecord
-	// blamed means that it failed, and that the shard's own history does not explain that.
-	blamed bool
+	// attributed means that it failed, and that the shard's own history does not explain that.
+	attributed bool
 }
 
 // readGroupPast reads the history of one group, from level 5 on.
@@ -55,15 +55,15 @@ func readGroupPast(view *fsm.View, group *fsm.Changefeed) *past {
 	}
 	if slices.ContainsFunc(runs, func(r shardRun) bool { return r.Failed() }) {
 		slices.Reverse(runs)
-		h.blame(runs)
+		h.attribute(runs)
 		newWorkerComparison(view, group, runs).findSuspects(h)
 	}
 	return h
 }
 
-// blame marks the failures that their shard's previous run does not explain, and notes the moves that have ended in one. The runs
+// attribute marks the failures that their shard's previous run does not explain, and notes the moves that have ended in one. The runs
 // are in the order of their ends.
-func (h *past) blame(runs []shardRun) {
+func (h *past) attribute(runs []shardRun) {
 	previous := make(map[fsm.DispatcherID]*shardRun)
 	failedMoves, origins := make(map[fsm.DispatcherID]*shardRun), make(map[fsm.DispatcherID]fsm.NodeName)
 	for i := range runs {
@@ -73,10 +73,10 @@ func (h *past) blame(runs []shardRun) {
 		if !r.Failed() || r.RanMS >= longRunMS {
 			continue
 		}
-		r.blamed = !before.Failed() || before.RanMS > clearlyLonger*r.RanMS+fsm.QuickFailureMS
+		r.attributed = !before.Failed() || before.RanMS > clearlyLonger*r.RanMS+fsm.QuickFailureMS
 		if before.OperatorKind == fsm.OpMove {
 			failedMoves[r.Dispatcher], origins[r.Dispatcher] = r, before.Node
-		} else if origins[r.Dispatcher] == r.Node && !r.blamed {
+		} else if origins[r.Dispatcher] == r.Node && !r.attributed {
 			delete(failedMoves, r.Dispatcher) // it did no better after it had gone back
 		}
 	}
@@ -125,7 +125,7 @@ func (c *workerComparison) findSuspects(h *past) {
 	for i := range c.live {
 		n := &c.live[i]
 		runs := c.runsOf(n)
-		failures := c.unforgiven(n, runs)
+		failures := c.attributedTo(n, runs)
 		if len(failures) < suspectFailures {
 			continue
 		}
@@ -150,18 +150,18 @@ func (c *workerComparison) runsOf(n *fsm.Node) (runs []*shardRun) {
 	return append(runs, c.own[n.Name]...)
 }
 
-// unforgiven returns the failures that count against a worker, oldest first. Work from before a failure does not forgive it,
+// attributedTo returns the failures that count against a worker, oldest first. Work from before a failure does not discount it,
 // because open connections outlive a changed password or firewall rule.
-func (c *workerComparison) unforgiven(n *fsm.Node, runs []*shardRun) (failures []*shardRun) {
+func (c *workerComparison) attributedTo(n *fsm.Node, runs []*shardRun) (failures []*shardRun) {
 	for _, r := range runs {
-		if r.blamed {
+		if r.attributed {
 			failures = append(failures, r)
 		}
 	}
 	if len(failures) < suspectFailures {
 		return nil
 	}
-	forgive := func(placedAt, ranMS uint64) {
+	discount := func(placedAt, ranMS uint64) {
 		if ranMS >= provingMS {
 			failures = slices.DeleteFunc(failures, func(f *shardRun) bool {
 				return f.EndedAt < placedAt && ranMS >= min(clearlyLonger*f.RanMS, longRunMS)
@@ -175,14 +175,14 @@ func (c *workerComparison) unforgiven(n *fsm.Node, runs []*shardRun) (failures [
 		}
 		budget--
 		if row.Phase == fsm.Running {
-			forgive(row.PlacedAt, c.nowMS-row.PhaseMS)
+			discount(row.PlacedAt, c.nowMS-row.PhaseMS)
 		}
 	}
 	for _, r := range slices.Backward(runs) {
 		if r.HasRun && r.Operator != 0 { // an ordered stop does not record the length of the run
-			forgive(r.PlacedAt, longRunMS)
+			discount(r.PlacedAt, longRunMS)
 		}
-		forgive(r.PlacedAt, r.RanMS)
+		discount(r.PlacedAt, r.RanMS)
 	}
 	return failures
 }
@@ -194,8 +194,11 @@ func (c *workerComparison) exceedsAPeer(n *fsm.Node, runs []*shardRun, failures 
 	for i := range c.live[:min(len(c.live), peersCompared)] {
 		peer := &c.live[i]
 		peerFailures, peerMS := c.exposure(peer, c.own[peer.Name], sinceMS)
-		// The peer is charged one more failure, so that it proves nothing by having had little work.
-		if peer != n && uint64(failures-suspectFailures+1)*peerMS > suspectFactor*(peerFailures+1)*ownMS {
+		// Small counts are mostly chance, so both rates err in the worker's favor. Its first two failures are discounted, and the peer is
+		// charged one more, so that it proves nothing by having had little work. A peer without any work has an infinite rate.
+		ownRate := float64(failures-suspectFailures+1) / float64(ownMS)
+		peerRate := float64(peerFailures+1) / float64(peerMS)
+		if peer != n && ownRate > suspectFactor*peerRate {
 			return true
 		}
 	}

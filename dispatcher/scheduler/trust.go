@@ -17,7 +17,7 @@ const (
 	trusted     trust = iota
 	waiting           // a probe of some changefeed has just failed there
 	failsToLoad       // a warm-up has recently failed there; see warm_up.go
-	onProbation       // it is a new worker of a group whose workers keep crashing; see probation.go
+	onProbation       // it is a new worker of a group whose workers keep crashing; see crashes.go
 	reserved          // it is kept free for shards that kill their workers; see isolate.go
 	suspect           // placements of this changefeed have failed there
 	unreachable       // its check has failed

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
 )
 
 // A resize replaces only working shards, so that a broken one cannot take other keys with it. But a shard may be broken because of its
@@ -40,7 +41,7 @@ func (p *planner) needsUndo(row fsm.Dispatcher) bool {
 		return false
 	}
 	shard, _ := p.in.View.Table(row.Table)
-	broken := shard.IsParked() || row.Failures >= brokenFailures || shard.Crashes.Count >= fsm.RepeatedCrashes || p.neverStarts(row)
+	broken := shard.IsParked() || row.Failures >= brokenFailures || p.crashesOf(row).Strikes >= crashpolicy.Repeated || p.neverStarts(row)
 	return broken && slices.ContainsFunc(shard.Descent.Predecessors.Of(p.group.KeysOf(&shard)), func(k fsm.ShardKeys) bool {
 		return k.Count == p.group.Resizing.Count
 	})

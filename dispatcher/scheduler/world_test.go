@@ -21,20 +21,27 @@ type world struct {
 	t        fatal
 	s        *fsm.State
 	index    uint64
+	term     uint64
 	triggers bool // triggers are placed as well
 }
 
 func newWorld(t fatal) *world {
-	w := &world{t: t, s: fsm.New()}
+	w := &world{t: t, s: fsm.New(), term: 1}
 	w.must(&fsm.BeginTerm{Server: "s1"})
 	w.must(&fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
 	w.must(&fsm.Tick{})
 	return w
 }
 
+func (w *world) elect() {
+	w.term++
+	w.must(&fsm.BeginTerm{Server: "s1"})
+	w.must(&fsm.Tick{})
+}
+
 func (w *world) apply(c fsm.Command) fsm.Verdict {
 	w.index++
-	return w.s.Apply(fsm.Entry{Index: w.index, Term: 1, Proposals: []fsm.Proposal{{Term: 1, Command: c}}})[0]
+	return w.s.Apply(fsm.Entry{Index: w.index, Term: w.term, Proposals: []fsm.Proposal{{Term: w.term, Command: c}}})[0]
 }
 
 func (w *world) must(c fsm.Command) fsm.Verdict {
@@ -45,8 +52,8 @@ func (w *world) must(c fsm.Command) fsm.Verdict {
 func (w *world) mustPropose(p fsm.Proposal) fsm.Verdict {
 	w.t.Helper()
 	w.index++
-	p.Term = 1
-	v := w.s.Apply(fsm.Entry{Index: w.index, Term: 1, Proposals: []fsm.Proposal{p}})[0]
+	p.Term = w.term
+	v := w.s.Apply(fsm.Entry{Index: w.index, Term: w.term, Proposals: []fsm.Proposal{p}})[0]
 	require.Equal(w.t, fsm.Accepted, v.Reason, "%T: %+v", p.Command, v.Facts)
 	return v
 }

@@ -50,7 +50,8 @@ func bySimulation(rules ...string) shown {
 func byNamedTest(pkg, name string) shown { return shown{pkg: pkg, test: name} }
 
 func leaseMutants() []leaseMutant {
-	all := slices.Concat(deadlineMutants(), expiryMutants(), orderMutants(), tokenMutants(), renewalMutants(), failsafeMutants(), failedWarmUpMutants())
+	all := slices.Concat(deadlineMutants(), expiryMutants(), orderMutants(), tokenMutants(), renewalMutants(), failsafeMutants(),
+		failedWarmUpMutants(), policyMutants())
 	for i := range all {
 		all[i].number = i + 1
 	}

@@ -17,8 +17,8 @@ func availabilityBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "poison-never-isolated", breaks: "a shard that kills its workers is never isolated",
-				file: "fsm/shard_crashes.go",
-				old:  "return c.SingledOut > 0 && (c.Prompt() || c.Count >= lateCrashes)",
+				file: "internal/crashpolicy/strikes.go",
+				old:  "return s.isolations > 0",
 				new:  "return false",
 			},
 			workload: "worlds of misbehaving applications", fault: "a poison shard",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/crashpolicy"
 	"github.com/weir-project/weir/internal/errorcodes"
 )
 
@@ -130,7 +131,7 @@ func (e *Evaluator) parked(c *census) Finding {
 
 func (e *Evaluator) isolated(c *census) Finding {
 	t := &c.isolated
-	why := isolationDetail(e.View, t.table, t.row)
+	why := e.isolationDetail(t.row)
 	return Finding{
 		Reason: ReasonShardIsolated, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "isolated for killing their workers"),
 		Cause:  advice.Sentence("Shard " + t.table.Name + " " + why),
@@ -141,14 +142,15 @@ func (e *Evaluator) isolated(c *census) Finding {
 	}
 }
 
-func isolationDetail(view *fsm.View, t fsm.Table, row fsm.Dispatcher) string {
-	text, last := fmt.Sprintf("was lost with %d workers in a row", t.Crashes.Count), ""
-	for r := range view.History(row.ID) {
+func (e *Evaluator) isolationDetail(row fsm.Dispatcher) string {
+	crashes := e.crashes.Of(row, false)
+	text, last := fmt.Sprintf("was lost with %d workers in a row", crashes.Strikes), ""
+	for r := range e.View.History(row.ID) {
 		if r.Lost() {
 			last = ", most recently " + string(r.Node)
 		}
 	}
-	return text + last
+	return joinPresent(text+last, fsm.DisplayText(crashes.Cause))
 }
 
 func (e *Evaluator) failing(c *census) Finding {
@@ -173,11 +175,12 @@ func (e *Evaluator) restarting(c *census) Finding {
 
 // crashingWorkers reports a crash loop of the group's workers, even if other workers run all shards.
 func (e *Evaluator) crashingWorkers() (Finding, bool) {
-	c := e.group.WorkerCrashes
-	if c.Count < fsm.RepeatedCrashes || e.meta.TimeMS-c.LastMS > min(c.LifeMS+crashingMS, maxCrashingMS) {
+	c := e.crashes.Workers
+	if c.Count < crashpolicy.Repeated || e.meta.TimeMS-c.LastMS > min(c.LifeMS+crashingMS, maxCrashingMS) {
 		return Finding{}, false
 	}
 	why := fmt.Sprintf("%d workers were lost within about %d s of their start, most recently %s", c.Count, c.LifeMS/1_000+1, c.Last)
+	why = joinPresent(why, fsm.DisplayText(c.Cause))
 	return Finding{
 		Reason: ReasonWorkersCrashing, SinceMS: c.FirstMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
 		Cause: advice.Sentence(why), Detail: why, Command: "weir group get " + e.group.Name,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
 )
 
 // State summarizes a group. Its values are those of weir.v1.Group.health.
@@ -102,6 +103,7 @@ type Evaluator struct {
 
 	meta     fsm.Meta
 	group    fsm.Changefeed
+	crashes  *crashpolicy.Assessment
 	workers  []*worker
 	workerOf map[fsm.Incarnation]*worker
 }
@@ -109,6 +111,7 @@ type Evaluator struct {
 // New reads the group's workers.
 func New(in Input, group fsm.Changefeed) *Evaluator {
 	e := &Evaluator{Input: in, meta: in.View.Meta(), group: group, workerOf: map[fsm.Incarnation]*worker{}}
+	e.crashes = crashpolicy.Assess(in.View, &group)
 	e.readWorkers()
 	return e
 }

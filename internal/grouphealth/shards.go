@@ -36,6 +36,7 @@ type tally struct {
 	table   fsm.Table
 	row     fsm.Dispatcher
 	sinceMS uint64
+	strikes int // see addByCrashes
 }
 
 func (t *tally) add(table fsm.Table, row fsm.Dispatcher, sinceMS uint64) {
@@ -47,14 +48,13 @@ func (t *tally) add(table fsm.Table, row fsm.Dispatcher, sinceMS uint64) {
 
 // addByCrashes keeps the shard that was lost with the most workers instead. Unrelated crashes can isolate a healthy shard beside the one
 // that kills its workers, and a finding names only one.
-func (t *tally) addByCrashes(table fsm.Table, row fsm.Dispatcher) {
+func (t *tally) addByCrashes(table fsm.Table, row fsm.Dispatcher, strikes int) {
 	before := *t
 	t.add(table, row, row.PhaseMS)
 	switch {
-	case before.count == 0:
-	case table.Crashes.Count > before.table.Crashes.Count:
-		t.table, t.row = table, row
-	case table.Crashes.Count < before.table.Crashes.Count:
+	case strikes > before.strikes:
+		t.table, t.row, t.strikes = table, row, strikes
+	case strikes < before.strikes:
 		t.table, t.row = before.table, before.row
 	}
 }
@@ -93,8 +93,8 @@ func (e *Evaluator) count() (c census) {
 		case e.group.Status != fsm.ChangefeedRunning:
 		case e.awaited(row.Incarnation):
 			c.awaited++
-		case e.View.CrashesInDoubt(&t, &row, e.heard(row.Incarnation)).Isolated():
-			c.isolated.addByCrashes(t, row)
+		case e.crashes.Of(row, e.heard(row.Incarnation)).Isolated():
+			c.isolated.addByCrashes(t, row, e.crashes.Of(row, false).Strikes)
 			if !working {
 				c.quarantined++
 			}
@@ -204,8 +204,8 @@ func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail st
 	switch heard := e.heard(row.Incarnation); {
 	case t.IsParked(), e.awaited(row.Incarnation):
 		return "", "", false
-	case e.View.CrashesInDoubt(&t, &row, heard).Isolated():
-		return ReasonShardIsolated, "it " + isolationDetail(e.View, t, row), true
+	case e.crashes.Of(row, heard).Isolated():
+		return ReasonShardIsolated, "it " + e.isolationDetail(row), true
 	case row.Phase != fsm.Absent && !heard:
 		return ReasonShardUnowned, "its worker is fenced or sends no heartbeats", true
 	default:

@@ -10,10 +10,10 @@ import (
 
 func TestTheIsolatedShardWithTheMostCrashesIsNamed(t *testing.T) {
 	healthy := func(isolated *tally) {
-		isolated.addByCrashes(fsm.Table{Name: "healthy", Crashes: fsm.ShardCrashes{Count: 5}}, fsm.Dispatcher{ID: 1, PhaseMS: 80_000})
+		isolated.addByCrashes(fsm.Table{Name: "healthy"}, fsm.Dispatcher{ID: 1, PhaseMS: 80_000}, 5)
 	}
 	poison := func(isolated *tally) {
-		isolated.addByCrashes(fsm.Table{Name: "poison", Crashes: fsm.ShardCrashes{Count: 9}}, fsm.Dispatcher{ID: 2, PhaseMS: 108_000})
+		isolated.addByCrashes(fsm.Table{Name: "poison"}, fsm.Dispatcher{ID: 2, PhaseMS: 108_000}, 9)
 	}
 	for _, order := range [][]func(*tally){{healthy, poison}, {poison, healthy}} {
 		var isolated tally

@@ -54,7 +54,7 @@ func limits() map[string]Limit {
 	set(Limit{Bytes: 128, Text: true}, `.reason Progress.stall_reason Progress.skip_reason Heartbeat.gate_reason`)
 	set(Limit{Bytes: 2 * lineBytes, Text: true}, `.detail Progress.stall_detail Progress.skip_detail Problem.remedy SourceFinding.next_step
 		SourceFinding.command CatalogDifference.next_step CatalogDifference.command CatalogDifference.statement
-		ErrorParts.summary ErrorParts.cause ErrorParts.next_step ErrorParts.statement`)
+		ErrorParts.summary ErrorParts.cause ErrorParts.next_step ErrorParts.statement ReportExitRequest.cause`)
 	set(Limit{Bytes: lineBytes, Text: true, Count: tableList}, `TaskResult.blockers`)
 
 	set(Limit{Bytes: 64, Count: 64}, `Hello.source_schemes Hello.sink_schemes .capabilities`)

@@ -68,8 +68,8 @@ func Of(view *fsm.View, req Request) (fsm.Command, error) {
 	}
 }
 
-// nodeCommandOf is [Of] for the requests about nodes and servers that need no view.
-func nodeCommandOf(req Request) (fsm.Command, error) {
+// nodeCommandOf is [Of] for the requests about nodes and servers.
+func nodeCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.FenceNodeRequest:
 		return &fsm.FenceNode{
@@ -86,9 +86,7 @@ func nodeCommandOf(req Request) (fsm.Command, error) {
 		}
 		return command, nil
 	case *weirv1.ReportExitRequest:
-		return &fsm.ReportExit{
-			Node: fsm.NodeName(r.GetNode()), BootID: r.GetBootId(), Exit: fsm.Exit{Incarnation: fsm.Incarnation(r.GetIncarnation())},
-		}, nil
+		return reportExit(view, r), nil
 	case *weirv1.AnnounceServerRequest:
 		return &fsm.AnnounceServer{
 			Server: fsm.ServerID(r.GetServer()), Address: r.GetAddress(), HighestLevel: r.GetHighestLevel(),
@@ -96,4 +94,13 @@ func nodeCommandOf(req Request) (fsm.Command, error) {
 	default:
 		return nil, &apierror.Error{Kind: apierror.Internal, Err: fmt.Errorf("no command for request type %T", req)}
 	}
+}
+
+// reportExit leaves out the evidence that older servers could not decode. The proof of the exit matters more.
+func reportExit(view *fsm.View, r *weirv1.ReportExitRequest) *fsm.ReportExit {
+	c := &fsm.ReportExit{Node: fsm.NodeName(r.GetNode()), BootID: r.GetBootId(), Exit: fsm.Exit{Incarnation: fsm.Incarnation(r.GetIncarnation())}}
+	if view.Meta().Level >= fsm.Level6 {
+		c.Shard, c.Cause = r.GetShard(), r.GetCause()
+	}
+	return c
 }

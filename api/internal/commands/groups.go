@@ -40,7 +40,7 @@ func groupCommandOf(view *fsm.View, req Request) (command fsm.Command, err error
 	case *weirv1.RemoveGroupRequest:
 		command = &fsm.RemoveGroup{Name: r.GetName()}
 	default:
-		return nodeCommandOf(req)
+		return nodeCommandOf(view, req)
 	}
 	if err != nil {
 		return nil, err

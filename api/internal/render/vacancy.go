@@ -3,6 +3,7 @@ package render
 import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
 	"github.com/weir-project/weir/internal/grouphealth"
 )
 
@@ -10,8 +11,9 @@ import (
 // one worker.
 const hopelessStarts = 3
 
-// Vacancy says what a router can expect of a shard that is not running. It is nil if an owner is on its way as usual.
-func Vacancy(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Vacancy {
+// Vacancy says what a router can expect of a shard that is not running. It is nil if an owner is on its way as usual. crashes assesses the
+// group in the same view, and is called only if that matters.
+func Vacancy(view *fsm.View, crashes func() *crashpolicy.Assessment, t fsm.Table, d fsm.Dispatcher) *weirv1.Vacancy {
 	if d.Phase == fsm.Running {
 		return nil
 	}
@@ -29,7 +31,7 @@ func Vacancy(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Vacancy {
 		return &weirv1.Vacancy{Reason: fsm.ShardParked.String()}
 	case d.Failures >= hopelessStarts && failedStarts(view, d) >= hopelessStarts:
 		return &weirv1.Vacancy{Reason: grouphealth.ReasonShardFailing}
-	case d.Phase == fsm.Absent && t.Crashes.Isolated():
+	case d.Phase == fsm.Absent && crashes().Of(d, false).Isolated():
 		return &weirv1.Vacancy{Reason: grouphealth.ReasonShardIsolated}
 	case merging:
 		return &weirv1.Vacancy{Merging: true}

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
 )
 
 // A router needs a group's current owners, and not every step that led to them. A watch of owners therefore uses neither the replay
@@ -80,10 +81,14 @@ type ownerWatcher struct {
 	pendingSize int
 	// vacancies has those that the client knows. The view would not do, because one can change without its dispatcher.
 	vacancies map[string]*weirv1.Vacancy
+	// assessments lasts for one step, so that it keeps no old view alive.
+	assessments map[*fsm.View]*crashpolicy.Assessment
 }
 
 // inTurn runs a step whose cost grows with the group.
 func (w *ownerWatcher) inTurn(step func() error) (err error) {
+	w.assessments = map[*fsm.View]*crashpolicy.Assessment{}
+	defer clear(w.assessments)
 	w.endTurn, err = w.turn()
 	if err != nil {
 		return err
@@ -102,7 +107,7 @@ func (w *ownerWatcher) yield() {
 func (w *ownerWatcher) sendSnapshot() error {
 	w.pending = &weirv1.WatchOwnersResponse{Snapshot: true}
 	for t, d := range w.view.Shards(w.group.ID) {
-		if err := w.add(t.Name, routeOf(w.view, t, d)); err != nil {
+		if err := w.add(t.Name, w.routeOf(w.view, t, d)); err != nil {
 			return err
 		}
 	}
@@ -177,14 +182,19 @@ func (w *ownerWatcher) follow(view *fsm.View) error {
 // ownerIn returns nil if the view has no such shard.
 func (w *ownerWatcher) ownerIn(view *fsm.View, shard string) *weirv1.Owner {
 	if t, d, ok := view.Shard(w.group, shard); ok {
-		return routeOf(view, t, d)
+		return w.routeOf(view, t, d)
 	}
 	return nil
 }
 
-func routeOf(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Owner {
+func (w *ownerWatcher) routeOf(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Owner {
 	owner := render.Owner(view, t, d)
-	owner.Vacancy = render.Vacancy(view, t, d)
+	owner.Vacancy = render.Vacancy(view, func() *crashpolicy.Assessment {
+		if w.assessments[view] == nil {
+			w.assessments[view] = crashpolicy.Assess(view, &w.group)
+		}
+		return w.assessments[view]
+	}, t, d)
 	return owner
 }
 

@@ -176,10 +176,7 @@ func TestWorld_PoisonShardIsIsolatedWithProofsOfExit(t *testing.T) {
 				s.requireAvailable()
 				require.GreaterOrEqual(s.t, a.measure(seconds(70, 150)).Share(), 0.99)
 				require.Less(s.t, len(a.processes), 20, "the shard's retries do not back off")
-				group, _ := s.AwaitLeader().View().Group(a.name)
-				for shard := range s.AwaitLeader().View().IsolatedShards(group.ID) {
-					require.True(s.t, shard.Crashes.Prompt(), "%+v", shard.Crashes)
-				}
+				require.Contains(s.t, a.evidence, "Suspect:true", "the crashes do not look prompt")
 			})
 		})
 	}

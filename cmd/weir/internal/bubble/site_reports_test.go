@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
-	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/availability"
 	"github.com/weir-project/weir/internal/grouphealth"
 )
@@ -26,20 +25,6 @@ func (s *site) sample() {
 		for _, a := range s.apps {
 			a.noteEvidence(leader.View())
 		}
-	}
-}
-
-// noteEvidence adds the changes of the group's crash records to the timeline, because they explain most placements.
-func (a *app) noteEvidence(view *fsm.View) {
-	group, _ := view.Group(a.name)
-	c := &group.WorkerCrashes
-	text := fmt.Sprintf("evidence: %d workers crashed, %d idle, %d at about %d ms", c.Count, c.Idle, c.Alike, c.TypicalMS)
-	for shard := range view.IsolatedShards(group.ID) {
-		text += fmt.Sprintf("; %s %+v", shard.Name, shard.Crashes)
-	}
-	if c.Count > 0 && text != a.evidence {
-		a.evidence = text
-		a.site.notef(a.name, "%s", text)
 	}
 }
 

@@ -400,16 +400,20 @@ class ReportAck(_message.Message):
     def __init__(self, term: _Optional[int] = ..., index: _Optional[int] = ..., pairs: _Optional[_Iterable[_Union[ReportedPair, _Mapping]]] = ...) -> None: ...
 
 class ReportExitRequest(_message.Message):
-    __slots__ = ["boot_id", "header", "incarnation", "node"]
+    __slots__ = ["boot_id", "cause", "header", "incarnation", "node", "shard"]
     BOOT_ID_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
+    SHARD_FIELD_NUMBER: _ClassVar[int]
     boot_id: str
+    cause: str
     header: _common_pb2.RequestHeader
     incarnation: int
     node: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node: _Optional[str] = ..., incarnation: _Optional[int] = ..., boot_id: _Optional[str] = ...) -> None: ...
+    shard: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node: _Optional[str] = ..., incarnation: _Optional[int] = ..., boot_id: _Optional[str] = ..., shard: _Optional[str] = ..., cause: _Optional[str] = ...) -> None: ...
 
 class ReportExitResponse(_message.Message):
     __slots__ = ["header"]

@@ -5,7 +5,10 @@ import (
 	"slices"
 )
 
-// A shard can kill the worker that runs it, and a dead worker cannot say which of its shards did. From [Level5] on, the state
+// This file has rules of [Level5] only. They remain so that its logs replay to the same state, and must not change. Later levels use
+// worker_losses.go.
+//
+// A shard can kill the worker that runs it, and a dead worker cannot say which of its shards did. The state
 // therefore keeps the evidence: each shard counts the workers that it has been lost with in a row. The guilty shard is in every
 // crash, and the scheduler sends the suspects to different workers, so that shard soon has a higher count than all others.
 //
@@ -29,8 +32,8 @@ const (
 	maxProofDoublings = 4
 )
 
-// ShardCrashes describes the crashes of workers that a shard has been lost in, without a long run between them. It is zero below
-// [Level5], and for a changefeed's table.
+// ShardCrashes describes the crashes of workers that a shard has been lost in, without a long run between them. Only [Level5]
+// maintains it, and it is zero for a changefeed's table.
 type ShardCrashes struct {
 	Count uint32
 	// Suspects is the number of shards in the latest crash that had at least that count, this one included.
@@ -74,23 +77,11 @@ func (d *data) IsolatedShards(group ChangefeedID) iter.Seq2[Table, Dispatcher] {
 	}
 }
 
-// recordsShardRuns reports whether the node is a worker whose crashes and runs are recorded. As in lossOf, the recorded level
-// decides, so that scenario files of earlier releases keep their output.
-func (d *data) recordsShardRuns(n *Node) bool { return n.Group != "" && d.meta.Level >= Level5 }
-
-// ranMS returns for how long the placement has been in the phase Running, or zero if it is in another.
-func (d *data) ranMS(row *Dispatcher) uint64 {
-	if row.Phase != Running {
-		return 0
-	}
-	return d.meta.TimeMS - row.PhaseMS
-}
-
 // creditRun is called when a running shard is stopped or fails while its worker lives. Short runs add up, so that a shard that
 // restarts after rare errors is cleared too.
 func (s *State) creditRun(row *Dispatcher) {
 	n, _ := s.NodeOf(row.Incarnation)
-	if row.Phase != Running || !s.recordsShardRuns(&n) || n.Status == NodeStatusExpired || n.Status == NodeStatusExited {
+	if row.Phase != Running || n.Group == "" || s.meta.Level != Level5 || n.Status == NodeStatusExpired || n.Status == NodeStatusExited {
 		return
 	}
 	t, _ := s.Table(row.Table)

@@ -2,8 +2,11 @@ package fsm
 
 import "math"
 
+// This file has rules of [Level5] only. They remain so that its logs replay to the same state, and must not change. Later levels use
+// worker_losses.go.
+//
 // A bad release crashes some time after each start, and its supervisor starts it again, often under a new name. Neither names nor
-// hosts tell its processes from the healthy ones. Their age does: none of them grows old. From [Level5] on, a group therefore
+// hosts tell its processes from the healthy ones. Their age does: none of them grows old. A group therefore
 // records how long its crashed workers have lived, and the scheduler distrusts workers until they are older than that.
 
 const (
@@ -18,7 +21,7 @@ const (
 	maxAlike = 4
 )
 
-// WorkerCrashes describes a group's latest run of workers that were lost soon after they had registered. It is zero below [Level5].
+// WorkerCrashes describes a group's latest run of workers that were lost soon after they had registered. Only [Level5] maintains it.
 type WorkerCrashes struct {
 	// Count leaves out the workers that were running when the first one crashed. They may have been lost together with it.
 	Count uint32

@@ -1,0 +1,50 @@
+package mutants
+
+// policyMutants remove each rule of the policy for errors and crashes. The test that fails is the situation which needs that rule.
+func policyMutants() (all []leaseMutant) {
+	const (
+		losses, strikes  = "internal/crashpolicy/losses.go", "internal/crashpolicy/strikes.go"
+		waits, probation = "internal/crashpolicy/waits.go", "internal/crashpolicy/probation.go"
+		choose, isolate  = "dispatcher/scheduler/choose.go", "dispatcher/scheduler/isolate.go"
+		errors, suspects = "dispatcher/scheduler/shard_errors.go", "dispatcher/scheduler/suspect_workers.go"
+	)
+	for _, m := range []struct{ rule, file, old, mutated, test string }{
+		{"survival", losses, "!l.Survived && !l.doomed", "!l.doomed", "TestCrash_APausedWorkerChargesNoShard"},
+		{"culprit", losses, "return l.Culprit == shard", "return true", "TestCrash_ANamedShardIsIsolatedAtItsThirdCrash"},
+		{"idle-crashes", losses, "!l.Survived && !l.doomed", "!l.Survived", "TestCrash_WorkersThatDieIdleClearTheShards"},
+		{"election", losses, "if l.Inherited {", "if false {", "TestCrash_AnElectionClearsNoShard"},
+		{"clearing", strikes, "if r.ranMS >= r.ClearMS {", "if false {", "TestCrash_ALongerRunClearsAShard"},
+		{"late-clearing", strikes, "if r.confirmed() {", "if false {", "TestCrash_OneThatVariesStaysIsolatedAndIsRetriedSoon"},
+		{"spreading", choose, "case c.crashes.Strikes > 1:", "case false:", "TestCrash_ALateOneIsFoundBySpreading"},
+		{"waves", "dispatcher/scheduler/crashes.go", "return c.Suspect &&", "return false &&", "TestCrash_APromptOneIsFoundSoon"},
+		{"suspects-on-probation", choose, "stranded || c.crashes.Suspect", "stranded", "TestCrash_APromptOneIsFoundSoon"},
+		{"prompt-isolation", strikes, "if !r.Suspect && l", "if l", "TestCrash_APromptOneIsFoundSoon"},
+		{"late-isolation", strikes, "r.singledOut <= Repeated", "false", "TestCrash_ALateOneMustRepeatItself"},
+		{"reservation", isolate, "if i.spare(m) {", "if false {", "TestCrash_RetriesBackOffApartFromTheOthers"},
+		{"backoff", waits, "!s.confirmed() || s.unusual", "true", "TestCrash_RetriesBackOffApartFromTheOthers"},
+		{"unusual-crash", waits, "|| s.unusual", "", "TestCrash_OneThatVariesStaysIsolatedAndIsRetriedSoon"},
+		{"turns", waits, "to == WantedWorker &&", "false &&", "TestCrash_IsolatedShardsTakeTurns"},
+		{"busy-worker", waits, "case to == BusyWorker:", "case false:", "TestCrash_RetriesThatCostOthersAreRare"},
+		{"only-worker", waits, "to == OnlyWorker &&", "false &&", "TestCrash_RetriesThatCostOthersAreRare"},
+		{"patience", isolate, "|| i.nowMS >= dueMS+c.PatienceMS()", "", "TestCrash_AShardIsRetriedAlthoughNoWorkerCanBeEmptied"},
+		{"probation", probation, "a.Workers.Count < 2", "true", "TestNewWorkersMustOutliveThoseThatKeepCrashing"},
+		{"older-worker", probation, ", oldestMS*2/3", "", "TestCrash_ProbationNeedsAMuchOlderWorker"},
+		{"lost-together", probation, "l.RegisteredMS < w.FirstMS", "false", "TestCrash_OnlyASeriesOfUnexplainedOnesMeansProbation"},
+		{"explained-crash", strikes, "explained || r.Isolated()", "false", "TestCrash_OnlyASeriesOfUnexplainedOnesMeansProbation"},
+		{"error-backoff", errors, "max(quick, 1)-1", "min(quick, 0)", "TestAnOutageEndsWithinSecondsAndLeavesTheGroupBalanced"},
+		{"error-storm", errors, "row.Failures < stormFailures", "true", "TestTheRetriesOfALargeGroupAreSpreadOutOnlyDuringItsOutage"},
+		{"error-elsewhere", errors, "return row.Failures > 1", "return false", "TestAnIsolatedShardLeavesAWorkerOnWhichItKeepsFailing"},
+		{"error-on-probation", choose, "stranded || c.crashes.Suspect", "c.crashes.Suspect", "TestShardsThatFailOnTheOldWorkersTryOneOnProbation"},
+		{"error-goes-back", choose, "case c.streak.length == 1 &&", "case false &&", "TestAShardThatFailsAfterAMoveGoesBack"},
+		{"suspect-worker", suspects, "if len(c.live) < 2 {", "if true {", "TestASuspectStaysOneUnderANewName"},
+		{"suspect-host", suspects, "r.EndedAt < n.RegisteredAt", "false", "TestASuspectStaysOneUnderANewName"},
+		{"broken-shard", suspects, "= !before.Failed() ||", "= true ||", "TestABrokenShardMakesNoWorkerSuspect"},
+		{"peer-comparison", suspects, "if c.exceedsAPeer(", "if true || c.exceedsAPeer(", "TestARareErrorRestartsItsShardAtOnceAndBlamesNoWorker"},
+	} {
+		all = append(all, leaseMutant{
+			mutant{id: "policy-" + m.rule, rules: []string{"policy"}, breaks: "the rule is removed", file: m.file, old: m.old, new: m.mutated},
+			byNamedTest("./dispatcher/scheduler", m.test),
+		})
+	}
+	return all
+}

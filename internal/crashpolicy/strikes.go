@@ -1,0 +1,124 @@
+package crashpolicy
+
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// A dead worker often cannot say which shard has killed it, so each of its shards gets a strike. The shard that is responsible is in every
+// crash, and the scheduler keeps the others apart from it, so it soon has more strikes than they do.
+
+// Shard is the evidence against one shard.
+type Shard struct {
+	// Strikes counts its crashes in a row. Rivals is the number of shards in the latest that have at least as many, this one included.
+	Strikes, Rivals int
+	// Suspect means that it has had [Repeated] crashes, the last two of them right after its start.
+	Suspect bool
+	// ClearMS is how long it must run to lose its strikes.
+	ClearMS uint64
+	// Cause is how its last worker has ended, if the process has said so.
+	Cause string
+
+	// isolations counts its crashes from the one that isolated it. isolatedMS is the time that those span.
+	isolations int
+	isolatedMS uint64
+	// unusual means that the latest crash was unlike the one before, and so may have had another cause.
+	unusual bool
+}
+
+// Isolated reports whether the shard is taken to kill its workers.
+func (s Shard) Isolated() bool { return s.isolations > 0 }
+
+// confirmed reports whether its retries have crashed too, more often than chance explains.
+func (s Shard) confirmed() bool { return s.isolations > Repeated }
+
+// record is a Shard while the losses are read.
+type record struct {
+	Shard
+
+	// seq is its latest loss. ranMS is how long it had run by then since its latest strike, and lastRunMS the run before that strike.
+	seq, ranMS, lastRunMS uint64
+	// started means that it was reported as running before that strike.
+	started bool
+	// singledOut counts the crashes in which it had the most strikes, and isolatedAtMS is the time of the one that isolated it.
+	singledOut   int
+	isolatedAtMS uint64
+}
+
+// addStrikes applies a loss to its shards. It returns true if one of them was isolated already, and so explains the loss.
+func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
+	var struck []*record
+	var counts []int
+	for _, repeat := range l.Repeats {
+		r := a.recordAfter(losses, repeat.Previous)
+		r.ranMS += repeat.Previous.RanMS + minus(repeat.RunningMS, l.undetectedMS())
+		if r.ranMS >= r.ClearMS {
+			*r = record{}
+		}
+		r.seq = l.Seq
+		if l.strikes(repeat.Previous.Shard) {
+			explained = explained || r.Isolated()
+			r.strike(l, repeat.RunningMS > 0)
+			struck, counts = append(struck, r), append(counts, r.Strikes)
+		}
+	}
+	slices.Sort(counts)
+	for _, r := range struck {
+		fewer, _ := slices.BinarySearch(counts, r.Strikes)
+		r.Rivals = len(counts) - fewer
+		if r.Isolated() || (r.Rivals == 1 && r.Strikes >= Repeated) {
+			r.singleOut(l)
+		}
+	}
+	return explained
+}
+
+// recordAfter returns a shard's record as of its previous loss. The state lists a shard only from its second loss on.
+func (a *Assessment) recordAfter(losses []loss, previous fsm.ShardLoss) *record {
+	if r := a.records[previous.Shard]; r != nil && r.seq == previous.Seq {
+		return r
+	}
+	r := &record{}
+	a.records[previous.Shard] = r
+	if first := losses[0].Seq; previous.Seq >= first && losses[previous.Seq-first].strikes(previous.Shard) {
+		r.strike(&losses[previous.Seq-first], true)
+	}
+	return r
+}
+
+// strike adds a crash. The run before the first says nothing, because the shard's data may have turned bad at any time during it.
+func (r *record) strike(l *loss, started bool) {
+	r.Strikes++
+	runMS := max(r.ranMS, r.lastRunMS)
+	r.ClearMS = min(2*runMS+marginMS, horizonMS)
+	switch r.Strikes {
+	case 1:
+		r.ClearMS = horizonMS
+	case 2: // a single run may look too short, for example after an election
+		r.ClearMS = max(r.ClearMS, promptMS)
+	}
+	r.Suspect = r.Strikes >= Repeated && runMS <= promptMS
+	r.unusual = r.ranMS > r.lastRunMS+r.lastRunMS/2+marginMS || (r.started && !started)
+	r.Cause, r.started = l.Cause, started
+	r.lastRunMS, r.ranMS = r.ranMS, 0
+}
+
+// singleOut notes a crash in which the shard was isolated or had the most strikes. A bad release or a failing machine does that to some shard too, but
+// rarely right after its start, so a later crash has to repeat itself.
+func (r *record) singleOut(l *loss) {
+	r.singledOut++
+	if !r.Isolated() {
+		if !r.Suspect && l.Culprit == 0 && r.singledOut <= Repeated {
+			return
+		}
+		r.isolatedAtMS = l.EndedMS
+	}
+	r.isolations++
+	r.isolatedMS = l.EndedMS - r.isolatedAtMS
+	// The time until a crash can vary with the data, and releasing the shard too early costs a whole new search.
+	r.ClearMS = max(r.ClearMS, promptMS)
+	if r.confirmed() {
+		r.ClearMS = max(r.ClearMS, backoffMS+marginMS)
+	}
+}
