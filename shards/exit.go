@@ -50,14 +50,15 @@ func newExitProof(config Config, api *connection) *exitProof {
 	var err error
 	p.member, err = config.Process.exits.Join(exitproof.Config{
 		Dirs: dirs, Scope: config.Group + " " + strings.Join(slices.Sorted(slices.Values(api.addresses)), " "),
-		Report: func(ctx context.Context, w exitproof.Worker) bool { return p.report(ctx, api.NodeDialer(), w) },
+		CrashReports: os.Getenv("WEIR_CRASH_REPORTS") == "on",
+		Report:       func(ctx context.Context, w exitproof.Worker) bool { return p.report(ctx, api.NodeDialer(), w) },
 	})
 	p.warn(err)
 	return p
 }
 
 func (p *exitProof) report(ctx context.Context, dialer *client.NodeDialer, w exitproof.Worker) (decided bool) {
-	err := dialer.ReportExit(ctx, w.Node, w.Incarnation, w.BootID)
+	err := dialer.ReportCrash(ctx, w.Node, w.Incarnation, w.BootID, w.Evidence.Shard, w.Evidence.Cause)
 	if err == nil {
 		p.config.Logger.Info("reported the exit of another worker; its shards can move", "node", string(w.Node))
 		return true

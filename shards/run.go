@@ -119,7 +119,11 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 		Name: fsm.WorkerName(config.Group, config.Name), Timers: clock.SystemTimers{}, Emptied: make(chan struct{}, 1),
 		Lease: config.Lease, StopGrace: config.StopGrace, MaxWrite: config.MaxWrite, ProgressDeadline: config.ProgressDeadline, Abort: config.Abort,
 		LowestToken: func(ctx context.Context) (uint64, error) { return lowestToken(ctx, dialer.api.Client, config.Group) },
-		Handler:     func(ctx context.Context, s *worker.Shard) error { return handler(ctx, (*Shard)(s)) },
+		Handler: func(ctx context.Context, s *worker.Shard) error {
+			end := dialer.proof.member.Attribute(s.Work().Shard)
+			defer end()
+			return handler(ctx, (*Shard)(s))
+		},
 		Admit: func(work *fsm.Work) { // the group may have been removed and created again since the registration
 			dialer.group.notePresence()
 			if err := config.checkCount(work.ShardCount); err != nil {
@@ -139,7 +143,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 		}
 	}
 	if w.Abort == nil {
-		w.AbortExits = true
+		w.BeforeExit = dialer.proof.member.Hung
 		w.Abort = func(err error) {
 			config.Process.handOverAndExit(err) // first, because a logger may block
 			config.Logger.Error("a handler is hung; handing over all other shards, and then exiting", "error", err)

@@ -59,8 +59,14 @@ func (d *NodeDialer) Register(ctx context.Context, r session.Registration) (sess
 // ReportExit reports that an incarnation's process has exited. The caller must have proof of that, as the parent that has
 // reaped the process does. It retries until it has a verdict or the context is done.
 func (d *NodeDialer) ReportExit(ctx context.Context, node fsm.NodeName, inc fsm.Incarnation, bootID string) error {
+	return d.ReportCrash(ctx, node, inc, bootID, "", "")
+}
+
+// ReportCrash is [NodeDialer.ReportExit] with the shard whose code has ended a worker's process, and one line on the cause. Either
+// may be empty. Only a named shard is charged with the crash, so name none in doubt.
+func (d *NodeDialer) ReportCrash(ctx context.Context, node fsm.NodeName, inc fsm.Incarnation, bootID, shard, cause string) error {
 	_, err := d.client.sessions.ReportExit(ctx, &weirv1.ReportExitRequest{
-		Header: d.newHeader(node), Node: string(node), Incarnation: uint64(inc), BootId: bootID,
+		Header: d.newHeader(node), Node: string(node), Incarnation: uint64(inc), BootId: bootID, Shard: shard, Cause: cause,
 	})
 	return err
 }

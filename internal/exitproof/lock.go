@@ -18,9 +18,16 @@ import (
 //	weir-UID/PROCESS/lock      locked for as long as the process or one of its descendants lives
 //	weir-UID/PROCESS/SCOPE.ID  a record for each of the process's workers
 //	weir-UID/PROCESS/exited    created by the first witness, to date the cleanup
+//	weir-UID/PROCESS/crash     the crash output of the Go or Python runtime
+//	weir-UID/PROCESS/ID-hung   the [Evidence] of a worker that exits because of a hung handler
+//	weir-UID/PROCESS/ID-N      the [Evidence] that names the shard whose handler runs in goroutine or thread N
+//
+// Witnesses take every name with an inner dot for a record, and ignore other names that they do not know.
 const (
 	lockName   = "lock"
 	exitedName = "exited"
+	crashName  = "crash"
+	hungNote   = "hung"
 )
 
 // record is what a witness needs to report a worker's exit.

@@ -23,6 +23,8 @@ type Worker struct {
 	BootID string `json:"boot_id"`
 	// MaxWriteMS is for how long after the exit a write may still take effect.
 	MaxWriteMS int64 `json:"max_write_ms"`
+	// Evidence is added by the witness.
+	Evidence Evidence `json:"-"`
 }
 
 // NewBootID returns the boot id with which one worker registers. The cluster accepts the report of an exit only with the same id.
@@ -38,6 +40,8 @@ type Config struct {
 	Dirs []string
 	// Scope is equal among the workers that can report each other's exits.
 	Scope string
+	// CrashReports takes over the runtime's crash output, of which a process has only one.
+	CrashReports bool
 	// Report tells the cluster of another worker's exit, and returns false if the cluster has not decided.
 	Report func(context.Context, Worker) (decided bool)
 }
@@ -68,6 +72,9 @@ type Member struct {
 	report      func(context.Context, Worker) bool
 	recorded    bool
 
+	crashReports bool
+	hung         sync.Once
+
 	ctx     context.Context //nolint:containedctx // bounds the reports that this worker sends
 	cancel  context.CancelFunc
 	reports sync.WaitGroup
@@ -81,8 +88,11 @@ func (p *Process) Join(config Config) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	if config.CrashReports {
+		h.captureCrashes()
+	}
 	sum := sha256.Sum256([]byte(config.Scope))
-	m := &Member{host: h, scope: fmt.Sprintf("%x", sum[:16]), report: config.Report}
+	m := &Member{host: h, scope: fmt.Sprintf("%x", sum[:16]), report: config.Report, crashReports: config.CrashReports}
 	m.name = m.scope + "." + rand.Text()
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	if len(h.members) == 0 {

@@ -128,6 +128,7 @@ func (w *witness) report(m *Member, path string, free Identity) {
 		_ = os.Remove(path) // it can never prove anything here
 		return
 	}
+	r.Evidence = readEvidence(filepath.Split(path))
 	wait := fence.EffectWait(time.Duration(r.MaxWriteMS)*time.Millisecond, clock.Monotonic) + settleTime
 	if clock.Sleep(m.ctx, clock.SystemTimers{}, wait) != nil || !m.report(m.ctx, r.Worker) {
 		return

@@ -11,7 +11,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -47,6 +50,9 @@ type workerConfig struct {
 
 	Dirs  []string
 	Child bool
+	// Death is a key of deaths, which the handler of the shard "guilty" calls.
+	Death        string
+	CrashReports bool
 }
 
 // runWorker prints its process id, and lives until its input is closed. So does its child.
@@ -55,7 +61,9 @@ func runWorker(text string) error {
 	if err := json.Unmarshal([]byte(text), &config); err != nil {
 		return err
 	}
-	m, err := new(Process).Join(Config{Dirs: config.Dirs, Scope: scope, Report: func(context.Context, Worker) bool { return false }})
+	m, err := new(Process).Join(Config{
+		Dirs: config.Dirs, Scope: scope, CrashReports: config.CrashReports, Report: func(context.Context, Worker) bool { return false },
+	})
 	if err != nil {
 		return err
 	}
@@ -70,6 +78,10 @@ func runWorker(text string) error {
 		}
 	}
 	fmt.Println(os.Getpid())
+	if config.Death != "" {
+		m.Attribute("innocent")
+		go func() { deaths[config.Death](m, m.Attribute("guilty")) }()
+	}
 	_, err = io.Copy(io.Discard, os.Stdin)
 	return err
 }
@@ -90,6 +102,9 @@ func startWorker(t *testing.T, config workerConfig, attributes *syscall.SysProcA
 	t.Cleanup(func() { _, _ = read.Close(), write.Close() })
 	w := &worker{Cmd: exec.CommandContext(t.Context(), os.Args[0]), input: write}
 	w.Env, w.Stdin, w.Stderr, w.SysProcAttr = append(os.Environ(), "EXITPROOF_WORKER="+string(text)), read, os.Stderr, attributes
+	if config.Death != "" {
+		w.Stderr = nil
+	}
 	out, err := w.StdoutPipe()
 	require.NoError(t, err)
 	if err := w.Start(); err != nil {
@@ -175,6 +190,76 @@ func TestAPausedWorkerIsReportedOnlyOnceItIsKilled(t *testing.T) {
 	require.Equal(t, config.Worker, r.next(t))
 	r.requireNone(t)
 	require.Eventually(t, func() bool { return len(processDirs(one))+len(processDirs(two)) == 2 }, patient, pollPeriod)
+}
+
+func recurse(depth int) int {
+	if depth < 0 {
+		return 0
+	}
+	return recurse(depth+1) + 1
+}
+
+var deaths = map[string]func(m *Member, end func()){
+	"hang": func(m *Member, _ func()) {
+		m.Hung("guilty", "hung")
+		m.Hung("innocent", "hung later")
+		os.Exit(1)
+	},
+	"panic": func(*Member, func()) { go func() { panic("bad\xff\n\ngoroutine 1 [running]:\n") }() },
+	"panic after the return": func(_ *Member, end func()) {
+		end()
+		go func() { panic(strings.Repeat("é", 1000)) }()
+	},
+	"overflow": func(*Member, func()) {
+		debug.SetMaxStack(1 << 20)
+		recurse(0)
+	},
+	"memory": func(*Member, func()) {
+		if syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Cur: 1 << 36, Max: 1 << 36}) == nil {
+			fmt.Println(&make([]byte, 1<<37)[0])
+		}
+	},
+	"unlock": func(*Member, func()) { new(sync.Mutex).Unlock() },
+}
+
+func TestAWitnessReportsWhyAProcessHasDied(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		death string
+		on    bool
+		want  Evidence
+	}{
+		{"hang", false, Evidence{"guilty", "hung"}},
+		{"panic", false, Evidence{}},
+		{"panic", true, Evidence{"guilty", "panic: bad"}},
+		{"panic after the return", true, Evidence{"", "panic: " + strings.Repeat("é", 124)}},
+		{"overflow", true, Evidence{"guilty", "fatal error: stack overflow"}},
+		{"memory", true, Evidence{"", "fatal error: out of memory"}},
+		{"unlock", true, Evidence{"", "fatal error in internal/sync.(*Mutex).unlockSlow"}},
+	} {
+		t.Run(c.death, func(t *testing.T) {
+			t.Parallel()
+			config := named("a", t.TempDir(), t.TempDir())
+			config.Death, config.CrashReports = c.death, c.on
+			start(t, config)
+			require.Equal(t, c.want, witnessIn(t, config.Dirs[1]).next(t).Evidence)
+			require.Eventually(t, func() bool { return len(processDirs(config.Dirs[1])) == 1 }, patient, pollPeriod)
+		})
+	}
+}
+
+func TestEvidenceOfBothLanguages(t *testing.T) {
+	t.Parallel()
+	var cases []struct{ Name, Crash, Hung, Shard, Cause string }
+	require.NoError(t, json.Unmarshal(readBounded("testdata/traces.json"), &cases))
+	for _, c := range cases {
+		dir := t.TempDir()
+		for name, text := range map[string]string{"crash": c.Crash, "id-hung": c.Hung, "id-17": `{"shard": "a"}`} {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		}
+		require.Equal(t, Evidence{c.Shard, c.Cause}, readEvidence(dir, "scope.id"), c.Name)
+		require.Empty(t, readEvidence(dir, "scope.other").Shard, c.Name)
+	}
 }
 
 func TestAChildThatOutlivesItsParentKeepsTheLock(t *testing.T) {

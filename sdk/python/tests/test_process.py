@@ -1,14 +1,21 @@
 """What happens to a whole worker process."""
 
 import importlib.util
+import json
 import os
+import queue
 import signal
 import subprocess
 import sys
 import textwrap
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from weir import Config
+from weir._evidence import read_evidence
+from weir._exits import ExitProof
 from weir.testing import eventually
 
 
@@ -94,6 +101,53 @@ def test_workers_of_both_languages_prove_each_others_exits(start, weir_cluster, 
         eventually(lambda: owners(weir_cluster) != [f"g/{victim}"], timeout=0.5)
     first.kill()
     eventually(lambda: owners(weir_cluster) == [f"g/{witness}"], timeout=15)
+
+
+DYING = """
+import asyncio, ctypes, faulthandler, os, resource, time, weir
+resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+os.environ["WEIR_CRASH_REPORTS"] = "on"
+{prefix}def handle(shard):
+    {death}
+weir.run(weir.Config("g", count=1, stop_grace=1), handle)
+"""
+STOP = "weir._worker.running_workers()[0].stop(); "
+HANG = STOP + "time.sleep(60)"
+OTHER_WORKER = "w = weir.Worker(weir.Config('h', count=1), lambda s: s.stopping.wait()).start()\n" \
+    "while not w.shards: time.sleep(0.01)\n"
+ABORTED = "Fatal Python error: Aborted"
+
+
+@pytest.mark.parametrize("prefix, death, shard, cause", [
+    ("del os.environ['WEIR_CRASH_REPORTS']\n", HANG, "0", "HANDLER_HUNG"),
+    ("del os.environ['WEIR_CRASH_REPORTS']\n", "os.abort()", "", ""),
+    ("", "ctypes.string_at(0)", "0", "Fatal Python error: Segmentation fault"),
+    (OTHER_WORKER, "w.stop(); w.ended.result(); os.abort()", "0", ABORTED),
+    (OTHER_WORKER + "w.stop(); w.ended.result()\n", "os.abort()", "0", ABORTED),
+    ("async ", "os.abort()", "", ABORTED),
+    ("async ", HANG, "", "HANDLER_HUNG"),
+    ("async ", f"await asyncio.to_thread(exec, {HANG!r}, globals())", "0", "HANDLER_HUNG"),
+    ("faulthandler.enable()\n", "os.abort()", "", ""),
+    ("", "os.fork() or os.abort(); os.wait(); os._exit(1)", "", ""),
+])
+def test_a_witness_reports_why_a_process_has_died(start, weir_cluster, tmp_path, prefix, death, shard, cause):
+    assert start(sys.executable, "-c", DYING.format(prefix=prefix, death=death)).wait(30) != 0
+    requests = queue.Queue()
+    servers = SimpleNamespace(call=lambda method, request, response: requests.put(request))
+    witness = ExitProof(Config("g", servers=weir_cluster.servers, lock_dir=str(tmp_path)), servers)
+    witness.join()
+    try:
+        request = requests.get(timeout=15)
+    finally:
+        witness.leave(True)
+    assert (request.shard, request.cause.partition(": the handler")[0]) == (shard, cause)
+
+
+def test_evidence_of_both_languages(tmp_path):
+    for case in json.loads((Path(__file__).parents[3] / "internal/exitproof/testdata/traces.json").read_text()):
+        for name, text in {"crash": case["crash"], "id-hung": case["hung"], "id-17": '{"shard": "a"}'}.items():
+            (tmp_path / name).write_text(text)
+        assert read_evidence(tmp_path / "scope.id") == (case["shard"], case["cause"]), case["name"]
 
 
 def test_a_hung_handler_ends_the_process_after_the_other_shards_are_handed_over(start, weir_cluster):

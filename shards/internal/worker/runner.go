@@ -216,10 +216,12 @@ func (r *runner) await(returned <-chan noderuntime.FinalReport) noderuntime.Fina
 		case <-grace.C():
 			r.SetStall(r, reasonHung, r.hungDetail(), r.stalledSince())
 			r.ClearStall(&r.progress)
-			if r.worker.AbortExits {
+			cause := reasonHung + ": " + r.hungDetail()
+			if r.worker.BeforeExit != nil {
+				r.worker.BeforeExit(r.Work().Shard, cause)
 				r.placement.Abandon()
 			}
-			r.worker.Abort(errors.New(reasonHung + ": " + r.hungDetail()))
+			r.worker.Abort(errors.New(cause))
 		}
 	}
 }

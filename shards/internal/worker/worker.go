@@ -29,8 +29,9 @@ type Worker struct {
 	Admit func(*fsm.Work)
 	// Abort is called for a handler that has not returned StopGrace after its cancellation.
 	Abort func(error)
-	// AbortExits says that Abort shuts the worker down and ends the process, so that the shutdown need not wait for that handler.
-	AbortExits bool
+	// BeforeExit is set if Abort shuts the worker down and ends the process, so that the shutdown need not wait for that handler.
+	// It is called before Abort.
+	BeforeExit func(shard, cause string)
 	// ProgressDeadline is how long a handler may run without progress, or zero for no limit.
 	ProgressDeadline time.Duration
 	// LowestToken asks the cluster for the lowest token among the group's current placements.

@@ -90,6 +90,10 @@ class Call:
                         "asyncio.CancelledError, or test shard.stopping", self.argument.name, self._survived_at)
         self._task.cancel()
 
+    def hangs_by_itself(self) -> bool:
+        """A task also hangs if another shard blocks the event loop, or fills its executor."""
+        return not self.loop or (bool(self._survived_at or self._finished) and self.jobs.starved_since() is None)
+
     def obstacle(self) -> str:
         """Says why a cancelled call is not done, and what to change."""
         if self._finished and (job := self.jobs.unfinished()):

@@ -6,6 +6,9 @@ forked child. The files are those of the Go package internal/exitproof, so worke
     weir-UID/PROCESS/lock      locked for as long as the process or a forked child lives
     weir-UID/PROCESS/SCOPE.ID  a record of the worker's incarnation
     weir-UID/PROCESS/exited    created by the first witness, to date the cleanup
+    weir-UID/PROCESS/crash     the crash output of the Go or Python runtime
+    weir-UID/PROCESS/ID-hung   the shard and the cause, if the worker exits because of a hung handler
+    weir-UID/PROCESS/ID-N      the shard whose handler runs in goroutine or thread N
 
 A name that begins with a dot is still being created.
 """
@@ -21,14 +24,18 @@ import shutil
 import stat
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 from weir._api import Servers, is_retryable, new_header
+from weir._calls import is_async
 from weir._config import Config
 from weir._errors import WeirError
+from weir._evidence import capture_crashes, note_path, read_evidence
 from weir._lease import DRIFT
 from weir._log import log
+from weir._shard import Shard
 from weir.v1 import session_pb2 as pb
 
 # On other file systems, a lock may be shared with other machines, or be lost while its holder lives.
@@ -101,6 +108,7 @@ class ExitProof:
         self._name = f"{self._scope}.{secrets.token_hex(13)}"
         self._locks: list[_Lock] = []
         self._left = threading.Event()
+        self._crash_reports = os.environ.get("WEIR_CRASH_REPORTS") == "on"
 
     def join(self) -> None:
         if self._config.lock_dir == "off":
@@ -114,6 +122,8 @@ class ExitProof:
                 self._locks.append(_Lock(parent, process))
             except OSError as error:
                 failure = error
+        for lock in self._locks if self._crash_reports else []:
+            capture_crashes(lock.directory)
         if self._locks:
             threading.Thread(target=self._watch, name="weir witness", daemon=True).start()
         else:
@@ -130,6 +140,29 @@ class ExitProof:
                 partial = lock.directory / f".{self._name}"
                 partial.write_text(json.dumps({**worker, "lock": lock.identity}))
                 partial.rename(lock.directory / self._name)
+
+    def hung(self, shard: str, detail: str) -> None:
+        self._write_note("hung", shard, f"HANDLER_HUNG: {detail}")
+
+    def attribute(self, handler: Callable[[Shard], object]) -> Callable[[Shard], object]:
+        """Returns a handler whose shard is charged with a crash of its thread. Coroutines share their thread."""
+        def attributed(shard: Shard) -> object:
+            paths = self._write_note(str(threading.get_ident()), shard.name, "")
+            try:
+                return handler(shard)
+            finally:
+                for path in paths:  # the next thread may get the same id
+                    with suppress(OSError):
+                        path.unlink()
+
+        return attributed if self._crash_reports and not is_async(handler) else handler
+
+    def _write_note(self, note: str, shard: str, cause: str) -> list[Path]:
+        paths = [note_path(lock.directory / self._name, note) for lock in self._locks]
+        for path in paths:
+            with suppress(OSError):  # the exit is reported without it
+                path.write_text(json.dumps({"shard": shard, "cause": cause}))
+        return paths
 
     def leave(self, released: bool) -> None:
         """Unless the worker has released its shards, its locks and its record stay until the process exits."""
@@ -173,6 +206,7 @@ class ExitProof:
                     header=new_header(), node=record["node"], incarnation=record["incarnation"],
                     boot_id=record["boot_id"],
                 )
+                request.shard, request.cause = read_evidence(path)
                 wait = record["max_write_ms"] / 1000 * DRIFT + SETTLE_SECONDS
                 if record["lock"] == free:
                     if self._left.wait(wait):

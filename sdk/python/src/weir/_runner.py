@@ -44,7 +44,7 @@ class Handlers:
     config: Config
     function: Callable[[Shard], object]
     caller: Caller
-    on_hung: Callable[[str], None]
+    on_hung: Callable[[str, str], None]  # takes the shard to blame, if any, and the detail
     starts: int = 0
     load: int = 0
     last_failed: bool = False
@@ -210,7 +210,7 @@ class Runner:
         for source in ("lost", RETRYING):
             self._ownership.clear_stall(source)
         self._ownership.set_stall(self, "HANDLER_HUNG", detail, stall.since if stall else now())
-        self._handlers.on_hung(detail)
+        self._handlers.on_hung(self.shard.name if call.hangs_by_itself() else "", detail)
 
     def _finish(self, call: Call | None) -> pb.PlacementReport:
         self._end_ownership(call)

@@ -85,7 +85,7 @@ class Worker:
         self._servers = Servers(config)
         self._proof = ExitProof(config, self._servers)
         self._membership = Membership(config, self._servers, self._proof.boot_id)
-        self._handlers = Handlers(config, handler, Caller(None, self._waker.wake), self._on_hung)
+        self._handlers = Handlers(config, self._proof.attribute(handler), Caller(None, self._waker.wake), self._on_hung)
         self._incarnation: Incarnation | None = None
         self._lapses = 0  # of earlier incarnations
         self._stop_requested = False
@@ -178,9 +178,11 @@ class Worker:
     def _is_stopping(self) -> bool:
         return self._stop_requested or bool(_hung or self._hung) or (self._loop is not None and self._loop.is_closed())
 
-    def _on_hung(self, detail: str) -> None:
+    def _on_hung(self, shard: str, detail: str) -> None:
         """Python cannot stop a thread, and the shard must not be reported as stopped while its handler can write."""
-        self._hung = self._hung or detail
+        if not self._hung:
+            self._proof.hung(shard, detail)
+            self._hung = detail
         if not self._config.exit:
             _hung.append(detail)
         log.critical("HANDLER_HUNG: %s; handing over all other shards, and then exiting", detail)
