@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -110,22 +111,18 @@ func (b *bench) loseServers(ctx context.Context, c *cluster.Cluster, survivors [
 			sleep(ctx, time.Second)
 		}
 	}
-	sleep(ctx, 2*serviceSettle)
-	observe(rateWindow + 2*time.Second)
-	for {
-		moving, err := isMoving(ctx, c)
+	sleep(ctx, serviceSettle)
+	for settled := false; !settled; {
+		settled, err = hasSettled(ctx, c, survivors)
 		if err != nil {
 			return err
 		}
-		if !moving {
-			break
-		}
-		observe(time.Second)
-	}
-	for _, s := range survivors {
-		s.tokens, err = s.readTokens(ctx)
-		if err != nil {
-			return err
+		if !settled {
+			for _, s := range survivors {
+				s.totals = nil
+			}
+			sleep(ctx, balancingPause-rateWindow)
+			observe(rateWindow + 2*time.Second)
 		}
 	}
 	for _, p := range c.Servers {
@@ -143,7 +140,26 @@ func (b *bench) loseServers(ctx context.Context, c *cluster.Cluster, survivors [
 	return requireRunning(ctx, c, survivors)
 }
 
-// isMoving reports whether an operator is open. An ordinary balancing move would end after the outage, and count as a restart.
+// balancingPause is the longest pause between two moves while a group is being balanced: a shard's cooldown, and the scheduler's rest.
+const balancingPause = 40 * time.Second
+
+// hasSettled reads the tokens, and reports whether no shard has moved since the last call. The first balancing of the groups would otherwise
+// continue after the outage, and count as a restart.
+func hasSettled(ctx context.Context, c *cluster.Cluster, survivors []*survivor) (bool, error) {
+	settled := true
+	for _, s := range survivors {
+		tokens, err := s.readTokens(ctx)
+		if err != nil {
+			return false, err
+		}
+		settled = settled && maps.Equal(tokens, s.tokens)
+		s.tokens = tokens
+	}
+	moving, err := isMoving(ctx, c)
+	return settled && !moving, err
+}
+
+// isMoving reports whether an operator is open.
 func isMoving(ctx context.Context, c *cluster.Cluster) (bool, error) {
 	api, err := client.New(client.Config{Addresses: c.Addresses()})
 	if err != nil {
