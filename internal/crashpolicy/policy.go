@@ -1,7 +1,7 @@
 // Package crashpolicy concludes from a group's lost workers whether a shard or a release is killing them. It is a pure function of the
 // facts in the state (fsm.WorkerLoss), so changing it changes no state hash. The scheduler acts on the conclusions, and health reports them.
 //
-// docs/shards/scheduling.md states the rules for users, and docs/internals/availability.md the situation that needs each.
+// docs/shards/scheduling.md states the rules for users, and dispatcher/scheduler/crashes_test.go has the situation that needs each.
 package crashpolicy
 
 import (
