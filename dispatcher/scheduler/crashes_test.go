@@ -124,6 +124,20 @@ func TestCrash_APromptOneIsFoundSoon(t *testing.T) {
 	}
 }
 
+// Right after a deploy, a shard's crashes put the replacements on probation too. Without them, the search would have a single worker.
+func TestCrash_SuspectsUseWorkersOnProbation(t *testing.T) {
+	w := newGroupWorld(t, 64)
+	w.process()
+	w.process()
+	w.kill(400, 400, 400)
+	w.scheduleFor(200)
+	onNewest := w.shardsOn(w.s.Meta().LastIncarnation)
+	require.NotEmpty(t, onNewest)
+	for _, id := range onNewest {
+		require.True(t, w.evidence(id).Suspect)
+	}
+}
+
 func TestCrash_ALateOneIsFoundBySpreading(t *testing.T) {
 	w := newCrashWorld(t, 16, 4)
 	require.LessOrEqual(t, w.killUntilIsolated(60_000), 7)

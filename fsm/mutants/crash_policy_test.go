@@ -17,7 +17,7 @@ func policyMutants() (all []leaseMutant) {
 		{"late-clearing", strikes, "if r.confirmed() {", "if false {", "TestCrash_OneThatVariesStaysIsolatedAndIsRetriedSoon"},
 		{"spreading", choose, "case c.crashes.Strikes > 1:", "case false:", "TestCrash_ALateOneIsFoundBySpreading"},
 		{"waves", "dispatcher/scheduler/crashes.go", "return c.Suspect &&", "return false &&", "TestCrash_APromptOneIsFoundSoon"},
-		{"suspects-on-probation", choose, "stranded || c.crashes.Suspect", "stranded", "TestCrash_APromptOneIsFoundSoon"},
+		{"suspects-on-probation", choose, "stranded || c.crashes.Suspect", "stranded", "TestCrash_SuspectsUseWorkersOnProbation"},
 		{"prompt-isolation", strikes, "if !r.Suspect && l", "if l", "TestCrash_APromptOneIsFoundSoon"},
 		{"late-isolation", strikes, "r.singledOut <= Repeated", "false", "TestCrash_ALateOneMustRepeatItself"},
 		{"reservation", isolate, "if i.spare(m) {", "if false {", "TestCrash_RetriesBackOffApartFromTheOthers"},
