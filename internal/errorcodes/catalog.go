@@ -543,7 +543,7 @@ var catalog = []section{
 			"A service's request may have been executed: the connection broke, or the response had no [receipt](shards/services.md#receipts).",
 			"Retry it only if it is idempotent.",
 		},
-		{"SHARD_STOPPING", "A [stream](shards/services.md#streams) has ended, because its shard or its worker is stopping.", "Connect again."},
+		{"SHARD_STOPPING", "A [stream](shards/services.md#streams) or call has ended, because its shard or its worker is stopping.", "Connect again."},
 		{"NO_LEASE", "The worker is in [failsafe mode](shards/failsafe.md), so `Check` fails.", "Postpone side effects that no token fences."},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
 		{

@@ -25,7 +25,10 @@ const (
 	slowFunction = 30 * time.Second
 )
 
-var errDatabaseWait = errors.New("SHARD_DATABASE_WAIT")
+var (
+	errDatabaseWait = errors.New("SHARD_DATABASE_WAIT")
+	errNoTimeLeft   = errors.New("SHARD_STOPPING: the shard has no time left for a transaction; leave the work to its next owner")
+)
 
 // supervisor watches a call's work from the caller's goroutine. It reports long waits, and returns in time even if the driver blocks,
 // as drivers can in a commit or rollback, which take no context. Abandoning the work is safe: it can no longer call the function or
@@ -71,6 +74,10 @@ func (s *supervisor) run(on *runners, work func() error) error {
 	defer s.endCleanup()
 	defer s.endLasting()
 	defer s.endWaiting()
+	// Under overload, many calls queue behind a lock of the application. Winding down each in turn would outlast the stop grace.
+	if err := s.shard.Lasting().Err(); err != nil {
+		return fmt.Errorf("%w: %w", errNoTimeLeft, err)
+	}
 	ticker := s.shard.Worker().Timers.NewTicker(time.Second)
 	defer ticker.Stop()
 	on.start(func() { s.perform(work) })

@@ -126,6 +126,27 @@ func TestBlockedDriverDoesNotOutlastTheStopGrace(t *testing.T) {
 	}
 }
 
+func TestQueuedCallsDoNotOutlastTheStopGrace(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		var begun atomic.Int32
+		s.tx.on = func(string) {
+			begun.Add(1)
+			<-t.Context().Done()
+		}
+		call := func() error {
+			return s.pool.Do(context.WithoutCancel(ctx), s.shard, func(context.Context, fakeTx) error { return nil })
+		}
+		began := time.Now()
+		s.stopAfter(time.Second)
+		require.ErrorIs(t, call(), errDatabaseWait)
+		for range 1000 {
+			require.ErrorIs(t, call(), errNoTimeLeft)
+		}
+		require.EqualValues(t, 1, begun.Load())
+		require.Less(t, time.Since(began)-time.Second, shards.DefaultStopGrace)
+	})
+}
+
 func TestCancellationEndsABeginButNotItsTransaction(t *testing.T) {
 	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
 		for takes, want := range map[time.Duration]error{0: nil, time.Hour: context.Canceled} {

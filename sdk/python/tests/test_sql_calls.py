@@ -100,6 +100,24 @@ def test_a_stop_abandons_a_statement_a_connect_and_a_wait_for_the_pool(store, we
 
 
 @only("sqlite3")
+def test_queued_calls_do_not_outlast_the_stop_grace(store, weir_cluster):
+    begun, errors = threading.Event(), []
+
+    def handle(shard):
+        begun.set()
+        shard.stopping.wait()
+        for _ in range(1000):
+            try:
+                store.db.run(shard, lambda _: time.sleep(0.02))
+            except weir.WeirError as error:
+                errors.append(error.reason)
+
+    with weir.Worker(weir_cluster.config(store.group, count=1, stop_grace=5), handle):
+        assert begun.wait(30)
+    assert errors[-1] == "SHARD_STOPPING"
+
+
+@only("sqlite3")
 def test_a_call_in_another_thread_is_part_of_the_handler(store, weir_cluster):
     begun = threading.Event()
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from weir._errors import NotOwner
+from weir._errors import NotOwner, WeirError
 from weir._lease import now
 
 
@@ -24,6 +24,7 @@ class OpenCalls:
     def __init__(self) -> None:
         self.count = 0
         self.closed = False
+        self.out_of_time = False
         self._lock = threading.Lock()
         self._on_drained: Callable[[], None] = _nothing
         self._uses: set[Use] = set()
@@ -36,6 +37,8 @@ class OpenCalls:
         with self._lock:
             if self.closed:
                 raise NotOwner("HANDLER_RETURNED: the shard's handler has returned, so no further call may begin")
+            if self.out_of_time:
+                raise WeirError("SHARD_STOPPING", "no time is left for a call; leave the work to the next owner")
             self.count += 1
         try:
             yield

@@ -26,6 +26,7 @@ MIN_RETRY_STALL = 60.0
 # After which share of stop_grace a task's cancellation is repeated, and how often. Each repetition also interrupts the
 # task's cleanup, which may only begin at half of stop_grace if a transaction was open.
 REPEAT_CANCEL_AFTER, REPEAT_CANCEL_EVERY = 0.75, 0.02
+REFUSE_CALLS_AFTER = 0.8  # of the stop grace, as in Go
 
 
 class FruitlessRun(NamedTuple):
@@ -196,6 +197,8 @@ class Runner:
             self._cancel()
         if is_lost or now() - self._cancelled_at >= grace / 2:
             calls.wind_down(patience=min(grace / 12, 1.0))
+        # Under overload, calls queue behind the application's locks. Patience with each would outlast the grace.
+        calls.out_of_time = now() - self._cancelled_at >= REFUSE_CALLS_AFTER * grace
 
     def _stuck_detail(self) -> str:
         return f"the handler made no progress for {self._config.progress_deadline:g} s and was cancelled"
