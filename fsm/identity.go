@@ -43,7 +43,7 @@ type Catalog struct {
 	// must then have been missed.
 	Surveyed  bool
 	Outsiders OutsiderList
-	// Cursor says up to where the catalogs have been searched for changes that were not logged. Only agents interpret it.
+	// Cursor says up to where the catalogs have been searched for changes that were not logged. Apply only stores it.
 	Cursor string
 	// RepairedAt is a position after every repair that has been requested in this run.
 	RepairedAt Position
