@@ -173,6 +173,19 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 			f.Log.Run(f.t, f.a, "g/w2")
 			f.requireHealth("ok")
 		},
+		"a shard that kills old workers slowly": func(f *groupFixture) {
+			setLevel(f.t, f.Cluster, fsm.Level6)
+			f.fail(f.a, false)
+			for range 3 {
+				f.Log.Pass(f.t, 300_000)
+				f.Log.Run(f.t, f.a, "g/w2")
+				f.Log.Pass(f.t, 70_000)
+				f.expire("g/w2")
+				f.register("g/w2")
+			}
+			f.Log.Run(f.t, f.a, "g/w2")
+			require.Equal(f.t, "a", f.requireHealth("degraded WORKERS_CRASHING").GetConcerns()[0].GetShard())
+		},
 		"standbys in a crash loop": func(f *groupFixture) {
 			for range 3 {
 				f.expire("g/w2")

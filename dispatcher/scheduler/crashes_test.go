@@ -186,6 +186,28 @@ func TestCrash_OneThatVariesStaysIsolatedAndIsRetriedSoon(t *testing.T) {
 	require.InDelta(t, 7_000, w.poisonWaitMS(), 400)
 }
 
+func TestCrash_OneAtRandomTimesStaysIsolated(t *testing.T) {
+	w := newCrashWorld(t, 1, 2)
+	w.kill(13_000, 15_000, 1_000, 3_000, 9_000)
+	require.True(t, w.evidence(poison).Isolated())
+}
+
+func TestCrash_ManyRepairedShardsRecoverTogether(t *testing.T) {
+	w := newCrashWorld(t, 6, 3)
+	for range 1_000 {
+		w.scheduleFor(200)
+		for n := range w.s.View().Workers("g") {
+			if held := w.shardsOn(n.Incarnation); len(held) > 0 {
+				w.must(&fsm.ReportExit{Node: n.Name, BootID: n.BootID, Exit: fsm.Exit{Incarnation: n.Incarnation}, Shard: fmt.Sprint(int(held[0]) - 1)})
+				w.process()
+			}
+		}
+	}
+	require.Greater(t, len(slices.Collect(w.s.AbsentDispatchers(1))), 3)
+	w.scheduleFor(37_000)
+	require.Empty(t, slices.Collect(w.s.AbsentDispatchers(1)))
+}
+
 func TestCrash_RetriesThatCostOthersAreRare(t *testing.T) {
 	for workers, want := range map[int]int{2: 360_000, 3: 90_000} {
 		w := newCrashWorld(t, 8, workers)

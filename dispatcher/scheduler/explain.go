@@ -155,9 +155,8 @@ func (e *explainer) whyQueued() (code, text string) {
 	hasRoom := slices.ContainsFunc(e.members.members, func(m member) bool { return m.placements < m.capacity })
 	switch {
 	case crashes.Isolated():
-		return "isolated", fmt.Sprintf("it was lost with %d workers in a row, and waits for %v if a worker is empty, or else for up to %v; "+
-			"start another worker, or fix the cause and run: weir group resume %s", crashes.Strikes,
-			seconds(crashes.BackoffMS(crashpolicy.EmptyWorker)), seconds(crashes.BackoffMS(crashpolicy.OnlyWorker)), e.feed.Name)
+		return "isolated", fmt.Sprintf("it was lost with %d workers in a row, and waits for %v, or longer while no worker is empty; "+
+			"fix the cause and run: weir group resume %s", crashes.Strikes, seconds(crashes.BackoffMS(crashpolicy.EmptyWorker)), e.feed.Name)
 	case !hasRoom && e.isGroup():
 		return "all-full", "every worker has as many shards as the group allows; start another worker, or raise --max-shards-per-worker"
 	case crashes.Suspect:
@@ -277,6 +276,8 @@ func (e *explainer) troubleOf(m *member) (code, text string) {
 func (e *explainer) disadvantageOf(m *member) (code, text string) {
 	load := fmt.Sprintf("it has a load of %.0f for each 100 of its weight", m.pressure())
 	switch {
+	case e.own == nil && e.crashesOf(e.row).Isolated():
+		return "eligible", load + ", but the shard's retry is not due yet"
 	case e.own == nil:
 		return "eligible", load
 	case !e.members.keepsSpread(e.own, m, 1):

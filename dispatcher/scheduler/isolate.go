@@ -129,7 +129,7 @@ func (i *isolation) retry(row fsm.Dispatcher) {
 		return
 	}
 	i.reserve(to)
-	if to.free() && (to.placements == 0 || kind == crashpolicy.OnlyWorker || i.nowMS >= dueMS+c.PatienceMS()) {
+	if to.free() && (to.placements == 0 || kind == crashpolicy.OnlyWorker || i.nowMS >= dueMS+c.PatienceMS(kind)) {
 		i.start(row, to, "it has killed workers, and is retried apart from the other shards")
 		i.hosted[to.node]++
 	}

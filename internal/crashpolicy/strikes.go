@@ -15,8 +15,8 @@ type Shard struct {
 	Strikes, Rivals int
 	// Suspect means that it has had [Repeated] crashes, the last two of them right after its start.
 	Suspect bool
-	// ClearMS is how long it must run to lose its strikes.
-	ClearMS uint64
+	// ClearMS is how long it must run to lose its strikes, and LastMS when it got the latest.
+	ClearMS, LastMS uint64
 	// Cause is how its last worker has ended, if the process has said so.
 	Cause string
 
@@ -39,6 +39,8 @@ type record struct {
 
 	// seq is its latest loss. ranMS is how long it had run by then since its latest strike, and lastRunMS the run before that strike.
 	seq, ranMS, lastRunMS uint64
+	// longestMS is the longest of the runs between its strikes.
+	longestMS uint64
 	// started means that it was reported as running before that strike.
 	started bool
 	// singledOut counts the crashes in which it had the most strikes, and isolatedAtMS is the time of the one that isolated it.
@@ -101,6 +103,7 @@ func (r *record) strike(l *loss, started bool) {
 	r.Suspect = r.Strikes >= Repeated && runMS <= promptMS
 	r.unusual = r.ranMS > r.lastRunMS+r.lastRunMS/2+marginMS || (r.started && !started)
 	r.Cause, r.started = l.Cause, started
+	r.longestMS, r.LastMS = max(r.longestMS, r.ranMS), l.EndedMS
 	r.lastRunMS, r.ranMS = r.ranMS, 0
 }
 
@@ -117,7 +120,7 @@ func (r *record) singleOut(l *loss) {
 	r.isolations++
 	r.isolatedMS = l.EndedMS - r.isolatedAtMS
 	// The time until a crash can vary with the data, and releasing the shard too early costs a whole new search.
-	r.ClearMS = max(r.ClearMS, promptMS)
+	r.ClearMS = max(r.ClearMS, promptMS, min(2*r.longestMS, backoffMS))
 	if r.confirmed() {
 		r.ClearMS = max(r.ClearMS, backoffMS+marginMS)
 	}

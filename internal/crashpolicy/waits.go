@@ -28,12 +28,17 @@ func (s Shard) BackoffMS(to Destination) uint64 {
 	}
 }
 
-// PatienceMS returns how much longer it waits for the other shards to leave its worker. Pins or a limit of shards can keep them there for ever.
-func (s Shard) PatienceMS() uint64 {
-	if s.confirmed() {
+// PatienceMS returns how much longer it waits for its worker to become empty. Pins or a limit of shards can keep healthy shards there for
+// ever. Other isolated shards get only a head start, because after a repair they would otherwise recover one at a time.
+func (s Shard) PatienceMS(to Destination) uint64 {
+	switch {
+	case !s.confirmed():
+		return vacateMS
+	case to == BusyWorker:
 		return costlyMS
+	default:
+		return HoldMS
 	}
-	return vacateMS
 }
 
 // Wave returns how many of a suspect's rivals may run on one worker at a time. The next ones start when those are cleared, in as many

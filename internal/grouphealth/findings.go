@@ -75,6 +75,8 @@ func (e *Evaluator) findings(c *census) []Finding {
 	}
 	if f, found := e.crashingWorkers(); found {
 		add(f, longPatienceMS)
+	} else if c.struck.count > 0 {
+		add(e.struck(&c.struck), longPatienceMS)
 	}
 	if f, found := e.failingWarmUps(); found {
 		add(f, longPatienceMS)
@@ -136,7 +138,7 @@ func (e *Evaluator) isolated(c *census) Finding {
 		Reason: ReasonShardIsolated, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "isolated for killing their workers"),
 		Cause:  advice.Sentence("Shard " + t.table.Name + " " + why),
 		Detail: fmt.Sprintf("isolated shards: %d of %d; the first is %s, which %s", t.count, c.shards, t.table.Name, why),
-		NextStep: "Read the end of that worker's log, and check its memory limit. The shard is retried apart from the others; " +
+		NextStep: e.crashAdvice(t.row) + " The shard is retried apart from the others; " +
 			"after a fix, resume the group to retry it at once.",
 		Command: "weir group resume " + e.group.Name,
 	}
@@ -186,6 +188,23 @@ func (e *Evaluator) crashingWorkers() (Finding, bool) {
 		Cause: advice.Sentence(why), Detail: why, Command: "weir group get " + e.group.Name,
 		NextStep: "Read the end of that worker's log, and roll back a bad release. Older workers get the shards meanwhile.",
 	}, true
+}
+
+// struck reports crashes while the shard that may cause them is still being sought. Its workers need not be young.
+func (e *Evaluator) struck(t *tally) Finding {
+	why := "shard " + t.table.Name + " " + e.isolationDetail(t.row)
+	return Finding{
+		Reason: ReasonWorkersCrashing, SinceMS: t.sinceMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
+		Cause: advice.Sentence(why), Detail: why, Shard: t.table.Name, Command: e.shardCommand("history", t),
+		NextStep: e.crashAdvice(t.row) + " The shard is isolated if that goes on.",
+	}
+}
+
+func (e *Evaluator) crashAdvice(row fsm.Dispatcher) string {
+	if e.crashes.Of(row, false).Cause != "" {
+		return "The end of that worker's log has more."
+	}
+	return "Read the end of that worker's log, and check its memory limit. With WEIR_CRASH_REPORTS=on, workers report their panics here."
 }
 
 func (e *Evaluator) describeFailure(condition string, t *tally, shards int) string {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
 )
 
 const (
@@ -28,6 +29,7 @@ type census struct {
 	stall                                     session.Progress // the report of the shard that has been stalled longest
 	// These may be working at the moment.
 	isolated, restarting tally
+	struck               tally // lost repeatedly and recently, but not isolated
 }
 
 // tally counts the shards with one problem, and keeps the one that has had it longest.
@@ -87,14 +89,18 @@ func (e *Evaluator) count() (c census) {
 		if working {
 			c.working++
 		}
+		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
+		if crashes.Strikes >= crashpolicy.Repeated && !crashes.Isolated() && e.meta.TimeMS-crashes.LastMS < maxCrashingMS {
+			c.struck.addByCrashes(t, row, crashes.Strikes)
+		}
 		switch {
 		case t.IsParked():
 			c.parked.add(t, row, row.PhaseMS)
 		case e.group.Status != fsm.ChangefeedRunning:
 		case e.awaited(row.Incarnation):
 			c.awaited++
-		case e.crashes.Of(row, e.heard(row.Incarnation)).Isolated():
-			c.isolated.addByCrashes(t, row, e.crashes.Of(row, false).Strikes)
+		case crashes.Isolated():
+			c.isolated.addByCrashes(t, row, crashes.Strikes)
 			if !working {
 				c.quarantined++
 			}

@@ -62,7 +62,7 @@ func StatusOf(in *StatusInput) *Status {
 	for _, n := range in.Agents {
 		s.Agents = append(s.Agents, NodeRow(n))
 	}
-	rank := map[string]int{"copying": 1, "ok": 2}
+	rank := map[string]int{"failed": -1, "stalled": -1, "copying": 1, "ok": 2}
 	slices.SortStableFunc(s.Changefeeds, func(a, b Changefeed) int { return rank[a.Health] - rank[b.Health] })
 	slices.SortStableFunc(s.Groups, func(a, b Group) int { return rank[a.Health] - rank[b.Health] })
 	s.addOldServerConcerns()
