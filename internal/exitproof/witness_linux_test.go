@@ -212,7 +212,7 @@ var deaths = map[string]func(m *Member, end func()){
 	},
 	"overflow": func(*Member, func()) {
 		debug.SetMaxStack(1 << 20)
-		recurse(0)
+		os.Exit(recurse(0))
 	},
 	"memory": func(*Member, func()) {
 		if syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Cur: 1 << 36, Max: 1 << 36}) == nil {
