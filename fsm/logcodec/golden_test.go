@@ -68,6 +68,9 @@ func everyCommand() []fsm.Command {
 		if level, ok := cmd.(*fsm.SetFeatureLevel); ok {
 			level.Level = 1
 		}
+		if exit, ok := cmd.(*fsm.ReportExit); ok {
+			exit.Shard, exit.Cause = "", "" // level 6 appends them
+		}
 		if set, ok := cmd.(*fsm.SetPolicy); ok { // with and without the trailing fields of level 3
 			extended = append(extended, &fsm.SetPolicy{Policy: set.Policy})
 			set.Policy.Spans = fsm.SpanPolicy{}
@@ -80,6 +83,16 @@ func everyCommand() []fsm.Command {
 func proposalOf(cmd fsm.Command) fsm.Proposal {
 	return fsm.Proposal{
 		Term: 3, Level: 1, Request: "request-1", RequestTimeMS: 77, WallMS: 1_700_000_000_000, By: "golden", Command: cmd,
+	}
+}
+
+func TestTheEvidenceOfAnExitIsEncoded(t *testing.T) {
+	for _, exit := range []*fsm.ReportExit{{Node: "g/w", Shard: "7"}, {Node: "g/w", Cause: "panic"}} {
+		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{proposalOf(exit)})
+		require.NoError(t, err)
+		e, err := logcodec.DecodeEntry(9, 3, raw)
+		require.NoError(t, err)
+		require.Equal(t, exit, e.Proposals[0].Command)
 	}
 }
 
