@@ -186,10 +186,10 @@ func TestCrash_OneThatVariesStaysIsolatedAndIsRetriedSoon(t *testing.T) {
 	require.InDelta(t, 7_000, w.poisonWaitMS(), 400)
 }
 
-func TestCrash_OneAtRandomTimesStaysIsolated(t *testing.T) {
+func TestCrash_UnlikeOnesCauseNoLongWait(t *testing.T) {
 	w := newCrashWorld(t, 1, 2)
-	w.kill(13_000, 15_000, 1_000, 3_000, 9_000)
-	require.True(t, w.evidence(poison).Isolated())
+	w.kill(400, 400, 400, 4_000, 400, 4_000, 4_000)
+	require.InDelta(t, 7_000, w.poisonWaitMS(), 400)
 }
 
 func TestCrash_ManyRepairedShardsRecoverTogether(t *testing.T) {

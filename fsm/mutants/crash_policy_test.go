@@ -15,7 +15,7 @@ func policyMutants() (all []leaseMutant) {
 		{"election", losses, "if l.Inherited {", "if false {", "TestCrash_AnElectionClearsNoShard"},
 		{"clearing", strikes, "if r.ranMS >= r.ClearMS {", "if false {", "TestCrash_ALongerRunClearsAShard"},
 		{"late-clearing", strikes, "if r.confirmed() {", "if false {", "TestCrash_OneThatVariesStaysIsolatedAndIsRetriedSoon"},
-		{"longest-run", strikes, ", min(2*r.longestMS, backoffMS)", "", "TestCrash_OneAtRandomTimesStaysIsolated"},
+		{"unlike-crashes", strikes, "|| !r.unusual", "|| true", "TestCrash_UnlikeOnesCauseNoLongWait"},
 		{"head-start", waits, "return HoldMS\n", "return costlyMS\n", "TestCrash_ManyRepairedShardsRecoverTogether"},
 		{"spreading", choose, "case c.crashes.Strikes > 1:", "case false:", "TestCrash_ALateOneIsFoundBySpreading"},
 		{"waves", "dispatcher/scheduler/crashes.go", "return c.Suspect &&", "return false &&", "TestCrash_APromptOneIsFoundSoon"},

@@ -20,7 +20,7 @@ type Shard struct {
 	// Cause is how its last worker has ended, if the process has said so.
 	Cause string
 
-	// isolations counts its crashes from the one that isolated it. isolatedMS is the time that those span.
+	// isolations counts the crash that isolated it, and the usual ones since. isolatedMS is the time that those span.
 	isolations int
 	isolatedMS uint64
 	// unusual means that the latest crash was unlike the one before, and so may have had another cause.
@@ -39,8 +39,6 @@ type record struct {
 
 	// seq is its latest loss. ranMS is how long it had run by then since its latest strike, and lastRunMS the run before that strike.
 	seq, ranMS, lastRunMS uint64
-	// longestMS is the longest of the runs between its strikes.
-	longestMS uint64
 	// started means that it was reported as running before that strike.
 	started bool
 	// singledOut counts the crashes in which it had the most strikes, and isolatedAtMS is the time of the one that isolated it.
@@ -101,9 +99,10 @@ func (r *record) strike(l *loss, started bool) {
 		r.ClearMS = max(r.ClearMS, promptMS)
 	}
 	r.Suspect = r.Strikes >= Repeated && runMS <= promptMS
-	r.unusual = r.ranMS > r.lastRunMS+r.lastRunMS/2+marginMS || (r.started && !started)
+	shorterMS := min(r.ranMS, r.lastRunMS)
+	r.unusual = runMS > shorterMS+shorterMS/2+marginMS || (r.started && !started)
 	r.Cause, r.started = l.Cause, started
-	r.longestMS, r.LastMS = max(r.longestMS, r.ranMS), l.EndedMS
+	r.LastMS = l.EndedMS
 	r.lastRunMS, r.ranMS = r.ranMS, 0
 }
 
@@ -117,10 +116,12 @@ func (r *record) singleOut(l *loss) {
 		}
 		r.isolatedAtMS = l.EndedMS
 	}
-	r.isolations++
+	if !r.Isolated() || !r.unusual {
+		r.isolations++
+	}
 	r.isolatedMS = l.EndedMS - r.isolatedAtMS
 	// The time until a crash can vary with the data, and releasing the shard too early costs a whole new search.
-	r.ClearMS = max(r.ClearMS, promptMS, min(2*r.longestMS, backoffMS))
+	r.ClearMS = max(r.ClearMS, promptMS)
 	if r.confirmed() {
 		r.ClearMS = max(r.ClearMS, backoffMS+marginMS)
 	}
