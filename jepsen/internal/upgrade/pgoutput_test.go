@@ -92,11 +92,11 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 	c.awaitEqual(source, sink.db)
 
 	// The second migration is unread while the triggers are replaced, and the third is announced by the new ones.
-	require.NoError(t, c.Agents[0].Freeze())
+	thaw := c.freezeAgent(source)
 	migrate(t, source, "before_install")
 	c.installSource()
 	migrate(t, source, "new_triggers")
-	require.NoError(t, c.Agents[0].Thaw())
+	thaw()
 	c.awaitEqual(source, sink.db)
 	require.Equal(t, written, value(t, sink.db, untouched), "a table was copied again")
 
@@ -104,6 +104,25 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 	c.eventually(func(_ context.Context, t *assert.CollectT) {
 		require.Empty(t, value(t, source, "SELECT string_agg(slot_name, ' ') FROM pg_replication_slots"))
 	})
+}
+
+// freezeAgent keeps the agent from reading. It may be frozen inside a transaction at the source, whose locks would block a migration or an
+// installation until the thaw, so such a session is ended, as an administrator would do.
+func (c *testCluster) freezeAgent(source *sql.DB) (thaw func()) {
+	const endBlockers = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+		WHERE state = 'idle in transaction' AND pid IN (SELECT unnest(pg_blocking_pids(pid)) FROM pg_stat_activity)`
+	require.NoError(c.t, c.Agents[0].Freeze())
+	ctx, cancel := context.WithCancel(c.t.Context())
+	go func() {
+		for ctx.Err() == nil {
+			_, _ = source.ExecContext(ctx, endBlockers) // the blocked statement fails the test if this does not work
+			time.Sleep(50 * time.Millisecond)
+		}
+	}()
+	return func() {
+		cancel()
+		require.NoError(c.t, c.Agents[0].Thaw())
+	}
 }
 
 const unfinishedCopies = "SELECT string_agg(table_name, ' ') FROM weir_gaps"
