@@ -160,6 +160,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 			StopGrace: promptStop, StopDeadline: config.StopGrace + fence.EffectWait(config.MaxWrite, clock.Monotonic),
 		},
 		OnGateEdge: func(e fence.Edge) {
+			noteLapse(config.Traffic, e)
 			if e.Kind == fence.EdgeClosed || e.Kind == fence.EdgeOpened && e.Opening > 1 {
 				go logLease(config.Logger, w, e) // a logger may block, which is not allowed under the gate's lock
 			}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards/internal/traffic"
 )
@@ -16,6 +17,13 @@ func trafficReports(meter *traffic.Meter, name fsm.NodeName) func() *session.Tra
 	}
 	meter.SetNode(string(name))
 	return meter.Report
+}
+
+// noteLapse tells a service whether its worker has lost the cluster.
+func noteLapse(meter *traffic.Meter, e fence.Edge) {
+	if meter != nil && (e.Reason == fence.ReasonLapsed || e.Kind == fence.EdgeOpened) {
+		meter.Lapsed.Store(e.Kind != fence.EdgeOpened)
+	}
 }
 
 // trafficMetric is a metric that only services have. read returns a value for each result, or a single one if there are none.

@@ -14,6 +14,9 @@ import (
 // A new owner wakes a held request at once. These delays only pace the attempts at an owner that has not changed.
 const firstRetry, lastRetry = 20 * time.Millisecond, 500 * time.Millisecond
 
+// errCutOff ends a wait that would be in vain: a worker without a lease learns of no new owner, while its peers may know one already.
+var errCutOff = errors.New("this worker has lost the cluster; send the request to another")
+
 // undelivered says why an attempt has certainly not executed its request.
 type undelivered struct{ cause error }
 
@@ -69,13 +72,16 @@ func (c *courier) deliverLater(ctx context.Context, p parcel, route shards.Route
 	held, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for delay, size := firstRetry, p.size(); ; delay = min(2*delay, lastRetry) {
-		if err := c.wait(held, p.key, size, route, delay); err != nil {
+		err := errCutOff
+		if delay < lastRetry || !c.meter.Lapsed.Load() { // a worker that was only paused is back within the first retries
+			err = c.wait(held, p.key, size, route, delay)
+		}
+		if err != nil {
 			return fmt.Errorf("%w: %w (%w); see weir group get %s", ErrNotExecuted, obstacle.cause, err, c.group)
 		}
 		if p.local != nil && p.local() {
 			return nil
 		}
-		var err error
 		route, err = c.attempt(ctx, p)
 		if !errors.As(err, &obstacle) {
 			return err

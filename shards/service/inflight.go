@@ -90,3 +90,10 @@ func (f *inFlight) idle() bool {
 	defer f.mu.Unlock()
 	return f.early+f.late <= f.lasting.Load()
 }
+
+// onlyLate reports whether all requests from before the stop have finished.
+func (f *inFlight) onlyLate() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.early == 0
+}

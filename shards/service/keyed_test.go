@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -221,5 +222,63 @@ func TestAKeyWhoseTurnDoesNotEndIsReported(t *testing.T) {
 		require.Equal(t, []string{"SHARD_STALLED"}, w.concerns())
 		time.Sleep(5 * time.Second)
 		require.Empty(t, w.concerns())
+	})
+}
+
+// Each key adds itself to a total in every shard when it is evicted.
+func TestEvictCanCallStoppingShards(t *testing.T) {
+	for name, stop := range map[string]func(*world, *member){
+		"a shutdown": func(w *world, a *member) { require.NoError(w.t, a.Stop()) },
+		"a merge":    func(w *world, _ *member) { w.Resize("g", 1) },
+	} {
+		inWorldOf(t, "http", 2, func(t *testing.T, w *world) {
+			counters, call, totals := w.counters(), w.via(nil), []string{keyIn(0, 2), keyIn(1, 2)}
+			counters.MaxKeys = 100
+			store := counters.Evict
+			counters.Evict = func(ctx context.Context, s *shards.Shard, key string, n *int) error {
+				for _, total := range totals {
+					if !slices.Contains(totals, key) && call(ctx, total, "") == "not-executed" {
+						return service.ErrNotExecuted
+					}
+				}
+				return store(ctx, s, key, n)
+			}
+			a, b := w.start("a"), w.start("b")
+			time.Sleep(time.Minute)
+			w.Move("0", a.Worker)
+			w.Move("1", a.Worker)
+			for i := range 8 {
+				require.Equal(t, "200 1", w.text(a, fmt.Sprint("key=cart", i), nil))
+			}
+			stop(w, a)
+			for _, total := range totals {
+				require.Equal(t, "200 9", w.text(b, "key="+total, nil), name)
+			}
+			require.Empty(t, w.concerns(), name)
+		})
+	}
+}
+
+func TestAStopSavesWhatEvictHasChangedInAnotherKeyed(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		second, first := w.counters(), w.counters()
+		// Whichever is saved first, the other one changes it again.
+		for from, to := range map[*counters]*counters{first: second, second: first} {
+			store := from.Evict
+			from.Evict = func(ctx context.Context, s *shards.Shard, key string, n *int) (err error) {
+				if key != "k" {
+					err = to.Do(ctx, key[1:], func(_ context.Context, next *int) error {
+						*next += *n
+						return nil
+					})
+				}
+				return errors.Join(err, store(ctx, s, key, n))
+			}
+		}
+		a, b := w.pair()
+		w.text(a, "key=kkk", nil)
+		w.Move("0", b.Worker)
+		stored, _ := first.stored.Load("k")
+		require.Equal(t, 1, stored)
 	})
 }

@@ -147,6 +147,7 @@ func (t *keyTable[V]) sweep(ctx context.Context) error {
 	defer ticker.Stop()
 	// A stop must not interrupt an eviction, which would leave its commit in doubt.
 	evicting := t.tenure.newRequest(context.WithoutCancel(ctx), "", outermost)
+	evicting.counted.Store(true) // as a part of the sweep, so that a stopping shard admits its calls
 	defer evicting.finish()
 	var failingSince time.Duration
 	for ctx.Err() == nil {
@@ -198,6 +199,9 @@ func (t *keyTable[V]) evict(ctx context.Context, e *keyEntry[V]) (err error) {
 	if !e.loaded.Load() {
 		return nil
 	}
+	if t.tenure.failed.Load() { // perhaps by the call that had the turn
+		return ErrStopping
+	}
 	if t.Evict != nil {
 		ctx, cancel := context.WithTimeout(ctx, t.tenure.desk.courier.MaxHold)
 		defer cancel()
@@ -209,35 +213,21 @@ func (t *keyTable[V]) evict(ctx context.Context, e *keyEntry[V]) (err error) {
 	return err
 }
 
-// evictAll retries until ctx ends, because what it leaves is lost.
-func (t *keyTable[V]) evictAll(ctx context.Context) error {
+func (t *keyTable[V]) countUnsaved() int { return len(t.unsaved()) }
+
+func (t *keyTable[V]) unsaved() []*keyEntry[V] {
 	if t.Evict == nil {
 		return nil
 	}
-	entries := t.unsaved()
-	var first error
-	for delay, total := firstRetry, len(entries); ; delay = min(2*delay, lastRetry) {
-		first = cmp.Or(first, t.evictEach(ctx, entries))
-		entries = t.unsaved() // Evict may have used other keys
-		if len(entries) == 0 {
-			return nil
-		}
-		if clock.Sleep(ctx, clock.SystemTimers{}, delay) != nil {
-			return fmt.Errorf("%d of %d keys were not saved within the stop grace: %w", len(entries), total, cmp.Or(first, ctx.Err()))
-		}
-	}
-}
-
-func (t *keyTable[V]) unsaved() []*keyEntry[V] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.DeleteFunc(slices.Collect(maps.Values(t.entries)), func(e *keyEntry[V]) bool { return !e.loaded.Load() })
 }
 
-func (t *keyTable[V]) evictEach(ctx context.Context, entries []*keyEntry[V]) error {
+func (t *keyTable[V]) evictUnsaved(ctx context.Context) error {
 	var group errgroup.Group
 	group.SetLimit(evictAtOnce)
-	for _, e := range entries {
+	for _, e := range t.unsaved() {
 		group.Go(func() error {
 			if err := e.turns.Acquire(ctx, exclusive); err != nil {
 				return err

@@ -181,11 +181,10 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 
 func (s *Service[T]) flush(owned *Owned[T]) error {
 	t := owned.tenure
-	if intact := !t.failed.Load() && t.state().Check() == nil; !intact {
+	if !t.isIntact() {
 		return nil
 	}
-	ctx := t.newRequest(context.WithoutCancel(t.stopping), "", urgent)
-	ctx.flushing, ctx.shard = true, t.state().Lasting()
+	ctx := t.newFlush(t.state().Lasting())
 	defer ctx.finish()
 	var err error
 	if s.config.Flush != nil {

@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -38,6 +37,9 @@ func (t *tenure) fail(err error) {
 	t.failed.Store(true) // the handler notices only later, and no further request may see the state
 	t.stop(err)
 }
+
+// isIntact reports whether the shard's state may still be saved.
+func (t *tenure) isIntact() bool { return !t.failed.Load() && t.state().Check() == nil }
 
 // admit returns nil if the shard does not take the request. Otherwise the caller must end it.
 func (t *tenure) admit(ctx context.Context, key string, n nesting) *request {
@@ -116,8 +118,10 @@ func (t *tenure) drain() {
 			t.losePatience()
 		}
 	})()
+	t.evictWhileOpen()
 	if nests := t.desk.nests.Load() || t.desk.courier.home.hasClient(); nests && t.shard.Count() > 0 && t.isMerging() {
 		_ = clock.Sleep(t.state().Lasting(), clock.SystemTimers{}, mergeOverlap)
+		t.evictWhileOpen()
 	}
 	<-t.requests.drain()
 }
@@ -140,16 +144,4 @@ func anyKey(keys shards.Keys) string {
 			return key
 		}
 	}
-}
-
-// evictor holds the state of a shard's keys.
-type evictor interface{ evictAll(context.Context) error }
-
-func (t *tenure) evictAll(ctx context.Context) (err error) {
-	for _, value := range t.tables.Range {
-		if table, ok := value.(evictor); ok {
-			err = errors.Join(err, table.evictAll(ctx))
-		}
-	}
-	return err
 }

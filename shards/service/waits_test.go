@@ -139,3 +139,16 @@ func TestARequestFailsAtOnceIfNoOwnerIsComing(t *testing.T) {
 		})
 	}
 }
+
+func TestAWorkerWithoutALeaseHoldsNoRequestForLong(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		a := w.start("a")
+		w.Owner("g", "0")
+		a.CutLease()
+		began := time.Now()
+		require.Regexp(t, "^503 .*has lost the cluster", w.text(a, "key=k", nil))
+		require.Less(t, time.Since(began), time.Second)
+		a.Reconnect()
+		require.Equal(t, "200 ", w.text(a, "key=k", nil), "it waits for the warm-up again")
+	})
+}

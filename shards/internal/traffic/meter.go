@@ -24,6 +24,8 @@ type Meter struct {
 	Received      atomic.Uint64
 	Held, Streams atomic.Int64
 	Peers         Peers
+	// Lapsed is set from the end of the worker's lease until it has one again.
+	Lapsed atomic.Bool
 
 	mu           sync.Mutex
 	node         string

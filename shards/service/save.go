@@ -1,0 +1,75 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+)
+
+// settlePoll is how often a stopping shard looks whether its requests have finished.
+const settlePoll = 2 * time.Millisecond
+
+// evictor holds the state of a shard's keys.
+type evictor interface {
+	countUnsaved() int
+	evictUnsaved(ctx context.Context) error
+}
+
+// newFlush returns a context for saving state in a stop. It ends with limit. The caller must finish it.
+func (t *tenure) newFlush(limit context.Context) *request {
+	r := t.newRequest(context.WithoutCancel(t.stopping), "", urgent) //nolint:contextcheck // only its end comes from limit
+	r.flushing, r.shard = true, limit
+	return r
+}
+
+// evictWhileOpen saves the keys before the shard stops admitting calls. Evict may call a key of this shard, or of one that is stopping
+// too, and no next owner could take that call until Evict had returned.
+func (t *tenure) evictWhileOpen() {
+	if !t.saves.Load() {
+		return
+	}
+	// The requests in flight would load their keys again, but one that hangs must not use up the time.
+	for waited := time.Duration(0); !t.requests.onlyLate() && waited < t.state().Worker().StopGrace/5; waited += settlePoll {
+		_ = clock.Sleep(t.patience, clock.SystemTimers{}, settlePoll)
+	}
+	if t.isIntact() {
+		ctx := t.newFlush(t.patience)
+		defer ctx.finish()
+		_ = t.evictAll(ctx) // the last flush repeats what has failed, and reports it
+	}
+}
+
+// evictAll retries until ctx ends, because what it leaves is lost.
+func (t *tenure) evictAll(ctx context.Context) error {
+	var first error
+	for delay, total := firstRetry, t.countUnsaved(); ; delay = min(2*delay, lastRetry) {
+		for table := range t.evictors {
+			first = cmp.Or(first, table.evictUnsaved(ctx))
+		}
+		left := t.countUnsaved() // Evict may have used other keys, also those of another Keyed
+		if left == 0 {
+			return nil
+		}
+		if t.failed.Load() || clock.Sleep(ctx, clock.SystemTimers{}, delay) != nil {
+			return fmt.Errorf("%d of %d keys were not saved within the stop grace: %w", left, max(left, total), cmp.Or(first, ctx.Err(), ErrStopping))
+		}
+	}
+}
+
+func (t *tenure) countUnsaved() (keys int) {
+	for table := range t.evictors {
+		keys += table.countUnsaved()
+	}
+	return keys
+}
+
+func (t *tenure) evictors(yield func(evictor) bool) {
+	for _, value := range t.tables.Range {
+		if table, ok := value.(evictor); ok && !yield(table) {
+			return
+		}
+	}
+}
