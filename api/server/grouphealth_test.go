@@ -143,6 +143,22 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 			f.moveA()
 			f.requireHealth("ok")
 		},
+		"one error of most shards is an outage": func(f *groupFixture) {
+			f.Log.Pass(f.t, 20_000)
+			for _, id := range []fsm.DispatcherID{f.a, f.b} {
+				f.fail(id, false)
+				f.Log.Run(f.t, id, "g/w1")
+			}
+			f.Log.Pass(f.t, 20_000)
+			require.Contains(f.t, f.requireHealth("degraded SHARD_RESTARTING").GetConcerns()[0].GetCause(), "row 7")
+			f.Log.Pass(f.t, 15_000)
+			f.requireHealth("ok")
+		},
+		"a restart does not interrupt a stall": func(f *groupFixture) {
+			f.retryA(3)
+			f.fail(f.b, false)
+			f.requireHealth("stalled SHARD_FAILING")
+		},
 		"quick failures escalate": func(f *groupFixture) {
 			f.retryA(3)
 			f.requireHealth("degraded SHARD_FAILING")

@@ -442,7 +442,7 @@ var catalog = []section{
 		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir dispatcher explain GROUP/SHARD`."},
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
-		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly.", "Retry transient errors inside the handler, or fix their cause."},
+		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly or with most others.", "Retry transient errors inside the handler, or fix their cause."},
 		{"SHARD_ISOLATED", "A shard kills its workers, and is retried apart from the others.", "Fix the crash, and run `weir group resume`."},
 		{
 			"WARM_UP_FAILING WARM_UP_FAILED WARM_UP_TIMED_OUT WARM_UP_CRASHED",

@@ -169,7 +169,7 @@ func (e *Evaluator) restarting(c *census) Finding {
 	t := &c.restarting
 	return Finding{
 		Reason: ReasonShardRestarting, SinceMS: t.sinceMS, Detail: e.describeFailure("restarting", t, c.shards),
-		Summary: e.summarize(t.count, c, "running again after repeated errors"), Cause: e.failureCause(t),
+		Summary: e.summarize(t.count, c, "running again after errors"), Cause: e.failureCause(t),
 		NextStep: "Check that the shards get work done between their errors. Retry transient errors inside the handler.",
 		Command:  e.shardCommand("history", t),
 	}
@@ -208,7 +208,7 @@ func (e *Evaluator) crashAdvice(row fsm.Dispatcher) string {
 }
 
 func (e *Evaluator) describeFailure(condition string, t *tally, shards int) string {
-	reason, detail := Failure(e.View, t.table, t.row)
+	reason, detail := lastFailure(e.View, t.table, t.row)
 	return joinPresent(fmt.Sprintf("%s shards: %d of %d; the first is %s", condition, t.count, shards, t.table.Name), reason, detail)
 }
 
@@ -217,7 +217,7 @@ func (e *Evaluator) summarize(affected int, c *census, condition string) string 
 }
 
 func (e *Evaluator) failureCause(t *tally) string {
-	reason, detail := Failure(e.View, t.table, t.row)
+	reason, detail := lastFailure(e.View, t.table, t.row)
 	return "Shard " + t.table.Name + " has failed: " + DescribeFailure(cmp.Or(detail, reason))
 }
 

@@ -130,11 +130,11 @@ func (e *Evaluator) Evaluate() Health {
 		h.State = Removing
 	case e.group.Status != fsm.ChangefeedRunning:
 		h.State = Paused
-	case len(h.Findings) == 0 && c.awaited > 0:
+	case len(h.Findings) == 0 && (c.awaited > 0 || h.Shards > 0 && h.Workers == 0):
 		h.State = Unknown
 	case len(h.Findings) == 0:
 		h.State = OK
-	case h.Shards > 0 && h.Parked+h.Failing+h.Unowned+h.Stalled == h.Shards:
+	case c.working+c.perhapsWorking == 0 && h.Parked+h.Failing+h.Unowned+h.Stalled > 0:
 		h.State = Stalled
 	default:
 		h.State = Degraded

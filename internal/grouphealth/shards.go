@@ -1,6 +1,7 @@
 package grouphealth
 
 import (
+	"slices"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -17,18 +18,22 @@ const (
 	probationMS = 3_000
 	// A shard that has failed repeatedly has recovered once it has run for recoveryMS, and twice as long as its last attempt.
 	recoveryMS = 15_000
+	// timeoutMS is how long a handler may take to fail again. It covers the 30 s for which many clients wait by default.
+	timeoutMS = 35_000
 )
 
 // census sorts a group's shards by their condition.
 type census struct {
 	shards, working int
 	awaited         int // on workers that a new leader has not heard yet
+	perhapsWorking  int // those of them that had started
 	// These shards are not working. The excess ones wait for a worker with room.
 	parked, failing, unowned, excess, stalled tally
 	quarantined                               int              // the isolated shards that are not working
 	stall                                     session.Progress // the report of the shard that has been stalled longest
 	// These may be working at the moment.
 	isolated, restarting tally
+	failedOnce           tally // within timeoutMS
 	struck               tally // lost repeatedly and recently, but not isolated
 }
 
@@ -99,20 +104,36 @@ func (e *Evaluator) count() (c census) {
 		case e.group.Status != fsm.ChangefeedRunning:
 		case e.awaited(row.Incarnation):
 			c.awaited++
+			if row.HasRun {
+				c.perhapsWorking++
+			}
 		case crashes.Isolated():
 			c.isolated.addByCrashes(t, row, crashes.Strikes)
 			if !working {
 				c.quarantined++
 			}
 		case working || e.inHandover(row):
-			if row.Failures > 1 && row.Phase != fsm.Stopping && isFailing(e.View, row) {
-				c.restarting.add(t, row, failingSince(e.View, row))
-			}
+			e.countRestarted(&c, t, row)
 		default:
 			e.countIdle(&c, t, row, full)
 		}
 	}
+	// One error is no concern. The same from most shards is an outage, in which handlers that wait for a timeout look as if they worked.
+	if c.restarting.count == 0 && c.failedOnce.count > max(c.shards/2, 1) {
+		c.restarting = c.failedOnce
+	}
 	return c
+}
+
+// countRestarted notes the recent errors of a shard that runs, or is about to.
+func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher) {
+	switch {
+	case row.Phase == fsm.Stopping:
+	case row.Failures > 1 && isFailing(e.View, row):
+		c.restarting.add(t, row, failingSince(e.View, row))
+	case row.Failures == 1 && e.meta.Level >= fsm.Level5 && e.meta.TimeMS-row.FailedMS < timeoutMS:
+		c.failedOnce.add(t, row, row.FailedMS)
+	}
 }
 
 // countIdle finds out why a shard that should work does not.
@@ -196,7 +217,7 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 	switch sinceMS := e.meta.TimeMS - last.EndedMS; {
 	case row.Phase == fsm.Stopping:
 		return row.HasRun && e.meta.TimeMS-row.PhaseMS < handoverMS
-	case !last.HasRun || len(e.workers) == 0:
+	case !last.HasRun || !slices.ContainsFunc(e.workers, func(w *worker) bool { return !w.Silent }):
 		return false
 	case planned(&last):
 		return sinceMS < handoverMS
@@ -221,7 +242,14 @@ func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail st
 
 // Failure returns the error that has parked a shard, or the last one of a shard that is failing. It returns "" for any other shard.
 func Failure(view *fsm.View, t fsm.Table, row fsm.Dispatcher) (reason, detail string) {
-	if t.IsParked() || !isFailing(view, row) {
+	if !t.IsParked() && !isFailing(view, row) {
+		return "", ""
+	}
+	return lastFailure(view, t, row)
+}
+
+func lastFailure(view *fsm.View, t fsm.Table, row fsm.Dispatcher) (reason, detail string) {
+	if t.IsParked() {
 		return t.Parked.Reason, t.Parked.Detail
 	}
 	for _, r := range failures(view, row) {
