@@ -17,8 +17,8 @@ func Containment(run Run) (checked []time.Duration) {
 
 // learnedAt returns when Weir has had the time to contain a defect. It can learn nothing without a leader, and a new leader sees no
 // crash before it has waited for a lease.
-func (f *facts) learnedAt(defect Defect) time.Duration {
-	return extended(f.leaderless, f.Lease).after(defect.From, Learning)
+func (f *facts) learnedAt(since time.Duration) time.Duration {
+	return extended(f.leaderless, f.Lease).after(since, Learning)
 }
 
 // contained returns when a defect was present and Weir had no excuse for exposing healthy shards to it.

@@ -35,7 +35,7 @@ func (f *facts) excuse(s *Shard, gaps set) excuses {
 func (f *facts) untilRetried(s *Shard) set {
 	waits := extended(s.Broken, Retry)
 	for _, poisoned := range f.poisoned(s) {
-		poisoned.To = union(f.leaderless, f.noSpare).after(f.expiry(poisoned.To), Recovery)
+		poisoned.To = f.retriedBy(poisoned.To)
 		waits = union(waits, set{poisoned})
 	}
 	return waits
@@ -99,13 +99,13 @@ func (f *facts) leaseWaits(s *Shard, gap Interval, struck map[loss]bool) (waits 
 			continue
 		case owner != nil, f.releaseWasLost(s, l):
 			free = max(free, l.at+f.Lease-f.Lease/5) // the last renewal may be two heartbeats old
-		case l.at+Lag >= free && f.mayHaveChosen(l):
+		case (l.at+Lag >= free || f.Coincidence) && f.mayHaveChosen(l): // a proof of exit frees the shard earlier
 		default:
 			continue
 		}
 		struck[l] = true
 		if lossesSince(struck, l.at-Learning) >= CrashLoop {
-			wait.To += Diagnosis
+			wait.To = f.diagnosedBy(l.at)
 		}
 		waits = append(waits, wait)
 	}

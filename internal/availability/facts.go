@@ -15,6 +15,7 @@ type facts struct {
 	noSpare    set // at most one was
 	unproven   set // none had been for Established
 	learning   set
+	misled     set    // the part of learning that follows an unrelated loss
 	losses     []loss // in the order of time
 	workers    map[string]*workerFacts
 }
@@ -56,7 +57,8 @@ func newFacts(run *Run) *facts {
 	always := set{{min(run.Span.From, 0), run.Span.To}}
 	f.unstaffed, f.noSpare, f.unproven = always.minus(staffed), always.minus(spare), always.minus(proven)
 	for _, defect := range run.Defects {
-		f.learning = union(f.learning, set{{defect.From, f.learnedAt(defect)}})
+		f.misled = union(f.misled, f.relearning(defect))
+		f.learning = union(f.learning, set{{defect.From, f.learnedAt(defect.From)}}, f.misled)
 	}
 	return f
 }

@@ -24,6 +24,8 @@ type Run struct {
 	SlowDisks []SlowDisk
 	Defects   []Defect
 	Reports   []Report
+	// Coincidence selects the longer bounds of coincidence.go. A caller that sets it must also check that few runs need it.
+	Coincidence bool
 }
 
 // Defect is a time in which a poison shard or a bad release was present. Weir has [Learning] to contain it.

@@ -41,6 +41,8 @@ type app struct {
 	slots []*slot
 	// evidence is the latest note of noteEvidence.
 	evidence string
+	// coincidence means that the group has needed the longer bounds.
+	coincidence bool
 
 	// The site's mutex guards the rest.
 	processes []*process
@@ -186,7 +188,7 @@ func (a *app) record() availability.Run {
 		Group: a.name, Span: availability.Interval{From: a.began, To: s.end},
 		Lease: a.lease, StopGrace: a.stopGrace, ProgressDeadline: a.progressDeadline,
 		Shards: slices.Clone(a.records), Outages: slices.Clone(s.outages), SlowDisks: slices.Clone(s.slowDisks),
-		Defects: slices.Clone(a.defects), Reports: slices.Clone(a.reports),
+		Defects: slices.Clone(a.defects), Reports: slices.Clone(a.reports), Coincidence: a.coincidence,
 	}
 	for _, p := range a.processes {
 		run.Workers = append(run.Workers, p.recordSoFar())

@@ -54,6 +54,7 @@ func (s *site) isSelected() bool {
 
 func (s *site) runRandomWorld(calm, printsResult bool) {
 	s.t.Helper()
+	s.allowsCoincidence = true
 	s.runPastTroubles(aftermath)
 	if calm {
 		s.actions["calm ending"]++
@@ -225,17 +226,19 @@ type worldResult struct {
 	// Contained has, for each defect, the time for which its containment was checked.
 	Contained  []time.Duration
 	Violations []availability.Kind
+	// Coincidence means that a group has needed the longer bounds.
+	Coincidence bool
 }
 
 func (s *site) result(found []availability.Violation) worldResult {
 	h := fnv.New64a()
 	_, _ = fmt.Fprint(h, s.timeline("", period{To: s.end}))
-	r := worldResult{Fingerprint: h.Sum64(), Actions: s.actions, Measures: s.measures()}
+	r := worldResult{Fingerprint: h.Sum64(), Actions: s.actions, Measures: s.measures(), Contained: s.contained}
 	for _, a := range s.apps {
 		run := a.record()
 		r.Callers = r.Callers.Plus(availability.CountCalls(a.serviceRecord()))
 		r.Reports += len(run.Reports)
-		r.Contained = append(r.Contained, availability.Containment(run)...)
+		r.Coincidence = r.Coincidence || run.Coincidence
 	}
 	for _, v := range found {
 		r.Violations = append(r.Violations, v.Kind)

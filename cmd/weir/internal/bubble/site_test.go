@@ -48,6 +48,10 @@ type site struct {
 	end        time.Duration  // of the checked time
 	// troublesEnd is when the last trouble ends. It moves when a defect is prolonged.
 	troublesEnd time.Duration
+	// contained has, for each defect that has ended, the time for which its containment was checked.
+	contained []time.Duration
+	// allowsCoincidence is explained in site_coincidence_test.go.
+	allowsCoincidence bool
 
 	// mu guards what follows, and the records of the applications. Nobody blocks while holding it.
 	mu        sync.Mutex
@@ -192,7 +196,7 @@ func (s *site) measures() (sum availability.Measures) {
 // violations checks every group, and the share of the time in which the site's shards have worked.
 func (s *site) violations() (all []availability.Violation) {
 	for _, a := range s.apps {
-		all = append(all, availability.Check(a.record())...)
+		all = append(all, a.check()...)
 	}
 	if m := s.measures(); m.PlainShare() < minPlainShare || m.Share() < minOwedShare {
 		all = append(all, availability.Violation{

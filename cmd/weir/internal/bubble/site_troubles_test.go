@@ -53,6 +53,7 @@ func (a *app) defect(planned availability.Defect, kind, detail string, begin, en
 	endIfChecked = func() {
 		run := a.record()
 		run.Span.To = s.now()
+		a.considerCoincidence(&run)
 		missing := availability.MinContainment - availability.Containment(run)[index]
 		if missing > 0 && s.now() < planned.To+longestProlongation {
 			s.troublesEnd = max(s.troublesEnd, s.now()+missing+recoveryFrom(planned))
@@ -61,6 +62,7 @@ func (a *app) defect(planned availability.Defect, kind, detail string, begin, en
 		}
 		s.notef(a.name, "%sthe %s ends", troublePrefix, kind)
 		a.change(func() { a.defects[index].To = s.now() })
+		s.contained = append(s.contained, availability.MinContainment-missing)
 		end()
 	}
 	s.trouble(planned.From, a.name, kind, detail, begin)

@@ -30,6 +30,8 @@ type runResult struct {
 	Callers    availability.CallCounts
 	Contained  []time.Duration
 	Violations []availability.Kind
+
+	Coincidence bool
 }
 
 var resultLine = regexp.MustCompile(`result: (\{.*\})`)

@@ -35,3 +35,12 @@ func TestASampleOfWorldsHasAMinimumShare(t *testing.T) {
 	require.NoError(t, verdict(86*time.Second))
 	require.Error(t, verdict(84*time.Second))
 }
+
+func TestTheLongerBoundsMustBeRare(t *testing.T) {
+	sample := newTally(settings{worlds: true}, io.Discard)
+	sample.done = minRuns - 1
+	sample.add(1, runResult{Coincidence: true})
+	require.NoError(t, sample.verdict(t.Context()))
+	sample.add(2, runResult{Coincidence: true})
+	require.ErrorContains(t, sample.verdict(t.Context()), "longer bounds")
+}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/weir-project/weir/internal/availability"
 )
 
 // tally aggregates the results of runs.
@@ -27,6 +29,7 @@ type tally struct {
 	smallestAt   uint64          // seed
 	longestAt    uint64          // seed
 	ages         []time.Duration // of the aged clusters that passed
+	coincidences []uint64        // the seeds that needed the longer bounds
 }
 
 func newTally(s settings, out io.Writer) *tally {
@@ -97,6 +100,10 @@ func (t *tally) add(seed uint64, p runResult) {
 	for word, n := range p.Actions {
 		t.total.Actions[word] += n
 	}
+	if p.Coincidence {
+		t.coincidences = append(t.coincidences, seed)
+		t.printf("seed %d needed the longer bounds for coinciding faults\n", seed)
+	}
 	if p.Age > 0 {
 		t.ages = append(t.ages, p.Age)
 	}
@@ -158,6 +165,7 @@ func (t *tally) reportWorlds() {
 	m, contained := t.total.Measures, t.total.Contained
 	t.printf("shards worked %.2f %% of all time, and healthy ones %.2f %% of %.0f shard-hours, with %d gaps of up to %v (seed %d); %d reports checked\n",
 		100*m.PlainShare(), 100*m.Share(), m.Owed.Hours(), m.Gaps, m.LongestGap.Round(time.Millisecond), t.longestAt, t.total.Reports)
+	t.printf("%d worlds needed the longer bounds for coinciding faults: %v\n", len(t.coincidences), t.coincidences)
 	if len(contained) > 0 {
 		var sum time.Duration
 		for _, checked := range contained {
@@ -195,6 +203,8 @@ func (t *tally) verdict(ctx context.Context) error {
 		return fmt.Errorf("interrupted; resume with: -first %d", t.next-uint64(t.s.jobs))
 	case t.failures > 0:
 		return fmt.Errorf("%d of %d clusters failed", t.failures, t.done)
+	case float64(len(t.coincidences)) > 1+availability.MaxCoincidences*float64(t.done): // even a small sample can have one
+		return fmt.Errorf("more than %.0f %% of the worlds needed the longer bounds", 100*availability.MaxCoincidences)
 	case t.done < minRuns:
 		return nil
 	case t.s.services:
