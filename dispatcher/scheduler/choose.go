@@ -186,6 +186,8 @@ func (p *planner) shardPreference(c *choice, m *member) rank {
 		return rankFailedHere // the move has failed, and the shard is known to work where it came from
 	case c.elsewhere:
 		return rank(c.retried[m.name]) * rankFailedHere
+	case c.streak.length >= elsewhereEvery && c.retried[m.name] > 0: // a worker that fails every shard has the lowest load
+		return rankFailedHere
 	case c.crashes.Strikes > 1:
 		return rank(p.rivalsOn(m.node, c.crashes.Strikes)) * rankFailedHere
 	default:

@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -168,6 +169,19 @@ func TestCrash_AnElectionClearsNoShard(t *testing.T) {
 	require.True(t, w.evidence(poison).Isolated())
 }
 
+func TestCrash_RunsThatElectionsHideClearNoShard(t *testing.T) {
+	w := newCrashWorld(t, 2, 1)
+	for range 3 {
+		worker, _ := w.awaitPoison()
+		w.scheduleFor(3_000)
+		w.elect()
+		w.crash(worker.Incarnation)
+		w.process()
+	}
+	w.kill(3_000)
+	require.Equal(t, 4, w.evidence(poison).Strikes)
+}
+
 func TestCrash_RetriesBackOffApartFromTheOthers(t *testing.T) {
 	w := newCrashWorld(t, 8, 3)
 	w.killUntilIsolated(400)
@@ -182,7 +196,7 @@ func TestCrash_RetriesBackOffApartFromTheOthers(t *testing.T) {
 func TestCrash_OneThatVariesStaysIsolatedAndIsRetriedSoon(t *testing.T) {
 	w := newCrashWorld(t, 8, 3)
 	w.confirm()
-	require.Equal(t, []int{0}, w.kill(20_000))
+	require.Equal(t, []int{0}, w.kill(4_000))
 	require.InDelta(t, 7_000, w.poisonWaitMS(), 400)
 }
 
@@ -314,5 +328,53 @@ func TestAWorkerWhoseRequestsFailSharesWithAnIdlePeerAtOnce(t *testing.T) {
 			w.scheduleWith(scheduler.Input{Failing: func(inc fsm.Incarnation) bool { return failing && inc == owner }})
 		}
 		require.Equal(t, failing, len(w.shardsOn(peer)) > 0)
+	}
+}
+
+func TestCrash_OnesAtRandomTimesDoNotEscape(t *testing.T) {
+	w := newCrashWorld(t, 8, 3)
+	w.killUntilIsolated(400)
+	w.kill(30_000)
+	require.LessOrEqual(t, w.poisonWaitMS(), 200, "the shard may have been repaired, and this loss be unrelated")
+	w.kill(9_000)
+	require.Equal(t, []int{0, 0, 0, 0}, w.kill(1_000, 400, 50_000, 3_000))
+}
+
+func TestAFailingShardTriesANewWorkerNext(t *testing.T) {
+	w := newGroupWorld(t, 12)
+	first, second := w.process(), w.process()
+	w.failOn(10_000, first, second)
+	healthy := w.process()
+	w.failOn(2_400, first, second)
+	require.Len(t, w.shardsOn(healthy), 12)
+}
+
+func TestCrash_OnesAmongUnrelatedLossesCauseNoLongWait(t *testing.T) {
+	w := newCrashWorld(t, 1, 8)
+	w.killUntilIsolated(400)
+	for range 4 {
+		w.crash(slices.MinFunc(slices.DeleteFunc(slices.Collect(w.s.View().Workers("g")), isGone), byAge).Incarnation)
+		w.kill(400)
+	}
+	require.InDelta(t, 7_000, w.poisonWaitMS(), 400)
+}
+
+func isGone(n fsm.Node) bool { return n.Status != fsm.NodeStatusLive }
+
+func byAge(a, b fsm.Node) int { return cmp.Compare(a.Incarnation, b.Incarnation) }
+
+// The worker of a bad release is idle only between the retries of the shard that it has got isolated.
+func TestCrash_WorkersThatDieIdleAtTheSameAgeClearTheShards(t *testing.T) {
+	for lifeMS, isolated := range map[int]bool{12_000: false, 2_000: true} {
+		w := newCrashWorld(t, 1, 1)
+		w.killUntilIsolated(400)
+		w.stopNewest()
+		for _, ageMS := range []int{lifeMS, 12_000} {
+			w.wait(30_000)
+			idle := w.process()
+			w.wait(ageMS)
+			w.crash(idle)
+		}
+		require.Equal(t, isolated, w.evidence(poison).Isolated())
 	}
 }

@@ -33,6 +33,8 @@ const (
 const (
 	// relatedMS is the time within which two crashes of idle workers are taken to have one cause. Unrelated losses are rarely that close.
 	relatedMS = 30_000
+	// sameAgeMS is that time for workers that die at the same age. It spans three retries of an isolated shard.
+	sameAgeMS = 90_000
 	// maxProbationMS bounds how long the older workers carry the shards of a healthy new one.
 	maxProbationMS = 180_000
 )

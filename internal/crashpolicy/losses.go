@@ -27,7 +27,7 @@ func readLosses(view *fsm.View, group fsm.ChangefeedID) (losses []loss) {
 }
 
 // markDoomed finds the latest two workers that have crashed without shards, one soon after the other. No shard can have killed those, so
-// none is charged for the other workers that have died about as young. Workers that are lost together show only that a machine has failed.
+// none is charged for the other workers that have died about as young.
 func markDoomed(losses []loss) {
 	var previous *loss
 	var untilMS, ageMS uint64
@@ -36,7 +36,7 @@ func markDoomed(losses []loss) {
 		if l.Shards > 0 || !l.crashedYoung() {
 			continue
 		}
-		if previous != nil && l.EndedMS-previous.EndedMS > marginMS && l.EndedMS-previous.EndedMS < relatedMS {
+		if previous != nil && l.repeats(previous) {
 			untilMS, ageMS = l.EndedMS+relatedMS, outliveMS(l.lifeMS())
 		}
 		previous = l
@@ -45,6 +45,13 @@ func markDoomed(losses []loss) {
 		l := &losses[i]
 		l.doomed = l.EndedMS < untilMS && minus(l.EndedMS-l.RegisteredMS, l.undetectedMS()) < ageMS
 	}
+}
+
+// repeats reports whether two crashes of idle workers have one cause. Workers that are lost together show only that a machine has failed.
+// The retries of an isolated shard leave a bad worker idle only now and then, so crashes at the same age may be further apart.
+func (l *loss) repeats(previous *loss) bool {
+	apartMS := l.EndedMS - previous.EndedMS
+	return apartMS > marginMS && (apartMS < relatedMS || apartMS < sameAgeMS && alike(l.lifeMS(), previous.lifeMS()))
 }
 
 // strikes reports whether the loss counts against one of its shards. What the process itself has said overrides any inference.
@@ -68,5 +75,7 @@ func (l *loss) undetectedMS() uint64 {
 func (l *loss) lifeMS() uint64 { return minus(l.EndedMS-l.RegisteredMS, l.SilentMS) }
 
 func (l *loss) crashedYoung() bool { return !l.Survived && l.lifeMS() < horizonMS }
+
+func alike(aMS, bMS uint64) bool { return max(aMS, bMS) <= min(aMS, bMS)*3/2+marginMS }
 
 func minus(a, b uint64) uint64 { return a - min(a, b) }

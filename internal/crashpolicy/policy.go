@@ -18,7 +18,9 @@ type Assessment struct {
 	records map[fsm.DispatcherID]*record
 	// isolated is sorted, and includes shards that have been cleared since their last crash.
 	isolated []fsm.DispatcherID
-	level5   bool
+	// unexplainedSeq is the latest loss so far that had no isolated shard.
+	unexplainedSeq uint64
+	level5         bool
 }
 
 // Assess reads the group's losses. Its cost depends only on those, and not on the size of the group.
@@ -36,6 +38,7 @@ func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
 	for i := range losses {
 		if explained := a.addStrikes(losses, &losses[i]); !explained {
 			a.Workers.add(&losses[i])
+			a.unexplainedSeq = losses[i].Seq
 		}
 	}
 	for id, r := range a.records { // sorted below

@@ -23,7 +23,7 @@ type Shard struct {
 	// isolations counts the crash that isolated it, and the usual ones since. isolatedMS is the time that those span.
 	isolations int
 	isolatedMS uint64
-	// unusual means that the latest crash was unlike the one before, and so may have had another cause.
+	// unusual means that the latest crash was unlike the one before, or followed unrelated ones, and so may have had another cause.
 	unusual bool
 }
 
@@ -44,6 +44,8 @@ type record struct {
 	// singledOut counts the crashes in which it had the most strikes, and isolatedAtMS is the time of the one that isolated it.
 	singledOut   int
 	isolatedAtMS uint64
+	// longestMS is its longest run since it was singled out, as long as no worker has been lost without it.
+	longestMS uint64
 }
 
 // addStrikes applies a loss to its shards. It returns true if one of them was isolated already, and so explains the loss.
@@ -53,13 +55,13 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 	for _, repeat := range l.Repeats {
 		r := a.recordAfter(losses, repeat.Previous)
 		r.ranMS += repeat.Previous.RanMS + minus(repeat.RunningMS, l.undetectedMS())
-		if r.ranMS >= r.ClearMS {
-			*r = record{}
-		}
+		alone := a.unexplainedSeq <= r.seq // no worker was lost without it meanwhile, except to isolated shards
+		r.weighRun(alone && l.strikes(repeat.Previous.Shard))
 		r.seq = l.Seq
 		if l.strikes(repeat.Previous.Shard) {
 			explained = explained || r.Isolated()
 			r.strike(l, repeat.RunningMS > 0)
+			r.unusual = r.unusual || !alone
 			struck, counts = append(struck, r), append(counts, r.Strikes)
 		}
 	}
@@ -72,6 +74,23 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 		}
 	}
 	return explained
+}
+
+// weighRun ends the strikes of a shard that has run for long enough before a loss. One that crashes at random times has such a run now and
+// then. It therefore keeps its strikes if it has been singled out and is in the group's very next crash, and one more isolates it again.
+func (r *record) weighRun(inNextCrash bool) {
+	relapsed := r.singledOut > 0 && inNextCrash && r.ranMS < horizonMS
+	r.longestMS = max(r.longestMS, r.ranMS)
+	if !relapsed {
+		r.longestMS = 0
+	}
+	switch {
+	case r.ranMS < r.ClearMS:
+	case !relapsed:
+		*r = record{}
+	case r.Isolated():
+		r.isolations, r.singledOut = 0, Repeated-1
+	}
 }
 
 // recordAfter returns a shard's record as of its previous loss. The state lists a shard only from its second loss on.
@@ -91,16 +110,15 @@ func (a *Assessment) recordAfter(losses []loss, previous fsm.ShardLoss) *record 
 func (r *record) strike(l *loss, started bool) {
 	r.Strikes++
 	runMS := max(r.ranMS, r.lastRunMS)
-	r.ClearMS = min(2*runMS+marginMS, horizonMS)
-	switch r.Strikes {
-	case 1:
+	r.ClearMS = min(2*max(runMS, r.longestMS)+marginMS, horizonMS)
+	switch {
+	case r.Strikes == 1:
 		r.ClearMS = horizonMS
-	case 2: // a single run may look too short, for example after an election
+	case r.Strikes == 2 || l.Inherited: // a single run may look too short, and so does any that ends during an election
 		r.ClearMS = max(r.ClearMS, promptMS)
 	}
 	r.Suspect = r.Strikes >= Repeated && runMS <= promptMS
-	shorterMS := min(r.ranMS, r.lastRunMS)
-	r.unusual = runMS > shorterMS+shorterMS/2+marginMS || (r.started && !started)
+	r.unusual = !alike(r.ranMS, r.lastRunMS) || (r.started && !started)
 	r.Cause, r.started = l.Cause, started
 	r.LastMS = l.EndedMS
 	r.lastRunMS, r.ranMS = r.ranMS, 0
@@ -122,7 +140,4 @@ func (r *record) singleOut(l *loss) {
 	r.isolatedMS = l.EndedMS - r.isolatedAtMS
 	// The time until a crash can vary with the data, and releasing the shard too early costs a whole new search.
 	r.ClearMS = max(r.ClearMS, promptMS)
-	if r.confirmed() {
-		r.ClearMS = max(r.ClearMS, backoffMS+marginMS)
-	}
 }
