@@ -85,9 +85,12 @@ class Membership:
             self.goodbye(registered)  # the server has registered an ordinary node, and would send it changefeeds
             raise WeirError("FEATURE_LEVEL", "the servers do not support shard groups; upgrade them")
         generation = registered.incarnation >> GENERATION_SHIFT
-        if exists or generation == self._generation:
-            self._removed = not exists
-        elif self._generation and not self._removed:
+        joined_before = self._generation != 0
+        if exists:
+            self._removed = False
+        elif generation == self._generation:  # there was no restore, so a user has removed the group
+            self._removed = True
+        elif joined_before and not self._removed:  # a restore has lost it
             self._ensure_group(create=True)
         self._generation = generation
         self._request.cluster = registered.cluster
