@@ -202,7 +202,7 @@ func (s *Server) GetHistory(ctx context.Context, req *weirv1.GetHistoryRequest) 
 	id := fsm.DispatcherID(req.GetDispatcher())
 	resp := &weirv1.GetHistoryResponse{Header: header}
 	for r := range view.History(id) {
-		resp.Records = append(resp.Records, render.PlacementRecord(r))
+		resp.Records = append(resp.Records, render.PlacementRecord(view, r))
 	}
 	row, ok := view.Dispatcher(id)
 	if ok {

@@ -141,6 +141,8 @@ func (e *explainer) whyAbsent() (code, text string) {
 		return "backing-off", fmt.Sprintf("it has failed %d times in a row, and is tried again in %v", e.row.Failures, seconds(dueMS-e.nowMS))
 	case pinned:
 		return "pinned", e.sayf("it is pinned to %s, which cannot take it now; bring that {node} back, or unpin it", pin)
+	case len(e.members.members) == 0 && e.feed.Placement.Require == "":
+		return "no-eligible-node", e.sayf("no usable {node} is eligible for its %s; start one, or end a drain", e.feed.Noun())
 	case len(e.members.members) == 0:
 		return "no-eligible-node", e.sayf("no usable {node} is eligible for its %[1]s; start one, or change the %[1]s's required labels",
 			e.feed.Noun())

@@ -161,7 +161,11 @@ func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 	}
 	object := plural(b.count, noun)
 	if b.lostNode != "" {
-		e := about(op.Changefeed, fmt.Sprintf("failed over %s from %s to %s", object, b.lostNode.Describe(), op.To.Describe()))
+		text := fmt.Sprintf("failed over %s from %s to %s", object, b.lostNode.Describe(), op.To.Describe())
+		if op.To == b.lostNode {
+			text = fmt.Sprintf("started %s again on %s, which was lost and has returned", object, op.To.Describe())
+		}
+		e := about(op.Changefeed, text)
 		e.Kind, e.Node, e.Index = kindNode, string(b.lostNode), op.Ended
 		return routedEvent{e, nodeLane}
 	}

@@ -256,3 +256,8 @@ func BenchmarkOutcomes(b *testing.B) {
 		outcomesOf(r.state.View(), r.applied.times)
 	}
 }
+
+func TestANodeThatReturnsIsNoFailover(t *testing.T) {
+	batch := operatorBatch{first: fsm.Operator{To: "n1"}, count: 2, lostNode: "n1"}
+	require.Contains(t, batch.describe(fsm.New().View()).GetSummary(), "started 2 dispatchers again on node n1")
+}

@@ -33,10 +33,10 @@ func Dispatcher(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatcher {
 }
 
 // PlacementRecord renders an ended placement from a dispatcher's history.
-func PlacementRecord(r fsm.PlacementRecord) *weirv1.PlacementRecord {
+func PlacementRecord(view *fsm.View, r fsm.PlacementRecord) *weirv1.PlacementRecord {
 	return &weirv1.PlacementRecord{
 		Seq: r.Seq, Epoch: uint64(r.Epoch), Node: string(r.Node), Incarnation: uint64(r.Incarnation), HasRun: r.HasRun,
-		PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: whyEnded(&r), RanMs: ranMS(&r),
+		PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: whyEnded(view, &r), RanMs: ranMS(&r),
 		Position: nodewire.FromPosition(r.Position), EpochText: tokenText(r.Epoch), IncarnationText: tokenText(r.Incarnation),
 	}
 }
@@ -50,7 +50,7 @@ func ranMS(r *fsm.PlacementRecord) uint64 {
 }
 
 // whyEnded describes the end of a placement. The state has its own text for an end that no node has reported, in the words of replication.
-func whyEnded(r *fsm.PlacementRecord) string {
+func whyEnded(view *fsm.View, r *fsm.PlacementRecord) string {
 	text, known := map[string]string{
 		fsm.EndedByOperator: "it was moved, paused or dropped",
 		fsm.EndedByExpiry:   "the worker was lost: its lease expired",
@@ -58,9 +58,19 @@ func whyEnded(r *fsm.PlacementRecord) string {
 		fsm.EndedByGoodbye:  "the worker shut down gracefully",
 	}[r.Reason]
 	if known && r.Node.IsWorker() {
-		return text
+		return text + exitCause(view, r)
 	}
 	return ValidText(fsm.DisplayText(r.Detail))
+}
+
+// exitCause returns what a worker's process has said of its own exit, to be appended to a sentence.
+func exitCause(view *fsm.View, r *fsm.PlacementRecord) string {
+	for loss := range view.WorkerLosses(r.Group) {
+		if r.Reason == fsm.EndedByExit && loss.Incarnation == r.Incarnation && loss.Cause != "" {
+			return ": " + ValidText(loss.Cause)
+		}
+	}
+	return ""
 }
 
 // Operator renders a running or finished operator.

@@ -186,8 +186,8 @@ func (c *groupResume) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Group: c.Group, Shards: new(r.GetUnparked())}, "group %s is running; %s resumed",
-			c.Group, count(int(r.GetUnparked()), "parked shard"))
+		return x.printDone(r.GetHeader(), Done{Group: c.Group, Shards: new(r.GetUnparked())},
+			"group %s is running; %s resumed, and isolated shards are retried now", c.Group, count(int(r.GetUnparked()), "parked shard"))
 	})
 }
 

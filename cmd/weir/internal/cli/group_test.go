@@ -238,3 +238,21 @@ func TestCommandsThatStopWorkWarnOfAWorkerInFailsafeMode(t *testing.T) {
 		}
 	})
 }
+
+func TestTheAdviceAfterACrashFitsTheGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newScriptedRig(t).atLevel(fsm.Level6)
+		r.must("group create g --shards 1")
+		r.must("group create a --shards 1")
+		r.must("group pause a")
+		r.apply(&fsm.RegisterNode{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1, BootID: "b"})
+		r.must("operator add g/0 --to g/w")
+		r.settle()
+		r.apply(&fsm.ReportExit{Node: "g/w", BootID: "b", Exit: fsm.Exit{Incarnation: r.view().Meta().LastIncarnation}, Cause: "panic: row 7"})
+		require.Contains(t, r.must("group history g 0").stdout, "exited: panic: row 7")
+		require.NotContains(t, r.must("group explain g 0").stdout, "labels")
+		require.NotContains(t, r.must("group get g").stdout, "weir group get g")
+		require.Regexp(t, `(?s)\ng +[^\n]*stalled.*\na +[^\n]*paused`, r.run("status").stdout)
+		require.Contains(t, r.must("group resume g").stdout, "isolated shards are retried")
+	})
+}

@@ -84,8 +84,11 @@ func (x *call) printGroup(row *show.Group) error {
 	}...)); err != nil {
 		return err
 	}
-	for i := range row.Concerns {
-		if err := x.printLines(append([]string{""}, row.Concerns[i].Lines()...), ""); err != nil {
+	for _, concern := range row.Concerns {
+		if concern.Command == "weir group get "+row.Name { // the user has just run it
+			concern.Command = ""
+		}
+		if err := x.printLines(append([]string{""}, concern.Lines()...), ""); err != nil {
 			return err
 		}
 	}
