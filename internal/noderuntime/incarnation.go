@@ -61,7 +61,7 @@ type Incarnation struct {
 	opened  chan struct{} // signalled when the gate opens, if heartbeats are infrequent
 	urgent  chan struct{} // signalled when there is progress that should not wait for the next periodic heartbeat
 	wake    chan struct{} // signalled when there may be something to send
-	settled chan struct{} // signalled when onlyAbandonedLeft may have become true
+	settled chan struct{} // signalled when reports were acknowledged, or a placement was abandoned
 	drained chan struct{} // closed when the last runner returns after stopAll or dropAll
 	ended   chan struct{} // closed by dropAll
 
@@ -69,6 +69,7 @@ type Incarnation struct {
 	dropped       bool // set by dropAll; no more orders are accepted
 	stopping      bool // set by stopAll; no more placements start
 	holdReports   bool // placement reports are held back, because the Goodbye is expected to replace them
+	lostData      bool // a placement has ended with FinalReport.LostData
 	table         *placement.Table
 	active        map[session.Pair]*Placement // the placements whose runner has not returned
 	abandoned     map[session.Pair]bool       // those of them that a graceful shutdown does not wait for
@@ -203,6 +204,7 @@ func (inc *Incarnation) stopAll() bool {
 	for {
 		select {
 		case <-inc.drained:
+			inc.reportLostData()
 			return true
 		case <-deadline.C():
 			return true
@@ -217,6 +219,27 @@ func (inc *Incarnation) stopAll() bool {
 			inc.holdReports = false
 			inc.mu.Unlock()
 			inc.Wake()
+		}
+	}
+}
+
+// reportLostData waits, for up to Limits.GoodbyeTimeout, until the leader has acknowledged the final reports, if one of them is of lost data.
+func (inc *Incarnation) reportLostData() {
+	timer := inc.node.cfg.Timers.NewTimer(inc.node.cfg.Limits.GoodbyeTimeout)
+	defer timer.Stop()
+	for {
+		inc.mu.Lock()
+		pending := inc.lostData && inc.table.HasReports()
+		inc.holdReports = inc.holdReports && !pending
+		inc.mu.Unlock()
+		if !pending {
+			return
+		}
+		inc.Wake()
+		select {
+		case <-inc.settled:
+		case <-timer.C():
+			return
 		}
 	}
 }

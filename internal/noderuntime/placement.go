@@ -99,6 +99,7 @@ func (p *Placement) run() {
 	if inc.stopping && report.Reason == "" {
 		report.Reason, report.Detail = fsm.EndedByGoodbye, cmp.Or(report.Detail, "planned stop")
 	}
+	inc.lostData = inc.lostData || final.LostData
 	inc.table.End(p.Pair, report)
 	inc.table.Explain(p.Pair, final.Failure)
 	if (inc.stopping || inc.dropped) && len(inc.active) == 0 {

@@ -59,6 +59,8 @@ type FinalReport struct {
 	Failure session.Failure
 	// Fatal means that placing the dispatcher again would not help.
 	Fatal bool
+	// LostData means that the cluster must learn of the failure even in a shutdown, in which a Goodbye would replace the report.
+	LostData bool
 	// Position is where a successor should continue. It is reported only if HasPosition is set.
 	HasPosition bool
 	Position    fsm.Position

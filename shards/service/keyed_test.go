@@ -282,3 +282,15 @@ func TestAStopSavesWhatEvictHasChangedInAnotherKeyed(t *testing.T) {
 		require.Equal(t, 1, stored)
 	})
 }
+
+func TestTheLastWorkerReportsAFailedFlushBeforeItsGoodbye(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		w.configure = func(c *service.Config[string]) {
+			c.Flush = func(context.Context, *service.Owned[string]) error { return errors.New("the store is down") }
+		}
+		a := w.start("a")
+		w.Owner("g", "0")
+		require.NoError(t, a.Stop())
+		require.Contains(t, w.concerns(), "FLUSH_FAILED")
+	})
+}

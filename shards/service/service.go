@@ -87,7 +87,7 @@ func (s *Service[T]) Run(ctx context.Context) error {
 	defer s.courier.retire()
 	config, handler := s.Worker()
 	err := shards.Run(ctx, config, handler)
-	if unflushed := s.unflushed.Load(); unflushed != nil { // a goodbye can overtake the shard's own report
+	if unflushed := s.unflushed.Load(); unflushed != nil { // the cluster may have been unreachable
 		return errors.Join(err, unflushed)
 	}
 	return err

@@ -155,7 +155,9 @@ func failed(report noderuntime.FinalReport) bool {
 // follows it is no failure. Nor may a worker that has lost its shard park it: the loss is the likely cause of its error.
 func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalReport {
 	if _, unflushed := errors.AsType[*FlushError](err); unflushed {
-		return failureReport(reasonFlush, partsOf(err), false)
+		report := failureReport(reasonFlush, partsOf(err), false)
+		report.LostData = true
+		return report
 	}
 	if errors.Is(context.Cause(ctx), ErrNoProgress) {
 		return r.stuckReport(err)
