@@ -145,12 +145,14 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 		},
 		"one error of most shards is an outage": func(f *groupFixture) {
 			f.Log.Pass(f.t, 20_000)
-			for _, id := range []fsm.DispatcherID{f.a, f.b} {
+			for _, id := range []fsm.DispatcherID{f.b, f.a} {
 				f.fail(id, false)
 				f.Log.Run(f.t, id, "g/w1")
 			}
 			f.Log.Pass(f.t, 20_000)
 			require.Contains(f.t, f.requireHealth("degraded SHARD_RESTARTING").GetConcerns()[0].GetCause(), "row 7")
+			f.apply(&fsm.ResumeGroup{Name: "g"})
+			f.requireHealth("degraded SHARD_RESTARTING")
 			f.Log.Pass(f.t, 15_000)
 			f.requireHealth("ok")
 		},
@@ -201,6 +203,19 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 			}
 			f.Log.Run(f.t, f.a, "g/w2")
 			require.Equal(f.t, "a", f.requireHealth("degraded WORKERS_CRASHING").GetConcerns()[0].GetShard())
+		},
+		"the isolation of most shards points to the release": func(f *groupFixture) {
+			setLevel(f.t, f.Cluster, fsm.Level6)
+			f.expire("g/w1")
+			for _, id := range []fsm.DispatcherID{f.a, f.a, f.b, f.b} {
+				f.Log.Run(f.t, id, "g/w2")
+				f.expire("g/w2")
+				f.register("g/w2")
+			}
+			f.Log.Pass(f.t, 55_000)
+			for _, c := range f.requireHealth("stalled SHARD_ISOLATED WORKERS_CRASHING").GetConcerns() {
+				require.Contains(f.t, c.GetNextStep(), "rollback")
+			}
 		},
 		"standbys in a crash loop": func(f *groupFixture) {
 			for range 3 {

@@ -179,7 +179,7 @@ func (e *explainer) whyHere() (code, text string) {
 	case pinned:
 		return "cannot-leave", fmt.Sprintf("it is pinned to %s, which cannot take it now", pin)
 	case e.isGroup() && n.Status == fsm.NodeStatusLive && e.nodeOf[n.Incarnation] == nil:
-		return "cannot-leave", "the leader has not heard from its worker recently; it moves when that worker's lease has expired"
+		return "cannot-leave", "its worker has disconnected or is silent; it moves if that worker's lease expires"
 	case e.own == nil || e.own.trust >= unreachable:
 		_, text = e.passedOver(&n)
 		return "cannot-leave", e.sayf("it should leave this {node}, but no other can take it now: %s", text)

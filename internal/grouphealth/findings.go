@@ -75,6 +75,8 @@ func (e *Evaluator) findings(c *census) []Finding {
 	}
 	if f, found := e.crashingWorkers(); found {
 		add(f, longPatienceMS)
+	} else if c.isMost(&c.isolated) {
+		add(e.mostIsolated(&c.isolated), longPatienceMS)
 	} else if c.struck.count > 0 {
 		add(e.struck(&c.struck), longPatienceMS)
 	}
@@ -134,13 +136,16 @@ func (e *Evaluator) parked(c *census) Finding {
 func (e *Evaluator) isolated(c *census) Finding {
 	t := &c.isolated
 	why := e.isolationDetail(t.row)
+	step := e.crashAdvice(t.row)
+	if c.isMost(t) {
+		step = likelyRelease + " " + step
+	}
 	return Finding{
 		Reason: ReasonShardIsolated, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "isolated for killing their workers"),
-		Cause:  advice.Sentence("Shard " + t.table.Name + " " + why),
-		Detail: fmt.Sprintf("isolated shards: %d of %d; the first is %s, which %s", t.count, c.shards, t.table.Name, why),
-		NextStep: e.crashAdvice(t.row) + " The shard is retried apart from the others; " +
-			"after a fix, resume the group to retry it at once.",
-		Command: "weir group resume " + e.group.Name,
+		Cause:    advice.Sentence("Shard " + t.table.Name + " " + why),
+		Detail:   fmt.Sprintf("isolated shards: %d of %d; the first is %s, which %s", t.count, c.shards, t.table.Name, why),
+		NextStep: step + " The shard is retried apart from the others; after a fix, resume the group to retry it at once.",
+		Command:  "weir group resume " + e.group.Name,
 	}
 }
 
@@ -198,6 +203,15 @@ func (e *Evaluator) struck(t *tally) Finding {
 		Cause: advice.Sentence(why), Detail: why, Shard: t.table.Name, Command: e.shardCommand("history", t),
 		NextStep: e.crashAdvice(t.row) + " The shard is isolated if that goes on.",
 	}
+}
+
+// likelyRelease is added when most shards are isolated. A release that crashes everywhere gets them isolated one by one.
+const likelyRelease = "With most shards affected, the cause is probably the deployed code, so consider a rollback."
+
+func (e *Evaluator) mostIsolated(t *tally) Finding {
+	f := e.struck(t)
+	f.Shard, f.NextStep = "", likelyRelease
+	return f
 }
 
 func (e *Evaluator) crashAdvice(row fsm.Dispatcher) string {

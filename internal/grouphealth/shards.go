@@ -37,6 +37,8 @@ type census struct {
 	struck               tally // lost repeatedly and recently, but not isolated
 }
 
+func (c *census) isMost(t *tally) bool { return t.count > max(c.shards/2, 1) }
+
 // tally counts the shards with one problem, and keeps the one that has had it longest.
 type tally struct {
 	count   int
@@ -119,7 +121,7 @@ func (e *Evaluator) count() (c census) {
 		}
 	}
 	// One error is no concern. The same from most shards is an outage, in which handlers that wait for a timeout look as if they worked.
-	if c.restarting.count == 0 && c.failedOnce.count > max(c.shards/2, 1) {
+	if c.restarting.count == 0 && c.isMost(&c.failedOnce) {
 		c.restarting = c.failedOnce
 	}
 	return c
@@ -131,9 +133,20 @@ func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher) {
 	case row.Phase == fsm.Stopping:
 	case row.Failures > 1 && isFailing(e.View, row):
 		c.restarting.add(t, row, failingSince(e.View, row))
-	case row.Failures == 1 && e.meta.Level >= fsm.Level5 && e.meta.TimeMS-row.FailedMS < timeoutMS:
+	case row.Failures > 1 || e.meta.Level < fsm.Level5 || e.meta.TimeMS-row.FailedMS >= timeoutMS:
+	case row.Failures == 1 || e.mayFailAgain(row):
 		c.failedOnce.add(t, row, row.FailedMS)
 	}
+}
+
+// mayFailAgain reports whether a shard's retry has yet to outlast its failed run. Resuming a group resets the count of failures, but
+// restarts no handler.
+func (e *Evaluator) mayFailAgain(row fsm.Dispatcher) bool {
+	if row.FailedMS == 0 || row.PhaseMS >= row.FailedMS+restartMS {
+		return false
+	}
+	last := lastRun(e.View, row)
+	return last.Failed() && e.meta.TimeMS-row.FailedMS < 2*last.RanMS
 }
 
 // countIdle finds out why a shard that should work does not.
@@ -194,7 +207,7 @@ func failures(view *fsm.View, row fsm.Dispatcher) (records []fsm.PlacementRecord
 			records = append(records, r)
 		}
 	}
-	return records[max(0, len(records)-int(row.Failures)):]
+	return records[max(0, len(records)-max(int(row.Failures), 1)):]
 }
 
 func failingSince(view *fsm.View, row fsm.Dispatcher) uint64 {

@@ -95,8 +95,9 @@ func describeFailure(view *fsm.View, id fsm.TableID, p *fsm.PlacementRecord) *ev
 
 // operatorBatch is the finished operators that share one event.
 type operatorBatch struct {
-	first    fsm.Operator
-	count    int
+	first fsm.Operator
+	// subjects is a set, because a dispatcher can fail over several times between two events.
+	subjects map[fsm.DispatcherID]bool
 	lostNode fsm.NodeName // set for a failover
 }
 
@@ -120,12 +121,12 @@ func operators(view *fsm.View, times entryTimes) (events []routedEvent) {
 		id := identity{op.Kind, op.Result, op.By, op.Changefeed, op.From, op.To, lostNode}
 		b := seen[id]
 		if b == nil {
-			b = &operatorBatch{lostNode: lostNode}
+			b = &operatorBatch{lostNode: lostNode, subjects: map[fsm.DispatcherID]bool{}}
 			seen[id] = b
 			batches = append(batches, b)
 		}
 		b.first = op
-		b.count++
+		b.subjects[op.Dispatcher] = true
 	}
 	for _, b := range batches {
 		e := b.describe(view)
@@ -159,7 +160,7 @@ func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 	if isGroup {
 		about, noun = aboutGroup, "shard"
 	}
-	object := plural(b.count, noun)
+	object := plural(len(b.subjects), noun)
 	if b.lostNode != "" {
 		text := fmt.Sprintf("failed over %s from %s to %s", object, b.lostNode.Describe(), op.To.Describe())
 		if op.To == b.lostNode {
@@ -170,7 +171,7 @@ func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 		return routedEvent{e, nodeLane}
 	}
 	var table string
-	if b.count == 1 {
+	if len(b.subjects) == 1 {
 		table = op.Table
 		object = fmt.Sprintf("dispatcher %d (%s)", op.Dispatcher, cmp.Or(table, "trigger"))
 		if isGroup {
@@ -185,6 +186,9 @@ func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 	}
 	e := about(op.Changefeed, operatorVerb(op)+" "+object)
 	e.Kind, e.By, e.Index, e.Table, e.Node = kindRequest, op.By, op.Ended, table, string(op.To)
+	if isGroup && strings.HasPrefix(op.By, "node ") { // a worker's report has only triggered this step of a resize
+		e.By = ""
+	}
 	if op.Result == fsm.OpFailed {
 		e.Severity, e.Reason, e.Cause = warning, op.Reason, fsm.DisplayText(op.Detail)
 	}

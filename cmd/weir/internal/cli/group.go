@@ -187,7 +187,7 @@ func (c *groupResume) Run(x *call) error {
 			return err
 		}
 		return x.printDone(r.GetHeader(), Done{Group: c.Group, Shards: new(r.GetUnparked())},
-			"group %s is running; %s resumed, and isolated shards are retried now", c.Group, count(int(r.GetUnparked()), "parked shard"))
+			"group %s is running; %s resumed, and any isolated shards are retried now", c.Group, count(int(r.GetUnparked()), "parked shard"))
 	})
 }
 
