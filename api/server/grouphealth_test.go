@@ -45,8 +45,8 @@ func (f *groupFixture) retryA(times int) {
 	}
 }
 
-func (f *groupFixture) register(name fsm.NodeName) {
-	f.apply(&fsm.RegisterNode{Node: name, Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+func (f *groupFixture) restartW2() {
+	f.apply(&fsm.RegisterNode{Node: "g/w2", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 }
 
 func (f *groupFixture) expire(name fsm.NodeName) {
@@ -180,7 +180,7 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 			for range 3 {
 				f.Log.Run(f.t, f.a, "g/w2")
 				f.expire("g/w2")
-				f.register("g/w2")
+				f.restartW2()
 			}
 			require.Contains(f.t, f.requireHealth("degraded WORKERS_CRASHING SHARD_ISOLATED").GetConcerns()[1].GetCause(), "g/w2")
 			for shard, err := range f.client.Shards(f.t.Context(), &weirv1.ListShardsRequest{Group: "g", NotRunning: true}) {
@@ -199,7 +199,7 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 				f.Log.Run(f.t, f.a, "g/w2")
 				f.Log.Pass(f.t, 70_000)
 				f.expire("g/w2")
-				f.register("g/w2")
+				f.restartW2()
 			}
 			f.Log.Run(f.t, f.a, "g/w2")
 			require.Equal(f.t, "a", f.requireHealth("degraded WORKERS_CRASHING").GetConcerns()[0].GetShard())
@@ -210,7 +210,7 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 			for _, id := range []fsm.DispatcherID{f.a, f.a, f.b, f.b} {
 				f.Log.Run(f.t, id, "g/w2")
 				f.expire("g/w2")
-				f.register("g/w2")
+				f.restartW2()
 			}
 			f.Log.Pass(f.t, 55_000)
 			for _, c := range f.requireHealth("stalled SHARD_ISOLATED WORKERS_CRASHING").GetConcerns() {
@@ -220,7 +220,7 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 		"standbys in a crash loop": func(f *groupFixture) {
 			for range 3 {
 				f.expire("g/w2")
-				f.register("g/w2")
+				f.restartW2()
 				f.Log.Pass(f.t, 3000)
 			}
 			f.requireHealth("degraded WORKERS_CRASHING")

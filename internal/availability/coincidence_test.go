@@ -1,6 +1,7 @@
 package availability
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,7 +28,7 @@ func TestTheLongerBoundsNeedAnUnrelatedLossAndEndToo(t *testing.T) {
 		check := func(coincidence bool, others ...Worker) []Kind {
 			run := test.run
 			run.Coincidence = coincidence
-			run.Workers = append(others, run.Workers...) //nolint:gocritic // the run is a copy
+			run.Workers = slices.Concat(others, run.Workers)
 			return kinds(run, nil)
 		}
 		require.Empty(t, check(true, killed("c", 0, test.lost)), name)
