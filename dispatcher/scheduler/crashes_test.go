@@ -207,7 +207,7 @@ func TestCrash_UnlikeOnesCauseNoLongWait(t *testing.T) {
 }
 
 func TestCrash_ManyRepairedShardsRecoverTogether(t *testing.T) {
-	w := newCrashWorld(t, 6, 3)
+	w := newCrashWorld(t, 12, 2)
 	for range 1_000 {
 		w.scheduleFor(200)
 		for n := range w.s.View().Workers("g") {

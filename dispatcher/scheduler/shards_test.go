@@ -107,7 +107,11 @@ func TestABrokenShardMakesNoWorkerSuspect(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		w.worker("g", name)
 	}
-	for range 600 {
+	w.must(&fsm.PinDispatcher{Dispatcher: 1, Node: "g/a"}) // at first, all its failures are on one worker
+	for i := range 700 {
+		if i == 100 {
+			w.must(&fsm.PinDispatcher{Dispatcher: 1})
+		}
 		w.scheduleFor(200)
 		if row, _ := w.s.Dispatcher(1); row.Phase == fsm.Running {
 			w.endShard(1, "BAD_ROW", false)
