@@ -40,14 +40,29 @@ func (h *handover) update(now clock.Reading, moving, hasSuccessor bool) {
 
 // followHandover is called for each heartbeat of a worker that is leaving.
 func (r *leaderTerm) followHandover(c *peer, view *fsm.View, n *fsm.Node, now clock.Reading) {
-	moving := false
+	moving, owns := isReceivingShard(view, n), false
 	for row := range view.DispatchersOn(n.Incarnation) {
+		owns = true
 		if row.Slot != 0 {
 			moving = true
 			break
 		}
 	}
-	c.handover.update(now, moving, moving || r.hasSuccessor(view, n))
+	c.handover.update(now, moving, moving || owns && r.hasSuccessor(view, n))
+}
+
+// isReceivingShard reports whether a shard that the worker has warmed up may already be stopping at its origin. Only this worker can then
+// take it without a gap, so it should do that and pass the shard on.
+func isReceivingShard(view *fsm.View, n *fsm.Node) bool {
+	for order := range view.Orders(n.Incarnation) {
+		if order.Kind != fsm.OrderWarmUp {
+			continue
+		}
+		if op, _ := view.Operator(order.Operator); op.Warm || !op.Warming {
+			return true
+		}
+	}
+	return false
 }
 
 // hasSuccessor counts a worker that this leader has not heard yet, because that is the state of all after an election.

@@ -13,6 +13,7 @@ type handover struct {
 	requested atomic.Bool
 	since     atomic.Uint64 // the first heartbeat that has announced it
 	declined  atomic.Bool   // the leader does not expect any further shard to move
+	warm      atomic.Bool   // see SetWarm
 }
 
 func (h *handover) announce(heartbeat *session.Heartbeat) {
@@ -32,6 +33,10 @@ func (h *handover) observe(a session.Ack) {
 // Leaving reports whether [Node.HandOver] has been called.
 func (inc *Incarnation) Leaving() bool { return inc.handover.requested.Load() }
 
+// SetWarm says whether the workload has warmed up for a placement that it has yet to get. Its origin may be stopping already, so
+// [Node.HandOver] waits for that placement too, unless the leader declines.
+func (inc *Incarnation) SetWarm(warm bool) { inc.handover.warm.Store(warm) }
+
 // handoverPoll is how often HandOver looks at its progress.
 const handoverPoll = 50 * time.Millisecond
 
@@ -46,7 +51,7 @@ func (n *Node) HandOver(abandon <-chan struct{}, limit time.Duration) {
 	deadline := n.Elapsed() + limit
 	poll := n.cfg.Timers.NewTicker(handoverPoll)
 	defer poll.Stop()
-	for inc.hasPlacements() && !inc.handover.declined.Load() && n.Elapsed() < deadline {
+	for inc.hasWorkToHandOver() && !inc.handover.declined.Load() && n.Elapsed() < deadline {
 		signal(inc.urgent)
 		select {
 		case <-poll.C():
@@ -58,7 +63,11 @@ func (n *Node) HandOver(abandon <-chan struct{}, limit time.Duration) {
 	}
 }
 
-func (inc *Incarnation) hasPlacements() bool {
+func (inc *Incarnation) hasWorkToHandOver() bool {
+	// This comes first, because a placement becomes active before its warm-up ceases to count.
+	if inc.handover.warm.Load() && inc.Gate.Allow(0) == nil {
+		return true
+	}
 	inc.mu.Lock()
 	defer inc.mu.Unlock()
 	return len(inc.active) > 0

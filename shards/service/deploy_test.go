@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/shards"
@@ -43,6 +44,49 @@ func TestAResizeAndAShutdownInterruptFewKeysAtOnce(t *testing.T) {
 		w.start("b")
 		require.NoError(t, old.Stop())
 		requireSpread(64)
+	})
+}
+
+// No other worker has warmed the shard up, so it would otherwise have no owner for that long.
+func TestADestinationThatShutsDownTakesAShardThatIsAlreadyStopping(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		stopping := make(chan struct{}, 8)
+		w.configure = func(c *service.Config[string]) {
+			c.Flush = func(ctx context.Context, _ *service.Owned[string]) error {
+				stopping <- struct{}{}
+				return sleep(ctx, time.Second)
+			}
+		}
+		origin := w.start("a")
+		w.Owner("g", "0")
+		destination := w.start("b")
+		w.BeginMove("0", destination.Worker)
+		<-stopping
+		began := time.Now()
+		var shutdown sync.WaitGroup
+		shutdown.Go(func() { assert.NoError(t, destination.Stop()) })
+		time.Sleep(1500 * time.Millisecond)
+		require.Same(t, destination.Worker, w.Owner("g", "0"))
+		require.Less(t, time.Since(began), 2*time.Second)
+		shutdown.Wait()
+		stopped := time.Now()
+		require.Same(t, origin.Worker, w.Owner("g", "0"))
+		require.Less(t, time.Since(stopped), time.Second)
+	})
+}
+
+func TestTheWarmUpOfACanceledMoveDoesNotDelayAShutdown(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		w.start("a")
+		w.Owner("g", "0")
+		destination := w.start("b")
+		cancel := w.BeginMove("0", destination.Worker)
+		time.Sleep(warmUp - 200*time.Millisecond)
+		cancel()
+		time.Sleep(400 * time.Millisecond)
+		began := time.Now()
+		require.NoError(t, destination.Stop())
+		require.Less(t, time.Since(began), time.Second)
 	})
 }
 

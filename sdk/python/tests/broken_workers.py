@@ -136,6 +136,7 @@ BUGS = {
     "warm-up-discard": ("callback discard", ("warmup", "max(lease, MIN_KEEP)", "math.inf")),
     "cold-start": ("before its warm-up", ("runner", "(self._claim, self._warm_up)", "(self._claim,)")),
     "handover": (NO_WORK, never("incarnation", "ack.handing_over")),
+    "handover-arrival": ("before the shard", ("placements", "_warm_ups.discard_unready()", "_warm_ups.discard_all()")),
     "handover-timeout": ("say goodbye", ("incarnation", "self._config.warm_up_timeout", "600")),
 
     "claim": ("before its claim", ("runner", "(self._claim, self._warm_up)", "(self._warm_up,)")),

@@ -82,6 +82,8 @@ func (u *warmUp) call(ctx context.Context, w *Worker, inc *noderuntime.Incarnati
 
 func (u *warmUp) failed() bool { return isClosed(u.done) && u.err != nil }
 
+func (u *warmUp) succeeded() bool { return isClosed(u.done) && u.err == nil }
+
 // needsRetry reports whether an order calls for a new attempt. An earlier move's failure must not end a later move.
 func (u *warmUp) needsRetry(move fsm.OpID, now time.Duration) bool {
 	return u.failed() && (move != u.move || u.answered && now-u.endedAt >= retryWarmUpAfter)
@@ -152,10 +154,10 @@ func (l *warmingWorkload) NewRunner(p *noderuntime.Placement) noderuntime.Runner
 func (l *warmingWorkload) OrdersAccepted(orders *session.Orders) {
 	for i := range orders.Orders {
 		o := &orders.Orders[i]
-		if o.Kind != fsm.OrderWarmUp || l.inc.Leaving() {
+		u := l.ahead[o.Dispatcher]
+		if o.Kind != fsm.OrderWarmUp || l.inc.Leaving() && (u == nil || !u.succeeded()) {
 			continue
 		}
-		u := l.ahead[o.Dispatcher]
 		if u == nil || u.needsRetry(o.Operator, l.worker.Node.Elapsed()) {
 			u = l.worker.beginWarmUp(l.parent, l.inc, o.Work, false)
 			l.ahead[o.Dispatcher] = u
@@ -184,16 +186,20 @@ func (l *warmingWorkload) due() (reports []fsm.PlacementReport) {
 	now := l.worker.Node.Elapsed()
 	l.inc.Lock()
 	defer l.inc.Unlock()
+	warm := false
 	for id, u := range l.ahead {
-		switch {
-		case now-u.orderedAt > max(l.worker.Lease, minKeepWarm):
+		if now-u.orderedAt > max(l.worker.Lease, minKeepWarm) {
 			u.discard()
 			delete(l.ahead, id)
-		case !u.reported && isClosed(u.done) && !l.inc.Leaving() && len(reports) < maxWarmReports:
+			continue
+		}
+		if !u.reported && isClosed(u.done) && !l.inc.Leaving() && len(reports) < maxWarmReports {
 			u.reported, u.answered = true, true
 			reports = append(reports, u.report(id))
 		}
+		warm = warm || u.succeeded()
 	}
+	l.inc.SetWarm(warm)
 	return reports
 }
 

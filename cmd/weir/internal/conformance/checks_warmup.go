@@ -21,6 +21,7 @@ func warmUpChecks() []check {
 		{"warm-up-discard", "The state is discarded when the orders cease.", warms, checkWarmUpDiscard},
 		{"cold-start", "Without an order to warm up, the warm-up precedes the running report.", warms, checkColdStart},
 		{"handover", "A leaving worker works for as long as its successors warm up.", warms, checkHandover},
+		{"handover-arrival", "It first takes a shard that it has warmed up.", warms, checkHandoverArrival},
 		{"handover-timeout", "It waits no longer than its own timeout.", with(settings{"warm_up_ms": 500}), checkHandoverTimeout},
 	}
 }
@@ -101,6 +102,17 @@ func checkHandover(t *trial) {
 	t.await("set leaving in its heartbeats", func() bool { return t.lastHeartbeat().GetLeaving() })
 	t.observe(observeFor)
 	t.awaitWork(token)
+	t.do(func() { t.handsOver = false })
+	t.awaitGoodbye()
+}
+
+func checkHandoverArrival(t *trial) {
+	t.warmUp(1, warm)
+	t.do(func() { t.handsOver = true })
+	t.worker.signal(syscall.SIGTERM)
+	t.forbid("discarded a warm-up before the shard had arrived", func() bool { return t.countCalls(onDiscard, "0") > 0 || t.goodbyes > 0 })
+	t.own("0")
+	t.forbid("repeated the warm-up", func() bool { return t.countCalls(onWarmUp, "0") > 1 })
 	t.do(func() { t.handsOver = false })
 	t.awaitGoodbye()
 }

@@ -151,7 +151,8 @@ class Incarnation:
             self._heartbeat_due = 0.0
             self.placements.leave()
         runners = self.placements.runners()
-        if not runners or not self.lease.period.valid() or any(runner.hung for runner in runners):
+        can_hand_over = self.lease.period.valid() and not any(runner.hung for runner in runners)
+        if not can_hand_over or not self.placements.has_work_to_hand_over():
             self._stop_at = 0.0
         if now() >= self._stop_at:
             self.placements.stop_all(GOODBYE)

@@ -107,8 +107,11 @@ class Placements:
     def _on_order(self, order: pb.Order) -> None:
         if order.kind in (pb.ORDER_KIND_START, pb.ORDER_KIND_WARM_UP):
             check_count(self._handlers.config, order.work.shard_count)  # the group may have been created again
-        if order.kind == pb.ORDER_KIND_WARM_UP and self._warm_ups and not self.leaving:
-            self._warm_ups.on_order(order)
+        if order.kind == pb.ORDER_KIND_WARM_UP and self._warm_ups:
+            if self.leaving:
+                self._warm_ups.keep(order.dispatcher)
+            else:
+                self._warm_ups.on_order(order)
         if order.kind in (pb.ORDER_KIND_START, pb.ORDER_KIND_STOP):
             pair = (order.dispatcher, order.epoch)
             placement = self._tracked.setdefault(pair, Placement(*pair, order.work))
@@ -139,13 +142,18 @@ class Placements:
             self._warm_ups.on_new_session()
 
     def leave(self) -> None:
-        """Gives up the shards that are on their way here."""
+        """Gives up the shards that are on their way here, except the warm ones, whose owners may be stopping."""
+        self.leaving = True
+        if self._warm_ups:
+            self._warm_ups.discard_unready()
+
+    def has_work_to_hand_over(self) -> bool:
+        return bool(self.runners() or (self._warm_ups and not self._warm_ups.is_empty()))
+
+    def stop_all(self, reason: str) -> None:
         self.leaving = True
         if self._warm_ups:
             self._warm_ups.discard_all()
-
-    def stop_all(self, reason: str) -> None:
-        self.leave()
         for placement in self._tracked.values():
             placement.stop(reason)
 

@@ -81,6 +81,20 @@ class WarmUps:
             self._ahead.pop(dispatcher).call.cancel()
         return (self._ahead.pop(dispatcher, None) or self._begin(work)).call
 
+    def keep(self, dispatcher: int) -> None:
+        """Follows an order without starting or reporting anything, as a worker does that is shutting down."""
+        if warm_up := self._ahead.get(dispatcher):
+            warm_up.ordered_at = now()
+
+    def is_empty(self) -> bool:
+        return not self._ahead
+
+    def discard_unready(self) -> None:
+        for dispatcher, warm_up in list(self._ahead.items()):
+            warm_up.reported = True
+            if not warm_up.call.done or warm_up.has_failed():
+                self._ahead.pop(dispatcher).call.cancel()
+
     def discard_all(self) -> None:
         while self._ahead:
             self._ahead.popitem()[1].call.cancel()
