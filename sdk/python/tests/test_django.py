@@ -8,12 +8,14 @@ import django
 import pytest
 from asgiref.sync import sync_to_async
 from django.db import IntegrityError, connections, models, transaction
+from django.db.backends.signals import connection_created
 from sql_fixtures import django_alias
 
 import weir
 import weir.django
 import weir.sql
 from weir._shard import ownership_of
+from weir._sql import fenced
 from weir.testing import eventually
 
 everywhere = pytest.mark.parametrize("store", ["psycopg2", "pymysql", "sqlite3"], indirect=True)
@@ -127,6 +129,77 @@ def test_a_handler_works_in_failsafe_mode_and_its_connection_is_closed(store, al
     worker.stop()
     worker.ended.result(30)
     assert opened[0].closed and store.values() == [1]
+
+
+@on_postgres
+def test_confirmations_keep_their_connection_until_the_worker_ends(store, alias, weir_cluster):
+    opened = []
+
+    def note(connection, **_):
+        opened.append(connection.connection)
+
+    connection_created.connect(note)
+    failsafe = weir.django.Database(alias).failsafe(600)
+    worker = weir_cluster.start(lambda shard: shard.stopping.wait(), store.group, count=1, lease=2, failsafe=failsafe)
+    shard, = eventually(lambda: worker.shards)
+    weir_cluster.begin_outage()
+    before = len(opened)
+    assert not shard.stopping.wait(1.5)
+    assert len(opened) - before <= 1  # a slow confirmation may overlap with the next
+    weir_cluster.end_outage()
+    worker.stop()
+    worker.ended.result(30)
+    eventually(lambda: all(connection.closed for connection in opened))
+
+
+@on_postgres
+def test_a_blocked_hook_is_a_stall_and_is_interrupted_in_a_stop(store, alias, weir_cluster, monkeypatch):
+    def hook():
+        with connections[alias].cursor() as cursor:
+            cursor.execute("SELECT pg_sleep(20)")
+
+    def handle(shard):
+        with weir.django.atomic(shard, alias):
+            transaction.on_commit(hook, alias)
+
+    monkeypatch.setattr(fenced, "BLOCK_STALL", 0.2)
+    worker = weir_cluster.start(handle, store.group, count=1, stop_grace=4)
+    shard, = eventually(lambda: worker.shards)
+    eventually(lambda: (stall := ownership_of(shard).stall()) and stall.reason == "HANDLER_STUCK")
+    worker.stop()
+    worker.ended.result(15)
+
+
+@on_postgres
+def test_a_rejected_write_of_a_hook_says_that_the_block_has_committed(store, alias, rows):
+    with pytest.raises(weir.WeirError, match="has committed"), weir.django.atomic(store.shard(1), alias):
+        rows.create(v=1)
+        transaction.on_commit(lambda: rows.create(v=2), alias)
+    assert store.values() == [1]
+
+
+@on_postgres
+def test_a_warm_up_cannot_write(store, alias, rows, weir_cluster):
+    def warm_up(_):
+        with pytest.raises(weir.WeirError, match="SHARD_TX_ENDED"):
+            rows.create(v=1)
+        return rows.count()
+
+    warmed = Future()
+    weir_cluster.start(
+        lambda shard: warmed.set_result(shard.warmed) or shard.stopping.wait(), store.group, count=1, warm_up=warm_up,
+    )
+    assert warmed.result(30) == 0
+
+
+@on_postgres
+def test_a_poll_whose_function_returns_nothing_does_not_commit(store, alias, rows):
+    def step(_):
+        rows.create(v=1)
+
+    with pytest.raises(TypeError, match="number of items"):
+        weir.django.Database(alias).poll(store.shard(1), step)
+    assert store.values() == []
 
 
 @on_postgres

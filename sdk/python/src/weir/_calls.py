@@ -13,7 +13,7 @@ from weir._jobs import Jobs
 from weir._lease import now
 from weir._log import log
 from weir._open_calls import OpenCalls
-from weir._shard import Assignment
+from weir._shard import Assignment, Shard
 
 # How often an event loop is asked whether it runs.
 PING_EVERY = 0.5
@@ -24,7 +24,8 @@ thread_cleanups: list[Callable[[], object]] = []
 task_scopes: list[Callable[[], AbstractContextManager[None]]] = []
 # Lets an integration leave the rest of the process alone, such as the requests of a web server.
 in_call = ContextVar("weir_in_call", default=False)
-in_handler = ContextVar("weir_in_handler", default=False)
+# Is set in handlers, and in warm-ups, which have no token. A claim writes to the store without a transaction of ours.
+must_fence = ContextVar("weir_must_fence", default=False)
 
 
 def is_async(function: object) -> bool:
@@ -43,6 +44,7 @@ class Call:
         inner: OpenCalls | None,
     ) -> None:
         self._is_handler = inner is not None
+        self._must_fence = self._is_handler or not isinstance(argument, Shard)
         self._inner = inner or OpenCalls()
         self.jobs = Jobs()
         self.argument = argument
@@ -105,7 +107,7 @@ class Call:
     def run_in_thread(self, function: Callable[[Any], object]) -> None:
         def run() -> None:
             in_call.set(True)
-            in_handler.set(self._is_handler)
+            must_fence.set(self._must_fence)
             try:
                 self.result = function(self.argument)
                 if inspect.isawaitable(self.result):
@@ -126,7 +128,7 @@ class Call:
     def run_in_loop(self, loop: asyncio.AbstractEventLoop, function: Callable[[Any], Any]) -> None:
         async def run() -> None:
             in_call.set(True)
-            in_handler.set(self._is_handler)
+            must_fence.set(self._must_fence)
             try:
                 if self._is_handler:
                     self.jobs.follow_current_task()

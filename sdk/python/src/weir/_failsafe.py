@@ -26,6 +26,9 @@ class ConfirmsMany(ABC):
     def confirmed(self, shards: Sequence[Shard]) -> set[Shard]:
         """Returns the shards whose tokens the store has. It raises if that is unknown."""
 
+    def release(self) -> None:
+        """Frees what the confirmations of an incarnation have kept open. It must not block."""
+
     def __call__(self, shard: Shard) -> bool:
         return shard in self.confirmed([shard])
 
@@ -82,6 +85,8 @@ class Confirmer:
     def stop(self) -> None:
         self._stopped = True
         self._woken.set()
+        if isinstance(self._confirm, ConfirmsMany):
+            self._confirm.release()
 
     def _run(self) -> None:
         while not self._stopped:

@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import cache, partial, wraps
 from typing import Any, TypeVar
 
@@ -13,7 +13,7 @@ from weir._config import Config
 from weir._errors import WeirError
 from weir._run import run
 from weir._shard import Shard
-from weir._sql import django_connections, django_writes
+from weir._sql import django_connections, django_hooks, django_writes
 from weir._sql.block import Block, rolled_back
 from weir._sql.django_results import eager
 from weir._sql.fenced import Fence, Loan
@@ -108,13 +108,27 @@ class Database(Fence[Any]):
     def __init__(self, using: str | None = None, idle_timeout: float | None = None, parallel: bool = False) -> None:
         super().__init__(idle_timeout, parallel)
         self._alias = using or DEFAULT_DB_ALIAS
+        self._spares = django_connections.Spares(self._alias)
 
     def _checked(self, function: Callable[..., T]) -> Callable[..., T]:
         return eager(function)
 
+    def _borrow(self, shard: Shard) -> AbstractContextManager[Loan[Any]]:
+        return self._lend(shard, connections[self._alias])
+
     @contextmanager
-    def _borrow(self, shard: Shard) -> Iterator[Loan[Any]]:
-        wrapper = connections[self._alias]
+    def _borrow_to_confirm(self, shard: Shard) -> Iterator[Loan[Any]]:
+        """Each confirmation has a new thread. With a new connection too, a full server would stop working shards."""
+        own = connections[self._alias]
+        source = nullcontext(own) if _connects_in_place(own) else self._spares.borrow()
+        with source as wrapper, self._lend(shard, wrapper) as loan:
+            yield loan
+
+    def _release_confirmations(self) -> None:
+        self._spares.close()
+
+    @contextmanager
+    def _lend(self, shard: Shard, wrapper: Any) -> Iterator[Loan[Any]]:
         django_writes.watch(wrapper)  # it may have connected before this module was imported
         if wrapper.connection is None:
             self._connect(shard, wrapper)
@@ -134,7 +148,7 @@ class Database(Fence[Any]):
 
     def _connect(self, shard: Shard, wrapper: Any) -> None:
         """Only the driver's part may leave the thread. A pool has a timeout, and needs its connections back."""
-        in_place = wrapper.vendor == "sqlite" or _is_pooled(wrapper)
+        in_place = _connects_in_place(wrapper)
         connect = wrapper.get_new_connection
 
         def abandonable(parameters: object) -> object:
@@ -151,6 +165,10 @@ _database = cache(Database)
 
 def _is_pooled(wrapper: Any) -> bool:
     return bool(getattr(wrapper, "pool", None))
+
+
+def _connects_in_place(wrapper: Any) -> bool:
+    return wrapper.vendor == "sqlite" or _is_pooled(wrapper)
 
 
 def _give_back(wrapper: Any, loan: Loan[Any]) -> None:
@@ -188,12 +206,8 @@ def _joined(wrapper: Any, block: Block) -> Iterator[Any]:
             yield cursor
         if wrapper.needs_rollback:
             block.fail(rolled_back("Django has marked the transaction for rollback"))
-        block.on_commit.append(partial(_run_hooks, wrapper, wrapper.run_on_commit))
-
-
-def _run_hooks(wrapper: Any, hooks: list[Any]) -> None:
-    wrapper.run_on_commit = hooks
-    wrapper.run_and_clear_commit_hooks()
+        if wrapper.run_on_commit:
+            block.on_commit.append(partial(django_hooks.run, block.link.shard, wrapper, wrapper.run_on_commit))
 
 
 class WorkerCommand(BaseCommand):  # type: ignore[misc]

@@ -16,9 +16,14 @@ class Confirmation(ConfirmsMany):
 
     def __init__(
         self, connect: Callable[[Shard], AbstractContextManager[Link]], owner_of: Callable[[Shard], Owner],
+        release: Callable[[], None],
     ) -> None:
         self._connect = connect
         self._owner_of = owner_of
+        self._release = release
+
+    def release(self) -> None:
+        self._release()
 
     def confirmed(self, shards: Sequence[Shard]) -> set[Shard]:
         found: set[Shard] = set()

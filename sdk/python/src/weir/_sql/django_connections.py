@@ -47,6 +47,39 @@ def _execute(execute: Callable[..., object], sql: str, params: object, many: boo
         raise
 
 
+class Spares:
+    """Connections of one alias that belong to no thread, and so outlast the one that has used them."""
+
+    def __init__(self, alias: str) -> None:
+        self._alias = alias
+        self._idle: list[Any] = []
+
+    @contextmanager
+    def borrow(self) -> Iterator[Any]:
+        idle = self._idle
+        try:
+            wrapper = idle.pop()
+        except IndexError:
+            wrapper = connections.create_connection(self._alias)
+            wrapper.inc_thread_sharing()
+        try:
+            yield wrapper
+        finally:
+            idle.append(wrapper)
+            if idle is not self._idle:  # `close` was called meanwhile
+                _close_all(idle)
+
+    def close(self) -> None:
+        idle, self._idle = self._idle, []
+        _close_all(idle)
+
+
+def _close_all(wrappers: list[Any]) -> None:
+    while wrappers:
+        with suppress(Exception):  # another thread may have taken the last one
+            wrappers.pop().close()
+
+
 class _ThreadKey:
     """Identifies a thread of `sync_to_async`, which refers to it weakly."""
 

@@ -13,9 +13,9 @@ from typing import Any
 
 from django.db.backends.signals import connection_created
 
-from weir._calls import in_handler
+from weir._calls import must_fence
 from weir._errors import WeirError
-from weir._sql import syntax
+from weir._sql import django_hooks, syntax
 from weir._sql.guard import guard_of
 
 allowed = ContextVar("weir_unfenced", default=False)
@@ -59,18 +59,22 @@ def check_until_return(frame: FrameType) -> None:
 
 
 def _is_checked() -> bool:
-    return in_handler.get() or _opener.is_running()
+    return must_fence.get() or _opener.is_running()
 
 
 def _execute(execute: Callable[..., object], sql: Any, params: object, many: bool, context: dict[str, Any]) -> object:
     wrapper = context["connection"]
     guard = guard_of(wrapper.connection)
-    if not (guard and guard.block) and not allowed.get() and _is_checked():
+    if guard and guard.block:
+        return execute(sql, params, many, context)
+    if not allowed.get() and _is_checked():
         text = sql.as_string(wrapper.connection) if hasattr(sql, "as_string") else sql
         if word := _SYNTAX.get(wrapper.vendor, syntax.POSTGRES[False]).writing(text):
+            committed = "the block has committed, but in its on_commit hook, " if django_hooks.shard.get() else ""
             raise WeirError(
                 "SHARD_TX_ENDED",
-                f"this {word} statement would write outside the fence; run it inside weir.django.atomic(shard, "
-                f"{wrapper.alias!r}), or inside weir.django.unfenced() if a stale owner may run it too",
+                f"{committed}this {word} statement would write outside the fence; run it inside weir.django.atomic("
+                f"shard, {wrapper.alias!r}), or inside weir.django.unfenced() if a stale owner may run it too",
             )
-    return execute(sql, params, many, context)
+    with django_hooks.interruptible(wrapper.connection):
+        return execute(sql, params, many, context)

@@ -93,6 +93,9 @@ class Fence(ABC, Generic[H]):
     def _borrow_to_confirm(self, shard: Shard) -> AbstractContextManager[Loan[H]]:
         return self._borrow(shard)
 
+    def _release_confirmations(self) -> None:
+        """Follows a worker's last confirmation. A database that has `close` leaves its connections to that."""
+
     def _checked(self, function: Callable[..., T]) -> Callable[..., T]:
         """Makes a function raise if it would leave work for after its transaction."""
         return synchronous(function)
@@ -114,7 +117,7 @@ class Fence(ABC, Generic[H]):
             with self._borrow_to_confirm(shard) as loan, self._autocommitting(shard, loan) as link:
                 yield link
 
-        return Confirmation(connect, lambda shard: self._state(shard).owner)
+        return Confirmation(connect, lambda shard: self._state(shard).owner, self._release_confirmations)
 
     @contextmanager
     def transaction(self, shard: Shard, read_only: bool = False) -> Iterator[H]:
@@ -127,7 +130,7 @@ class Fence(ABC, Generic[H]):
         with _open_call(shard):
             with self._transaction(shard, read_only) as (block, handle):
                 yield handle
-            block.notify()
+            _notify(shard, block)
 
     @contextmanager
     def _transaction(self, shard: Shard, read_only: bool) -> Iterator[tuple[Block, H]]:
@@ -195,7 +198,7 @@ class Fence(ABC, Generic[H]):
 
         with _open_call(shard):
             block, result = self._retry(shard, attempt, retry_for)
-            block.notify()  # a listener's error must not repeat a transaction that has committed
+            _notify(shard, block)  # a listener's error must not repeat a transaction that has committed
         return result
 
     def _retry(self, shard: Shard, attempt: Callable[[], T], seconds: float) -> T:
@@ -221,7 +224,9 @@ class Fence(ABC, Generic[H]):
         def unless_stopping(handle: H) -> int:
             if shard.stopping.is_set():
                 raise _Stopping
-            return function(handle)
+            if (items := function(handle)) is None:
+                raise TypeError("the function of poll must return its number of items, or 0 if it has found none")
+            return items
 
         def step() -> bool:
             try:
@@ -412,6 +417,18 @@ def synchronous(function: Callable[..., T]) -> Callable[..., T]:
     if is_async(function):
         raise rejection()
     return call
+
+
+def _notify(shard: Shard, block: Block) -> None:
+    """A listener that blocks holds up the shard as a transaction does, although the commit has counted as progress."""
+    if not block.on_commit:
+        return
+    ownership = ownership_of(shard)
+    ownership.set_stall(block, "HANDLER_STUCK", "a hook that follows a commit has not returned", now(), BLOCK_STALL)
+    try:
+        block.notify()
+    finally:
+        ownership.clear_stall(block)
 
 
 def _open_call(shard: Shard) -> AbstractContextManager[None]:

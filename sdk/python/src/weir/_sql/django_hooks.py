@@ -1,0 +1,31 @@
+"""Runs Django's `on_commit` hooks. They follow the fenced transaction, but are still part of the shard's call."""
+
+from contextlib import AbstractContextManager, nullcontext
+from contextvars import ContextVar
+from typing import Any
+
+from weir._open_calls import Use
+from weir._shard import Shard, ownership_of
+from weir._sql.guard import guard_of
+from weir._sql.sockets import interrupter
+
+# The shard whose hooks are running.
+shard: ContextVar[Shard | None] = ContextVar("weir_hook_shard", default=None)
+
+
+def run(owner: Shard, wrapper: Any, hooks: list[Any]) -> None:
+    wrapper.run_on_commit = hooks
+    previous = shard.set(owner)
+    try:
+        wrapper.run_and_clear_commit_hooks()
+    finally:
+        shard.reset(previous)
+
+
+def interruptible(connection: Any) -> AbstractContextManager[None]:
+    """Lets a stop interrupt a hook's statement, as it does a transaction. A lock could otherwise end the process."""
+    if (owner := shard.get()) is None:
+        return nullcontext()
+    guard = guard_of(connection)
+    interrupt = interrupter(lambda: guard.descriptor(connection) if guard else connection.fileno())
+    return ownership_of(owner).calls.using(Use(interrupt))
