@@ -92,7 +92,7 @@ func (c *call) run(ctx context.Context, work func() error) error {
 // declined reports whether an error is the function's own decision, in a transaction that the database has served well.
 func (c *call) declined(err error) bool {
 	return c.last.called && c.supervisor.lasting.Err() == nil && !c.last.lostConnection && !errors.Is(err, ErrCommitUnknown) &&
-		!c.last.retriable(c.link.dialect(), err)
+		!c.last.retriable(c.link.dialect(), err) && !c.link.dialect().NeedsRepair(err)
 }
 
 func (c *call) prepare() error {

@@ -270,6 +270,27 @@ func TestOutageShowsInHealthAcrossShortCalls(t *testing.T) {
 	})
 }
 
+type stateError string
+
+func (e stateError) Error() string    { return "SQLSTATE " + string(e) }
+func (e stateError) SQLState() string { return string(e) }
+
+// The handler only logs its errors. A violated constraint may be its caller's doing, but a missing column cannot be.
+func TestErrorsThatNeedARepairShowInHealth(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		for _, c := range []struct {
+			result error
+			health string
+		}{{stateError("23505"), "^ok"}, {stateError("42703"), "^stalled .*42703"}, {nil, "^ok"}, {stateError("53100"), "^stalled .*53100"}} {
+			for range 5 {
+				require.Equal(t, c.result, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return c.result }))
+				time.Sleep(time.Second)
+			}
+			require.Regexp(t, c.health, s.health(t))
+		}
+	})
+}
+
 func TestPollReportsAnOutageAndResumesAfterIt(t *testing.T) {
 	inHandlerWith(t, shards.Config{Lease: shards.DefaultLease}, func(ctx context.Context, t *testing.T, s *scene) {
 		var polls atomic.Int64

@@ -178,6 +178,22 @@ def test_a_rejected_write_of_a_hook_says_that_the_block_has_committed(store, ali
     assert store.values() == [1]
 
 
+@everywhere
+def test_errors_that_need_a_repair_are_a_stall_although_the_handler_catches_them(store, alias, rows, monkeypatch):
+    def attempt_twice(statement):
+        for _ in range(2):
+            with suppress(django.db.Error), db.transaction(shard) as cursor:
+                cursor.execute(statement)
+        return ownership_of(shard).stall()
+
+    monkeypatch.setattr(fenced, "FAILING_STALL", 0)
+    shard, db = store.shard(1), weir.django.Database(alias)
+    assert not attempt_twice(store.insert(1))
+    assert not attempt_twice(store.insert(1))
+    assert "absent" in attempt_twice(f"SELECT absent FROM {store.table}").detail
+    assert not attempt_twice("SELECT 1")
+
+
 @on_postgres
 def test_a_warm_up_cannot_write(store, alias, rows, weir_cluster):
     def warm_up(_):

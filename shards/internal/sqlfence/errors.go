@@ -71,6 +71,21 @@ func (d Dialect) Classify(err error) Class {
 	return Unclassified
 }
 
+// NeedsRepair reports whether an error says that the schema, the account or the server does not allow a statement, whatever its values.
+func (d Dialect) NeedsRepair(err error) bool {
+	if state := sqlState(err); state != "" {
+		// Syntax, missing objects and privileges; resources such as the disk; I/O; corruption; and a read-only server.
+		return oneOf(state[:min(2, len(state))], "42", "53", "58", "XX") || state == "25006"
+	}
+	if d == SQLite {
+		code, _ := sqliteCode(err)
+		return oneOf(code, 1, 8, 10, 11, 13) // syntax or a missing object, a read-only file, I/O, corruption and a full disk
+	}
+	// Syntax, a missing column, table or routine; four kinds of missing privilege; a full disk or table; and a read-only server.
+	number, _ := numberField(err, "Number")
+	return oneOf(number, 1064, 1054, 1146, 1305, 1044, 1142, 1143, 1227, 1021, 1114, 1290)
+}
+
 func classOf(conflict, disconnected bool) Class {
 	switch {
 	case conflict:

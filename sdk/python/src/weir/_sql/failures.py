@@ -29,6 +29,9 @@ SQLITE_CONFLICTS = (5, 6)
 SQLITE_LOCKED = ("database is locked", "database table is locked", "database schema is locked")
 # asyncpg reports the second if it has read the server's last error, but not yet the end of the stream.
 ASYNCPG_DISCONNECTIONS = ("connection is closed", "cannot switch to state")
+# Go's Dialect.NeedsRepair explains these codes.
+POSTGRES_DEFECTS = ("42", "53", "58", "XX", "25006")
+MYSQL_DEFECTS = (1064, 1054, 1146, 1305, 1044, 1142, 1143, 1227, 1021, 1114, 1290)
 
 
 def classify(error: BaseException) -> Failure:
@@ -76,6 +79,18 @@ def sql_state(error: BaseException) -> str:
 
 def _of(conflict: bool, disconnected: bool) -> Failure:
     return Failure.CONFLICT if conflict else Failure.DISCONNECTED if disconnected else Failure.REFUSED
+
+
+def needs_repair(error: BaseException) -> bool:
+    """Reports whether the schema, the account or the server does not allow a statement, whatever its values."""
+    if _classify_leaf(error) != Failure.REFUSED:
+        return False
+    error = _unwrapped(error)
+    if _library(error) == "sqlite3":  # its errors have no codes before Python 3.11
+        return type(error).__name__ in ("OperationalError", "DatabaseError")
+    if error.args and isinstance(error.args[0], int):
+        return error.args[0] in MYSQL_DEFECTS
+    return sql_state(error).startswith(POSTGRES_DEFECTS)
 
 
 def is_certain(error: BaseException) -> bool:

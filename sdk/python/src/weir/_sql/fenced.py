@@ -22,7 +22,7 @@ from weir._sql.consumer import Consumer, Moved, Unreadable
 from weir._sql.cursor import Cursor
 from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
-from weir._sql.failures import CommitUnknown, Failure, RolledBack, classify
+from weir._sql.failures import CommitUnknown, Failure, RolledBack, classify, needs_repair
 from weir._sql.polling import Waker, repeat
 from weir._sql.sockets import interrupter
 from weir._sql.waits import THREADS, abandoned
@@ -155,19 +155,19 @@ class Fence(ABC, Generic[H]):
     def _note_failure(self, shard: Shard, error: BaseException, began: float) -> None:
         """Reports transactions that keep failing, since the handler may catch their errors."""
         state, cause = self._state(shard), decisive(error)
-        if classify(error) in TRANSIENT or isinstance(cause, (CommitUnknown, RolledBack)):
+        is_outage = classify(error) in TRANSIENT or isinstance(cause, (CommitUnknown, RolledBack))
+        if is_outage or needs_repair(cause):
             detail = f"its transactions fail, most recently with this error: {describe(error)}"
-        elif not isinstance(cause, TIMEOUTS) or shard.stopping.is_set():
-            return
-        elif state.failing_since is None:  # a single cancellation may be that of a request whose client has left
-            state.failing_since = began
-            return
-        else:
+        elif isinstance(cause, TIMEOUTS) and not shard.stopping.is_set():
             detail = "its transactions time out or are canceled before they commit"
+        else:
+            return
+        is_first = state.failing_since is None
         state.failing_since = state.failing_since or began
-        ownership_of(shard).set_stall(
-            self, "SHARD_DATABASE_WAIT", detail, state.failing_since, FAILING_STALL, now() + OUTAGE_MEMORY,
-        )
+        if is_outage or not is_first:  # a single other failure may be that of one request
+            ownership_of(shard).set_stall(
+                self, "SHARD_DATABASE_WAIT", detail, state.failing_since, FAILING_STALL, now() + OUTAGE_MEMORY,
+            )
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:
         """Calls `function` in a transaction, and repeats both after a conflict or a lost connection."""
