@@ -52,6 +52,7 @@ type handover struct {
 	since      map[fsm.ServerID]time.Time // when each current appeal began
 	failedAt   time.Time
 	callableAt time.Time // when a majority could last call this server
+	followedAt time.Time // when it was last seen not to lead
 }
 
 func (h *handover) step(ctx context.Context) {
@@ -63,7 +64,7 @@ func (h *handover) step(ctx context.Context) {
 	}
 	h.appeal(lead.Term, own)
 	if !lead.Leading {
-		h.since = nil
+		h.since, h.followedAt = nil, now
 		return
 	}
 	successors := h.successors(own, now)
@@ -110,10 +111,11 @@ func (h *handover) successors(own reach.Standing, now time.Time) (ids []fsm.Serv
 			continue
 		}
 		since[m.ID] = cmp.Or(h.since[m.ID], now)
+		canCall := !s.links.Broken(m.ID, now)
 		if appeal.TransferTo != "" {
 			ids = slices.Insert(ids, 0, appeal.TransferTo)
-		} else if now.Sub(since[m.ID]) >= appealFor && !h.awaitsNodes(appeal, now) &&
-			reach.GivesWay(own, appeal.Standing, !s.links.Broken(m.ID, now)) {
+		} else if now.Sub(since[m.ID]) >= appealFor && !h.awaitsNodes(appeal, now) && (canCall || !h.mayBeOutdated(own, appeal, now)) &&
+			reach.GivesWay(own, appeal.Standing, canCall) {
 			ids = append(ids, m.ID)
 		}
 	}
@@ -126,6 +128,13 @@ func (h *handover) successors(own reach.Standing, now time.Time) (ids []fsm.Serv
 func (h *handover) awaitsNodes(appeal reach.Appeal, now time.Time) bool {
 	unheard := func(id fsm.ServerID) bool { return !h.server.hearsOverRaft(id) }
 	return appeal.Demand == reach.Nobody && now.Sub(h.callableAt) < nodesMoveWithin && !slices.ContainsFunc(h.server.otherVoters(), unheard)
+}
+
+// mayBeOutdated reports whether the nodes that a follower counts may have moved to this server since it was elected. They need time to
+// move, and the follower then remembers them for as long again. A transfer on their account would take the leader away from them, unless
+// this server can relay for them.
+func (h *handover) mayBeOutdated(own reach.Standing, appeal reach.Appeal, now time.Time) bool {
+	return own.Demand == reach.Nodes && appeal.Demand == reach.Nodes && now.Sub(h.followedAt) < 2*nodesMoveWithin
 }
 
 // transferByAppeal serves a request for a transfer when neither the caller nor this server can call the leader.

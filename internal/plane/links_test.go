@@ -168,7 +168,10 @@ func TestLinks_AWorkerWithARouteKeepsItsLease(t *testing.T) {
 	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	// Here b is the better connected successor, but has no link to c, which alone the worker reaches.
 	const wrongSuccessor = "w>a w>b b-c b>a b>c c>a c>b"
-	for _, links := range append(all[:min(testflag.Runs(12), len(all))], wrongSuccessor) {
+	// Here a and b both see the worker's attempts. Without patience, one timing in fifty passes the leadership back and forth.
+	const contested = "w>a a-c a>b a>c b>a b>c c>b"
+	runs := testflag.Runs(12)
+	for _, links := range slices.Concat(all[:min(runs, len(all))], []brokenLinks{wrongSuccessor}, slices.Repeat([]brokenLinks{contested}, runs/10)) {
 		withLinks(t, string(links), func(_ *testing.T, r *linkRig) {
 			r.startWorker()
 			time.Sleep(time.Duration(random.Int64N(int64(3 * time.Second))))
