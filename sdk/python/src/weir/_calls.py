@@ -24,7 +24,8 @@ thread_cleanups: list[Callable[[], object]] = []
 task_scopes: list[Callable[[], AbstractContextManager[None]]] = []
 # Lets an integration leave the rest of the process alone, such as the requests of a web server.
 in_call = ContextVar("weir_in_call", default=False)
-# Is set in handlers, and in warm-ups, which have no token. A claim writes to the store without a transaction of ours.
+# Tells an integration to reject writes outside a fenced block. That applies to handlers, and to warm-ups, which get an
+# Assignment without a token. It does not apply to the functions of failsafe mode, because a claim has to write.
 must_fence = ContextVar("weir_must_fence", default=False)
 
 
