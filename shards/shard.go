@@ -89,7 +89,7 @@ func (s *Shard) AddLoad(n int) {
 
 // Progress tells the worker that the handler is not stuck; see Config.ProgressDeadline. Call it after each step that has succeeded,
 // including one that has found no work. [Shard.AddLoad] and each commit of package shardsql count as progress too.
-func (s *Shard) Progress() { s.state().NoteProgress() }
+func (s *Shard) Progress() { s.state().ReportProgress() }
 
 // Fatal marks an error that neither a retry nor another worker can fix. If a handler returns it, the shard is parked until
 // `weir group resume`. Fatal(nil) is nil.

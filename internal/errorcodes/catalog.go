@@ -577,6 +577,11 @@ var catalog = []section{
 			"Check the database, and the [size of the pool](shards/sql.md#pools).",
 		},
 		{
+			"SHARD_TX_FAILING",
+			"A shard's fenced transactions have all been rolled back for 30 s or more, and its handler has caught the errors.",
+			"Fix the error. If it only means that there is no work, [report progress](shards/sql.md#errors) after it.",
+		},
+		{
 			"SHARD_COMMIT_UNKNOWN",
 			"A fenced transaction may or may not have committed.",
 			"Return the error from the handler. The next owner reads the outcome.",

@@ -14,6 +14,8 @@ import (
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
+var errPanicked = errors.New("the function has panicked; the worker's log has the stack")
+
 // transaction is a transaction that has begun, with the application's function for it.
 type transaction struct {
 	sqlfence.Tx
@@ -68,9 +70,16 @@ func (c *call) run(ctx context.Context, work func() error) error {
 	c.supervisor = newSupervisor(ctx, c.shard)
 	defer c.shard.ClearStall(c.supervisor) // only after the outage has taken over, so that the stall has no gap
 	began, futile := c.supervisor.since, ctx.Err() != nil
+	progress := c.shard.ReportedProgress()
 	var declined atomic.Bool // work may outlast this function
 	err := c.supervisor.run(&c.claim.runners, func() error {
-		err := work()
+		err := errPanicked // the handler may recover, too
+		defer func() {
+			if err != nil && c.last.called {
+				c.claim.rollbacks.add(elapsedAt(c.shard, began), progress, c.mode.ReadOnly, err)
+			}
+		}()
+		err = work()
 		declined.Store(err != nil && c.declined(err))
 		return err
 	})
@@ -158,8 +167,9 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 		return fmt.Errorf("lock the shard's fence row: %w", err)
 	}
 	began := clock.Wall()
+	c.last.called = true
 	err := c.supervisor.callFunction(t)
-	c.last.called, c.last.took = true, clock.Wall().Sub(began)
+	c.last.took = clock.Wall().Sub(began)
 	if err != nil {
 		return err
 	}
@@ -172,6 +182,7 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 			return err
 		}
 		c.claim.outage.end()
+		c.claim.rollbacks.end(c.mode.ReadOnly)
 		c.shard.NoteProgress()
 		return nil
 	})

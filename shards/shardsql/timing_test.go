@@ -244,7 +244,9 @@ func TestOutageShowsInHealthAcrossShortCalls(t *testing.T) {
 		callFor := func(d time.Duration, result error) {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 				call, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-				_ = s.pool.Do(call, s.shard, func(context.Context, fakeTx) error { return result })
+				if err := s.pool.Do(call, s.shard, func(context.Context, fakeTx) error { return result }); errors.Is(err, sql.ErrNoRows) {
+					s.shard.Progress()
+				}
 				cancel()
 			}
 		}
@@ -288,6 +290,63 @@ func TestErrorsThatNeedARepairShowInHealth(t *testing.T) {
 			}
 			require.Regexp(t, c.health, s.health(t))
 		}
+	})
+}
+
+func TestAFunctionThatKeepsFailingShowsInHealth(t *testing.T) {
+	const failing = `^stalled SHARD_TX_FAILING .*its last \d+ transactions .*`
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		do := func(fn func() error) {
+			defer func() { _ = recover() }()
+			_ = s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return fn() })
+		}
+		commit := func() { do(func() error { return nil }) }
+		fail := func() {
+			do(func() error {
+				s.shard.AddLoad(1)
+				return errors.New("bad event")
+			})
+		}
+		for name, c := range map[string]struct {
+			steps  []func()
+			times  int
+			every  time.Duration
+			health string
+		}{
+			"a short series":     {[]func(){fail}, 25, time.Second, "^ok"},
+			"few errors":         {[]func(){fail}, 4, 20 * time.Second, "^ok"},
+			"a long series":      {[]func(){fail}, 35, time.Second, failing + "bad event"},
+			"a slow job":         {[]func(){fail}, 5, 2 * time.Minute, failing + "bad event"},
+			"panics":             {[]func(){func() { do(func() error { panic("bad event") }) }}, 5, 10 * time.Second, failing + "panicked"},
+			"commits in between": {[]func(){commit, fail}, 35, time.Second, "^ok"},
+			"expected errors":    {[]func(){fail, s.shard.Progress}, 35, time.Second, "^ok"},
+			"served requests":    {[]func(){fail, func() { s.shard.AddLoad(1) }}, 35, time.Second, "^ok"},
+		} {
+			for range c.times {
+				for _, step := range c.steps {
+					step()
+				}
+				time.Sleep(c.every)
+			}
+			require.Regexp(t, c.health, s.health(t), name)
+			commit()
+			time.Sleep(time.Second)
+			require.Regexp(t, "^ok", s.health(t), name)
+		}
+	})
+}
+
+func TestOnlyTimeOrAWriteEndsTheReportOfFailingWrites(t *testing.T) {
+	inHandler(t, func(_ context.Context, t *testing.T, s *scene) {
+		r := &newCall(s.pool.db, s.shard, nil).claim.rollbacks
+		for range rollbacksNeeded {
+			r.add(r.shard.Worker().Node.Elapsed(), 0, false, errors.New("bad event"))
+			r.end(true)
+			time.Sleep(10 * time.Second)
+		}
+		require.Regexp(t, "^stalled SHARD_TX_FAILING", s.health(t))
+		time.Sleep(rollbackMemory)
+		require.Regexp(t, "^ok", s.health(t))
 	})
 }
 

@@ -1,5 +1,6 @@
 """What Django's transactions and connections mean in a fenced block."""
 
+import socket
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import make_dataclass
@@ -9,13 +10,15 @@ import pytest
 from asgiref.sync import sync_to_async
 from django.db import IntegrityError, connections, models, transaction
 from django.db.backends.signals import connection_created
+from django.http import Http404
+from fastapi import HTTPException
 from sql_fixtures import django_alias
 
 import weir
 import weir.django
 import weir.sql
 from weir._shard import ownership_of
-from weir._sql import fenced
+from weir._sql import failing, fenced
 from weir.testing import eventually
 
 everywhere = pytest.mark.parametrize("store", ["psycopg2", "pymysql", "sqlite3"], indirect=True)
@@ -146,6 +149,9 @@ def test_confirmations_keep_their_connection_until_the_worker_ends(store, alias,
     before = len(opened)
     assert not shard.stopping.wait(1.5)
     assert len(opened) - before <= 1  # a slow confirmation may overlap with the next
+    kept = next(connection for connection in opened if not connection.closed)
+    with socket.fromfd(kept.fileno(), socket.AF_INET, socket.SOCK_STREAM) as copy:
+        assert copy.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 15
     weir_cluster.end_outage()
     worker.stop()
     worker.ended.result(30)
@@ -171,11 +177,60 @@ def test_a_blocked_hook_is_a_stall_and_is_interrupted_in_a_stop(store, alias, we
 
 
 @on_postgres
-def test_a_rejected_write_of_a_hook_says_that_the_block_has_committed(store, alias, rows):
-    with pytest.raises(weir.WeirError, match="has committed"), weir.django.atomic(store.shard(1), alias):
-        rows.create(v=1)
-        transaction.on_commit(lambda: rows.create(v=2), alias)
-    assert store.values() == [1]
+def test_a_rejected_write_of_a_hook_shows_in_health_and_skips_no_other_hook(store, alias, rows):
+    shard, starts = store.shard(1), set()
+    for v in (10, 20):
+        with pytest.raises(weir.WeirError, match="has committed"), weir.django.atomic(shard, alias):
+            rows.create(v=v)
+            transaction.on_commit(lambda: rows.create(v=v + 1), alias)
+            transaction.on_commit(weir.django.atomic(shard, alias)(lambda: rows.create(v=v + 2)), alias)
+        assert "on_commit hook" in ownership_of(shard).stall().detail
+        starts.add(ownership_of(shard).stall().since)
+    assert store.values() == [10, 12, 20, 22] and len(starts) == 1
+
+
+@on_postgres
+def test_a_caught_rejection_shows_in_health_with_the_error_that_led_to_it(store, alias, rows, weir_cluster):
+    def handle(shard):
+        try:
+            raise KeyError("no such plan")
+        except KeyError:
+            with suppress(weir.WeirError):
+                rows.create(v=1)
+        shard.stopping.wait()
+
+    worker = weir_cluster.start(handle, store.group, count=1)
+    shard, = eventually(lambda: worker.shards)
+    stall = eventually(ownership_of(shard).stall)
+    assert stall.reason == "SHARD_TX_ENDED" and "no such plan" in stall.detail
+
+
+@on_postgres
+@pytest.mark.parametrize("error, between, is_stalled", [
+    (KeyError("plan"), "nothing", True), (KeyError("plan"), "read", True), (HTTPException(503), "nothing", True),
+    (KeyError("plan"), "commit", False), (KeyError("plan"), "progress", False),
+    (Http404(), "nothing", False), (HTTPException(409), "nothing", False),
+])
+def test_blocks_that_keep_failing_are_a_stall(store, alias, monkeypatch, error, between, is_stalled):
+    def fail(times):
+        for _ in range(times):
+            with suppress(type(error)), db.transaction(shard):
+                shard.load += 1
+                raise error
+            if between == "progress":
+                shard.progress()
+            elif between != "nothing":
+                db.run(shard, lambda _: None, read_only=between == "read")
+        return ownership_of(shard).stall()
+
+    shard, db = store.shard(1), weir.django.Database(alias)
+    assert not fail(6)
+    monkeypatch.setattr(failing, "ROLLBACKS_STALL", 0)
+    stall = fail(1)
+    assert bool(stall) == is_stalled
+    assert not stall or (stall.reason == "SHARD_TX_FAILING" and type(error).__name__ in stall.detail)
+    db.run(shard, lambda _: None)
+    assert not fail(4)
 
 
 @everywhere
@@ -186,7 +241,7 @@ def test_errors_that_need_a_repair_are_a_stall_although_the_handler_catches_them
                 cursor.execute(statement)
         return ownership_of(shard).stall()
 
-    monkeypatch.setattr(fenced, "FAILING_STALL", 0)
+    monkeypatch.setattr(failing, "OUTAGE_STALL", 0)
     shard, db = store.shard(1), weir.django.Database(alias)
     assert not attempt_twice(store.insert(1))
     assert not attempt_twice(store.insert(1))

@@ -16,7 +16,7 @@ import weir
 import weir.sql
 import weir.sqlalchemy
 from weir._shard import ownership_of
-from weir._sql import fenced
+from weir._sql import failing
 from weir.testing import eventually
 
 ENGINES = ["asyncpg engine"] + ([] if sqlalchemy.__version__.startswith("1.") else ["psycopg engine"])
@@ -269,7 +269,7 @@ async def test_repeated_timeouts_are_a_stall_and_leave_no_statement_running(stor
     def running():
         return store.plain(f"SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query = '{slow}'")
 
-    monkeypatch.setattr(fenced, "FAILING_STALL", 0)
+    monkeypatch.setattr(failing, "OUTAGE_STALL", 0)
     shard, slow = store.shard(1), f"SELECT pg_sleep(60) AS {store.table}"
     async with database(kind, store.address) as db:
         for _ in range(2):

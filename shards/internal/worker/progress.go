@@ -18,9 +18,19 @@ type progress struct {
 	began     time.Duration
 	doubtedTo time.Duration // when the stall HANDLER_RETRYING ends by itself, or zero
 
-	made atomic.Bool
-	last atomic.Int64 // maintained only if there is a deadline
+	made    atomic.Bool
+	last    atomic.Int64 // maintained only if there is a deadline
+	reports atomic.Uint64
 }
+
+// ReportProgress is NoteProgress for the handler's own report.
+func (s *Shard) ReportProgress() {
+	s.progress.reports.Add(1)
+	s.NoteProgress()
+}
+
+// ReportedProgress returns a number that grows whenever the handler itself reports progress or load.
+func (s *Shard) ReportedProgress() uint64 { return s.progress.reports.Load() + s.load.Load() }
 
 // NoteProgress records that the handler is working.
 func (s *Shard) NoteProgress() {

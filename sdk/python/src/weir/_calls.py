@@ -26,7 +26,7 @@ task_scopes: list[Callable[[], AbstractContextManager[None]]] = []
 in_call = ContextVar("weir_in_call", default=False)
 # Tells an integration to reject writes outside a fenced block. That applies to handlers, and to warm-ups, which get an
 # Assignment without a token. It does not apply to the functions of failsafe mode, because a claim has to write.
-must_fence = ContextVar("weir_must_fence", default=False)
+must_fence: ContextVar[Assignment | None] = ContextVar("weir_must_fence", default=None)
 
 
 def is_async(function: object) -> bool:
@@ -45,7 +45,7 @@ class Call:
         inner: OpenCalls | None,
     ) -> None:
         self._is_handler = inner is not None
-        self._must_fence = self._is_handler or not isinstance(argument, Shard)
+        self._must_fence = argument if self._is_handler or not isinstance(argument, Shard) else None
         self._inner = inner or OpenCalls()
         self.jobs = Jobs()
         self.argument = argument

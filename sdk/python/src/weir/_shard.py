@@ -81,6 +81,7 @@ class Ownership:
         self.group_id = group_id
         self.is_ready = False
         self.progressed_at: float | None = None
+        self.reported_progress = 0  # counts the handler's own reports, without the commits
         self.attachments: dict[Hashable, Any] = {}  # such as a claim at a database
         self.calls = OpenCalls()
         self._pid = os.getpid()
@@ -119,11 +120,20 @@ class Ownership:
             self.tenure.wake()
         return NotOwner(f"{self._losses[0].reason}: {self._losses[0].detail}")
 
+    def note_progress(self) -> None:
+        self.progressed_at = now()
+        self.clear_stall(RETRYING)
+
     def set_stall(
         self, source: Hashable, reason: str, detail: str, since: float, delay: float = 0.0, until: float = math.inf,
     ) -> None:
         """Reports that the shard has not worked since a time, once that has lasted for `delay`."""
         self._stalls[source] = Stall(since, reason, clip(detail, MAX_STALL_DETAIL), since + delay, until)
+
+    def renew_stall(self, source: Hashable, reason: str, detail: str, until: float) -> None:
+        """Reports a stall from now on. If the source's last one has not expired, this keeps its start."""
+        last = self._stalls.get(source)
+        self.set_stall(source, reason, detail, last.since if last and now() < last.shown_until else now(), until=until)
 
     def clear_stall(self, source: Hashable) -> None:
         self._stalls.pop(source, None)
@@ -186,9 +196,9 @@ class Shard(Assignment):
         return 0.0 if self._ownership.loss() else max(left, 0.0)
 
     def progress(self) -> None:
-        """Says that the handler is not stuck. Call it after each step, including one that has found no work."""
-        self._ownership.progressed_at = now()
-        self._ownership.clear_stall(RETRYING)
+        """Says that the handler is not stuck. Call it after each successful step, even one that has found no work."""
+        self._ownership.reported_progress += 1
+        self._ownership.note_progress()
 
     @property
     def load(self) -> int:

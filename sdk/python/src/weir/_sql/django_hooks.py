@@ -4,6 +4,7 @@ from contextlib import AbstractContextManager, nullcontext
 from contextvars import ContextVar
 from typing import Any
 
+from weir._errors import WeirError
 from weir._open_calls import Use
 from weir._shard import Shard, ownership_of
 from weir._sql.guard import guard_of
@@ -14,12 +15,22 @@ shard: ContextVar[Shard | None] = ContextVar("weir_hook_shard", default=None)
 
 
 def run(owner: Shard, wrapper: Any, hooks: list[Any]) -> None:
-    wrapper.run_on_commit = hooks
+    """A hook's own error skips the later hooks, as in Django. A write that Weir has rejected does not."""
+    refusal: Exception | None = None
     previous = shard.set(owner)
     try:
-        wrapper.run_and_clear_commit_hooks()
+        for hook in hooks:
+            wrapper.run_on_commit = [hook]
+            try:
+                wrapper.run_and_clear_commit_hooks()
+            except WeirError as error:
+                if error.reason != "SHARD_TX_ENDED":
+                    raise
+                refusal = refusal or error
     finally:
         shard.reset(previous)
+    if refusal:
+        raise refusal
 
 
 def interruptible(connection: Any) -> AbstractContextManager[None]:

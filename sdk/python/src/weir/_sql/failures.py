@@ -20,6 +20,8 @@ class Failure(Enum):
     OTHER = auto()  # not the database's
 
 
+TRANSIENT = (Failure.CONFLICT, Failure.DISCONNECTED)
+
 POSTGRES_CONFLICTS = ("40001", "40P01", "55P03")
 POSTGRES_DISCONNECTIONS = ("08", "57P", "53300", "25P03", "25P04")
 MYSQL_CONFLICTS = (1020, 1205, 1213, 3058, 3101)

@@ -1,17 +1,16 @@
 """Fenced transactions, on any source of connections."""
 
-import asyncio
 import inspect
 import logging
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
 from weir._calls import is_async
 from weir._config import Failsafe
-from weir._errors import WeirError, decisive, describe
+from weir._errors import WeirError, describe
 from weir._lease import now
 from weir._open_calls import Use
 from weir._shard import Shard, ownership_of
@@ -22,9 +21,10 @@ from weir._sql.consumer import Consumer, Moved, Unreadable
 from weir._sql.cursor import Cursor
 from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
-from weir._sql.failures import CommitUnknown, Failure, RolledBack, classify, needs_repair
+from weir._sql.failing import Outage, Rollbacks
+from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify
 from weir._sql.polling import Waker, repeat
-from weir._sql.sockets import interrupter
+from weir._sql.sockets import interrupter, keep_alive
 from weir._sql.waits import THREADS, abandoned
 
 log = logging.getLogger("weir")
@@ -36,15 +36,10 @@ T = TypeVar("T")
 PREEMPT_AFTER = 0.1
 # A claim that stays blocked fails. The shard then moves to another worker, whose account may have more privileges.
 CLAIM_TIMEOUT = 30.0
-# After how long a blocked claim, failing transactions, a wait for the database and a long block count as stalls.
-CLAIM_STALL, FAILING_STALL, WAIT_STALL, BLOCK_STALL = 1.0, 2.0, 3.0, 30.0
-# An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
-OUTAGE_MEMORY = 60.0
+# After how long a blocked claim, a wait for the database and a long block count as stalls.
+CLAIM_STALL, WAIT_STALL, BLOCK_STALL = 1.0, 3.0, 30.0
 # For how long a cancelled task waits for its rollback.
 ROLLBACK_TIMEOUT = 1.0
-TRANSIENT = (Failure.CONFLICT, Failure.DISCONNECTED)
-# What a transaction sees of a timeout around it, or inside it.
-TIMEOUTS = (asyncio.CancelledError, asyncio.TimeoutError, TimeoutError)
 
 
 @dataclass
@@ -56,9 +51,11 @@ class Loan(Generic[H]):
     shared: bool = False  # see Guard
     broken: bool = False
 
+    def descriptor(self) -> int | None:
+        return guard_for(self.connection, self.shared).descriptor(self.connection)
+
     def interrupter(self) -> Callable[[], None]:
-        guard = guard_for(self.connection, self.shared)
-        return interrupter(lambda: guard.descriptor(self.connection))
+        return interrupter(self.descriptor)
 
 
 @dataclass
@@ -68,7 +65,8 @@ class _State:
     owner: Owner
     claim_began: float
     claimed: bool = False
-    failing_since: float | None = None
+    outage: Outage = field(default_factory=Outage)
+    rollbacks: Rollbacks = field(default_factory=Rollbacks)
 
 
 class _Stopping(Exception):
@@ -115,6 +113,7 @@ class Fence(ABC, Generic[H]):
         @contextmanager
         def connect(shard: Shard) -> Iterator[Link]:
             with self._borrow_to_confirm(shard) as loan, self._autocommitting(shard, loan) as link:
+                keep_alive(loan.descriptor)  # this connection may be idle until the cluster's next outage
                 yield link
 
         return Confirmation(connect, lambda shard: self._state(shard).owner, self._release_confirmations)
@@ -137,37 +136,23 @@ class Fence(ABC, Generic[H]):
         ownership = ownership_of(shard)
         ownership.check()
         state = self._state(shard)
-        call, began = object(), now()
+        call, began, progress = object(), now(), ownership.reported_progress
+        entered = None
         try:
             if not state.claimed:
                 self._claim(shard, state, call)
             with self._fenced(state.owner, read_only, call) as entered:
                 yield entered
         except BaseException as error:
-            self._note_failure(shard, error, began)
+            state.outage.note_failure(shard, error, began)
+            if entered:
+                state.rollbacks.note_failure(shard, error, began, progress, read_only)
             raise
         finally:
             ownership.clear_stall(call)
-        state.failing_since = None
-        ownership.clear_stall(self)
-        shard.progress()
-
-    def _note_failure(self, shard: Shard, error: BaseException, began: float) -> None:
-        """Reports transactions that keep failing, since the handler may catch their errors."""
-        state, cause = self._state(shard), decisive(error)
-        is_outage = classify(error) in TRANSIENT or isinstance(cause, (CommitUnknown, RolledBack))
-        if is_outage or needs_repair(cause):
-            detail = f"its transactions fail, most recently with this error: {describe(error)}"
-        elif isinstance(cause, TIMEOUTS) and not shard.stopping.is_set():
-            detail = "its transactions time out or are canceled before they commit"
-        else:
-            return
-        is_first = state.failing_since is None
-        state.failing_since = state.failing_since or began
-        if is_outage or not is_first:  # a single other failure may be that of one request
-            ownership_of(shard).set_stall(
-                self, "SHARD_DATABASE_WAIT", detail, state.failing_since, FAILING_STALL, now() + OUTAGE_MEMORY,
-            )
+        state.outage.note_commit(shard)
+        state.rollbacks.note_commit(shard, read_only)
+        ownership.note_progress()
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:
         """Calls `function` in a transaction, and repeats both after a conflict or a lost connection."""

@@ -1,9 +1,30 @@
-"""Makes a driver return that waits for a database which does not respond."""
+"""Keeps a driver from waiting for a database which does not respond."""
 
 import os
 import socket
 from collections.abc import Callable
 from contextlib import suppress
+
+# Seconds between TCP keepalive probes, as in Go's dialer. Linux waits for two hours by default.
+KEEPALIVE = 15
+
+
+def keep_alive(find_descriptor: Callable[[], int | None]) -> None:
+    """Firewalls drop an idle connection silently after some minutes, and its next statement would then hang."""
+    with suppress(Exception):  # the connection is closed or does not use TCP, or the system lacks an option
+        if (descriptor := find_descriptor()) is not None:
+            with _duplicate(descriptor) as connection:
+                connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE)
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE)
+
+
+def _duplicate(descriptor: int) -> socket.socket:
+    """After `socket.setdefaulttimeout`, a new socket object would make the driver's descriptor non-blocking too."""
+    was_blocking = os.get_blocking(descriptor)
+    connection = socket.socket(fileno=os.dup(descriptor))
+    os.set_blocking(descriptor, was_blocking)
+    return connection
 
 
 def interrupter(find_descriptor: Callable[[], int | None]) -> Callable[[], None]:
