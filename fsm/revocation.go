@@ -20,6 +20,8 @@ const (
 	maxCertificateName = 253
 	// serverCertificateSuffix follows a server's id in the name of its certificate.
 	serverCertificateSuffix = ".server.weir"
+	// workerCertificateSuffix follows a group's name in that of its workers.
+	workerCertificateSuffix = ".worker.weir"
 )
 
 // Revocation is a certificate name that has lost its access.
@@ -131,8 +133,11 @@ func (d *data) Revocations() iter.Seq[Revocation] { return d.revocations.all() }
 func revocationSentences() map[Reason]func(Facts) explanation {
 	return map[Reason]func(Facts) explanation{
 		CertRevoked: func(f Facts) explanation {
-			return says("certificate %s is revoked", f.Detail).
-				next("use a certificate with another name, or have an administrator run: weir tls unrevoke %s", f.Detail)
+			revoked := says("certificate %s is revoked", f.Detail)
+			if strings.HasSuffix(f.Detail, workerCertificateSuffix) { // no certificate with another name can join the group
+				return revoked.next("have an administrator rotate the CA if the key has leaked, and then run: weir tls unrevoke %s", f.Detail)
+			}
+			return revoked.next("use a certificate with another name, or have an administrator run: weir tls unrevoke %s", f.Detail)
 		},
 		NotRevoked: func(f Facts) explanation {
 			return says("no such name is revoked").

@@ -164,6 +164,8 @@ func commonSentences() map[Reason]func(Facts) explanation {
 			switch name {
 			case limitWorkers:
 				return reached.next("run fewer workers, or raise the limit with: weir policy set max_nodes=N")
+			case LimitTeamShards:
+				return reached.next("use fewer shards in the team's groups, or have an administrator make this change or raise max_dispatchers")
 			case limitNodes:
 				return reached.next("remove ended nodes with weir node remove, or raise the limit with: weir policy set max_nodes=N")
 			default:
@@ -478,3 +480,6 @@ func groupSentences() map[Reason]func(Facts) explanation {
 		},
 	}
 }
+
+// LimitTeamShards is the Facts.Limit of a team's quota. The leader checks that one, because the state knows no certificates.
+const LimitTeamShards = "shards for one team (a quarter of max_dispatchers)"

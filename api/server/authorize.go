@@ -174,7 +174,7 @@ func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity
 		return peer, denied("certificate %s cannot call on behalf of %.150q", peer, names[0]).
 			Next("remove the %s metadata", outcome.MetaCaller)
 	}
-	if caller.Role.Limited() {
+	if caller.Role.Limited() || caller.Role == identity.Worker {
 		caller.Groups = identity.NewGroups(metadata.ValueFromIncomingContext(ctx, outcome.MetaCallerGroups)...)
 	}
 	return caller, s.checkForwarder(peer)

@@ -128,7 +128,7 @@ func (s *Server) onBehalf(ctx context.Context, route leaderRoute) context.Contex
 	}
 	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok {
 		out = metadata.AppendToOutgoingContext(out, outcome.MetaCaller, caller.String())
-		if caller.Role.Limited() {
+		if caller.Groups != "" {
 			out = metadata.AppendToOutgoingContext(out, outcome.MetaCallerGroups, string(caller.Groups))
 		}
 	}

@@ -10,13 +10,11 @@ import (
 )
 
 // The groups of a team's certificate share a quota of shards, so that one team cannot use up max_dispatchers. The state machine
-// knows no certificates, so the leader checks the quota before it proposes.
+// knows no certificates, so the leader checks the quota before it proposes. A worker can create its group, so its certificate can
+// name the team's groups too.
 
-const (
-	// teamShare leaves a margin: a group with shards of mixed sizes can reach twice its claim if the scheduler splits before it merges.
-	teamShare       = 4
-	limitTeamShards = "shards for one team (a quarter of max_dispatchers)"
-)
+// teamShare leaves a margin: a group with shards of mixed sizes can reach twice its claim if the scheduler splits before it merges.
+const teamShare = 4
 
 // quotaGroups returns the groups whose quota a request counts against, if any.
 func quotaGroups(ctx context.Context, req mutation) []string {
@@ -59,7 +57,7 @@ func exceedsTeamQuota(ctx context.Context, view *fsm.View, req mutation, command
 		need += claimedShards(view, name)
 	}
 	limit := view.Meta().Policy.MaxDispatchers / teamShare
-	facts := fsm.Facts{Limit: limitTeamShards, Have: uint64(need), Want: limit}
+	facts := fsm.Facts{Limit: fsm.LimitTeamShards, Have: uint64(need), Want: limit}
 	return fsm.Verdict{Reason: fsm.LimitReached, Facts: facts, Index: view.Meta().Index}, uint64(need) > limit
 }
 

@@ -41,8 +41,11 @@ func (r Role) Unlimited() Role { return Role(strings.TrimPrefix(string(r), "grou
 // IssueCommand returns the command that issues the identity's certificate.
 func (id Identity) IssueCommand() string {
 	command := fmt.Sprintf("weir tls issue %s %s", id.Role.Unlimited(), id.Name)
-	if id.Role.Limited() {
+	switch {
+	case id.Role.Limited():
 		command += " --group " + string(id.Groups)
+	case id.Role == Worker && id.Groups != "":
+		command += " --team " + string(id.Groups)
 	}
 	return command
 }
@@ -69,10 +72,17 @@ func groupsIn(cert *x509.Certificate) Groups {
 func (id Identity) checkGroups() error {
 	groups := id.Groups.All()
 	invalid := slices.ContainsFunc(groups, func(group string) bool { return !groupLabel.MatchString(group) })
-	if id.Role.Limited() == (len(groups) > 0) && len(groups) <= MaxGroups && !invalid {
+	fitsRole := id.Role == Worker || id.Role.Limited() == (len(groups) > 0)
+	if fitsRole && len(groups) <= MaxGroups && !invalid {
 		return nil
 	}
 	return errorf(ReasonWrongName, "certificate %s cannot have the groups %.200q", id, id.Groups).
-		Because("the roles %s and %s need 1 to %d DNS names GROUP%s, and other roles may have none", GroupOperator, GroupReader, MaxGroups, groupSuffix).
+		Because("the roles %s and %s need 1 to %d DNS names GROUP%s, and of the other roles only a worker may have any",
+			GroupOperator, GroupReader, MaxGroups, groupSuffix).
 		Next("create one with: weir tls issue operator NAME --group GROUP")
+}
+
+// IssuedGroups returns the groups of the identity's certificate in a directory. A missing or damaged file has none.
+func (id Identity) IssuedGroups(dir string) Groups {
+	return groupsIn(&x509.Certificate{DNSNames: hostsOf(id.FilesIn(dir).Cert)})
 }

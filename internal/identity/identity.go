@@ -44,7 +44,7 @@ var dnsName = regexp.MustCompile(`^(\w[\w-]*(?:\.[\w-]+)*)\.(server|agent|operat
 type Identity struct {
 	Name string
 	Role Role
-	// Groups is empty unless the role is limited.
+	// Groups are those of a team. A limited role has access to them. A worker has not, and only shares their quota of shards.
 	Groups Groups
 }
 

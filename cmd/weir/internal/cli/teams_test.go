@@ -325,6 +325,27 @@ func TestATeamCannotTakeAllShards(t *testing.T) {
 	})
 }
 
+func TestAWorkerSharesItsTeamsQuotaButNotItsAccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharedCluster(t)
+		c.must("policy set max_dispatchers=48")
+		team, worker := c.rigOf(t, "ann.group-operator:lemur,new"), c.rigOf(t, "new.worker:lemur,new")
+		team.must("group create lemur --shards 8")
+		require.Contains(t, worker.run("group create new --shards 5").stderr, "have an administrator")
+		time.Sleep(5 * time.Second)
+		require.Contains(t, team.run("status").stdout, "one team")
+		worker.must("group create new --shards 4")
+		for _, line := range []string{"group get lemur", "group shards lemur", "group pause lemur", "group pause new", "group list"} {
+			require.Contains(t, worker.run(line).stderr, "PERMISSION_DENIED", line)
+		}
+		c.rigOf(t, "zebra.worker").must("group create zebra --shards 20")
+
+		c.must("tls revoke new.worker")
+		time.Sleep(time.Second)
+		require.Contains(t, worker.run("group get new").stderr, "rotate the CA")
+	})
+}
+
 func TestAnEmptyGroupYieldsNoUnlimitedCertificate(t *testing.T) {
 	dir := t.TempDir()
 	run := func(args ...string) int {
@@ -338,6 +359,11 @@ func TestAnEmptyGroupYieldsNoUnlimitedCertificate(t *testing.T) {
 	require.Zero(t, run("tls", "issue", "operator", "ann", "--ca", dir, "--group", "b,a", "--group", "c"))
 	require.NotZero(t, run("tls", "issue", "operator", "ann", "--ca", dir, "--force"), "a renewal that forgets the groups")
 	require.NoFileExists(t, filepath.Join(dir, "ann.operator.crt"))
+	require.NotZero(t, run("tls", "issue", "operator", "bob", "--ca", dir, "--team", "a"))
+	require.NotZero(t, run("tls", "issue", "worker", "a", "--ca", dir, "--team", ""))
+	require.Zero(t, run("tls", "issue", "worker", "a", "--ca", dir, "--team", "b,a"))
+	require.Zero(t, run("tls", "issue", "worker", "a", "--ca", dir, "--force"))
+	require.EqualValues(t, "a,b", identity.Identity{Name: "a", Role: identity.Worker}.IssuedGroups(dir), "a renewal keeps the team")
 	want := identity.Identity{Name: "ann", Role: identity.GroupOperator, Groups: "a,b,c"}
 	store, err := identity.Open(want.FilesIn(dir), nil)
 	require.NoError(t, err)

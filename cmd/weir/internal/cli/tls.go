@@ -81,6 +81,7 @@ type tlsIssueCmd struct {
 
 	Host   []string `placeholder:"HOST" help:"For a server: host name or IP address at which browsers reach the console; repeatable. Default: those of the replaced certificate."`
 	Group  []string `sep:"none" placeholder:"GROUP" help:"For an operator or reader: give access only to this group; repeatable. ROLE becomes group-operator or group-reader."`
+	Team   []string `sep:"none" placeholder:"GROUP" help:"For a worker: the groups of its team, whose quota of shards then applies when it creates its group; repeatable. Default: those of the replaced certificate."`
 	PKCS12 bool     `name:"pkcs12" help:"For an operator or reader: also write NAME.ROLE.p12 for browsers, and print its password."`
 }
 
@@ -93,6 +94,8 @@ func (c *tlsIssueCmd) Run(x *call) error {
 	switch role := identity.Role(c.Role); {
 	case len(c.Host) > 0 && role != identity.Server:
 		return usage("--host applies only to a server's certificate").Next("omit it")
+	case len(c.Team) > 0 && role != identity.Worker:
+		return usage("--team applies only to a worker's certificate").Next("limit an operator or reader with --group")
 	case c.PKCS12 && role != identity.Operator && role != identity.Reader:
 		return usage("--pkcs12 applies only to an operator's or reader's certificate").Next("omit it")
 	}
@@ -104,11 +107,11 @@ func (c *tlsIssueCmd) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	ids, err := c.identities()
+	out, now := expandHome(orElse(c.Out, c.CA)), time.Now()
+	ids, err := c.identities(out)
 	if err != nil {
 		return err
 	}
-	out, now := expandHome(orElse(c.Out, c.CA)), time.Now()
 	if err := checkStillLimited(out, ids); err != nil {
 		return err
 	}
@@ -131,7 +134,7 @@ func (c *tlsIssueCmd) Run(x *call) error {
 	return nil
 }
 
-func (c *tlsIssueCmd) identities() (ids []identity.Identity, err error) {
+func (c *tlsIssueCmd) identities(out string) (ids []identity.Identity, err error) {
 	role := identity.Role(c.Role)
 	switch {
 	case len(c.Group) == 0:
@@ -142,25 +145,37 @@ func (c *tlsIssueCmd) identities() (ids []identity.Identity, err error) {
 	default:
 		return nil, usage("--group applies only to an operator's or reader's certificate").Next("omit it")
 	}
-	// The flag is split here, because the parser would drop an empty value. An unset variable must not yield an unlimited certificate.
-	var groups []string
-	for _, list := range c.Group {
-		groups = append(groups, strings.Split(list, ",")...)
-	}
-	for _, group := range groups {
-		if err := fsm.CheckGroupName(group); err != nil {
-			return nil, usage("--group %q is invalid", group).Because("%v", err)
-		}
+	groups, err := splitGroups(slices.Concat(c.Group, c.Team)) // the role allows at most one of the flags
+	if err != nil {
+		return nil, err
 	}
 	for _, name := range c.Names {
 		if err := fsm.CheckGroupName(name); err != nil && role == identity.Worker {
 			return nil, usage("a worker's certificate is named after its group, which %q cannot be", name).Because("%v", err)
 		}
-		if id := (identity.Identity{Name: name, Role: role, Groups: identity.NewGroups(groups...)}); !slices.Contains(ids, id) {
+		id := identity.Identity{Name: name, Role: role, Groups: groups}
+		if role == identity.Worker && groups == "" { // a routine renewal must not lift the quota
+			id.Groups = id.IssuedGroups(out)
+		}
+		if !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}
 	}
 	return ids, nil
+}
+
+// splitGroups splits a flag's values, because the parser would drop an empty one. An unset variable must not yield an unlimited certificate.
+func splitGroups(lists []string) (identity.Groups, error) {
+	var groups []string
+	for _, list := range lists {
+		groups = append(groups, strings.Split(list, ",")...)
+	}
+	for _, group := range groups {
+		if err := fsm.CheckGroupName(group); err != nil {
+			return "", usage("the group %q is invalid", group).Because("%v", err)
+		}
+	}
+	return identity.NewGroups(groups...), nil
 }
 
 // checkStillLimited rejects the renewal of a team's certificate without --group, which would give the team the whole cluster.
