@@ -80,6 +80,8 @@ func simrandn(n uint32) uint32 {
 		{"proc.go", "	gp := getg()\n	gp.m.lockedg.set(gp)\n", "	gp := getg()\n	if simState != 0 {\n		return\n	}\n	gp.m.lockedg.set(gp)\n"},
 		// Without garbage collection every allocation touches new memory, and page faults would take a quarter of the time.
 		{"mem_linux.go", "	if debug.disablethp != 0 {\n", "	sysHugePageOS(v, n)\n	if debug.disablethp != 0 {\n"},
+		// The collector also adapts the initial size of stacks. Without it, growing them would take a tenth of the time.
+		{"stack.go", "var startingStackSize uint32 = fixedStack\n", "var startingStackSize uint32 = 16 << 10\n"},
 		{"proc.go", "\n	goenvs()\n", "\n	goenvs()\n	simInit(gogetenv(\"" + seedVariable + "\"))\n"},
 		{
 			"proc.go", "	if randomizeScheduler && next && randn(2) == 0 {\n",
