@@ -14,8 +14,6 @@ import (
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
-var errPanicked = errors.New("the function has panicked; the worker's log has the stack")
-
 // transaction is a transaction that has begun, with the application's function for it.
 type transaction struct {
 	sqlfence.Tx
@@ -71,18 +69,19 @@ func (c *call) run(ctx context.Context, work func() error) error {
 	defer c.shard.ClearStall(c.supervisor) // only after the outage has taken over, so that the stall has no gap
 	began, futile := c.supervisor.since, ctx.Err() != nil
 	progress := c.shard.ReportedProgress()
-	var declined atomic.Bool // work may outlast this function
+	var called, declined atomic.Bool // work may outlast this function
 	err := c.supervisor.run(&c.claim.runners, func() error {
-		err := errPanicked // the handler may recover, too
-		defer func() {
-			if err != nil && c.last.called {
-				c.claim.rollbacks.add(elapsedAt(c.shard, began), progress, c.mode.ReadOnly, err)
-			}
-		}()
-		err = work()
+		defer func() { called.Store(c.last.called) }()
+		err := work()
 		declined.Store(err != nil && c.declined(err))
 		return err
 	})
+	if called.Load() {
+		c.claim.streaks.record(c.shard, outcome{began: began, progress: progress, err: err})
+	}
+	if p, panicked := err.(*panicError); panicked { //nolint:errorlint // only the supervisor returns one, unwrapped
+		panic(p.value)
+	}
 	switch {
 	case declined.Load():
 		c.claim.outage.end()
@@ -182,7 +181,6 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 			return err
 		}
 		c.claim.outage.end()
-		c.claim.rollbacks.end(c.mode.ReadOnly)
 		c.shard.NoteProgress()
 		return nil
 	})

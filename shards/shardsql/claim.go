@@ -37,16 +37,16 @@ type claim struct {
 	lock  semaphore                      // held by the call that advances the claim
 	owner atomic.Pointer[sqlfence.Owner] // nil until the claim is complete
 
-	outage    outage
-	rollbacks rollbacks
-	runners   runners
+	outage  outage
+	streaks streaks
+	runners runners
 }
 
 func claimOf(db *sql.DB, shard *worker.Shard) *claim {
 	c, _ := loadOrCreate(shard.Claims(), db, func() *claim {
 		return &claim{
 			shard: shard, began: shard.Worker().Node.Elapsed(), lock: make(semaphore, 1),
-			outage: outage{expiringStall: expiringStall{shard: shard}}, rollbacks: rollbacks{expiringStall: expiringStall{shard: shard}},
+			outage: outage{expiringStall: expiringStall{shard: shard}}, streaks: streaks{bySite: map[callSite]*streak{}},
 			runners: runners{jobs: make(chan func()), ended: shard.Lasting().Done()},
 		}
 	})

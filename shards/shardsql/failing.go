@@ -2,7 +2,9 @@ package shardsql
 
 import (
 	"fmt"
+	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
@@ -16,9 +18,9 @@ const (
 	outageMemory = time.Minute
 
 	// An application also rolls back on purpose, so its function must fail this often, and for this long, before health says so.
-	rollbacksNeeded, rollbacksAfter = 5, 30 * time.Second
-	// rollbackMemory is how long that report lasts without another failure. It covers the backoff of a handler that retries by itself.
-	rollbackMemory = 10 * time.Minute
+	streakLength, streakAfter = 5, 30 * time.Second
+	// That report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
+	pausesCovered, maxStreakMemory = 3, 10 * time.Minute
 )
 
 // outage tracks a shard's consecutive calls that a database has failed.
@@ -42,51 +44,66 @@ func (o *outage) extend(began time.Duration, err error) {
 	}
 }
 
-// end records that the database works.
-func (o *outage) end() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.withdraw()
+// streaks tracks a shard's consecutive calls whose function has run without a commit, whatever the error. Each call site counts by itself,
+// because a handler that can read its next batch may still be unable to write it.
+type streaks struct {
+	mu     sync.Mutex
+	bySite map[callSite]*streak
+	open   atomic.Int64 // while no site has a streak, a commit need not read the stack
 }
 
-// rollbacks tracks a shard's consecutive calls whose function has run without a commit, whatever the error. The count outlasts the
-// report, so that a job that runs only now and then is reported too.
-type rollbacks struct {
+// callSite has enough frames to reach beyond this package, and beyond a helper through which an application makes all its calls.
+type callSite [6]uintptr
+
+// outcome is how a call has ended whose function has run.
+type outcome struct {
+	began    time.Time
+	progress uint64 // what the handler had reported before the call
+	err      error
+}
+
+// record must be called by call.run itself, on the application's goroutine.
+func (s *streaks) record(shard *worker.Shard, o outcome) {
+	if o.err == nil && s.open.Load() == 0 {
+		return
+	}
+	var site callSite
+	runtime.Callers(3, site[:]) // skips Callers, record and run
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// A handler that reports progress between two failures has expected them. Progress during a call was rolled back, and does not count.
+	if last := s.bySite[site]; last != nil && (o.err == nil || o.progress > last.progress) {
+		last.end()
+		delete(s.bySite, site)
+	}
+	if o.err != nil {
+		if s.bySite[site] == nil {
+			s.bySite[site] = &streak{expiringStall: expiringStall{shard: shard}, since: elapsedAt(shard, o.began)}
+		}
+		s.bySite[site].extend(o.err)
+	}
+	s.open.Store(int64(len(s.bySite)))
+}
+
+// streak counts the failures at one site. The count outlasts the report, so that a job that runs only now and then is reported too.
+type streak struct {
 	expiringStall
 
-	count    int
-	since    time.Duration
-	writes   bool   // one of them was not read-only
-	progress uint64 // what the handler had reported by the end of the last
+	count       int
+	since, last time.Duration
+	progress    uint64 // what the handler had reported by the last failure
 }
 
-// add records such a call. A handler that reports progress between two of them has expected the error. Progress during a call does not
-// count, because that work was rolled back.
-func (r *rollbacks) add(began time.Duration, progressBefore uint64, readOnly bool, err error) {
-	now := r.shard.Worker().Node.Elapsed()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.count == 0 || progressBefore > r.progress {
-		r.withdraw()
-		r.count, r.since, r.writes = 0, began, false
+func (s *streak) extend(err error) {
+	now := s.shard.Worker().Node.Elapsed()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.count++
+	if s.count >= streakLength && now-s.since >= streakAfter {
+		s.keepUntil(now + min(max(pausesCovered*(now-s.last), outageMemory), maxStreakMemory))
+		s.report("SHARD_TX_FAILING", fmt.Sprintf("a transaction has failed %d times in a row, most recently with this error: %v", s.count, err), s.since)
 	}
-	r.count++
-	r.writes = r.writes || !readOnly
-	r.progress = r.shard.ReportedProgress()
-	if r.count >= rollbacksNeeded && now-r.since >= rollbacksAfter {
-		r.keepUntil(now + rollbackMemory)
-		r.report("SHARD_TX_FAILING", fmt.Sprintf("its last %d transactions have all failed, most recently with this error: %v", r.count, err), r.since)
-	}
-}
-
-// end records a commit. A handler that can read its next batch may still be unable to write it.
-func (r *rollbacks) end(readOnly bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !readOnly || !r.writes {
-		r.count = 0
-		r.withdraw()
-	}
+	s.last, s.progress = now, s.shard.ReportedProgress()
 }
 
 // expiringStall is a report that ends by itself unless it is renewed. Callers of report, keepUntil and withdraw hold mu.
@@ -111,6 +128,12 @@ func (s *expiringStall) keepUntil(until time.Duration) {
 	}
 }
 
+func (s *expiringStall) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.withdraw()
+}
+
 func (s *expiringStall) withdraw() {
 	if s.active {
 		s.active = false
@@ -120,7 +143,7 @@ func (s *expiringStall) withdraw() {
 
 func (s *expiringStall) expire() {
 	for wait := s.remaining(); wait > 0; wait = s.remaining() {
-		if clock.Sleep(s.shard.Lasting(), s.shard.Worker().Timers, wait) != nil {
+		if clock.Sleep(s.shard.Lasting(), s.shard.Worker().Timers, min(wait, outageMemory)) != nil { // a renewal may shorten the time
 			return
 		}
 	}

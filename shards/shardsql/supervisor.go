@@ -112,7 +112,12 @@ func (s *supervisor) await(ctx context.Context, reports clock.Ticker, timeout <-
 	}
 }
 
-// perform runs work, and sends a function that ends in the same way: by a return, a panic or runtime.Goexit.
+// panicError carries a panic to the caller's goroutine. It counts as a failure before it continues there, since the handler may recover.
+type panicError struct{ value any }
+
+func (p *panicError) Error() string { return fmt.Sprint("panic: ", p.value) }
+
+// perform runs work, and sends a function that returns its result, or calls runtime.Goexit if work has.
 func (s *supervisor) perform(work func() error) {
 	result := func() error {
 		runtime.Goexit()
@@ -121,7 +126,7 @@ func (s *supervisor) perform(work func() error) {
 	defer func() {
 		if value := recover(); value != nil {
 			s.shard.Log().Error("a transaction's function panicked", "shard", s.shard.Work().Shard, "panic", value, "stack", string(debug.Stack()))
-			result = func() error { panic(value) }
+			result = func() error { return &panicError{value} }
 		}
 		s.done <- result
 	}()

@@ -294,60 +294,55 @@ func TestErrorsThatNeedARepairShowInHealth(t *testing.T) {
 }
 
 func TestAFunctionThatKeepsFailingShowsInHealth(t *testing.T) {
-	const failing = `^stalled SHARD_TX_FAILING .*its last \d+ transactions .*`
-	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
-		do := func(fn func() error) {
-			defer func() { _ = recover() }()
-			_ = s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return fn() })
-		}
-		commit := func() { do(func() error { return nil }) }
-		fail := func() {
-			do(func() error {
-				s.shard.AddLoad(1)
-				return errors.New("bad event")
-			})
-		}
-		for name, c := range map[string]struct {
-			steps  []func()
-			times  int
-			every  time.Duration
-			health string
-		}{
-			"a short series":     {[]func(){fail}, 25, time.Second, "^ok"},
-			"few errors":         {[]func(){fail}, 4, 20 * time.Second, "^ok"},
-			"a long series":      {[]func(){fail}, 35, time.Second, failing + "bad event"},
-			"a slow job":         {[]func(){fail}, 5, 2 * time.Minute, failing + "bad event"},
-			"panics":             {[]func(){func() { do(func() error { panic("bad event") }) }}, 5, 10 * time.Second, failing + "panicked"},
-			"commits in between": {[]func(){commit, fail}, 35, time.Second, "^ok"},
-			"expected errors":    {[]func(){fail, s.shard.Progress}, 35, time.Second, "^ok"},
-			"served requests":    {[]func(){fail, func() { s.shard.AddLoad(1) }}, 35, time.Second, "^ok"},
-		} {
-			for range c.times {
-				for _, step := range c.steps {
-					step()
+	const failing = `^stalled SHARD_TX_FAILING .*failed \d+ times .*bad event`
+	// Each letter is a call at one site, which fails, panics or commits.
+	for name, c := range map[string]struct {
+		calls, between string
+		every, rest    time.Duration
+		health         string
+	}{
+		"a short series":     {"ffffff", "", 5 * time.Second, 0, "^ok"},
+		"few errors":         {"ffff", "", 20 * time.Second, 0, "^ok"},
+		"a long series":      {"fffff", "", 10 * time.Second, 0, failing},
+		"a slow job":         {"fffff", "", 2 * time.Minute, 0, failing},
+		"panics":             {"ppppp", "", 10 * time.Second, 0, failing},
+		"a repair":           {"ffpppc", "", 10 * time.Second, 0, "^ok"},
+		"no further call":    {"fffff", "", 10 * time.Second, time.Minute, "^ok"},
+		"commits in between": {"fffcfff", "", 10 * time.Second, 0, "^ok"},
+		"commits elsewhere":  {"fffff", "commit", 10 * time.Second, 0, failing},
+		"expected errors":    {"fffff", "progress", 10 * time.Second, 0, "^ok"},
+		"served requests":    {"fffff", "load", 10 * time.Second, 0, "^ok"},
+	} {
+		inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+			do := func(call rune) {
+				defer func() { require.Equal(t, call == 'p', recover() == "bad event") }()
+				_ = s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error {
+					switch call {
+					case 'f':
+						s.shard.AddLoad(1)
+						return errors.New("bad event")
+					case 'p':
+						panic("bad event")
+					}
+					return nil
+				})
+			}
+			for _, call := range c.calls {
+				do(call)
+				switch c.between {
+				case "commit":
+					do('c')
+				case "progress":
+					s.shard.Progress()
+				case "load":
+					s.shard.AddLoad(1)
 				}
 				time.Sleep(c.every)
 			}
+			time.Sleep(c.rest)
 			require.Regexp(t, c.health, s.health(t), name)
-			commit()
-			time.Sleep(time.Second)
-			require.Regexp(t, "^ok", s.health(t), name)
-		}
-	})
-}
-
-func TestOnlyTimeOrAWriteEndsTheReportOfFailingWrites(t *testing.T) {
-	inHandler(t, func(_ context.Context, t *testing.T, s *scene) {
-		r := &newCall(s.pool.db, s.shard, nil).claim.rollbacks
-		for range rollbacksNeeded {
-			r.add(r.shard.Worker().Node.Elapsed(), 0, false, errors.New("bad event"))
-			r.end(true)
-			time.Sleep(10 * time.Second)
-		}
-		require.Regexp(t, "^stalled SHARD_TX_FAILING", s.health(t))
-		time.Sleep(rollbackMemory)
-		require.Regexp(t, "^ok", s.health(t))
-	})
+		})
+	}
 }
 
 func TestPollReportsAnOutageAndResumesAfterIt(t *testing.T) {

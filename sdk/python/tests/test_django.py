@@ -8,10 +8,9 @@ from dataclasses import make_dataclass
 import django
 import pytest
 from asgiref.sync import sync_to_async
+from django.core.handlers.exception import convert_exception_to_response
 from django.db import IntegrityError, connections, models, transaction
 from django.db.backends.signals import connection_created
-from django.http import Http404
-from fastapi import HTTPException
 from sql_fixtures import django_alias
 
 import weir
@@ -205,32 +204,36 @@ def test_a_caught_rejection_shows_in_health_with_the_error_that_led_to_it(store,
     assert stall.reason == "SHARD_TX_ENDED" and "no such plan" in stall.detail
 
 
-@on_postgres
-@pytest.mark.parametrize("error, between, is_stalled", [
-    (KeyError("plan"), "nothing", True), (KeyError("plan"), "read", True), (HTTPException(503), "nothing", True),
-    (KeyError("plan"), "commit", False), (KeyError("plan"), "progress", False),
-    (Http404(), "nothing", False), (HTTPException(409), "nothing", False),
-])
-def test_blocks_that_keep_failing_are_a_stall(store, alias, monkeypatch, error, between, is_stalled):
-    def fail(times):
-        for _ in range(times):
-            with suppress(type(error)), db.transaction(shard):
-                shard.load += 1
-                raise error
-            if between == "progress":
-                shard.progress()
-            elif between != "nothing":
-                db.run(shard, lambda _: None, read_only=between == "read")
-        return ownership_of(shard).stall()
+@everywhere
+@pytest.mark.parametrize("where", ["savepoint", "hook"])
+def test_errors_that_follow_or_precede_every_commit_are_a_stall(store, alias, rows, monkeypatch, where):
+    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    shard = store.shard(1)
+    for _ in range(5):
+        assert not ownership_of(shard).stall()
+        with suppress(KeyError), weir.django.atomic(shard, alias):
+            if where == "hook":
+                transaction.on_commit(lambda: {}["plan"], alias)
+                continue
+            with suppress(KeyError), transaction.atomic(alias):
+                rows.create(v=1)
+                raise KeyError("plan")
+    assert "plan" in ownership_of(shard).stall().detail
 
-    shard, db = store.shard(1), weir.django.Database(alias)
-    assert not fail(6)
-    monkeypatch.setattr(failing, "ROLLBACKS_STALL", 0)
-    stall = fail(1)
-    assert bool(stall) == is_stalled
-    assert not stall or (stall.reason == "SHARD_TX_FAILING" and type(error).__name__ in stall.detail)
-    db.run(shard, lambda _: None)
-    assert not fail(4)
+
+@on_postgres
+def test_the_errors_of_a_view_are_no_stall(store, alias, monkeypatch):
+    def view(request):
+        with suppress(KeyError), weir.django.atomic(shard, alias):
+            raise KeyError("plan")
+
+    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    shard = store.shard(1)
+    for call in (convert_exception_to_response(view), view):
+        assert not ownership_of(shard).stall()
+        for _ in range(5):
+            call(None)
+    assert ownership_of(shard).stall()
 
 
 @everywhere
@@ -247,6 +250,8 @@ def test_errors_that_need_a_repair_are_a_stall_although_the_handler_catches_them
     assert not attempt_twice(store.insert(1))
     assert "absent" in attempt_twice(f"SELECT absent FROM {store.table}").detail
     assert not attempt_twice("SELECT 1")
+    assert attempt_twice(f"SELECT absent FROM {store.table}")
+    assert not attempt_twice(store.insert(1))
 
 
 @on_postgres

@@ -205,7 +205,7 @@ def _joined(wrapper: Any, block: Block) -> Iterator[Any]:
         with transaction.atomic(wrapper.alias, savepoint=False), wrapper.cursor() as cursor:
             yield cursor
         if wrapper.needs_rollback:
-            block.fail(rolled_back("Django has marked the transaction for rollback"))
+            block.fail(rolled_back(block.after_caught("Django has marked the transaction for rollback")))
         if wrapper.run_on_commit:
             block.on_commit.append(partial(django_hooks.run, block.link.shard, wrapper, wrapper.run_on_commit))
 

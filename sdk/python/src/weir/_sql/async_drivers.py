@@ -2,7 +2,7 @@
 
 import asyncio
 import weakref
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
@@ -41,6 +41,13 @@ class AsyncGuard(Guard):
         finally:
             _entered.set(_entered.get() - {block})
 
+    async def _noting_error(self, operation: Awaitable[Any]) -> Any:
+        try:
+            return await operation
+        except Exception as error:
+            self._note_error(error)
+            raise
+
     def _identity(self) -> object:
         return asyncio.current_task()
 
@@ -62,6 +69,9 @@ class AsyncPsycopg(AsyncGuard, Psycopg):
             return lambda method, connection: bridge.spawn(hook, bridge.blocking(method), connection)
 
         return {**super()._connection_hooks(), "commit": awaited(self._commit), "rollback": awaited(self._rollback)}
+
+    def _wait(self, method: Method, connection: Any, operation: Any, /, *args: Any, **kwargs: Any) -> Any:
+        return self._noting_error(super()._wait(method, connection, operation, *args, **kwargs))
 
 
 class Asyncpg(AsyncGuard):
@@ -119,13 +129,13 @@ class Asyncpg(AsyncGuard):
 
     async def _prepare(self, method: Method, /, *args: Any, **kwargs: Any) -> Any:
         self._admit(self._connection)
-        return await method(*args, **kwargs)
+        return await self._noting_error(method(*args, **kwargs))
 
     async def _send(self, method: Method, protocol: Any, /, *args: Any, **kwargs: Any) -> Any:
         statement = args[0] if args else kwargs["state"]
         self._admit(self._connection, sql=statement if isinstance(statement, str) else statement.query)
         try:
-            return await method(protocol, *args, **kwargs)
+            return await self._noting_error(method(protocol, *args, **kwargs))
         except asyncio.CancelledError:
             # SQLAlchemy may now terminate the connection, which would drop asyncpg's request to cancel the statement.
             if self._shared and self._loan and (requests := getattr(self._connection, "_cancellations", None)):

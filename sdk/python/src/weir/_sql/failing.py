@@ -1,20 +1,23 @@
 """Reports transactions that keep failing. A handler that logs its errors and calls again would otherwise look fine."""
 
 import asyncio
+from collections.abc import Hashable
+from dataclasses import dataclass
 
 from weir._errors import decisive, describe
 from weir._lease import now
 from weir._shard import Shard, ownership_of
 from weir._sql.failures import TRANSIENT, CommitUnknown, RolledBack, classify, needs_repair
+from weir._sql.sites import in_view
 
 # After how long a database's failures count as a stall.
 OUTAGE_STALL = 2.0
 # An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
 OUTAGE_MEMORY = 60.0
 # An application also rolls back on purpose, so its blocks must fail this often, and for this long.
-ROLLBACKS_NEEDED, ROLLBACKS_STALL = 5, 30.0
-# How long that report lasts without another failure. It covers the backoff of a handler that retries by itself.
-ROLLBACKS_MEMORY = 600.0
+STREAK_LENGTH, STREAK_STALL = 5, 30.0
+# That report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
+PAUSES_COVERED, MAX_STREAK_MEMORY = 3, 600.0
 # What a transaction sees of a timeout around it, or inside it.
 TIMEOUTS = (asyncio.CancelledError, asyncio.TimeoutError, TimeoutError)
 
@@ -25,7 +28,7 @@ class Outage:
     def __init__(self) -> None:
         self._since: float | None = None
 
-    def note_failure(self, shard: Shard, error: BaseException, began: float) -> None:
+    def note_failure(self, shard: Shard, error: BaseException, began: float, has_run: bool) -> None:
         cause = decisive(error)
         is_outage = classify(error) in TRANSIENT or isinstance(cause, (CommitUnknown, RolledBack))
         if is_outage or needs_repair(cause):
@@ -33,6 +36,8 @@ class Outage:
         elif isinstance(cause, TIMEOUTS) and not shard.stopping.is_set():
             detail = "its transactions time out or are canceled before they commit"
         else:
+            if has_run:  # the database has served the block, whose error is its own
+                self.end(shard)
             return
         is_first = self._since is None
         since = self._since or began
@@ -41,51 +46,52 @@ class Outage:
             until = now() + OUTAGE_MEMORY
             ownership_of(shard).set_stall(self, "SHARD_DATABASE_WAIT", detail, since, OUTAGE_STALL, until)
 
-    def note_commit(self, shard: Shard) -> None:
+    def end(self, shard: Shard) -> None:
         self._since = None
         ownership_of(shard).clear_stall(self)
 
 
-class Rollbacks:
-    """A shard's consecutive blocks that have run without a commit, whatever the error.
+@dataclass
+class _Streak:
+    since: float
+    last: float
+    count: int = 0
+    progress: int = 0  # what the handler had reported by the last failure
 
-    The count outlasts the report, so that a job that runs only now and then is reported too.
+
+class Attempt:
+    """One run of a block, or of its hooks. Runs that fail in a row at one site are reported, whatever the error.
+
+    Each site counts by itself, because a handler that can read its next batch may still be unable to write it. The
+    count outlasts the report, so that a job that runs only now and then is reported too.
     """
 
-    def __init__(self) -> None:
-        self._count = 0
-        self._since = 0.0
-        self._writes = False  # one of them was not read-only
-        self._progress = 0  # what the handler had reported by the end of the last
+    def __init__(self, shard: Shard, kind: str, site: Hashable) -> None:
+        self.began = now()
+        self._shard = shard
+        self._kind = kind
+        self._key = (kind, site)
+        self._progress = ownership_of(shard).reported_progress
 
-    def note_failure(
-        self, shard: Shard, error: BaseException, began: float, progress_before: int, read_only: bool,
-    ) -> None:
+    def succeeded(self) -> None:
+        ownership = ownership_of(self._shard)
+        if ownership.attachments.pop(self._key, None):
+            ownership.clear_stall(self._key)
+
+    def failed(self, error: BaseException) -> None:
         """A handler that reports progress between two failures has expected them. Progress in a block is undone."""
-        ownership = ownership_of(shard)
-        if shard.stopping.is_set() or _is_response(error):
+        if self._shard.stopping.is_set() or in_view():  # a view's error may be its client's, who is told of it
             return
-        if not self._count or progress_before > self._progress:
-            ownership.clear_stall(self)
-            self._count, self._since, self._writes = 0, began, False
-        self._count += 1
-        self._writes |= not read_only
-        self._progress = ownership.reported_progress
-        if self._count >= ROLLBACKS_NEEDED and now() - self._since >= ROLLBACKS_STALL:
-            detail = f"its last {self._count} transactions have all failed, most recently with this error: "
-            until = now() + ROLLBACKS_MEMORY
-            ownership.set_stall(self, "SHARD_TX_FAILING", detail + describe(error), self._since, until=until)
-
-    def note_commit(self, shard: Shard, read_only: bool) -> None:
-        """A handler that can read its next batch may still be unable to write it."""
-        if self._count and not (read_only and self._writes):
-            self._count = 0
-            ownership_of(shard).clear_stall(self)
-
-
-def _is_response(error: BaseException) -> bool:
-    """A view raises these to answer a bad request. An HTTP client's error has a status too, but is a failure."""
-    kinds = {(kind.__module__.partition(".")[0], kind.__name__) for kind in type(error).__mro__}
-    if kinds & {("starlette", "HTTPException"), ("rest_framework", "APIException")}:
-        return getattr(error, "status_code", 500) < 500
-    return bool(kinds & {("django", "Http404"), ("django", "PermissionDenied"), ("django", "BadRequest")})
+        ownership = ownership_of(self._shard)
+        streak = ownership.attachments.get(self._key)
+        if not streak or self._progress > streak.progress:
+            ownership.clear_stall(self._key)
+            streak = _Streak(self.began, self.began)
+            ownership.attachments[self._key] = streak
+        until = now() + min(max(PAUSES_COVERED * (now() - streak.last), OUTAGE_MEMORY), MAX_STREAK_MEMORY)
+        streak.count += 1
+        streak.last = now()
+        streak.progress = ownership.reported_progress
+        if streak.count >= STREAK_LENGTH and now() - streak.since >= STREAK_STALL:
+            detail = f"{self._kind} has failed {streak.count} times in a row, most recently with this error: "
+            ownership.set_stall(self._key, "SHARD_TX_FAILING", detail + describe(error), streak.since, until=until)

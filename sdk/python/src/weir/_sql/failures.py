@@ -95,6 +95,14 @@ def needs_repair(error: BaseException) -> bool:
     return sql_state(error).startswith(POSTGRES_DEFECTS)
 
 
+def is_duplicate(error: BaseException) -> bool:
+    """Reports a violated unique constraint, by which applications recognize work that is already done."""
+    error = _unwrapped(error)
+    if _library(error) == "sqlite3":  # its errors have no codes before Python 3.11
+        return type(error).__name__ == "IntegrityError" and getattr(error, "sqlite_errorcode", 2067) in (1555, 2067)
+    return sql_state(error) == "23505" or (_library(error) == "pymysql" and error.args[:1] == (1062,))
+
+
 def is_certain(error: BaseException) -> bool:
     """Reports whether a commit that has failed with this error has certainly not happened."""
     state = sql_state(error)

@@ -21,9 +21,10 @@ from weir._sql.consumer import Consumer, Moved, Unreadable
 from weir._sql.cursor import Cursor
 from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
-from weir._sql.failing import Outage, Rollbacks
-from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify
+from weir._sql.failing import Attempt, Outage
+from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify, is_duplicate
 from weir._sql.polling import Waker, repeat
+from weir._sql.sites import call_site
 from weir._sql.sockets import interrupter, keep_alive
 from weir._sql.waits import THREADS, abandoned
 
@@ -66,7 +67,6 @@ class _State:
     claim_began: float
     claimed: bool = False
     outage: Outage = field(default_factory=Outage)
-    rollbacks: Rollbacks = field(default_factory=Rollbacks)
 
 
 class _Stopping(Exception):
@@ -136,7 +136,7 @@ class Fence(ABC, Generic[H]):
         ownership = ownership_of(shard)
         ownership.check()
         state = self._state(shard)
-        call, began, progress = object(), now(), ownership.reported_progress
+        call = Attempt(shard, "a transaction", (self, call_site()))
         entered = None
         try:
             if not state.claimed:
@@ -144,14 +144,17 @@ class Fence(ABC, Generic[H]):
             with self._fenced(state.owner, read_only, call) as entered:
                 yield entered
         except BaseException as error:
-            state.outage.note_failure(shard, error, began)
+            state.outage.note_failure(shard, error, call.began, has_run=bool(entered))
             if entered:
-                state.rollbacks.note_failure(shard, error, began, progress, read_only)
+                call.failed(error)
             raise
         finally:
             ownership.clear_stall(call)
-        state.outage.note_commit(shard)
-        state.rollbacks.note_commit(shard, read_only)
+        state.outage.end(shard)
+        if (caught := entered[0].caught) and not is_duplicate(caught):
+            call.failed(caught)
+        else:
+            call.succeeded()
         ownership.note_progress()
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:
@@ -410,8 +413,13 @@ def _notify(shard: Shard, block: Block) -> None:
         return
     ownership = ownership_of(shard)
     ownership.set_stall(block, "HANDLER_STUCK", "a hook that follows a commit has not returned", now(), BLOCK_STALL)
+    attempt = Attempt(shard, "a hook that follows a commit", call_site())
     try:
         block.notify()
+        attempt.succeeded()
+    except Exception as error:
+        attempt.failed(error)
+        raise
     finally:
         ownership.clear_stall(block)
 

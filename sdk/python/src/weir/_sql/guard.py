@@ -1,5 +1,6 @@
 """Decides which calls of the application reach a connection."""
 
+import sys
 import threading
 import weakref
 from abc import ABC, abstractmethod
@@ -108,10 +109,21 @@ class Guard(ABC):
 
     def _derive(self, base: type, hooks: Hooks) -> type:
         def override(hook: Method, method: Method) -> Method:
-            return lambda *args, **kwargs: hook(method, *args, **kwargs)
+            def call(*args: Any, **kwargs: Any) -> Any:
+                try:
+                    return hook(method, *args, **kwargs)
+                except Exception as error:
+                    self._note_error(error)
+                    raise
+
+            return call
 
         members = {name: override(hook, getattr(base, name)) for name, hook in hooks.items() if hasattr(base, name)}
         return subclass.derive(base, {**members, "_weir_guard": self})
+
+    def _note_error(self, error: Exception) -> None:
+        if (block := self.block) and not isinstance(error, WeirError):
+            block.note_error(error)
 
     def _adopt(self, cursor: Any) -> None:
         if guard_of(cursor):
@@ -139,8 +151,14 @@ class Guard(ABC):
         if not block:
             return
         self._require_open(block, connection)
-        if isinstance(sql, (str, bytes)) and (word := self._syntax(connection).ending(sql)):
-            block.fail(rolled_back(f"the statement {word} would end the fenced transaction"))
+        if isinstance(sql, (str, bytes)):
+            syntax = self._syntax(connection)
+            if word := syntax.ending(sql):
+                block.fail(rolled_back(f"the statement {word} would end the fenced transaction"))
+            if sql[:8] == ("ROLLBACK" if isinstance(sql, str) else b"ROLLBACK"):  # an exception leaves a savepoint
+                block.note_error(sys.exc_info()[1])
+            elif block.caught and syntax.writing(sql):
+                block.caught = None
         block.has_new_work = True
 
     def _require_open(self, block: Block, connection: Any) -> None:
@@ -184,6 +202,7 @@ class Guard(ABC):
         if not block:
             method(connection)
         elif block.has_checkpoints:
+            block.note_error(sys.exc_info()[1])
             with self._trusting():
                 block.rewind()
         else:

@@ -1,0 +1,40 @@
+"""Reads from the stack which part of the application has opened a transaction."""
+
+import sys
+from collections.abc import Hashable, Iterator
+from itertools import islice
+from types import FrameType
+
+from weir._calls import in_call
+
+# These lie between the application and the fence.
+_PLUMBING = ("weir.", "contextlib", "sqlalchemy.", "asyncio.")
+# These call a view, directly or in a thread.
+_WEB_FRAMEWORKS = ("django.core.handlers.", "asgiref.", "starlette.", "anyio.", "flask.", "aiohttp.web")
+
+
+def call_site() -> Hashable:
+    """Has two levels, because applications often open all transactions through a helper of their own."""
+    own = (frame for frame in _frames() if not _module(frame).startswith(_PLUMBING))
+    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(own, 2))
+
+
+def in_view() -> bool:
+    return not in_call.get() and any(_module(frame).startswith(_WEB_FRAMEWORKS) for frame in _frames())
+
+
+def _module(frame: FrameType) -> str:
+    return frame.f_globals.get("__name__") or ""
+
+
+def _frames() -> Iterator[FrameType]:
+    """An awaitable transaction runs on a greenlet, whose stack continues in its parent; see bridge.py."""
+    yield from _outward(sys._getframe(2))
+    if (greenlet := sys.modules.get("greenlet")) and (parent := greenlet.getcurrent().parent):
+        yield from _outward(parent.gr_frame)
+
+
+def _outward(frame: FrameType | None) -> Iterator[FrameType]:
+    while frame:
+        yield frame
+        frame = frame.f_back

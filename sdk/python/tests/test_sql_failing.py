@@ -1,0 +1,74 @@
+"""What health says of a handler that catches the errors of its transactions."""
+
+import asyncio
+from contextlib import suppress
+
+import pytest
+from sql_fixtures import connect_async
+
+import weir.sql
+from weir._shard import ownership_of
+from weir._sql import failing
+
+on_postgres = pytest.mark.parametrize("store", ["psycopg"], indirect=True)
+
+
+@pytest.fixture
+def no_delay(monkeypatch):
+    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+
+
+@on_postgres
+@pytest.mark.parametrize("between, delay, stalled", [
+    ("nothing", 0, [4, 5]), ("another commit", 0, [4, 5]), ("progress", 0, []), ("nothing", 30, []),
+])
+def test_a_block_that_keeps_failing_is_a_stall_until_it_commits(store, monkeypatch, between, delay, stalled):
+    monkeypatch.setattr(failing, "STREAK_STALL", delay)
+    shard, stalls = store.shard(1), {}
+    for step in range(10):
+        with suppress(KeyError), store.db.transaction(shard):
+            shard.load += 1
+            if step != 6:
+                raise KeyError("plan")
+        if between == "progress":
+            shard.progress()
+        elif between == "another commit":
+            store.db.run(shard, lambda _: None)
+        if stall := ownership_of(shard).stall():
+            stalls[step] = stall
+    assert list(stalls) == stalled
+    assert all(stall.reason == "SHARD_TX_FAILING" and "plan" in stall.detail for stall in stalls.values())
+
+
+@pytest.mark.parametrize("case, is_stalled", [("nothing else", True), ("a later write", False), ("duplicate", False)])
+def test_a_commit_after_a_caught_error_needs_a_write(store, no_delay, case, is_stalled):
+    shard = store.shard(1)
+    for step in range(6):
+        with store.db.transaction(shard) as cursor:
+            cursor.execute("SAVEPOINT s")
+            try:
+                cursor.execute(store.insert(99) if case == "duplicate" else f"UPDATE {store.table} SET absent = 1")
+            except Exception:
+                cursor.execute("rollback to savepoint s")
+            cursor.execute(store.insert(step) if case == "a later write" else "SELECT 1")
+    assert bool(ownership_of(shard).stall()) == is_stalled
+
+
+@on_postgres
+@pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
+def test_awaitable_blocks_are_told_apart_and_their_caught_errors_count(store, no_delay, driver):
+    async def main():
+        db = weir.sql.AsyncDatabase(lambda: connect_async(driver, store.address))
+        for _ in range(5):
+            async with db.transaction(shard) as handle:
+                await handle.execute("SAVEPOINT s")
+                with suppress(Exception):
+                    await handle.execute("SELECT absent")
+                await handle.execute("ROLLBACK TO s")
+            async with db.transaction(shard):
+                pass
+        await db.close()
+
+    shard = store.shard(1)
+    asyncio.run(main())
+    assert "absent" in ownership_of(shard).stall().detail
