@@ -165,7 +165,8 @@ func commonSentences() map[Reason]func(Facts) explanation {
 			case limitWorkers:
 				return reached.next("run fewer workers, or raise the limit with: weir policy set max_nodes=N")
 			case LimitTeamShards:
-				return reached.next("use fewer shards in the team's groups, or have an administrator make this change or raise max_dispatchers")
+				return says("this would make %d %s, and the limit is %d", used, name, limit).
+					next("use fewer shards in the team's groups, or have an administrator make this change or raise max_dispatchers")
 			case limitNodes:
 				return reached.next("remove ended nodes with weir node remove, or raise the limit with: weir policy set max_nodes=N")
 			default:

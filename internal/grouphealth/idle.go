@@ -85,6 +85,11 @@ func (e *Evaluator) ineligibleWorkers() []Finding {
 // EvaluateMissing is Evaluate for a group that does not exist, and of which the evaluator has only the name.
 func (e *Evaluator) EvaluateMissing() Health {
 	h := Health{Idle: e.idleWorkers(), Findings: e.withRejections(e.Stragglers())}
+	for i := range h.Findings {
+		if f := &h.Findings[i]; f.Reason == ReasonWorkersRejected { // the workers cannot even create their group, so none of its work is done
+			f.NeedsAction = true
+		}
+	}
 	if names := e.nameIdle(idleNoGroup); names != "" {
 		cause := fmt.Sprintf("It has been removed, or was never created, so there is no work for %s.", names)
 		h.Findings = append(h.Findings, Finding{

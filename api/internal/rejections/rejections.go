@@ -113,6 +113,7 @@ func (e *entry) lapsed(a attempts, now time.Time) bool {
 // summarize forgets the rejections that have ended, and returns nil if no other counts.
 func (e *entry) summarize(view *fsm.View, group string, now time.Time) *weirv1.RejectedNodes {
 	var out *weirv1.RejectedNodes
+	var named uint32
 	for node, a := range e.waiting {
 		if e.lapsed(a, now) || registeredAfter(view, group, node, a.index) {
 			delete(e.waiting, node)
@@ -121,8 +122,11 @@ func (e *entry) summarize(view *fsm.View, group string, now time.Time) *weirv1.R
 		if e.latest.Transient && a.last.Sub(a.first) < patience {
 			continue
 		}
+		if node != "" { // an attempt without a name may be that of a node which is counted already
+			named++
+		}
 		out = merge(out, &weirv1.RejectedNodes{
-			Group: group, Reason: e.latest.Reason, Message: e.latest.Message, NextStep: e.latest.NextStep, Node: node, Count: out.GetCount() + 1,
+			Group: group, Reason: e.latest.Reason, Message: e.latest.Message, NextStep: e.latest.NextStep, Node: node, Count: max(named, 1),
 			FirstAgeMs: ageMS(a.first, now), LastAgeMs: ageMS(a.last, now),
 		})
 	}

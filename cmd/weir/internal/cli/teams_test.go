@@ -333,7 +333,7 @@ func TestAWorkerSharesItsTeamsQuotaButNotItsAccess(t *testing.T) {
 		team.must("group create lemur --shards 8")
 		require.Contains(t, worker.run("group create new --shards 5").stderr, "have an administrator")
 		time.Sleep(5 * time.Second)
-		require.Contains(t, team.run("status").stdout, "one team")
+		require.Regexp(t, `Action required: Group new has workers that(?s:.*)make\s+13\s+shards`, team.run("status").stdout)
 		worker.must("group create new --shards 4")
 		for _, line := range []string{"group get lemur", "group shards lemur", "group pause lemur", "group pause new", "group list"} {
 			require.Contains(t, worker.run(line).stderr, "PERMISSION_DENIED", line)
