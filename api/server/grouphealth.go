@@ -24,7 +24,7 @@ func (s *Server) GroupHealth(view *fsm.View, group fsm.Changefeed) grouphealth.H
 
 func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *grouphealth.Evaluator {
 	in := grouphealth.Input{View: view, WallMS: s.config.Wall(), Rejections: s.rejectionsOf(view, group.Name)}
-	if s.config.Soft != nil {
+	if s.config.Soft != nil && s.host.Leadership().Leading {
 		in.Progress = s.config.Soft.Progress
 	}
 	if source, ok := s.config.Soft.(contactSource); ok {

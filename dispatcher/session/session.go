@@ -85,7 +85,7 @@ type Progress struct {
 	Position   fsm.Position
 	// LagMS is how far the sink is behind the source; -1 if unknown.
 	LagMS int64
-	// Rows counts the rows written under this epoch. Idle is true once the source has ended.
+	// Rows counts the rows written under this epoch. Idle is true once the source has ended, or a shard has made progress without load.
 	Rows uint64
 	Idle bool
 	// Copying is set during the initial copy of the span.

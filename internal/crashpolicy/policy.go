@@ -50,8 +50,8 @@ func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
 	return a
 }
 
-// Of returns the evidence against a shard, or the zero value if it has been in at most one crash or has been cleared. Time on a worker
-// that may be dead clears nothing, so the caller says whether the shard's worker is known to be alive.
+// Of returns the evidence against a shard, or the zero value if it has been cleared, or in one crash that named no shard. Time on a
+// worker that may be dead clears nothing, so the caller says whether the shard's worker is known to be alive.
 func (a *Assessment) Of(row fsm.Dispatcher, workerAlive bool) Shard {
 	if a.level5 {
 		return a.ofLevel5(row, workerAlive)

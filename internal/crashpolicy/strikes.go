@@ -19,6 +19,8 @@ type Shard struct {
 	ClearMS, LastMS uint64
 	// Cause is how its last worker has ended, if the process has said so.
 	Cause string
+	// Named means that this process has also named the shard.
+	Named bool
 
 	// isolations counts the crash that isolated it, and the usual ones since. isolatedMS is the time that those span.
 	isolations int
@@ -29,6 +31,9 @@ type Shard struct {
 
 // Isolated reports whether the shard is taken to kill its workers.
 func (s Shard) Isolated() bool { return s.isolations > 0 }
+
+// IsolatedAtMS returns the time of the crash that has isolated it.
+func (s Shard) IsolatedAtMS() uint64 { return minus(s.LastMS, s.isolatedMS) }
 
 // confirmed reports whether its retries have crashed too, more often than chance explains.
 func (s Shard) confirmed() bool { return s.isolations > Repeated }
@@ -64,6 +69,9 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 			r.unusual = r.unusual || !alone
 			struck, counts = append(struck, r), append(counts, r.Strikes)
 		}
+	}
+	if l.Culprit != 0 && len(struck) == 0 { // the state does not list a first loss, but health reports this one
+		a.recordAfter(losses, fsm.ShardLoss{Shard: l.Culprit, Seq: l.Seq}).seq = l.Seq
 	}
 	slices.Sort(counts)
 	for _, r := range struck {
@@ -119,7 +127,7 @@ func (r *record) strike(l *loss, started bool) {
 	}
 	r.Suspect = r.Strikes >= Repeated && runMS <= promptMS
 	r.unusual = !alike(r.ranMS, r.lastRunMS) || (r.started && !started)
-	r.Cause, r.started = l.Cause, started
+	r.Cause, r.Named, r.started = l.Cause, l.Culprit != 0, started
 	r.LastMS = l.EndedMS
 	r.lastRunMS, r.ranMS = r.ranMS, 0
 }

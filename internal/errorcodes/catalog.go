@@ -161,7 +161,11 @@ var catalog = []section{
 			"Use the certificate that the message names.",
 		},
 		{"TLS_CERT_REJECTED", "The peer rejected a certificate that is valid here.", "Compare clocks and CA bundles."},
-		{"TLS_CERT_REVOKED", "The certificate's name is [revoked](operate/certificates.md#revocation).", "Use another name, or run `weir tls unrevoke`."},
+		{
+			"TLS_CERT_REVOKED",
+			"The certificate's name is [revoked](operate/certificates.md#revocation).",
+			"Run `weir tls unrevoke`, or use another name, which a worker cannot.",
+		},
 		{
 			"REVOCATION_UNSAFE",
 			"The name is the caller's own, or that of a member of the cluster.",
@@ -439,7 +443,7 @@ var catalog = []section{
 			"A worker that the cluster does not hear may keep committing in [failsafe mode](shards/failsafe.md).",
 			"Restore its connection, or stop its process.",
 		},
-		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir dispatcher explain GROUP/SHARD`."},
+		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir group explain GROUP SHARD`."},
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly or with most others.", "Retry transient errors inside the handler, or fix their cause."},
@@ -578,8 +582,8 @@ var catalog = []section{
 		},
 		{
 			"SHARD_TX_FAILING",
-			"A shard's fenced transactions have all been rolled back for 30 s or more, and its handler has caught the errors.",
-			"Fix the error. If it only means that there is no work, [report progress](shards/sql.md#errors) after it.",
+			"A fenced transaction has kept failing for 30 s, and the handler has caught the errors.",
+			"Fix the error. If it only means that there is no work, have the handler [report progress](shards/sql.md#errors) after it.",
 		},
 		{
 			"SHARD_COMMIT_UNKNOWN",

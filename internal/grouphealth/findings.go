@@ -8,7 +8,6 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/crashpolicy"
 	"github.com/weir-project/weir/internal/errorcodes"
 )
 
@@ -73,7 +72,7 @@ func (e *Evaluator) findings(c *census) []Finding {
 	if f, found := e.failedFlush(); found {
 		add(f, 0)
 	}
-	if f, found := e.crashingWorkers(); found {
+	if f, found := e.crashingWorkers(c); found {
 		add(f, longPatienceMS)
 	} else if c.isMost(&c.isolated) {
 		add(e.mostIsolated(&c.isolated), longPatienceMS)
@@ -133,33 +132,6 @@ func (e *Evaluator) parked(c *census) Finding {
 	}
 }
 
-func (e *Evaluator) isolated(c *census) Finding {
-	t := &c.isolated
-	why := e.isolationDetail(t.row)
-	step := e.crashAdvice(t.row)
-	if c.isMost(t) {
-		step = likelyRelease + " " + step
-	}
-	return Finding{
-		Reason: ReasonShardIsolated, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "isolated for killing their workers"),
-		Cause:    advice.Sentence("Shard " + t.table.Name + " " + why),
-		Detail:   fmt.Sprintf("isolated shards: %d of %d; the first is %s, which %s", t.count, c.shards, t.table.Name, why),
-		NextStep: step + " The shard is retried apart from the others; after a fix, resume the group to retry it at once.",
-		Command:  "weir group resume " + e.group.Name,
-	}
-}
-
-func (e *Evaluator) isolationDetail(row fsm.Dispatcher) string {
-	crashes := e.crashes.Of(row, false)
-	text, last := fmt.Sprintf("was lost with %d workers in a row", crashes.Strikes), ""
-	for r := range e.View.History(row.ID) {
-		if r.Lost() {
-			last = ", most recently " + string(r.Node)
-		}
-	}
-	return joinPresent(text+last, fsm.DisplayText(crashes.Cause))
-}
-
 func (e *Evaluator) failing(c *census) Finding {
 	t := &c.failing
 	return Finding{
@@ -178,47 +150,6 @@ func (e *Evaluator) restarting(c *census) Finding {
 		NextStep: "Check that the shards get work done between their errors. Retry transient errors inside the handler.",
 		Command:  e.shardCommand("history", t),
 	}
-}
-
-// crashingWorkers reports a crash loop of the group's workers, even if other workers run all shards.
-func (e *Evaluator) crashingWorkers() (Finding, bool) {
-	c := e.crashes.Workers
-	if c.Count < crashpolicy.Repeated || e.meta.TimeMS-c.LastMS > min(c.LifeMS+crashingMS, maxCrashingMS) {
-		return Finding{}, false
-	}
-	why := fmt.Sprintf("%d workers were lost within about %d s of their start, most recently %s", c.Count, c.LifeMS/1_000+1, c.Last)
-	why = joinPresent(why, fsm.DisplayText(c.Cause))
-	return Finding{
-		Reason: ReasonWorkersCrashing, SinceMS: c.FirstMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
-		Cause: advice.Sentence(why), Detail: why, Command: "weir group get " + e.group.Name,
-		NextStep: "Read the end of that worker's log, and roll back a bad release. Older workers get the shards meanwhile.",
-	}, true
-}
-
-// struck reports crashes while the shard that may cause them is still being sought. Its workers need not be young.
-func (e *Evaluator) struck(t *tally) Finding {
-	why := "shard " + t.table.Name + " " + e.isolationDetail(t.row)
-	return Finding{
-		Reason: ReasonWorkersCrashing, SinceMS: t.sinceMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
-		Cause: advice.Sentence(why), Detail: why, Shard: t.table.Name, Command: e.shardCommand("history", t),
-		NextStep: e.crashAdvice(t.row) + " The shard is isolated if that goes on.",
-	}
-}
-
-// likelyRelease is added when most shards are isolated. A release that crashes everywhere gets them isolated one by one.
-const likelyRelease = "With most shards affected, the cause is probably the deployed code, so consider a rollback."
-
-func (e *Evaluator) mostIsolated(t *tally) Finding {
-	f := e.struck(t)
-	f.Shard, f.NextStep = "", likelyRelease
-	return f
-}
-
-func (e *Evaluator) crashAdvice(row fsm.Dispatcher) string {
-	if e.crashes.Of(row, false).Cause != "" {
-		return "The end of that worker's log has more."
-	}
-	return "Read the end of that worker's log, and check its memory limit. With WEIR_CRASH_REPORTS=on, workers report their panics here."
 }
 
 func (e *Evaluator) describeFailure(condition string, t *tally, shards int) string {
@@ -292,7 +223,18 @@ func (e *Evaluator) stalled(c *census) Finding {
 		Reason: ReasonShardStalled, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "stalled"),
 		Cause:    advice.Sentence(fmt.Sprintf("Shard %s cannot work on %s: %s", t.table.Name, node.Name, cmp.Or(detail, reason))),
 		Detail:   joinPresent(fmt.Sprintf("stalled shards: %d of %d; the first is %s", t.count, c.shards, t.table.Name), reason, detail),
-		NextStep: "Remove that cause. The shards then continue by themselves.", Command: "weir group shards " + e.group.Name,
+		NextStep: stallAdvice(reason), Command: "weir group shards " + e.group.Name,
+	}
+}
+
+func stallAdvice(reason string) string {
+	switch reason {
+	case "SHARD_TX_FAILING":
+		return errorcodes.Explain(reason, advice.Message{}).NextStep
+	case "SHARD_TX_ENDED":
+		return "Fix that write, and repeat those that were rejected. This report ends with a restart of the shard, or ten minutes after the last."
+	default:
+		return "Remove that cause. The shards then continue by themselves."
 	}
 }
 

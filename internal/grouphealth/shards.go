@@ -6,7 +6,6 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
 )
 
 const (
@@ -34,7 +33,7 @@ type census struct {
 	// These may be working at the moment.
 	isolated, restarting tally
 	failedOnce           tally // within timeoutMS
-	struck               tally // lost repeatedly and recently, but not isolated
+	struck               tally // see isStruck
 }
 
 func (c *census) isMost(t *tally) bool { return t.count > max(c.shards/2, 1) }
@@ -97,7 +96,7 @@ func (e *Evaluator) count() (c census) {
 			c.working++
 		}
 		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
-		if crashes.Strikes >= crashpolicy.Repeated && !crashes.Isolated() && e.meta.TimeMS-crashes.LastMS < maxCrashingMS {
+		if e.isStruck(row, crashes) {
 			c.struck.addByCrashes(t, row, crashes.Strikes)
 		}
 		switch {
@@ -131,7 +130,7 @@ func (e *Evaluator) count() (c census) {
 func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher) {
 	switch {
 	case row.Phase == fsm.Stopping:
-	case row.Failures > 1 && isFailing(e.View, row):
+	case row.Failures > 1 && isFailing(e.View, row), e.retriesSlowly(row):
 		c.restarting.add(t, row, failingSince(e.View, row))
 	case row.Failures > 1 || e.meta.Level < fsm.Level5 || e.meta.TimeMS-row.FailedMS >= timeoutMS:
 	case row.Failures == 1 || e.mayFailAgain(row):
@@ -239,7 +238,8 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 	}
 }
 
-// Obstacle returns what matters more than a shard's last error: that it is isolated, or that its worker is silent.
+// Obstacle returns what matters more than a shard's last error: that it is isolated, or that its worker is silent. For a slow retry, it
+// returns that error, which [Failure] no longer does.
 func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail string, found bool) {
 	switch heard := e.heard(row.Incarnation); {
 	case t.IsParked(), e.awaited(row.Incarnation):
@@ -248,6 +248,9 @@ func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail st
 		return ReasonShardIsolated, "it " + e.isolationDetail(row), true
 	case row.Phase != fsm.Absent && !heard:
 		return ReasonShardUnowned, "its worker is fenced or sends no heartbeats", true
+	case e.Working(row) && e.retriesSlowly(row):
+		reason, detail = lastFailure(e.View, t, row)
+		return reason, detail, true
 	default:
 		return "", "", false
 	}

@@ -28,26 +28,10 @@ func TestTheIsolatedShardWithTheMostCrashesIsNamed(t *testing.T) {
 }
 
 func TestAHandoverIsNotOKWithoutAWorkerThatIsHeard(t *testing.T) {
-	s := fsm.New()
-	apply := func(c fsm.Command) fsm.Facts {
-		v := s.Apply(fsm.Entry{Index: s.Meta().Index + 1, Term: 1, Proposals: []fsm.Proposal{{Term: 1, Command: c}}})[0]
-		require.True(t, v.OK(), v.Sentence())
-		return v.Facts
-	}
-	apply(&fsm.BeginTerm{Server: "s1"})
-	apply(&fsm.BeginGeneration{Generation: 1, Cluster: "c", Why: fsm.GenerationBootstrap})
-	apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level6})
-	apply(&fsm.SetFeatureLevel{Level: fsm.Level6})
-	apply(&fsm.CreateGroup{Name: "g", Count: 1})
-	for _, name := range []fsm.NodeName{"g/old", "g/new"} {
-		apply(&fsm.RegisterNode{Node: name, Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
-	}
-	apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "g/old"})
-	row, _ := s.Dispatcher(1)
-	apply(&fsm.ReportPlacements{Node: "g/old", Incarnation: row.Incarnation, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: row.Epoch}, What: fsm.ReportRunning,
-	}}})
-	apply(&fsm.Goodbye{Node: "g/old", Incarnation: row.Incarnation})
+	s := newScene(t)
+	old := s.start()
+	s.register()
+	s.apply(&fsm.Goodbye{Node: old.Name, Incarnation: old.Incarnation})
 	group, _ := s.Group("g")
 	for want, contact := range map[State]Contact{OK: {Heard: true}, Unknown: {}, Stalled: {Heard: true, Silent: true}} {
 		in := Input{View: s.View(), Contact: func(*fsm.Node) Contact { return contact }}

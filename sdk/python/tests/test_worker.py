@@ -127,6 +127,17 @@ def test_a_stuck_handler_is_stopped_and_its_successor_doubted(weir_cluster, monk
     eventually(lambda: (s := first_shard(weir_cluster))["phase"] == "running" and not s.get("working"))
 
 
+def test_the_leader_learns_of_progress_without_load(weir_cluster):
+    def reported():
+        return weir_cluster.command("dispatcher", "get", "g/0").get("progress")
+
+    worker = weir_cluster.start(idle, "g", count=1, lease=4)
+    shard, = eventually(lambda: worker.shards)
+    assert not eventually(reported).get("idle")
+    shard.progress()
+    eventually(lambda: reported().get("idle"))
+
+
 def test_a_shutdown_waits_for_the_warm_up_of_the_successor(weir_cluster):
     warming, finish, started = threading.Event(), threading.Event(), []
 

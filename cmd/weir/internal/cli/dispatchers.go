@@ -146,7 +146,7 @@ func (c *dispatcherGet) Run(x *call) error {
 		if pr := row.Progress; pr != nil {
 			idle := ""
 			if pr.Idle {
-				idle = ", at the end of the source"
+				idle = ", with nothing left to do"
 			}
 			rows := max(pr.Rows, pr.CopiedRows) // a moved copy has not started over
 			pairs = append(pairs, [2]string{"progress", fmt.Sprintf("%s, %d rows, lag %s%s", pr.Position, rows, show.Ago(pr.LagMS), idle)})

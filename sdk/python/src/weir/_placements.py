@@ -40,7 +40,7 @@ class Placement:
     report: pb.PlacementReport | None = None  # not yet acknowledged
     report_due: float = 0.0
     in_running_set: bool = False
-    progress_sent: tuple[int, str, str] | None = None
+    progress_sent: tuple[int, str, str, bool] | None = None
     progress_sent_at: float = 0.0
 
     def stop(self, reason: str) -> None:
@@ -67,13 +67,14 @@ class Placement:
         """Adds the load and the stall to a heartbeat, if they have changed."""
         stall = ownership_of(shard).stall()
         load = shard.load & MASK
-        state = (load, stall.reason, stall.detail) if stall else (load, "", "")
+        idle = not load and ownership_of(shard).progressed_at is not None
+        state = (load, stall.reason, stall.detail, idle) if stall else (load, "", "", idle)
         if state == self.progress_sent:
             return
         self.progress_sent = state
         self.progress_sent_at = now()
         heartbeat.progress.add(
-            dispatcher=self.dispatcher, epoch=self.epoch, rows=load, lag_ms=-1, stall_reason=state[1],
+            dispatcher=self.dispatcher, epoch=self.epoch, rows=load, idle=idle, lag_ms=-1, stall_reason=state[1],
             stall_detail=state[2], state_age_ms=int((now() - stall.since) * 1000) if stall else 0,
         )
 

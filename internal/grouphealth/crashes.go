@@ -1,0 +1,103 @@
+package grouphealth
+
+import (
+	"fmt"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/crashpolicy"
+)
+
+func (e *Evaluator) isolated(c *census) Finding {
+	t := &c.isolated
+	why := e.isolationDetail(t.row)
+	step := e.crashAdvice(t.row)
+	switch {
+	case c.isMost(t):
+		step = likelyRelease + " " + step
+	case e.crashesGoOnWithout(t):
+		step = "Workers also keep crashing without this shard, so it may be healthy: first rule out a bad release. " + step
+	}
+	return Finding{
+		Reason: ReasonShardIsolated, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "isolated for killing their workers"),
+		Cause:    advice.Sentence("Shard " + t.table.Name + " " + why),
+		Detail:   fmt.Sprintf("isolated shards: %d of %d; the first is %s, which %s", t.count, c.shards, t.table.Name, why),
+		NextStep: step + " The shard is retried apart from the others; after a fix, resume it to retry it at once, beside them.",
+		Command:  e.shardCommand("resume", t),
+	}
+}
+
+// crashesGoOnWithout reports whether the isolation of a shard has failed to end a crash loop. A release that crashes everywhere takes some
+// shard with it more often than the others.
+func (e *Evaluator) crashesGoOnWithout(isolated *tally) bool {
+	shard := e.crashes.Of(isolated.row, false)
+	return e.inCrashLoop() && !shard.Named && e.crashes.Workers.LastMS > shard.IsolatedAtMS()
+}
+
+func (e *Evaluator) inCrashLoop() bool {
+	c := &e.crashes.Workers
+	return c.Count >= crashpolicy.Repeated && e.meta.TimeMS-c.LastMS <= min(c.LifeMS+crashingMS, maxCrashingMS)
+}
+
+func (e *Evaluator) isolationDetail(row fsm.Dispatcher) string {
+	crashes := e.crashes.Of(row, false)
+	text, last := fmt.Sprintf("was lost with %d workers in a row", crashes.Strikes), ""
+	if crashes.Strikes == 1 {
+		return joinPresent("has ended its last worker, and has reported no progress since", fsm.DisplayText(crashes.Cause))
+	}
+	for r := range e.View.History(row.ID) {
+		if r.Lost() {
+			last = ", most recently " + string(r.Node)
+		}
+	}
+	return joinPresent(text+last, fsm.DisplayText(crashes.Cause))
+}
+
+// crashingWorkers reports a crash loop of the group's workers, even if other workers run all shards.
+func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
+	c := e.crashes.Workers
+	if !e.inCrashLoop() {
+		return Finding{}, false
+	}
+	why := fmt.Sprintf("%d workers were lost within about %d s of their start, most recently %s", c.Count, c.LifeMS/1_000+1, c.Last)
+	why = joinPresent(why, fsm.DisplayText(c.Cause))
+	step := "Read the end of that worker's log. If the crashes began with a deploy, roll it back."
+	if t := &shards.isolated; t.count > 0 && !shards.isMost(t) && !e.crashesGoOnWithout(t) {
+		step = "The isolated shard " + t.table.Name + " is the likely cause, so deal with that first."
+	}
+	return Finding{
+		Reason: ReasonWorkersCrashing, SinceMS: c.FirstMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
+		Cause: advice.Sentence(why), Detail: why, Command: "weir group get " + e.group.Name,
+		NextStep: step,
+	}, true
+}
+
+// struck reports crashes while the shard that may cause them is still being sought. Its workers need not be young.
+func (e *Evaluator) struck(t *tally) Finding {
+	why := "shard " + t.table.Name + " " + e.isolationDetail(t.row)
+	summary := "The workers of group %s keep crashing."
+	if t.strikes == 1 {
+		summary = "A worker of group %s has crashed."
+	}
+	return Finding{
+		Reason: ReasonWorkersCrashing, SinceMS: t.sinceMS, Summary: fmt.Sprintf(summary, e.group.Name),
+		Cause: advice.Sentence(why), Detail: why, Shard: t.table.Name, Command: e.shardCommand("history", t),
+		NextStep: e.crashAdvice(t.row) + " The shard is isolated if that goes on.",
+	}
+}
+
+// likelyRelease is added when most shards are isolated. A release that crashes everywhere gets them isolated one by one.
+const likelyRelease = "With most shards affected, the cause is probably the deployed code, so consider a rollback."
+
+func (e *Evaluator) mostIsolated(t *tally) Finding {
+	f := e.struck(t)
+	f.Shard, f.NextStep = "", likelyRelease
+	return f
+}
+
+func (e *Evaluator) crashAdvice(row fsm.Dispatcher) string {
+	if e.crashes.Of(row, false).Cause != "" {
+		return "The end of that worker's log has more."
+	}
+	return "Read the end of that worker's log, and check its memory limit. With WEIR_CRASH_REPORTS=on, workers report their panics here."
+}
