@@ -19,6 +19,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
 	"github.com/weir-project/weir/shards/internal/worker"
 	"github.com/weir-project/weir/shards/shardsql"
 )
@@ -179,6 +180,22 @@ func TestConnectionsReturnToThePoolUnchanged(t *testing.T) {
 			require.Equal(t, want, settings())
 		}
 		require.Equal(t, 2, r.writes())
+	})
+}
+
+func TestEachDriversErrorsThatNeedARepairAreRecognized(t *testing.T) {
+	each(t, targets, func(t *testing.T, r *rig) {
+		dialect := map[string]sqlfence.Dialect{"mysql": sqlfence.MySQL, "postgresql": sqlfence.PostgreSQL, "sqlite": sqlfence.SQLite}[r.dialect.Name]
+		db := r.pool(1)
+		_, err := db.Exec("CREATE TABLE numbers (n int PRIMARY KEY)")
+		require.NoError(t, err)
+		for statement, want := range map[string]bool{
+			"UPDATE numbers SET absent = 1": true, "DELETE FROM absent": true, "DELETE FROM": true, "INSERT INTO numbers VALUES (1), (1)": false,
+		} {
+			_, err := db.Exec(statement)
+			require.Error(t, err)
+			require.Equal(t, want, dialect.NeedsRepair(err), err)
+		}
 	})
 }
 
