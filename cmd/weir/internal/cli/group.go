@@ -186,12 +186,12 @@ func (c *groupResume) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		which := "its shards"
+		which := "its"
 		if len(c.Shard) > 0 {
-			which = "the given shards"
+			which = "the given"
 		}
 		return x.printDone(r.GetHeader(), Done{Group: c.Group, Shards: new(r.GetUnparked())},
-			"group %s is running, and the errors and crashes of %s are forgotten; %s resumed", c.Group, which, count(int(r.GetUnparked()), "parked shard"))
+			"group %s is running, and %s parked or isolated shards are retried now (parked: %d)", c.Group, which, r.GetUnparked())
 	})
 }
 
