@@ -482,5 +482,5 @@ func groupSentences() map[Reason]func(Facts) explanation {
 	}
 }
 
-// LimitTeamShards is the Facts.Limit of a team's quota. The leader checks that one, because the state knows no certificates.
+// LimitTeamShards names a team's quota in a verdict. The leader checks that limit, because the state knows no certificates.
 const LimitTeamShards = "shards for one team (a quarter of max_dispatchers)"

@@ -353,7 +353,7 @@ type Progress struct {
 	LagMs int64 `protobuf:"varint,4,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
 	// Rows written under the epoch. For a shard, the load that its worker has counted under the epoch, in any unit.
 	Rows uint64 `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`
-	// The end of the source has been reached.
+	// The end of the source has been reached. For a shard, its handler has made progress without any load.
 	Idle bool `protobuf:"varint,6,opt,name=idle,proto3" json:"idle,omitempty"`
 	// The initial copy of the span is in progress.
 	Copying bool `protobuf:"varint,7,opt,name=copying,proto3" json:"copying,omitempty"`
