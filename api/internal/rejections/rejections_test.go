@@ -1,0 +1,34 @@
+package rejections
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+func TestEachRejectedWorkerCountsOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		attempts []string
+		want     uint32
+	}{
+		"only without a name":     {[]string{"", ""}, 1},
+		"with and without a name": {[]string{"", "jobs/a"}, 1},
+		"retries":                 {[]string{"jobs/a", "jobs/a"}, 1},
+		"several workers":         {[]string{"jobs/a", "", "jobs/b", "jobs/c"}, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var table Table
+			view, now := fsm.New().View(), time.Now()
+			for _, node := range c.attempts {
+				table.Add(Rejection{Group: "jobs", Node: node, Reason: "LIMIT_REACHED"}, now)
+			}
+			table.Import("s2", table.Export(view, now), now) // the same workers have tried another server
+			all := table.Of(view, "jobs", now)
+			require.Len(t, all, 1)
+			require.Equal(t, c.want, all[0].GetCount())
+		})
+	}
+}
