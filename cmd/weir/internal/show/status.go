@@ -66,9 +66,64 @@ func StatusOf(in *StatusInput) *Status {
 	slices.SortStableFunc(s.Changefeeds, func(a, b Changefeed) int { return rank[a.Health] - rank[b.Health] })
 	slices.SortStableFunc(s.Groups, func(a, b Group) int { return rank[a.Health] - rank[b.Health] })
 	s.addOldServerConcerns()
+	s.sortConcerns()
 	s.ConcernCount = len(s.Concerns) + unlisted
 	s.State, s.Headline = s.headline(in.Concerns != nil)
 	return s
+}
+
+// impact orders the concerns of a status, the worst first.
+type impact int
+
+const (
+	noLeader impact = iota
+	stoppedGroupAction
+	actionOutsideGroups
+	stoppedGroupWarning
+	// A stopped group's further concerns rank lower, so that one group does not take every place in the text.
+	stoppedGroupAgain
+	workingGroupAction
+	otherWarning
+)
+
+// sortConcerns moves up the groups in which no shard works. Servers order by severity and age, so old problems of single shards would
+// keep a new outage out of the few concerns that the text details.
+func (s *Status) sortConcerns() {
+	health := map[string]string{}
+	for i := range s.Groups {
+		health[s.Groups[i].Name] = s.Groups[i].Health
+	}
+	var byImpact [otherWarning + 1][]Concern
+	listed := map[string]bool{}
+	for i := range s.Concerns {
+		c := &s.Concerns[i]
+		rank := c.impact(health[c.Group], listed[c.Group])
+		byImpact[rank] = append(byImpact[rank], *c)
+		listed[c.Group] = true
+	}
+	copy(s.Concerns, slices.Concat(byImpact[:]...))
+}
+
+// impact takes the health of the concern's group, which is empty if the group does not exist.
+func (c *Concern) impact(groupHealth string, groupListed bool) impact {
+	missing := c.Group != "" && groupHealth == ""
+	stopped := groupHealth == "stalled" || missing && c.NeedsAction()
+	switch {
+	case c.Reason == reasonNoQuorum:
+		return noLeader
+	case stopped && groupListed:
+		return stoppedGroupAgain
+	case stopped && c.NeedsAction():
+		return stoppedGroupAction
+	case stopped:
+		return stoppedGroupWarning
+	case !c.NeedsAction():
+		return otherWarning
+	case c.Group == "":
+		return actionOutsideGroups
+	default:
+		return workingGroupAction
+	}
 }
 
 // addOldServerConcerns adds what servers up to release 0.2.0 do not report.
