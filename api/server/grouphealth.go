@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/scheduler"
@@ -80,6 +81,23 @@ func (s *Server) MissingGroups(view *fsm.View) map[string]grouphealth.Health {
 		}
 	}
 	return missing
+}
+
+// explainUnknownGroup rejects a query for a group that does not exist. If workers wait for that group, the name is no typo, and the
+// error gives their concern instead of the advice to list the groups.
+func (s *Server) explainUnknownGroup(view *fsm.View, name string) error {
+	if name == "" { // the rejections under this name are those of agents and unknown groups, which a team must not see
+		return apierror.UnknownGroup(view, name)
+	}
+	for _, f := range s.groupEvaluator(view, fsm.Changefeed{Name: name}).EvaluateMissing().Findings {
+		if f.NeedsAction {
+			return &apierror.RejectedError{
+				Verdict: fsm.Verdict{Reason: fsm.UnknownGroup, Facts: fsm.Facts{Changefeed: name}, Index: view.Meta().Index},
+				Cause:   render.ValidText(f.Summary + " " + f.Cause), NextStep: f.NextStep,
+			}
+		}
+	}
+	return apierror.UnknownGroup(view, name)
 }
 
 func (s *Server) missingGroupConcerns(view *fsm.View) (concerns []*weirv1.Concern) {

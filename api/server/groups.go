@@ -89,8 +89,11 @@ func (s *Server) GetGroup(ctx context.Context, req *weirv1.GetGroupRequest) (*we
 	}
 	defer done()
 	group, ok := view.Group(req.GetName())
-	if !ok {
+	if !ok && req.GetSettingsOnly() { // a starting worker, to which its own earlier rejection is no news
 		return nil, apierror.UnknownGroup(view, req.GetName())
+	}
+	if !ok {
+		return nil, s.explainUnknownGroup(view, req.GetName())
 	}
 	if req.GetSettingsOnly() {
 		s.noteCountMismatch(ctx, &group)

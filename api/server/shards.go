@@ -29,7 +29,7 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 	defer done()
 	group, ok := view.Group(req.GetGroup())
 	if !ok {
-		return nil, apierror.UnknownGroup(view, req.GetGroup())
+		return nil, s.explainUnknownGroup(view, req.GetGroup())
 	}
 	resp := &weirv1.ListShardsResponse{Header: header}
 	evaluator := s.groupEvaluator(view, group)

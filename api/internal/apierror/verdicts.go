@@ -21,6 +21,8 @@ type RejectedError struct {
 	HolderSilent bool
 	// View, if set, lets the message name a shard instead of its dispatcher.
 	View *fsm.View
+	// Cause and NextStep, if set, replace those of the verdict. They come from knowledge that the replicated state lacks.
+	Cause, NextStep string
 }
 
 // Error returns the verdict's message.
@@ -34,6 +36,8 @@ func (e *RejectedError) Parts() (m advice.Message) {
 		m.Summary, m.Cause, m.NextStep = e.View.ExplainVerdict(*v)
 	}
 	switch at, _ := v.Facts.RejectedItem(); {
+	case e.Cause != "":
+		return advice.Message{Summary: m.Summary, Cause: e.Cause, NextStep: e.NextStep}
 	case v.External():
 		return advice.Parse(m.Summary)
 	case v.Reason == fsm.Malformed && advice.LacksWriteTime(v.Facts.Detail):

@@ -34,11 +34,43 @@ func (c *groupList) Run(x *call) error {
 			g.Add(row.Name, row.Kind(), row.Health, number(uint64(row.Shards)), number(uint64(row.Running)), number(uint64(row.Workers)),
 				strings.Join(reasons, ","))
 		}
+		missing := x.missingGroups(ctx, api, all)
 		if x.asJSON() {
-			return x.json(map[string]any{"groups": rows})
+			return x.json(struct {
+				Groups  []show.Group   `json:"groups"`
+				Missing []show.Concern `json:"missing_groups,omitempty"`
+			}{rows, missing})
 		}
-		return x.table(g, "no groups; create one with: weir group create NAME --shards N")
+		if len(missing) == 0 {
+			return x.table(g, "no groups; create one with: weir group create NAME --shards N")
+		}
+		defer x.noteMissingGroups(missing)
+		return x.table(g, "no groups")
 	})
+}
+
+// missingGroups returns the concerns of the groups that have workers, but do not exist. They only add to the list, so a failure to read
+// them does not fail the command.
+func (x *call) missingGroups(ctx context.Context, api *client.Client, groups []*weirv1.Group) (missing []show.Concern) {
+	exists := map[string]bool{}
+	for _, group := range groups {
+		exists[group.GetName()] = true
+	}
+	concerns, _ := api.Concerns(ctx, &weirv1.ListConcernsRequest{Read: x.read(), Limit: statusConcerns})
+	for _, c := range concerns.GetConcerns() {
+		if c.GetGroup() != "" && !exists[c.GetGroup()] {
+			missing = append(missing, show.ConcernRow(c))
+		}
+	}
+	return missing
+}
+
+// noteMissingGroups uses standard error, because scripts take each line of the table for a group.
+func (x *call) noteMissingGroups(missing []show.Concern) {
+	x.note("weir: these groups have workers, but do not exist:")
+	for _, line := range show.ConcernLines(missing) {
+		x.note("%s", line)
+	}
 }
 
 type groupGet struct {

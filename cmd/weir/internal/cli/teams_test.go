@@ -346,6 +346,30 @@ func TestAWorkerSharesItsTeamsQuotaButNotItsAccess(t *testing.T) {
 	})
 }
 
+func TestAMissingGroupIsExplainedByItsRejectedWorkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharedCluster(t)
+		c.must("policy set max_dispatchers=48")
+		team, other := c.rigOf(t, "ann.group-operator:lemur"), c.rigOf(t, "bob.group-operator:zebra")
+		plain, denied := team.run("group get lemur"), other.run("group get lemur")
+		c.rigOf(t, "lemur.worker:lemur").run("group create lemur --shards 13")
+		const explained = `(?s)LIMIT_REACHED.*13\s+shards.*raise\s+max_dispatchers`
+		for _, caller := range []*rig{team, c.rig} {
+			for _, line := range []string{"group get lemur", "group get lemur -o json", "group shards lemur"} {
+				result := caller.run(line)
+				assert.Equal(t, plain.code, result.code, line)
+				assert.Regexp(t, `(?s)UNKNOWN_GROUP.*`+explained, result.stderr, line)
+			}
+			assert.Regexp(t, explained, caller.must("group list").stderr)
+			assert.Regexp(t, `(?s)"groups": \[\].*"missing_groups".*`+explained, caller.must("group list -o json").stdout)
+		}
+		assert.Equal(t, denied.stderr, other.run("group get lemur").stderr)
+		assert.NotContains(t, other.must("group list").stderr+other.must("group list -o json").stdout, "lemur")
+		team.must("group create lemur --shards 2")
+		assert.Empty(t, team.must("group list").stderr)
+	})
+}
+
 func TestAnEmptyGroupYieldsNoUnlimitedCertificate(t *testing.T) {
 	dir := t.TempDir()
 	run := func(args ...string) int {
