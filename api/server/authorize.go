@@ -160,6 +160,7 @@ func (s *Server) authorize(ctx context.Context, peer identity.Identity, method s
 	if err := s.checkNotWithdrawn(caller); err != nil {
 		return caller, err
 	}
+	s.teams.Note(caller)
 	return caller, s.checkRole(caller, method)
 }
 

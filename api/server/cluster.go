@@ -55,8 +55,10 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	case req.GetSkipCounts():
 	case visible.Limited():
 		countTeamsWork(view, visible.Groups(), resp)
+		resp.TeamQuotas = teamQuotas(view, identity.NewGroups(visible.Groups()...))
 	default:
 		countWork(view, resp)
+		resp.TeamQuotas = teamQuotas(view, s.knownTeams()...)
 		resp.UpgradeWarnings = upgradeWarnings(view, resp.GetAvailableLevel())
 	}
 	if req.GetProbeMembers() {

@@ -91,6 +91,7 @@ type Server struct {
 	quotas       *quota.Table
 	certificates *identity.Store // nil without TLS
 	rejections   rejections.Table
+	teams        quota.Teams
 	audit        *audit.Log
 	clocks       *wallclocks.Clocks
 

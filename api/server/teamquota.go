@@ -1,8 +1,10 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -56,9 +58,39 @@ func exceedsTeamQuota(ctx context.Context, view *fsm.View, req mutation, command
 	for _, name := range groups {
 		need += claimedShards(view, name)
 	}
-	limit := view.Meta().Policy.MaxDispatchers / teamShare
+	limit := maxTeamShards(view)
 	facts := fsm.Facts{Limit: fsm.LimitTeamShards, Have: uint64(need), Want: limit}
 	return fsm.Verdict{Reason: fsm.LimitReached, Facts: facts, Index: view.Meta().Index}, uint64(need) > limit
+}
+
+func maxTeamShards(view *fsm.View) uint64 { return view.Meta().Policy.MaxDispatchers / teamShare }
+
+// knownTeams returns the teams that have called this server with a certificate that is not revoked.
+func (s *Server) knownTeams() (teams []identity.Groups) {
+	for _, caller := range s.teams.Callers() {
+		if s.checkNotWithdrawn(caller) == nil {
+			teams = append(teams, caller.Groups)
+		}
+	}
+	slices.Sort(teams)
+	return slices.Compact(teams)
+}
+
+// teamQuotas returns the fullest quota first.
+func teamQuotas(view *fsm.View, teams ...identity.Groups) (all []*weirv1.TeamQuota) {
+	claimed := map[string]int{} // teams can overlap, and counting a group visits each of its shards
+	for _, team := range teams {
+		q := &weirv1.TeamQuota{Groups: team.All(), MaxShards: maxTeamShards(view)}
+		for _, name := range q.GetGroups() {
+			if _, counted := claimed[name]; !counted {
+				claimed[name] = claimedShards(view, name)
+			}
+			q.UsedShards += uint64(claimed[name])
+		}
+		all = append(all, q)
+	}
+	slices.SortStableFunc(all, func(a, b *weirv1.TeamQuota) int { return cmp.Compare(b.GetUsedShards(), a.GetUsedShards()) })
+	return all
 }
 
 // claimedShards includes the shards that are still stopping, and those that a group can get without a further request.

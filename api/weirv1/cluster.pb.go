@@ -485,7 +485,10 @@ type GetStatusResponse struct {
 	// What the limits of available_level would reject. Not set with skip_counts.
 	UpgradeWarnings []*Problem `protobuf:"bytes,18,rep,name=upgrade_warnings,json=upgradeWarnings,proto3" json:"upgrade_warnings,omitempty"`
 	// The groups to which the caller's certificate is limited, if it is. All counts and lists then cover only those.
-	CallerGroups  []string `protobuf:"bytes,19,rep,name=caller_groups,json=callerGroups,proto3" json:"caller_groups,omitempty"`
+	CallerGroups []string `protobuf:"bytes,19,rep,name=caller_groups,json=callerGroups,proto3" json:"caller_groups,omitempty"`
+	// The fullest first. A limited certificate gets only the quota of its own groups. Others get those of the teams whose operators or
+	// workers have called the responding server since its start. Not set with skip_counts.
+	TeamQuotas    []*TeamQuota `protobuf:"bytes,20,rep,name=team_quotas,json=teamQuotas,proto3" json:"team_quotas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -653,6 +656,76 @@ func (x *GetStatusResponse) GetCallerGroups() []string {
 	return nil
 }
 
+func (x *GetStatusResponse) GetTeamQuotas() []*TeamQuota {
+	if x != nil {
+		return x.TeamQuotas
+	}
+	return nil
+}
+
+// TeamQuota is the quota of shards that the groups of a team's certificate share.
+type TeamQuota struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The groups, which need not exist.
+	Groups []string `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	// Includes shards that are stopping, and the maximum of automatic resizing. An administrator can raise it above max_shards.
+	UsedShards    uint64 `protobuf:"varint,2,opt,name=used_shards,json=usedShards,proto3" json:"used_shards,omitempty"`
+	MaxShards     uint64 `protobuf:"varint,3,opt,name=max_shards,json=maxShards,proto3" json:"max_shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TeamQuota) Reset() {
+	*x = TeamQuota{}
+	mi := &file_weir_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TeamQuota) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TeamQuota) ProtoMessage() {}
+
+func (x *TeamQuota) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TeamQuota.ProtoReflect.Descriptor instead.
+func (*TeamQuota) Descriptor() ([]byte, []int) {
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TeamQuota) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *TeamQuota) GetUsedShards() uint64 {
+	if x != nil {
+		return x.UsedShards
+	}
+	return 0
+}
+
+func (x *TeamQuota) GetMaxShards() uint64 {
+	if x != nil {
+		return x.MaxShards
+	}
+	return 0
+}
+
 // GetServerStatusRequest has no parameters.
 type GetServerStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -662,7 +735,7 @@ type GetServerStatusRequest struct {
 
 func (x *GetServerStatusRequest) Reset() {
 	*x = GetServerStatusRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[4]
+	mi := &file_weir_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +747,7 @@ func (x *GetServerStatusRequest) String() string {
 func (*GetServerStatusRequest) ProtoMessage() {}
 
 func (x *GetServerStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[4]
+	mi := &file_weir_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +760,7 @@ func (x *GetServerStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetServerStatusRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 // GetServerStatusResponse is one server's local status.
@@ -720,7 +793,7 @@ type GetServerStatusResponse struct {
 
 func (x *GetServerStatusResponse) Reset() {
 	*x = GetServerStatusResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[5]
+	mi := &file_weir_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -732,7 +805,7 @@ func (x *GetServerStatusResponse) String() string {
 func (*GetServerStatusResponse) ProtoMessage() {}
 
 func (x *GetServerStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[5]
+	mi := &file_weir_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -745,7 +818,7 @@ func (x *GetServerStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetServerStatusResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetServerStatusResponse) GetHeader() *ResponseHeader {
@@ -853,7 +926,7 @@ type RejectedNodes struct {
 
 func (x *RejectedNodes) Reset() {
 	*x = RejectedNodes{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[6]
+	mi := &file_weir_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +938,7 @@ func (x *RejectedNodes) String() string {
 func (*RejectedNodes) ProtoMessage() {}
 
 func (x *RejectedNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[6]
+	mi := &file_weir_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +951,7 @@ func (x *RejectedNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedNodes.ProtoReflect.Descriptor instead.
 func (*RejectedNodes) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RejectedNodes) GetGroup() string {
@@ -947,7 +1020,7 @@ type HashAtRequest struct {
 
 func (x *HashAtRequest) Reset() {
 	*x = HashAtRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[7]
+	mi := &file_weir_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1032,7 @@ func (x *HashAtRequest) String() string {
 func (*HashAtRequest) ProtoMessage() {}
 
 func (x *HashAtRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[7]
+	mi := &file_weir_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1045,7 @@ func (x *HashAtRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAtRequest.ProtoReflect.Descriptor instead.
 func (*HashAtRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HashAtRequest) GetIndex() uint64 {
@@ -993,7 +1066,7 @@ type HashAtResponse struct {
 
 func (x *HashAtResponse) Reset() {
 	*x = HashAtResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[8]
+	mi := &file_weir_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1078,7 @@ func (x *HashAtResponse) String() string {
 func (*HashAtResponse) ProtoMessage() {}
 
 func (x *HashAtResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[8]
+	mi := &file_weir_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1091,7 @@ func (x *HashAtResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAtResponse.ProtoReflect.Descriptor instead.
 func (*HashAtResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HashAtResponse) GetHeader() *ResponseHeader {
@@ -1048,7 +1121,7 @@ type AnnounceServerRequest struct {
 
 func (x *AnnounceServerRequest) Reset() {
 	*x = AnnounceServerRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[9]
+	mi := &file_weir_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1133,7 @@ func (x *AnnounceServerRequest) String() string {
 func (*AnnounceServerRequest) ProtoMessage() {}
 
 func (x *AnnounceServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[9]
+	mi := &file_weir_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1146,7 @@ func (x *AnnounceServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceServerRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceServerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AnnounceServerRequest) GetHeader() *RequestHeader {
@@ -1114,7 +1187,7 @@ type AnnounceServerResponse struct {
 
 func (x *AnnounceServerResponse) Reset() {
 	*x = AnnounceServerResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[10]
+	mi := &file_weir_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1199,7 @@ func (x *AnnounceServerResponse) String() string {
 func (*AnnounceServerResponse) ProtoMessage() {}
 
 func (x *AnnounceServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[10]
+	mi := &file_weir_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1212,7 @@ func (x *AnnounceServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceServerResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceServerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AnnounceServerResponse) GetHeader() *ResponseHeader {
@@ -1210,7 +1283,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[11]
+	mi := &file_weir_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1295,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[11]
+	mi := &file_weir_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1308,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Policy) GetMaxDispatchers() uint64 {
@@ -1423,7 +1496,7 @@ type GetPolicyRequest struct {
 
 func (x *GetPolicyRequest) Reset() {
 	*x = GetPolicyRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[12]
+	mi := &file_weir_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1508,7 @@ func (x *GetPolicyRequest) String() string {
 func (*GetPolicyRequest) ProtoMessage() {}
 
 func (x *GetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[12]
+	mi := &file_weir_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1521,7 @@ func (x *GetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*GetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetPolicyRequest) GetRead() *ReadOptions {
@@ -1469,7 +1542,7 @@ type GetPolicyResponse struct {
 
 func (x *GetPolicyResponse) Reset() {
 	*x = GetPolicyResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[13]
+	mi := &file_weir_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1554,7 @@ func (x *GetPolicyResponse) String() string {
 func (*GetPolicyResponse) ProtoMessage() {}
 
 func (x *GetPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[13]
+	mi := &file_weir_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1567,7 @@ func (x *GetPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetPolicyResponse) GetHeader() *ResponseHeader {
@@ -1525,7 +1598,7 @@ type SetPolicyRequest struct {
 
 func (x *SetPolicyRequest) Reset() {
 	*x = SetPolicyRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[14]
+	mi := &file_weir_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1537,7 +1610,7 @@ func (x *SetPolicyRequest) String() string {
 func (*SetPolicyRequest) ProtoMessage() {}
 
 func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[14]
+	mi := &file_weir_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1550,7 +1623,7 @@ func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetPolicyRequest) GetHeader() *RequestHeader {
@@ -1584,7 +1657,7 @@ type SetPolicyResponse struct {
 
 func (x *SetPolicyResponse) Reset() {
 	*x = SetPolicyResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[15]
+	mi := &file_weir_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1596,7 +1669,7 @@ func (x *SetPolicyResponse) String() string {
 func (*SetPolicyResponse) ProtoMessage() {}
 
 func (x *SetPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[15]
+	mi := &file_weir_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1609,7 +1682,7 @@ func (x *SetPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SetPolicyResponse) GetHeader() *ResponseHeader {
@@ -1631,7 +1704,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[16]
+	mi := &file_weir_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1716,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[16]
+	mi := &file_weir_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1729,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UpgradeClusterRequest) GetHeader() *RequestHeader {
@@ -1686,7 +1759,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[17]
+	mi := &file_weir_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1771,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[17]
+	mi := &file_weir_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1784,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UpgradeClusterResponse) GetHeader() *ResponseHeader {
@@ -1771,7 +1844,7 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12#\n" +
 	"\rprobe_members\x18\x02 \x01(\bR\fprobeMembers\x12\x1f\n" +
 	"\vskip_counts\x18\x03 \x01(\bR\n" +
-	"skipCounts\"\x92\x05\n" +
+	"skipCounts\"\xc7\x05\n" +
 	"\x11GetStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
@@ -1794,7 +1867,15 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x06shards\x18\x10 \x01(\x04R\x06shards\x12\x18\n" +
 	"\aworkers\x18\x11 \x01(\rR\aworkers\x12;\n" +
 	"\x10upgrade_warnings\x18\x12 \x03(\v2\x10.weir.v1.ProblemR\x0fupgradeWarnings\x12#\n" +
-	"\rcaller_groups\x18\x13 \x03(\tR\fcallerGroups\"\x18\n" +
+	"\rcaller_groups\x18\x13 \x03(\tR\fcallerGroups\x123\n" +
+	"\vteam_quotas\x18\x14 \x03(\v2\x12.weir.v1.TeamQuotaR\n" +
+	"teamQuotas\"c\n" +
+	"\tTeamQuota\x12\x16\n" +
+	"\x06groups\x18\x01 \x03(\tR\x06groups\x12\x1f\n" +
+	"\vused_shards\x18\x02 \x01(\x04R\n" +
+	"usedShards\x12\x1d\n" +
+	"\n" +
+	"max_shards\x18\x03 \x01(\x04R\tmaxShards\"\x18\n" +
 	"\x16GetServerStatusRequest\"\xd9\x03\n" +
 	"\x17GetServerStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
@@ -1923,7 +2004,7 @@ func file_weir_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_weir_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_weir_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_weir_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                       // 0: weir.v1.Role
 	(DiskState)(0),                  // 1: weir.v1.DiskState
@@ -1931,71 +2012,73 @@ var file_weir_v1_cluster_proto_goTypes = []any{
 	(*DiskStatus)(nil),              // 3: weir.v1.DiskStatus
 	(*GetStatusRequest)(nil),        // 4: weir.v1.GetStatusRequest
 	(*GetStatusResponse)(nil),       // 5: weir.v1.GetStatusResponse
-	(*GetServerStatusRequest)(nil),  // 6: weir.v1.GetServerStatusRequest
-	(*GetServerStatusResponse)(nil), // 7: weir.v1.GetServerStatusResponse
-	(*RejectedNodes)(nil),           // 8: weir.v1.RejectedNodes
-	(*HashAtRequest)(nil),           // 9: weir.v1.HashAtRequest
-	(*HashAtResponse)(nil),          // 10: weir.v1.HashAtResponse
-	(*AnnounceServerRequest)(nil),   // 11: weir.v1.AnnounceServerRequest
-	(*AnnounceServerResponse)(nil),  // 12: weir.v1.AnnounceServerResponse
-	(*Policy)(nil),                  // 13: weir.v1.Policy
-	(*GetPolicyRequest)(nil),        // 14: weir.v1.GetPolicyRequest
-	(*GetPolicyResponse)(nil),       // 15: weir.v1.GetPolicyResponse
-	(*SetPolicyRequest)(nil),        // 16: weir.v1.SetPolicyRequest
-	(*SetPolicyResponse)(nil),       // 17: weir.v1.SetPolicyResponse
-	(*UpgradeClusterRequest)(nil),   // 18: weir.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),  // 19: weir.v1.UpgradeClusterResponse
-	(*Digest)(nil),                  // 20: weir.v1.Digest
-	(*ReadOptions)(nil),             // 21: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),          // 22: weir.v1.ResponseHeader
-	(*Problem)(nil),                 // 23: weir.v1.Problem
-	(*RequestHeader)(nil),           // 24: weir.v1.RequestHeader
+	(*TeamQuota)(nil),               // 6: weir.v1.TeamQuota
+	(*GetServerStatusRequest)(nil),  // 7: weir.v1.GetServerStatusRequest
+	(*GetServerStatusResponse)(nil), // 8: weir.v1.GetServerStatusResponse
+	(*RejectedNodes)(nil),           // 9: weir.v1.RejectedNodes
+	(*HashAtRequest)(nil),           // 10: weir.v1.HashAtRequest
+	(*HashAtResponse)(nil),          // 11: weir.v1.HashAtResponse
+	(*AnnounceServerRequest)(nil),   // 12: weir.v1.AnnounceServerRequest
+	(*AnnounceServerResponse)(nil),  // 13: weir.v1.AnnounceServerResponse
+	(*Policy)(nil),                  // 14: weir.v1.Policy
+	(*GetPolicyRequest)(nil),        // 15: weir.v1.GetPolicyRequest
+	(*GetPolicyResponse)(nil),       // 16: weir.v1.GetPolicyResponse
+	(*SetPolicyRequest)(nil),        // 17: weir.v1.SetPolicyRequest
+	(*SetPolicyResponse)(nil),       // 18: weir.v1.SetPolicyResponse
+	(*UpgradeClusterRequest)(nil),   // 19: weir.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),  // 20: weir.v1.UpgradeClusterResponse
+	(*Digest)(nil),                  // 21: weir.v1.Digest
+	(*ReadOptions)(nil),             // 22: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),          // 23: weir.v1.ResponseHeader
+	(*Problem)(nil),                 // 24: weir.v1.Problem
+	(*RequestHeader)(nil),           // 25: weir.v1.RequestHeader
 }
 var file_weir_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Member.role:type_name -> weir.v1.Role
-	20, // 1: weir.v1.Member.hash:type_name -> weir.v1.Digest
+	21, // 1: weir.v1.Member.hash:type_name -> weir.v1.Digest
 	3,  // 2: weir.v1.Member.disk:type_name -> weir.v1.DiskStatus
 	1,  // 3: weir.v1.DiskStatus.state:type_name -> weir.v1.DiskState
-	21, // 4: weir.v1.GetStatusRequest.read:type_name -> weir.v1.ReadOptions
-	22, // 5: weir.v1.GetStatusResponse.header:type_name -> weir.v1.ResponseHeader
+	22, // 4: weir.v1.GetStatusRequest.read:type_name -> weir.v1.ReadOptions
+	23, // 5: weir.v1.GetStatusResponse.header:type_name -> weir.v1.ResponseHeader
 	2,  // 6: weir.v1.GetStatusResponse.members:type_name -> weir.v1.Member
-	23, // 7: weir.v1.GetStatusResponse.upgrade_warnings:type_name -> weir.v1.Problem
-	22, // 8: weir.v1.GetServerStatusResponse.header:type_name -> weir.v1.ResponseHeader
-	0,  // 9: weir.v1.GetServerStatusResponse.role:type_name -> weir.v1.Role
-	3,  // 10: weir.v1.GetServerStatusResponse.disk:type_name -> weir.v1.DiskStatus
-	8,  // 11: weir.v1.GetServerStatusResponse.rejected_nodes:type_name -> weir.v1.RejectedNodes
-	22, // 12: weir.v1.HashAtResponse.header:type_name -> weir.v1.ResponseHeader
-	20, // 13: weir.v1.HashAtResponse.hash:type_name -> weir.v1.Digest
-	24, // 14: weir.v1.AnnounceServerRequest.header:type_name -> weir.v1.RequestHeader
-	22, // 15: weir.v1.AnnounceServerResponse.header:type_name -> weir.v1.ResponseHeader
-	21, // 16: weir.v1.GetPolicyRequest.read:type_name -> weir.v1.ReadOptions
-	22, // 17: weir.v1.GetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
-	13, // 18: weir.v1.GetPolicyResponse.policy:type_name -> weir.v1.Policy
-	24, // 19: weir.v1.SetPolicyRequest.header:type_name -> weir.v1.RequestHeader
-	13, // 20: weir.v1.SetPolicyRequest.policy:type_name -> weir.v1.Policy
-	22, // 21: weir.v1.SetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
-	24, // 22: weir.v1.UpgradeClusterRequest.header:type_name -> weir.v1.RequestHeader
-	22, // 23: weir.v1.UpgradeClusterResponse.header:type_name -> weir.v1.ResponseHeader
-	23, // 24: weir.v1.UpgradeClusterResponse.warnings:type_name -> weir.v1.Problem
-	4,  // 25: weir.v1.Cluster.GetStatus:input_type -> weir.v1.GetStatusRequest
-	6,  // 26: weir.v1.Cluster.GetServerStatus:input_type -> weir.v1.GetServerStatusRequest
-	9,  // 27: weir.v1.Cluster.HashAt:input_type -> weir.v1.HashAtRequest
-	14, // 28: weir.v1.Cluster.GetPolicy:input_type -> weir.v1.GetPolicyRequest
-	16, // 29: weir.v1.Cluster.SetPolicy:input_type -> weir.v1.SetPolicyRequest
-	11, // 30: weir.v1.Cluster.AnnounceServer:input_type -> weir.v1.AnnounceServerRequest
-	18, // 31: weir.v1.Cluster.UpgradeCluster:input_type -> weir.v1.UpgradeClusterRequest
-	5,  // 32: weir.v1.Cluster.GetStatus:output_type -> weir.v1.GetStatusResponse
-	7,  // 33: weir.v1.Cluster.GetServerStatus:output_type -> weir.v1.GetServerStatusResponse
-	10, // 34: weir.v1.Cluster.HashAt:output_type -> weir.v1.HashAtResponse
-	15, // 35: weir.v1.Cluster.GetPolicy:output_type -> weir.v1.GetPolicyResponse
-	17, // 36: weir.v1.Cluster.SetPolicy:output_type -> weir.v1.SetPolicyResponse
-	12, // 37: weir.v1.Cluster.AnnounceServer:output_type -> weir.v1.AnnounceServerResponse
-	19, // 38: weir.v1.Cluster.UpgradeCluster:output_type -> weir.v1.UpgradeClusterResponse
-	32, // [32:39] is the sub-list for method output_type
-	25, // [25:32] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	24, // 7: weir.v1.GetStatusResponse.upgrade_warnings:type_name -> weir.v1.Problem
+	6,  // 8: weir.v1.GetStatusResponse.team_quotas:type_name -> weir.v1.TeamQuota
+	23, // 9: weir.v1.GetServerStatusResponse.header:type_name -> weir.v1.ResponseHeader
+	0,  // 10: weir.v1.GetServerStatusResponse.role:type_name -> weir.v1.Role
+	3,  // 11: weir.v1.GetServerStatusResponse.disk:type_name -> weir.v1.DiskStatus
+	9,  // 12: weir.v1.GetServerStatusResponse.rejected_nodes:type_name -> weir.v1.RejectedNodes
+	23, // 13: weir.v1.HashAtResponse.header:type_name -> weir.v1.ResponseHeader
+	21, // 14: weir.v1.HashAtResponse.hash:type_name -> weir.v1.Digest
+	25, // 15: weir.v1.AnnounceServerRequest.header:type_name -> weir.v1.RequestHeader
+	23, // 16: weir.v1.AnnounceServerResponse.header:type_name -> weir.v1.ResponseHeader
+	22, // 17: weir.v1.GetPolicyRequest.read:type_name -> weir.v1.ReadOptions
+	23, // 18: weir.v1.GetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
+	14, // 19: weir.v1.GetPolicyResponse.policy:type_name -> weir.v1.Policy
+	25, // 20: weir.v1.SetPolicyRequest.header:type_name -> weir.v1.RequestHeader
+	14, // 21: weir.v1.SetPolicyRequest.policy:type_name -> weir.v1.Policy
+	23, // 22: weir.v1.SetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
+	25, // 23: weir.v1.UpgradeClusterRequest.header:type_name -> weir.v1.RequestHeader
+	23, // 24: weir.v1.UpgradeClusterResponse.header:type_name -> weir.v1.ResponseHeader
+	24, // 25: weir.v1.UpgradeClusterResponse.warnings:type_name -> weir.v1.Problem
+	4,  // 26: weir.v1.Cluster.GetStatus:input_type -> weir.v1.GetStatusRequest
+	7,  // 27: weir.v1.Cluster.GetServerStatus:input_type -> weir.v1.GetServerStatusRequest
+	10, // 28: weir.v1.Cluster.HashAt:input_type -> weir.v1.HashAtRequest
+	15, // 29: weir.v1.Cluster.GetPolicy:input_type -> weir.v1.GetPolicyRequest
+	17, // 30: weir.v1.Cluster.SetPolicy:input_type -> weir.v1.SetPolicyRequest
+	12, // 31: weir.v1.Cluster.AnnounceServer:input_type -> weir.v1.AnnounceServerRequest
+	19, // 32: weir.v1.Cluster.UpgradeCluster:input_type -> weir.v1.UpgradeClusterRequest
+	5,  // 33: weir.v1.Cluster.GetStatus:output_type -> weir.v1.GetStatusResponse
+	8,  // 34: weir.v1.Cluster.GetServerStatus:output_type -> weir.v1.GetServerStatusResponse
+	11, // 35: weir.v1.Cluster.HashAt:output_type -> weir.v1.HashAtResponse
+	16, // 36: weir.v1.Cluster.GetPolicy:output_type -> weir.v1.GetPolicyResponse
+	18, // 37: weir.v1.Cluster.SetPolicy:output_type -> weir.v1.SetPolicyResponse
+	13, // 38: weir.v1.Cluster.AnnounceServer:output_type -> weir.v1.AnnounceServerResponse
+	20, // 39: weir.v1.Cluster.UpgradeCluster:output_type -> weir.v1.UpgradeClusterResponse
+	33, // [33:40] is the sub-list for method output_type
+	26, // [26:33] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_cluster_proto_init() }
@@ -2004,14 +2087,14 @@ func file_weir_v1_cluster_proto_init() {
 		return
 	}
 	file_weir_v1_common_proto_init()
-	file_weir_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
+	file_weir_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_cluster_proto_rawDesc), len(file_weir_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

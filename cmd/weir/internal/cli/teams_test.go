@@ -370,6 +370,25 @@ func TestAMissingGroupIsExplainedByItsRejectedWorkers(t *testing.T) {
 	})
 }
 
+func TestTheStatusShowsTheQuotasOfTeams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharedCluster(t)
+		c.must("policy set max_dispatchers=48")
+		team := c.rigOf(t, "ann.group-operator:lemur,new")
+		team.must("group create lemur --shards 3")
+		c.must("group create new --shards 4")
+		c.rigOf(t, "zebra.worker:zebra").must("group create zebra --shards 12")
+		for _, caller := range []*rig{team, c.rigOf(t, "bob.group-reader:lemur,new")} {
+			assert.Regexp(t, `lemur,new +7 of 12`, caller.must("status").stdout)
+			var document map[string]json.RawMessage
+			require.NoError(t, json.Unmarshal([]byte(caller.must("status -o json").stdout), &document))
+			assert.JSONEq(t, `[{"groups": ["lemur", "new"], "used_shards": 7, "max_shards": 12}]`, string(document["team_quotas"]))
+		}
+		c.rigOf(t, "eve.group-reader:lemur,zebra").must("status") // a reader adds no shards, so it forms no team
+		assert.Regexp(t, `QUOTA\nzebra +12 of 12\nlemur,new +7 of 12\n\n`, c.must("status").stdout)
+	})
+}
+
 func TestAnEmptyGroupYieldsNoUnlimitedCertificate(t *testing.T) {
 	dir := t.TempDir()
 	run := func(args ...string) int {

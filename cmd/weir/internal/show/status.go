@@ -33,9 +33,18 @@ type Status struct {
 	Cluster      Cluster      `json:"cluster"`
 	// CallerGroups is set if the caller's certificate shows only those groups.
 	CallerGroups []string `json:"caller_groups,omitempty"`
+	// TeamQuotas has the fullest first.
+	TeamQuotas []TeamQuota `json:"team_quotas,omitempty"`
 
 	// leaderless is set if no server that responds has a leader. The stored state then still calls everything live and running.
 	leaderless bool
+}
+
+// TeamQuota is the quota of shards that a team's groups share.
+type TeamQuota struct {
+	Groups     []string `json:"groups"`
+	UsedShards uint64   `json:"used_shards"`
+	MaxShards  uint64   `json:"max_shards"`
 }
 
 const (
@@ -61,6 +70,9 @@ func StatusOf(in *StatusInput) *Status {
 	}
 	for _, n := range in.Agents {
 		s.Agents = append(s.Agents, NodeRow(n))
+	}
+	for _, q := range in.Cluster.GetTeamQuotas() {
+		s.TeamQuotas = append(s.TeamQuotas, TeamQuota{Groups: q.GetGroups(), UsedShards: q.GetUsedShards(), MaxShards: q.GetMaxShards()})
 	}
 	rank := map[string]int{"failed": -1, "stalled": -1, "copying": 1, "ok": 2}
 	slices.SortStableFunc(s.Changefeeds, func(a, b Changefeed) int { return rank[a.Health] - rank[b.Health] })

@@ -24,7 +24,7 @@ func (s *Status) Sections(limit int) [][]string {
 			Paragraph("Agents:  ", textIf(s.replicates(), "none can renew its lease without a leader")),
 			Paragraph("Servers: ", s.serverText())))
 	} else {
-		sections = append(sections, s.changefeedLines(limit), s.copyLines(limit), s.groupLines(limit),
+		sections = append(sections, s.changefeedLines(limit), s.copyLines(limit), s.groupLines(limit), s.quotaLines(limit),
 			slices.Concat(Paragraph("Agents:  ", textIf(s.replicates(), s.agentText(limit))), Paragraph("Servers: ", s.serverText())))
 	}
 	sections = append(sections, Paragraph("This certificate shows only: ", strings.Join(s.CallerGroups, ", ")))
@@ -89,6 +89,17 @@ func (s *Status) groupLines(limit int) []string {
 		g.Add(group.Name, group.Health, fmt.Sprintf("%d of %d", group.Running, group.Shards), strconv.Itoa(int(group.Workers)))
 	}
 	return append(g.lines(), omitted(len(s.Groups)-limit, "weir group list")...)
+}
+
+func (s *Status) quotaLines(limit int) []string {
+	const shownGroups = 3
+	g := NewGrid("TEAM", "SHARDS OF QUOTA")
+	for _, q := range s.TeamQuotas[:min(len(s.TeamQuotas), limit)] {
+		team := strings.Join(q.Groups[:min(len(q.Groups), shownGroups)], ",")
+		team += textIf(len(q.Groups) > shownGroups, fmt.Sprintf(" and %d more", len(q.Groups)-shownGroups))
+		g.Add(team, fmt.Sprintf("%d of %d", q.UsedShards, q.MaxShards))
+	}
+	return append(g.lines(), omitted(len(s.TeamQuotas)-limit, "weir status -o json")...)
 }
 
 func (s *Status) agentText(limit int) string {

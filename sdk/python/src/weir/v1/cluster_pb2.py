@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 from weir.v1 import common_pb2 as weir_dot_v1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15weir/v1/cluster.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\"\xf5\x02\n\x06Member\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x14\n\x0craft_address\x18\x03 \x01(\t\x12\r\n\x05voter\x18\x04 \x01(\x08\x12\x15\n\rhighest_level\x18\x05 \x01(\r\x12\x11\n\treachable\x18\x06 \x01(\x08\x12\x1b\n\x04role\x18\x07 \x01(\x0e\x32\r.weir.v1.Role\x12\x15\n\rapplied_index\x18\x08 \x01(\x04\x12\x1d\n\x04hash\x18\t \x01(\x0b\x32\x0f.weir.v1.Digest\x12\x12\n\nin_contact\x18\n \x01(\x08\x12\r\n\x05\x65rror\x18\x0b \x01(\t\x12!\n\x04\x64isk\x18\x0c \x01(\x0b\x32\x13.weir.v1.DiskStatus\x12\x16\n\x0e\x65ntries_behind\x18\r \x01(\x04\x12\x0f\n\x07lagging\x18\x0e \x01(\x08\x12\x0f\n\x07version\x18\x0f \x01(\t\x12\x16\n\x0e\x63ontact_age_ms\x18\x10 \x01(\x04\x12\x14\n\x0chttp_address\x18\x11 \x01(\t\"l\n\nDiskStatus\x12!\n\x05state\x18\x01 \x01(\x0e\x32\x12.weir.v1.DiskState\x12\x12\n\nfree_bytes\x18\x02 \x01(\x04\x12\x16\n\x0erequired_bytes\x18\x03 \x01(\x04\x12\x0f\n\x07repairs\x18\x04 \x01(\x04\"b\n\x10GetStatusRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x15\n\rprobe_members\x18\x02 \x01(\x08\x12\x13\n\x0bskip_counts\x18\x03 \x01(\x08\"\xc0\x03\n\x11GetStatusResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x0f\n\x07\x63luster\x18\x02 \x01(\t\x12\x0e\n\x06leader\x18\x03 \x01(\t\x12\x16\n\x0eleader_address\x18\x04 \x01(\t\x12\x0c\n\x04term\x18\x05 \x01(\x04\x12\x12\n\ngeneration\x18\x06 \x01(\x04\x12\r\n\x05level\x18\x07 \x01(\r\x12\x13\n\x0b\x64ispatchers\x18\x08 \x01(\x04\x12\x19\n\x11running_operators\x18\t \x01(\r\x12\r\n\x05nodes\x18\n \x01(\r\x12 \n\x07members\x18\x0b \x03(\x0b\x32\x0f.weir.v1.Member\x12\x14\n\x0c\x63ommon_index\x18\x0c \x01(\x04\x12\x14\n\x0chashes_equal\x18\r \x01(\x08\x12\x17\n\x0f\x61vailable_level\x18\x0e \x01(\r\x12\x0e\n\x06groups\x18\x0f \x01(\r\x12\x0e\n\x06shards\x18\x10 \x01(\x04\x12\x0f\n\x07workers\x18\x11 \x01(\r\x12*\n\x10upgrade_warnings\x18\x12 \x03(\x0b\x32\x10.weir.v1.Problem\x12\x15\n\rcaller_groups\x18\x13 \x03(\t\"\x18\n\x16GetServerStatusRequest\"\xd8\x02\n\x17GetServerStatusResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x0f\n\x07\x63luster\x18\x02 \x01(\t\x12\x1b\n\x04role\x18\x03 \x01(\x0e\x32\r.weir.v1.Role\x12\x15\n\rapplied_index\x18\x04 \x01(\x04\x12\x12\n\nin_contact\x18\x05 \x01(\x08\x12\x16\n\x0e\x63ontact_age_ms\x18\x06 \x01(\x04\x12!\n\x04\x64isk\x18\x07 \x01(\x0b\x32\x13.weir.v1.DiskStatus\x12\x0f\n\x07version\x18\x08 \x01(\t\x12\x14\n\x0chttp_address\x18\t \x01(\t\x12\x13\n\x0bleader_path\x18\n \x03(\t\x12\x14\n\x0cwall_unix_ms\x18\x0b \x01(\x03\x12.\n\x0erejected_nodes\x18\x0c \x03(\x0b\x32\x16.weir.v1.RejectedNodes\"\x9a\x01\n\rRejectedNodes\x12\r\n\x05group\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x0f\n\x07message\x18\x03 \x01(\t\x12\x11\n\tnext_step\x18\x04 \x01(\t\x12\r\n\x05\x63ount\x18\x05 \x01(\r\x12\x0c\n\x04node\x18\x06 \x01(\t\x12\x14\n\x0c\x66irst_age_ms\x18\x07 \x01(\x04\x12\x13\n\x0blast_age_ms\x18\x08 \x01(\x04\"\x1e\n\rHashAtRequest\x12\r\n\x05index\x18\x01 \x01(\x04\"X\n\x0eHashAtResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x04hash\x18\x02 \x01(\x0b\x32\x0f.weir.v1.Digest\"w\n\x15\x41nnounceServerRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0e\n\x06server\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\x15\n\rhighest_level\x18\x04 \x01(\r\"A\n\x16\x41nnounceServerResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\xb8\x06\n\x06Policy\x12\x17\n\x0fmax_dispatchers\x18\x01 \x01(\x04\x12\x1f\n\x17max_placements_per_node\x18\x02 \x01(\r\x12\x15\n\rmax_operators\x18\x03 \x01(\r\x12\x11\n\tmax_nodes\x18\x04 \x01(\r\x12\x15\n\rkeep_requests\x18\x05 \x01(\r\x12\x18\n\x10keep_requests_ms\x18\x06 \x01(\x04\x12\x16\n\x0ekeep_operators\x18\x07 \x01(\r\x12\x14\n\x0ckeep_history\x18\x08 \x01(\r\x12\x19\n\x11keep_history_each\x18\t \x01(\r\x12\x12\n\nhealthy_ms\x18\n \x01(\x04\x12\x15\n\rkeep_barriers\x18\x0b \x01(\r\x12\x1c\n\x14operator_deadline_ms\x18\x0c \x01(\x04\x12\x1b\n\x13\x62\x61rrier_deadline_ms\x18\r \x01(\x04\x12\x14\n\x0c\x63\x61ncel_stuck\x18\x0e \x01(\x08\x12\x13\n\x0b\x66\x65nce_stuck\x18\x0f \x01(\x08\x12\x16\n\x0e\x66\x65nce_stuck_ms\x18\x10 \x01(\x04\x12\x12\n\nfail_after\x18\x11 \x01(\r\x12\x15\n\rdrain_at_once\x18\x12 \x01(\r\x12\"\n\x15split_rows_per_second\x18\x13 \x01(\rH\x00\x88\x01\x01\x12\"\n\x15merge_rows_per_second\x18\x14 \x01(\rH\x01\x88\x01\x01\x12\x1b\n\x0eload_window_ms\x18\x15 \x01(\rH\x02\x88\x01\x01\x12\x18\n\x0b\x62\x61lance_off\x18\x16 \x01(\x08H\x03\x88\x01\x01\x12\x1f\n\x12spread_changefeeds\x18\x17 \x01(\x08H\x04\x88\x01\x01\x12\x1d\n\x10moves_per_minute\x18\x18 \x01(\rH\x05\x88\x01\x01\x12!\n\x14pack_rows_per_second\x18\x19 \x01(\rH\x06\x88\x01\x01\x42\x18\n\x16_split_rows_per_secondB\x18\n\x16_merge_rows_per_secondB\x11\n\x0f_load_window_msB\x0e\n\x0c_balance_offB\x15\n\x13_spread_changefeedsB\x13\n\x11_moves_per_minuteB\x17\n\x15_pack_rows_per_second\"6\n\x10GetPolicyRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\"]\n\x11GetPolicyResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1f\n\x06policy\x18\x02 \x01(\x0b\x32\x0f.weir.v1.Policy\"r\n\x10SetPolicyRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x1f\n\x06policy\x18\x02 \x01(\x0b\x32\x0f.weir.v1.Policy\x12\x15\n\rupdate_fields\x18\x03 \x03(\t\"<\n\x11SetPolicyResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"N\n\x15UpgradeClusterRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05level\x18\x02 \x01(\r\"t\n\x16UpgradeClusterResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\r\n\x05level\x18\x02 \x01(\r\x12\"\n\x08warnings\x18\x03 \x03(\x0b\x32\x10.weir.v1.Problem*@\n\x04Role\x12\x14\n\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n\x0bROLE_LEADER\x10\x01\x12\x11\n\rROLE_FOLLOWER\x10\x02*x\n\tDiskState\x12\x1a\n\x16\x44ISK_STATE_UNSPECIFIED\x10\x00\x12\x11\n\rDISK_STATE_OK\x10\x01\x12\x13\n\x0f\x44ISK_STATE_SLOW\x10\x02\x12\x12\n\x0e\x44ISK_STATE_LOW\x10\x03\x12\x13\n\x0f\x44ISK_STATE_FULL\x10\x04\x32\x8c\x04\n\x07\x43luster\x12\x42\n\tGetStatus\x12\x19.weir.v1.GetStatusRequest\x1a\x1a.weir.v1.GetStatusResponse\x12T\n\x0fGetServerStatus\x12\x1f.weir.v1.GetServerStatusRequest\x1a .weir.v1.GetServerStatusResponse\x12\x39\n\x06HashAt\x12\x16.weir.v1.HashAtRequest\x1a\x17.weir.v1.HashAtResponse\x12\x42\n\tGetPolicy\x12\x19.weir.v1.GetPolicyRequest\x1a\x1a.weir.v1.GetPolicyResponse\x12\x42\n\tSetPolicy\x12\x19.weir.v1.SetPolicyRequest\x1a\x1a.weir.v1.SetPolicyResponse\x12Q\n\x0e\x41nnounceServer\x12\x1e.weir.v1.AnnounceServerRequest\x1a\x1f.weir.v1.AnnounceServerResponse\x12Q\n\x0eUpgradeCluster\x12\x1e.weir.v1.UpgradeClusterRequest\x1a\x1f.weir.v1.UpgradeClusterResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15weir/v1/cluster.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\"\xf5\x02\n\x06Member\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x14\n\x0craft_address\x18\x03 \x01(\t\x12\r\n\x05voter\x18\x04 \x01(\x08\x12\x15\n\rhighest_level\x18\x05 \x01(\r\x12\x11\n\treachable\x18\x06 \x01(\x08\x12\x1b\n\x04role\x18\x07 \x01(\x0e\x32\r.weir.v1.Role\x12\x15\n\rapplied_index\x18\x08 \x01(\x04\x12\x1d\n\x04hash\x18\t \x01(\x0b\x32\x0f.weir.v1.Digest\x12\x12\n\nin_contact\x18\n \x01(\x08\x12\r\n\x05\x65rror\x18\x0b \x01(\t\x12!\n\x04\x64isk\x18\x0c \x01(\x0b\x32\x13.weir.v1.DiskStatus\x12\x16\n\x0e\x65ntries_behind\x18\r \x01(\x04\x12\x0f\n\x07lagging\x18\x0e \x01(\x08\x12\x0f\n\x07version\x18\x0f \x01(\t\x12\x16\n\x0e\x63ontact_age_ms\x18\x10 \x01(\x04\x12\x14\n\x0chttp_address\x18\x11 \x01(\t\"l\n\nDiskStatus\x12!\n\x05state\x18\x01 \x01(\x0e\x32\x12.weir.v1.DiskState\x12\x12\n\nfree_bytes\x18\x02 \x01(\x04\x12\x16\n\x0erequired_bytes\x18\x03 \x01(\x04\x12\x0f\n\x07repairs\x18\x04 \x01(\x04\"b\n\x10GetStatusRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x15\n\rprobe_members\x18\x02 \x01(\x08\x12\x13\n\x0bskip_counts\x18\x03 \x01(\x08\"\xe9\x03\n\x11GetStatusResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x0f\n\x07\x63luster\x18\x02 \x01(\t\x12\x0e\n\x06leader\x18\x03 \x01(\t\x12\x16\n\x0eleader_address\x18\x04 \x01(\t\x12\x0c\n\x04term\x18\x05 \x01(\x04\x12\x12\n\ngeneration\x18\x06 \x01(\x04\x12\r\n\x05level\x18\x07 \x01(\r\x12\x13\n\x0b\x64ispatchers\x18\x08 \x01(\x04\x12\x19\n\x11running_operators\x18\t \x01(\r\x12\r\n\x05nodes\x18\n \x01(\r\x12 \n\x07members\x18\x0b \x03(\x0b\x32\x0f.weir.v1.Member\x12\x14\n\x0c\x63ommon_index\x18\x0c \x01(\x04\x12\x14\n\x0chashes_equal\x18\r \x01(\x08\x12\x17\n\x0f\x61vailable_level\x18\x0e \x01(\r\x12\x0e\n\x06groups\x18\x0f \x01(\r\x12\x0e\n\x06shards\x18\x10 \x01(\x04\x12\x0f\n\x07workers\x18\x11 \x01(\r\x12*\n\x10upgrade_warnings\x18\x12 \x03(\x0b\x32\x10.weir.v1.Problem\x12\x15\n\rcaller_groups\x18\x13 \x03(\t\x12\'\n\x0bteam_quotas\x18\x14 \x03(\x0b\x32\x12.weir.v1.TeamQuota\"D\n\tTeamQuota\x12\x0e\n\x06groups\x18\x01 \x03(\t\x12\x13\n\x0bused_shards\x18\x02 \x01(\x04\x12\x12\n\nmax_shards\x18\x03 \x01(\x04\"\x18\n\x16GetServerStatusRequest\"\xd8\x02\n\x17GetServerStatusResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x0f\n\x07\x63luster\x18\x02 \x01(\t\x12\x1b\n\x04role\x18\x03 \x01(\x0e\x32\r.weir.v1.Role\x12\x15\n\rapplied_index\x18\x04 \x01(\x04\x12\x12\n\nin_contact\x18\x05 \x01(\x08\x12\x16\n\x0e\x63ontact_age_ms\x18\x06 \x01(\x04\x12!\n\x04\x64isk\x18\x07 \x01(\x0b\x32\x13.weir.v1.DiskStatus\x12\x0f\n\x07version\x18\x08 \x01(\t\x12\x14\n\x0chttp_address\x18\t \x01(\t\x12\x13\n\x0bleader_path\x18\n \x03(\t\x12\x14\n\x0cwall_unix_ms\x18\x0b \x01(\x03\x12.\n\x0erejected_nodes\x18\x0c \x03(\x0b\x32\x16.weir.v1.RejectedNodes\"\x9a\x01\n\rRejectedNodes\x12\r\n\x05group\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x0f\n\x07message\x18\x03 \x01(\t\x12\x11\n\tnext_step\x18\x04 \x01(\t\x12\r\n\x05\x63ount\x18\x05 \x01(\r\x12\x0c\n\x04node\x18\x06 \x01(\t\x12\x14\n\x0c\x66irst_age_ms\x18\x07 \x01(\x04\x12\x13\n\x0blast_age_ms\x18\x08 \x01(\x04\"\x1e\n\rHashAtRequest\x12\r\n\x05index\x18\x01 \x01(\x04\"X\n\x0eHashAtResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x04hash\x18\x02 \x01(\x0b\x32\x0f.weir.v1.Digest\"w\n\x15\x41nnounceServerRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0e\n\x06server\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\x15\n\rhighest_level\x18\x04 \x01(\r\"A\n\x16\x41nnounceServerResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\xb8\x06\n\x06Policy\x12\x17\n\x0fmax_dispatchers\x18\x01 \x01(\x04\x12\x1f\n\x17max_placements_per_node\x18\x02 \x01(\r\x12\x15\n\rmax_operators\x18\x03 \x01(\r\x12\x11\n\tmax_nodes\x18\x04 \x01(\r\x12\x15\n\rkeep_requests\x18\x05 \x01(\r\x12\x18\n\x10keep_requests_ms\x18\x06 \x01(\x04\x12\x16\n\x0ekeep_operators\x18\x07 \x01(\r\x12\x14\n\x0ckeep_history\x18\x08 \x01(\r\x12\x19\n\x11keep_history_each\x18\t \x01(\r\x12\x12\n\nhealthy_ms\x18\n \x01(\x04\x12\x15\n\rkeep_barriers\x18\x0b \x01(\r\x12\x1c\n\x14operator_deadline_ms\x18\x0c \x01(\x04\x12\x1b\n\x13\x62\x61rrier_deadline_ms\x18\r \x01(\x04\x12\x14\n\x0c\x63\x61ncel_stuck\x18\x0e \x01(\x08\x12\x13\n\x0b\x66\x65nce_stuck\x18\x0f \x01(\x08\x12\x16\n\x0e\x66\x65nce_stuck_ms\x18\x10 \x01(\x04\x12\x12\n\nfail_after\x18\x11 \x01(\r\x12\x15\n\rdrain_at_once\x18\x12 \x01(\r\x12\"\n\x15split_rows_per_second\x18\x13 \x01(\rH\x00\x88\x01\x01\x12\"\n\x15merge_rows_per_second\x18\x14 \x01(\rH\x01\x88\x01\x01\x12\x1b\n\x0eload_window_ms\x18\x15 \x01(\rH\x02\x88\x01\x01\x12\x18\n\x0b\x62\x61lance_off\x18\x16 \x01(\x08H\x03\x88\x01\x01\x12\x1f\n\x12spread_changefeeds\x18\x17 \x01(\x08H\x04\x88\x01\x01\x12\x1d\n\x10moves_per_minute\x18\x18 \x01(\rH\x05\x88\x01\x01\x12!\n\x14pack_rows_per_second\x18\x19 \x01(\rH\x06\x88\x01\x01\x42\x18\n\x16_split_rows_per_secondB\x18\n\x16_merge_rows_per_secondB\x11\n\x0f_load_window_msB\x0e\n\x0c_balance_offB\x15\n\x13_spread_changefeedsB\x13\n\x11_moves_per_minuteB\x17\n\x15_pack_rows_per_second\"6\n\x10GetPolicyRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\"]\n\x11GetPolicyResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1f\n\x06policy\x18\x02 \x01(\x0b\x32\x0f.weir.v1.Policy\"r\n\x10SetPolicyRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x1f\n\x06policy\x18\x02 \x01(\x0b\x32\x0f.weir.v1.Policy\x12\x15\n\rupdate_fields\x18\x03 \x03(\t\"<\n\x11SetPolicyResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"N\n\x15UpgradeClusterRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05level\x18\x02 \x01(\r\"t\n\x16UpgradeClusterResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\r\n\x05level\x18\x02 \x01(\r\x12\"\n\x08warnings\x18\x03 \x03(\x0b\x32\x10.weir.v1.Problem*@\n\x04Role\x12\x14\n\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n\x0bROLE_LEADER\x10\x01\x12\x11\n\rROLE_FOLLOWER\x10\x02*x\n\tDiskState\x12\x1a\n\x16\x44ISK_STATE_UNSPECIFIED\x10\x00\x12\x11\n\rDISK_STATE_OK\x10\x01\x12\x13\n\x0f\x44ISK_STATE_SLOW\x10\x02\x12\x12\n\x0e\x44ISK_STATE_LOW\x10\x03\x12\x13\n\x0f\x44ISK_STATE_FULL\x10\x04\x32\x8c\x04\n\x07\x43luster\x12\x42\n\tGetStatus\x12\x19.weir.v1.GetStatusRequest\x1a\x1a.weir.v1.GetStatusResponse\x12T\n\x0fGetServerStatus\x12\x1f.weir.v1.GetServerStatusRequest\x1a .weir.v1.GetServerStatusResponse\x12\x39\n\x06HashAt\x12\x16.weir.v1.HashAtRequest\x1a\x17.weir.v1.HashAtResponse\x12\x42\n\tGetPolicy\x12\x19.weir.v1.GetPolicyRequest\x1a\x1a.weir.v1.GetPolicyResponse\x12\x42\n\tSetPolicy\x12\x19.weir.v1.SetPolicyRequest\x1a\x1a.weir.v1.SetPolicyResponse\x12Q\n\x0e\x41nnounceServer\x12\x1e.weir.v1.AnnounceServerRequest\x1a\x1f.weir.v1.AnnounceServerResponse\x12Q\n\x0eUpgradeCluster\x12\x1e.weir.v1.UpgradeClusterRequest\x1a\x1f.weir.v1.UpgradeClusterResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'weir.v1.cluster_pb2', globals())
@@ -22,10 +22,10 @@ if _descriptor._USE_C_DESCRIPTORS == False:
 
   DESCRIPTOR._options = None
   DESCRIPTOR._serialized_options = b'Z.github.com/weir-project/weir/api/weirv1;weirv1'
-  _ROLE._serialized_start=3287
-  _ROLE._serialized_end=3351
-  _DISKSTATE._serialized_start=3353
-  _DISKSTATE._serialized_end=3473
+  _ROLE._serialized_start=3398
+  _ROLE._serialized_end=3462
+  _DISKSTATE._serialized_start=3464
+  _DISKSTATE._serialized_end=3584
   _MEMBER._serialized_start=57
   _MEMBER._serialized_end=430
   _DISKSTATUS._serialized_start=432
@@ -33,35 +33,37 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _GETSTATUSREQUEST._serialized_start=542
   _GETSTATUSREQUEST._serialized_end=640
   _GETSTATUSRESPONSE._serialized_start=643
-  _GETSTATUSRESPONSE._serialized_end=1091
-  _GETSERVERSTATUSREQUEST._serialized_start=1093
-  _GETSERVERSTATUSREQUEST._serialized_end=1117
-  _GETSERVERSTATUSRESPONSE._serialized_start=1120
-  _GETSERVERSTATUSRESPONSE._serialized_end=1464
-  _REJECTEDNODES._serialized_start=1467
-  _REJECTEDNODES._serialized_end=1621
-  _HASHATREQUEST._serialized_start=1623
-  _HASHATREQUEST._serialized_end=1653
-  _HASHATRESPONSE._serialized_start=1655
-  _HASHATRESPONSE._serialized_end=1743
-  _ANNOUNCESERVERREQUEST._serialized_start=1745
-  _ANNOUNCESERVERREQUEST._serialized_end=1864
-  _ANNOUNCESERVERRESPONSE._serialized_start=1866
-  _ANNOUNCESERVERRESPONSE._serialized_end=1931
-  _POLICY._serialized_start=1934
-  _POLICY._serialized_end=2758
-  _GETPOLICYREQUEST._serialized_start=2760
-  _GETPOLICYREQUEST._serialized_end=2814
-  _GETPOLICYRESPONSE._serialized_start=2816
-  _GETPOLICYRESPONSE._serialized_end=2909
-  _SETPOLICYREQUEST._serialized_start=2911
-  _SETPOLICYREQUEST._serialized_end=3025
-  _SETPOLICYRESPONSE._serialized_start=3027
-  _SETPOLICYRESPONSE._serialized_end=3087
-  _UPGRADECLUSTERREQUEST._serialized_start=3089
-  _UPGRADECLUSTERREQUEST._serialized_end=3167
-  _UPGRADECLUSTERRESPONSE._serialized_start=3169
-  _UPGRADECLUSTERRESPONSE._serialized_end=3285
-  _CLUSTER._serialized_start=3476
-  _CLUSTER._serialized_end=4000
+  _GETSTATUSRESPONSE._serialized_end=1132
+  _TEAMQUOTA._serialized_start=1134
+  _TEAMQUOTA._serialized_end=1202
+  _GETSERVERSTATUSREQUEST._serialized_start=1204
+  _GETSERVERSTATUSREQUEST._serialized_end=1228
+  _GETSERVERSTATUSRESPONSE._serialized_start=1231
+  _GETSERVERSTATUSRESPONSE._serialized_end=1575
+  _REJECTEDNODES._serialized_start=1578
+  _REJECTEDNODES._serialized_end=1732
+  _HASHATREQUEST._serialized_start=1734
+  _HASHATREQUEST._serialized_end=1764
+  _HASHATRESPONSE._serialized_start=1766
+  _HASHATRESPONSE._serialized_end=1854
+  _ANNOUNCESERVERREQUEST._serialized_start=1856
+  _ANNOUNCESERVERREQUEST._serialized_end=1975
+  _ANNOUNCESERVERRESPONSE._serialized_start=1977
+  _ANNOUNCESERVERRESPONSE._serialized_end=2042
+  _POLICY._serialized_start=2045
+  _POLICY._serialized_end=2869
+  _GETPOLICYREQUEST._serialized_start=2871
+  _GETPOLICYREQUEST._serialized_end=2925
+  _GETPOLICYRESPONSE._serialized_start=2927
+  _GETPOLICYRESPONSE._serialized_end=3020
+  _SETPOLICYREQUEST._serialized_start=3022
+  _SETPOLICYREQUEST._serialized_end=3136
+  _SETPOLICYRESPONSE._serialized_start=3138
+  _SETPOLICYRESPONSE._serialized_end=3198
+  _UPGRADECLUSTERREQUEST._serialized_start=3200
+  _UPGRADECLUSTERREQUEST._serialized_end=3278
+  _UPGRADECLUSTERRESPONSE._serialized_start=3280
+  _UPGRADECLUSTERRESPONSE._serialized_end=3396
+  _CLUSTER._serialized_start=3587
+  _CLUSTER._serialized_end=4111
 # @@protoc_insertion_point(module_scope)

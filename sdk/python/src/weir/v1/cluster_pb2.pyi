@@ -102,7 +102,7 @@ class GetStatusRequest(_message.Message):
     def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., probe_members: bool = ..., skip_counts: bool = ...) -> None: ...
 
 class GetStatusResponse(_message.Message):
-    __slots__ = ["available_level", "caller_groups", "cluster", "common_index", "dispatchers", "generation", "groups", "hashes_equal", "header", "leader", "leader_address", "level", "members", "nodes", "running_operators", "shards", "term", "upgrade_warnings", "workers"]
+    __slots__ = ["available_level", "caller_groups", "cluster", "common_index", "dispatchers", "generation", "groups", "hashes_equal", "header", "leader", "leader_address", "level", "members", "nodes", "running_operators", "shards", "team_quotas", "term", "upgrade_warnings", "workers"]
     AVAILABLE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     CALLER_GROUPS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
@@ -119,6 +119,7 @@ class GetStatusResponse(_message.Message):
     NODES_FIELD_NUMBER: _ClassVar[int]
     RUNNING_OPERATORS_FIELD_NUMBER: _ClassVar[int]
     SHARDS_FIELD_NUMBER: _ClassVar[int]
+    TEAM_QUOTAS_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     UPGRADE_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
@@ -138,10 +139,11 @@ class GetStatusResponse(_message.Message):
     nodes: int
     running_operators: int
     shards: int
+    team_quotas: _containers.RepeatedCompositeFieldContainer[TeamQuota]
     term: int
     upgrade_warnings: _containers.RepeatedCompositeFieldContainer[_common_pb2.Problem]
     workers: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., leader: _Optional[str] = ..., leader_address: _Optional[str] = ..., term: _Optional[int] = ..., generation: _Optional[int] = ..., level: _Optional[int] = ..., dispatchers: _Optional[int] = ..., running_operators: _Optional[int] = ..., nodes: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., common_index: _Optional[int] = ..., hashes_equal: bool = ..., available_level: _Optional[int] = ..., groups: _Optional[int] = ..., shards: _Optional[int] = ..., workers: _Optional[int] = ..., upgrade_warnings: _Optional[_Iterable[_Union[_common_pb2.Problem, _Mapping]]] = ..., caller_groups: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., leader: _Optional[str] = ..., leader_address: _Optional[str] = ..., term: _Optional[int] = ..., generation: _Optional[int] = ..., level: _Optional[int] = ..., dispatchers: _Optional[int] = ..., running_operators: _Optional[int] = ..., nodes: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., common_index: _Optional[int] = ..., hashes_equal: bool = ..., available_level: _Optional[int] = ..., groups: _Optional[int] = ..., shards: _Optional[int] = ..., workers: _Optional[int] = ..., upgrade_warnings: _Optional[_Iterable[_Union[_common_pb2.Problem, _Mapping]]] = ..., caller_groups: _Optional[_Iterable[str]] = ..., team_quotas: _Optional[_Iterable[_Union[TeamQuota, _Mapping]]] = ...) -> None: ...
 
 class HashAtRequest(_message.Message):
     __slots__ = ["index"]
@@ -284,6 +286,16 @@ class SetPolicyResponse(_message.Message):
     HEADER_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ...) -> None: ...
+
+class TeamQuota(_message.Message):
+    __slots__ = ["groups", "max_shards", "used_shards"]
+    GROUPS_FIELD_NUMBER: _ClassVar[int]
+    MAX_SHARDS_FIELD_NUMBER: _ClassVar[int]
+    USED_SHARDS_FIELD_NUMBER: _ClassVar[int]
+    groups: _containers.RepeatedScalarFieldContainer[str]
+    max_shards: int
+    used_shards: int
+    def __init__(self, groups: _Optional[_Iterable[str]] = ..., used_shards: _Optional[int] = ..., max_shards: _Optional[int] = ...) -> None: ...
 
 class UpgradeClusterRequest(_message.Message):
     __slots__ = ["header", "level"]
