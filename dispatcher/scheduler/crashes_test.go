@@ -378,3 +378,12 @@ func TestCrash_WorkersThatDieIdleAtTheSameAgeClearTheShards(t *testing.T) {
 		require.Equal(t, isolated, w.evidence(poison).Isolated())
 	}
 }
+
+func TestExplainSaysWhenAnIsolatedShardIsRetried(t *testing.T) {
+	w := newCrashWorld(t, 8, 3)
+	w.confirm()
+	w.scheduleFor(10_000)
+	e, _ := scheduler.Explain(scheduler.Input{View: w.s.View(), Limits: scheduler.DefaultLimits()}, poison)
+	require.Contains(t, e.Text, "is retried in 18 s; fix the cause and run: weir group resume g 0")
+	require.InDelta(t, 18_000, w.poisonWaitMS(), 400)
+}

@@ -35,7 +35,7 @@ func Explain(in Input, id fsm.DispatcherID) (Explanation, bool) {
 	owner, _ := in.View.ChangefeedByID(table.Changefeed)
 	r := newRound(in)
 	e := explainer{planner: r.planner(r.fleetOf(owner.Name)), row: row}
-	e.reserveWorkers()
+	e.isolation = e.reserveWorkers()
 	e.feed = e.feedOf(row)
 	e.members = e.pool(e.feed)
 	e.own = e.members.member(e.nodeOf[row.Incarnation])
@@ -78,6 +78,8 @@ type explainer struct {
 	feed    *feed
 	members *pool
 	own     *member // nil if the dispatcher is not on a member of its pool
+	// isolation is nil if the group has no isolated shard.
+	isolation *isolation
 	// destination is where a running operator or the next plan takes the dispatcher, and why is that plan's reason.
 	destination fsm.NodeName
 	why         string
@@ -131,7 +133,7 @@ func (e *explainer) whyAbsent() (code, text string) {
 	case e.feed.Status != fsm.ChangefeedRunning:
 		return "changefeed-stopped", "its " + e.feed.Noun() + " is not running"
 	case e.parked(e.row):
-		return "parked", "a fatal error has parked it; fix the cause, then run: weir group resume " + e.feed.Name
+		return "parked", "a fatal error has parked it; fix the cause, then run: " + e.resumeCommand()
 	case e.in.View.HoldLeftMS() > 0:
 		return "restore-hold", fmt.Sprintf("nothing starts for another %v, until the leases from before the restore have ended",
 			seconds(e.in.View.HoldLeftMS()))
@@ -157,8 +159,8 @@ func (e *explainer) whyQueued() (code, text string) {
 	hasRoom := slices.ContainsFunc(e.members.members, func(m member) bool { return m.placements < m.capacity })
 	switch {
 	case crashes.Isolated():
-		return "isolated", fmt.Sprintf("it was lost with %d workers in a row, and waits for %v, or longer while no worker is empty; "+
-			"fix the cause and run: weir group resume %s", crashes.Strikes, seconds(crashes.BackoffMS(crashpolicy.EmptyWorker)), e.feed.Name)
+		return "isolated", fmt.Sprintf("it was lost with %d workers in a row, and is retried %s; fix the cause and run: %s",
+			crashes.Strikes, e.whenRetried(), e.resumeCommand())
 	case !hasRoom && e.isGroup():
 		return "all-full", "every worker has as many shards as the group allows; start another worker, or raise --max-shards-per-worker"
 	case crashes.Suspect:
@@ -167,6 +169,24 @@ func (e *explainer) whyQueued() (code, text string) {
 	default:
 		return "queued", "it waits for its turn, because the number of concurrent starts is limited"
 	}
+}
+
+func (e *explainer) whenRetried() string {
+	to, dueMS := e.isolation.nextRetry(e.row)
+	switch {
+	case e.nowMS >= dueMS:
+		return fmt.Sprintf("once the other shards have left %s", to.name)
+	case to.placements > 0:
+		return fmt.Sprintf("in %v, or perhaps sooner if a worker becomes empty", seconds(dueMS-e.nowMS))
+	default:
+		return "in " + seconds(dueMS-e.nowMS)
+	}
+}
+
+// resumeCommand names the shard, because resuming its whole group would also release the other isolated and parked ones.
+func (e *explainer) resumeCommand() string {
+	shard, _ := e.in.View.Table(e.row.Table)
+	return "weir group resume " + fsm.GroupArguments(e.feed.Name, shard.Name)
 }
 
 func (e *explainer) whyHere() (code, text string) {
@@ -279,7 +299,7 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 	load := fmt.Sprintf("it has a load of %.0f for each 100 of its weight", m.pressure())
 	switch {
 	case e.own == nil && e.crashesOf(e.row).Isolated():
-		return "eligible", load + ", but the shard's retry is not due yet"
+		return "eligible", "the shard's retry is not due yet"
 	case e.own == nil:
 		return "eligible", load
 	case !e.members.keepsSpread(e.own, m, 1):

@@ -111,23 +111,26 @@ func (i *isolation) emptiest(failedOn map[fsm.NodeName]int) (best *member) {
 	return best
 }
 
-// retry starts an isolated shard if its time has come. It first reserves the worker, which makes the other shards leave.
-func (i *isolation) retry(row fsm.Dispatcher) {
+// nextRetry returns where and when an isolated shard would be retried, or nil if no worker is eligible.
+func (i *isolation) nextRetry(row fsm.Dispatcher) (to *member, dueMS uint64) {
 	var failedOn map[fsm.NodeName]int
 	if triesElsewhere(row) { // a worker that fails every shard is soon the emptiest
 		failedOn = i.streakOf(row).failedOn
 	}
-	to := i.emptiest(failedOn)
-	if to == nil {
+	to = i.emptiest(failedOn)
+	if to == nil || !i.wasLost(row) {
+		return to, row.PhaseMS
+	}
+	return to, row.PhaseMS + i.crashesOf(row).BackoffMS(i.kindOf(to))
+}
+
+// retry starts an isolated shard if its time has come. It first reserves the worker, which makes the other shards leave.
+func (i *isolation) retry(row fsm.Dispatcher) {
+	to, dueMS := i.nextRetry(row)
+	if to == nil || i.nowMS < dueMS {
 		return
 	}
-	c, kind, dueMS := i.crashesOf(row), i.kindOf(to), row.PhaseMS
-	if i.wasLost(row) {
-		dueMS += c.BackoffMS(kind)
-	}
-	if i.nowMS < dueMS {
-		return
-	}
+	c, kind := i.crashesOf(row), i.kindOf(to)
 	i.reserve(to)
 	if to.free() && (to.placements == 0 || kind == crashpolicy.OnlyWorker || i.nowMS >= dueMS+c.PatienceMS(kind)) {
 		i.start(row, to, "it has killed workers, and is retried apart from the other shards")

@@ -40,6 +40,7 @@ func (p *planner) plan() {
 		return
 	}
 	p.evacuate()
+	p.breakTies()
 	if p.ops.reshards == 0 { // the loads are about to change
 		p.optimize()
 	}

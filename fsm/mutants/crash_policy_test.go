@@ -15,6 +15,8 @@ func policyMutants() (all []leaseMutant) {
 		{"election", losses, "if l.Inherited {", "if false {", "TestCrash_AnElectionClearsNoShard"},
 		{"hidden-runs", strikes, " || l.Inherited:", ":", "TestCrash_RunsThatElectionsHideClearNoShard"},
 		{"same-age", losses, "apartMS < sameAgeMS", "false", "TestCrash_WorkersThatDieIdleAtTheSameAgeClearTheShards"},
+		{"crashes-everywhere", losses, "markSameAge(losses)", "", "TestCrash_AReleaseThatCrashesEverywhereKeepsNoShardIsolated"},
+		{"ties", strikes, "s.Strikes >= tiedStrikes", "false", "TestCrash_ShardsThatAlwaysRestartTogetherAreMovedApart"},
 		{"other-losses", strikes, "r.unusual || !alone", "r.unusual || false", "TestCrash_OnesAmongUnrelatedLossesCauseNoLongWait"},
 		{"clearing", strikes, "case r.ranMS < r.ClearMS:", "case true:", "TestCrash_ALongerRunClearsAShard"},
 		{"relapse", strikes, "case !relapsed:", "case true:", "TestCrash_OnesAtRandomTimesDoNotEscape"},

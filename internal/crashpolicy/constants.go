@@ -10,6 +10,8 @@ const (
 	horizonMS = 300_000
 	// Repeated is the number of crashes in a row that is no longer taken for chance. Two happen whenever machines fail one after another.
 	Repeated = 3
+	// tiedStrikes is the number of crashes after which shards that were in all of them are moved apart. Probation ends a bad canary's sooner.
+	tiedStrikes = 2 * Repeated
 )
 
 // Isolation.

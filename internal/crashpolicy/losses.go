@@ -23,6 +23,7 @@ func readLosses(view *fsm.View, group fsm.ChangefeedID) (losses []loss) {
 		losses = append(losses, loss{WorkerLoss: l})
 	}
 	markDoomed(losses)
+	markSameAge(losses)
 	return losses
 }
 

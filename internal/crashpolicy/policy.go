@@ -13,6 +13,8 @@ import (
 // Assessment is what a group's losses show in one view.
 type Assessment struct {
 	Workers Workers
+	// MayBeTied is false unless some shard was [Shard.Tied] at its last crash.
+	MayBeTied bool
 
 	view    *fsm.View
 	records map[fsm.DispatcherID]*record
@@ -42,6 +44,7 @@ func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
 		}
 	}
 	for id, r := range a.records { // sorted below
+		a.MayBeTied = a.MayBeTied || r.Tied()
 		if r.Isolated() {
 			a.isolated = append(a.isolated, id)
 		}

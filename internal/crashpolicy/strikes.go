@@ -32,6 +32,11 @@ type Shard struct {
 // Isolated reports whether the shard is taken to kill its workers.
 func (s Shard) Isolated() bool { return s.isolations > 0 }
 
+// Tied reports whether its restarts keep failing to separate it from its rivals. Suspects have their waves for that.
+func (s Shard) Tied() bool {
+	return s.Strikes >= tiedStrikes && s.Rivals > 1 && !s.Suspect && !s.Isolated()
+}
+
 // IsolatedAtMS returns the time of the crash that has isolated it.
 func (s Shard) IsolatedAtMS() uint64 { return minus(s.LastMS, s.isolatedMS) }
 

@@ -1,0 +1,85 @@
+package scheduler_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
+)
+
+// From the outside, a release that crashes everywhere looks like several poison shards. These tests pull in opposite directions.
+
+// crashLoop lets workers exit when dies says so, and replaces each after a second. It returns for how long some shard was isolated.
+func (w *world) crashLoop(forMS uint64, dies func(n fsm.Node, nowMS uint64) bool) (isolatedMS int) {
+	var restarts []uint64
+	for end := w.s.Meta().TimeMS + forMS; w.s.Meta().TimeMS < end || len(restarts) > 0; w.scheduleFor(200) {
+		view, nowMS := w.s.View(), w.s.Meta().TimeMS
+		for n := range view.Workers("g") {
+			if !isGone(n) && dies(n, nowMS) {
+				w.must(&fsm.ReportExit{Node: n.Name, BootID: n.BootID, Exit: fsm.Exit{Incarnation: n.Incarnation}})
+				restarts = append(restarts, nowMS+1_000)
+			}
+		}
+		for ; len(restarts) > 0 && restarts[0] <= nowMS; restarts = restarts[1:] {
+			w.process()
+		}
+		group, _ := view.Group("g")
+		if slices.ContainsFunc(crashpolicy.Assess(view, &group).MayBeIsolated(), func(id fsm.DispatcherID) bool { return w.evidence(id).Isolated() }) {
+			isolatedMS += 200
+		}
+	}
+	return isolatedMS
+}
+
+func TestCrash_AReleaseThatCrashesEverywhereKeepsNoShardIsolated(t *testing.T) {
+	for _, lifeMS := range []uint64{8_000, 20_000} {
+		w := newGroupWorld(t, 9)
+		for range 3 {
+			w.process()
+		}
+		w.scheduleFor(20_000)
+		beganMS := w.s.Meta().TimeMS
+		dies := func(n fsm.Node, nowMS uint64) bool {
+			return n.RegisteredMS >= beganMS && nowMS-n.RegisteredMS >= lifeMS
+		}
+		for n := range w.s.View().Workers("g") {
+			w.must(&fsm.Goodbye{Node: n.Name, Incarnation: n.Incarnation})
+			w.crashLoop(1_000, dies)
+			w.process()
+			w.crashLoop(4_000, dies)
+		}
+		require.LessOrEqual(t, w.crashLoop(80_000, dies), 35_000, "only an isolation can show that the shard is not the cause")
+		require.Zero(t, w.crashLoop(80_000, dies))
+	}
+}
+
+// poisonedFor lets the first shards kill their workers after a run of fuseMS. It returns how many crashes had healthy shards too.
+func (w *world) poisonedFor(ms uint64, last fsm.DispatcherID, fuseMS uint64) (harmful int) {
+	w.crashLoop(ms, func(n fsm.Node, nowMS uint64) bool {
+		dies := slices.ContainsFunc(slices.Collect(w.s.DispatchersOn(n.Incarnation)), func(row fsm.Dispatcher) bool {
+			return row.ID <= last && row.Phase == fsm.Running && nowMS-row.PhaseMS >= fuseMS
+		})
+		if dies && slices.Max(w.shardsOn(n.Incarnation)) > last {
+			harmful++
+		}
+		return dies
+	})
+	return harmful
+}
+
+func TestCrash_SeveralPoisonShardsAreNotTakenForARelease(t *testing.T) {
+	w := newCrashWorld(t, 9, 3)
+	w.poisonedFor(60_000, 3, 2_000)
+	require.Zero(t, w.poisonedFor(100_000, 3, 2_000))
+}
+
+func TestCrash_ShardsThatAlwaysRestartTogetherAreMovedApart(t *testing.T) {
+	for workers, last := range map[int]fsm.DispatcherID{2: 1, 3: 2} {
+		w := newCrashWorld(t, 9, workers)
+		w.poisonedFor(240_000, last, 12_000)
+		require.Zero(t, w.poisonedFor(100_000, last, 12_000), "%d workers", workers)
+	}
+}
