@@ -4,6 +4,7 @@ package grouphealth
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -106,12 +107,15 @@ type Evaluator struct {
 	crashes  *crashpolicy.Assessment
 	workers  []*worker
 	workerOf map[fsm.Incarnation]*worker
+	// reportsProgress calls anyShardHasProgress at most once.
+	reportsProgress func() bool
 }
 
 // New reads the group's workers.
 func New(in Input, group fsm.Changefeed) *Evaluator {
 	e := &Evaluator{Input: in, meta: in.View.Meta(), group: group, workerOf: map[fsm.Incarnation]*worker{}}
 	e.crashes = crashpolicy.Assess(in.View, &group)
+	e.reportsProgress = sync.OnceValue(e.anyShardHasProgress)
 	e.readWorkers()
 	return e
 }

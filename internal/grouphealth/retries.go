@@ -20,18 +20,43 @@ func (e *Evaluator) awaitsProgress(row fsm.Dispatcher) bool {
 	return p.Epoch != row.Epoch || (p.Rows == 0 && !p.Idle)
 }
 
-// retriesSlowly reports whether a shard was stuck, or has failed twice in a row, and may be about to do so again. Its count of failures
-// does not show that, because a run of healthy_ms resets it.
-func (e *Evaluator) retriesSlowly(row fsm.Dispatcher) bool {
+// lacksProgress reports whether a shard's handler has been silent for long, although that of another shard reports progress. Without
+// that comparison, a rare error would raise an alarm for every program that reports none.
+func (e *Evaluator) lacksProgress(row fsm.Dispatcher) bool {
+	return e.awaitsProgress(row) && e.meta.TimeMS-row.PhaseMS >= recoveryMS && e.reportsProgress()
+}
+
+func (e *Evaluator) anyShardHasProgress() bool {
+	for _, row := range e.View.Shards(e.group.ID) {
+		if row.Phase == fsm.Running && !e.awaitsProgress(row) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayRepeatFailure reports whether a shard's retry has neither made progress nor outlasted its failed run.
+func (e *Evaluator) mayRepeatFailure(row fsm.Dispatcher) bool {
 	if row.Failures == 0 || e.meta.TimeMS-row.FailedMS > 2*longestAttemptMS || !e.awaitsProgress(row) {
+		return false
+	}
+	last := lastRun(e.View, row)
+	oneAttempt := last.RanMS <= longestAttemptMS || last.Reason == "HANDLER_STUCK"
+	return last.Failed() && oneAttempt && e.meta.TimeMS-row.PhaseMS < 2*last.RanMS
+}
+
+// retriesSlowly reports whether a shard is likely to fail again. Its count of failures does not show that, because a run of healthy_ms
+// resets it.
+func (e *Evaluator) retriesSlowly(row fsm.Dispatcher) bool {
+	if !e.mayRepeatFailure(row) {
 		return false
 	}
 	var before, last fsm.PlacementRecord
 	for r := range e.View.History(row.ID) {
 		before, last = last, r
 	}
-	repeated := before.Epoch != 0 && before.Failed() && last.Failed() && last.RanMS <= longestAttemptMS
-	return (repeated || last.Reason == "HANDLER_STUCK") && e.meta.TimeMS-row.PhaseMS < 2*last.RanMS
+	repeated := before.Epoch != 0 && before.Failed()
+	return repeated || last.Reason == "HANDLER_STUCK" || e.lacksProgress(row)
 }
 
 // isStruck reports whether a shard that is not isolated has been in crashes that are no chance, and may be about to cause the next.
@@ -41,7 +66,9 @@ func (e *Evaluator) isStruck(row fsm.Dispatcher, crashes crashpolicy.Shard) bool
 		return false
 	case repeated && e.meta.TimeMS-crashes.LastMS < maxCrashingMS:
 		return true
+	case repeated || crashes.Named:
+		return e.awaitsProgress(row)
 	default:
-		return (repeated || crashes.Named) && e.awaitsProgress(row)
+		return crashes.Strikes > 1 && e.lacksProgress(row)
 	}
 }

@@ -10,20 +10,23 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// scene has the group g, with one shard.
+// scene acts on one shard of the group g.
 type scene struct {
 	*fsm.State
 
-	t *testing.T
+	t     *testing.T
+	shard fsm.DispatcherID
 }
 
-func newScene(t *testing.T) scene {
-	s := scene{fsm.New(), t}
+func newScene(t *testing.T) scene { return newSceneOf(t, 1) }
+
+func newSceneOf(t *testing.T, shards uint32) scene {
+	s := scene{fsm.New(), t, 1}
 	s.apply(&fsm.BeginTerm{Server: "s1"})
 	s.apply(&fsm.BeginGeneration{Generation: 1, Cluster: "c", Why: fsm.GenerationBootstrap})
 	s.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level6})
 	s.apply(&fsm.SetFeatureLevel{Level: fsm.Level6})
-	s.apply(&fsm.CreateGroup{Name: "g", Count: 1})
+	s.apply(&fsm.CreateGroup{Name: "g", Count: shards})
 	return s
 }
 
@@ -48,13 +51,13 @@ func (s scene) register() fsm.Node {
 // start runs the shard on a new worker.
 func (s scene) start() fsm.Node {
 	n := s.register()
-	s.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: n.Name})
+	s.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: s.shard, To: n.Name})
 	s.report(n, fsm.PlacementReport{What: fsm.ReportRunning})
 	return n
 }
 
 func (s scene) report(n fsm.Node, r fsm.PlacementReport) {
-	row, _ := s.Dispatcher(1)
+	row, _ := s.Dispatcher(s.shard)
 	r.Dispatcher, r.Epoch = row.ID, row.Epoch
 	s.apply(&fsm.ReportPlacements{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.PlacementReport{r}})
 }
@@ -65,9 +68,15 @@ func (s scene) exit(n fsm.Node, culprit string) {
 
 func (s scene) health(p session.Progress) Health {
 	group, _ := s.Group("g")
-	row, _ := s.Dispatcher(1)
+	row, _ := s.Dispatcher(s.shard)
 	p.Epoch = row.Epoch
-	return New(Input{View: s.View(), Progress: func(fsm.DispatcherID) (session.Progress, bool) { return p, true }}, group).Evaluate()
+	progress := func(id fsm.DispatcherID) (session.Progress, bool) {
+		if id != s.shard {
+			return session.Progress{}, false
+		}
+		return p, true
+	}
+	return New(Input{View: s.View(), Progress: progress}, group).Evaluate()
 }
 
 func TestASlowRetryIsAConcernUntilItMakesProgressOrOutlastsTheLastRun(t *testing.T) {
@@ -109,4 +118,45 @@ func TestTheAdviceTurnsToTheReleaseIfCrashesGoOnAfterAnIsolation(t *testing.T) {
 	require.NotRegexp(t, "release|deploy", advice)
 	s.exit(next, "")
 	require.Regexp(t, "rule out a bad release.*roll it back", fmt.Sprint(s.health(session.Progress{}).Findings))
+}
+
+func TestASilentRetryIsAConcernSoonerIfAnotherShardReportsProgress(t *testing.T) {
+	for _, crashes := range []bool{false, true} {
+		s := newSceneOf(t, 2)
+		peer := scene{s.State, t, 2}
+		peer.start()
+		if crashes {
+			s.exit(s.start(), "")
+		}
+		n := s.start()
+		s.pass(70)
+		if crashes {
+			s.exit(n, "")
+		} else {
+			s.report(n, fsm.PlacementReport{What: fsm.ReportStopped, Reason: "HANDLER_FAILED"})
+		}
+		s.start()
+		s.pass(10)
+		require.Equal(t, OK, peer.health(session.Progress{Idle: true}).State)
+		s.pass(10)
+		require.Equal(t, Degraded, peer.health(session.Progress{Idle: true}).State)
+		require.Equal(t, OK, peer.health(session.Progress{}).State)
+	}
+}
+
+func TestASlowFailureOfMostShardsIsAConcernThroughoutTheirRetry(t *testing.T) {
+	s := newSceneOf(t, 2)
+	peer := scene{s.State, t, 2}
+	workers := map[scene]fsm.Node{s: s.start(), peer: peer.start()}
+	s.pass(70)
+	for shard, n := range workers {
+		shard.report(n, fsm.PlacementReport{What: fsm.ReportStopped, Reason: "HANDLER_FAILED"})
+		shard.start()
+	}
+	for range 70 {
+		s.pass(1)
+		require.Equal(t, Degraded, s.health(session.Progress{}).State)
+	}
+	s.pass(70)
+	require.Equal(t, OK, s.health(session.Progress{}).State)
 }

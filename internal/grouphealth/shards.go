@@ -32,7 +32,7 @@ type census struct {
 	stall                                     session.Progress // the report of the shard that has been stalled longest
 	// These may be working at the moment.
 	isolated, restarting tally
-	failedOnce           tally // within timeoutMS
+	failedOnce           tally // within timeoutMS, or without progress since
 	struck               tally // see isStruck
 }
 
@@ -132,6 +132,8 @@ func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher) {
 	case row.Phase == fsm.Stopping:
 	case row.Failures > 1 && isFailing(e.View, row), e.retriesSlowly(row):
 		c.restarting.add(t, row, failingSince(e.View, row))
+	case e.mayRepeatFailure(row):
+		c.failedOnce.add(t, row, row.FailedMS)
 	case row.Failures > 1 || e.meta.Level < fsm.Level5 || e.meta.TimeMS-row.FailedMS >= timeoutMS:
 	case row.Failures == 1 || e.mayFailAgain(row):
 		c.failedOnce.add(t, row, row.FailedMS)
