@@ -75,6 +75,8 @@ func TestOnlyTheValueIsRemoved(t *testing.T) {
 		"['mysql', '-p*', 'app'] failed":                                   passwords,
 		"['tool', '--password', '*', 'app'] failed":                        passwords,
 		"curl -u 'app:*' failed":                                           passwords,
+		"DETAIL:  Failing row contains (*). | CONTEXT:  SQL statement":     passwords,
+		"[SQL: INSERT INTO users VALUES ($1)] | [parameters: * | exit":     {"('hunter2',)]"},
 		"mysqldump -h db -p* app: exit status 2":                           tokens,
 		"token: * has expired":                                             tokens,
 		"secret: * is invalid":                                             tokens,
@@ -102,9 +104,11 @@ func TestCapturedErrorsLoseSecretsAndKeepCauses(t *testing.T) {
 	require.NoError(t, json.Unmarshal(data, &captured))
 	require.NotEmpty(t, captured)
 	for _, c := range captured {
-		got := redact.Text(c["text"])
-		assert.NotRegexp(t, "Xq7|hunter2|Zk", got)
-		assert.Contains(t, got, cmp.Or(c["keeps"], c["text"]))
-		assert.Equal(t, got, redact.Text(got))
+		for _, separator := range []string{"\n", " | "} { // Python's workers join the lines
+			got := redact.Text(strings.ReplaceAll(c["text"], "\n", separator))
+			assert.NotRegexp(t, "Xq7|hunter2|Zk", got)
+			assert.Contains(t, got, strings.ReplaceAll(cmp.Or(c["keeps"], c["text"]), "\n", separator))
+			assert.Equal(t, got, redact.Text(got))
+		}
 	}
 }

@@ -21,6 +21,9 @@ var unnamedForms = []struct {
 }{
 	// PostgreSQL quotes the values that violate a constraint.
 	{")=(", regexp.MustCompile(`(?i)\bkey \([^=]*(?:token|` + strings.ReplaceAll(secretNames, "(", "(?:") + `)[^=]*\)=\((.+?)(?:\) (?:already|is|conflicts) |$)`)},
+	// A whole row, or the parameters of a statement in SQLAlchemy, may hold anything, and neither is the cause of the error.
+	{"Failing row", regexp.MustCompile(`Failing row contains \((.+?)(?:\)\.(?:$| \| )|$)`)},
+	{"[parameters: ", regexp.MustCompile(`\[parameters: (.+?(?:\]|$))(?: \| |$)`)},
 	// Python quotes a header without its name, typically because a key was read from a file with its newline. That cause stays.
 	{"header value", regexp.MustCompile(`Invalid header value b?["'](?:(?:Basic|Bearer|Token) )?(.+?)(?:(?:\\[rn])*["'](?:$|[ :,)])|$)`)},
 	// Python's urllib takes PASSWORD@HOST for a port.
