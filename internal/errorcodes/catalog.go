@@ -582,8 +582,8 @@ var catalog = []section{
 		},
 		{
 			"SHARD_TX_FAILING",
-			"A fenced transaction has kept failing for 30 s, and the handler has caught the errors.",
-			"Fix the error. If it only means that there is no work, have the handler [report progress](shards/sql.md#errors) after it.",
+			"A transaction, or a query of Django, has kept failing for 30 s, and the handler has caught the errors.",
+			"Fix the error. If it only means that there is no work, [let the transaction commit](shards/sql.md#errors).",
 		},
 		{
 			"SHARD_COMMIT_UNKNOWN",

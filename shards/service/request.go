@@ -3,6 +3,8 @@ package service
 import (
 	"context"
 	"sync/atomic"
+
+	"github.com/weir-project/weir/shards/internal/worker"
 )
 
 // request is one execution at a shard, and its context.
@@ -30,16 +32,14 @@ func (t *tenure) newRequest(parent context.Context, key string, n nesting) *requ
 	return &request{requestContext: requestContext{parent: parent, shard: t.patience}, tenure: t, key: key, nesting: n}
 }
 
-type requestKey struct{}
-
 func requestOf(ctx context.Context) *request {
-	r, _ := ctx.Value(requestKey{}).(*request)
+	r, _ := ctx.Value(worker.RequestKey{}).(*request)
 	return r
 }
 
 func (r *request) Value(key any) any {
 	switch key {
-	case requestKey{}:
+	case worker.RequestKey{}:
 		return r
 	case r.tenure.desk:
 		return r.tenure.owned

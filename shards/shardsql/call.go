@@ -69,17 +69,19 @@ func (c *call) run(ctx context.Context, work func() error) error {
 	defer c.shard.ClearStall(c.supervisor) // only after the outage has taken over, so that the stall has no gap
 	began, futile := c.supervisor.since, ctx.Err() != nil
 	progress := c.shard.ReportedProgress()
-	var called, declined atomic.Bool // work may outlast this function
+	var called, declined, mayBeIdle atomic.Bool // work may outlast this function
 	err := c.supervisor.run(&c.claim.runners, func() error {
 		defer func() { called.Store(c.last.called) }()
 		err := work()
 		declined.Store(err != nil && c.declined(err))
+		mayBeIdle.Store(declined.Load() && (errors.Is(err, sql.ErrNoRows) || c.link.dialect().IsDuplicate(err)))
 		return err
 	})
-	if called.Load() {
-		c.claim.streaks.record(c.shard, outcome{began: began, progress: progress, err: err})
+	p, panicked := err.(*panicError) //nolint:errorlint // only the supervisor returns one, unwrapped
+	if called.Load() && (err == nil || panicked || !inRequest(ctx)) {
+		c.claim.streaks.record(c.shard, outcome{began: began, progress: progress, err: err, mayBeIdle: mayBeIdle.Load()})
 	}
-	if p, panicked := err.(*panicError); panicked { //nolint:errorlint // only the supervisor returns one, unwrapped
+	if panicked {
 		panic(p.value)
 	}
 	switch {

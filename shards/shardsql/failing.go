@@ -1,11 +1,15 @@
 package shardsql
 
 import (
+	"context"
 	"fmt"
+	"net/http"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/shards/internal/worker"
@@ -20,7 +24,7 @@ const (
 	// An application also rolls back on purpose, so its function must fail this often, and for this long, before health says so.
 	streakLength, streakAfter = 5, 30 * time.Second
 	// That report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
-	pausesCovered, maxStreakMemory = 3, 10 * time.Minute
+	pausesCovered, maxOverdue = 3, 10 * time.Minute
 )
 
 // outage tracks a shard's consecutive calls that a database has failed.
@@ -60,6 +64,13 @@ type outcome struct {
 	began    time.Time
 	progress uint64 // what the handler had reported before the call
 	err      error
+	// mayBeIdle means that the function has found no row, or that its work was done already.
+	mayBeIdle bool
+}
+
+// inRequest reports whether a call serves a client, who may have caused its error and is told of it.
+func inRequest(ctx context.Context) bool {
+	return ctx.Value(worker.RequestKey{}) != nil || ctx.Value(http.ServerContextKey) != nil || grpc.ServerTransportStreamFromContext(ctx) != nil
 }
 
 // record must be called by call.run itself, on the application's goroutine.
@@ -71,8 +82,8 @@ func (s *streaks) record(shard *worker.Shard, o outcome) {
 	runtime.Callers(3, site[:]) // skips Callers, record and run
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// A handler that reports progress between two failures has expected them. Progress during a call was rolled back, and does not count.
-	if last := s.bySite[site]; last != nil && (o.err == nil || o.progress > last.progress) {
+	// Progress between two calls means an idle shard, if the error allows that. Progress during a call was rolled back, and does not count.
+	if last := s.bySite[site]; last != nil && (o.err == nil || (o.mayBeIdle && o.progress > last.progress)) {
 		last.end()
 		delete(s.bySite, site)
 	}
@@ -100,7 +111,8 @@ func (s *streak) extend(err error) {
 	defer s.mu.Unlock()
 	s.count++
 	if s.count >= streakLength && now-s.since >= streakAfter {
-		s.keepUntil(now + min(max(pausesCovered*(now-s.last), outageMemory), maxStreakMemory))
+		pause := now - s.last
+		s.keepUntil(now + min(max(pausesCovered*pause, outageMemory), pause+maxOverdue))
 		s.report("SHARD_TX_FAILING", fmt.Sprintf("a transaction has failed %d times in a row, most recently with this error: %v", s.count, err), s.since)
 	}
 	s.last, s.progress = now, s.shard.ReportedProgress()

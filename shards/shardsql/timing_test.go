@@ -4,7 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"net"
+	"net/http"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -12,6 +14,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unicode"
 
 	"github.com/stretchr/testify/require"
 
@@ -295,7 +298,7 @@ func TestErrorsThatNeedARepairShowInHealth(t *testing.T) {
 
 func TestAFunctionThatKeepsFailingShowsInHealth(t *testing.T) {
 	const failing = `^stalled SHARD_TX_FAILING .*failed \d+ times .*bad event`
-	// Each letter is a call at one site, which fails, panics or commits.
+	// Each letter is a call at one site, which fails, finds no row, panics or commits. A capital one serves a request.
 	for name, c := range map[string]struct {
 		calls, between string
 		every, rest    time.Duration
@@ -304,23 +307,33 @@ func TestAFunctionThatKeepsFailingShowsInHealth(t *testing.T) {
 		"a short series":     {"ffffff", "", 5 * time.Second, 0, "^ok"},
 		"few errors":         {"ffff", "", 20 * time.Second, 0, "^ok"},
 		"a long series":      {"fffff", "", 10 * time.Second, 0, failing},
-		"a slow job":         {"fffff", "", 2 * time.Minute, 0, failing},
+		"a slow job":         {"fffff", "", 11 * time.Minute, 0, failing},
 		"panics":             {"ppppp", "", 10 * time.Second, 0, failing},
 		"a repair":           {"ffpppc", "", 10 * time.Second, 0, "^ok"},
 		"no further call":    {"fffff", "", 10 * time.Second, time.Minute, "^ok"},
 		"commits in between": {"fffcfff", "", 10 * time.Second, 0, "^ok"},
 		"commits elsewhere":  {"fffff", "commit", 10 * time.Second, 0, failing},
-		"expected errors":    {"fffff", "progress", 10 * time.Second, 0, "^ok"},
-		"served requests":    {"fffff", "load", 10 * time.Second, 0, "^ok"},
+		"a missing row":      {"nnnnn", "", 10 * time.Second, 0, failing},
+		"an idle shard":      {"nnnnn", "progress", 10 * time.Second, 0, "^ok"},
+		"untrue progress":    {"fffff", "progress", 10 * time.Second, 0, failing},
+		"other work":         {"fffff", "load", 10 * time.Second, 0, failing},
+		"rejected requests":  {"FFFFF", "", 10 * time.Second, 0, "^ok"},
+		"broken requests":    {"PPPPP", "load", 10 * time.Second, 0, failing},
 	} {
 		inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
 			do := func(call rune) {
+				ctx := ctx
+				if unicode.IsUpper(call) {
+					ctx, call = context.WithValue(ctx, http.ServerContextKey, t), unicode.ToLower(call)
+				}
 				defer func() { require.Equal(t, call == 'p', recover() == "bad event") }()
 				_ = s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error {
 					switch call {
 					case 'f':
 						s.shard.AddLoad(1)
 						return errors.New("bad event")
+					case 'n':
+						return fmt.Errorf("bad event: %w", sql.ErrNoRows)
 					case 'p':
 						panic("bad event")
 					}

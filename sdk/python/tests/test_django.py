@@ -222,18 +222,50 @@ def test_errors_that_follow_or_precede_every_commit_are_a_stall(store, alias, ro
 
 
 @on_postgres
-def test_the_errors_of_a_view_are_no_stall(store, alias, monkeypatch):
+@pytest.mark.parametrize("in_request, error, is_stalled", [
+    (True, KeyError, False), (True, AttributeError, True), (False, KeyError, True),
+])
+def test_only_the_bugs_of_a_view_are_a_stall(store, alias, monkeypatch, in_request, error, is_stalled):
     def view(request):
-        with suppress(KeyError), weir.django.atomic(shard, alias):
-            raise KeyError("plan")
+        with suppress(error), weir.django.atomic(shard, alias):
+            raise error("plan")
 
     monkeypatch.setattr(failing, "STREAK_STALL", 0)
     shard = store.shard(1)
-    for call in (convert_exception_to_response(view), view):
-        assert not ownership_of(shard).stall()
-        for _ in range(5):
-            call(None)
-    assert ownership_of(shard).stall()
+    call = convert_exception_to_response(view) if in_request else view
+    for _ in range(5):
+        call(None)
+    assert bool(ownership_of(shard).stall()) == is_stalled
+
+
+@on_postgres
+@pytest.mark.parametrize("trouble, detail", [
+    ("absent", 'column "absent"'), ("connect", "connecting to the database"), ("pg_sleep(1)", "has not ended"),
+])
+def test_a_read_that_fails_or_hangs_is_a_stall(store, alias, weir_cluster, monkeypatch, trouble, detail):
+    started, columns, settings = Future(), ["1", trouble], connections.settings[alias]
+    name = settings["NAME"]
+
+    def handle(shard):
+        started.set_result(ownership_of(shard))
+        while not shard.stopping.wait(0.01):
+            shard.progress()
+            for column in columns:
+                with suppress(django.db.Error), connections[alias].cursor() as cursor:
+                    cursor.execute(f"SELECT {column} FROM {store.table} RIGHT JOIN (SELECT 1) one ON true")
+
+    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    if trouble == "connect":
+        settings["NAME"], columns[1] = "absent", "1"
+    elif trouble != "absent":
+        monkeypatch.setattr(fenced, "BLOCK_STALL", 0.2)
+    weir_cluster.start(handle, store.group, count=1)
+    ownership = started.result(30)
+    assert detail in eventually(ownership.stall).detail
+    settings["NAME"], columns[1] = name, "absent"
+    with connections[alias].cursor() as cursor:
+        cursor.execute(f"ALTER TABLE {store.table} ADD absent int")
+    eventually(lambda: not ownership.stall())
 
 
 @everywhere

@@ -1,10 +1,11 @@
 """What health says of a handler that catches the errors of its transactions."""
 
 import asyncio
+import queue
 from contextlib import suppress
 
 import pytest
-from sql_fixtures import connect_async
+from sql_fixtures import connect_async, made_up_shard
 
 import weir.sql
 from weir._shard import ownership_of
@@ -20,7 +21,7 @@ def no_delay(monkeypatch):
 
 @on_postgres
 @pytest.mark.parametrize("between, delay, stalled", [
-    ("nothing", 0, [4, 5]), ("another commit", 0, [4, 5]), ("progress", 0, []), ("nothing", 30, []),
+    ("nothing", 0, [4, 5]), ("another commit", 0, [4, 5]), ("progress", 0, [4, 5]), ("nothing", 30, []),
 ])
 def test_a_block_that_keeps_failing_is_a_stall_until_it_commits(store, monkeypatch, between, delay, stalled):
     monkeypatch.setattr(failing, "STREAK_STALL", delay)
@@ -38,6 +39,26 @@ def test_a_block_that_keeps_failing_is_a_stall_until_it_commits(store, monkeypat
             stalls[step] = stall
     assert list(stalls) == stalled
     assert all(stall.reason == "SHARD_TX_FAILING" and "plan" in stall.detail for stall in stalls.values())
+
+
+@on_postgres
+@pytest.mark.parametrize("reports_progress", [False, True])
+def test_progress_excuses_a_block_that_finds_nothing(store, no_delay, reports_progress):
+    shard = store.shard(1)
+    for _ in range(6):
+        with suppress(queue.Empty), store.db.transaction(shard):
+            queue.Queue().get_nowait()
+        if reports_progress:
+            shard.progress()
+    assert bool(ownership_of(shard).stall()) != reports_progress
+
+
+def test_an_hourly_job_is_a_stall_between_its_failures(monkeypatch):
+    shard, began = made_up_shard("g", 1), failing.now()
+    for minutes_ago in range(299, 0, -60):
+        monkeypatch.setattr(failing, "now", lambda: began - 60 * minutes_ago)
+        failing.Attempt(shard, "a job", None).failed(ValueError("bad\n  event\n"))
+    assert ownership_of(shard).stall().detail.endswith("ValueError: bad | event")
 
 
 @pytest.mark.parametrize("case, is_stalled", [("nothing else", True), ("a later write", False), ("duplicate", False)])

@@ -86,6 +86,16 @@ func (d Dialect) NeedsRepair(err error) bool {
 	return oneOf(number, 1064, 1054, 1146, 1305, 1044, 1142, 1143, 1227, 1021, 1114, 1290)
 }
 
+// IsDuplicate reports a violated unique constraint, by which applications recognize work that is already done.
+func (d Dialect) IsDuplicate(err error) bool {
+	if d == SQLite {
+		code, _ := extendedSQLiteCode(err)
+		return oneOf(code, 1555, 2067) // a primary key, and any other
+	}
+	number, _ := numberField(err, "Number")
+	return number == 1062 || sqlState(err) == "23505"
+}
+
 func classOf(conflict, disconnected bool) Class {
 	switch {
 	case conflict:
@@ -117,12 +127,16 @@ const (
 
 // sqliteCode returns the primary code of an error from modernc.org/sqlite or mattn/go-sqlite3.
 func sqliteCode(err error) (int64, bool) {
+	code, ok := extendedSQLiteCode(err)
+	return code & 0xff, ok
+}
+
+func extendedSQLiteCode(err error) (int64, bool) {
 	var coded interface{ Code() int }
 	if errors.As(err, &coded) {
-		return int64(coded.Code() & 0xff), true
+		return int64(coded.Code()), true
 	}
-	code, ok := numberField(err, "ExtendedCode")
-	return code & 0xff, ok
+	return numberField(err, "ExtendedCode")
 }
 
 // numberField finds an integer field in an error's tree. Some drivers have no method for their codes, and this package may not

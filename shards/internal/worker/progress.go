@@ -23,6 +23,9 @@ type progress struct {
 	reports atomic.Uint64
 }
 
+// RequestKey marks the context of a request to a service, whose errors may be its caller's.
+type RequestKey struct{}
+
 // ReportProgress is NoteProgress for the handler's own report.
 func (s *Shard) ReportProgress() {
 	s.progress.reports.Add(1)

@@ -57,7 +57,7 @@ def describe(error: BaseException) -> str:
     """Returns one line about an exception, even if its `__str__` fails."""
     error = decisive(error)
     try:
-        text = str(error)
+        text = " | ".join(filter(None, map(str.strip, str(error).splitlines())))
     except Exception:
         text = ""
     return f"{type(error).__name__}: {text}" if text else type(error).__name__

@@ -18,7 +18,7 @@ from weir._calls import must_fence
 from weir._errors import WeirError, clip, describe
 from weir._lease import now
 from weir._shard import Shard, ownership_of
-from weir._sql import django_hooks, syntax
+from weir._sql import django_hooks, django_reads, syntax
 from weir._sql.guard import guard_of
 
 allowed = ContextVar("weir_unfenced", default=False)
@@ -77,7 +77,7 @@ def _execute(execute: Callable[..., object], sql: Any, params: object, many: boo
         text = sql.as_string(wrapper.connection) if hasattr(sql, "as_string") else sql
         if word := _SYNTAX.get(wrapper.vendor, syntax.POSTGRES[False]).writing(text):
             raise _reject(word, wrapper.alias)
-    with django_hooks.interruptible(wrapper.connection):
+    with django_hooks.interruptible(wrapper.connection), django_reads.watched(wrapper.alias, sql):
         return execute(sql, params, many, context)
 
 

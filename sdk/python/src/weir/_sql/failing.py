@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from weir._errors import decisive, describe
 from weir._lease import now
 from weir._shard import Shard, ownership_of
-from weir._sql.failures import TRANSIENT, CommitUnknown, RolledBack, classify, needs_repair
+from weir._sql.failures import TRANSIENT, CommitUnknown, RolledBack, classify, may_mean_no_work, needs_repair
 from weir._sql.sites import in_view
 
 # After how long a database's failures count as a stall.
@@ -17,7 +17,9 @@ OUTAGE_MEMORY = 60.0
 # An application also rolls back on purpose, so its blocks must fail this often, and for this long.
 STREAK_LENGTH, STREAK_STALL = 5, 30.0
 # That report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
-PAUSES_COVERED, MAX_STREAK_MEMORY = 3, 600.0
+PAUSES_COVERED, MAX_OVERDUE = 3, 600.0
+# Any other error of a view may be its client's, who is told of it.
+BUGS = (AttributeError, ImportError, NameError, TypeError)
 # What a transaction sees of a timeout around it, or inside it.
 TIMEOUTS = (asyncio.CancelledError, asyncio.TimeoutError, TimeoutError)
 
@@ -60,7 +62,7 @@ class _Streak:
 
 
 class Attempt:
-    """One run of a block, or of its hooks. Runs that fail in a row at one site are reported, whatever the error.
+    """One run of a block, its hooks or a query. Runs that fail in a row at one site are reported, whatever the error.
 
     Each site counts by itself, because a handler that can read its next batch may still be unable to write it. The
     count outlasts the report, so that a job that runs only now and then is reported too.
@@ -79,16 +81,18 @@ class Attempt:
             ownership.clear_stall(self._key)
 
     def failed(self, error: BaseException) -> None:
-        """A handler that reports progress between two failures has expected them. Progress in a block is undone."""
-        if self._shard.stopping.is_set() or in_view():  # a view's error may be its client's, who is told of it
+        """Progress between two runs means an idle shard, if the error allows that. Progress in a block is undone."""
+        cause = decisive(error)
+        if self._shard.stopping.is_set() or (not isinstance(cause, BUGS) and in_view()):
             return
         ownership = ownership_of(self._shard)
         streak = ownership.attachments.get(self._key)
-        if not streak or self._progress > streak.progress:
+        if not streak or (self._progress > streak.progress and may_mean_no_work(cause)):
             ownership.clear_stall(self._key)
             streak = _Streak(self.began, self.began)
             ownership.attachments[self._key] = streak
-        until = now() + min(max(PAUSES_COVERED * (now() - streak.last), OUTAGE_MEMORY), MAX_STREAK_MEMORY)
+        pause = now() - streak.last
+        until = now() + min(max(PAUSES_COVERED * pause, OUTAGE_MEMORY), pause + MAX_OVERDUE)
         streak.count += 1
         streak.last = now()
         streak.progress = ownership.reported_progress

@@ -103,6 +103,12 @@ def is_duplicate(error: BaseException) -> bool:
     return sql_state(error) == "23505" or (_library(error) == "pymysql" and error.args[:1] == (1062,))
 
 
+def may_mean_no_work(error: BaseException) -> bool:
+    """Reports the errors with which Django, SQLAlchemy and the standard queues find nothing, and duplicates."""
+    names = {kind.__name__ for kind in type(error).__mro__}
+    return bool(names & {"ObjectDoesNotExist", "NoResultFound", "Empty", "QueueEmpty"}) or is_duplicate(error)
+
+
 def is_certain(error: BaseException) -> bool:
     """Reports whether a commit that has failed with this error has certainly not happened."""
     state = sql_state(error)

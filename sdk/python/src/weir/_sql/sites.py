@@ -8,7 +8,7 @@ from types import FrameType
 from weir._calls import in_call
 
 # These lie between the application and the fence.
-_PLUMBING = ("weir.", "contextlib", "sqlalchemy.", "asyncio.")
+_PLUMBING = ("weir.", "contextlib", "sqlalchemy.", "django.db.", "asyncio.")
 # These call a view, directly or in a thread.
 _WEB_FRAMEWORKS = ("django.core.handlers.", "asgiref.", "starlette.", "anyio.", "flask.", "aiohttp.web")
 
