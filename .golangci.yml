@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  timeout: 30m # with an empty cache, the linter first compiles every dependency
+  timeout: 60m # with an empty cache, the linter first compiles every dependency, and CI gives it only idle time
   build-tags: [full, nightly] # lint the tests of every tier
 
 linters:
