@@ -81,3 +81,6 @@ func (x *Index[V]) Values() (all []V) {
 
 // MetaExpectedCount is the metadata of a GetGroup call with which a worker says that it exits, because it expects that other count.
 const MetaExpectedCount = "weir-expected-count"
+
+// AnyCount, as the first value of MetaExpectedCount, overrides the others: the worker does not exit, but accepts the group's count.
+const AnyCount = "any"

@@ -10,11 +10,14 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/proctree"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/cmd/weir/internal/shardcommand"
 	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/shardkey"
 	"github.com/weir-project/weir/shards"
 )
 
@@ -151,6 +154,9 @@ func (c *runCmd) config() (config shards.Config, err error) {
 
 // work runs the worker. Without --shards it first asks for a singleton, which creates a missing group, and then for any count.
 func (c *runCmd) work(ctx context.Context, config shards.Config, handler shards.Handler) error {
+	if c.Shards == 0 { // a mismatch does not turn this worker away, so the servers must not report one
+		ctx = metadata.AppendToOutgoingContext(ctx, shardkey.MetaExpectedCount, shardkey.AnyCount)
+	}
 	err := shards.Run(ctx, config, handler)
 	switch {
 	case !errors.Is(err, shards.ErrCountMismatch):
