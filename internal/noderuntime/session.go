@@ -54,6 +54,8 @@ func (e *closedError) Error() string { return e.Reason + ": " + e.Text }
 func (inc *Incarnation) sessionLoop(ctx context.Context) {
 	lease := inc.Timing.TimeoutLease()
 	openTimeout := lease / 2 // as long as an open session waits for an ack
+	// Each warning repeats when the outage began, because no server can tell while all are down.
+	var since string
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		before := inc.Gate.State().NewestAck
 		err := inc.runSession(ctx, openTimeout)
@@ -67,7 +69,10 @@ func (inc *Incarnation) sessionLoop(ctx context.Context) {
 			// into it if the first one hangs.
 			attempt, openTimeout = 1, lease/4
 		}
-		inc.Log.Warn("session ended; reconnecting", "error", err, "attempt", attempt)
+		if attempt == 1 {
+			since = clock.Wall().UTC().Format(time.RFC3339)
+		}
+		inc.Log.Warn("session ended; reconnecting", "error", err, "attempt", attempt, "since", since)
 		limits := &inc.node.cfg.Limits
 		wait := Backoff(string(inc.node.cfg.Node), attempt, limits.BackoffMin, min(limits.BackoffMax, maxSessionBackoff))
 		if !errors.Is(err, errQuiet) || attempt > 1 { // after a quiet session, the rest of the lease is too short for a delay

@@ -113,7 +113,7 @@ func withAdvice(e *client.Error) *client.Error {
 		return saying(advised, m.Next("if this persists, check that a majority of the servers is up"))
 	case "UNREACHABLE":
 		return saying(advised, advice.With("no server responded in time", m.NextStep).Because("%s", m.Problem()).
-			Next("check --servers or WEIR_SERVERS, and that the servers are running. If all are down, their logs and the alert "+
+			Next("check --servers or WEIR_SERVERS, and that the servers are running. If all are down, any worker's or agent's log and the alert "+
 				"WeirAllServersDown say since when"))
 	}
 	return &advised
