@@ -90,6 +90,8 @@ type impact int
 const (
 	noLeader impact = iota
 	stoppedGroupAction
+	// A wrong clock precedes the failed connections that it causes.
+	wrongClock
 	actionOutsideGroups
 	stoppedGroupWarning
 	// A stopped group's further concerns rank lower, so that one group does not take every place in the text.
@@ -131,6 +133,8 @@ func (c *Concern) impact(groupHealth string, groupListed bool) impact {
 		return stoppedGroupWarning
 	case !c.NeedsAction():
 		return otherWarning
+	case c.Reason == "SERVER_CLOCK_SKEW":
+		return wrongClock
 	case c.Group == "":
 		return actionOutsideGroups
 	default:

@@ -1,6 +1,7 @@
 package show
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,7 @@ func TestAGroupWithoutAWorkingShardComesFirst(t *testing.T) {
 			{Severity: action, Reason: "SERVER_FENCED"},
 			{Severity: action, Reason: "SHARD_PARKED", Group: "most"},
 			{Severity: action, Reason: "DISK_SPACE_LOW"},
+			{Severity: action, Reason: "SERVER_CLOCK_SKEW"},
 			{Severity: action, Reason: "NO_WORKER", Group: "none"},
 			{Severity: action, Reason: "WORKERS_REJECTED", Group: "none"},
 			{Severity: action, Reason: "WORKERS_WITHOUT_GROUP", Group: "removed"},
@@ -28,6 +30,14 @@ func TestAGroupWithoutAWorkingShardComesFirst(t *testing.T) {
 		reasons = append(reasons, s.Concerns[i].Reason)
 	}
 	require.Equal(t, []string{
-		"SERVER_FENCED", "NO_WORKER", "WORKERS_WITHOUT_GROUP", "DISK_SPACE_LOW", "SHARD_STALLED", "WORKERS_REJECTED", "SHARD_PARKED", "SERVER_DISK_SLOW",
+		"SERVER_FENCED", "NO_WORKER", "WORKERS_WITHOUT_GROUP", "SERVER_CLOCK_SKEW", "DISK_SPACE_LOW",
+		"SHARD_STALLED", "WORKERS_REJECTED", "SHARD_PARKED", "SERVER_DISK_SLOW",
 	}, reasons)
+}
+
+func TestAClusterThatLostItsOnlyGroupIsNotCalledNew(t *testing.T) {
+	in := &StatusInput{Concerns: &weirv1.ListConcernsResponse{}}
+	require.Contains(t, fmt.Sprint(StatusOf(in).Sections(5)), "no work yet")
+	in.Concerns.Concerns = []*weirv1.Concern{{Reason: "WORKERS_WITHOUT_GROUP", Group: "removed"}}
+	require.NotRegexp(t, "no work yet|Agents", fmt.Sprint(StatusOf(in).Sections(5)))
 }

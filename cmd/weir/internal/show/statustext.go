@@ -33,7 +33,12 @@ func (s *Status) Sections(limit int) [][]string {
 
 // replicates is false for a cluster that only has groups. Its status says nothing of changefeeds and agents.
 func (s *Status) replicates() bool {
-	return len(s.Groups)+len(s.CallerGroups) == 0 || len(s.Changefeeds)+len(s.Agents) > 0
+	return !s.usesGroups() || len(s.Changefeeds)+len(s.Agents) > 0
+}
+
+// usesGroups also counts a group that has been removed while its workers run.
+func (s *Status) usesGroups() bool {
+	return len(s.Groups)+len(s.CallerGroups) > 0 || slices.ContainsFunc(s.Concerns, func(c Concern) bool { return c.Group != "" })
 }
 
 func (s *Status) stoppedText() string {
@@ -52,7 +57,7 @@ func (g *Grid) lines() []string {
 }
 
 func (s *Status) changefeedLines(limit int) []string {
-	if len(s.Changefeeds)+len(s.Groups)+len(s.CallerGroups) == 0 {
+	if len(s.Changefeeds) == 0 && !s.usesGroups() {
 		return []string{"The cluster has no work yet; see: weir help group create, or weir help changefeed create"}
 	}
 	g := NewGrid("CHANGEFEED", "STATUS", "HEALTH", "LAG", "ROWS/S")
