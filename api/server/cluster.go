@@ -157,6 +157,7 @@ func (s *Server) memberStatus(ctx context.Context, m *weirv1.Member) (*weirv1.Ge
 		return s.GetServerStatus(ctx, &weirv1.GetServerStatusRequest{})
 	}
 	peer, err := s.peer(ctx, m)
+	s.noteConnection(fsm.ServerID(m.GetId()), err)
 	if err != nil {
 		return nil, err
 	}

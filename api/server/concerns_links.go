@@ -17,6 +17,8 @@ const (
 	reasonAPIUnreachable = "SERVER_API_UNREACHABLE"
 	reasonNodesRelayed   = "NODES_RELAYED"
 
+	checkAddressStep = "Check that this address leads to the right machine, in DNS too, and that no firewall blocks its port."
+
 	// relayedFor leaves a node the time to return to a leader that was only slow to accept its connection.
 	relayedFor = 10 * time.Second
 )
@@ -66,6 +68,8 @@ func (c *concernList) checkAPI(m *weirv1.Member) bool {
 	predicate, address := "its API cannot be called", m.GetAddress()
 	var callers string
 	switch {
+	case s.links.BadCertificate(id): // the address is right, and Raft only has an older connection
+		return false
 	case id == s.config.ID && !callable && len(appellants) > 0:
 		callers = strings.Join(appellants, " and ")
 	case !m.GetReachable() && s.links.Broken(id, now) && s.hearsOverRaft(id):
@@ -79,7 +83,7 @@ func (c *concernList) checkAPI(m *weirv1.Member) bool {
 		Severity: actionRequired, Reason: reasonAPIUnreachable, Subject: "server " + m.GetId(), Server: m.GetId(),
 		Summary:  "Server " + m.GetId() + " is running, but " + predicate + ".",
 		Cause:    fmt.Sprintf("Raft works, but calls from %s to %s fail.", callers, address),
-		NextStep: "Check that this address leads to the right machine, in DNS too, and that no firewall blocks its port.",
+		NextStep: checkAddressStep,
 		Command:  "weir cluster status --stale",
 	})
 	return true

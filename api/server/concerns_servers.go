@@ -12,6 +12,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
 )
@@ -92,9 +93,9 @@ func (c *concernList) checkMember(m *weirv1.Member) {
 	var predicate string
 	switch disk := m.GetDisk(); {
 	case !m.GetReachable():
-		x.Severity, x.Reason, predicate = actionRequired, reasonServerUnreachable, "does not respond"
+		x.Severity, x.Reason = actionRequired, reasonServerUnreachable
 		x.Cause = advice.Sentence(dialPrefix.ReplaceAllString(m.GetError(), ""))
-		x.NextStep = "Start the server again. If it exits, its last log line says why; if its data is lost, replace it."
+		predicate, x.NextStep = c.server.explainUnreachable(fsm.ServerID(m.GetId()))
 	case disk.GetState() == weirv1.DiskState_DISK_STATE_LOW || disk.GetState() == weirv1.DiskState_DISK_STATE_FULL:
 		x.Severity, x.Reason, predicate = actionRequired, outcome.ReasonDiskSpaceLow, "is running out of disk space"
 		x.Cause = fmt.Sprintf("It has %d MiB free, and needs %d MiB.", disk.GetFreeBytes()>>20, disk.GetRequiredBytes()>>20)
@@ -121,6 +122,20 @@ func (c *concernList) checkMember(m *weirv1.Member) {
 	}
 	x.Summary = "Server " + m.GetId() + " " + predicate + "."
 	c.add(x)
+}
+
+// explainUnreachable advises a restart only if nothing shows that the member is running.
+func (s *Server) explainUnreachable(id fsm.ServerID) (predicate, nextStep string) {
+	switch self := string(s.config.ID); {
+	case s.links.BadCertificate(id):
+		return "is running, but its TLS handshakes with server " + self + " fail",
+			"Check the clocks (NTP) of both machines. If they are right, check the certificate that the cause names."
+	case s.links.OneWay(id, clock.Wall()):
+		return "is running and calls server " + self + ", but cannot be reached at its own address", checkAddressStep
+	default: // a server that has restarted at a stale address may have no state yet, and so knows no peer to call
+		return "does not respond", "Start the server again if it is down; otherwise check its address in DNS, and the firewall. " +
+			"If it exits, its last log line says why; if its data is lost, replace it."
+	}
 }
 
 // isRestoring reports whether this server leads a restored cluster that has yet to begin its generation.

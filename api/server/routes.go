@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/metadata"
@@ -78,6 +80,16 @@ func (s *Server) noteResponse(id fsm.ServerID, resp *weirv1.GetServerStatusRespo
 	s.links.Responded(id, path, clock.Wall())
 	s.rejections.Import(id, resp.GetRejectedNodes(), clock.Wall())
 	s.clocks.Observe(string(id), sentMS, resp.GetWallUnixMs(), clock.Wall())
+}
+
+// noteConnection records whether a probe has failed to connect for one of the reasons that a wrong clock can cause.
+func (s *Server) noteConnection(id fsm.ServerID, err error) {
+	tlsErr, isTLS := errors.AsType[*identity.Error](err)
+	bad := isTLS && slices.Contains([]string{identity.ReasonExpired, identity.ReasonNotYetValid, identity.ReasonRejected}, tlsErr.Reason)
+	s.links.SetBadCertificate(id, bad)
+	if bad {
+		s.clocks.Extend(string(id), clock.Wall())
+	}
 }
 
 // noteProber records that another member can call this server.

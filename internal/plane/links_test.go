@@ -239,6 +239,22 @@ func TestLinks_ALeaderThatCannotBeCalledGivesWay(t *testing.T) {
 	}
 }
 
+func TestLinks_AServerThatStillCallsNeedsNoRestart(t *testing.T) {
+	withLinks(t, "its address is stale", func(t *testing.T, r *linkRig) {
+		r.startWorker()
+		r.cut("a>b c>b")
+		r.Net.BlockRaft(r.hosts['a'], r.hosts['b'])
+		r.Net.BlockRaft(r.hosts['c'], r.hosts['b'])
+		time.Sleep(20 * time.Second)
+		concern := r.concerns(nil)["SERVER_UNREACHABLE"]
+		require.Contains(t, concern.GetSummary(), "is running")
+		require.Contains(t, concern.GetNextStep(), "DNS")
+		r.cut("b>a")
+		time.Sleep(5 * time.Second)
+		require.Contains(t, r.concerns(nil)["SERVER_UNREACHABLE"].GetNextStep(), "Start the server again")
+	})
+}
+
 func TestLinks_NoServerCanCallAnother(t *testing.T) {
 	withLinks(t, "the leader stays until an operator moves it", func(t *testing.T, r *linkRig) {
 		r.startWorker()

@@ -26,6 +26,8 @@ type link struct {
 	// path is the peer's way to the leader, from the peer itself to the leader. It is empty if the peer has none.
 	path    []fsm.ServerID
 	probing bool
+	// badCertificate is set if either side rejected the other's certificate in the latest attempt to connect.
+	badCertificate bool
 }
 
 // Links holds the results of one server's probes. The zero value is ready, and safe for concurrent use.
@@ -84,6 +86,25 @@ func (l *Links) Called(id fsm.ServerID, now time.Time) {
 func (l *Links) Broken(id fsm.ServerID, now time.Time) (broken bool) {
 	l.with(id, func(peer *link) { broken = now.Sub(peer.responded) >= BrokenAfter })
 	return broken
+}
+
+// OneWay reports whether a peer still calls this server, well after its last response. Such a peer is running.
+func (l *Links) OneWay(id fsm.ServerID, now time.Time) (oneWay bool) {
+	l.with(id, func(peer *link) {
+		oneWay = now.Sub(peer.called) < BrokenAfter && peer.called.Sub(peer.responded) >= BrokenAfter
+	})
+	return oneWay
+}
+
+// SetBadCertificate records whether a certificate has prevented the latest connection to a peer.
+func (l *Links) SetBadCertificate(id fsm.ServerID, bad bool) {
+	l.with(id, func(peer *link) { peer.badCertificate = bad })
+}
+
+// BadCertificate returns what SetBadCertificate has recorded.
+func (l *Links) BadCertificate(id fsm.ServerID) (bad bool) {
+	l.with(id, func(peer *link) { bad = peer.badCertificate })
+	return bad
 }
 
 // Callable reports whether a majority can call this server, which counts itself.

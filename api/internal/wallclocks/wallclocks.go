@@ -73,6 +73,22 @@ func (c *Clocks) Observe(peer string, sentMS, peerMS int64, now time.Time) {
 	c.majority.Store(outvoting(c.readings(ownMS, now), ownMS, now))
 }
 
+// Extend keeps a peer's recent reading current, assuming that its clock has not been set since. A clock that is wrong enough makes
+// certificates look invalid, and so stops the very probes that would show it.
+func (c *Clocks) Extend(peer string, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	last, known := c.peers[peer]
+	if !known || now.Sub(last.at) >= memory {
+		return
+	}
+	// Advancing by whole milliseconds keeps rounding errors from adding up to a skew.
+	at := last.at.Add(now.Sub(last.at).Truncate(time.Millisecond))
+	c.peers[peer] = sample{unixMS: last.unixMSAt(at), at: at}
+	ownMS := c.own()
+	c.majority.Store(outvoting(c.readings(ownMS, now), ownMS, now))
+}
+
 // outvoting returns the time on which most of the readings agree, or nil if there is none or it is this server's.
 func outvoting(readings []Reading, ownMS int64, now time.Time) *sample {
 	median, agreeing := readings[len(readings)/2].Offset, 0

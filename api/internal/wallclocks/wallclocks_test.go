@@ -53,3 +53,20 @@ func TestASlowResponseIsNotSkew(t *testing.T) {
 	clocks.Observe("b", trueMS-8000, trueMS-7000, now)
 	require.Equal(t, []Reading{{Server: "a"}, {Server: "b"}}, clocks.Readings(now))
 }
+
+func TestExtendedReadingsOutvoteAClockWithoutDrifting(t *testing.T) {
+	ownMS, began := trueMS, time.Now()
+	clocks, now := New("a", func() int64 { return ownMS }), began
+	clocks.Observe("b", ownMS, trueMS, now)
+	clocks.Observe("c", ownMS, trueMS, now)
+	ownMS -= 24 * hourMS
+	for range 1000 {
+		now = now.Add(time.Second / 3)
+		clocks.Extend("b", now)
+		clocks.Extend("c", now)
+	}
+	require.Equal(t, trueMS+now.Sub(began).Milliseconds(), clocks.AgreedMS(now))
+
+	clocks.Extend("b", now.Add(memory))
+	require.Len(t, clocks.Readings(now.Add(memory)), 1, "a forgotten reading stays forgotten")
+}

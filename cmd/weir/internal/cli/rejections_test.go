@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -22,9 +23,12 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/identitytest"
+	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/shards"
 )
 
 // metrics returns those of all servers.
@@ -168,6 +172,48 @@ func TestIdleWorkersAndAWrongClockAreReported(t *testing.T) {
 		assert.Contains(t, metrics, `weir_group_idle_workers{group="removed",reason="no_group"} 2`)
 		assert.Contains(t, metrics, `weir_group_idle_workers{group="picky",reason="labels"} 1`)
 		assert.Contains(t, metrics, `weir_group_concern{group="removed",reason="WORKERS_WITHOUT_GROUP"} 1`)
+	})
+}
+
+func TestRunWithoutACountIsNotReportedAsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharedCluster(t)
+		c.must("group create jobs --shards 2")
+		config := shards.Config{
+			Group: "jobs", Count: 1, Servers: c.Addresses(), Dial: c.dialFollower, Clock: clock.NewBubble(), LockDir: shards.NoLockDir,
+			TLS: shards.TLSFiles(c.ca.Files("jobs.worker", time.Hour)), Process: new(shards.Process),
+		}
+		idle := func(ctx context.Context, _ *shards.Shard) error {
+			<-ctx.Done()
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		require.NoError(t, new(runCmd).work(ctx, config, idle))
+		require.NotContains(t, c.metrics(), "SHARD_COUNT_MISMATCH")
+		require.Error(t, (&runCmd{Shards: 1}).work(t.Context(), config, idle))
+		require.Contains(t, c.metrics(), "SHARD_COUNT_MISMATCH")
+	})
+}
+
+// A bubble has one clock for TLS, so the certificate expires in place of looking expired to the wrong clock.
+func TestAWrongClockStaysReportedWhileCertificatesFail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharedCluster(t)
+		c.serverCertificate = func(name string) *identity.Store {
+			store, err := identity.Open(c.ca.Files(name, 20*time.Second), nil)
+			require.NoError(t, err)
+			t.Cleanup(store.Close)
+			return store
+		}
+		wrong := c.Servers[slices.IndexFunc(c.Servers, func(s *cluster.Server) bool { return s != c.leader && s != c.follower })]
+		wrong.Crash()
+		wrong.Restart()
+		c.skewMS[wrong.ID].Store(48 * time.Hour.Milliseconds())
+		time.Sleep(time.Minute)
+		summary := c.must("status").stdout
+		assert.Regexp(t, `(?s)SERVER_CLOCK_SKEW.*TLS_CERT_.*Next step: Check the clocks`, summary)
+		assert.NotContains(t, summary, "Start the server")
 	})
 }
 

@@ -42,18 +42,21 @@ type sharedCluster struct {
 	lowDisks         atomic.Bool // of the followers, since a leader would hand over
 	logMu            sync.Mutex
 	log              bytes.Buffer
+
+	serverCertificate func(name string) *identity.Store
 }
 
 const diskSize = 100 << 30
 
 func newSharedCluster(t *testing.T) *sharedCluster {
 	c := &sharedCluster{ca: identitytest.New(t), http: map[string]*bufconn.Listener{}, skewMS: map[string]*atomic.Int64{}}
+	c.serverCertificate = c.ca.Store
 	c.Cluster = cluster.Start(t, cluster.Config{
 		HistoryDir: t.TempDir(), Logger: hclog.New(&hclog.LoggerOptions{Output: &c.log, Mutex: &c.logMu}),
 		ConfigurePlane: func(s *cluster.Server, config *plane.Config) {
 			skewMS := new(atomic.Int64)
 			c.http[s.ID], c.skewMS[s.ID] = bufconn.Listen(1<<16), skewMS
-			config.TLS, config.HTTP.Listener = c.ca.Store(s.ID+".server"), c.http[s.ID]
+			config.TLS, config.HTTP.Listener = c.serverCertificate(s.ID+".server"), c.http[s.ID]
 			config.Raft.Faults.DiskSpace = func() (free, total int64) {
 				if c.lowDisks.Load() && s != c.leader {
 					return 1 << 20, diskSize
