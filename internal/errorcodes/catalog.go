@@ -583,7 +583,7 @@ var catalog = []section{
 		{
 			"SHARD_TX_FAILING",
 			"A transaction, or a query of Django, has kept failing for 30 s, and the handler has caught the errors.",
-			"Fix the error. If it only means that there is no work, [let the transaction commit](shards/sql.md#errors).",
+			"Fix the cause of the quoted error. If that error is harmless, see [which errors count](shards/sql.md#errors).",
 		},
 		{
 			"SHARD_COMMIT_UNKNOWN",

@@ -23,7 +23,7 @@ const (
 
 	// An application also rolls back on purpose, so its function must fail this often, and for this long, before health says so.
 	streakLength, streakAfter = 5, 30 * time.Second
-	// That report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
+	// A report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
 	pausesCovered, maxOverdue = 3, 10 * time.Minute
 )
 
@@ -31,7 +31,22 @@ const (
 type outage struct {
 	expiringStall
 
-	since time.Duration
+	// failing outlasts the report, so that a job that runs only now and then is reported too.
+	failing     bool
+	since, last time.Duration
+}
+
+// overdueAt returns when the report of a failure ends, unless another renews it.
+func overdueAt(now, previousFailure time.Duration) time.Duration {
+	pause := now - previousFailure
+	return now + min(max(pausesCovered*pause, outageMemory), pause+maxOverdue)
+}
+
+func (o *outage) end() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.failing = false
+	o.withdraw()
 }
 
 // extend records a failed call that was made at the given time.
@@ -39,10 +54,11 @@ func (o *outage) extend(began time.Duration, err error) {
 	now := o.shard.Worker().Node.Elapsed()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.active {
-		o.since = began
+	if !o.failing {
+		o.failing, o.since, o.last = true, began, now
 	}
-	o.keepUntil(now + outageMemory)
+	o.keepUntil(overdueAt(now, o.last))
+	o.last = now
 	if now-o.since >= failingAfter {
 		o.report(errDatabaseWait.Error(), "its transactions fail, most recently with this error: "+err.Error(), o.since)
 	}
@@ -111,8 +127,7 @@ func (s *streak) extend(err error) {
 	defer s.mu.Unlock()
 	s.count++
 	if s.count >= streakLength && now-s.since >= streakAfter {
-		pause := now - s.last
-		s.keepUntil(now + min(max(pausesCovered*pause, outageMemory), pause+maxOverdue))
+		s.keepUntil(overdueAt(now, s.last))
 		s.report("SHARD_TX_FAILING", fmt.Sprintf("a transaction has failed %d times in a row, most recently with this error: %v", s.count, err), s.since)
 	}
 	s.last, s.progress = now, s.shard.ReportedProgress()
@@ -132,7 +147,11 @@ func (s *expiringStall) report(reason, detail string, since time.Duration) {
 	s.shard.SetStall(s, reason, detail, since)
 }
 
+// keepUntil never shortens a report, because a rare job may fail several times in each of its runs.
 func (s *expiringStall) keepUntil(until time.Duration) {
+	if s.active {
+		until = max(until, s.until)
+	}
 	s.active, s.until = true, until
 	if !s.expiring {
 		s.expiring = true
@@ -155,7 +174,7 @@ func (s *expiringStall) withdraw() {
 
 func (s *expiringStall) expire() {
 	for wait := s.remaining(); wait > 0; wait = s.remaining() {
-		if clock.Sleep(s.shard.Lasting(), s.shard.Worker().Timers, min(wait, outageMemory)) != nil { // a renewal may shorten the time
+		if clock.Sleep(s.shard.Lasting(), s.shard.Worker().Timers, min(wait, outageMemory)) != nil { // a new report may end sooner
 			return
 		}
 	}

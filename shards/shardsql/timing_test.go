@@ -271,7 +271,14 @@ func TestOutageShowsInHealthAcrossShortCalls(t *testing.T) {
 			s.down.Store(false)
 			end()
 			require.Regexp(t, "^ok", s.health(t), name)
+			callFor(time.Second, nil)
 		}
+		s.down.Store(true)
+		for range 2 {
+			callFor(time.Second, nil)
+			time.Sleep(2 * outageMemory)
+		}
+		require.Regexp(t, "^stalled SHARD_DATABASE_WAIT", s.health(t), "a rare job is reported between its calls")
 	})
 }
 

@@ -1,5 +1,6 @@
 """What Django's transactions and connections mean in a fenced block."""
 
+import asyncio
 import socket
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
@@ -391,7 +392,7 @@ def test_what_leaves_a_block_can_read_but_not_write(store, alias, rows):
 
 
 @on_postgres
-@pytest.mark.parametrize("style", ["thread", "task"])
+@pytest.mark.parametrize("style", ["thread", "task", "submit", "executor"])
 def test_a_handler_writes_only_in_a_block_unless_it_says_so(store, alias, rows, weir_cluster, style):
     other = weir.django.Database(django_alias(store.driver, store.address))
     refusals, done = [], Future()
@@ -414,11 +415,20 @@ def test_a_handler_writes_only_in_a_block_unless_it_says_so(store, alias, rows, 
     async def handle_in_pool(shard):
         await sync_to_async(handle, thread_sensitive=False, executor=pool)(shard)
 
+    async def handle_in_executor(shard):
+        await asyncio.get_running_loop().run_in_executor(pool, handle, shard)
+
     pool = ThreadPoolExecutor(1)
     pool.submit(rows.count).result()  # a request has opened the thread's connection
-    weir_cluster.start(handle if style == "thread" else handle_in_pool, store.group, count=1)
+    handlers = {
+        "thread": handle, "task": handle_in_pool, "executor": handle_in_executor,
+        "submit": lambda shard: pool.submit(handle, shard).result(),
+    }
+    worker = weir_cluster.start(handlers[style], store.group, count=1)
     done.result(30)
     assert (refusals, store.values()) == (["SHARD_TX_ENDED"] * 3, [2])
+    worker.stop()
+    pool.submit(rows.create, v=3).result()  # the thread serves requests again
 
 
 def test_the_decorator_rejects_a_coroutine_function():
@@ -468,6 +478,33 @@ def test_a_handler_that_catches_errors_reconnects_outside_a_block(store, alias, 
 
     weir_cluster.start(handle, store.group, count=1)
     eventually(lambda: store.values() == [2], timeout=10)
+
+
+@on_postgres
+def test_any_thread_that_has_had_a_block_replaces_its_lost_connection(store, alias, rows):
+    shard = store.shard(1)
+    for value in (1, 2):
+        with weir.django.atomic(shard, alias):
+            rows.create(v=value)
+        terminate(store, alias)
+    with pytest.raises(django.db.Error):
+        rows.count()
+    assert rows.count() == 2
+
+
+@on_postgres
+def test_an_unfenced_commit_that_keeps_failing_is_a_stall(store, alias, rows, weir_cluster, monkeypatch):
+    def handle(shard):
+        while not shard.stopping.wait(0.01):
+            with suppress(IntegrityError), weir.django.unfenced(), transaction.atomic(alias):
+                rows.create(v=1)
+
+    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    with connections[alias].cursor() as cursor:
+        cursor.execute(f"ALTER TABLE {store.table} ADD up int DEFAULT 7 REFERENCES {store.table} INITIALLY DEFERRED")
+    worker = weir_cluster.start(handle, store.group, count=1)
+    shard, = eventually(lambda: worker.shards)
+    assert "foreign key" in eventually(ownership_of(shard).stall).detail
 
 
 @on_postgres

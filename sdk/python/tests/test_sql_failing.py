@@ -2,8 +2,9 @@
 
 import asyncio
 import queue
-from contextlib import suppress
+from contextlib import closing, suppress
 
+import psycopg
 import pytest
 from sql_fixtures import connect_async, made_up_shard
 
@@ -53,6 +54,34 @@ def test_progress_excuses_a_block_that_finds_nothing(store, no_delay, reports_pr
     assert bool(ownership_of(shard).stall()) != reports_progress
 
 
+@on_postgres
+def test_failures_add_up_although_each_call_has_a_new_database(store, no_delay):
+    shard = store.shard(1)
+    for step in range(6):
+        assert bool(ownership_of(shard).stall()) == (step == 5)
+        db = weir.sql.Database(lambda: psycopg.connect(store.address))
+        with closing(db), suppress(ZeroDivisionError):
+            db.run(shard, lambda _: 1 / (step == 5))
+    assert not ownership_of(shard).stall()
+
+
+@pytest.mark.parametrize("load", [0, 1])
+def test_load_excuses_an_optional_database(no_delay, load):
+    shard = made_up_shard("g", 1)
+    for _ in range(5):
+        failing.Attempt(shard, "a query", None).failed(OSError(), may_be_optional=True)
+        shard.load += load
+    assert bool(ownership_of(shard).stall()) != bool(load)
+
+
+def test_an_outage_lasts_between_hourly_calls(monkeypatch):
+    shard, began, outage = made_up_shard("g", 1), failing.now(), failing.Outage()
+    for minutes_ago in (119, 59, 58.9):
+        monkeypatch.setattr(failing, "now", lambda: began - 60 * minutes_ago)
+        outage.note_failure(shard, psycopg.OperationalError("refused"), failing.now(), has_run=False)
+    assert "refused" in ownership_of(shard).stall().detail
+
+
 def test_an_hourly_job_is_a_stall_between_its_failures(monkeypatch):
     shard, began = made_up_shard("g", 1), failing.now()
     for minutes_ago in range(299, 0, -60):
@@ -61,8 +90,11 @@ def test_an_hourly_job_is_a_stall_between_its_failures(monkeypatch):
     assert ownership_of(shard).stall().detail.endswith("ValueError: bad | event")
 
 
-@pytest.mark.parametrize("case, is_stalled", [("nothing else", True), ("a later write", False), ("duplicate", False)])
-def test_a_commit_after_a_caught_error_needs_a_write(store, no_delay, case, is_stalled):
+@pytest.mark.parametrize("case, then, is_stalled", [
+    ("duplicate", "nothing", True), ("duplicate", "write", False), ("duplicate", "progress", False),
+    ("missing column", "write", True), ("missing column", "progress", True),
+])
+def test_a_commit_after_a_caught_error_is_no_work_by_itself(store, no_delay, case, then, is_stalled):
     shard = store.shard(1)
     for step in range(6):
         with store.db.transaction(shard) as cursor:
@@ -71,7 +103,9 @@ def test_a_commit_after_a_caught_error_needs_a_write(store, no_delay, case, is_s
                 cursor.execute(store.insert(99) if case == "duplicate" else f"UPDATE {store.table} SET absent = 1")
             except Exception:
                 cursor.execute("rollback to savepoint s")
-            cursor.execute(store.insert(step) if case == "a later write" else "SELECT 1")
+            cursor.execute(store.insert(step) if then == "write" else "SELECT 1")
+        if then == "progress":
+            shard.progress()
     assert bool(ownership_of(shard).stall()) == is_stalled
 
 

@@ -76,6 +76,7 @@ class Incarnation:
         self._leader = ""
         self._reconnect_at = 0.0
         self._failures = 0  # sessions that have ended since the last ack
+        self._failing_since = 0.0
         self._timeouts = 0  # those of them that never responded
         self._members_hash = 0
         self._standby_at = math.inf
@@ -243,8 +244,11 @@ class Incarnation:
         if (denied or close.reason in ("WRONG_CLUSTER", "PROTOCOL_UNKNOWN")) and not self.lease.period.within_limit():
             raise WeirError(close.reason, close.text)
         self._failures += 1
+        if self._failures == 1:
+            self._failing_since = now()
         if self._failures % 100 == 20:  # a change of leader takes a few attempts, and an outage must not flood the log
-            log.warning("%s cannot reach the leader; retrying: %s", self._node, close.text)
+            log.warning("%s cannot reach the leader; retrying for %.0f s so far: %s",
+                        self._node, now() - self._failing_since, close.text)
         session.close()
         self._session = None
         self._leader = "" if self._leader == close.leader else close.leader

@@ -13,7 +13,7 @@ from weir._config import Config
 from weir._errors import WeirError
 from weir._run import run
 from weir._shard import Shard
-from weir._sql import django_connections, django_hooks, django_reads, django_writes
+from weir._sql import django_connections, django_hooks, django_pools, django_reads, django_writes
 from weir._sql.block import Block, rolled_back
 from weir._sql.django_results import eager
 from weir._sql.fenced import Fence, Loan
@@ -24,6 +24,7 @@ __all__ = ["Database", "WorkerCommand", "atomic", "unfenced"]
 T = TypeVar("T")
 
 django_connections.install()
+django_pools.install()
 django_reads.install()
 django_writes.install()
 
@@ -107,8 +108,8 @@ class Database(Fence[Any]):
     """
 
     def __init__(self, using: str | None = None, idle_timeout: float | None = None, parallel: bool = False) -> None:
-        super().__init__(idle_timeout, parallel)
         self._alias = using or DEFAULT_DB_ALIAS
+        super().__init__(self._alias, idle_timeout, parallel)
         self._spares = django_connections.Spares(self._alias)
 
     def _checked(self, function: Callable[..., T]) -> Callable[..., T]:
@@ -131,6 +132,8 @@ class Database(Fence[Any]):
     @contextmanager
     def _lend(self, shard: Shard, wrapper: Any) -> Iterator[Loan[Any]]:
         django_writes.watch(wrapper)  # it may have connected before this module was imported
+        django_connections.watch(wrapper)  # the thread may be the application's own
+        django_connections.close_if_dropped(wrapper)
         if wrapper.connection is None:
             self._connect(shard, wrapper)
         if wrapper.in_atomic_block or not wrapper.get_autocommit():

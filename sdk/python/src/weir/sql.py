@@ -20,6 +20,7 @@ from weir._sql.fenced import Fence, Loan, synchronous
 from weir._sql.guard import guard_of
 from weir._sql.polling import Waker
 from weir._sql.positions import Position
+from weir._sql.sites import identity_of
 from weir._sql.turns import Turns
 from weir._sql.waits import TaskWaits
 
@@ -39,7 +40,7 @@ class Database(Fence[Any]):
         self, connect: Callable[[], Any], max_connections: int = 8, idle_timeout: float | None = None,
         parallel: bool = False,
     ) -> None:
-        super().__init__(idle_timeout, parallel)
+        super().__init__(identity_of(connect), idle_timeout, parallel)
         if max_connections < 1:
             raise ValueError("max_connections must be at least 1")
         self._connect = synchronous(connect)

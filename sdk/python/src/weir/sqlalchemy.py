@@ -31,7 +31,7 @@ class Database(Fence[Connection]):
     """Runs fenced transactions on an engine with one of the drivers of `weir.sql`, and gives your code a Connection."""
 
     def __init__(self, engine: Engine, idle_timeout: float | None = None, parallel: bool = False) -> None:
-        super().__init__(idle_timeout, parallel)
+        super().__init__(engine, idle_timeout, parallel)
         if engine.dialect.is_async and not isinstance(self._waits, TaskWaits):
             raise TypeError("this engine has an async driver; use weir.sqlalchemy.AsyncDatabase")
         self._engine = engine

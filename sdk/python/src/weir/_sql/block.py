@@ -9,7 +9,7 @@ from weir._shard import ownership_of
 from weir._sql.claim import Claimer
 from weir._sql.cursor import misused
 from weir._sql.dialects import Link
-from weir._sql.failures import CommitUnknown, RolledBack, is_certain
+from weir._sql.failures import CommitUnknown, RolledBack, is_certain, needs_repair
 
 
 def rolled_back(cause: str) -> RolledBack:
@@ -72,6 +72,11 @@ class Block:
     def note_error(self, error: BaseException | None) -> None:
         if self.caught is None and error is not self._outer_error:
             self.caught = error
+
+    def note_write(self) -> None:
+        """A write may deal with a bad row, but a counter of retries does not make up for a missing column."""
+        if self.caught and not needs_repair(self.caught):
+            self.caught = None
 
     def after_caught(self, event: str) -> str:
         """Adds the error that has led to an event."""

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Any
 
 from asgiref.sync import SyncToAsync
@@ -10,12 +11,14 @@ from django.db.backends.signals import connection_created
 
 from weir._calls import in_call, task_scopes, thread_cleanups
 from weir._sql.failures import Failure, classify
+from weir._sql.guard import guard_of
+from weir._sql.sockets import has_input
 
 
 def install() -> None:
     thread_cleanups.append(connections.close_all)
     task_scopes.append(_own_thread)
-    connection_created.connect(_watch)
+    connection_created.connect(_watch_in_call)
 
 
 def check_others(reconnected: Any) -> None:
@@ -32,8 +35,20 @@ def _close_if_lost(wrapper: Any) -> None:
         wrapper.close()
 
 
-def _watch(connection: Any, **_: object) -> None:
-    if in_call.get() and _execute not in connection.execute_wrappers:
+def close_if_dropped(wrapper: Any) -> None:
+    """Saves a rare job from failing on a session that the server ended long ago. A healthy one costs no round trip."""
+    guard = guard_of(wrapper.connection)
+    if guard and has_input(partial(guard.descriptor, wrapper.connection)):
+        _close_if_lost(wrapper)
+
+
+def _watch_in_call(connection: Any, **_: object) -> None:
+    if in_call.get():
+        watch(connection)
+
+
+def watch(connection: Any) -> None:
+    if _execute not in connection.execute_wrappers:
         connection.execute_wrappers.insert(0, _execute)  # an open `execute_wrapper` block will remove the last one
 
 

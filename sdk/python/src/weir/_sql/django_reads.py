@@ -4,7 +4,7 @@ A handler often looks for work before it opens a block. If it only logs the erro
 """
 
 import re
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import wraps
 from typing import Any
@@ -16,6 +16,7 @@ from weir._lease import now
 from weir._shard import Shard, ownership_of
 from weir._sql import fenced
 from weir._sql.failing import Attempt
+from weir._sql.failures import Failure, classify
 from weir._sql.sites import call_site
 
 # A statement is recognized by its beginning, up to the first literal or parameter.
@@ -24,17 +25,21 @@ _BEGINNING = 100
 
 
 def install() -> None:
-    """Django has neither a signal nor a wrapper for a connection that fails, and any thread may open one."""
-    original = BaseDatabaseWrapper.connect
+    """Django has neither a signal nor a wrapper for these failures, and any thread may have a connection."""
+    BaseDatabaseWrapper.connect = _watching(BaseDatabaseWrapper.connect, "connecting to the database")
+    BaseDatabaseWrapper.commit = _watching(BaseDatabaseWrapper.commit, "an unfenced commit at the database", call_site)
 
-    @wraps(original)
-    def connect(wrapper: Any) -> None:
+
+def _watching(
+    method: Callable[[Any], None], kind: str, site: Callable[[], Hashable] = lambda: None,
+) -> Callable[[Any], None]:
+    @wraps(method)
+    def call(wrapper: Any) -> None:
         shard = must_fence.get()
-        kind = f"connecting to the database {wrapper.alias!r}"
-        with _watched(shard, kind, None) if isinstance(shard, Shard) else nullcontext():
-            original(wrapper)
+        with _watched(shard, f"{kind} {wrapper.alias!r}", site()) if isinstance(shard, Shard) else nullcontext():
+            method(wrapper)
 
-    BaseDatabaseWrapper.connect = connect
+    return call
 
 
 def watched(alias: str, sql: object) -> AbstractContextManager[None]:
@@ -54,7 +59,7 @@ def _watched(shard: Shard, kind: str, site: Hashable) -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        attempt.failed(error)
+        attempt.failed(error, may_be_optional=classify(error) == Failure.DISCONNECTED)
         raise
     finally:
         ownership.clear_stall(attempt)

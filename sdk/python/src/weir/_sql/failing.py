@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Hashable
-from dataclasses import dataclass
 
 from weir._errors import decisive, describe
 from weir._lease import now
@@ -16,7 +15,7 @@ OUTAGE_STALL = 2.0
 OUTAGE_MEMORY = 60.0
 # An application also rolls back on purpose, so its blocks must fail this often, and for this long.
 STREAK_LENGTH, STREAK_STALL = 5, 30.0
-# That report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
+# A report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
 PAUSES_COVERED, MAX_OVERDUE = 3, 600.0
 # Any other error of a view may be its client's, who is told of it.
 BUGS = (AttributeError, ImportError, NameError, TypeError)
@@ -24,11 +23,31 @@ BUGS = (AttributeError, ImportError, NameError, TypeError)
 TIMEOUTS = (asyncio.CancelledError, asyncio.TimeoutError, TimeoutError)
 
 
+class _Streak:
+    """Consecutive failures. Their report ends at `until`, unless another renews it."""
+
+    def __init__(self, since: float) -> None:
+        self.since = since
+        self.count = 0
+        self.until = 0.0
+        self._last = now()
+        # What the handler had reported by the last failure.
+        self.progress = 0
+        self.load = 0
+
+    def extend(self) -> None:
+        """Never shortens the report, because a rare job may fail several times in each of its runs."""
+        pause = now() - self._last
+        self.until = max(self.until, now() + min(max(PAUSES_COVERED * pause, OUTAGE_MEMORY), pause + MAX_OVERDUE))
+        self.count += 1
+        self._last = now()
+
+
 class Outage:
     """A shard's consecutive transactions that one database has failed."""
 
     def __init__(self) -> None:
-        self._since: float | None = None
+        self._streak: _Streak | None = None
 
     def note_failure(self, shard: Shard, error: BaseException, began: float, has_run: bool) -> None:
         cause = decisive(error)
@@ -41,24 +60,15 @@ class Outage:
             if has_run:  # the database has served the block, whose error is its own
                 self.end(shard)
             return
-        is_first = self._since is None
-        since = self._since or began
-        self._since = since
-        if is_outage or not is_first:  # a single other failure may be that of one request
-            until = now() + OUTAGE_MEMORY
-            ownership_of(shard).set_stall(self, "SHARD_DATABASE_WAIT", detail, since, OUTAGE_STALL, until)
+        streak = self._streak or _Streak(began)
+        self._streak = streak
+        streak.extend()
+        if is_outage or streak.count > 1:  # a single other failure may be that of one request
+            ownership_of(shard).set_stall(self, "SHARD_DATABASE_WAIT", detail, streak.since, OUTAGE_STALL, streak.until)
 
     def end(self, shard: Shard) -> None:
-        self._since = None
+        self._streak = None
         ownership_of(shard).clear_stall(self)
-
-
-@dataclass
-class _Streak:
-    since: float
-    last: float
-    count: int = 0
-    progress: int = 0  # what the handler had reported by the last failure
 
 
 class Attempt:
@@ -80,22 +90,25 @@ class Attempt:
         if ownership.attachments.pop(self._key, None):
             ownership.clear_stall(self._key)
 
-    def failed(self, error: BaseException) -> None:
-        """Progress between two runs means an idle shard, if the error allows that. Progress in a block is undone."""
+    def failed(self, error: BaseException, may_be_optional: bool = False) -> None:
+        """Progress between two runs means an idle shard, if the error allows that. Progress in a block is undone.
+
+        Likewise, load shows that the handler can work without something that may be optional, such as a replica.
+        """
         cause = decisive(error)
         if self._shard.stopping.is_set() or (not isinstance(cause, BUGS) and in_view()):
             return
         ownership = ownership_of(self._shard)
         streak = ownership.attachments.get(self._key)
-        if not streak or (self._progress > streak.progress and may_mean_no_work(cause)):
+        is_idle = streak and self._progress > streak.progress and may_mean_no_work(cause)
+        if not streak or is_idle or (may_be_optional and self._shard.load > streak.load):
             ownership.clear_stall(self._key)
-            streak = _Streak(self.began, self.began)
+            streak = _Streak(self.began)
             ownership.attachments[self._key] = streak
-        pause = now() - streak.last
-        until = now() + min(max(PAUSES_COVERED * pause, OUTAGE_MEMORY), pause + MAX_OVERDUE)
-        streak.count += 1
-        streak.last = now()
+        streak.extend()
         streak.progress = ownership.reported_progress
+        streak.load = self._shard.load
         if streak.count >= STREAK_LENGTH and now() - streak.since >= STREAK_STALL:
             detail = f"{self._kind} has failed {streak.count} times in a row, most recently with this error: "
-            ownership.set_stall(self._key, "SHARD_TX_FAILING", detail + describe(error), streak.since, until=until)
+            detail += describe(error)
+            ownership.set_stall(self._key, "SHARD_TX_FAILING", detail, streak.since, until=streak.until)

@@ -3,10 +3,11 @@
 import inspect
 import logging
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
+from weakref import WeakKeyDictionary
 
 from weir._calls import is_async
 from weir._config import Failsafe
@@ -22,7 +23,7 @@ from weir._sql.cursor import Cursor
 from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
 from weir._sql.failing import Attempt, Outage
-from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify, is_duplicate
+from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify
 from weir._sql.polling import Waker, repeat
 from weir._sql.sites import call_site
 from weir._sql.sockets import interrupter, keep_alive
@@ -39,6 +40,7 @@ PREEMPT_AFTER = 0.1
 CLAIM_TIMEOUT = 30.0
 # After how long a blocked claim, a wait for the database and a long block count as stalls.
 CLAIM_STALL, WAIT_STALL, BLOCK_STALL = 1.0, 3.0, 30.0
+LONG_BLOCK = "a transaction has not ended; it waits for a lock, a slow statement or your own code"
 # For how long a cancelled task waits for its rollback.
 ROLLBACK_TIMEOUT = 1.0
 
@@ -65,8 +67,8 @@ class _State:
 
     owner: Owner
     claim_began: float
+    outage: Outage
     claimed: bool = False
-    outage: Outage = field(default_factory=Outage)
 
 
 class _Stopping(Exception):
@@ -78,7 +80,9 @@ class Fence(ABC, Generic[H]):
 
     _waits = THREADS
 
-    def __init__(self, idle_timeout: float | None, parallel: bool) -> None:
+    def __init__(self, target: Hashable, idle_timeout: float | None, parallel: bool) -> None:
+        # Failures count by the database, because an application may create one of these objects for each call.
+        self._target = target
         self._parallel = parallel
         self._has_warned = False
         self._idle_timeout = idle_timeout
@@ -136,7 +140,7 @@ class Fence(ABC, Generic[H]):
         ownership = ownership_of(shard)
         ownership.check()
         state = self._state(shard)
-        call = Attempt(shard, "a transaction", (self, call_site()))
+        call = Attempt(shard, "a transaction", (self._target, call_site()))
         entered = None
         try:
             if not state.claimed:
@@ -151,7 +155,7 @@ class Fence(ABC, Generic[H]):
         finally:
             ownership.clear_stall(call)
         state.outage.end(shard)
-        if (caught := entered[0].caught) and not is_duplicate(caught):
+        if caught := entered[0].caught:
             call.failed(caught)
         else:
             call.succeeded()
@@ -222,6 +226,7 @@ class Fence(ABC, Generic[H]):
             except _Stopping:
                 return False
             shard.load += items
+            shard.progress()  # the function has said whether there was work, which excuses a caught duplicate
             return bool(items)
 
         repeat(shard, step, interval, wake_on, self._waits)
@@ -293,9 +298,13 @@ class Fence(ABC, Generic[H]):
         return ownership_of(shard).tenure.lease + 1 if self._idle_timeout is None else self._idle_timeout
 
     def _state(self, shard: Shard) -> _State:
-        states = ownership_of(shard).attachments
-        state: _State = states.get(self) or states.setdefault(self, _State(Owner(shard, self._parallel), now()))
-        return state
+        attached = ownership_of(shard).attachments
+        states: WeakKeyDictionary[Fence[H], _State]
+        states = attached.get(_State) or attached.setdefault(_State, WeakKeyDictionary())
+        if state := states.get(self):
+            return state
+        outage = attached.setdefault((Outage, self._target), Outage())
+        return states.setdefault(self, _State(Owner(shard, self._parallel), now(), outage))
 
     @staticmethod
     def _expect_response(shard: Shard, call: object) -> None:
@@ -313,7 +322,7 @@ class Fence(ABC, Generic[H]):
             block = Block(link, self._idle_timeout_of(shard))
             with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()
-                ownership.set_stall(call, "SHARD_DATABASE_WAIT", "a transaction has not ended", now(), BLOCK_STALL)
+                ownership.set_stall(call, "SHARD_DATABASE_WAIT", LONG_BLOCK, now(), BLOCK_STALL)
                 with guard.admitting(block), loan.enter(block) as handle:
                     yield block, handle
                 self._expect_response(shard, call)
@@ -337,6 +346,7 @@ class Fence(ABC, Generic[H]):
     def _claim(self, shard: Shard, state: _State, call: object) -> None:
         """Repeats the claim until nothing blocks it. It holds no connection while it waits."""
         ownership = ownership_of(shard)
+        source = (self._target, "claim")
         deadline, pause = now() + CLAIM_TIMEOUT, 0.01
         while True:
             ownership.check()
@@ -346,9 +356,9 @@ class Fence(ABC, Generic[H]):
             )
             if not blocker:
                 state.claimed = True
-                ownership.clear_stall((self, "claim"))
+                ownership.clear_stall(source)
                 return
-            ownership.set_stall((self, "claim"), "SHARD_CLAIM_BLOCKED", blocker, state.claim_began, CLAIM_STALL)
+            ownership.set_stall(source, "SHARD_CLAIM_BLOCKED", blocker, state.claim_began, CLAIM_STALL)
             if now() >= deadline or shard.stopping.is_set():
                 raise WeirError("SHARD_CLAIM_BLOCKED", blocker)
             self._waits.event().wait(pause)

@@ -158,7 +158,7 @@ class Guard(ABC):
             if sql[:8] == ("ROLLBACK" if isinstance(sql, str) else b"ROLLBACK"):  # an exception leaves a savepoint
                 block.note_error(sys.exc_info()[1])
             elif block.caught and syntax.writing(sql):
-                block.caught = None
+                block.note_write()
         block.has_new_work = True
 
     def _require_open(self, block: Block, connection: Any) -> None:

@@ -1,9 +1,10 @@
-"""Reads from the stack which part of the application has opened a transaction."""
+"""Recognizes which part of the application has opened a transaction, and at which database."""
 
 import sys
 from collections.abc import Hashable, Iterator
+from functools import partial
 from itertools import islice
-from types import FrameType
+from types import CellType, FrameType, FunctionType, MethodType
 
 from weir._calls import in_call
 
@@ -17,6 +18,24 @@ def call_site() -> Hashable:
     """Has two levels, because applications often open all transactions through a helper of their own."""
     own = (frame for frame in _frames() if not _module(frame).startswith(_PLUMBING))
     return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(own, 2))
+
+
+def identity_of(value: object, depth: int = 3) -> Hashable:
+    """Is the same for the functions that one `lambda` or `partial` yields from the same values."""
+    if depth and isinstance(value, partial):
+        parts = [value.func, *value.args, *value.keywords.values()]
+    elif depth and isinstance(value, FunctionType):
+        parts = [value.__code__, *(value.__defaults__ or ()), *map(_content, value.__closure__ or ())]
+    else:
+        return value if isinstance(value, (str, int, MethodType)) else id(value)
+    return tuple(identity_of(part, depth - 1) for part in parts)
+
+
+def _content(cell: CellType) -> object:
+    try:
+        return cell.cell_contents
+    except ValueError:  # the variable is assigned later
+        return cell
 
 
 def in_view() -> bool:

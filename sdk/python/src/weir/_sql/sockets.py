@@ -1,6 +1,7 @@
 """Keeps a driver from waiting for a database which does not respond."""
 
 import os
+import select
 import socket
 from collections.abc import Callable
 from contextlib import suppress
@@ -17,6 +18,16 @@ def keep_alive(find_descriptor: Callable[[], int | None]) -> None:
                 connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE)
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE)
+
+
+def has_input(find_descriptor: Callable[[], int | None]) -> bool:
+    """An idle connection has input once the server has closed it, or has sent a notification."""
+    with suppress(Exception):  # the connection is closed, or the system lacks poll
+        if (descriptor := find_descriptor()) is not None:
+            poller = select.poll()
+            poller.register(descriptor, select.POLLIN)
+            return bool(poller.poll(0))
+    return False
 
 
 def _duplicate(descriptor: int) -> socket.socket:
