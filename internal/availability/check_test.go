@@ -345,3 +345,18 @@ func TestAStopThatNoLeaderHasHeardCostsALease(t *testing.T) {
 	require.Equal(t, []Kind{Gap}, stoppedAt(95, 120))
 	require.Equal(t, []Kind{Gap}, stoppedAt(94, 118), "the leader had a second to learn of the stop")
 }
+
+func TestTheDestinationOfAMoveMayShutDownWithoutAQuorum(t *testing.T) {
+	check := func(shutdown, stop, resumed float64) []Kind {
+		run := handoff(resumed)
+		run.Shards[0].Ownerships[0].Canceled, run.Shards[0].Ownerships[0].Held.To = sec(100), sec(stop)
+		destination := killed("c", 0, 111)
+		destination.Ineligible = []Interval{span(shutdown, end)}
+		run.Workers, run.Outages = append(run.Workers, destination), []Interval{span(104, 116)}
+		return kinds(run, nil)
+	}
+	require.Empty(t, check(102, 105, 130))
+	require.Equal(t, []Kind{Gap}, check(102, 105, 131))
+	require.Equal(t, []Kind{Gap}, check(99, 105, 130), "the worker was shutting down before the move")
+	require.Equal(t, []Kind{Gap}, check(102, 103, 130), "the leader had a second to offer it the shard")
+}

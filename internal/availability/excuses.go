@@ -100,6 +100,7 @@ func (f *facts) leaseWaits(s *Shard, gap Interval, struck map[loss]bool) (waits 
 		case owner != nil, f.releaseWasLost(s, l):
 			free = max(free, l.at+f.Lease-f.Lease/5) // the last renewal may be two heartbeats old
 		case (l.at+Lag >= free || f.Coincidence) && f.mayHaveChosen(l): // a proof of exit frees the shard earlier
+		case f.mayBeDestination(s, l):
 		default:
 			continue
 		}
@@ -132,6 +133,14 @@ func (f *facts) mayHaveChosen(l loss) bool {
 		return true
 	}
 	return l.worker.Defective && f.unproven.meets(Interval{l.at - Lag, l.at + Lag})
+}
+
+// mayBeDestination reports whether the worker was lost during a move of the shard that may have led to it. A move's destination is chosen
+// before the handler is canceled, and gets the shard once a leader learns of the stop.
+func (f *facts) mayBeDestination(s *Shard, l loss) bool {
+	return !l.defect && slices.ContainsFunc(s.Ownerships, func(o Ownership) bool {
+		return o.Canceled > 0 && l.worker.eligible.has(o.Canceled) && o.Canceled <= l.at && l.at <= f.leaderless.after(o.Held.To, commitTime)
+	})
 }
 
 // releaseWasLost reports whether a handler of the lost worker had returned, but no leader could be told before the loss.
