@@ -1,6 +1,7 @@
 """What health says of a handler that catches the errors of its transactions."""
 
 import asyncio
+import logging
 import queue
 from contextlib import closing, suppress
 
@@ -52,6 +53,50 @@ def test_progress_excuses_a_block_that_finds_nothing(store, no_delay, reports_pr
         if reports_progress:
             shard.progress()
     assert bool(ownership_of(shard).stall()) != reports_progress
+
+
+def fail_and_log(level=logging.ERROR):
+    try:
+        raise ValueError("bad event")
+    except ValueError:
+        logging.getLogger("app").log(level, "skipped")
+
+
+@pytest.mark.parametrize("steps, is_stalled", [
+    ("read error", True), ("read error write", False), ("write error", False), ("read info", False),
+])
+def test_an_error_that_a_block_only_logs_is_a_stall(store, no_delay, caplog, steps, is_stalled):
+    caplog.set_level(logging.INFO)
+    shard = store.shard(1)
+    for value in range(5):
+        with store.db.transaction(shard) as cursor:
+            for step in steps.split():
+                if step in ("error", "info"):
+                    fail_and_log(logging.getLevelName(step.upper()))
+                else:
+                    cursor.execute(store.insert(value) if step == "write" else "SELECT 1")
+    assert bool(ownership_of(shard).stall()) == is_stalled
+    assert caplog.messages == ["skipped"] * 5
+
+
+@on_postgres
+@pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
+def test_a_logged_error_counts_only_for_the_block_of_its_task(store, no_delay, driver):
+    async def handle(db, shard, logs):
+        for _ in range(5):
+            async with db.transaction(shard):
+                await asyncio.sleep(0.02)
+                if logs:
+                    fail_and_log()
+        return bool(ownership_of(shard).stall())
+
+    async def main():
+        db = weir.sql.AsyncDatabase(lambda: connect_async(driver, store.address))
+        shards = store.shard(1), made_up_shard(store.group, 2, name="1")
+        assert await asyncio.gather(handle(db, shards[0], True), handle(db, shards[1], False)) == [True, False]
+        await db.close()
+
+    asyncio.run(main())
 
 
 @on_postgres

@@ -27,6 +27,7 @@ class Block:
         self.failure: Exception | None = None
         # The first error since the last write. A block that commits with one has caught it, and may have done nothing.
         self.caught: BaseException | None = None
+        self.has_just_written: Callable[[], object] = lambda: False  # parses the last statement only on demand
         self.has_new_work = False  # since the beginning, or the last checkpoint
         self.is_ending = False  # only the last flush remains, which needs no checkpoint
         self.has_checkpoints = False  # commits and rollbacks become checkpoints and rewinds, instead of failures
@@ -72,6 +73,11 @@ class Block:
     def note_error(self, error: BaseException | None) -> None:
         if self.caught is None and error is not self._outer_error:
             self.caught = error
+
+    def note_logged(self, error: BaseException | None) -> None:
+        """An error right after a write is probably that of an optional step, such as updating a cache."""
+        if not self.has_just_written():
+            self.note_error(error)
 
     def note_write(self) -> None:
         """A write may deal with a bad row, but a counter of retries does not make up for a missing column."""

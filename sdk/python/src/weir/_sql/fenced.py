@@ -24,6 +24,7 @@ from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
 from weir._sql.failing import Attempt, Outage
 from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify
+from weir._sql.logged import Listening
 from weir._sql.polling import Waker, repeat
 from weir._sql.sites import call_site
 from weir._sql.sockets import interrupter, keep_alive
@@ -323,7 +324,7 @@ class Fence(ABC, Generic[H]):
             with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()
                 ownership.set_stall(call, "SHARD_DATABASE_WAIT", LONG_BLOCK, now(), BLOCK_STALL)
-                with guard.admitting(block), loan.enter(block) as handle:
+                with guard.admitting(block), loan.enter(block) as handle, Listening(block.note_logged):
                     yield block, handle
                 self._expect_response(shard, call)
                 block.commit()

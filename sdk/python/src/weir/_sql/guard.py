@@ -6,6 +6,7 @@ import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 from weir._errors import WeirError
@@ -155,6 +156,8 @@ class Guard(ABC):
             syntax = self._syntax(connection)
             if word := syntax.ending(sql):
                 block.fail(rolled_back(f"the statement {word} would end the fenced transaction"))
+            if sql[:7] != ("RELEASE" if isinstance(sql, str) else b"RELEASE"):
+                block.has_just_written = partial(syntax.writing, sql)
             if sql[:8] == ("ROLLBACK" if isinstance(sql, str) else b"ROLLBACK"):  # an exception leaves a savepoint
                 block.note_error(sys.exc_info()[1])
             elif block.caught and syntax.writing(sql):

@@ -1,0 +1,41 @@
+"""Notices an exception that a block catches and logs. To the database, that block looks like a poll without work."""
+
+import logging
+import sys
+from collections.abc import Callable
+from contextvars import ContextVar
+from functools import cache
+from typing import Any
+
+Listener = Callable[[BaseException | None], None]
+
+_listener: ContextVar[Listener | None] = ContextVar("weir_log_listener", default=None)
+
+
+class Listening:
+    """Passes on the exceptions that the current thread or task is handling when it logs a warning or an error."""
+
+    def __init__(self, listener: Listener) -> None:
+        self._listener = listener
+        self._outer = _listener.get()
+
+    def __enter__(self) -> None:
+        _install()
+        _listener.set(self._listener)
+
+    def __exit__(self, *_: object) -> None:
+        _listener.set(self._outer)  # `reset` would raise in another context, where FastAPI ends a dependency
+
+
+@cache
+def _install() -> None:
+    """A handler on the root logger would miss loggers that do not propagate, and would disable `basicConfig`."""
+    create = logging.getLogRecordFactory()
+
+    def create_and_listen(*args: Any, **kwargs: Any) -> logging.LogRecord:
+        record = create(*args, **kwargs)
+        if (listener := _listener.get()) and (record.levelno or 0) >= logging.WARNING:  # `makeLogRecord` has no level
+            listener(sys.exc_info()[1])
+        return record
+
+    logging.setLogRecordFactory(create_and_listen)
