@@ -34,7 +34,7 @@ func policyMutants() (all []leaseMutant) {
 		{"turns", waits, "to == WantedWorker &&", "false &&", "TestCrash_IsolatedShardsTakeTurns"},
 		{"busy-worker", waits, "s.isolatedMS/busyShare", "0", "TestCrash_RetriesThatCostOthersAreRare"},
 		{"only-worker", waits, "to == OnlyWorker &&", "false &&", "TestCrash_RetriesThatCostOthersAreRare"},
-		{"patience", isolate, "|| i.nowMS >= dueMS+c.PatienceMS(kind)", "", "TestCrash_AShardIsRetriedAlthoughNoWorkerCanBeEmptied"},
+		{"patience", isolate, "|| i.nowMS >= dueMS+", "|| false && i.nowMS >= dueMS+", "TestCrash_AShardIsRetriedAlthoughNoWorkerCanBeEmptied"},
 		{"probation", probation, "a.Workers.Count < 2", "true", "TestNewWorkersMustOutliveThoseThatKeepCrashing"},
 		{"older-worker", probation, ", oldestMS*2/3", "", "TestCrash_ProbationNeedsAMuchOlderWorker"},
 		{"lost-together", probation, "l.RegisteredMS < w.FirstMS", "false", "TestCrash_OnlyASeriesOfUnexplainedOnesMeansProbation"},
