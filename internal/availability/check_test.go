@@ -360,3 +360,16 @@ func TestTheDestinationOfAMoveMayShutDownWithoutAQuorum(t *testing.T) {
 	require.Equal(t, []Kind{Gap}, check(99, 105, 130), "the worker was shutting down before the move")
 	require.Equal(t, []Kind{Gap}, check(102, 103, 130), "the leader had a second to offer it the shard")
 }
+
+func TestADestinationThatShutsDownWithAQuorumCostsNoLease(t *testing.T) {
+	check := func(resumed float64) []Kind {
+		run := handoff(resumed)
+		run.Shards[0].Ownerships[0].Canceled, run.Shards[0].Ownerships[0].Held.To = sec(100), sec(105)
+		destination := killed("c", 0, 104.5)
+		destination.Ineligible = []Interval{span(101, end)}
+		run.Workers = append(run.Workers, destination)
+		return kinds(run, nil)
+	}
+	require.Empty(t, check(106))
+	require.Equal(t, []Kind{Gap}, check(114))
+}

@@ -135,19 +135,25 @@ func (f *facts) mayHaveChosen(l loss) bool {
 	return l.worker.Defective && f.unproven.meets(Interval{l.at - Lag, l.at + Lag})
 }
 
-// mayBeDestination reports whether the worker was lost during a move of the shard that may have led to it. A move's destination is chosen
-// before the handler is canceled, and gets the shard once a leader learns of the stop.
+// mayBeDestination reports whether a move of the shard may have led to a worker that then shut down, and exited without a quorum. The
+// destination is chosen before the handler is canceled, and gets the shard once a leader learns of the stop.
 func (f *facts) mayBeDestination(s *Shard, l loss) bool {
-	return !l.defect && slices.ContainsFunc(s.Ownerships, func(o Ownership) bool {
-		return o.Canceled > 0 && l.worker.eligible.has(o.Canceled) && o.Canceled <= l.at && l.at <= f.leaderless.after(o.Held.To, commitTime)
+	shuttingDown := union(l.worker.Ineligible).has(l.at - 1)
+	return shuttingDown && !l.defect && slices.ContainsFunc(s.Ownerships, func(o Ownership) bool {
+		return o.Canceled > 0 && o.Canceled <= l.at && l.worker.eligible.has(o.Canceled) && f.stopUnheard(&o, l.at)
 	})
 }
 
 // releaseWasLost reports whether a handler of the lost worker had returned, but no leader could be told before the loss.
 func (f *facts) releaseWasLost(s *Shard, l loss) bool {
 	return slices.ContainsFunc(s.Ownerships, func(o Ownership) bool {
-		return o.Worker == l.worker.ID && o.Held.To < l.at && f.leaderless.covers(Interval{min(o.Held.To+commitTime, l.at-1), l.at})
+		return o.Worker == l.worker.ID && o.Held.To < l.at && f.stopUnheard(&o, l.at)
 	})
+}
+
+// stopUnheard reports whether there is no leader at the given time, and none has had the time to learn that the handler has returned.
+func (f *facts) stopUnheard(o *Ownership, at time.Duration) bool {
+	return f.leaderless.covers(Interval{min(o.Held.To+commitTime, at-1), at})
 }
 
 func (s *Shard) ownershipEndedBy(l loss) *Ownership {
