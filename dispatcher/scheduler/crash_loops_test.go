@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -34,25 +35,52 @@ func (w *world) crashLoop(forMS uint64, dies func(n fsm.Node, nowMS uint64) bool
 	return isolatedMS
 }
 
+// deployCrashing replaces the workers of a new group with ones that crash at the given ages.
+func deployCrashing(t *testing.T, workers int, lifeMS func() uint64) (w *world, dies func(fsm.Node, uint64) bool) {
+	w = newGroupWorld(t, 9)
+	for range workers {
+		w.process()
+	}
+	w.scheduleFor(20_000)
+	beganMS, lives := w.s.Meta().TimeMS, map[fsm.Incarnation]uint64{}
+	dies = func(n fsm.Node, nowMS uint64) bool {
+		if lives[n.Incarnation] == 0 {
+			lives[n.Incarnation] = lifeMS()
+		}
+		return n.RegisteredMS >= beganMS && nowMS-n.RegisteredMS >= lives[n.Incarnation]
+	}
+	for n := range w.s.View().Workers("g") {
+		w.must(&fsm.Goodbye{Node: n.Name, Incarnation: n.Incarnation})
+		w.crashLoop(1_000, dies)
+		w.process()
+		w.crashLoop(4_000, dies)
+	}
+	return w, dies
+}
+
 func TestCrash_AReleaseThatCrashesEverywhereKeepsNoShardIsolated(t *testing.T) {
-	for _, lifeMS := range []uint64{8_000, 20_000} {
-		w := newGroupWorld(t, 9)
-		for range 3 {
-			w.process()
+	for _, workers := range []int{2, 3} {
+		for _, lifeMS := range []uint64{8_000, 10_000, 20_000} {
+			w, dies := deployCrashing(t, workers, func() uint64 { return lifeMS })
+			require.LessOrEqual(t, w.crashLoop(80_000, dies), 15_000, "only an isolation can show that the shard is not the cause")
+			require.Zero(t, w.crashLoop(80_000, dies), "%d workers, %d ms", workers, lifeMS)
 		}
-		w.scheduleFor(20_000)
-		beganMS := w.s.Meta().TimeMS
-		dies := func(n fsm.Node, nowMS uint64) bool {
-			return n.RegisteredMS >= beganMS && nowMS-n.RegisteredMS >= lifeMS
-		}
-		for n := range w.s.View().Workers("g") {
-			w.must(&fsm.Goodbye{Node: n.Name, Incarnation: n.Incarnation})
-			w.crashLoop(1_000, dies)
-			w.process()
-			w.crashLoop(4_000, dies)
-		}
-		require.LessOrEqual(t, w.crashLoop(80_000, dies), 35_000, "only an isolation can show that the shard is not the cause")
-		require.Zero(t, w.crashLoop(80_000, dies))
+	}
+}
+
+func TestCrash_AReleaseThatCrashesAtRandomAgesStarvesNoShard(t *testing.T) {
+	for _, workers := range []int{2, 3} {
+		random := rand.New(rand.NewPCG(1, 1))
+		w, dies := deployCrashing(t, workers, func() uint64 { return 5_000 + random.Uint64N(10_000) })
+		worked := make([]int, 9)
+		isolatedMS := w.crashLoop(400_000, func(n fsm.Node, nowMS uint64) bool {
+			for _, id := range w.shardsOn(n.Incarnation) {
+				worked[id-1]++
+			}
+			return dies(n, nowMS)
+		})
+		require.Positive(t, isolatedMS, "such crashes look like those of several poison shards")
+		require.GreaterOrEqual(t, 100*slices.Min(worked)/slices.Max(worked), 80, "%d workers", workers)
 	}
 }
 

@@ -68,18 +68,23 @@ func (p *planner) breakTies() {
 
 // spreadTied moves a worker's tied shards that have the given strikes to workers with fewer such shards.
 func (p *planner) spreadTied(from *node, strikes int) {
-	workers := p.pool(p.feedByID(p.group.ID)).members
+	workers := p.pool(p.feedByID(p.group.ID))
+	source := workers.member(from)
+	if source == nil {
+		return // it is no longer eligible, so all its shards leave anyway
+	}
 	for row := range p.in.View.DispatchersOn(from.incarnation) {
 		if c := p.crashesOf(row); !c.Tied() || c.Strikes != strikes || !p.movable(row) || p.pinned(row) {
 			continue
 		}
-		to := slices.IndexFunc(workers, func(m member) bool {
-			return m.free() && m.trust <= onProbation && p.rivalsOn(m.node, strikes)+1 < p.rivalsOn(from, strikes)
+		to := slices.IndexFunc(workers.members, func(m member) bool {
+			return m.free() && m.trust <= onProbation && workers.keepsSpread(source, &m, 1) &&
+				p.rivalsOn(m.node, strikes)+1 < p.rivalsOn(from, strikes)
 		})
 		if to < 0 || p.room() == 0 {
 			return
 		}
-		p.move(row, from, &workers[to], "it keeps crashing together with other shards, and one of them may be the cause")
+		p.move(row, from, &workers.members[to], "it keeps crashing together with other shards, and one of them may be the cause")
 		from.strikeCounts[strikes]--
 	}
 }

@@ -41,7 +41,9 @@ func (w *world) scheduleWith(in scheduler.Input) {
 	}
 	for range 2 { // the stops, and then the starts
 		for n := range w.s.View().Nodes() {
-			w.applyOrders(n.Incarnation)
+			if !isGone(n) {
+				w.applyOrders(n.Incarnation)
+			}
 		}
 	}
 	w.wait(200)

@@ -16,6 +16,7 @@ func policyMutants() (all []leaseMutant) {
 		{"hidden-runs", strikes, " || l.Inherited:", ":", "TestCrash_RunsThatElectionsHideClearNoShard"},
 		{"same-age", losses, "apartMS < sameAgeMS", "false", "TestCrash_WorkersThatDieIdleAtTheSameAgeClearTheShards"},
 		{"crashes-everywhere", losses, "markSameAge(losses)", "", "TestCrash_AReleaseThatCrashesEverywhereKeepsNoShardIsolated"},
+		{"futile-wait", waits, "case s.doubted &&", "case false &&", "TestCrash_AReleaseThatCrashesAtRandomAgesStarvesNoShard"},
 		{"ties", strikes, "s.Strikes >= tiedStrikes", "false", "TestCrash_ShardsThatAlwaysRestartTogetherAreMovedApart"},
 		{"other-losses", strikes, "r.unusual || !alone", "r.unusual || false", "TestCrash_OnesAmongUnrelatedLossesCauseNoLongWait"},
 		{"clearing", strikes, "case r.ranMS < r.ClearMS:", "case true:", "TestCrash_ALongerRunClearsAShard"},

@@ -33,7 +33,7 @@ const (
 
 // Workers.
 const (
-	// relatedMS is the time within which two crashes of idle workers are taken to have one cause. Unrelated losses are rarely that close.
+	// relatedMS is the time within which two crashes are taken to have one cause. Unrelated losses are rarely that close.
 	relatedMS = 30_000
 	// sameAgeMS is that time for workers that die at the same age. It spans three retries of an isolated shard.
 	sameAgeMS = 90_000

@@ -1,6 +1,10 @@
 package crashpolicy
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
 
 // A release that crashes on every worker leaves none of them idle, and takes some shard with it more often than the others. But its crashes
 // come at a fixed time after the start of the worker, and those of a shard at a fixed time after the start of that shard.
@@ -28,29 +32,25 @@ func (l *loss) continues(first *loss) bool {
 }
 
 // ignoresItsShards reports whether a series has a doomed idle worker, or one with only shards that cannot have caused the series. Such a
-// shard has missed one of the crashes, so it is not the only cause, and its last two runs differ, so it is not one of several.
+// shard has missed one of the crashes, so it is not the only cause. It has also had a clearly longer run, so it is not one of several.
 func ignoresItsShards(series []loss) bool {
-	type past struct {
-		runMS  uint64
-		missed bool
+	longestMS, missed := map[fsm.DispatcherID]uint64{}, map[fsm.DispatcherID]bool{}
+	for _, l := range series[1:] { // the runs before the first crash may have begun before any defect
+		for _, repeat := range l.Repeats {
+			id := repeat.Previous.Shard
+			longestMS[id] = max(longestMS[id], minus(repeat.RunningMS, l.SilentMS))
+			missed[id] = missed[id] || repeat.Previous.Seq+1 < l.Seq
+		}
 	}
-	shards := map[fsm.DispatcherID]past{}
-	for i := range series {
-		l := &series[i]
+	return slices.ContainsFunc(series, func(l loss) bool {
 		var innocent uint32
 		for _, repeat := range l.Repeats {
-			before, known := shards[repeat.Previous.Shard]
-			now := past{runMS: minus(repeat.RunningMS, l.SilentMS), missed: before.missed || (i > 0 && repeat.Previous.Seq+1 < l.Seq)}
-			if known && now.missed && !near(before.runMS, now.runMS) {
+			if id := repeat.Previous.Shard; missed[id] && minus(repeat.RunningMS, l.SilentMS)+marginMS < longestMS[id] {
 				innocent++
 			}
-			shards[repeat.Previous.Shard] = now
 		}
-		if innocent == l.Shards && (innocent > 0 || l.doomed) {
-			return true
-		}
-	}
-	return false
+		return innocent == l.Shards && (innocent > 0 || l.doomed)
+	})
 }
 
 func near(aMS, bMS uint64) bool { return max(aMS, bMS)-min(aMS, bMS) <= marginMS }

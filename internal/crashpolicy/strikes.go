@@ -27,6 +27,8 @@ type Shard struct {
 	isolatedMS uint64
 	// unusual means that the latest crash was unlike the one before, or followed unrelated ones, and so may have had another cause.
 	unusual bool
+	// doubted means that its isolation has not ended the crashes of the other workers, and that nothing else points to it.
+	doubted bool
 }
 
 // Isolated reports whether the shard is taken to kill its workers.
@@ -41,7 +43,7 @@ func (s Shard) Tied() bool {
 func (s Shard) IsolatedAtMS() uint64 { return minus(s.LastMS, s.isolatedMS) }
 
 // confirmed reports whether its retries have crashed too, more often than chance explains.
-func (s Shard) confirmed() bool { return s.isolations > Repeated }
+func (s Shard) confirmed() bool { return s.isolations > Repeated && !s.doubted }
 
 // record is a Shard while the losses are read.
 type record struct {
@@ -72,6 +74,7 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 			explained = explained || r.Isolated()
 			r.strike(l, repeat.RunningMS > 0)
 			r.unusual = r.unusual || !alone
+			r.doubted = r.isDoubted(a.Workers.LastMS)
 			struck, counts = append(struck, r), append(counts, r.Strikes)
 		}
 	}
@@ -87,6 +90,12 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 		}
 	}
 	return explained
+}
+
+// isDoubted follows a strike. It takes the time of the latest crash of a young worker that had no isolated shard.
+func (r *record) isDoubted(otherCrashMS uint64) bool {
+	slow := !r.Suspect || r.longestMS > promptMS
+	return r.Isolated() && slow && !r.Named && otherCrashMS > r.isolatedAtMS && r.LastMS-otherCrashMS < relatedMS
 }
 
 // weighRun ends the strikes of a shard that has run for long enough before a loss. One that crashes at random times has such a run now and

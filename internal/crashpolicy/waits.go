@@ -19,6 +19,8 @@ func (s Shard) BackoffMS(to Destination) uint64 {
 		return min(max(s.isolatedMS, costlyMS), memoryMS)
 	case to == WantedWorker && !s.confirmed(): // its turn must be over before theirs, or they would keep crashing together
 		return 0
+	case s.doubted && (to == EmptyWorker || to == WantedWorker): // its wait would spare no other shard, and it may be healthy
+		return 0
 	case !s.confirmed() || s.unusual:
 		return HoldMS - vacateMS
 	case to == BusyWorker:

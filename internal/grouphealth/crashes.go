@@ -34,6 +34,18 @@ func (e *Evaluator) crashesGoOnWithout(isolated *tally) bool {
 	return e.inCrashLoop() && !shard.Named && e.crashes.Workers.LastMS > shard.IsolatedAtMS()
 }
 
+func (e *Evaluator) isolationExplains(c *census) bool {
+	return c.isolated.count > 0 && !c.isMost(&c.isolated) && !e.crashesGoOnWithout(&c.isolated)
+}
+
+// crashPatienceMS escalates a crash loop no later than an isolation that has not ended it. Users read the most severe concern first.
+func (e *Evaluator) crashPatienceMS(c *census) uint64 {
+	if c.isolated.count > 0 && !e.isolationExplains(c) {
+		return patienceMS
+	}
+	return longPatienceMS
+}
+
 func (e *Evaluator) inCrashLoop() bool {
 	c := &e.crashes.Workers
 	return c.Count >= crashpolicy.Repeated && e.meta.TimeMS-c.LastMS <= min(c.LifeMS+crashingMS, maxCrashingMS)
@@ -62,8 +74,8 @@ func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
 	why := fmt.Sprintf("%d workers were lost within about %d s of their start, most recently %s", c.Count, c.LifeMS/1_000+1, c.Last)
 	why = joinPresent(why, fsm.DisplayText(c.Cause))
 	step := "Read the end of that worker's log. If the crashes began with a deploy, roll it back."
-	if t := &shards.isolated; t.count > 0 && !shards.isMost(t) && !e.crashesGoOnWithout(t) {
-		step = "The isolated shard " + t.table.Name + " is the likely cause, so deal with that first."
+	if e.isolationExplains(shards) {
+		step = "The isolated shard " + shards.isolated.table.Name + " is the likely cause, so deal with that first."
 	}
 	return Finding{
 		Reason: ReasonWorkersCrashing, SinceMS: c.FirstMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),

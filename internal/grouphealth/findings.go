@@ -73,7 +73,7 @@ func (e *Evaluator) findings(c *census) []Finding {
 		add(f, 0)
 	}
 	if f, found := e.crashingWorkers(c); found {
-		add(f, longPatienceMS)
+		add(f, e.crashPatienceMS(c))
 	} else if c.isMost(&c.isolated) {
 		add(e.mostIsolated(&c.isolated), longPatienceMS)
 	} else if c.struck.count > 0 {

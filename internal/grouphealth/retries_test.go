@@ -118,6 +118,14 @@ func TestTheAdviceTurnsToTheReleaseIfCrashesGoOnAfterAnIsolation(t *testing.T) {
 	require.NotRegexp(t, "release|deploy", advice)
 	s.exit(next, "")
 	require.Regexp(t, "rule out a bad release.*roll it back", fmt.Sprint(s.health(session.Progress{}).Findings))
+	for range 60 {
+		s.pass(1)
+		s.exit(s.register(), "")
+		findings := s.health(session.Progress{}).Findings
+		crashing := findings[len(findings)-1]
+		require.Equal(t, ReasonWorkersCrashing, crashing.Reason)
+		require.True(t, crashing.NeedsAction || !findings[0].NeedsAction, "the shard must not be the most severe concern")
+	}
 }
 
 func TestASilentRetryIsAConcernSoonerIfAnotherShardReportsProgress(t *testing.T) {
