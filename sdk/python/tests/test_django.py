@@ -1,9 +1,11 @@
 """What Django's transactions and connections mean in a fenced block."""
 
 import asyncio
+import logging
 import socket
+import threading
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import make_dataclass
 
 import django
@@ -392,7 +394,7 @@ def test_what_leaves_a_block_can_read_but_not_write(store, alias, rows):
 
 
 @on_postgres
-@pytest.mark.parametrize("style", ["thread", "task", "submit", "executor"])
+@pytest.mark.parametrize("style", ["thread", "task", "submit", "executor", "own thread", "timer"])
 def test_a_handler_writes_only_in_a_block_unless_it_says_so(store, alias, rows, weir_cluster, style):
     other = weir.django.Database(django_alias(store.driver, store.address))
     refusals, done = [], Future()
@@ -423,6 +425,8 @@ def test_a_handler_writes_only_in_a_block_unless_it_says_so(store, alias, rows, 
     handlers = {
         "thread": handle, "task": handle_in_pool, "executor": handle_in_executor,
         "submit": lambda shard: pool.submit(handle, shard).result(),
+        "own thread": lambda shard: threading.Thread(target=handle, args=[shard]).start() or shard.stopping.wait(),
+        "timer": lambda shard: threading.Timer(0, handle, [shard]).start() or shard.stopping.wait(),
     }
     worker = weir_cluster.start(handlers[style], store.group, count=1)
     done.result(30)
@@ -531,3 +535,84 @@ def test_each_task_has_a_thread_for_sync_to_async(store, alias, weir_cluster):
     eventually(lambda: len(opened) == 2, timeout=10)
     worker.stop()
     eventually(lambda: all(connection.closed for connection in opened.values()))
+
+
+@on_postgres
+def test_a_thread_that_a_library_starts_for_a_handler_may_serve_others(store, rows, weir_cluster):
+    with ThreadPoolExecutor(1) as pool:
+        started = Future()
+        weir_cluster.start(lambda shard: pool.submit(started.set_result, 1) and shard.stopping.wait(), "g", count=1)
+        started.result(30)
+        pool.submit(rows.create, v=1).result()
+        pool.submit(connections.close_all)
+    assert store.values() == [1]
+
+
+@everywhere
+@pytest.mark.parametrize("errors, reaction, is_stalled", [
+    ("duplicate duplicate", "count", True), ("duplicate", "log", True), ("duplicate", "upsert", False),
+    ("duplicate", "delete", False), ("duplicate", "count later", False), ("duplicate none", "count", False),
+    ("value value", "count", True), ("value", "count later", True), ("value", "delete", True),
+    ("value none", "count later", False), ("missing", "count", True), ("missing", "ignore", True),
+    ("missing", "idle", False),
+])
+def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monkeypatch, errors, reaction, is_stalled):
+    actions = {
+        "duplicate": lambda: rows.create(v=1), "value": lambda: int("x"), "missing": lambda: rows.get(v=2),
+        "none": lambda: rows.update(v=1),
+    }
+    stalls = []
+
+    def step(cursor):
+        reactions = {
+            "count": lambda: cursor.execute("UPDATE retries SET n = n + 1"), "upsert": actions["none"],
+            "delete": lambda: cursor.execute("DELETE FROM retries"), "log": lambda: logging.exception("failed"),
+        }
+        for error in errors.split():
+            try:
+                with transaction.atomic(alias):
+                    actions[error]()
+            except Exception:
+                reactions.get(reaction, int)()
+        if reaction == "count later":
+            reactions["count"]()
+        stalls.append(bool(ownership_of(shard).stall()))
+        if len(stalls) == 6:
+            shard.stopping.set()
+        return int(reaction != "idle")
+
+    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    shard = store.shard(1)
+    rows.create(v=1)
+    with connections[alias].cursor() as cursor:
+        cursor.execute("CREATE TEMPORARY TABLE retries (n int)")
+    weir.django.Database(alias).poll(shard, step, interval=0.001)
+    assert stalls == [False] * 5 + [is_stalled]
+
+
+@on_postgres
+@pytest.mark.parametrize("in_block, then, is_stalled", [
+    (False, "nothing", True), (False, "fallback", False),
+    (True, "nothing", True), (True, "fallback", False), (True, "write", False),
+])
+def test_a_replica_that_is_down_is_a_stall_only_if_the_work_needs_it(
+    store, alias, rows, weir_cluster, monkeypatch, in_block, then, is_stalled,
+):
+    def handle(shard):
+        for value in range(6):
+            with weir.django.atomic(shard, alias) if in_block else nullcontext():
+                try:
+                    rows.using(replica).count()
+                except django.db.OperationalError:
+                    if then == "fallback":
+                        rows.count()
+                if then == "write":
+                    rows.create(v=value)
+        stall.set_result(ownership_of(shard).stall())
+        shard.stopping.wait()
+
+    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    stall, replica = Future(), django_alias(store.driver, store.address)
+    connections.databases[replica]["HOST"] = "/nonexistent"
+    weir_cluster.start(handle, store.group, count=1)
+    assert bool(stall.result(30)) == is_stalled

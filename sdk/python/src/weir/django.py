@@ -13,7 +13,7 @@ from weir._config import Config
 from weir._errors import WeirError
 from weir._run import run
 from weir._shard import Shard
-from weir._sql import django_connections, django_hooks, django_pools, django_reads, django_writes
+from weir._sql import django_connections, django_hooks, django_reads, django_threads, django_writes
 from weir._sql.block import Block, rolled_back
 from weir._sql.django_results import eager
 from weir._sql.fenced import Fence, Loan
@@ -24,8 +24,8 @@ __all__ = ["Database", "WorkerCommand", "atomic", "unfenced"]
 T = TypeVar("T")
 
 django_connections.install()
-django_pools.install()
 django_reads.install()
+django_threads.install()
 django_writes.install()
 
 
@@ -209,7 +209,7 @@ def _joined(wrapper: Any, block: Block) -> Iterator[Any]:
         with transaction.atomic(wrapper.alias, savepoint=False), wrapper.cursor() as cursor:
             yield cursor
         if wrapper.needs_rollback:
-            block.fail(rolled_back(block.after_caught("Django has marked the transaction for rollback")))
+            block.fail(rolled_back(block.caught.explain("Django has marked the transaction for rollback")))
         if wrapper.run_on_commit:
             block.on_commit.append(partial(django_hooks.run, block.link.shard, wrapper, wrapper.run_on_commit))
 

@@ -1,15 +1,15 @@
 """The fenced transaction of one block of the application's code."""
 
-import sys
 from collections.abc import Callable
 from typing import NoReturn
 
-from weir._errors import clip, describe
+from weir._errors import describe
 from weir._shard import ownership_of
+from weir._sql.caught import Caught
 from weir._sql.claim import Claimer
 from weir._sql.cursor import misused
 from weir._sql.dialects import Link
-from weir._sql.failures import CommitUnknown, RolledBack, is_certain, needs_repair
+from weir._sql.failures import CommitUnknown, RolledBack, is_certain
 
 
 def rolled_back(cause: str) -> RolledBack:
@@ -25,14 +25,11 @@ class Block:
 
     def __init__(self, link: Link, idle: float) -> None:
         self.failure: Exception | None = None
-        # The first error since the last write. A block that commits with one has caught it, and may have done nothing.
-        self.caught: BaseException | None = None
-        self.has_just_written: Callable[[], object] = lambda: False  # parses the last statement only on demand
+        self.caught = Caught()
         self.has_new_work = False  # since the beginning, or the last checkpoint
         self.is_ending = False  # only the last flush remains, which needs no checkpoint
         self.has_checkpoints = False  # commits and rollbacks become checkpoints and rewinds, instead of failures
         self.on_commit: list[Callable[[], None]] = []
-        self._outer_error = sys.exc_info()[1]  # the block may itself be inside an `except`
         self._link = link
         self._idle = idle
         self._checkpoints = 0
@@ -70,24 +67,6 @@ class Block:
             ))
         self.fail(rolled_back("the database has rolled the transaction back after an error"))
 
-    def note_error(self, error: BaseException | None) -> None:
-        if self.caught is None and error is not self._outer_error:
-            self.caught = error
-
-    def note_logged(self, error: BaseException | None) -> None:
-        """An error right after a write is probably that of an optional step, such as updating a cache."""
-        if not self.has_just_written():
-            self.note_error(error)
-
-    def note_write(self) -> None:
-        """A write may deal with a bad row, but a counter of retries does not make up for a missing column."""
-        if self.caught and not needs_repair(self.caught):
-            self.caught = None
-
-    def after_caught(self, event: str) -> str:
-        """Adds the error that has led to an event."""
-        return f"{event} after {clip(describe(self.caught), 200)}" if self.caught else event
-
     def note_next_event(self) -> None:
         self._has_earlier_events = self.has_new_work
 
@@ -113,7 +92,7 @@ class Block:
         self.check()
         ownership_of(self._link.shard).check()
         if not self._link.is_intact():
-            raise rolled_back(self.after_caught("the transaction had ended or failed before its commit"))
+            raise rolled_back(self.caught.explain("the transaction had ended or failed before its commit"))
         try:
             self._link.commit()
         except Exception as error:

@@ -4,6 +4,7 @@ A handler often looks for work before it opens a block. If it only logs the erro
 """
 
 import re
+import sys
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import wraps
@@ -17,11 +18,14 @@ from weir._shard import Shard, ownership_of
 from weir._sql import fenced
 from weir._sql.failing import Attempt
 from weir._sql.failures import Failure, classify
+from weir._sql.logged import tell_open_block
 from weir._sql.sites import call_site
 
 # A statement is recognized by its beginning, up to the first literal or parameter.
 _VALUE = re.compile(r"\b\d|['%]")
 _BEGINNING = 100
+# The attribute by which the error of an unreachable database refers to its alias and attempt.
+_ATTEMPT = "_weir_attempt"
 
 
 def install() -> None:
@@ -36,7 +40,8 @@ def _watching(
     @wraps(method)
     def call(wrapper: Any) -> None:
         shard = must_fence.get()
-        with _watched(shard, f"{kind} {wrapper.alias!r}", site()) if isinstance(shard, Shard) else nullcontext():
+        alias = wrapper.alias
+        with _watched(shard, alias, f"{kind} {alias!r}", site()) if isinstance(shard, Shard) else nullcontext():
             method(wrapper)
 
     return call
@@ -47,19 +52,34 @@ def watched(alias: str, sql: object) -> AbstractContextManager[None]:
     shard = must_fence.get()
     if not isinstance(shard, Shard):
         return nullcontext()
+    if str(sql)[:6].upper() == "SELECT":
+        _excuse_handled_error(alias)
     beginning = _VALUE.split(str(sql)[:_BEGINNING], maxsplit=1)[0]
-    return _watched(shard, "a query outside a fenced block", (alias, call_site(), beginning))
+    return _watched(shard, alias, "a query outside a fenced block", (alias, call_site(), beginning))
+
+
+def _excuse_handled_error(alias: str) -> None:
+    """Recognizes the fallback of an optional replica. If that read fails too, it is reported by itself."""
+    error = sys.exc_info()[1]
+    for wrapped in (error, error and error.__cause__):  # Django wraps an error of `connect`
+        failed_alias, attempt = getattr(wrapped, _ATTEMPT, (alias, None))
+        if attempt and failed_alias != alias:
+            attempt.succeeded()
 
 
 @contextmanager
-def _watched(shard: Shard, kind: str, site: Hashable) -> Iterator[None]:
+def _watched(shard: Shard, alias: str, kind: str, site: Hashable) -> Iterator[None]:
     ownership = ownership_of(shard)
     attempt = Attempt(shard, kind, site)
     ownership.set_stall(attempt, "SHARD_DATABASE_WAIT", f"{kind} has not ended", now(), fenced.BLOCK_STALL)
     try:
         yield
     except Exception as error:
-        attempt.failed(error, may_be_optional=classify(error) == Failure.DISCONNECTED)
+        if classify(error) != Failure.DISCONNECTED:
+            attempt.failed(error)
+        elif not tell_open_block(error):  # which sees whether its work needs this database
+            attempt.failed(error, may_be_optional=True)
+            setattr(error, _ATTEMPT, (alias, attempt))
         raise
     finally:
         ownership.clear_stall(attempt)

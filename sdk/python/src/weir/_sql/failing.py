@@ -6,7 +6,10 @@ from collections.abc import Hashable
 from weir._errors import decisive, describe
 from weir._lease import now
 from weir._shard import Shard, ownership_of
-from weir._sql.failures import TRANSIENT, CommitUnknown, RolledBack, classify, may_mean_no_work, needs_repair
+from weir._sql.caught import Caught
+from weir._sql.failures import (
+    TRANSIENT, CommitUnknown, RolledBack, classify, is_duplicate, may_mean_no_work, needs_repair,
+)
 from weir._sql.sites import in_view
 
 # After how long a database's failures count as a stall.
@@ -90,18 +93,33 @@ class Attempt:
         if ownership.attachments.pop(self._key, None):
             ownership.clear_stall(self._key)
 
-    def failed(self, error: BaseException, may_be_optional: bool = False) -> None:
-        """Progress between two runs means an idle shard, if the error allows that. Progress in a block is undone.
+    def committed(self, caught: Caught) -> None:
+        """Skipping a duplicate is work. Failing to find a row is not, although a poll may count the item as load."""
+        if (error := caught.error) is None:
+            self.succeeded()
+        else:
+            is_idle = caught.is_expected and self._is_idle(error)
+            self._count(error, is_excused=is_idle and (is_duplicate(error) or not self._has_new_load()))
 
-        Likewise, load shows that the handler can work without something that may be optional, such as a replica.
-        """
-        cause = decisive(error)
-        if self._shard.stopping.is_set() or (not isinstance(cause, BUGS) and in_view()):
+    def failed(self, error: BaseException, may_be_optional: bool = False) -> None:
+        """Load shows that the handler can work without something that may be optional, such as a replica."""
+        self._count(error, is_excused=self._is_idle(error) or (may_be_optional and self._has_new_load()))
+
+    def _is_idle(self, error: BaseException) -> bool:
+        """Progress between two runs means an idle shard, if the error allows that. Progress in a block is undone."""
+        streak = ownership_of(self._shard).attachments.get(self._key)
+        return streak is not None and self._progress > streak.progress and may_mean_no_work(decisive(error))
+
+    def _has_new_load(self) -> bool:
+        streak = ownership_of(self._shard).attachments.get(self._key)
+        return streak is not None and self._shard.load > streak.load
+
+    def _count(self, error: BaseException, is_excused: bool) -> None:
+        if self._shard.stopping.is_set() or (not isinstance(decisive(error), BUGS) and in_view()):
             return
         ownership = ownership_of(self._shard)
         streak = ownership.attachments.get(self._key)
-        is_idle = streak and self._progress > streak.progress and may_mean_no_work(cause)
-        if not streak or is_idle or (may_be_optional and self._shard.load > streak.load):
+        if not streak or is_excused:
             ownership.clear_stall(self._key)
             streak = _Streak(self.began)
             ownership.attachments[self._key] = streak

@@ -156,10 +156,7 @@ class Fence(ABC, Generic[H]):
         finally:
             ownership.clear_stall(call)
         state.outage.end(shard)
-        if caught := entered[0].caught:
-            call.failed(caught)
-        else:
-            call.succeeded()
+        call.committed(entered[0].caught)
         ownership.note_progress()
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:
@@ -324,7 +321,7 @@ class Fence(ABC, Generic[H]):
             with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()
                 ownership.set_stall(call, "SHARD_DATABASE_WAIT", LONG_BLOCK, now(), BLOCK_STALL)
-                with guard.admitting(block), loan.enter(block) as handle, Listening(block.note_logged):
+                with guard.admitting(block), loan.enter(block) as handle, Listening(block.caught.note_logged):
                     yield block, handle
                 self._expect_response(shard, call)
                 block.commit()

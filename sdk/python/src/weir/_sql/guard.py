@@ -6,7 +6,6 @@ import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import partial
 from typing import Any
 
 from weir._errors import WeirError
@@ -124,7 +123,7 @@ class Guard(ABC):
 
     def _note_error(self, error: Exception) -> None:
         if (block := self.block) and not isinstance(error, WeirError):
-            block.note_error(error)
+            block.caught.note_error(error)
 
     def _adopt(self, cursor: Any) -> None:
         if guard_of(cursor):
@@ -156,12 +155,7 @@ class Guard(ABC):
             syntax = self._syntax(connection)
             if word := syntax.ending(sql):
                 block.fail(rolled_back(f"the statement {word} would end the fenced transaction"))
-            if sql[:7] != ("RELEASE" if isinstance(sql, str) else b"RELEASE"):
-                block.has_just_written = partial(syntax.writing, sql)
-            if sql[:8] == ("ROLLBACK" if isinstance(sql, str) else b"ROLLBACK"):  # an exception leaves a savepoint
-                block.note_error(sys.exc_info()[1])
-            elif block.caught and syntax.writing(sql):
-                block.note_write()
+            block.caught.note_statement(sql, syntax)
         block.has_new_work = True
 
     def _require_open(self, block: Block, connection: Any) -> None:
@@ -205,7 +199,7 @@ class Guard(ABC):
         if not block:
             method(connection)
         elif block.has_checkpoints:
-            block.note_error(sys.exc_info()[1])
+            block.caught.note_error(sys.exc_info()[1])
             with self._trusting():
                 block.rewind()
         else:

@@ -7,7 +7,7 @@ from contextvars import ContextVar
 from functools import cache
 from typing import Any
 
-Listener = Callable[[BaseException | None], None]
+Listener = Callable[[BaseException | None, int], bool]
 
 _listener: ContextVar[Listener | None] = ContextVar("weir_log_listener", default=None)
 
@@ -27,6 +27,12 @@ class Listening:
         _listener.set(self._outer)  # `reset` would raise in another context, where FastAPI ends a dependency
 
 
+def tell_open_block(error: BaseException) -> bool:
+    """Treats an error as if it had been logged. Returns False unless a block of this thread or task counts it."""
+    listener = _listener.get()
+    return listener is not None and listener(error, logging.WARNING)
+
+
 @cache
 def _install() -> None:
     """A handler on the root logger would miss loggers that do not propagate, and would disable `basicConfig`."""
@@ -35,7 +41,7 @@ def _install() -> None:
     def create_and_listen(*args: Any, **kwargs: Any) -> logging.LogRecord:
         record = create(*args, **kwargs)
         if (listener := _listener.get()) and (record.levelno or 0) >= logging.WARNING:  # `makeLogRecord` has no level
-            listener(sys.exc_info()[1])
+            listener(sys.exc_info()[1], record.levelno)
         return record
 
     logging.setLogRecordFactory(create_and_listen)

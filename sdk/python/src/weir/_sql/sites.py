@@ -12,6 +12,8 @@ from weir._calls import in_call
 _PLUMBING = ("weir.", "contextlib", "sqlalchemy.", "django.db.", "asyncio.")
 # These call a view, directly or in a thread.
 _WEB_FRAMEWORKS = ("django.core.handlers.", "asgiref.", "starlette.", "anyio.", "flask.", "aiohttp.web")
+# These call a handler's functions, as the standard library does.
+_CALLERS = ("weir", "asgiref", "anyio", "django")
 
 
 def call_site() -> Hashable:
@@ -40,6 +42,14 @@ def _content(cell: CellType) -> object:
 
 def in_view() -> bool:
     return not in_call.get() and any(_module(frame).startswith(_WEB_FRAMEWORKS) for frame in _frames())
+
+
+def is_application(frame: FrameType) -> bool:
+    """Reports whether a frame is outside the installed packages, or in that of the thread's outermost function."""
+    packages = [_module(outer).partition(".")[0] for outer in _outward(frame)]
+    own = [package for package in packages if package not in sys.stdlib_module_names and package not in _CALLERS]
+    is_installed = "-packages" in frame.f_code.co_filename
+    return packages[0] in own and (not is_installed or packages[0] == own[-1])
 
 
 def _module(frame: FrameType) -> str:

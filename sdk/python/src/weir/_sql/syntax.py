@@ -22,6 +22,7 @@ _HARMLESS = re.compile(
 )
 _NESTED_WRITE = re.compile(r" (INTO|DELETE|(?<! FOR )(?<! KEY )UPDATE) ")
 _MAYBE_NESTED = re.compile(r";|\b(?:INTO|DELETE|UPDATE)\b", re.IGNORECASE)
+_TARGET = re.compile(r"\s*(INSERT|UPDATE)\s+(?:INTO\s+)?([^\s(]+)", re.IGNORECASE)
 
 
 def _quoted(quote: str, backslashes: bool = False) -> str:
@@ -85,6 +86,12 @@ class Syntax:
 def may_be_maintenance(sql: str | bytes) -> bool:
     """Recognizes the statements of MySQL that both commit and return rows. It may also accept others."""
     return bool(_MAINTENANCE.search(_text(sql)))
+
+
+def target(sql: str | bytes) -> tuple[str, str]:
+    """Returns the first word and the table of a plain INSERT or UPDATE in upper case, or else two empty strings."""
+    match = _TARGET.match(_text(sql))
+    return (match[1].upper(), match[2].upper()) if match else ("", "")
 
 
 def _text(sql: str | bytes) -> str:
