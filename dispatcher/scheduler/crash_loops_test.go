@@ -111,3 +111,14 @@ func TestCrash_ShardsThatAlwaysRestartTogetherAreMovedApart(t *testing.T) {
 		require.Zero(t, w.poisonedFor(100_000, last, 12_000), "%d workers", workers)
 	}
 }
+
+func TestCrash_AnotherLossDoesNotShortenAnIsolation(t *testing.T) {
+	w := newCrashWorld(t, 8, 3)
+	w.killUntilIsolated(14_000)
+	w.crash(slices.MinFunc(slices.DeleteFunc(slices.Collect(w.s.View().Workers("g")), isGone), byAge).Incarnation)
+	w.process()
+	w.kill(5_200, 5_200, 14_000)
+	require.True(t, w.evidence(poison).Isolated())
+	w.awaitPoison()
+	require.Contains(t, w.explain(poison), "strikes from crashed workers")
+}

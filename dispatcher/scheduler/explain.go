@@ -121,7 +121,11 @@ func (e *explainer) situation() (code, text string) {
 	case e.row.Phase == fsm.Absent:
 		return e.whyAbsent()
 	default:
-		return e.whyHere()
+		code, text = e.whyHere()
+		if strikes := e.crashesOf(e.row).Strikes; strikes > 1 {
+			text += fmt.Sprintf("; it has %d strikes from crashed workers", strikes)
+		}
+		return code, text
 	}
 }
 

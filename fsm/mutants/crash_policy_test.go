@@ -22,6 +22,7 @@ func policyMutants() (all []leaseMutant) {
 		{"clearing", strikes, "case r.ranMS < r.ClearMS:", "case true:", "TestCrash_ALongerRunClearsAShard"},
 		{"relapse", strikes, "case !relapsed:", "case true:", "TestCrash_OnesAtRandomTimesDoNotEscape"},
 		{"longest-run", strikes, "max(runMS, r.longestMS)", "runMS", "TestCrash_OnesAtRandomTimesDoNotEscape"},
+		{"longest-run-kept", strikes, "!relapsed && !r.Isolated()", "!relapsed", "TestCrash_AnotherLossDoesNotShortenAnIsolation"},
 		{"unlike-crashes", strikes, "|| !r.unusual", "|| true", "TestCrash_UnlikeOnesCauseNoLongWait"},
 		{"head-start", waits, "return HoldMS\n", "return costlyMS\n", "TestCrash_ManyRepairedShardsRecoverTogether"},
 		{"spreading", choose, "case c.crashes.Strikes > 1:", "case false:", "TestCrash_ALateOneIsFoundBySpreading"},

@@ -56,7 +56,7 @@ type record struct {
 	// singledOut counts the crashes in which it had the most strikes, and isolatedAtMS is the time of the one that isolated it.
 	singledOut   int
 	isolatedAtMS uint64
-	// longestMS is its longest run since it was singled out, as long as no worker has been lost without it.
+	// longestMS is its longest run since it was singled out. Before its isolation, the loss of a worker without it resets that.
 	longestMS uint64
 }
 
@@ -103,7 +103,7 @@ func (r *record) isDoubted(otherCrashMS uint64) bool {
 func (r *record) weighRun(inNextCrash bool) {
 	relapsed := r.singledOut > 0 && inNextCrash && r.ranMS < horizonMS
 	r.longestMS = max(r.longestMS, r.ranMS)
-	if !relapsed {
+	if !relapsed && !r.Isolated() {
 		r.longestMS = 0
 	}
 	switch {

@@ -18,6 +18,9 @@ func (e *Evaluator) isolated(c *census) Finding {
 	case e.crashesGoOnWithout(t):
 		step = "Workers also keep crashing without this shard, so it may be healthy: first rule out a bad release. " + step
 	}
+	if t.count > 1 {
+		step += " `weir group shards " + e.group.Name + "` lists the others."
+	}
 	return Finding{
 		Reason: ReasonShardIsolated, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "isolated for killing their workers"),
 		Cause:    advice.Sentence("Shard " + t.table.Name + " " + why),
@@ -34,16 +37,14 @@ func (e *Evaluator) crashesGoOnWithout(isolated *tally) bool {
 	return e.inCrashLoop() && !shard.Named && e.crashes.Workers.LastMS > shard.IsolatedAtMS()
 }
 
+// isolationExplains reports whether the isolated shards are the likely cause of a crash loop. Otherwise only its end can show that.
 func (e *Evaluator) isolationExplains(c *census) bool {
-	return c.isolated.count > 0 && !c.isMost(&c.isolated) && !e.crashesGoOnWithout(&c.isolated)
-}
-
-// crashPatienceMS escalates a crash loop no later than an isolation that has not ended it. Users read the most severe concern first.
-func (e *Evaluator) crashPatienceMS(c *census) uint64 {
-	if c.isolated.count > 0 && !e.isolationExplains(c) {
-		return patienceMS
+	t := &c.isolated
+	if t.count == 0 || c.isMost(t) {
+		return false
 	}
-	return longPatienceMS
+	shard := e.crashes.Of(t.row, false)
+	return shard.Named || (t.count == 1 && shard.Suspect && !e.crashesGoOnWithout(t))
 }
 
 func (e *Evaluator) inCrashLoop() bool {
@@ -74,8 +75,13 @@ func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
 	why := fmt.Sprintf("%d workers were lost within about %d s of their start, most recently %s", c.Count, c.LifeMS/1_000+1, c.Last)
 	why = joinPresent(why, fsm.DisplayText(c.Cause))
 	step := "Read the end of that worker's log. If the crashes began with a deploy, roll it back."
-	if e.isolationExplains(shards) {
+	switch {
+	case e.isolationExplains(shards):
 		step = "The isolated shard " + shards.isolated.table.Name + " is the likely cause, so deal with that first."
+	case shards.isolated.count > 0:
+		step += " Otherwise an isolated shard may be the cause."
+	case shards.struck.count > 1 && e.crashes.MayBeTied:
+		step += " Otherwise one shard may be the cause. Weir can isolate it only while two workers are up at once, so add a worker."
 	}
 	return Finding{
 		Reason: ReasonWorkersCrashing, SinceMS: c.FirstMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),

@@ -48,6 +48,12 @@ func (e *Evaluator) findings(c *census) []Finding {
 	case c.unowned.count > 0:
 		add(e.unowned(c), patienceMS)
 	}
+	// Users act on the first and most severe finding, which must not blame a shard that may be healthy.
+	crashing, isCrashing := e.crashingWorkers(c)
+	doubtsIsolation := isCrashing && c.isolated.count > 0 && !e.isolationExplains(c)
+	if doubtsIsolation {
+		add(crashing, patienceMS)
+	}
 	for _, problem := range []struct {
 		shards          *tally
 		describe        func(*census) Finding
@@ -72,11 +78,13 @@ func (e *Evaluator) findings(c *census) []Finding {
 	if f, found := e.failedFlush(); found {
 		add(f, 0)
 	}
-	if f, found := e.crashingWorkers(c); found {
-		add(f, e.crashPatienceMS(c))
-	} else if c.isMost(&c.isolated) {
+	switch {
+	case doubtsIsolation:
+	case isCrashing:
+		add(crashing, longPatienceMS)
+	case c.isMost(&c.isolated):
 		add(e.mostIsolated(&c.isolated), longPatienceMS)
-	} else if c.struck.count > 0 {
+	case c.struck.count > 0:
 		add(e.struck(&c.struck), longPatienceMS)
 	}
 	if f, found := e.failingWarmUps(); found {

@@ -117,14 +117,14 @@ func TestTheAdviceTurnsToTheReleaseIfCrashesGoOnAfterAnIsolation(t *testing.T) {
 	require.Contains(t, advice, "weir group resume g 0")
 	require.NotRegexp(t, "release|deploy", advice)
 	s.exit(next, "")
-	require.Regexp(t, "rule out a bad release.*roll it back", fmt.Sprint(s.health(session.Progress{}).Findings))
+	require.Regexp(t, "roll it back.*rule out a bad release", fmt.Sprint(s.health(session.Progress{}).Findings))
 	for range 60 {
 		s.pass(1)
 		s.exit(s.register(), "")
 		findings := s.health(session.Progress{}).Findings
-		crashing := findings[len(findings)-1]
+		crashing, last := findings[0], findings[len(findings)-1]
 		require.Equal(t, ReasonWorkersCrashing, crashing.Reason)
-		require.True(t, crashing.NeedsAction || !findings[0].NeedsAction, "the shard must not be the most severe concern")
+		require.True(t, crashing.NeedsAction || !last.NeedsAction, "the shard must not be the most severe concern")
 	}
 }
 
@@ -167,4 +167,15 @@ func TestASlowFailureOfMostShardsIsAConcernThroughoutTheirRetry(t *testing.T) {
 	}
 	s.pass(70)
 	require.Equal(t, OK, s.health(session.Progress{}).State)
+}
+
+func TestASlowShardIsNotBlamedWhileTheCrashLoopLasts(t *testing.T) {
+	s := newScene(t)
+	for range 6 {
+		n := s.start()
+		s.pass(10)
+		s.exit(n, "")
+	}
+	s.register()
+	require.Regexp(t, "roll it back. Otherwise an isolated shard.*SHARD_ISOLATED", fmt.Sprint(s.health(session.Progress{}).Findings))
 }
