@@ -38,6 +38,9 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	out := newScreen(cfg.Stdout, cfg.Terminal)
+	if cfg.FirstPort != 0 && cfg.FirstPort != DefaultPort && f.state.Servers[0] != address(cfg.FirstPort) {
+		out.line("weir dev: not using port %d, because it or a later one is taken, or the directory has its own", cfg.FirstPort)
+	}
 	force, done := secondSignal(ctx)
 	defer done()
 	left := &footprint{dir: dir}
