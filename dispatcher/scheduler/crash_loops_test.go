@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/crashpolicy"
 )
@@ -120,5 +121,6 @@ func TestCrash_AnotherLossDoesNotShortenAnIsolation(t *testing.T) {
 	w.kill(5_200, 5_200, 14_000)
 	require.True(t, w.evidence(poison).Isolated())
 	w.awaitPoison()
-	require.Contains(t, w.explain(poison), "strikes from crashed workers")
+	why, _ := scheduler.Explain(scheduler.Input{View: w.s.View(), Limits: scheduler.DefaultLimits()}, poison)
+	require.Contains(t, why.Text, "strikes from crashed workers")
 }
