@@ -554,12 +554,12 @@ def test_a_thread_that_a_library_starts_for_a_handler_may_serve_others(store, ro
     ("duplicate", "delete", False), ("duplicate", "count later", False), ("duplicate none", "count", False),
     ("value value", "count", True), ("value", "count later", True), ("value", "delete", True),
     ("value none", "count later", False), ("missing", "count", True), ("missing", "ignore", True),
-    ("missing", "idle", False),
+    ("missing", "idle", False), ("none value", "count", False), ("nested nested", "count", True),
 ])
 def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monkeypatch, errors, reaction, is_stalled):
     actions = {
         "duplicate": lambda: rows.create(v=1), "value": lambda: int("x"), "missing": lambda: rows.get(v=2),
-        "none": lambda: rows.update(v=1),
+        "none": lambda: rows.update(v=1), "nested": lambda: rows.update_or_create(v=1) and int("x"),
     }
     stalls = []
 
@@ -593,7 +593,7 @@ def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monke
 @on_postgres
 @pytest.mark.parametrize("in_block, then, is_stalled", [
     (False, "nothing", True), (False, "fallback", False),
-    (True, "nothing", True), (True, "fallback", False), (True, "write", False),
+    (True, "nothing", True), (True, "fallback", False), (True, "write", False), (True, "second write", False),
 ])
 def test_a_replica_that_is_down_is_a_stall_only_if_the_work_needs_it(
     store, alias, rows, weir_cluster, monkeypatch, in_block, then, is_stalled,
@@ -601,12 +601,14 @@ def test_a_replica_that_is_down_is_a_stall_only_if_the_work_needs_it(
     def handle(shard):
         for value in range(6):
             with weir.django.atomic(shard, alias) if in_block else nullcontext():
+                if then == "second write":
+                    rows.create(v=100 + value)
                 try:
                     rows.using(replica).count()
                 except django.db.OperationalError:
                     if then == "fallback":
                         rows.count()
-                if then == "write":
+                if "write" in then:
                     rows.create(v=value)
         stall.set_result(ownership_of(shard).stall())
         shard.stopping.wait()
@@ -616,3 +618,18 @@ def test_a_replica_that_is_down_is_a_stall_only_if_the_work_needs_it(
     connections.databases[replica]["HOST"] = "/nonexistent"
     weir_cluster.start(handle, store.group, count=1)
     assert bool(stall.result(30)) == is_stalled
+
+
+@on_postgres
+@pytest.mark.parametrize("others_use_it", [False, True])
+def test_rows_that_skip_a_failing_savepoint_do_not_excuse_it(store, alias, rows, monkeypatch, others_use_it):
+    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    shard = store.shard(1)
+    for value in range(24):
+        with weir.django.atomic(shard, alias):
+            if value % 2 or others_use_it:
+                with suppress(ValueError), transaction.atomic(alias):
+                    int("x" if value % 2 else "1")
+            rows.create(v=value)
+            rows.update(v=models.F("v"))
+    assert bool(ownership_of(shard).stall()) != others_use_it

@@ -55,28 +55,62 @@ def test_progress_excuses_a_block_that_finds_nothing(store, no_delay, reports_pr
     assert bool(ownership_of(shard).stall()) != reports_progress
 
 
-def fail_and_log(level=logging.ERROR):
+def fail_and_log():
     try:
         raise ValueError("bad event")
     except ValueError:
-        logging.getLogger("app").log(level, "skipped")
+        logging.getLogger("app").error("skipped")
+
+
+def run_steps(store, shard, steps):
+    def execute(name):
+        condition = {"write": "v < 0", "mark": "v < -1", "claim": "v < -2"}.get(name)
+        cursor.execute(f"UPDATE {store.table} SET v = v WHERE {condition}" if condition else "SELECT 1")
+
+    with store.db.transaction(shard) as cursor:
+        for step in steps.split():
+            level, _, inside = step.partition(":")
+            if step == "gathered":
+                logging.getLogger("app").error("skipped: %s", ValueError("bad event"))
+            elif level in ("error", "warning", "info"):
+                try:
+                    raise ValueError("bad event")
+                except ValueError:
+                    logging.getLogger("app").log(logging.getLevelName(level.upper()), "skipped")
+                    if inside:
+                        execute(inside)
+            else:
+                execute(step)
 
 
 @pytest.mark.parametrize("steps, is_stalled", [
-    ("read error", True), ("read error write", False), ("write error", False), ("read info", False),
+    ("read error", True), ("read warning", True), ("read info", False), ("read info:mark", True),
+    ("read warning write", False), ("read warning:read", False), ("read error:read", True),
+    ("write error", False), ("write error write error", False), ("claim error mark claim error mark", True),
+    ("read error mark", True), ("read gathered mark gathered mark", True), ("read gathered mark write write", False),
+    ("read write error write", False), ("read gathered gathered write mark", False),
 ])
 def test_an_error_that_a_block_only_logs_is_a_stall(store, no_delay, caplog, steps, is_stalled):
     caplog.set_level(logging.INFO)
     shard = store.shard(1)
-    for value in range(5):
-        with store.db.transaction(shard) as cursor:
-            for step in steps.split():
-                if step in ("error", "info"):
-                    fail_and_log(logging.getLevelName(step.upper()))
-                else:
-                    cursor.execute(store.insert(value) if step == "write" else "SELECT 1")
+    for _ in range(5):
+        run_steps(store, shard, steps)
     assert bool(ownership_of(shard).stall()) == is_stalled
-    assert caplog.messages == ["skipped"] * 5
+    assert len(caplog.messages) >= 5
+
+
+@on_postgres
+@pytest.mark.parametrize("blocks, is_stalled", [
+    ("f." * 12, True), ("f." * 11, False), ("F." * 5, True), ("f." * 12 + "w", False), ("f.w" * 20, False),
+    ("f" * 12 + ".", False), ("f" * 12 + ".f.", True),
+])
+@pytest.mark.parametrize("search", ["read", "claim"])
+def test_empty_polls_do_not_hide_that_every_row_fails(store, no_delay, monkeypatch, search, blocks, is_stalled):
+    monkeypatch.setattr(failing, "QUIET", 0)
+    shard = store.shard(1)
+    for block in blocks:
+        run_steps(store, shard, search + {".": "", "f": " error:mark", "F": " error:mark" * 3, "w": " write"}[block])
+    assert bool(ownership_of(shard).stall()) == is_stalled
 
 
 @on_postgres
@@ -172,3 +206,21 @@ def test_awaitable_blocks_are_told_apart_and_their_caught_errors_count(store, no
     shard = store.shard(1)
     asyncio.run(main())
     assert "absent" in ownership_of(shard).stall().detail
+
+
+@on_postgres
+@pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
+def test_a_block_that_records_the_error_of_another_has_not_failed(store, no_delay, driver):
+    async def main():
+        db = weir.sql.AsyncDatabase(lambda: connect_async(driver, store.address))
+        for value in range(5):
+            try:
+                raise ValueError("bad event")
+            except ValueError:
+                async with db.transaction(shard) as handle:
+                    await handle.execute(store.insert(value))
+        await db.close()
+
+    shard = store.shard(1)
+    asyncio.run(main())
+    assert not ownership_of(shard).stall()

@@ -1,6 +1,7 @@
 """The awaitable form of a `Fence`. It has no rule of its own; see bridge.py."""
 
 import asyncio
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from functools import partial
@@ -10,6 +11,7 @@ from weir._config import Failsafe
 from weir._failsafe import ConfirmsMany
 from weir._shard import Shard, ownership_of
 from weir._sql import bridge
+from weir._sql.caught import handled_by_task
 from weir._sql.cursor import Cursor
 from weir._sql.fenced import Fence
 from weir._sql.polling import Waker
@@ -62,7 +64,12 @@ class AsyncFence(Generic[H]):
 
     async def _call(self, function: Callable[[], T]) -> T:
         await asyncio.sleep(0)  # a cancellation that has waited for the previous transaction arrives here
-        result: T = await self._spawn(function)
+        outer = handled_by_task.get()
+        handled_by_task.set(sys.exc_info()[1])
+        try:
+            result: T = await self._spawn(function)
+        finally:
+            handled_by_task.set(outer)  # `reset` would raise if the garbage collector closes this coroutine
         return result
 
     @asynccontextmanager

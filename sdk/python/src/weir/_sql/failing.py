@@ -1,6 +1,7 @@
 """Reports transactions that keep failing. A handler that logs its errors and calls again would otherwise look fine."""
 
 import asyncio
+import sys
 from collections.abc import Hashable
 
 from weir._errors import decisive, describe
@@ -18,6 +19,10 @@ OUTAGE_STALL = 2.0
 OUTAGE_MEMORY = 60.0
 # An application also rolls back on purpose, so its blocks must fail this often, and for this long.
 STREAK_LENGTH, STREAK_STALL = 5, 30.0
+# With empty polls in between, the failures may be the retries of one bad row, which applications rarely try this often.
+SPARSE_ERRORS = 12
+# Empty polls for this long end the report of failures that had none in between.
+QUIET = 5.0
 # A report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
 PAUSES_COVERED, MAX_OVERDUE = 3, 600.0
 # Any other error of a view may be its client's, who is told of it.
@@ -33,17 +38,37 @@ class _Streak:
         self.since = since
         self.count = 0
         self.until = 0.0
-        self._last = now()
+        self.last = now()
         # What the handler had reported by the last failure.
         self.progress = 0
         self.load = 0
+        # What the failed blocks have shown; see Caught.
+        self.errors = 0
+        self.reach = sys.maxsize
+        self.in_savepoints = True
+        self.empty_poll_at = sys.maxsize  # the count at the first one
+
+    @property
+    def is_sparse(self) -> bool:
+        """Reports whether the failures have continued after an empty poll."""
+        return self.count > self.empty_poll_at
+
+    def outlasts(self, commit: Caught) -> bool:
+        """Reports whether a commit has not reached the step that fails. Any handler that keeps up has empty polls."""
+        skips_savepoint = self.in_savepoints and commit.savepoints <= commit.rollbacks
+        return now() < self.until and (skips_savepoint or commit.is_empty_poll(self.reach))
+
+    def add(self, failure: Caught) -> None:
+        self.errors += max(failure.count, 1)
+        self.reach = min(self.reach, failure.reach)
+        self.in_savepoints &= failure.rollbacks > 0
 
     def extend(self) -> None:
         """Never shortens the report, because a rare job may fail several times in each of its runs."""
-        pause = now() - self._last
+        pause = now() - self.last
         self.until = max(self.until, now() + min(max(PAUSES_COVERED * pause, OUTAGE_MEMORY), pause + MAX_OVERDUE))
         self.count += 1
-        self._last = now()
+        self.last = now()
 
 
 class Outage:
@@ -95,30 +120,40 @@ class Attempt:
 
     def committed(self, caught: Caught) -> None:
         """Skipping a duplicate is work. Failing to find a row is not, although a poll may count the item as load."""
-        if (error := caught.error) is None:
+        if caught.has_good_row:
             self.succeeded()
-        else:
+        elif (error := caught.error) is not None:
             is_idle = caught.is_expected and self._is_idle(error)
-            self._count(error, is_excused=is_idle and (is_duplicate(error) or not self._has_new_load()))
+            self._count(error, is_idle and (is_duplicate(error) or not self._has_new_load()), caught)
+        elif (streak := self._streak) and streak.outlasts(caught):
+            streak.empty_poll_at = min(streak.empty_poll_at, streak.count)
+            if not streak.is_sparse and now() - streak.last >= QUIET:  # a user may have removed the bad row
+                ownership_of(self._shard).clear_stall(self._key)
+        elif streak:
+            self.succeeded()
 
-    def failed(self, error: BaseException, may_be_optional: bool = False) -> None:
+    def failed(self, error: BaseException, may_be_optional: bool = False, caught: Caught | None = None) -> None:
         """Load shows that the handler can work without something that may be optional, such as a replica."""
-        self._count(error, is_excused=self._is_idle(error) or (may_be_optional and self._has_new_load()))
+        self._count(error, self._is_idle(error) or (may_be_optional and self._has_new_load()), caught)
+
+    @property
+    def _streak(self) -> _Streak | None:
+        return ownership_of(self._shard).attachments.get(self._key)
 
     def _is_idle(self, error: BaseException) -> bool:
         """Progress between two runs means an idle shard, if the error allows that. Progress in a block is undone."""
-        streak = ownership_of(self._shard).attachments.get(self._key)
+        streak = self._streak
         return streak is not None and self._progress > streak.progress and may_mean_no_work(decisive(error))
 
     def _has_new_load(self) -> bool:
-        streak = ownership_of(self._shard).attachments.get(self._key)
+        streak = self._streak
         return streak is not None and self._shard.load > streak.load
 
-    def _count(self, error: BaseException, is_excused: bool) -> None:
+    def _count(self, error: BaseException, is_excused: bool, caught: Caught | None) -> None:
         if self._shard.stopping.is_set() or (not isinstance(decisive(error), BUGS) and in_view()):
             return
         ownership = ownership_of(self._shard)
-        streak = ownership.attachments.get(self._key)
+        streak = self._streak
         if not streak or is_excused:
             ownership.clear_stall(self._key)
             streak = _Streak(self.began)
@@ -126,7 +161,10 @@ class Attempt:
         streak.extend()
         streak.progress = ownership.reported_progress
         streak.load = self._shard.load
-        if streak.count >= STREAK_LENGTH and now() - streak.since >= STREAK_STALL:
+        if caught:
+            streak.add(caught)
+        is_long = streak.count >= STREAK_LENGTH and (not streak.is_sparse or streak.errors >= SPARSE_ERRORS)
+        if is_long and now() - streak.since >= STREAK_STALL:
             detail = f"{self._kind} has failed {streak.count} times in a row, most recently with this error: "
             detail += describe(error)
             ownership.set_stall(self._key, "SHARD_TX_FAILING", detail, streak.since, until=streak.until)

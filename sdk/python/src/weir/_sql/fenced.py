@@ -151,7 +151,7 @@ class Fence(ABC, Generic[H]):
         except BaseException as error:
             state.outage.note_failure(shard, error, call.began, has_run=bool(entered))
             if entered:
-                call.failed(error)
+                call.failed(error, caught=entered[0].caught)
             raise
         finally:
             ownership.clear_stall(call)
@@ -211,16 +211,17 @@ class Fence(ABC, Generic[H]):
         """
         function = self._checked(function)
 
-        def unless_stopping(handle: H) -> int:
+        def unless_stopping(block: Block, handle: H) -> int:
             if shard.stopping.is_set():
                 raise _Stopping
             if (items := function(handle)) is None:
                 raise TypeError("the function of poll must return its number of items, or 0 if it has found none")
+            block.caught.has_items = bool(items)
             return items
 
         def step() -> bool:
             try:
-                items = self.run(shard, unless_stopping)
+                items = self._run(shard, unless_stopping)
             except _Stopping:
                 return False
             shard.load += items
@@ -247,7 +248,9 @@ class Fence(ABC, Generic[H]):
                 cursor._on_next_event = block.note_next_event
                 function(handle, cursor)
 
-            return None if shard.stopping.is_set() else consumer.handle(block.link, call)
+            taken = None if shard.stopping.is_set() else consumer.handle(block.link, call)
+            block.caught.has_items = bool(taken)
+            return taken
 
         def step() -> bool:
             try:

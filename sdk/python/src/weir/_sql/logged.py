@@ -7,13 +7,13 @@ from contextvars import ContextVar
 from functools import cache
 from typing import Any
 
-Listener = Callable[[BaseException | None, int], bool]
+Listener = Callable[[BaseException | None, int], None]
 
 _listener: ContextVar[Listener | None] = ContextVar("weir_log_listener", default=None)
 
 
 class Listening:
-    """Passes on the exceptions that the current thread or task is handling when it logs a warning or an error."""
+    """Passes on the exceptions that the current thread or task logs, or is handling when it logs a warning or worse."""
 
     def __init__(self, listener: Listener) -> None:
         self._listener = listener
@@ -28,9 +28,17 @@ class Listening:
 
 
 def tell_open_block(error: BaseException) -> bool:
-    """Treats an error as if it had been logged. Returns False unless a block of this thread or task counts it."""
-    listener = _listener.get()
-    return listener is not None and listener(error, logging.WARNING)
+    """Treats an error as if it had been logged. Returns False if the current thread or task is in no block."""
+    if listener := _listener.get():
+        listener(error, logging.WARNING)
+    return listener is not None
+
+
+def _error_of(record: logging.LogRecord) -> BaseException | None:
+    """The errors that `asyncio.gather` and futures return are logged outside any `except` clause."""
+    places = (record.exc_info, sys.exc_info(), (record.msg,), record.args)
+    values = (value for place in places if isinstance(place, tuple) for value in place)
+    return next((value for value in values if isinstance(value, BaseException)), None)
 
 
 @cache
@@ -41,7 +49,7 @@ def _install() -> None:
     def create_and_listen(*args: Any, **kwargs: Any) -> logging.LogRecord:
         record = create(*args, **kwargs)
         if (listener := _listener.get()) and (record.levelno or 0) >= logging.WARNING:  # `makeLogRecord` has no level
-            listener(sys.exc_info()[1], record.levelno)
+            listener(_error_of(record), record.levelno)
         return record
 
     logging.setLogRecordFactory(create_and_listen)

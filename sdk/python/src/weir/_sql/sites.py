@@ -9,7 +9,7 @@ from types import CellType, FrameType, FunctionType, MethodType
 from weir._calls import in_call
 
 # These lie between the application and the fence.
-_PLUMBING = ("weir.", "contextlib", "sqlalchemy.", "django.db.", "asyncio.")
+_PLUMBING = ("weir.", "contextlib", "sqlalchemy.", "django.db.", "asyncio.", "asyncpg.", "psycopg.")
 # These call a view, directly or in a thread.
 _WEB_FRAMEWORKS = ("django.core.handlers.", "asgiref.", "starlette.", "anyio.", "flask.", "aiohttp.web")
 # These call a handler's functions, as the standard library does.
