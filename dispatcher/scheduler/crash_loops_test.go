@@ -124,3 +124,17 @@ func TestCrash_AnotherLossDoesNotShortenAnIsolation(t *testing.T) {
 	why, _ := scheduler.Explain(scheduler.Input{View: w.s.View(), Limits: scheduler.DefaultLimits()}, poison)
 	require.Contains(t, why.Text, "strikes from crashed workers")
 }
+
+func TestCrash_ASlowShardDoesNotWaitWhileOtherWorkersCrashToo(t *testing.T) {
+	for othersCrash, want := range map[bool]int{false: 7_000, true: 0} {
+		w := newCrashWorld(t, 1, 2)
+		w.killUntilIsolated(10_000)
+		w.awaitPoison()
+		if othersCrash {
+			w.crash(w.process())
+		}
+		w.kill(10_000)
+		require.True(t, w.evidence(poison).Isolated())
+		require.InDelta(t, want, w.poisonWaitMS(), 400)
+	}
+}

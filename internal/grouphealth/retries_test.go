@@ -179,3 +179,16 @@ func TestASlowShardIsNotBlamedWhileTheCrashLoopLasts(t *testing.T) {
 	s.register()
 	require.Regexp(t, "roll it back. Otherwise an isolated shard.*SHARD_ISOLATED", fmt.Sprint(s.health(session.Progress{}).Findings))
 }
+
+func TestShardsThatAlwaysCrashTogetherNeedAnotherWorker(t *testing.T) {
+	s := newSceneOf(t, 2)
+	for range 6 {
+		require.NotContains(t, fmt.Sprint(s.health(session.Progress{}).Findings), "so add a worker")
+		n := s.start()
+		s.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 2, To: n.Name})
+		scene{s.State, t, 2}.report(n, fsm.PlacementReport{What: fsm.ReportRunning})
+		s.pass(10)
+		s.exit(n, "")
+	}
+	require.Contains(t, fmt.Sprint(s.health(session.Progress{}).Findings), "so add a worker")
+}

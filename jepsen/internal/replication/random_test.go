@@ -51,6 +51,7 @@ type randomFeed struct {
 	named   []string // oids
 }
 
+// Whenever `weir changefeed wait` succeeds, each sink must have exactly the selected tables and rows, as read from the databases alone.
 func TestRandomWorkload(t *testing.T) {
 	for i := range uint64(testflag.Runs(20)) {
 		seed := testflag.Seed() + i
