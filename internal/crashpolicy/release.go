@@ -17,7 +17,7 @@ func markSameAge(losses []loss) {
 			length++
 		}
 		series := losses[:length]
-		if length > Repeated && ignoresItsShards(series) {
+		if length >= 2*Repeated && ignoresItsShards(series) { // shards that crash at random times cause shorter series by chance
 			for i := range series {
 				series[i].doomed = true
 			}
