@@ -49,7 +49,7 @@ class Caught:
         self._last_sql: str | bytes = ""  # is parsed only on demand
         self._writing: Callable[[str | bytes], object] = bool
         self._work: set[int] = set()  # the hashes of the statements that have run without trouble
-        self._released: set[Hashable] = set()  # the sites of such savepoints
+        self._released: set[Hashable] = set()  # the call sites of the savepoints that have succeeded
         self._statements = 0
         self._first_error_at = sys.maxsize
         self._last_error_at = -1
