@@ -10,6 +10,8 @@ from weir._sql.failures import Failure, classify, may_mean_no_work, needs_repair
 from weir._sql.sites import call_site
 from weir._sql.syntax import Syntax, target
 
+# The call site of a savepoint must reach beyond a driver in pure Python, and beyond tracing libraries.
+_LEVELS = 12
 # An awaitable block begins on a greenlet, which cannot see the error that its task is handling.
 handled_by_task: ContextVar[BaseException | None] = ContextVar("weir_handled_by_task", default=None)
 
@@ -96,7 +98,7 @@ class Caught:
             self.note_error(handled)
             if self._trouble:
                 self._trouble.has_left_savepoint = True
-                self.has_good_row |= call_site() in self._released and not needs_repair(self._trouble.error)
+                self.has_good_row |= call_site(_LEVELS) in self._released and not needs_repair(self._trouble.error)
         elif start == "SAVEPOINT":
             self.savepoints += 1
             if self._trouble and not handled:
@@ -104,7 +106,7 @@ class Caught:
                 self._trouble.is_logged_as_error = False
         elif start.startswith("RELEASE"):
             if not self._trouble and not handled:
-                self._released.add(call_site())
+                self._released.add(call_site(_LEVELS))
         else:
             if self._trouble or handled:
                 self._weigh(sql, bool(syntax.writing(sql)), handled)

@@ -16,10 +16,10 @@ _WEB_FRAMEWORKS = ("django.core.handlers.", "asgiref.", "starlette.", "anyio.", 
 _CALLERS = ("weir", "asgiref", "anyio", "django")
 
 
-def call_site() -> Hashable:
+def call_site(levels: int = 2) -> Hashable:
     """Has two levels, because applications often open all transactions through a helper of their own."""
     own = (frame for frame in _frames() if not _module(frame).startswith(_PLUMBING))
-    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(own, 2))
+    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(own, levels))
 
 
 def identity_of(value: object, depth: int = 3) -> Hashable:
