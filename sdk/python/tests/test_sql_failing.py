@@ -224,3 +224,26 @@ def test_a_block_that_records_the_error_of_another_has_not_failed(store, no_dela
     shard = store.shard(1)
     asyncio.run(main())
     assert not ownership_of(shard).stall()
+
+
+@on_postgres
+def test_a_poll_goes_through_run_and_its_items_end_a_streak(store, no_delay):
+    class Counting(weir.sql.Database):
+        def run(self, *args):
+            runs.append(None)
+            return super().run(*args)
+
+    def step(cursor):
+        assert runs
+        cursor.execute("SELECT 1")
+        if len(runs) % 2:
+            fail_and_log()
+            cursor.execute(store.insert(len(runs)))
+        if len(runs) == 30:
+            shard.stopping.set()
+        return 1
+
+    shard, runs = store.shard(1), []
+    with closing(Counting(lambda: psycopg.connect(store.address))) as db:
+        db.poll(shard, step)
+    assert not ownership_of(shard).stall()

@@ -24,7 +24,7 @@ from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
 from weir._sql.failing import Attempt, Outage
 from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify
-from weir._sql.logged import Listening
+from weir._sql.logged import Listening, note_items
 from weir._sql.polling import Waker, repeat
 from weir._sql.sites import call_site
 from weir._sql.sockets import interrupter, keep_alive
@@ -211,17 +211,17 @@ class Fence(ABC, Generic[H]):
         """
         function = self._checked(function)
 
-        def unless_stopping(block: Block, handle: H) -> int:
+        def unless_stopping(handle: H) -> int:
             if shard.stopping.is_set():
                 raise _Stopping
             if (items := function(handle)) is None:
                 raise TypeError("the function of poll must return its number of items, or 0 if it has found none")
-            block.caught.has_items = bool(items)
+            note_items(items)
             return items
 
         def step() -> bool:
             try:
-                items = self._run(shard, unless_stopping)
+                items = self.run(shard, unless_stopping)  # which a subclass may override
             except _Stopping:
                 return False
             shard.load += items
@@ -324,7 +324,7 @@ class Fence(ABC, Generic[H]):
             with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()
                 ownership.set_stall(call, "SHARD_DATABASE_WAIT", LONG_BLOCK, now(), BLOCK_STALL)
-                with guard.admitting(block), loan.enter(block) as handle, Listening(block.caught.note_logged):
+                with guard.admitting(block), loan.enter(block) as handle, Listening(block.caught):
                     yield block, handle
                 self._expect_response(shard, call)
                 block.commit()

@@ -2,20 +2,19 @@
 
 import logging
 import sys
-from collections.abc import Callable
 from contextvars import ContextVar
 from functools import cache
 from typing import Any
 
-Listener = Callable[[BaseException | None, int], None]
+from weir._sql.caught import Caught
 
-_listener: ContextVar[Listener | None] = ContextVar("weir_log_listener", default=None)
+_listener: ContextVar[Caught | None] = ContextVar("weir_log_listener", default=None)
 
 
 class Listening:
     """Passes on the exceptions that the current thread or task logs, or is handling when it logs a warning or worse."""
 
-    def __init__(self, listener: Listener) -> None:
+    def __init__(self, listener: Caught) -> None:
         self._listener = listener
         self._outer = _listener.get()
 
@@ -30,8 +29,14 @@ class Listening:
 def tell_open_block(error: BaseException) -> bool:
     """Treats an error as if it had been logged. Returns False if the current thread or task is in no block."""
     if listener := _listener.get():
-        listener(error, logging.WARNING)
+        listener.note_logged(error, logging.WARNING)
     return listener is not None
+
+
+def note_items(count: int) -> None:
+    """Tells the open block what the function of a poll has returned."""
+    if listener := _listener.get():
+        listener.has_items = bool(count)
 
 
 def _error_of(record: logging.LogRecord) -> BaseException | None:
@@ -49,7 +54,7 @@ def _install() -> None:
     def create_and_listen(*args: Any, **kwargs: Any) -> logging.LogRecord:
         record = create(*args, **kwargs)
         if (listener := _listener.get()) and (record.levelno or 0) >= logging.WARNING:  # `makeLogRecord` has no level
-            listener(_error_of(record), record.levelno)
+            listener.note_logged(_error_of(record), record.levelno)
         return record
 
     logging.setLogRecordFactory(create_and_listen)
