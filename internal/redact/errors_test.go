@@ -60,6 +60,10 @@ func TestOnlyTheValueIsRemoved(t *testing.T) {
 	tokens := []string{"hunter2", "ya29.hunter2-_/+==", "the.hunter2", "401hunter2"}
 	for form, values := range map[string][]string{
 		"connect with password=*: connection refused":                      passwords,
+		"DETAIL:  Key (tenant, lower(email))=(*) already exists.":          passwords,
+		"DETAIL:  Key (id)=(*) is not present in table \"t\".":             passwords,
+		"Key (who)=(*) conflicts with existing key (id)=([redacted]).":     passwords,
+		`(1062, "Duplicate entry '*' for key 'email'")`:                    passwords,
 		"password=* | the next line":                                       passwords,
 		"password: *: connection refused":                                  passwords,
 		"cannot parse `host=db password='*' port=x`: invalid port":         passwords,

@@ -19,8 +19,9 @@ var unnamedForms = []struct {
 	hint    string
 	pattern *regexp.Regexp
 }{
-	// PostgreSQL quotes the values that violate a constraint.
-	{")=(", regexp.MustCompile(`(?i)\bkey \([^=]*(?:token|` + strings.ReplaceAll(secretNames, "(", "(?:") + `)[^=]*\)=\((.+?)(?:\) (?:already|is|conflicts) |$)`)},
+	// Databases quote the values that violate a constraint, which may be tokens or personal data; see rowNumber.
+	{")=(", regexp.MustCompile(`(?i)\bkey \([^=]*\)=\((.+?)(?:\) (?:already|is|conflicts) |\)\.$|$)`)},
+	{"Duplicate entry", regexp.MustCompile(`Duplicate entry \\?'(.+?)(?:\\?' for key |$)`)},
 	// A whole row, or the parameters of a statement in SQLAlchemy, may hold anything, and neither is the cause of the error.
 	{"Failing row", regexp.MustCompile(`Failing row contains \((.+?)(?:\)\.(?:$| \| )|$)`)},
 	{"[parameters: ", regexp.MustCompile(`\[parameters: (.+?(?:\]|$))(?: \| |$)`)},
@@ -36,13 +37,18 @@ var unnamedForms = []struct {
 	{"-p", regexp.MustCompile(`\b(?:mysql|mariadb)[\w-]* (?:.*? )?-p` + shellWord)},
 }
 
+// rowNumber matches a key that reveals nothing, and that users need to find a bad row.
+var rowNumber = regexp.MustCompile(`^Key \(id\)=\(\d+\) \w+ $`)
+
 func unnamedSecrets(line string) (secrets []span) {
 	for _, form := range unnamedForms {
 		if !strings.Contains(line, form.hint) {
 			continue
 		}
 		for _, at := range form.pattern.FindAllStringSubmatchIndex(line, -1) {
-			secrets = append(secrets, span{at[2], at[3]})
+			if !rowNumber.MatchString(line[at[0]:at[1]]) {
+				secrets = append(secrets, span{at[2], at[3]})
+			}
 		}
 	}
 	return secrets
