@@ -81,7 +81,7 @@ func (a *averages) measureShards(last *averages, windowMS int64, rows iter.Seq[f
 	for row := range rows {
 		p, pair := reported[row.ID], session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}
 		shard := average{rows: p.Rows}
-		if before, ok := last.spans[pair]; ok && p.StallReason == "" && p.Rows >= before.rows && (before.rows > 0 || p.Rows == 0) {
+		if before, ok := last.spans[pair]; ok && !p.Stalled() && p.Rows >= before.rows && (before.rows > 0 || p.Rows == 0) {
 			shard.rate, shard.keptUp = (p.Rows-before.rows)*1_000/uint64(windowMS), true
 		}
 		a.spans[pair] = shard

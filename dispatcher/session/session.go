@@ -78,6 +78,9 @@ type RunningSet struct {
 // ReasonBarrierStalled is the [Progress.StallReason] of a dispatcher whose sink has been applying a schema change for long.
 const ReasonBarrierStalled = "BARRIER_STALLED"
 
+// ReasonErrorsCaught is the only [Progress.StallReason] that is a mere warning: a shard keeps catching errors, but may be working.
+const ReasonErrorsCaught = "SHARD_ERRORS_CAUGHT"
+
 // Progress is the status of one dispatcher. It is soft state and is not replicated.
 type Progress struct {
 	Dispatcher fsm.DispatcherID
@@ -108,6 +111,9 @@ type Progress struct {
 	// StaleSinceMS is the Unix time in milliseconds of the old rows that readers see during a new copy, or 0.
 	StaleSinceMS int64
 }
+
+// Stalled reports whether something blocks the dispatcher.
+func (p *Progress) Stalled() bool { return p.StallReason != "" && p.StallReason != ReasonErrorsCaught }
 
 // Report carries state changes of placements. Each is retransmitted until it is acknowledged.
 type Report struct {

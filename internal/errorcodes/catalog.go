@@ -445,6 +445,11 @@ var catalog = []section{
 		},
 		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir group explain GROUP SHARD`."},
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
+		{
+			"SHARD_ERRORS_CAUGHT",
+			"A Python block keeps catching errors, and may be committing no work.",
+			"Check that work gets done. If the error is harmless, mark its step as [optional](shards/python.md#caught-errors).",
+		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly or with most others.", "Retry transient errors inside the handler, or fix their cause."},
 		{"SHARD_ISOLATED", "A shard kills its workers, and is retried apart from the others.", "Fix the crash, and run `weir group resume`."},

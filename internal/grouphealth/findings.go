@@ -65,6 +65,7 @@ func (e *Evaluator) findings(c *census) []Finding {
 		{&c.failing, e.failing, patienceMS},
 		{&c.stalled, e.stalled, patienceMS},
 		{&c.restarting, e.restarting, restartPatienceMS(&c.restarting)},
+		{&c.catching, e.catching, longPatienceMS},
 	} {
 		if problem.shards.count > 0 {
 			f := problem.describe(c)

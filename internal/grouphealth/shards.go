@@ -34,6 +34,8 @@ type census struct {
 	isolated, restarting tally
 	failedOnce           tally // within timeoutMS, or without progress since
 	struck               tally // see isStruck
+	catching             tally
+	caught               string // the report of the shard that has been catching errors longest
 }
 
 func (c *census) isMost(t *tally) bool { return t.count > max(c.shards/2, 1) }
@@ -73,18 +75,22 @@ func (e *Evaluator) Working(row fsm.Dispatcher) bool {
 	if row.Phase != fsm.Running || !e.heard(row.Incarnation) {
 		return false
 	}
-	if _, stalled := e.stallOf(row); stalled {
+	if p := e.reportOf(row); p.Stalled() {
 		return false
 	}
 	return row.Failures < 2 || e.meta.TimeMS-row.PhaseMS >= fsm.QuickFailureMS || e.View.QuickFailures(row) < 2
 }
 
-func (e *Evaluator) stallOf(row fsm.Dispatcher) (session.Progress, bool) {
+// reportOf returns what the current owner of a shard has reported, if anything.
+func (e *Evaluator) reportOf(row fsm.Dispatcher) session.Progress {
 	if e.Progress == nil || row.Phase == fsm.Absent {
-		return session.Progress{}, false
+		return session.Progress{}
 	}
 	p, _ := e.Progress(row.ID)
-	return p, p.Epoch == row.Epoch && p.StallReason != ""
+	if p.Epoch != row.Epoch {
+		return session.Progress{}
+	}
+	return p
 }
 
 func (e *Evaluator) count() (c census) {
@@ -94,6 +100,7 @@ func (e *Evaluator) count() (c census) {
 		working := e.Working(row)
 		if working {
 			c.working++
+			e.countCatching(&c, t, row)
 		}
 		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
 		if e.isStruck(row, crashes) {
@@ -152,13 +159,13 @@ func (e *Evaluator) mayFailAgain(row fsm.Dispatcher) bool {
 
 // countIdle finds out why a shard that should work does not.
 func (e *Evaluator) countIdle(c *census, t fsm.Table, row fsm.Dispatcher, full bool) {
-	progress, stalled := e.stallOf(row)
+	progress := e.reportOf(row)
 	switch w := e.workerOf[row.Incarnation]; {
 	case w != nil && w.Silent:
 		c.unowned.add(t, row, e.before(w.Silence))
 	case w == nil && row.Phase != fsm.Absent: // its worker is fenced
 		c.unowned.add(t, row, e.meta.TimeMS)
-	case stalled:
+	case progress.Stalled():
 		c.stalled.add(t, row, e.before(time.Duration(progress.StateAgeMS)*time.Millisecond))
 		if c.stalled.row.ID == row.ID {
 			c.stall = progress

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -36,5 +37,20 @@ func TestAHandoverIsNotOKWithoutAWorkerThatIsHeard(t *testing.T) {
 	for want, contact := range map[State]Contact{OK: {Heard: true}, Unknown: {}, Stalled: {Heard: true, Silent: true}} {
 		in := Input{View: s.View(), Contact: func(*fsm.Node) Contact { return contact }}
 		require.Equal(t, want, New(in, group).Evaluate().State)
+	}
+}
+
+func TestAShardThatCatchesErrorsWorksButIsNotOK(t *testing.T) {
+	s := newScene(t)
+	s.start()
+	s.pass(700)
+	for ageMS, needsAction := range map[int64]bool{590_000: false, 600_000: true} {
+		h := s.health(session.Progress{StallReason: session.ReasonErrorsCaught, StallDetail: "the cache is down", StateAgeMS: ageMS})
+		require.Equal(t, Degraded, h.State)
+		require.Equal(t, 1, h.Running)
+		require.Len(t, h.Findings, 1)
+		require.Equal(t, "SHARD_ERRORS_CAUGHT", h.Findings[0].Reason)
+		require.Contains(t, h.Findings[0].Cause, "the cache is down")
+		require.Equal(t, needsAction, h.Findings[0].NeedsAction)
 	}
 }

@@ -23,6 +23,8 @@ const (
 
 	// An application also rolls back on purpose, so its function must fail this often, and for this long, before health says so.
 	streakLength, streakAfter = 5, 30 * time.Second
+	// With commits in between, the failures may be the retries of one bad row, which rarely reach either of these limits.
+	sparseLength, sparseAfter = 12, 5 * time.Minute
 	// A report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
 	pausesCovered, maxOverdue = 3, 10 * time.Minute
 )
@@ -103,7 +105,11 @@ func (s *streaks) record(shard *worker.Shard, o outcome) {
 		last.end()
 		delete(s.bySite, site)
 	}
-	if o.err != nil {
+	if o.err == nil {
+		for _, other := range s.bySite {
+			other.hasGaps = true
+		}
+	} else {
 		if s.bySite[site] == nil {
 			s.bySite[site] = &streak{expiringStall: expiringStall{shard: shard}, since: elapsedAt(shard, o.began)}
 		}
@@ -119,6 +125,7 @@ type streak struct {
 	count       int
 	since, last time.Duration
 	progress    uint64 // what the handler had reported by the last failure
+	hasGaps     bool   // another site has committed since the first failure; streaks.mu guards it
 }
 
 func (s *streak) extend(err error) {
@@ -126,7 +133,11 @@ func (s *streak) extend(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.count++
-	if s.count >= streakLength && now-s.since >= streakAfter {
+	after := streakAfter
+	if s.hasGaps && s.count < sparseLength {
+		after = sparseAfter
+	}
+	if s.count >= streakLength && now-s.since >= after {
 		s.keepUntil(overdueAt(now, s.last))
 		s.report("SHARD_TX_FAILING", fmt.Sprintf("a transaction has failed %d times in a row, most recently with this error: %v", s.count, err), s.since)
 	}

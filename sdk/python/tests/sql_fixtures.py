@@ -17,7 +17,7 @@ from sqlalchemy.ext.asyncio import create_async_engine
 
 import weir.sql
 from weir._lease import Period, now
-from weir._shard import Ownership, Shard, Tenure
+from weir._shard import Ownership, Shard, Tenure, ownership_of
 from weir.v1.session_pb2 import Work
 
 SERVERS = ["psycopg2", "psycopg2 with autocommit", "psycopg", "pymysql", "pymysql with autocommit"]
@@ -80,6 +80,11 @@ def made_up_shard(group, token, name="0", count=2, cluster="c", lowest=0):
     period.deadline = now() + 600
     tenure = Tenure(cluster, f"{group}/w{token}", 10, 0, None, lambda: None, lambda: lowest)
     return Shard(Work(group=group, shard=name, shard_count=count), token, Ownership(tenure, period, 1))
+
+
+def health_of(shard):
+    ownership = ownership_of(shard)
+    return "stalled" if ownership.stall() else "warning" if ownership.report() else "ok"
 
 
 class Store:

@@ -14,7 +14,7 @@ from asgiref.sync import sync_to_async
 from django.core.handlers.exception import convert_exception_to_response
 from django.db import IntegrityError, connections, models, transaction
 from django.db.backends.signals import connection_created
-from sql_fixtures import django_alias
+from sql_fixtures import django_alias, health_of
 
 import weir
 import weir.django
@@ -549,14 +549,15 @@ def test_a_thread_that_a_library_starts_for_a_handler_may_serve_others(store, ro
 
 
 @everywhere
-@pytest.mark.parametrize("errors, reaction, is_stalled", [
-    ("duplicate duplicate", "count", True), ("duplicate", "log", True), ("duplicate", "upsert", False),
-    ("duplicate", "delete", False), ("duplicate", "count later", False), ("duplicate none", "count", False),
-    ("value value", "count", True), ("value", "count later", True), ("value", "delete", True),
-    ("value none", "count later", False), ("missing", "count", True), ("missing", "ignore", True),
-    ("missing", "idle", False), ("none value", "count", False), ("nested nested", "count", True),
+@pytest.mark.parametrize("errors, reaction, health", [
+    ("duplicate duplicate", "count", "stalled"), ("duplicate", "log", "stalled"), ("duplicate", "upsert", "ok"),
+    ("duplicate", "delete", "ok"), ("duplicate", "count later", "ok"), ("duplicate none", "count", "ok"),
+    ("value value", "count", "stalled"), ("value", "count later", "warning"), ("value", "delete", "stalled"),
+    ("value none", "count later", "ok"), ("missing", "count", "stalled"), ("missing", "ignore", "stalled"),
+    ("missing", "idle", "ok"), ("missing", "count later", "warning"), ("none value", "count", "ok"),
+    ("nested nested", "count", "stalled"),
 ])
-def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monkeypatch, errors, reaction, is_stalled):
+def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monkeypatch, errors, reaction, health):
     actions = {
         "duplicate": lambda: rows.create(v=1), "value": lambda: int("x"), "missing": lambda: rows.get(v=2),
         "none": lambda: rows.update(v=1), "nested": lambda: rows.update_or_create(v=1) and int("x"),
@@ -576,7 +577,7 @@ def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monke
                 reactions.get(reaction, int)()
         if reaction == "count later":
             reactions["count"]()
-        stalls.append(bool(ownership_of(shard).stall()))
+        stalls.append(health_of(shard))
         if len(stalls) == 6:
             shard.stopping.set()
         return int(reaction != "idle")
@@ -587,37 +588,37 @@ def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monke
     with connections[alias].cursor() as cursor:
         cursor.execute("CREATE TEMPORARY TABLE retries (n int)")
     weir.django.Database(alias).poll(shard, step, interval=0.001)
-    assert stalls == [False] * 5 + [is_stalled]
+    assert stalls == ["ok"] * 5 + [health]
 
 
 @on_postgres
-@pytest.mark.parametrize("in_block, then, is_stalled", [
-    (False, "nothing", True), (False, "fallback", False),
-    (True, "nothing", True), (True, "fallback", False), (True, "write", False), (True, "second write", False),
+@pytest.mark.parametrize("in_block, then, health", [
+    (False, "nothing", "stalled"), (False, "fallback", "ok"), (True, "nothing", "warning"), (True, "fallback", "ok"),
+    (True, "write", "warning"), (True, "has written", "warning"),
 ])
-def test_a_replica_that_is_down_is_a_stall_only_if_the_work_needs_it(
-    store, alias, rows, weir_cluster, monkeypatch, in_block, then, is_stalled,
+def test_a_replica_that_is_down_is_reported_unless_it_has_a_fallback(
+    store, alias, rows, weir_cluster, monkeypatch, in_block, then, health,
 ):
     def handle(shard):
         for value in range(6):
             with weir.django.atomic(shard, alias) if in_block else nullcontext():
-                if then == "second write":
+                if then == "has written":
                     rows.create(v=100 + value)
                 try:
                     rows.using(replica).count()
                 except django.db.OperationalError:
                     if then == "fallback":
                         rows.count()
-                if "write" in then:
+                if then == "write":
                     rows.create(v=value)
-        stall.set_result(ownership_of(shard).stall())
+        stall.set_result(health_of(shard))
         shard.stopping.wait()
 
     monkeypatch.setattr(failing, "STREAK_STALL", 0)
     stall, replica = Future(), django_alias(store.driver, store.address)
     connections.databases[replica]["HOST"] = "/nonexistent"
     weir_cluster.start(handle, store.group, count=1)
-    assert bool(stall.result(30)) == is_stalled
+    assert stall.result(30) == health
 
 
 @on_postgres
@@ -632,4 +633,4 @@ def test_rows_that_skip_a_failing_savepoint_do_not_excuse_it(store, alias, rows,
                     int("x" if value % 2 else "1")
             rows.create(v=value)
             rows.update(v=models.F("v"))
-    assert bool(ownership_of(shard).stall()) != others_use_it
+    assert health_of(shard) == ("ok" if others_use_it else "warning")

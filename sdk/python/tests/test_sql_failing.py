@@ -1,17 +1,19 @@
 """What health says of a handler that catches the errors of its transactions."""
 
 import asyncio
+import itertools
 import logging
 import queue
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 
 import psycopg
 import pytest
-from sql_fixtures import connect_async, made_up_shard
+from sql_fixtures import connect_async, health_of, made_up_shard
 
 import weir.sql
 from weir._shard import ownership_of
 from weir._sql import failing
+from weir.testing import eventually
 
 on_postgres = pytest.mark.parametrize("store", ["psycopg"], indirect=True)
 
@@ -23,7 +25,7 @@ def no_delay(monkeypatch):
 
 @on_postgres
 @pytest.mark.parametrize("between, delay, stalled", [
-    ("nothing", 0, [4, 5]), ("another commit", 0, [4, 5]), ("progress", 0, [4, 5]), ("nothing", 30, []),
+    ("nothing", 0, [4, 5]), ("progress", 0, [4, 5]), ("nothing", 30, []),
 ])
 def test_a_block_that_keeps_failing_is_a_stall_until_it_commits(store, monkeypatch, between, delay, stalled):
     monkeypatch.setattr(failing, "STREAK_STALL", delay)
@@ -35,9 +37,7 @@ def test_a_block_that_keeps_failing_is_a_stall_until_it_commits(store, monkeypat
                 raise KeyError("plan")
         if between == "progress":
             shard.progress()
-        elif between == "another commit":
-            store.db.run(shard, lambda _: None)
-        if stall := ownership_of(shard).stall():
+        if stall := ownership_of(shard).report():
             stalls[step] = stall
     assert list(stalls) == stalled
     assert all(stall.reason == "SHARD_TX_FAILING" and "plan" in stall.detail for stall in stalls.values())
@@ -52,7 +52,7 @@ def test_progress_excuses_a_block_that_finds_nothing(store, no_delay, reports_pr
             queue.Queue().get_nowait()
         if reports_progress:
             shard.progress()
-    assert bool(ownership_of(shard).stall()) != reports_progress
+    assert bool(ownership_of(shard).report()) != reports_progress
 
 
 def fail_and_log():
@@ -63,40 +63,173 @@ def fail_and_log():
 
 
 def run_steps(store, shard, steps):
-    def execute(name):
-        condition = {"write": "v < 0", "mark": "v < -1", "claim": "v < -2"}.get(name)
-        cursor.execute(f"UPDATE {store.table} SET v = v WHERE {condition}" if condition else "SELECT 1")
+    """Parentheses enclose a savepoint, which "undo" ends instead. What follows a colon is in the `except` clause."""
+    def savepoint():
+        savepoints.append(f"s{len(savepoints)}")
+        cursor.execute(f"SAVEPOINT {savepoints[-1]}")
 
+    def catch(level, reactions):
+        try:
+            raise ValueError("bad event")
+        except ValueError:
+            logging.getLogger("app").log(logging.getLevelName(level.upper()), "skipped")
+            for reaction in reactions:
+                actions[reaction]()
+
+    savepoints, save = [], f"UPDATE {store.table} SET v = v WHERE v < 0"
+    actions = {
+        "read": lambda: cursor.execute("SELECT 1"),
+        "claim": lambda: cursor.execute(save),  # as in Django, only the line tells these three apart
+        "write": lambda: cursor.execute(save),
+        "mark": lambda: cursor.execute(save),
+        "bulk": lambda: cursor.execute(f"INSERT INTO {store.table} VALUES (%d), (%d), (%d)" % tuple(three_values())),
+        "gathered": lambda: logging.getLogger("app").error("skipped: %s", ValueError("bad event")),
+        "optional": weir.sql.optional_step()(fail_and_log),
+        "(": savepoint,
+        ")": lambda: cursor.execute(f"RELEASE SAVEPOINT {savepoints.pop()}"),
+        "undo": lambda: cursor.execute(f"ROLLBACK TO SAVEPOINT {savepoints.pop()}"),
+    }
     with store.db.transaction(shard) as cursor:
         for step in steps.split():
-            level, _, inside = step.partition(":")
-            if step == "gathered":
-                logging.getLogger("app").error("skipped: %s", ValueError("bad event"))
-            elif level in ("error", "warning", "info"):
-                try:
-                    raise ValueError("bad event")
-                except ValueError:
-                    logging.getLogger("app").log(logging.getLevelName(level.upper()), "skipped")
-                    if inside:
-                        execute(inside)
+            name, *reactions = step.split(":")
+            if name in actions:
+                actions[name]()
             else:
-                execute(step)
+                catch(name, reactions)
 
 
-@pytest.mark.parametrize("steps, is_stalled", [
-    ("read error", True), ("read warning", True), ("read info", False), ("read info:mark", True),
-    ("read warning write", False), ("read warning:read", False), ("read error:read", True),
-    ("write error", False), ("write error write error", False), ("claim error mark claim error mark", True),
-    ("read error mark", True), ("read gathered mark gathered mark", True), ("read gathered mark write write", False),
-    ("read write error write", False), ("read gathered gathered write mark", False),
-])
-def test_an_error_that_a_block_only_logs_is_a_stall(store, no_delay, caplog, steps, is_stalled):
+def three_values(counter=itertools.count()):
+    return list(itertools.islice(counter, 3))
+
+
+BLOCKS = {
+    "stalled": [
+        "read error", "read info:mark", "read error:read", "( write info:undo:mark", "( write undo error",
+        "( ( write ) ( write info:undo:undo", "optional error",
+    ],
+    "warning": [
+        "read warning", "read warning mark", "write error", "write error write error", "read error mark",
+        "claim error mark claim error mark", "claim claim error", "bulk error:mark", "gathered mark gathered mark",
+        "gathered gathered gathered bulk", "( write info:undo mark mark", "( write undo error bulk",
+    ],
+    "ok": [
+        "read info", "read warning:read", "read gathered mark write write", "gathered gathered bulk",
+        "gathered gathered bulk read", "( write ) ( write info:undo", "( write undo error ( write )", "write optional",
+    ],
+}
+
+
+def test_a_caught_error_counts_unless_other_rows_succeed(store, no_delay, caplog):
     caplog.set_level(logging.INFO)
+    wanted = {steps: health for health, blocks in BLOCKS.items() for steps in blocks}
+    found = {}
+    for token, steps in enumerate(wanted, 1):
+        shard = store.shard(token)
+        for _ in range(5):
+            run_steps(store, shard, steps)
+        found[steps] = health_of(shard)
+    assert found == wanted
+    assert len(caplog.messages) >= 5 * len(wanted)
+
+
+@on_postgres
+def test_a_warning_hides_no_stall(store, no_delay):
+    shard, seen = store.shard(1), []
+    for steps in ["write error"] * 6 + ["read error"] * 5 + ["write error"]:
+        run_steps(store, shard, steps)
+        seen.append(health_of(shard))
+    assert seen == ["ok"] * 4 + ["warning"] * 6 + ["stalled", "warning"]
+    ownership_of(shard).set_stall("later", "HANDLER_STUCK", "", failing.now())
+    assert ownership_of(shard).report().reason == "HANDLER_STUCK"
+
+
+@on_postgres
+def test_a_warning_reaches_the_leader(store, no_delay, weir_cluster):
+    def handle(shard):
+        while not shard.stopping.wait(0.02):
+            run_steps(store, shard, "write error")
+
+    worker = weir_cluster.start(handle, store.group, count=1)
+    eventually(lambda: "SHARD_ERRORS_CAUGHT" in str(weir_cluster.command("group", "get", store.group)))
+    assert weir_cluster.command("group", "get", store.group)["health"] == "degraded"
+    assert [value for (name, _), value in worker.metrics().items() if name.endswith("working_shards")] == [1]
+
+
+@on_postgres
+@pytest.mark.parametrize("encloses", ["nothing", "step", "block"])
+def test_an_error_that_leaves_an_optional_step_does_not_count(store, no_delay, encloses):
+    def around(part):
+        return weir.sql.optional_step() if part == encloses else nullcontext()
+
     shard = store.shard(1)
     for _ in range(5):
-        run_steps(store, shard, steps)
-    assert bool(ownership_of(shard).stall()) == is_stalled
-    assert len(caplog.messages) >= 5
+        with suppress(KeyError), around("block"), store.db.transaction(shard):
+            try:
+                with around("step"):
+                    raise KeyError("cache")
+            except KeyError:
+                logging.exception("skipped")
+                if encloses == "block":
+                    raise
+    assert health_of(shard) == ("stalled" if encloses == "nothing" else "ok")
+
+
+@on_postgres
+@pytest.mark.parametrize("driver, method", [
+    ("asyncpg", "execute"), ("asyncpg", "fetch"), ("asyncpg", "executemany"), ("asyncpg", "copy"),
+    ("psycopg", "execute"), ("psycopg", "executemany"),
+])
+@pytest.mark.parametrize("errors, health", [(2, "ok"), (3, "warning")])
+def test_the_rows_of_an_awaited_bulk_write_are_counted(store, no_delay, driver, method, errors, health):
+    def write(handle, values):
+        mark = "$1" if driver == "asyncpg" else "%s"
+        if method == "copy":
+            return handle.copy_records_to_table(store.table, records=list(zip(values)))
+        if method == "executemany":
+            return handle.executemany(store.insert(mark), list(zip(values)))
+        sql = f"INSERT INTO {store.table} SELECT unnest({mark}::int[]) RETURNING v"
+        return getattr(handle, method)(sql, values if driver == "asyncpg" else [values])
+
+    async def main():
+        db = weir.sql.AsyncDatabase(lambda: connect_async(driver, store.address))
+        for _ in range(5):
+            async with db.transaction(shard) as handle:
+                for _ in range(errors):
+                    fail_and_log()
+                await write(handle, three_values())
+        await db.close()
+
+    shard = store.shard(1)
+    asyncio.run(main())
+    assert health_of(shard) == health
+
+
+@on_postgres
+@pytest.mark.parametrize("errors, health", [(1, "stalled"), (2, "ok"), (3, "stalled")])
+def test_the_items_of_a_poll_excuse_the_errors_of_some_rows(store, no_delay, errors, health):
+    def step(_):
+        seen.append(health_of(shard))
+        for _ in range(errors):
+            fail_and_log()
+        if len(seen) == 6:
+            shard.stopping.set()
+        return 3
+
+    shard, seen = store.shard(1), []
+    store.db.poll(shard, step)
+    assert seen[-1] == health
+
+
+@on_postgres
+@pytest.mark.parametrize("failures, delay, health", [(11, 300, "ok"), (12, 300, "stalled"), (5, 0, "stalled")])
+def test_retries_of_one_row_between_commits_are_no_stall(store, no_delay, monkeypatch, failures, delay, health):
+    monkeypatch.setattr(failing, "SPARSE_STALL", delay)
+    shard = store.shard(1)
+    for _ in range(failures):
+        with suppress(KeyError), store.db.transaction(shard):
+            raise KeyError("plan")
+        store.db.run(shard, lambda _: None)
+    assert health_of(shard) == health
 
 
 @on_postgres
@@ -110,7 +243,7 @@ def test_empty_polls_do_not_hide_that_every_row_fails(store, no_delay, monkeypat
     shard = store.shard(1)
     for block in blocks:
         run_steps(store, shard, search + {".": "", "f": " error:mark", "F": " error:mark" * 3, "w": " write"}[block])
-    assert bool(ownership_of(shard).stall()) == is_stalled
+    assert bool(ownership_of(shard).report()) == is_stalled
 
 
 @on_postgres
@@ -122,7 +255,7 @@ def test_a_logged_error_counts_only_for_the_block_of_its_task(store, no_delay, d
                 await asyncio.sleep(0.02)
                 if logs:
                     fail_and_log()
-        return bool(ownership_of(shard).stall())
+        return bool(ownership_of(shard).report())
 
     async def main():
         db = weir.sql.AsyncDatabase(lambda: connect_async(driver, store.address))
@@ -137,11 +270,11 @@ def test_a_logged_error_counts_only_for_the_block_of_its_task(store, no_delay, d
 def test_failures_add_up_although_each_call_has_a_new_database(store, no_delay):
     shard = store.shard(1)
     for step in range(6):
-        assert bool(ownership_of(shard).stall()) == (step == 5)
+        assert bool(ownership_of(shard).report()) == (step == 5)
         db = weir.sql.Database(lambda: psycopg.connect(store.address))
         with closing(db), suppress(ZeroDivisionError):
             db.run(shard, lambda _: 1 / (step == 5))
-    assert not ownership_of(shard).stall()
+    assert not ownership_of(shard).report()
 
 
 @pytest.mark.parametrize("load", [0, 1])
@@ -150,7 +283,7 @@ def test_load_excuses_an_optional_database(no_delay, load):
     for _ in range(5):
         failing.Attempt(shard, "a query", None).failed(OSError(), may_be_optional=True)
         shard.load += load
-    assert bool(ownership_of(shard).stall()) != bool(load)
+    assert bool(ownership_of(shard).report()) != bool(load)
 
 
 def test_an_outage_lasts_between_hourly_calls(monkeypatch):
@@ -158,7 +291,7 @@ def test_an_outage_lasts_between_hourly_calls(monkeypatch):
     for minutes_ago in (119, 59, 58.9):
         monkeypatch.setattr(failing, "now", lambda: began - 60 * minutes_ago)
         outage.note_failure(shard, psycopg.OperationalError("refused"), failing.now(), has_run=False)
-    assert "refused" in ownership_of(shard).stall().detail
+    assert "refused" in ownership_of(shard).report().detail
 
 
 def test_an_hourly_job_is_a_stall_between_its_failures(monkeypatch):
@@ -166,7 +299,7 @@ def test_an_hourly_job_is_a_stall_between_its_failures(monkeypatch):
     for minutes_ago in range(299, 0, -60):
         monkeypatch.setattr(failing, "now", lambda: began - 60 * minutes_ago)
         failing.Attempt(shard, "a job", None).failed(ValueError("bad\n  event\n"))
-    assert ownership_of(shard).stall().detail.endswith("ValueError: bad | event")
+    assert ownership_of(shard).report().detail.endswith("ValueError: bad | event")
 
 
 @pytest.mark.parametrize("case, then, is_stalled", [
@@ -185,7 +318,7 @@ def test_a_commit_after_a_caught_error_is_no_work_by_itself(store, no_delay, cas
             cursor.execute(store.insert(step) if then == "write" else "SELECT 1")
         if then == "progress":
             shard.progress()
-    assert bool(ownership_of(shard).stall()) == is_stalled
+    assert bool(ownership_of(shard).report()) == is_stalled
 
 
 @on_postgres
@@ -193,7 +326,7 @@ def test_a_commit_after_a_caught_error_is_no_work_by_itself(store, no_delay, cas
 def test_awaitable_blocks_are_told_apart_and_their_caught_errors_count(store, no_delay, driver):
     async def main():
         db = weir.sql.AsyncDatabase(lambda: connect_async(driver, store.address))
-        for _ in range(5):
+        for _ in range(failing.SPARSE_ERRORS):
             async with db.transaction(shard) as handle:
                 await handle.execute("SAVEPOINT s")
                 with suppress(Exception):
@@ -205,7 +338,7 @@ def test_awaitable_blocks_are_told_apart_and_their_caught_errors_count(store, no
 
     shard = store.shard(1)
     asyncio.run(main())
-    assert "absent" in ownership_of(shard).stall().detail
+    assert "absent" in ownership_of(shard).report().detail
 
 
 @on_postgres
@@ -223,7 +356,7 @@ def test_a_block_that_records_the_error_of_another_has_not_failed(store, no_dela
 
     shard = store.shard(1)
     asyncio.run(main())
-    assert not ownership_of(shard).stall()
+    assert not ownership_of(shard).report()
 
 
 @on_postgres
@@ -246,4 +379,4 @@ def test_a_poll_goes_through_run_and_its_items_end_a_streak(store, no_delay):
     shard, runs = store.shard(1), []
     with closing(Counting(lambda: psycopg.connect(store.address))) as db:
         db.poll(shard, step)
-    assert not ownership_of(shard).stall()
+    assert not ownership_of(shard).report()

@@ -60,12 +60,12 @@ class Placement:
         """Reports whether a stall has begun or ended since the last heartbeat."""
         if not self.runner or not self.in_running_set:
             return False
-        stall = ownership_of(self.runner.shard).stall()
+        stall = ownership_of(self.runner.shard).report()
         return (stall.reason if stall else "") != (self.progress_sent[1] if self.progress_sent else "")
 
     def describe(self, shard: Shard, heartbeat: pb.Heartbeat) -> None:
         """Adds the load and the stall to a heartbeat, if they have changed."""
-        stall = ownership_of(shard).stall()
+        stall = ownership_of(shard).report()
         load = shard.load & MASK
         idle = not load and ownership_of(shard).progressed_at is not None
         state = (load, stall.reason, stall.detail, idle) if stall else (load, "", "", idle)

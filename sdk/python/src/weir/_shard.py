@@ -16,6 +16,8 @@ from weir.v1.session_pb2 import Work
 
 # A heartbeat can carry the stalls of hundreds of shards.
 MAX_STALL_DETAIL = 512
+# This reason is sent like that of a stall, but is only a warning: the shard may be working.
+ERRORS_CAUGHT = "SHARD_ERRORS_CAUGHT"
 
 
 class Assignment:
@@ -82,6 +84,7 @@ class Ownership:
         self.is_ready = False
         self.progressed_at: float | None = None
         self.reported_progress = 0  # counts the handler's own reports, without the commits
+        self.commits = 0  # of the blocks that have not failed
         self.attachments: dict[Hashable, Any] = {}  # such as a claim at a database
         self.calls = OpenCalls()
         self._pid = os.getpid()
@@ -140,7 +143,13 @@ class Ownership:
 
     def stall(self) -> Stall | None:
         """Returns the oldest stall, which is the likely cause of the others."""
-        return min((s for s in self._stalls.copy().values() if s.shown_from <= now() < s.shown_until), default=None)
+        report = self.report()
+        return report if report and report.reason != ERRORS_CAUGHT else None
+
+    def report(self) -> Stall | None:
+        """Returns what the leader is told: the oldest stall, or else a warning."""
+        shown = [s for s in self._stalls.copy().values() if s.shown_from <= now() < s.shown_until]
+        return min([s for s in shown if s.reason != ERRORS_CAUGHT] or shown, default=None)
 
 
 # The source of the stall HANDLER_RETRYING, which the first progress ends.

@@ -5,6 +5,7 @@ import weakref
 from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from operator import length_hint
 from typing import Any
 
 from weir._errors import WeirError
@@ -135,12 +136,26 @@ class Asyncpg(AsyncGuard):
         statement = args[0] if args else kwargs["state"]
         self._admit(self._connection, sql=statement if isinstance(statement, str) else statement.query)
         try:
-            return await self._noting_error(method(protocol, *args, **kwargs))
+            result = await self._noting_error(method(protocol, *args, **kwargs))
         except asyncio.CancelledError:
             # SQLAlchemy may now terminate the connection, which would drop asyncpg's request to cancel the statement.
             if self._shared and self._loan and (requests := getattr(self._connection, "_cancellations", None)):
                 await asyncio.wait(requests, timeout=CANCEL_TIMEOUT)
             raise
+        if method.__name__ == "bind_execute_many":  # which returns no count
+            self._end_write(length_hint(args[1] if len(args) > 1 else kwargs.get("args")))
+        else:
+            self._end_write(_count_rows(result))
+        return result
+
+
+def _count_rows(result: object) -> int:
+    """asyncpg's protocol returns a list of rows, a status such as "UPDATE 7", or a tuple that begins with both."""
+    if isinstance(result, tuple):
+        result = result[1]
+    if isinstance(result, (str, bytes)):
+        return next((int(word) for word in result.split()[-1:] if word.isdigit()), 0)
+    return len(result) if isinstance(result, list) else 0
 
 
 DRIVERS: dict[str, type[AsyncGuard]] = {"psycopg.AsyncConnection": AsyncPsycopg, "asyncpg.Connection": Asyncpg}

@@ -23,9 +23,9 @@ def rolled_back(cause: str) -> RolledBack:
 class Block:
     """Begins and ends the transaction. After a `failure`, it runs no statement and cannot commit."""
 
-    def __init__(self, link: Link, idle: float) -> None:
+    def __init__(self, link: Link, idle: float, caught: Caught) -> None:
         self.failure: Exception | None = None
-        self.caught = Caught()
+        self.caught = caught
         self.has_new_work = False  # since the beginning, or the last checkpoint
         self.is_ending = False  # only the last flush remains, which needs no checkpoint
         self.has_checkpoints = False  # commits and rollbacks become checkpoints and rewinds, instead of failures
@@ -122,11 +122,13 @@ class Block:
     def _move_savepoint(self) -> None:
         if self._checkpoints:
             self._link.execute(f"RELEASE SAVEPOINT weir_{self._checkpoints}")
+        self.caught.kept.checkpoint()
         self._checkpoints += 1
         self._link.execute(f"SAVEPOINT weir_{self._checkpoints}")
 
     def _undo(self) -> None:
         """Begins again if it can, because a savepoint at the start would cost every transaction a round trip."""
+        self.caught.kept.rewind()
         if self._checkpoints:
             self._link.execute(f"ROLLBACK TO SAVEPOINT weir_{self._checkpoints}")
         else:

@@ -77,7 +77,7 @@ def _watched(shard: Shard, alias: str, kind: str, site: Hashable) -> Iterator[No
     except Exception as error:
         if classify(error) != Failure.DISCONNECTED:
             attempt.failed(error)
-        elif not tell_open_block(error):  # which sees whether its work needs this database
+        elif not tell_open_block(error):  # which sees whether a fallback or other rows succeed
             attempt.failed(error, may_be_optional=True)
             setattr(error, _ATTEMPT, (alias, attempt))
         raise

@@ -62,10 +62,10 @@ class Psycopg(_Libpq):
         return {**super()._connection_hooks(), "wait": self._wait}
 
     def _cursor_hooks(self) -> Hooks:
-        return {"_start_query": self._start, "_convert_query": self._convert}
+        return {"_start_query": self._start, "_convert_query": self._convert, "_reset": self._reset}
 
     def _adopt(self, cursor: Any) -> None:
-        if not all(hasattr(cursor, name) for name in self._cursor_hooks()):
+        if not all(hasattr(cursor, name) for name in ("_start_query", "_convert_query")):
             raise WeirError("SHARD_FENCE_UNAVAILABLE", "this version of psycopg cannot be guarded; upgrade weir-shards")
         super()._adopt(cursor)
 
@@ -86,6 +86,11 @@ class Psycopg(_Libpq):
         converted = method(cursor, *args, **kwargs)
         self._admit(cursor.connection, cursor, bytes(converted.query))
         return converted
+
+    def _reset(self, method: Method, /, *args: Any, **kwargs: Any) -> Any:
+        """A cursor forgets its count of rows here, when it is reused or closed."""
+        self._end_write()
+        return method(*args, **kwargs)
 
 
 class PyMySQL(Guard):
@@ -131,6 +136,7 @@ class PyMySQL(Guard):
             self._admit(connection, sql=sql)
             self._knows_status = False
             rows = method(connection, sql, unbuffered)
+            self._end_write(rows)
             result = connection._result
             if not unbuffered and not result.has_next:
                 self._knows_status = result.server_status is not None or not syntax.may_be_maintenance(sql)

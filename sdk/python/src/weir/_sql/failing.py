@@ -6,11 +6,12 @@ from collections.abc import Hashable
 
 from weir._errors import decisive, describe
 from weir._lease import now
-from weir._shard import Shard, ownership_of
-from weir._sql.caught import Caught
+from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
+from weir._sql.caught import Caught, Verdict
 from weir._sql.failures import (
     TRANSIENT, CommitUnknown, RolledBack, classify, is_duplicate, may_mean_no_work, needs_repair,
 )
+from weir._sql.optional import in_optional_step
 from weir._sql.sites import in_view
 
 # After how long a database's failures count as a stall.
@@ -19,8 +20,8 @@ OUTAGE_STALL = 2.0
 OUTAGE_MEMORY = 60.0
 # An application also rolls back on purpose, so its blocks must fail this often, and for this long.
 STREAK_LENGTH, STREAK_STALL = 5, 30.0
-# With empty polls in between, the failures may be the retries of one bad row, which applications rarely try this often.
-SPARSE_ERRORS = 12
+# With commits in between, the failures may be the retries of one bad row, which rarely reach either of these limits.
+SPARSE_ERRORS, SPARSE_STALL = 12, 300.0
 # Empty polls for this long end the report of failures that had none in between.
 QUIET = 5.0
 # A report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
@@ -39,11 +40,14 @@ class _Streak:
         self.count = 0
         self.until = 0.0
         self.last = now()
-        # What the handler had reported by the last failure.
+        # What the handler had reported and committed by the last failure.
         self.progress = 0
         self.load = 0
+        self.commits = 0
+        self.has_gaps = False  # a block of the shard has succeeded between two failures
         # What the failed blocks have shown; see Caught.
         self.errors = 0
+        self.certain = 0  # the failures since the last doubtful one
         self.reach = sys.maxsize
         self.in_savepoints = True
         self.empty_poll_at = sys.maxsize  # the count at the first one
@@ -53,13 +57,19 @@ class _Streak:
         """Reports whether the failures have continued after an empty poll."""
         return self.count > self.empty_poll_at
 
+    @property
+    def is_long(self) -> bool:
+        seconds = SPARSE_STALL if self.has_gaps and self.errors < SPARSE_ERRORS else STREAK_STALL
+        return self.count >= STREAK_LENGTH and now() - self.since >= seconds
+
     def outlasts(self, commit: Caught) -> bool:
         """Reports whether a commit has not reached the step that fails. Any handler that keeps up has empty polls."""
         skips_savepoint = self.in_savepoints and commit.savepoints <= commit.rollbacks
         return now() < self.until and (skips_savepoint or commit.is_empty_poll(self.reach))
 
-    def add(self, failure: Caught) -> None:
-        self.errors += max(failure.count, 1)
+    def add(self, failure: Caught, commits: int) -> None:
+        self.has_gaps |= self.count > 1 and commits > self.commits
+        self.commits = commits
         self.reach = min(self.reach, failure.reach)
         self.in_savepoints &= failure.rollbacks > 0
 
@@ -113,6 +123,10 @@ class Attempt:
         self._key = (kind, site)
         self._progress = ownership_of(shard).reported_progress
 
+    @property
+    def follows_failure(self) -> bool:
+        return self._streak is not None
+
     def succeeded(self) -> None:
         ownership = ownership_of(self._shard)
         if ownership.attachments.pop(self._key, None):
@@ -120,12 +134,14 @@ class Attempt:
 
     def committed(self, caught: Caught) -> None:
         """Skipping a duplicate is work. Failing to find a row is not, although a poll may count the item as load."""
-        if caught.has_good_row:
-            self.succeeded()
-        elif (error := caught.error) is not None:
+        verdict = caught.conclude()
+        if verdict in (Verdict.DOUBTFUL, Verdict.FAILED) and (error := caught.error) is not None:
             is_idle = caught.is_expected and self._is_idle(error)
-            self._count(error, is_idle and (is_duplicate(error) or not self._has_new_load()), caught)
-        elif (streak := self._streak) and streak.outlasts(caught):
+            self._count(error, is_idle and (is_duplicate(error) or not self._has_new_load()), caught, verdict)
+            return
+        ownership_of(self._shard).commits += 1
+        streak = self._streak
+        if streak and verdict == Verdict.CLEAN and streak.outlasts(caught):
             streak.empty_poll_at = min(streak.empty_poll_at, streak.count)
             if not streak.is_sparse and now() - streak.last >= QUIET:  # a user may have removed the bad row
                 ownership_of(self._shard).clear_stall(self._key)
@@ -134,7 +150,7 @@ class Attempt:
 
     def failed(self, error: BaseException, may_be_optional: bool = False, caught: Caught | None = None) -> None:
         """Load shows that the handler can work without something that may be optional, such as a replica."""
-        self._count(error, self._is_idle(error) or (may_be_optional and self._has_new_load()), caught)
+        self._count(error, self._is_idle(error) or (may_be_optional and self._has_new_load()), caught, Verdict.FAILED)
 
     @property
     def _streak(self) -> _Streak | None:
@@ -149,8 +165,8 @@ class Attempt:
         streak = self._streak
         return streak is not None and self._shard.load > streak.load
 
-    def _count(self, error: BaseException, is_excused: bool, caught: Caught | None) -> None:
-        if self._shard.stopping.is_set() or (not isinstance(decisive(error), BUGS) and in_view()):
+    def _count(self, error: BaseException, is_excused: bool, caught: Caught | None, verdict: Verdict) -> None:
+        if self._shard.stopping.is_set() or in_optional_step() or (not isinstance(decisive(error), BUGS) and in_view()):
             return
         ownership = ownership_of(self._shard)
         streak = self._streak
@@ -161,10 +177,19 @@ class Attempt:
         streak.extend()
         streak.progress = ownership.reported_progress
         streak.load = self._shard.load
+        streak.errors += max(caught.count if caught else 0, 1)
+        streak.certain = streak.certain + 1 if verdict == Verdict.FAILED else 0
         if caught:
-            streak.add(caught)
-        is_long = streak.count >= STREAK_LENGTH and (not streak.is_sparse or streak.errors >= SPARSE_ERRORS)
-        if is_long and now() - streak.since >= STREAK_STALL:
-            detail = f"{self._kind} has failed {streak.count} times in a row, most recently with this error: "
-            detail += describe(error)
-            ownership.set_stall(self._key, "SHARD_TX_FAILING", detail, streak.since, until=streak.until)
+            streak.add(caught, ownership.commits)
+        if streak.is_long:
+            self._report(streak, error)
+
+    def _report(self, streak: _Streak, error: BaseException) -> None:
+        if streak.certain >= STREAK_LENGTH:
+            reason = "SHARD_TX_FAILING"
+            detail = f"has failed {streak.certain} times in a row, most recently with this error"
+        else:
+            reason = ERRORS_CAUGHT
+            detail = f"has had errors {streak.count} times in a row, most recently this one"
+        detail = f"{self._kind} {detail}: {describe(error)}"
+        ownership_of(self._shard).set_stall(self._key, reason, detail, streak.since, until=streak.until)

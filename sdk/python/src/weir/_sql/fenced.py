@@ -16,6 +16,7 @@ from weir._lease import now
 from weir._open_calls import Use
 from weir._shard import Shard, ownership_of
 from weir._sql.block import Block
+from weir._sql.caught import Caught
 from weir._sql.claim import Claimer
 from weir._sql.confirm import Confirmation
 from weir._sql.consumer import Consumer, Moved, Unreadable
@@ -249,7 +250,7 @@ class Fence(ABC, Generic[H]):
                 function(handle, cursor)
 
             taken = None if shard.stopping.is_set() else consumer.handle(block.link, call)
-            block.caught.has_items = bool(taken)
+            block.caught.items = taken or 0
             return taken
 
         def step() -> bool:
@@ -312,7 +313,7 @@ class Fence(ABC, Generic[H]):
         ownership_of(shard).set_stall(call, "SHARD_DATABASE_WAIT", "a call waits for the database", now(), WAIT_STALL)
 
     @contextmanager
-    def _fenced(self, owner: Owner, read_only: bool, call: object) -> Iterator[tuple[Block, H]]:
+    def _fenced(self, owner: Owner, read_only: bool, call: Attempt) -> Iterator[tuple[Block, H]]:
         shard = owner.shard
         ownership = ownership_of(shard)
         ownership.clear_stall(call)
@@ -320,7 +321,7 @@ class Fence(ABC, Generic[H]):
             self._expect_response(shard, call)
             guard = guard_for(loan.connection, loan.shared)
             link = guard.link(loan.connection, owner, read_only)
-            block = Block(link, self._idle_timeout_of(shard))
+            block = Block(link, self._idle_timeout_of(shard), Caught(call.follows_failure))
             with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()
                 ownership.set_stall(call, "SHARD_DATABASE_WAIT", LONG_BLOCK, now(), BLOCK_STALL)

@@ -96,6 +96,7 @@ class Guard(ABC):
             yield
         finally:
             with self._lock:
+                self._end_write()
                 self.block = None
                 self._trusted = self._identity()
 
@@ -123,7 +124,12 @@ class Guard(ABC):
 
     def _note_error(self, error: Exception) -> None:
         if (block := self.block) and not isinstance(error, WeirError):
+            block.caught.kept.drop_failed_write()
             block.caught.note_error(error)
+
+    def _end_write(self, rows: int = 0) -> None:
+        if block := self.block:
+            block.caught.kept.end_write(rows)
 
     def _adopt(self, cursor: Any) -> None:
         if guard_of(cursor):
@@ -155,7 +161,7 @@ class Guard(ABC):
             syntax = self._syntax(connection)
             if word := syntax.ending(sql):
                 block.fail(rolled_back(f"the statement {word} would end the fenced transaction"))
-            block.caught.note_statement(sql, syntax)
+            block.caught.note_statement(sql, syntax, cursor)
         block.has_new_work = True
 
     def _require_open(self, block: Block, connection: Any) -> None:

@@ -36,7 +36,7 @@ def tell_open_block(error: BaseException) -> bool:
 def note_items(count: int) -> None:
     """Tells the open block what the function of a poll has returned."""
     if listener := _listener.get():
-        listener.has_items = bool(count)
+        listener.items = count
 
 
 def _error_of(record: logging.LogRecord) -> BaseException | None:

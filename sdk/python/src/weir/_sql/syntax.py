@@ -22,7 +22,7 @@ _HARMLESS = re.compile(
 )
 _NESTED_WRITE = re.compile(r" (INTO|DELETE|(?<! FOR )(?<! KEY )UPDATE) ")
 _MAYBE_NESTED = re.compile(r";|\b(?:INTO|DELETE|UPDATE)\b", re.IGNORECASE)
-_TARGET = re.compile(r"\s*(INSERT|UPDATE)\s+(?:INTO\s+)?([^\s(]+)", re.IGNORECASE)
+_TARGET = re.compile(r"\s*(INSERT|UPDATE|DELETE)\s+(?:(?:INTO|FROM)\s+)?([^\s(]+)", re.IGNORECASE)
 
 
 def _quoted(quote: str, backslashes: bool = False) -> str:
@@ -63,6 +63,8 @@ class Syntax:
         text = _text(sql)
         if text.startswith("SELECT ") and not _MAYBE_NESTED.search(text):
             return None
+        if verb := target(text)[0]:
+            return verb
         for words in self._statements(text):
             if words and (not _HARMLESS.match(words) or _NESTED_WRITE.search(words)):
                 return words.partition(" ")[0]
@@ -89,7 +91,7 @@ def may_be_maintenance(sql: str | bytes) -> bool:
 
 
 def target(sql: str | bytes) -> tuple[str, str]:
-    """Returns the first word and the table of a plain INSERT or UPDATE in upper case, or else two empty strings."""
+    """Returns the first word and the table of a plain INSERT, UPDATE or DELETE in upper case, or two empty strings."""
     match = _TARGET.match(_text(sql))
     return (match[1].upper(), match[2].upper()) if match else ("", "")
 
