@@ -90,8 +90,8 @@ func measureFailsafe(ctx context.Context, shared *bench) (results []result, err 
 	if err != nil {
 		return nil, err
 	}
-	ofOutbox, outboxErr := survivors[0].results(ctx, b.duration, relay.result())
-	ofTally, err := survivors[1].results(ctx, b.duration, voted...)
+	ofOutbox, outboxErr := survivors[0].results(ctx, c, b.duration, relay.result())
+	ofTally, err := survivors[1].results(ctx, c, b.duration, voted...)
 	return append(ofOutbox, ofTally...), errors.Join(outboxErr, err)
 }
 
@@ -144,7 +144,7 @@ func (b *bench) loseServers(ctx context.Context, c *cluster.Cluster, survivors [
 const balancingPause = 40 * time.Second
 
 // hasSettled reads the tokens, and reports whether no shard has moved since the last call. The first balancing of the groups would otherwise
-// continue after the outage, and count as a restart.
+// continue after the outage, and be blamed on it.
 func hasSettled(ctx context.Context, c *cluster.Cluster, survivors []*survivor) (bool, error) {
 	settled := true
 	for _, s := range survivors {
@@ -213,17 +213,11 @@ func rates(totals []reading) (normal, lowest float64) {
 	return from(0), lowest
 }
 
-func (s *survivor) results(ctx context.Context, outage time.Duration, results ...result) ([]result, error) {
-	tokens, err := s.readTokens(ctx)
-	restarted := 0
-	for shard, token := range tokens {
-		if s.tokens[shard] != token {
-			restarted++
-		}
-	}
+func (s *survivor) results(ctx context.Context, c *cluster.Cluster, outage time.Duration, results ...result) ([]result, error) {
+	restarts, err := s.restarts(ctx, c)
+	results = append(results, restarts...)
 	normal, lowest := rates(s.totals)
 	results = append(results,
-		result{"", "handlers that restarted", fmt.Sprintf("%d of %d", restarted, len(tokens)), "0", restarted == 0},
 		worked("", fmt.Sprintf("lowest rate over %.0f s, against %.0f a second before", rateWindow.Seconds(), normal), lowest/normal, 0.95),
 	)
 	for i := range results {
