@@ -100,9 +100,35 @@ func TestThePackageInstallsFromGit(t *testing.T) { requireReadmeWorks(t, install
 func TestThePackageInstallsFromAWheelAndPassesItsTests(t *testing.T) {
 	python := install(t, false)
 	requireReadmeWorks(t, python)
-	pytest := command(t, t.TempDir(), python, "-m", "pytest", "-q", "-p", "no:cacheprovider", filepath.Join(sdkDir(t), "tests"))
-	pytest.Env = append(pytest.Env, "WEIR_BINARY="+process.Weir(t),
+	withDatabases, others := testFiles(t)
+	// The tests mostly wait, so two halves run at once. Only one gets the databases, because its tests disturb whole servers.
+	start := func(name string, files []string, env ...string) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			pytest := command(t, t.TempDir(), append([]string{python, "-m", "pytest", "-q", "-p", "no:cacheprovider"}, files...)...)
+			pytest.Env = append(append(pytest.Env, env...), "WEIR_BINARY="+process.Weir(t))
+			pytest.Stdout, pytest.Stderr = t.Output(), t.Output()
+			require.NoError(t, pytest.Run())
+		})
+	}
+	start("with databases", withDatabases,
 		"POSTGRES_URL="+database.New(t, database.PostgreSQL).URL(), "MYSQL_URL="+database.New(t, database.MariaDB).URL())
-	pytest.Stdout, pytest.Stderr = t.Output(), t.Output()
-	require.NoError(t, pytest.Run())
+	start("others", others)
+}
+
+// testFiles divides the package's tests by whether they use the fixture store or the address of a database.
+func testFiles(t *testing.T) (withDatabases, others []string) {
+	files, err := filepath.Glob(filepath.Join(sdkDir(t), "tests", "test_*.py"))
+	require.NoError(t, err)
+	usesDatabase := regexp.MustCompile(`\bstore\b|_URL|sql_fixtures`)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		require.NoError(t, err)
+		if usesDatabase.Match(source) {
+			withDatabases = append(withDatabases, file)
+		} else {
+			others = append(others, file)
+		}
+	}
+	return withDatabases, others
 }

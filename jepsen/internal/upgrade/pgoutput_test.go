@@ -39,6 +39,7 @@ const (
 )
 
 func TestContinuePgoutputFromRelease(t *testing.T) {
+	t.Parallel()
 	_, err := database.Logical.Program("postgres")
 	if err != nil {
 		database.SkipOrFail(t, err)

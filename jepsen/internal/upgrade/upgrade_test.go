@@ -26,6 +26,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(process.Main(m, 1)) }
 
 func TestContinueFromRelease(t *testing.T) {
+	t.Parallel()
 	for _, from := range release.All {
 		t.Run(from.Version, func(t *testing.T) { continueFrom(t, process.Weir(t), archivePath(from)) })
 	}
