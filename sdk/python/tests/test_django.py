@@ -553,9 +553,10 @@ def test_a_thread_that_a_library_starts_for_a_handler_may_serve_others(store, ro
     ("duplicate duplicate", "count", "stalled"), ("duplicate", "log", "stalled"), ("duplicate", "upsert", "ok"),
     ("duplicate", "delete", "ok"), ("duplicate", "count later", "ok"), ("duplicate none", "count", "ok"),
     ("value value", "count", "stalled"), ("value", "count later", "warning"), ("value", "delete", "stalled"),
-    ("value none", "count later", "ok"), ("missing", "count", "stalled"), ("missing", "ignore", "stalled"),
-    ("missing", "idle", "ok"), ("missing", "count later", "warning"), ("none value", "count", "ok"),
-    ("nested nested", "count", "stalled"),
+    ("value none", "count later", "warning"), ("missing", "count", "stalled"), ("missing", "ignore", "stalled"),
+    ("missing", "idle", "ok"), ("missing", "count later", "warning"), ("none value", "count", "warning"),
+    ("nested nested", "count", "stalled"), ("duplicate", "count now and later", "ok"),
+    ("none duplicate", "count", "warning"),
 ])
 def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monkeypatch, errors, reaction, health):
     actions = {
@@ -569,13 +570,14 @@ def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monke
             "count": lambda: cursor.execute("UPDATE retries SET n = n + 1"), "upsert": actions["none"],
             "delete": lambda: cursor.execute("DELETE FROM retries"), "log": lambda: logging.exception("failed"),
         }
+        reactions["count now and later"] = reactions["count"]
         for error in errors.split():
             try:
                 with transaction.atomic(alias):
                     actions[error]()
             except Exception:
                 reactions.get(reaction, int)()
-        if reaction == "count later":
+        if reaction.endswith("later"):
             reactions["count"]()
         stalls.append(health_of(shard))
         if len(stalls) == 6:

@@ -6,11 +6,12 @@ import itertools
 import socket
 import types
 from collections import Counter
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 import pytest
 import sqlalchemy.orm
 from sql_fixtures import async_engine_for, connect_async, engine_for
+from sqlalchemy.ext.asyncio import AsyncSession
 
 import weir
 import weir.sql
@@ -296,3 +297,16 @@ async def test_a_conflict_in_a_task_group_is_retried(store):
     async with database("asyncpg", store.address) as db:
         await db.run(store.shard(1), step)
     assert store.values() == [1]
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@in_loop
+async def test_an_error_that_leaves_a_session_discards_only_its_work(store, kind):
+    async with database(kind, store.address) as db, db.transaction(store.shard(1)) as connection:
+        for value in range(1, 5):
+            with suppress(ZeroDivisionError):
+                async with AsyncSession(bind=connection) as session:
+                    await execute(session, store.insert(value))
+                    assert 1 / (value % 2)
+            await execute(connection, store.insert(10 + value))
+    assert store.values() == [1, 3, 11, 12, 13, 14]

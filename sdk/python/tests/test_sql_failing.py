@@ -79,6 +79,7 @@ def run_steps(store, shard, steps):
     savepoints, save = [], f"UPDATE {store.table} SET v = v WHERE v < 0"
     actions = {
         "read": lambda: cursor.execute("SELECT 1"),
+        "nothing": lambda: cursor.execute(f"SELECT v FROM {store.table} WHERE v < 0"),
         "claim": lambda: cursor.execute(save),  # as in Django, only the line tells these three apart
         "write": lambda: cursor.execute(save),
         "mark": lambda: cursor.execute(save),
@@ -111,9 +112,10 @@ BLOCKS = {
         "read warning", "read warning mark", "write error", "write error write error", "read error mark",
         "claim error mark claim error mark", "claim claim error", "bulk error:mark", "gathered mark gathered mark",
         "gathered gathered gathered bulk", "( write info:undo mark mark", "( write undo error bulk",
+        "error write write", "warning error bulk", "claim claim claim error error",
     ],
     "ok": [
-        "read info", "read warning:read", "read gathered mark write write", "gathered gathered bulk",
+        "read info", "read warning:read", "write gathered mark write", "gathered gathered bulk",
         "gathered gathered bulk read", "( write ) ( write info:undo", "( write undo error ( write )", "write optional",
     ],
 }
@@ -233,17 +235,17 @@ def test_retries_of_one_row_between_commits_are_no_stall(store, no_delay, monkey
 
 
 @on_postgres
-@pytest.mark.parametrize("blocks, is_stalled", [
-    ("f." * 12, True), ("f." * 11, False), ("F." * 5, True), ("f." * 12 + "w", False), ("f.w" * 20, False),
-    ("f" * 12 + ".", False), ("f" * 12 + ".f.", True),
+@pytest.mark.parametrize("blocks, health", [
+    ("f." * 12, "warning"), ("f." * 11, "ok"), ("F." * 5, "stalled"), ("f." * 12 + "w", "ok"), ("f.w" * 20, "ok"),
+    ("f" * 12 + ".", "ok"), ("f" * 12 + ".f.", "warning"),
 ])
 @pytest.mark.parametrize("search", ["read", "claim"])
-def test_empty_polls_do_not_hide_that_every_row_fails(store, no_delay, monkeypatch, search, blocks, is_stalled):
+def test_empty_polls_do_not_hide_that_every_row_fails(store, no_delay, monkeypatch, search, blocks, health):
     monkeypatch.setattr(failing, "QUIET", 0)
     shard = store.shard(1)
     for block in blocks:
         run_steps(store, shard, search + {".": "", "f": " error:mark", "F": " error:mark" * 3, "w": " write"}[block])
-    assert bool(ownership_of(shard).report()) == is_stalled
+    assert health_of(shard) == ("warning" if (search, health) == ("claim", "stalled") else health)
 
 
 @on_postgres
@@ -380,3 +382,29 @@ def test_a_poll_goes_through_run_and_its_items_end_a_streak(store, no_delay):
     with closing(Counting(lambda: psycopg.connect(store.address))) as db:
         db.poll(shard, step)
     assert not ownership_of(shard).report()
+
+
+@pytest.mark.parametrize("store", ["psycopg2", "psycopg", "pymysql"], indirect=True)
+@pytest.mark.parametrize("other, health", [("nothing claim", "warning"), ("read claim", "ok")])
+def test_a_heartbeat_makes_no_work_of_an_empty_poll(store, no_delay, other, health):
+    shard = store.shard(1)
+    for steps in ["read error:mark claim", other] * 12:
+        run_steps(store, shard, steps)
+    assert health_of(shard) == health
+
+
+@on_postgres
+@pytest.mark.parametrize("counts_items, health", [(True, "warning"), (False, "ok")])
+def test_a_poll_without_items_is_empty_although_it_writes(store, no_delay, counts_items, health):
+    def step(cursor):
+        seen.append(health_of(shard))
+        if len(seen) % 2:
+            fail_and_log()
+        cursor.execute(store.insert(len(seen)))
+        if len(seen) == 26:
+            shard.stopping.set()
+        return len(seen) % 2 * counts_items
+
+    shard, seen = store.shard(1), []
+    store.db.poll(shard, step, interval=0.001)
+    assert seen[-1] == health

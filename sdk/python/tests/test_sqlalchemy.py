@@ -1,5 +1,7 @@
 """What SQLAlchemy's commits, rollbacks and events mean inside a block."""
 
+from contextlib import suppress
+
 import pytest
 import sqlalchemy
 from sql_fixtures import engine_for
@@ -198,3 +200,20 @@ def test_a_rollback_keeps_the_messages_of_an_earlier_commit(store, db, row):
             except IntegrityError:
                 session.rollback()
     assert sent == [2, 3]
+
+
+@pytest.mark.parametrize("commits", [False, True])
+def test_an_error_that_leaves_a_session_discards_only_its_work(store, db, row, commits):
+    with db.transaction(store.shard(1)) as connection:
+        for value in range(1, 5):
+            with suppress(ZeroDivisionError), Session(bind=connection) as session:
+                session.add(row(v=value))
+                session.flush()
+                assert 1 / (value % 2)
+                if commits:
+                    session.commit()
+            connection.execute(text(store.insert(10 + value)))
+            with suppress(KeyError), Session(bind=connection) as session:
+                session.add(row(v=20 + value))
+                raise KeyError("before any statement")
+    assert store.values() == [1, 3, 11, 12, 13, 14]

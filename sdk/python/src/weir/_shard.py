@@ -126,6 +126,7 @@ class Ownership:
     def note_progress(self) -> None:
         self.progressed_at = now()
         self.clear_stall(RETRYING)
+        self.clear_stall(POLL_ENDED)
 
     def set_stall(
         self, source: Hashable, reason: str, detail: str, since: float, delay: float = 0.0, until: float = math.inf,
@@ -152,8 +153,9 @@ class Ownership:
         return min([s for s in shown if s.reason != ERRORS_CAUGHT] or shown, default=None)
 
 
-# The source of the stall HANDLER_RETRYING, which the first progress ends.
+# The sources of the stalls that any progress ends.
 RETRYING = "retrying"
+POLL_ENDED = "poll ended"
 
 
 class Shard(Assignment):

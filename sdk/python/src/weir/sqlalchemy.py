@@ -17,7 +17,7 @@ from weir._sql.async_drivers import async_guard_for
 from weir._sql.async_fenced import AsyncFence
 from weir._sql.block import Block
 from weir._sql.fenced import Fence, Loan
-from weir._sql.orm import Binding
+from weir._sql.orm import Binding, roll_back_on_async_exit
 from weir._sql.turns import Turns
 from weir._sql.waits import TaskWaits
 
@@ -136,6 +136,7 @@ class _BridgedDatabase(Database):
         from sqlalchemy.ext import asyncio as extension
 
         super().__init__(engine.sync_engine, idle_timeout)
+        roll_back_on_async_exit(extension.AsyncSession)
         self._async_engine = engine
         self._extension = extension
 

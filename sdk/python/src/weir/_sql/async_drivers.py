@@ -143,9 +143,9 @@ class Asyncpg(AsyncGuard):
                 await asyncio.wait(requests, timeout=CANCEL_TIMEOUT)
             raise
         if method.__name__ == "bind_execute_many":  # which returns no count
-            self._end_write(length_hint(args[1] if len(args) > 1 else kwargs.get("args")))
+            self._end_statement(length_hint(args[1] if len(args) > 1 else kwargs.get("args")))
         else:
-            self._end_write(_count_rows(result))
+            self._end_statement(_count_rows(result))
         return result
 
 

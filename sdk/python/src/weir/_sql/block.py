@@ -128,7 +128,6 @@ class Block:
 
     def _undo(self) -> None:
         """Begins again if it can, because a savepoint at the start would cost every transaction a round trip."""
-        self.caught.kept.rewind()
         if self._checkpoints:
             self._link.execute(f"ROLLBACK TO SAVEPOINT weir_{self._checkpoints}")
         else:

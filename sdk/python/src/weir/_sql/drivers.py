@@ -89,7 +89,7 @@ class Psycopg(_Libpq):
 
     def _reset(self, method: Method, /, *args: Any, **kwargs: Any) -> Any:
         """A cursor forgets its count of rows here, when it is reused or closed."""
-        self._end_write()
+        self._end_statement()
         return method(*args, **kwargs)
 
 
@@ -136,7 +136,7 @@ class PyMySQL(Guard):
             self._admit(connection, sql=sql)
             self._knows_status = False
             rows = method(connection, sql, unbuffered)
-            self._end_write(rows)
+            self._end_statement(rows)
             result = connection._result
             if not unbuffered and not result.has_next:
                 self._knows_status = result.server_status is not None or not syntax.may_be_maintenance(sql)

@@ -49,7 +49,9 @@ class _Streak:
         self.errors = 0
         self.certain = 0  # the failures since the last doubtful one
         self.reach = sys.maxsize
+        self.has_found_rows = False  # is unknown for the first one
         self.in_savepoints = True
+        self.has_items = False
         self.empty_poll_at = sys.maxsize  # the count at the first one
 
     @property
@@ -65,12 +67,21 @@ class _Streak:
     def outlasts(self, commit: Caught) -> bool:
         """Reports whether a commit has not reached the step that fails. Any handler that keeps up has empty polls."""
         skips_savepoint = self.in_savepoints and commit.savepoints <= commit.rollbacks
-        return now() < self.until and (skips_savepoint or commit.is_empty_poll(self.reach))
+        return now() < self.until and (skips_savepoint or self._is_empty(commit))
+
+    def _is_empty(self, commit: Caught) -> bool:
+        """An empty poll may also write, such as a heartbeat."""
+        if commit.items or (commit.items == 0 and self.has_items):  # some functions return 0 whatever they do
+            return not commit.items
+        finds_nothing = commit.kept.found == 0 and (self.count == 1 or self.has_found_rows)
+        return finds_nothing or commit.is_empty_poll(self.reach)
 
     def add(self, failure: Caught, commits: int) -> None:
         self.has_gaps |= self.count > 1 and commits > self.commits
         self.commits = commits
         self.reach = min(self.reach, failure.reach)
+        self.has_found_rows |= failure.kept.found > 0
+        self.has_items |= bool(failure.items)
         self.in_savepoints &= failure.rollbacks > 0
 
     def extend(self) -> None:
@@ -152,6 +163,9 @@ class Attempt:
         """Load shows that the handler can work without something that may be optional, such as a replica."""
         self._count(error, self._is_idle(error) or (may_be_optional and self._has_new_load()), caught, Verdict.FAILED)
 
+    def doubted(self, error: BaseException, caught: Caught) -> None:
+        self._count(error, False, caught, Verdict.DOUBTFUL)
+
     @property
     def _streak(self) -> _Streak | None:
         return ownership_of(self._shard).attachments.get(self._key)
@@ -166,7 +180,9 @@ class Attempt:
         return streak is not None and self._shard.load > streak.load
 
     def _count(self, error: BaseException, is_excused: bool, caught: Caught | None, verdict: Verdict) -> None:
-        if self._shard.stopping.is_set() or in_optional_step() or (not isinstance(decisive(error), BUGS) and in_view()):
+        if self._shard.stopping.is_set() or in_optional_step.get():
+            return
+        if not isinstance(decisive(error), BUGS) and in_view():
             return
         ownership = ownership_of(self._shard)
         streak = self._streak
@@ -185,7 +201,8 @@ class Attempt:
             self._report(streak, error)
 
     def _report(self, streak: _Streak, error: BaseException) -> None:
-        if streak.certain >= STREAK_LENGTH:
+        may_be_one_row = streak.is_sparse and streak.errors == streak.count and not needs_repair(decisive(error))
+        if streak.certain >= STREAK_LENGTH and not may_be_one_row:
             reason = "SHARD_TX_FAILING"
             detail = f"has failed {streak.certain} times in a row, most recently with this error"
         else:

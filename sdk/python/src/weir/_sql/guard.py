@@ -96,7 +96,7 @@ class Guard(ABC):
             yield
         finally:
             with self._lock:
-                self._end_write()
+                self._end_statement()
                 self.block = None
                 self._trusted = self._identity()
 
@@ -124,12 +124,11 @@ class Guard(ABC):
 
     def _note_error(self, error: Exception) -> None:
         if (block := self.block) and not isinstance(error, WeirError):
-            block.caught.kept.drop_failed_write()
-            block.caught.note_error(error)
+            block.caught.note_error(error, block.caught.kept.undo_statement())
 
-    def _end_write(self, rows: int = 0) -> None:
+    def _end_statement(self, rows: int = -1) -> None:
         if block := self.block:
-            block.caught.kept.end_write(rows)
+            block.caught.kept.end_statement(rows)
 
     def _adopt(self, cursor: Any) -> None:
         if guard_of(cursor):
@@ -205,7 +204,7 @@ class Guard(ABC):
         if not block:
             method(connection)
         elif block.has_checkpoints:
-            block.caught.note_error(sys.exc_info()[1])
+            block.caught.note_error(sys.exc_info()[1], block.caught.kept.undo_to_checkpoint())
             with self._trusting():
                 block.rewind()
         else:

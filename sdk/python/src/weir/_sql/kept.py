@@ -1,85 +1,96 @@
-"""Follows the writes and savepoints that a block would commit, which show whether some of its rows have succeeded."""
+"""Follows the writes that a block would commit, which show whether some of its rows have succeeded."""
 
 from collections import Counter
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
-from weir._sql.sites import call_site
+from weir._sql.paths import Path, current_path
 from weir._sql.syntax import target
 
-# A call site must reach beyond a driver in pure Python, and beyond tracing libraries.
-_LEVELS = 12
+
+class Site(NamedTuple):
+    """Identifies a write. Its text cannot, because Django saves a job as running and as failed with the same one."""
+
+    path: Path
+    target: tuple[str, str]
 
 
 @dataclass(slots=True)
-class _Step:
-    """A write or a savepoint. Steps share a `site` if one line of the application has sent them, for one table."""
-
-    site: int
+class _Write:
+    site: Site
     follows_error: bool
-    rows: int  # is 0 only for a savepoint
+    rows: int = 1
 
 
 class Kept:
-    """Reads the stack for each step, so only a block whose last run has failed is followed."""
+    """Reads the stack for each write, so only a block whose last run has failed is followed."""
 
     def __init__(self) -> None:
-        self._steps: list[_Step] = []
-        self._savepoints: dict[str, int] = {}  # their positions among the steps, by name
+        self.found = -1  # the rows of the first statement, which usually looks for work; SQLite does not say
+        self._is_searching = False
+        self._writes: list[_Write] = []
+        self._shared: dict[Site, Site] = {}  # a batch may have millions of writes, but few sites
+        self._savepoints: dict[str, int] = {}  # the number of earlier writes, by name
         self._checkpoint = 0
-        self._running: _Step | None = None
+        self._running: _Write | None = None
         self._cursor: Any = None
 
-    @property
-    def has_writes(self) -> bool:
-        return any(step.rows for step in self._steps)
-
-    def has_any(self, sites: set[int]) -> bool:
-        return any(step.site in sites for step in self._steps)
+    def sites(self, follows_error: bool | None = None) -> set[Site]:
+        return {write.site for write in self._writes if follows_error in (None, write.follows_error)}
 
     def most_rows(self) -> int:
         """Returns the most rows that one site has written, in a loop or in bulk.
 
-        Writes before the first error are left out, because they may claim a batch that then fails as a whole.
+        A site that only precedes the errors is left out, because it may claim rows that are then never tried.
         """
-        writes = [step for step in self._steps if step.rows and step.follows_error]
-        repeats = Counter(step.site for step in writes)
-        return max([0, *repeats.values(), *(step.rows for step in writes)])
+        later = self.sites(follows_error=True)
+        writes = [write for write in self._writes if write.site in later]
+        repeats = Counter(write.site for write in writes)
+        return max([0, *repeats.values(), *(write.rows for write in writes)])
+
+    def begin_search(self, cursor: Any) -> None:
+        self._is_searching = True
+        self._cursor = cursor
 
     def begin_write(self, sql: str | bytes, cursor: Any, follows_error: bool) -> None:
-        self._running = _Step(hash((call_site(_LEVELS), target(sql))), follows_error, rows=1)
+        site = Site(current_path(), target(sql))
+        self._running = _Write(self._shared.setdefault(site, site), follows_error)
         self._cursor = cursor
-        self._steps.append(self._running)
+        self._writes.append(self._running)
 
-    def end_write(self, rows: int = 0) -> None:
+    def end_statement(self, rows: int = -1) -> None:
         """Is called as late as possible, because a cursor may know its count only once its rows have been read."""
+        if not self._running and not self._is_searching:
+            return
+        rows = max(rows, getattr(self._cursor, "rowcount", -1))
+        if self._is_searching:
+            self.found = rows
         if self._running:
-            self._running.rows = max(1, rows, getattr(self._cursor, "rowcount", 0))
+            self._running.rows = max(1, rows)
+        self._is_searching = False
         self._running = None
         self._cursor = None
 
-    def drop_failed_write(self) -> None:
-        if self._running:
-            self._steps.pop()
-        self.end_write()
-
     def set_savepoint(self, sql: str | bytes) -> None:
-        self._savepoints[_savepoint_name(sql)] = len(self._steps)
-        self._steps.append(_Step(hash(call_site(_LEVELS)), follows_error=False, rows=0))
-
-    def roll_back(self, sql: str | bytes) -> int | None:
-        """Returns the site of the savepoint."""
-        position = self._savepoints.get(_savepoint_name(sql), len(self._steps))
-        undone = self._steps[position:]
-        del self._steps[position:]
-        return undone[0].site if undone else None
+        self._savepoints[_savepoint_name(sql)] = len(self._writes)
 
     def checkpoint(self) -> None:
-        self._checkpoint = len(self._steps)
+        self._checkpoint = len(self._writes)
 
-    def rewind(self) -> None:
-        self.end_write()
-        del self._steps[self._checkpoint:]
+    def undo_statement(self) -> set[Site]:
+        return self._undo(len(self._writes) - bool(self._running))
+
+    def undo_savepoint(self, sql: str | bytes) -> set[Site]:
+        return self._undo(self._savepoints.get(_savepoint_name(sql), len(self._writes)))
+
+    def undo_to_checkpoint(self) -> set[Site]:
+        return self._undo(self._checkpoint)
+
+    def _undo(self, kept: int) -> set[Site]:
+        self.end_statement()
+        undone = {write.site for write in self._writes[kept:]}
+        del self._writes[kept:]
+        return undone
 
 
 def _savepoint_name(sql: str | bytes) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
-_inside: ContextVar[bool] = ContextVar("weir_optional_step", default=False)
+in_optional_step: ContextVar[bool] = ContextVar("weir_optional_step", default=False)
 _MARK = "_weir_optional"
 
 
@@ -15,19 +15,15 @@ def optional_step() -> Iterator[None]:
     Health does not count the errors that are caught inside it, or that leave it and are caught inside the fenced block.
     It suppresses no exception, and changes nothing about the fence.
     """
-    token = _inside.set(True)
+    token = in_optional_step.set(True)
     try:
         yield
     except Exception as error:
         vars(error)[_MARK] = True  # a frozen dataclass would reject setattr
         raise
     finally:
-        _inside.reset(token)
-
-
-def in_optional_step() -> bool:
-    return _inside.get()
+        in_optional_step.reset(token)
 
 
 def is_optional(error: BaseException) -> bool:
-    return _inside.get() or _MARK in vars(error)
+    return in_optional_step.get() or _MARK in vars(error)

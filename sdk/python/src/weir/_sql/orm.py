@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from copy import copy
-from functools import partial
+from functools import cache, partial, wraps
 from typing import Any, NoReturn
 
 from sqlalchemy import event, inspect
@@ -33,6 +33,10 @@ class Binding:
         binding: Binding = connection._weir_binding
         return binding
 
+    @property
+    def is_open(self) -> bool:
+        return self._active and not self.block.failure
+
     @contextmanager
     def joined(self) -> Iterator[Any]:
         """Tells SQLAlchemy of the transaction, which then commits no statement by itself."""
@@ -60,7 +64,7 @@ class Binding:
 
     def rejoin(self) -> None:
         """After a rollback, a session would own the next transaction, and closing it would discard its flushed work."""
-        if self._active and not self.block.failure and self._connection.get_transaction() is None:
+        if self.is_open and self._connection.get_transaction() is None:
             self._connection.begin()
 
     def checkpoint(self) -> None:
@@ -140,6 +144,43 @@ def _on_checkin(driver: Any, record: Any) -> None:
         record.invalidate()
 
 
+def _must_roll_back(session: Any, raised: type | None) -> bool:
+    """Closing a session that has joined a transaction keeps its flushed work, although an error has cut that short."""
+    binding = getattr(session.bind, "_weir_binding", None)
+    return raised not in (None, GeneratorExit) and binding is not None and binding.is_open
+
+
+def _roll_back_on_exit() -> None:
+    """No event tells how the `with` statement of a session has ended."""
+    original = Session.__exit__
+
+    @wraps(original)
+    def leave(session: Any, raised: Any, *rest: Any) -> None:
+        try:
+            if _must_roll_back(session, raised):
+                session.rollback()
+        finally:
+            original(session, raised, *rest)
+
+    setattr(Session, "__exit__", leave)
+
+
+@cache
+def roll_back_on_async_exit(async_session: Any) -> None:
+    original = async_session.__aexit__
+
+    @wraps(original)
+    async def leave(session: Any, raised: Any, *rest: Any) -> None:
+        try:
+            if _must_roll_back(session.sync_session, raised):
+                await session.rollback()
+        finally:
+            await original(session, raised, *rest)
+
+    async_session.__aexit__ = leave
+
+
+_roll_back_on_exit()
 event.listen(Session, "after_begin", _after_begin)
 event.listen(Session, "after_transaction_create", _after_transaction_create)
 event.listen(Pool, "checkin", _on_checkin)

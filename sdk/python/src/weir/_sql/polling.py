@@ -4,9 +4,14 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 
+from weir._errors import describe
 from weir._keys import key_hash
-from weir._shard import Shard, ownership_of
+from weir._lease import now
+from weir._shard import POLL_ENDED, Shard, ownership_of
 from weir._sql.waits import THREADS, Waits
+
+# How long a handler has to end, or to resume its work, after the error of a poll.
+ENDED_STALL = 30.0
 
 
 class Waker:
@@ -61,7 +66,17 @@ def repeat(
     pause = 0.0
     with shard.stopping.also_setting(woken), waker._subscribed(shard, woken) if waker else nullcontext():
         while not shard.stopping.is_set():
-            pause = 0.0 if step() else min(max(2 * pause, 0.01), interval)
+            pause = 0.0 if _reporting_end(shard, step) else min(max(2 * pause, 0.01), interval)
             if woken.wait(pause):
                 woken.clear()  # before the next step, which thus sees the work of every signal that this discards
                 pause = 0.0  # a query may hold the new work back until an older transaction has ended
+
+
+def _reporting_end(shard: Shard, step: Callable[[], bool]) -> bool:
+    """The error of a poll in a task or thread of its own is lost unless the handler waits for that."""
+    try:
+        return step()
+    except Exception as error:
+        detail = f"the handler has neither ended nor worked since its poll raised this error: {describe(error)}"
+        ownership_of(shard).set_stall(POLL_ENDED, "HANDLER_STUCK", detail, now(), ENDED_STALL)
+        raise

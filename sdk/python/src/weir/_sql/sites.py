@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Hashable, Iterator
 from functools import partial
-from itertools import islice
+from itertools import filterfalse, islice
 from types import CellType, FrameType, FunctionType, MethodType
 
 from weir._calls import in_call
@@ -16,10 +16,17 @@ _WEB_FRAMEWORKS = ("django.core.handlers.", "asgiref.", "starlette.", "anyio.", 
 _CALLERS = ("weir", "asgiref", "anyio", "django")
 
 
-def call_site(levels: int = 2) -> Hashable:
+def call_site() -> Hashable:
     """Has two levels, because applications often open all transactions through a helper of their own."""
-    own = (frame for frame in _frames() if not _module(frame).startswith(_PLUMBING))
-    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(own, levels))
+    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(own_frames(), 2))
+
+
+def own_frames() -> Iterator[FrameType]:
+    return filterfalse(is_plumbing, _frames())
+
+
+def is_plumbing(frame: FrameType) -> bool:
+    return _module(frame).startswith(_PLUMBING)
 
 
 def identity_of(value: object, depth: int = 3) -> Hashable:

@@ -1,0 +1,181 @@
+"""Usual ways to handle the errors of a batch. Health must tell a bad row from a deploy that fails them all."""
+
+import asyncio
+import logging
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+
+import pytest
+from sql_fixtures import connect_async, health_of
+
+import weir.sql
+from weir._sql import failing, polling
+
+pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
+
+
+@pytest.fixture(autouse=True)
+def no_delay(monkeypatch):
+    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+
+
+def charge(row):
+    if row == "x":
+        raise ValueError("declined")
+
+
+def send(row):
+    try:
+        charge(row)
+    except ValueError:
+        logging.exception("failed")
+
+
+class Billing:
+    def __init__(self, store, cursor):
+        self.store, self.cursor = store, cursor
+
+    def save(self, _=None):
+        self.cursor.execute(f"UPDATE {self.store.table} SET v = v WHERE v < 0")
+
+    @contextmanager
+    def savepoint(self):
+        self.cursor.execute("SAVEPOINT s")
+        try:
+            yield
+        except ValueError:
+            self.cursor.execute("ROLLBACK TO s")
+            raise
+
+    def process(self, row):
+        self.save(charge(row))
+
+    def plain(self, rows):
+        for row in rows:
+            try:
+                charge(row)
+                self.save()
+            except ValueError:
+                self.save()
+
+    def saved_twice(self, rows):
+        for row in rows:
+            self.save()
+            try:
+                self.process(row)
+            except ValueError:
+                logging.warning("failed")
+            self.save()
+
+    def charged_last(self, rows):
+        for row in rows:
+            with suppress(ValueError), self.savepoint():
+                self.save()
+                charge(row)
+
+    def steps(self, rows):
+        for row in rows:
+            try:
+                for step in (self.save, charge):
+                    with self.savepoint():
+                        step(row)
+                self.save()
+            except ValueError:
+                logging.exception("failed")
+
+    def two_defects(self, rows):
+        for number, row in enumerate(rows):
+            try:
+                charge(row if number % 2 else ".")
+                self.save()
+                charge(row)
+                self.save()
+            except ValueError:
+                logging.exception("failed")
+
+    def whole_batch(self, rows):
+        send(min(rows))
+        for _ in rows:
+            self.save()
+
+    def pool(self, rows):
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(send, rows))
+        for _ in rows:
+            self.save()
+
+    def message(self, rows):
+        for row in rows:
+            if row == "x":
+                logging.error(f"{row} has failed")
+            self.save()
+
+
+def health_after(store, weir_cluster, run, batches):
+    def handle(shard):
+        seen = []
+        for rows in batches:
+            for _ in range(failing.SPARSE_ERRORS):
+                run(shard, rows)
+            seen.append(health_of(shard))
+        result.set_result(seen)
+        shard.stopping.wait()
+
+    result = Future()
+    weir_cluster.start(handle, store.group, count=1)
+    return result.result(30)
+
+
+@pytest.mark.parametrize("style, healthy, broken", [
+    ("plain", "x... ...x xxx.", "stalled"), ("saved_twice", "x... ...x", "warning"),
+    ("charged_last", "x... ...x", "stalled"), ("steps", "x... ...x", "warning"), ("two_defects", "xx..", "warning"),
+    ("whole_batch", "....", "warning"), ("pool", "x..x", "warning"), ("message", ".x.. x..x", "warning"),
+])
+def test_bad_rows_are_ok_and_a_bad_deploy_is_not(store, weir_cluster, style, healthy, broken):
+    def run(shard, rows):
+        with store.db.transaction(shard) as cursor:
+            getattr(Billing(store, cursor), style)(rows)
+
+    batches = [rows for good in healthy.split() for rows in ("xxxx", good)]
+    assert health_after(store, weir_cluster, run, batches) == [broken, "ok"] * len(healthy.split())
+
+
+@pytest.mark.parametrize("where, broken", [("outside", "warning"), ("inside", "stalled"), ("optional", "ok")])
+def test_a_failure_that_a_block_of_its_own_records_counts(store, weir_cluster, where, broken):
+    def save(shard, row="."):
+        store.db.run(shard, lambda cursor: Billing(store, cursor).process(row))
+
+    def handle_row(shard, row):
+        try:
+            if where != "inside":
+                (weir.sql.optional_step()(charge) if where == "optional" else charge)(row)
+            save(shard, row)
+        except ValueError:
+            logging.exception("failed")
+            save(shard)
+            save(shard)
+
+    def run(shard, rows):
+        save(shard)
+        for row in rows:
+            handle_row(shard, row)
+
+    assert health_after(store, weir_cluster, run, ["xx", ".x"]) == [broken, "ok"]
+
+
+def test_a_poll_that_has_died_in_its_task_is_a_stall(store, monkeypatch):
+    async def step(_):
+        charge("x")
+
+    async def main():
+        db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address))
+        await asyncio.gather(db.poll(shard, step), return_exceptions=True)
+        assert health_of(shard) == "stalled"
+        async with db.transaction(shard):
+            pass
+        await db.close()
+
+    monkeypatch.setattr(polling, "ENDED_STALL", 0)
+    shard = store.shard(1)
+    asyncio.run(main())
+    assert health_of(shard) == "ok"
