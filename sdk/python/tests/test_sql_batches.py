@@ -143,7 +143,8 @@ def test_bad_rows_are_ok_and_a_bad_deploy_is_not(store, weir_cluster, style, hea
 @pytest.mark.parametrize("where, broken", [("outside", "warning"), ("inside", "stalled"), ("optional", "ok")])
 def test_a_failure_that_a_block_of_its_own_records_counts(store, weir_cluster, where, broken):
     def save(shard, row="."):
-        store.db.run(shard, lambda cursor: Billing(store, cursor).process(row))
+        with store.db.transaction(shard) as cursor:
+            Billing(store, cursor).process(row)
 
     def handle_row(shard, row):
         try:

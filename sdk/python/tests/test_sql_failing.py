@@ -385,7 +385,7 @@ def test_a_poll_goes_through_run_and_its_items_end_a_streak(store, no_delay):
 
 
 @pytest.mark.parametrize("store", ["psycopg2", "psycopg", "pymysql"], indirect=True)
-@pytest.mark.parametrize("other, health", [("nothing claim", "warning"), ("read claim", "ok")])
+@pytest.mark.parametrize("other, health", [("nothing claim", "warning"), ("read claim", "ok"), ("nothing write", "ok")])
 def test_a_heartbeat_makes_no_work_of_an_empty_poll(store, no_delay, other, health):
     shard = store.shard(1)
     for steps in ["read error:mark claim", other] * 12:

@@ -1,6 +1,6 @@
 """What SQLAlchemy's commits, rollbacks and events mean inside a block."""
 
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 import sqlalchemy
@@ -217,3 +217,15 @@ def test_an_error_that_leaves_a_session_discards_only_its_work(store, db, row, c
                 session.add(row(v=20 + value))
                 raise KeyError("before any statement")
     assert store.values() == [1, 3, 11, 12, 13, 14]
+
+
+# In SQLAlchemy 1.4, closing a session rolls back the savepoint that it has joined, also without Weir.
+@pytest.mark.parametrize("in_savepoint", [False] if LEGACY else [False, True])
+def test_a_failed_lookup_in_a_second_session_costs_the_first_nothing(store, db, row, in_savepoint):
+    with db.session(store.shard(1)) as outer, outer.begin_nested() if in_savepoint else nullcontext():
+        outer.add(row(v=1))
+        outer.flush()
+        with pytest.raises(sqlalchemy.exc.NoResultFound), Session(bind=outer.connection()) as inner:
+            inner.query(row).filter_by(v=9).one()
+        outer.add(row(v=2))
+    assert store.values() == [1, 2]

@@ -11,6 +11,7 @@ from weir._sql.caught import Caught, Verdict
 from weir._sql.failures import (
     TRANSIENT, CommitUnknown, RolledBack, classify, is_duplicate, may_mean_no_work, needs_repair,
 )
+from weir._sql.kept import Site
 from weir._sql.optional import in_optional_step
 from weir._sql.sites import in_view
 
@@ -49,10 +50,11 @@ class _Streak:
         self.errors = 0
         self.certain = 0  # the failures since the last doubtful one
         self.reach = sys.maxsize
-        self.has_found_rows = False  # is unknown for the first one
+        self.has_found_rows = False
+        self.sites: set[Site] = set()
         self.in_savepoints = True
         self.has_items = False
-        self.empty_poll_at = sys.maxsize  # the count at the first one
+        self.empty_poll_at = sys.maxsize  # the count at the first one that is certain
 
     @property
     def is_sparse(self) -> bool:
@@ -73,14 +75,16 @@ class _Streak:
         """An empty poll may also write, such as a heartbeat."""
         if commit.items or (commit.items == 0 and self.has_items):  # some functions return 0 whatever they do
             return not commit.items
-        finds_nothing = commit.kept.found == 0 and (self.count == 1 or self.has_found_rows)
-        return finds_nothing or commit.is_empty_poll(self.reach)
+        does_less = self.has_found_rows and commit.kept.sites() <= self.sites
+        is_unknown = self.count == 1  # the statements of the first failure were not followed
+        return (commit.kept.found == 0 and (does_less or is_unknown)) or commit.is_empty_poll(self.reach)
 
     def add(self, failure: Caught, commits: int) -> None:
         self.has_gaps |= self.count > 1 and commits > self.commits
         self.commits = commits
         self.reach = min(self.reach, failure.reach)
         self.has_found_rows |= failure.kept.found > 0
+        self.sites |= failure.kept.sites()
         self.has_items |= bool(failure.items)
         self.in_savepoints &= failure.rollbacks > 0
 
@@ -153,7 +157,8 @@ class Attempt:
         ownership_of(self._shard).commits += 1
         streak = self._streak
         if streak and verdict == Verdict.CLEAN and streak.outlasts(caught):
-            streak.empty_poll_at = min(streak.empty_poll_at, streak.count)
+            if streak.count > 1:
+                streak.empty_poll_at = min(streak.empty_poll_at, streak.count)
             if not streak.is_sparse and now() - streak.last >= QUIET:  # a user may have removed the bad row
                 ownership_of(self._shard).clear_stall(self._key)
         elif streak:

@@ -11,6 +11,7 @@ from sqlalchemy import event, inspect
 from sqlalchemy.orm import Session
 from sqlalchemy.orm.attributes import set_committed_value
 from sqlalchemy.pool import Pool
+from sqlalchemy.util import greenlet_spawn
 
 from weir._sql.block import Block, rolled_back
 from weir._sql.guard import guard_of, outside_block
@@ -32,10 +33,6 @@ class Binding:
     def of(connection: Any) -> "Binding":
         binding: Binding = connection._weir_binding
         return binding
-
-    @property
-    def is_open(self) -> bool:
-        return self._active and not self.block.failure
 
     @contextmanager
     def joined(self) -> Iterator[Any]:
@@ -64,12 +61,17 @@ class Binding:
 
     def rejoin(self) -> None:
         """After a rollback, a session would own the next transaction, and closing it would discard its flushed work."""
-        if self.is_open and self._connection.get_transaction() is None:
+        if self._active and not self.block.failure and self._connection.get_transaction() is None:
             self._connection.begin()
 
     def checkpoint(self) -> None:
         if not self._connection.in_nested_transaction():  # otherwise a rollback ends at that savepoint
             self._driver.commit()
+
+    def rewind(self) -> None:
+        """Bypasses SQLAlchemy, which would also end the transactions of other sessions on the connection."""
+        if self._active and not self.block.failure and not self._connection.in_nested_transaction():
+            self._driver.rollback()
 
     def _committed(self, listeners: Any, session: Any) -> None:
         if not session.in_nested_transaction():
@@ -129,6 +131,7 @@ def _after_begin(session: Any, transaction: Any, connection: Any) -> None:
     if hasattr(connection, "_weir_binding"):
         Binding.of(connection).adopt(session)
         Binding.of(connection).checkpoint()
+        transaction._weir_binding = Binding.of(connection)
 
 
 def _after_transaction_create(session: Any, transaction: Any) -> None:
@@ -144,10 +147,9 @@ def _on_checkin(driver: Any, record: Any) -> None:
         record.invalidate()
 
 
-def _must_roll_back(session: Any, raised: type | None) -> bool:
+def _interrupted(session: Any, raised: type | None) -> Binding | None:
     """Closing a session that has joined a transaction keeps its flushed work, although an error has cut that short."""
-    binding = getattr(session.bind, "_weir_binding", None)
-    return raised not in (None, GeneratorExit) and binding is not None and binding.is_open
+    return None if raised in (None, GeneratorExit) else getattr(session.get_transaction(), "_weir_binding", None)
 
 
 def _roll_back_on_exit() -> None:
@@ -156,11 +158,10 @@ def _roll_back_on_exit() -> None:
 
     @wraps(original)
     def leave(session: Any, raised: Any, *rest: Any) -> None:
-        try:
-            if _must_roll_back(session, raised):
-                session.rollback()
-        finally:
-            original(session, raised, *rest)
+        binding = _interrupted(session, raised)
+        original(session, raised, *rest)
+        if binding:
+            binding.rewind()
 
     setattr(Session, "__exit__", leave)
 
@@ -171,11 +172,10 @@ def roll_back_on_async_exit(async_session: Any) -> None:
 
     @wraps(original)
     async def leave(session: Any, raised: Any, *rest: Any) -> None:
-        try:
-            if _must_roll_back(session.sync_session, raised):
-                await session.rollback()
-        finally:
-            await original(session, raised, *rest)
+        binding = _interrupted(session.sync_session, raised)
+        await original(session, raised, *rest)
+        if binding:
+            await greenlet_spawn(binding.rewind)
 
     async_session.__aexit__ = leave
 
