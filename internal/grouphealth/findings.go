@@ -27,11 +27,7 @@ const (
 // findings describes a group's problems. A group's name never needs quoting in a command.
 func (e *Evaluator) findings(c *census) []Finding {
 	if e.group.Status == fsm.ChangefeedIsPaused {
-		by := cmp.Or(e.group.StatusBy, "an unnamed requester")
-		return []Finding{{
-			Reason: fsm.GroupPaused.String(), Detail: "it was paused by " + by, Summary: fmt.Sprintf("Group %s was paused by %s.", e.group.Name, by),
-			NextStep: "Resume the group when its shards should run again.", Command: "weir group resume " + e.group.Name,
-		}}
+		return []Finding{e.paused()}
 	}
 	var all []Finding
 	add := func(f Finding, escalateAfterMS uint64) {
@@ -98,6 +94,14 @@ func (e *Evaluator) findings(c *census) []Finding {
 		add(f, 0)
 	}
 	return all
+}
+
+func (e *Evaluator) paused() Finding {
+	by := cmp.Or(e.group.StatusBy, "an unnamed requester")
+	return Finding{
+		Reason: fsm.GroupPaused.String(), Detail: "it was paused by " + by, Summary: fmt.Sprintf("Group %s was paused by %s.", e.group.Name, by),
+		NextStep: "Resume the group when its shards should run again.", Command: "weir group resume " + e.group.Name,
+	}
 }
 
 // restartPatienceMS returns zero unless one shard keeps restarting. In a large group, some shard has always just had two rare errors.
