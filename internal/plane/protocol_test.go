@@ -16,6 +16,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/control"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/cluster"
 )
@@ -121,6 +122,7 @@ func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 	known := map[string]bool{
 		"NodeSession.Register": true, "NodeSession.Session": true, "NodeSession.Goodbye": true, "NodeSession.ReportExit": true,
 		"CreateGroup": true, "ListMembers": true, "CreateChangefeed": true, "CLOCK_MONOTONIC_RAW": true,
+		session.ReasonErrorsCaught: true,
 	}
 	tasks := weirv1.File_weir_v1_tasks_proto.Services().Get(0)
 	known[string(tasks.Name())] = true
@@ -134,7 +136,7 @@ func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 		weirv1.File_weir_v1_session_proto, weirv1.File_weir_v1_common_proto, weirv1.File_weir_v1_barriers_proto,
 		(&weirv1.WatchOwnersRequest{}).ProtoReflect().Descriptor().ParentFile(),
 	} {
-		session := file == weirv1.File_weir_v1_session_proto
+		isSession := file == weirv1.File_weir_v1_session_proto
 		for i := range file.Messages().Len() {
 			m := file.Messages().Get(i)
 			known[string(m.Name())] = true
@@ -152,7 +154,7 @@ func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 			for j := range values.Len() {
 				name := string(values.Get(j).Name())
 				known[name] = true
-				if session && values.Get(j).Number() != 0 {
+				if isSession && values.Get(j).Number() != 0 {
 					require.Contains(t, page, "`"+name+"`", "undocumented enum value")
 				}
 			}
