@@ -22,11 +22,13 @@ func repeat(ctx context.Context, s *shards.Shard, options []Option, step func(co
 		unsubscribe := config.waker.subscribe(s, woken)
 		defer unsubscribe()
 	}
+	shard.BeginPoll()
 	for ctx.Err() == nil {
 		busy, err := step(ctx)
 		switch {
 		case err != nil && errors.Is(err, ctx.Err()) && !errors.Is(err, ErrCommitUnknown):
 		case err != nil:
+			shard.FailPoll(err)
 			return err
 		case busy:
 			idle.reset()

@@ -56,6 +56,8 @@ type scene struct {
 	pool    *Pool[fakeTx]
 	tx      fakeTx
 	down    atomic.Bool // the database refuses connections
+
+	onHandler chan func() // runs one function on the handler's own goroutine
 }
 
 // inHandler runs the test with the context of a handler, which returns when the test does.
@@ -67,10 +69,16 @@ func inHandlerWith(t *testing.T, config shards.Config, test func(context.Context
 	config.Group, config.Count, config.Abort = "g", 1, func(error) {}
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{cluster: shardstest.New(t)}
+		s.onHandler = make(chan func())
 		started := make(chan context.Context, 1)
 		s.worker = s.cluster.Start(config, func(ctx context.Context, shard *shards.Shard) error {
 			s.shard = shard
 			started <- ctx
+			select {
+			case f := <-s.onHandler:
+				f()
+			case <-t.Context().Done():
+			}
 			<-t.Context().Done()
 			<-ctx.Done()
 			return nil
@@ -386,6 +394,37 @@ func TestPollReportsAnOutageAndResumesAfterIt(t *testing.T) {
 		time.Sleep(1300 * time.Millisecond)
 		require.Positive(t, polls.Load())
 		require.Regexp(t, "^ok", s.health(t))
+	})
+}
+
+func TestAFailedPollShowsInHealthUntilAnotherReplacesIt(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		expect := func(after time.Duration, health string) {
+			t.Helper()
+			time.Sleep(after)
+			require.Regexp(t, health, s.health(t))
+		}
+		fail := func() {
+			_ = s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) { return 0, errors.New("bad event") })
+		}
+		commit := func() { require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil })) }
+
+		s.onHandler <- fail
+		expect(25*time.Second, "^ok")
+		expect(10*time.Second, "^stalled HANDLER_STUCK .*bad event")
+		commit()
+		expect(5*time.Second, "^ok")
+
+		go fail()
+		expect(35*time.Second, "^stalled HANDLER_STUCK")
+		commit()
+		expect(5*time.Second, "^degraded")
+		s.down.Store(true)
+		go func() { _ = s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil }) }()
+		expect(5*time.Second, "^stalled SHARD_DATABASE_WAIT")
+		s.down.Store(false)
+		go func() { _ = s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) { return 0, nil }) }()
+		expect(5*time.Second, "^ok")
 	})
 }
 

@@ -37,6 +37,7 @@ func (s *Shard) ReportedProgress() uint64 { return s.progress.reports.Load() + s
 
 // NoteProgress records that the handler is working.
 func (s *Shard) NoteProgress() {
+	s.polls.noteProgress()
 	if s.worker.ProgressDeadline > 0 {
 		s.progress.last.Store(int64(s.worker.Node.Elapsed()))
 	}

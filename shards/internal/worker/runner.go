@@ -257,7 +257,7 @@ func (r *runner) Progress(now time.Duration) session.Progress {
 	r.loadChanged.Store(false) // before the load is read, so that no later addition goes unmarked
 	progress := session.Progress{LagMS: -1, Rows: r.load.Load()}
 	progress.Idle = progress.Rows == 0 && r.progress.made.Load()
-	if stall, found := r.stalls.oldest(); found {
+	if stall, found := r.stalls.report(); found {
 		progress.StallReason, progress.StallDetail = stall.reason, stall.detail
 		progress.StateAgeMS = max(now-stall.since, 0).Milliseconds()
 	}

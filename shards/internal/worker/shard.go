@@ -34,6 +34,7 @@ type Shard struct {
 	progress    progress
 	claims      sync.Map
 	stalls      stalls
+	polls       endedPolls
 }
 
 // Work names the shard and its group.

@@ -1,0 +1,93 @@
+package worker
+
+import (
+	"context"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence/clock"
+)
+
+// endedPollAfter is how long a handler has to return, or to poll again, after the error of a poll.
+const endedPollAfter = 30 * time.Second
+
+// endedPolls holds the polls that have failed and were not replaced. The error of a poll in a goroutine of its own is lost unless the
+// handler waits for it.
+type endedPolls struct {
+	mu       sync.Mutex
+	withdraw []context.CancelFunc
+
+	// Progress is counted only once a poll has failed, so that the goroutines of a busy shard do not contend for the counter.
+	hasFailed atomic.Bool
+	progress  atomic.Uint64
+}
+
+func (e *endedPolls) noteProgress() {
+	if e.hasFailed.Load() {
+		e.progress.Add(1)
+	}
+}
+
+// BeginPoll replaces the latest poll that has failed, so that one that keeps restarting does not hide another that has ended for good.
+func (s *Shard) BeginPoll() {
+	s.polls.mu.Lock()
+	defer s.polls.mu.Unlock()
+	if last := len(s.polls.withdraw) - 1; last >= 0 {
+		s.polls.withdraw[last]()
+		s.polls.withdraw = s.polls.withdraw[:last]
+	}
+}
+
+// FailPoll reports the shard unless another poll begins. It must be called on the poll's goroutine.
+func (s *Shard) FailPoll(err error) {
+	ctx, withdraw := context.WithCancel(s.lasting)
+	s.polls.mu.Lock()
+	defer s.polls.mu.Unlock()
+	s.polls.withdraw = append(s.polls.withdraw, withdraw)
+	s.polls.hasFailed.Store(true)
+	p := &endedPoll{shard: s, err: err, since: s.worker.Node.Elapsed(), progress: s.polls.progress.Load(), inHandler: inHandler()}
+	go p.report(ctx)
+}
+
+type endedPoll struct {
+	shard     *Shard
+	err       error
+	since     time.Duration
+	progress  uint64
+	inHandler bool
+}
+
+// report shows a stall until the shard does other work, and then a warning. A handler that works after it has received the error
+// itself has dealt with it.
+func (p *endedPoll) report(ctx context.Context) {
+	s := p.shard
+	defer s.ClearStall(p)
+	for wait := endedPollAfter; clock.Sleep(ctx, s.worker.Timers, wait) == nil; wait = time.Second {
+		reason := reasonStuck
+		if s.polls.progress.Load() != p.progress {
+			if p.inHandler {
+				return
+			}
+			reason = session.ReasonErrorsCaught
+		}
+		s.SetStall(p, reason, "a poll has ended with this error, and was not started again: "+p.err.Error(), p.since)
+	}
+}
+
+// inHandler reports whether the current goroutine is the one on which a handler was called. Contexts cannot tell, because they are shared.
+func inHandler() bool {
+	var callers [128]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers[:])])
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		if strings.HasSuffix(frame.Function, "/shards/internal/worker.(*runner).handle") {
+			return true
+		}
+	}
+	return false
+}
