@@ -1,6 +1,7 @@
 package control
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,5 +39,16 @@ func TestOnlySteadilyStreamingSpansAreSplitOrMerged(t *testing.T) {
 		if known {
 			require.Equal(t, uint64(100), rate, name)
 		}
+	}
+}
+
+func TestAShardHasARateDespiteAWarning(t *testing.T) {
+	rows := []fsm.Dispatcher{{ID: 1, Epoch: 1}}
+	for reason, hasRate := range map[string]bool{session.ReasonErrorsCaught: true, "SHARD_TX_FAILING": false} {
+		first, second := newAverages(clock.Reading{}), newAverages(clock.Reading{})
+		first.measureShards(&averages{}, 0, slices.Values(rows), []session.Progress{{Dispatcher: 1, Rows: 1}})
+		second.measureShards(first, 1000, slices.Values(rows), []session.Progress{{Dispatcher: 1, Rows: 9, StallReason: reason}})
+		_, known := second.Rate(rows[0])
+		require.Equal(t, hasRate, known, reason)
 	}
 }
