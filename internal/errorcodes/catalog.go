@@ -447,8 +447,8 @@ var catalog = []section{
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
 		{
 			"SHARD_ERRORS_CAUGHT",
-			"A Python block keeps catching errors, and may be committing no work.",
-			"Check that work gets done. If the error is harmless, mark its step as [optional](shards/python.md#caught-errors).",
+			"A handler commits, but keeps catching errors or has lost a poll.",
+			"Check that work gets done. If so, [mark](shards/python.md#caught-errors) successful rows or optional steps in Python.",
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly or with most others.", "Retry transient errors inside the handler, or fix their cause."},

@@ -20,7 +20,7 @@ import weir
 import weir.django
 import weir.sql
 from weir._shard import ownership_of
-from weir._sql import failing, fenced
+from weir._sql import failing, fenced, streak
 from weir.testing import eventually
 
 everywhere = pytest.mark.parametrize("store", ["psycopg2", "pymysql", "sqlite3"], indirect=True)
@@ -210,7 +210,7 @@ def test_a_caught_rejection_shows_in_health_with_the_error_that_led_to_it(store,
 @everywhere
 @pytest.mark.parametrize("where", ["savepoint", "hook"])
 def test_errors_that_follow_or_precede_every_commit_are_a_stall(store, alias, rows, monkeypatch, where):
-    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    monkeypatch.setattr(streak, "STREAK_STALL", 0)
     shard = store.shard(1)
     for _ in range(5):
         assert not ownership_of(shard).stall()
@@ -233,7 +233,7 @@ def test_only_the_bugs_of_a_view_are_a_stall(store, alias, monkeypatch, in_reque
         with suppress(error), weir.django.atomic(shard, alias):
             raise error("plan")
 
-    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    monkeypatch.setattr(streak, "STREAK_STALL", 0)
     shard = store.shard(1)
     call = convert_exception_to_response(view) if in_request else view
     for _ in range(5):
@@ -257,7 +257,7 @@ def test_a_read_that_fails_or_hangs_is_a_stall(store, alias, weir_cluster, monke
                 with suppress(django.db.Error), connections[alias].cursor() as cursor:
                     cursor.execute(f"SELECT {column} FROM {store.table} RIGHT JOIN (SELECT 1) one ON true")
 
-    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    monkeypatch.setattr(streak, "STREAK_STALL", 0)
     if trouble == "connect":
         settings["NAME"], columns[1] = "absent", "1"
     elif trouble != "absent":
@@ -503,7 +503,7 @@ def test_an_unfenced_commit_that_keeps_failing_is_a_stall(store, alias, rows, we
             with suppress(IntegrityError), weir.django.unfenced(), transaction.atomic(alias):
                 rows.create(v=1)
 
-    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    monkeypatch.setattr(streak, "STREAK_STALL", 0)
     with connections[alias].cursor() as cursor:
         cursor.execute(f"ALTER TABLE {store.table} ADD up int DEFAULT 7 REFERENCES {store.table} INITIALLY DEFERRED")
     worker = weir_cluster.start(handle, store.group, count=1)
@@ -584,7 +584,7 @@ def test_recording_the_failure_of_every_row_is_no_work(store, alias, rows, monke
             shard.stopping.set()
         return int(reaction != "idle")
 
-    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    monkeypatch.setattr(streak, "STREAK_STALL", 0)
     shard = store.shard(1)
     rows.create(v=1)
     with connections[alias].cursor() as cursor:
@@ -616,7 +616,7 @@ def test_a_replica_that_is_down_is_reported_unless_it_has_a_fallback(
         stall.set_result(health_of(shard))
         shard.stopping.wait()
 
-    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    monkeypatch.setattr(streak, "STREAK_STALL", 0)
     stall, replica = Future(), django_alias(store.driver, store.address)
     connections.databases[replica]["HOST"] = "/nonexistent"
     weir_cluster.start(handle, store.group, count=1)
@@ -626,7 +626,7 @@ def test_a_replica_that_is_down_is_reported_unless_it_has_a_fallback(
 @on_postgres
 @pytest.mark.parametrize("others_use_it", [False, True])
 def test_rows_that_skip_a_failing_savepoint_do_not_excuse_it(store, alias, rows, monkeypatch, others_use_it):
-    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    monkeypatch.setattr(streak, "STREAK_STALL", 0)
     shard = store.shard(1)
     for value in range(24):
         with weir.django.atomic(shard, alias):

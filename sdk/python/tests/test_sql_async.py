@@ -310,3 +310,25 @@ async def test_an_error_that_leaves_a_session_discards_only_its_work(store, kind
                     assert 1 / (value % 2)
             await execute(connection, store.insert(10 + value))
     assert store.values() == [1, 3, 11, 12, 13, 14]
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@in_loop
+async def test_closing_a_session_never_commits_a_failed_row(store, kind):
+    async def handle(value):
+        session = AsyncSession(bind=connection)
+        try:
+            await execute(session, store.insert(value))
+            assert 1 / (value % 2)
+            await session.commit()
+        finally:
+            await session.close()
+
+    async with database(kind, store.address) as db, db.transaction(store.shard(1)) as connection:
+        for value in range(2, 5):
+            try:
+                await handle(value)
+            except ZeroDivisionError:
+                async with AsyncSession(bind=connection) as only_flushing:
+                    await execute(only_flushing, store.insert(10 + value))
+    assert store.values() == [3, 12, 14]

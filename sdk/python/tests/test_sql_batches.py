@@ -9,14 +9,14 @@ import pytest
 from sql_fixtures import connect_async, health_of
 
 import weir.sql
-from weir._sql import failing, polling
+from weir._sql import polling, streak
 
 pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
 
 
 @pytest.fixture(autouse=True)
 def no_delay(monkeypatch):
-    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    monkeypatch.setattr(streak, "STREAK_STALL", 0)
 
 
 def charge(row):
@@ -98,6 +98,19 @@ class Billing:
         for _ in rows:
             self.save()
 
+    def chunks(self, rows):
+        for chunk in (rows[:2], rows[2:]):
+            for _ in chunk:
+                self.save()
+            send(max(chunk))
+            for _ in chunk:
+                self.save()
+
+    def claimed_one_by_one(self, rows):
+        for row in [*rows, None]:
+            self.save()
+            send(row)
+
     def pool(self, rows):
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(send, rows))
@@ -115,7 +128,7 @@ def health_after(store, weir_cluster, run, batches):
     def handle(shard):
         seen = []
         for rows in batches:
-            for _ in range(failing.SPARSE_ERRORS):
+            for _ in range(streak.SPARSE_ERRORS + 1):  # an error outside a block counts with the next block
                 run(shard, rows)
             seen.append(health_of(shard))
         result.set_result(seen)
@@ -129,7 +142,8 @@ def health_after(store, weir_cluster, run, batches):
 @pytest.mark.parametrize("style, healthy, broken", [
     ("plain", "x... ...x xxx.", "stalled"), ("saved_twice", "x... ...x", "warning"),
     ("charged_last", "x... ...x", "stalled"), ("steps", "x... ...x", "warning"), ("two_defects", "xx..", "warning"),
-    ("whole_batch", "....", "warning"), ("pool", "x..x", "warning"), ("message", ".x.. x..x", "warning"),
+    ("whole_batch", "....", "warning"), ("pool", "....", "warning"), ("message", ".x.. ...x", "warning"),
+    ("chunks", "x... ...x", "warning"), ("claimed_one_by_one", "x...", "warning"),
 ])
 def test_bad_rows_are_ok_and_a_bad_deploy_is_not(store, weir_cluster, style, healthy, broken):
     def run(shard, rows):
@@ -164,16 +178,97 @@ def test_a_failure_that_a_block_of_its_own_records_counts(store, weir_cluster, w
     assert health_after(store, weir_cluster, run, ["xx", ".x"]) == [broken, "ok"]
 
 
-def test_a_poll_that_has_died_in_its_task_is_a_stall(store, monkeypatch):
-    async def step(_):
+class Outside:
+    """Charges between its blocks."""
+
+    def __init__(self, store, shard):
+        self.store, self.shard = store, shard
+
+    def save(self):
+        with self.store.db.transaction(self.shard) as cursor:
+            Billing(self.store, cursor).save()
+
+    def recorded_later(self, row):
+        send(row)
+        self.save()
+
+    def only_logged(self, row):
+        try:
+            charge(row)
+            self.save()
+        except ValueError:
+            logging.exception("failed")
+
+    def with_else(self, row):
+        try:
+            charge(row)
+        except ValueError:
+            logging.warning("failed")
+            self.save()
+        else:
+            self.save()
+
+    def logged_last(self, row):
+        try:
+            charge(row)
+            self.save()
+        except ValueError:
+            self.save()
+            logging.exception("failed")
+
+    def pool(self, row):
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(send, row)
+        if row == ".":
+            weir.sql.note_success(self.shard)
+
+
+@pytest.mark.parametrize("has_heartbeat", [False, True])
+@pytest.mark.parametrize("style", ["recorded_later", "only_logged", "with_else", "logged_last", "pool"])
+def test_a_step_between_blocks_that_fails_every_row_is_reported(store, weir_cluster, style, has_heartbeat):
+    def run(shard, rows):
+        app = Outside(store, shard)
+        app.save()
+        for row in rows:
+            getattr(app, style)(row)
+        if has_heartbeat:
+            app.save()
+
+    batches = ["xx", ".x", "xx", "x..", "xx", "."]
+    assert health_after(store, weir_cluster, run, batches) == ["warning", "ok"] * 3
+
+
+def test_the_error_of_a_function_that_outlives_its_block_counts(store, weir_cluster):
+    def run(shard, rows):
+        row = Future()
+        with ThreadPoolExecutor(1) as pool:
+            with store.db.transaction(shard):
+                pool.submit(lambda: send(row.result()))
+            row.set_result(rows)
+
+    assert health_after(store, weir_cluster, run, ["x", "."]) == ["warning", "ok"]
+
+
+def test_a_poll_that_has_died_is_reported_until_another_replaces_it(store, monkeypatch):
+    async def fail(_):
         charge("x")
+
+    async def idle(_):
+        return 0
 
     async def main():
         db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address))
-        await asyncio.gather(db.poll(shard, step), return_exceptions=True)
+        with pytest.raises(ValueError):
+            await db.poll(shard, fail)
         assert health_of(shard) == "stalled"
-        async with db.transaction(shard):
-            pass
+        await db.run(shard, idle)
+        assert health_of(shard) == "ok", "this task has seen the error"
+        await asyncio.gather(db.poll(shard, fail), return_exceptions=True)
+        assert health_of(shard) == "stalled"
+        await db.run(shard, idle)
+        assert health_of(shard) == "warning"
+        shard.stopping.set()
+        await asyncio.create_task(db.poll(shard, idle))
         await db.close()
 
     monkeypatch.setattr(polling, "ENDED_STALL", 0)

@@ -5,6 +5,7 @@ import itertools
 import logging
 import queue
 from contextlib import closing, nullcontext, suppress
+from functools import partial
 
 import psycopg
 import pytest
@@ -12,7 +13,7 @@ from sql_fixtures import connect_async, health_of, made_up_shard
 
 import weir.sql
 from weir._shard import ownership_of
-from weir._sql import failing
+from weir._sql import failing, streak
 from weir.testing import eventually
 
 on_postgres = pytest.mark.parametrize("store", ["psycopg"], indirect=True)
@@ -20,7 +21,7 @@ on_postgres = pytest.mark.parametrize("store", ["psycopg"], indirect=True)
 
 @pytest.fixture
 def no_delay(monkeypatch):
-    monkeypatch.setattr(failing, "STREAK_STALL", 0)
+    monkeypatch.setattr(streak, "STREAK_STALL", 0)
 
 
 @on_postgres
@@ -28,7 +29,7 @@ def no_delay(monkeypatch):
     ("nothing", 0, [4, 5]), ("progress", 0, [4, 5]), ("nothing", 30, []),
 ])
 def test_a_block_that_keeps_failing_is_a_stall_until_it_commits(store, monkeypatch, between, delay, stalled):
-    monkeypatch.setattr(failing, "STREAK_STALL", delay)
+    monkeypatch.setattr(streak, "STREAK_STALL", delay)
     shard, stalls = store.shard(1), {}
     for step in range(10):
         with suppress(KeyError), store.db.transaction(shard):
@@ -86,6 +87,7 @@ def run_steps(store, shard, steps):
         "bulk": lambda: cursor.execute(f"INSERT INTO {store.table} VALUES (%d), (%d), (%d)" % tuple(three_values())),
         "gathered": lambda: logging.getLogger("app").error("skipped: %s", ValueError("bad event")),
         "optional": weir.sql.optional_step()(fail_and_log),
+        "success": lambda: weir.sql.note_success(shard),
         "(": savepoint,
         ")": lambda: cursor.execute(f"RELEASE SAVEPOINT {savepoints.pop()}"),
         "undo": lambda: cursor.execute(f"ROLLBACK TO SAVEPOINT {savepoints.pop()}"),
@@ -93,10 +95,7 @@ def run_steps(store, shard, steps):
     with store.db.transaction(shard) as cursor:
         for step in steps.split():
             name, *reactions = step.split(":")
-            if name in actions:
-                actions[name]()
-            else:
-                catch(name, reactions)
+            actions.get(name, partial(catch, name, reactions))()  # one call, so that no step looks like a loop's pass
 
 
 def three_values(counter=itertools.count()):
@@ -112,11 +111,12 @@ BLOCKS = {
         "read warning", "read warning mark", "write error", "write error write error", "read error mark",
         "claim error mark claim error mark", "claim claim error", "bulk error:mark", "gathered mark gathered mark",
         "gathered gathered gathered bulk", "( write info:undo mark mark", "( write undo error bulk",
-        "error write write", "warning error bulk", "claim claim claim error error",
+        "error write write", "warning error bulk", "claim claim claim error error", "gathered gathered bulk",
+        "( write undo error ( write undo error bulk",
     ],
     "ok": [
-        "read info", "read warning:read", "write gathered mark write", "gathered gathered bulk",
-        "gathered gathered bulk read", "( write ) ( write info:undo", "( write undo error ( write )", "write optional",
+        "read info", "read warning:read", "gathered success gathered bulk", "success error",
+        "( write ) ( write info:undo", "( write undo error ( write )", "write optional",
     ],
 }
 
@@ -177,38 +177,8 @@ def test_an_error_that_leaves_an_optional_step_does_not_count(store, no_delay, e
 
 
 @on_postgres
-@pytest.mark.parametrize("driver, method", [
-    ("asyncpg", "execute"), ("asyncpg", "fetch"), ("asyncpg", "executemany"), ("asyncpg", "copy"),
-    ("psycopg", "execute"), ("psycopg", "executemany"),
-])
-@pytest.mark.parametrize("errors, health", [(2, "ok"), (3, "warning")])
-def test_the_rows_of_an_awaited_bulk_write_are_counted(store, no_delay, driver, method, errors, health):
-    def write(handle, values):
-        mark = "$1" if driver == "asyncpg" else "%s"
-        if method == "copy":
-            return handle.copy_records_to_table(store.table, records=list(zip(values)))
-        if method == "executemany":
-            return handle.executemany(store.insert(mark), list(zip(values)))
-        sql = f"INSERT INTO {store.table} SELECT unnest({mark}::int[]) RETURNING v"
-        return getattr(handle, method)(sql, values if driver == "asyncpg" else [values])
-
-    async def main():
-        db = weir.sql.AsyncDatabase(lambda: connect_async(driver, store.address))
-        for _ in range(5):
-            async with db.transaction(shard) as handle:
-                for _ in range(errors):
-                    fail_and_log()
-                await write(handle, three_values())
-        await db.close()
-
-    shard = store.shard(1)
-    asyncio.run(main())
-    assert health_of(shard) == health
-
-
-@on_postgres
-@pytest.mark.parametrize("errors, health", [(1, "stalled"), (2, "ok"), (3, "stalled")])
-def test_the_items_of_a_poll_excuse_the_errors_of_some_rows(store, no_delay, errors, health):
+@pytest.mark.parametrize("errors, health", [(1, "warning"), (2, "warning"), (3, "stalled")])
+def test_a_poll_with_more_items_than_errors_may_be_working(store, no_delay, errors, health):
     def step(_):
         seen.append(health_of(shard))
         for _ in range(errors):
@@ -225,7 +195,7 @@ def test_the_items_of_a_poll_excuse_the_errors_of_some_rows(store, no_delay, err
 @on_postgres
 @pytest.mark.parametrize("failures, delay, health", [(11, 300, "ok"), (12, 300, "stalled"), (5, 0, "stalled")])
 def test_retries_of_one_row_between_commits_are_no_stall(store, no_delay, monkeypatch, failures, delay, health):
-    monkeypatch.setattr(failing, "SPARSE_STALL", delay)
+    monkeypatch.setattr(streak, "SPARSE_STALL", delay)
     shard = store.shard(1)
     for _ in range(failures):
         with suppress(KeyError), store.db.transaction(shard):
@@ -291,7 +261,8 @@ def test_load_excuses_an_optional_database(no_delay, load):
 def test_an_outage_lasts_between_hourly_calls(monkeypatch):
     shard, began, outage = made_up_shard("g", 1), failing.now(), failing.Outage()
     for minutes_ago in (119, 59, 58.9):
-        monkeypatch.setattr(failing, "now", lambda: began - 60 * minutes_ago)
+        for module in (failing, streak):
+            monkeypatch.setattr(module, "now", lambda: began - 60 * minutes_ago)
         outage.note_failure(shard, psycopg.OperationalError("refused"), failing.now(), has_run=False)
     assert "refused" in ownership_of(shard).report().detail
 
@@ -299,7 +270,8 @@ def test_an_outage_lasts_between_hourly_calls(monkeypatch):
 def test_an_hourly_job_is_a_stall_between_its_failures(monkeypatch):
     shard, began = made_up_shard("g", 1), failing.now()
     for minutes_ago in range(299, 0, -60):
-        monkeypatch.setattr(failing, "now", lambda: began - 60 * minutes_ago)
+        for module in (failing, streak):
+            monkeypatch.setattr(module, "now", lambda: began - 60 * minutes_ago)
         failing.Attempt(shard, "a job", None).failed(ValueError("bad\n  event\n"))
     assert ownership_of(shard).report().detail.endswith("ValueError: bad | event")
 
@@ -328,7 +300,7 @@ def test_a_commit_after_a_caught_error_is_no_work_by_itself(store, no_delay, cas
 def test_awaitable_blocks_are_told_apart_and_their_caught_errors_count(store, no_delay, driver):
     async def main():
         db = weir.sql.AsyncDatabase(lambda: connect_async(driver, store.address))
-        for _ in range(failing.SPARSE_ERRORS):
+        for _ in range(streak.SPARSE_ERRORS):
             async with db.transaction(shard) as handle:
                 await handle.execute("SAVEPOINT s")
                 with suppress(Exception):

@@ -1,6 +1,7 @@
 """What SQLAlchemy's commits, rollbacks and events mean inside a block."""
 
-from contextlib import nullcontext, suppress
+import logging
+from contextlib import closing, nullcontext, suppress
 
 import pytest
 import sqlalchemy
@@ -28,7 +29,8 @@ def engine(request, store):
 
 
 @pytest.fixture
-def db(engine):
+def db(engine, monkeypatch):
+    monkeypatch.setattr("weir._sql.uncommitted._committing_sites", set())
     return weir.sqlalchemy.Database(engine)
 
 
@@ -202,16 +204,15 @@ def test_a_rollback_keeps_the_messages_of_an_earlier_commit(store, db, row):
     assert sent == [2, 3]
 
 
-@pytest.mark.parametrize("commits", [False, True])
-def test_an_error_that_leaves_a_session_discards_only_its_work(store, db, row, commits):
+@pytest.mark.parametrize("finish", [Session.flush, Session.commit])
+def test_an_error_that_leaves_a_session_discards_only_its_work(store, db, row, finish):
     with db.transaction(store.shard(1)) as connection:
         for value in range(1, 5):
             with suppress(ZeroDivisionError), Session(bind=connection) as session:
                 session.add(row(v=value))
                 session.flush()
                 assert 1 / (value % 2)
-                if commits:
-                    session.commit()
+                finish(session)
             connection.execute(text(store.insert(10 + value)))
             with suppress(KeyError), Session(bind=connection) as session:
                 session.add(row(v=20 + value))
@@ -229,3 +230,88 @@ def test_a_failed_lookup_in_a_second_session_costs_the_first_nothing(store, db, 
             inner.query(row).filter_by(v=9).one()
         outer.add(row(v=2))
     assert store.values() == [1, 2]
+
+
+def book(session, row, value):
+    session.add(row(v=value))
+    session.flush()
+    assert 1 / (value % 2)
+
+
+@pytest.mark.parametrize("reaction", ["log", "raise", "nothing", "write", "second session"])
+def test_closing_a_session_never_commits_a_failed_row(store, db, row, reaction):
+    def handle(connection, value):
+        session = Session(bind=connection)
+        try:
+            book(session, row, value)
+            session.commit()
+        except ZeroDivisionError:
+            if reaction == "raise":
+                raise
+            if reaction != "nothing":
+                logging.exception("failed")
+            if reaction == "write":
+                connection.execute(text(store.insert(-value)))
+            if reaction == "second session":
+                Session(bind=connection).query(row).all()
+        finally:
+            session.close()
+
+    is_clear = reaction in ("log", "raise")
+    with nullcontext() if is_clear else pytest.raises(weir.sql.RolledBack, match=r"test_sqlalchemy.py:\d+.*every path"):
+        with db.transaction(store.shard(1)) as connection:
+            for value in range(2, 7):
+                with suppress(ZeroDivisionError):
+                    handle(connection, value)
+    assert store.values() == ([3, 5] if is_clear else [])
+
+
+@pytest.mark.parametrize("scope", [closing, nullcontext])
+@pytest.mark.parametrize("values, stored", [([2], []), ([1, 2], [1])])
+def test_a_commit_in_a_helper_is_recognized(store, db, row, scope, values, stored):
+    def handle(session, value):
+        book(session, row, value)
+        session.commit()
+
+    with nullcontext() if stored else pytest.raises(weir.sql.RolledBack), db.transaction(store.shard(1)) as connection:
+        for value in values:
+            with scope(Session(bind=connection)) as session:
+                try:
+                    handle(session, value)
+                except ZeroDivisionError:
+                    logging.exception("failed")
+    assert store.values() == stored
+
+
+def test_code_that_only_flushes_keeps_its_work_despite_errors(store, db, row):
+    def create(session, value, commit=False):
+        book(session, row, value)
+        if commit:
+            session.commit()
+
+    with db.transaction(store.shard(1)) as connection, closing(Session(bind=connection)) as session:
+        for value in range(2, 7):
+            try:
+                with session.begin_nested():
+                    create(session, value)
+            except ZeroDivisionError:
+                logging.exception("failed")
+    assert store.values() == [3, 5]
+
+
+def test_a_session_without_remaining_writes_needs_no_commit(store, db, row):
+    with db.transaction(store.shard(1)) as connection, Session(bind=connection) as session:
+        with suppress(ZeroDivisionError), session.begin_nested():
+            book(session, row, 2)
+        if session.query(row).all():
+            session.commit()
+        connection.execute(text(store.insert(1)))
+    assert store.values() == [1]
+
+
+def test_a_rollback_that_cannot_reach_its_writes_fails_the_block(store, db):
+    with pytest.raises(weir.sql.RolledBack, match="one session at a time"), db.session(store.shard(1)) as session:
+        session.execute(text(store.insert(1)))
+        Session(bind=session.connection()).execute(text("SELECT 1"))
+        session.rollback()
+    assert store.values() == []

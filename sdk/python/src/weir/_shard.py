@@ -3,6 +3,7 @@
 import math
 import os
 from collections.abc import Callable, Hashable
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -127,6 +128,7 @@ class Ownership:
         self.progressed_at = now()
         self.clear_stall(RETRYING)
         self.clear_stall(POLL_ENDED)
+        self.clear_stall(own_ended_poll.get())
 
     def set_stall(
         self, source: Hashable, reason: str, detail: str, since: float, delay: float = 0.0, until: float = math.inf,
@@ -156,6 +158,8 @@ class Ownership:
 # The sources of the stalls that any progress ends.
 RETRYING = "retrying"
 POLL_ENDED = "poll ended"
+# A thread or task that works after the error of its own poll has dealt with that error.
+own_ended_poll: ContextVar[Hashable] = ContextVar("weir_own_ended_poll", default=POLL_ENDED)
 
 
 class Shard(Assignment):

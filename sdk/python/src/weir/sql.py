@@ -18,6 +18,7 @@ from weir._sql.drivers import Sqlite3, guard_for
 from weir._sql.failures import CommitUnknown, RolledBack
 from weir._sql.fenced import Fence, Loan, synchronous
 from weir._sql.guard import guard_of
+from weir._sql.logged import note_success
 from weir._sql.optional import optional_step
 from weir._sql.polling import Waker
 from weir._sql.positions import Position
@@ -25,7 +26,10 @@ from weir._sql.sites import identity_of
 from weir._sql.turns import Turns
 from weir._sql.waits import TaskWaits
 
-__all__ = ["AsyncDatabase", "CommitUnknown", "Cursor", "Database", "Position", "RolledBack", "Waker", "optional_step"]
+__all__ = [
+    "AsyncDatabase", "CommitUnknown", "Cursor", "Database", "Position", "RolledBack", "Waker", "note_success",
+    "optional_step",
+]
 
 
 class Database(Fence[Any]):

@@ -5,7 +5,6 @@ import weakref
 from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from operator import length_hint
 from typing import Any
 
 from weir._errors import WeirError
@@ -142,10 +141,7 @@ class Asyncpg(AsyncGuard):
             if self._shared and self._loan and (requests := getattr(self._connection, "_cancellations", None)):
                 await asyncio.wait(requests, timeout=CANCEL_TIMEOUT)
             raise
-        if method.__name__ == "bind_execute_many":  # which returns no count
-            self._end_statement(length_hint(args[1] if len(args) > 1 else kwargs.get("args")))
-        else:
-            self._end_statement(_count_rows(result))
+        self._end_statement(_count_rows(result))
         return result
 
 

@@ -122,7 +122,7 @@ class Block:
     def _move_savepoint(self) -> None:
         if self._checkpoints:
             self._link.execute(f"RELEASE SAVEPOINT weir_{self._checkpoints}")
-        self.caught.kept.checkpoint()
+        self.caught.writes.checkpoint()
         self._checkpoints += 1
         self._link.execute(f"SAVEPOINT weir_{self._checkpoints}")
 

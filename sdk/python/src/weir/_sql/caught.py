@@ -14,10 +14,10 @@ from enum import Enum, auto
 from weir._errors import clip, describe
 from weir._sql.caught_errors import CaughtError, Tally, root_cause, severity
 from weir._sql.failures import Failure, classify, needs_repair
-from weir._sql.kept import Kept, Site
 from weir._sql.optional import is_optional
 from weir._sql.paths import any_passes
 from weir._sql.syntax import Syntax, target
+from weir._sql.write_log import Site, WriteLog
 
 # An awaitable block begins on a greenlet, which cannot see the error that its task is handling.
 handled_by_task: ContextVar[BaseException | None] = ContextVar("weir_handled_by_task", default=None)
@@ -34,10 +34,12 @@ class Caught:
     """Follows a block's statements and errors. If its last run has failed, the block `is_suspect`."""
 
     def __init__(self, is_suspect: bool) -> None:
-        self.kept = Kept()
+        self.writes = WriteLog()
         self.savepoints = 0
         self.rollbacks = 0
         self.items: int | None = None  # as the function of a poll has said
+        self.has_success = False  # the application has called note_success
+        self.is_open = True
         self._is_suspect = is_suspect
         self._tally = Tally()
         self._latest: CaughtError | None = None  # is not in the tally yet
@@ -54,6 +56,10 @@ class Caught:
         """The error that has most likely failed the block."""
         errors = [error for error in (self._tally.worst, self._latest) if error and not error.is_harmless]
         return max(errors, key=severity).error if errors else None
+
+    @property
+    def latest_error(self) -> BaseException | None:
+        return self._latest.wrapper if self._latest else None
 
     @property
     def is_expected(self) -> bool:
@@ -83,12 +89,13 @@ class Caught:
             self._finish_latest()
             worst = self._tally.worst
             if not worst or self._has_only_skipped(worst):
-                return Verdict.CLEAN
+                return Verdict.WORKED if self.has_success else Verdict.CLEAN
             if needs_repair(worst.error):
                 return Verdict.FAILED
-            if self._has_good_row():
+            if self.has_success or self._has_good_row():
                 return Verdict.WORKED
-            return Verdict.FAILED if worst.fails_row and not self.kept.sites() else Verdict.DOUBTFUL
+            may_have_worked = self.writes.sites() or (self.items or 0) > self.count
+            return Verdict.FAILED if worst.fails_row and not may_have_worked else Verdict.DOUBTFUL
 
     def note_error(self, error: BaseException | None, undone: set[Site]) -> None:
         """Takes an error that has failed a statement, or has made the application roll back."""
@@ -104,14 +111,14 @@ class Caught:
 
     def note_statement(self, sql: str | bytes, syntax: Syntax, cursor: object) -> None:
         start = (sql[:9] if isinstance(sql, str) else sql[:9].decode("latin-1")).upper()
-        self.kept.end_statement()
+        self.writes.end_statement()
         if start.startswith("ROLLBACK"):
             self.rollbacks += 1
-            self.note_error(sys.exc_info()[1], self.kept.undo_savepoint(sql))
+            self.note_error(sys.exc_info()[1], self.writes.undo_savepoint(sql))
         elif start == "SAVEPOINT":
             self.savepoints += 1
             if self._is_suspect:
-                self.kept.set_savepoint(sql)
+                self.writes.set_savepoint(sql)
         elif not start.startswith("RELEASE"):
             handled = sys.exc_info()[1]
             if handled or self._is_suspect:
@@ -126,20 +133,16 @@ class Caught:
 
     def _has_only_skipped(self, worst: CaughtError) -> bool:
         """An `except` clause may count duplicates or retries. Only after a duplicate does the row's work continue."""
-        return worst.skips_work and bool(self.kept.sites() if worst.is_expected else self.kept.most_rows())
+        return worst.skips_work and bool(self.writes.sites(only_after_error=not worst.is_expected))
 
     def _has_good_row(self) -> bool:
         """Rows may fail at different steps, so a good one must have passed them all."""
         tally = self._tally
-        sites = self.kept.sites()
+        sites = self.writes.sites()
         paths = {site.path for site in sites}
         if sites & tally.undone or (tally.origins and all(any_passes(paths, *origin) for origin in tally.origins)):
             return True
-        # Counts say nothing about a single failure, which may be that of a whole batch, unless a loop has continued.
-        has_several = tally.errors > 1 and tally.failed_rows != 1
-        has_continued = self.kept.sites(follows_error=False) & self.kept.sites(follows_error=True)
-        items = (self.items or 0) if tally.failed_rows > 1 else 0
-        return bool(has_several or has_continued) and max(self.kept.most_rows(), items) > tally.errors
+        return tally.span is not None and self.writes.has_clean_pass(*tally.span)
 
     def _note_query(self, sql: str | bytes, is_write: bool, cursor: object, handled: BaseException | None) -> None:
         noted = self._note(handled)
@@ -147,9 +150,9 @@ class Caught:
             noted.note_reaction(sql, is_write)
         self._undone = set()
         if self._is_suspect and not self._last_sql:
-            self.kept.begin_search(cursor)
+            self.writes.begin_search(cursor)
         if is_write and self._is_suspect and (not noted or noted.is_expected):
-            self.kept.begin_write(sql, cursor, follows_error=self.error is not None)
+            self.writes.begin_write(sql, follows_error=self.error is not None)
 
     def _note(self, error: BaseException | None) -> CaughtError | None:
         if error is None or error is self.outer_error or is_optional(error):
@@ -157,7 +160,7 @@ class Caught:
         with self._lock:
             if not self._latest or self._latest.cause is not root_cause(error):
                 self._finish_latest()
-                self._latest = CaughtError(error, target(self._last_sql)[1])
+                self._latest = CaughtError(error, target(self._last_sql)[1], self.writes.moment_of(error))
                 self._first_error_at = min(self._first_error_at, self._statements)
             self._latest.note_sighting(error)
             self._latest.undone |= self._undone

@@ -4,15 +4,16 @@ import sys
 from types import FrameType
 
 from weir._sql.failures import Failure, classify, is_duplicate, may_mean_no_work, needs_repair
-from weir._sql.kept import Site
 from weir._sql.paths import Path, path_of
 from weir._sql.syntax import target
+from weir._sql.write_log import Moment, Site
 
 
 class CaughtError:
     """A caught error, and how the application has reacted to it."""
 
-    def __init__(self, error: BaseException, table: str) -> None:
+    def __init__(self, error: BaseException, table: str, moment: Moment) -> None:
+        self.moment = moment
         self.error = error
         self.cause = root_cause(error)
         self.table = table  # of the statement before it
@@ -60,7 +61,7 @@ class Tally:
     def __init__(self) -> None:
         self.worst: CaughtError | None = None
         self.errors = 0
-        self.failed_rows = 0
+        self.span: tuple[Moment, Moment] | None = None  # from the first error to the last
         self.undone: set[Site] = set()
         self.origins: set[tuple[Path, int]] = set()  # each with a line of its `except` clause
 
@@ -71,7 +72,7 @@ class Tally:
         if error.skips_work and error.is_expected:
             return
         self.errors += 1
-        self.failed_rows += error.fails_row
+        self.span = (self.span[0] if self.span else error.moment, error.moment)
         self.undone |= error.undone
         self.origins.add((path_of(error.wrapper), error.except_line))
 

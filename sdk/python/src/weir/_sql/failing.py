@@ -1,7 +1,6 @@
 """Reports transactions that keep failing. A handler that logs its errors and calls again would otherwise look fine."""
 
 import asyncio
-import sys
 from collections.abc import Hashable
 
 from weir._errors import decisive, describe
@@ -11,96 +10,25 @@ from weir._sql.caught import Caught, Verdict
 from weir._sql.failures import (
     TRANSIENT, CommitUnknown, RolledBack, classify, is_duplicate, may_mean_no_work, needs_repair,
 )
-from weir._sql.kept import Site
 from weir._sql.optional import in_optional_step
 from weir._sql.sites import in_view
+from weir._sql.streak import STREAK_LENGTH, Streak
 
 # After how long a database's failures count as a stall.
 OUTAGE_STALL = 2.0
-# An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
-OUTAGE_MEMORY = 60.0
-# An application also rolls back on purpose, so its blocks must fail this often, and for this long.
-STREAK_LENGTH, STREAK_STALL = 5, 30.0
-# With commits in between, the failures may be the retries of one bad row, which rarely reach either of these limits.
-SPARSE_ERRORS, SPARSE_STALL = 12, 300.0
 # Empty polls for this long end the report of failures that had none in between.
 QUIET = 5.0
-# A report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
-PAUSES_COVERED, MAX_OVERDUE = 3, 600.0
 # Any other error of a view may be its client's, who is told of it.
 BUGS = (AttributeError, ImportError, NameError, TypeError)
 # What a transaction sees of a timeout around it, or inside it.
 TIMEOUTS = (asyncio.CancelledError, asyncio.TimeoutError, TimeoutError)
 
 
-class _Streak:
-    """Consecutive failures. Their report ends at `until`, unless another renews it."""
-
-    def __init__(self, since: float) -> None:
-        self.since = since
-        self.count = 0
-        self.until = 0.0
-        self.last = now()
-        # What the handler had reported and committed by the last failure.
-        self.progress = 0
-        self.load = 0
-        self.commits = 0
-        self.has_gaps = False  # a block of the shard has succeeded between two failures
-        # What the failed blocks have shown; see Caught.
-        self.errors = 0
-        self.certain = 0  # the failures since the last doubtful one
-        self.reach = sys.maxsize
-        self.has_found_rows = False
-        self.sites: set[Site] = set()
-        self.in_savepoints = True
-        self.has_items = False
-        self.empty_poll_at = sys.maxsize  # the count at the first one that is certain
-
-    @property
-    def is_sparse(self) -> bool:
-        """Reports whether the failures have continued after an empty poll."""
-        return self.count > self.empty_poll_at
-
-    @property
-    def is_long(self) -> bool:
-        seconds = SPARSE_STALL if self.has_gaps and self.errors < SPARSE_ERRORS else STREAK_STALL
-        return self.count >= STREAK_LENGTH and now() - self.since >= seconds
-
-    def outlasts(self, commit: Caught) -> bool:
-        """Reports whether a commit has not reached the step that fails. Any handler that keeps up has empty polls."""
-        skips_savepoint = self.in_savepoints and commit.savepoints <= commit.rollbacks
-        return now() < self.until and (skips_savepoint or self._is_empty(commit))
-
-    def _is_empty(self, commit: Caught) -> bool:
-        """An empty poll may also write, such as a heartbeat."""
-        if commit.items or (commit.items == 0 and self.has_items):  # some functions return 0 whatever they do
-            return not commit.items
-        does_less = self.has_found_rows and commit.kept.sites() <= self.sites
-        is_unknown = self.count == 1  # the statements of the first failure were not followed
-        return (commit.kept.found == 0 and (does_less or is_unknown)) or commit.is_empty_poll(self.reach)
-
-    def add(self, failure: Caught, commits: int) -> None:
-        self.has_gaps |= self.count > 1 and commits > self.commits
-        self.commits = commits
-        self.reach = min(self.reach, failure.reach)
-        self.has_found_rows |= failure.kept.found > 0
-        self.sites |= failure.kept.sites()
-        self.has_items |= bool(failure.items)
-        self.in_savepoints &= failure.rollbacks > 0
-
-    def extend(self) -> None:
-        """Never shortens the report, because a rare job may fail several times in each of its runs."""
-        pause = now() - self.last
-        self.until = max(self.until, now() + min(max(PAUSES_COVERED * pause, OUTAGE_MEMORY), pause + MAX_OVERDUE))
-        self.count += 1
-        self.last = now()
-
-
 class Outage:
     """A shard's consecutive transactions that one database has failed."""
 
     def __init__(self) -> None:
-        self._streak: _Streak | None = None
+        self._streak: Streak | None = None
 
     def note_failure(self, shard: Shard, error: BaseException, began: float, has_run: bool) -> None:
         cause = decisive(error)
@@ -113,7 +41,7 @@ class Outage:
             if has_run:  # the database has served the block, whose error is its own
                 self.end(shard)
             return
-        streak = self._streak or _Streak(began)
+        streak = self._streak or Streak(began)
         self._streak = streak
         streak.extend()
         if is_outage or streak.count > 1:  # a single other failure may be that of one request
@@ -172,7 +100,7 @@ class Attempt:
         self._count(error, False, caught, Verdict.DOUBTFUL)
 
     @property
-    def _streak(self) -> _Streak | None:
+    def _streak(self) -> Streak | None:
         return ownership_of(self._shard).attachments.get(self._key)
 
     def _is_idle(self, error: BaseException) -> bool:
@@ -193,7 +121,7 @@ class Attempt:
         streak = self._streak
         if not streak or is_excused:
             ownership.clear_stall(self._key)
-            streak = _Streak(self.began)
+            streak = Streak(self.began)
             ownership.attachments[self._key] = streak
         streak.extend()
         streak.progress = ownership.reported_progress
@@ -205,7 +133,7 @@ class Attempt:
         if streak.is_long:
             self._report(streak, error)
 
-    def _report(self, streak: _Streak, error: BaseException) -> None:
+    def _report(self, streak: Streak, error: BaseException) -> None:
         may_be_one_row = streak.is_sparse and streak.errors == streak.count and not needs_repair(decisive(error))
         if streak.certain >= STREAK_LENGTH and not may_be_one_row:
             reason = "SHARD_TX_FAILING"

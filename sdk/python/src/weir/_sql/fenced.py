@@ -15,7 +15,7 @@ from weir._errors import WeirError, describe
 from weir._lease import now
 from weir._open_calls import Use
 from weir._shard import Shard, ownership_of
-from weir._sql import recorded
+from weir._sql import outer_errors
 from weir._sql.block import Block
 from weir._sql.caught import Caught
 from weir._sql.claim import Claimer
@@ -154,13 +154,13 @@ class Fence(ABC, Generic[H]):
             state.outage.note_failure(shard, error, call.began, has_run=bool(entered))
             if entered:
                 call.failed(error, caught=entered[0].caught)
-            recorded.forget(shard)
+            outer_errors.note_failed_block(error)
             raise
         finally:
             ownership.clear_stall(call)
         state.outage.end(shard)
         call.committed(entered[0].caught)
-        recorded.note_commit(shard, entered[0].caught)
+        outer_errors.note_commit(shard, entered[0].caught)
         ownership.note_progress()
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:

@@ -124,11 +124,11 @@ class Guard(ABC):
 
     def _note_error(self, error: Exception) -> None:
         if (block := self.block) and not isinstance(error, WeirError):
-            block.caught.note_error(error, block.caught.kept.undo_statement())
+            block.caught.note_error(error, block.caught.writes.undo_statement())
 
     def _end_statement(self, rows: int = -1) -> None:
         if block := self.block:
-            block.caught.kept.end_statement(rows)
+            block.caught.writes.end_statement(rows)
 
     def _adopt(self, cursor: Any) -> None:
         if guard_of(cursor):
@@ -204,7 +204,7 @@ class Guard(ABC):
         if not block:
             method(connection)
         elif block.has_checkpoints:
-            block.caught.note_error(sys.exc_info()[1], block.caught.kept.undo_to_checkpoint())
+            block.caught.note_error(sys.exc_info()[1], block.caught.writes.undo_to_checkpoint())
             with self._trusting():
                 block.rewind()
         else:

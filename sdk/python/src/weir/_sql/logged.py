@@ -6,14 +6,14 @@ from contextvars import ContextVar
 from functools import cache
 from typing import Any
 
-from weir._calls import in_call
+from weir._calls import must_fence
+from weir._shard import Shard
+from weir._sql import outer_errors
 from weir._sql.caught import Caught
 from weir._sql.inherited import inherit
 from weir._sql.optional import in_optional_step
 
 _listener: ContextVar[Caught | None] = ContextVar("weir_log_listener", default=None)
-# The id of the latest one. A reference would keep the variables of its stack alive.
-_logged_error: ContextVar[int] = ContextVar("weir_logged_error", default=0)
 
 
 class LoggedError(Exception):
@@ -32,37 +32,49 @@ class Listening:
         _listener.set(self._listener)
 
     def __exit__(self, *_: object) -> None:
+        self._listener.is_open = False
         _listener.set(self._outer)  # `reset` would raise in another context, where FastAPI ends a dependency
 
 
 def tell_open_block(error: BaseException) -> bool:
     """Treats an error as if it had been logged. Returns False if the current thread or task is in no block."""
-    if listener := _listener.get():
+    if listener := _open_block():
         listener.note_logged(error, logging.WARNING)
     return listener is not None
 
 
 def note_items(count: int) -> None:
     """Tells the open block what the function of a poll has returned."""
-    if listener := _listener.get():
+    if listener := _open_block():
         listener.items = count
 
 
-def take_logged(error: BaseException) -> bool:
-    """Reports, once, whether the current thread or task has just logged the error."""
-    is_logged = _logged_error.get() == id(error)
-    _logged_error.set(0)
-    return is_logged
+def note_success(shard: Shard) -> None:
+    """Says that a row has succeeded, so that health takes the handler's caught errors for those of some bad rows.
+
+    Call it where the statements cannot show that, as when one of them stores all results of `asyncio.gather`. Inside a
+    block, it counts only if the block commits.
+    """
+    if listener := _open_block():
+        listener.has_success = True
+    else:
+        outer_errors.end_series(shard)
+
+
+def _open_block() -> Caught | None:
+    """A task or a pool's function can outlive the block that has started it."""
+    listener = _listener.get()
+    return listener if listener and listener.is_open else None
 
 
 def _listen(record: logging.LogRecord) -> None:
     error = _error_of(record)
-    if error is not None and in_call.get() and not in_optional_step.get():
-        _logged_error.set(id(error))
-    if listener := _listener.get():
-        if error is None and record.levelno >= logging.ERROR:  # formatting its arguments could raise, or run queries
-            error = LoggedError(record.msg if isinstance(record.msg, str) else f"see the logger {record.name}")
+    if error is None and record.levelno >= logging.ERROR:  # formatting its arguments could raise, or run queries
+        error = LoggedError(record.msg if isinstance(record.msg, str) else f"see the logger {record.name}")
+    if listener := _open_block():
         listener.note_logged(error, record.levelno)
+    elif error is not None and isinstance(shard := must_fence.get(), Shard):
+        outer_errors.note_logged(shard, error, record.levelno)
 
 
 def _error_of(record: logging.LogRecord) -> BaseException | None:
@@ -75,7 +87,7 @@ def _error_of(record: logging.LogRecord) -> BaseException | None:
 @cache
 def _install() -> None:
     """A handler on the root logger would miss loggers that do not propagate, and would disable `basicConfig`."""
-    inherit(_listener, in_optional_step)
+    inherit(_listener, in_optional_step, must_fence)
     create = logging.getLogRecordFactory()
 
     def create_and_listen(*args: Any, **kwargs: Any) -> logging.LogRecord:

@@ -15,6 +15,7 @@ from sqlalchemy.util import greenlet_spawn
 
 from weir._sql.block import Block, rolled_back
 from weir._sql.guard import guard_of, outside_block
+from weir._sql.session_writes import SessionWrites
 
 
 class Binding:
@@ -28,6 +29,7 @@ class Binding:
         self._cleanup = ExitStack()
         self._active = True
         self._queues: dict[Any, dict[Any, Any]] = {}  # by session, what its listeners have yet to see
+        self.sessions = SessionWrites(connection, block, self.rewind)
 
     @staticmethod
     def of(connection: Any) -> "Binding":
@@ -45,6 +47,7 @@ class Binding:
             with self._cleanup:
                 connection.begin()
                 yield connection
+                self.sessions.end_all()
         finally:
             self._active = False
         transaction = connection.get_transaction()
@@ -67,6 +70,7 @@ class Binding:
     def checkpoint(self) -> None:
         if not self._connection.in_nested_transaction():  # otherwise a rollback ends at that savepoint
             self._driver.commit()
+            self.sessions.note_checkpoint()
 
     def rewind(self) -> None:
         """Bypasses SQLAlchemy, which would also end the transactions of other sessions on the connection."""
@@ -75,6 +79,7 @@ class Binding:
 
     def _committed(self, listeners: Any, session: Any) -> None:
         if not session.in_nested_transaction():
+            self.sessions.note_commit(session)
             self.checkpoint()
         if listeners:
             loaded = [(instance, dict(inspect(instance).dict)) for instance in session]
@@ -132,11 +137,24 @@ def _after_begin(session: Any, transaction: Any, connection: Any) -> None:
         Binding.of(connection).adopt(session)
         Binding.of(connection).checkpoint()
         transaction._weir_binding = Binding.of(connection)
+        if transaction.parent is None:
+            Binding.of(connection).sessions.follow(session)
 
 
 def _after_transaction_create(session: Any, transaction: Any) -> None:
     if transaction.parent is None and hasattr(session.bind, "_weir_binding"):
         Binding.of(session.bind).rejoin()
+
+
+def _after_rollback(session: Any) -> None:
+    if binding := _binding_of(session):
+        binding.sessions.note_rollback(session, session.get_nested_transaction())
+
+
+def _after_transaction_end(session: Any, transaction: Any) -> None:
+    if transaction.parent is None and (binding := getattr(transaction, "_weir_binding", None)):
+        binding.sessions.note_closing(session)
+        binding.sessions.end(session)
 
 
 def _on_checkin(driver: Any, record: Any) -> None:
@@ -147,9 +165,19 @@ def _on_checkin(driver: Any, record: Any) -> None:
         record.invalidate()
 
 
-def _interrupted(session: Any, raised: type | None) -> Binding | None:
-    """Closing a session that has joined a transaction keeps its flushed work, although an error has cut that short."""
-    return None if raised in (None, GeneratorExit) else getattr(session.get_transaction(), "_weir_binding", None)
+def _binding_of(session: Any) -> Binding | None:
+    return getattr(session.get_transaction(), "_weir_binding", None)
+
+
+def _prepare_close(session: Any, raised: type | None = None) -> Binding | None:
+    """Returns the binding to rewind afterwards, if an error is leaving the session's `with` statement."""
+    binding = _binding_of(session)
+    if binding and raised not in (None, GeneratorExit):
+        binding.sessions.note_rollback(session)
+        return binding
+    if binding:
+        binding.sessions.note_closing(session)
+    return None
 
 
 def _roll_back_on_exit() -> None:
@@ -158,7 +186,7 @@ def _roll_back_on_exit() -> None:
 
     @wraps(original)
     def leave(session: Any, raised: Any, *rest: Any) -> None:
-        binding = _interrupted(session, raised)
+        binding = _prepare_close(session, raised)
         original(session, raised, *rest)
         if binding:
             binding.rewind()
@@ -169,18 +197,27 @@ def _roll_back_on_exit() -> None:
 @cache
 def roll_back_on_async_exit(async_session: Any) -> None:
     original = async_session.__aexit__
+    original_close = async_session.close
+
+    @wraps(original_close)
+    async def close(session: Any) -> None:
+        _prepare_close(session.sync_session)
+        await original_close(session)
 
     @wraps(original)
     async def leave(session: Any, raised: Any, *rest: Any) -> None:
-        binding = _interrupted(session.sync_session, raised)
+        binding = _prepare_close(session.sync_session, raised)
         await original(session, raised, *rest)
         if binding:
             await greenlet_spawn(binding.rewind)
 
     async_session.__aexit__ = leave
+    async_session.close = close
 
 
 _roll_back_on_exit()
 event.listen(Session, "after_begin", _after_begin)
 event.listen(Session, "after_transaction_create", _after_transaction_create)
+event.listen(Session, "after_rollback", _after_rollback)
+event.listen(Session, "after_transaction_end", _after_transaction_end)
 event.listen(Pool, "checkin", _on_checkin)

@@ -1,8 +1,8 @@
 """Compares where an error was raised with where a write came from. Only a row without that error gets further."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from types import CodeType, FrameType
+from types import CodeType, FrameType, TracebackType
 from typing import NamedTuple
 
 from weir._sql.sites import is_plumbing, own_frames
@@ -25,13 +25,16 @@ def current_path() -> Path:
 
 def path_of(error: BaseException) -> Path:
     """Begins in the function that has caught the error."""
-    points = []
-    entry = error.__traceback__
-    while entry:
-        if not is_plumbing(entry.tb_frame):
-            points.append(_point(entry.tb_frame, entry.tb_lineno, entry.tb_lasti))
-        entry = entry.tb_next
-    return tuple(points)
+    return tuple(_point(entry.tb_frame, entry.tb_lineno, entry.tb_lasti) for entry in _own_entries(error))
+
+
+def whole_path_of(error: BaseException) -> Path:
+    """Adds the current callers. The traceback of a future's error is in another task, so the current path stands in."""
+    passed = [entry.tb_frame for entry in _own_entries(error)]
+    for depth, frame in enumerate(reversed(list(own_frames()))):
+        if frame in passed:
+            return current_path()[:depth] + path_of(error)[passed.index(frame):]
+    return current_path()
 
 
 def order(path: Path, failure: Path) -> int:
@@ -48,6 +51,14 @@ def any_passes(paths: Iterable[Path], failure: Path, except_line: int) -> bool:
     """Ignores what follows the `try` statement, because a row that has failed gets there too."""
     passing = (_from(path, failure)[0] for path in paths if order(path, failure) > 0)
     return any(point.position[0] < max(except_line, failure[0].position[0] + 1) for point in passing)
+
+
+def _own_entries(error: BaseException) -> Iterator[TracebackType]:
+    entry = error.__traceback__
+    while entry:
+        if not is_plumbing(entry.tb_frame):
+            yield entry
+        entry = entry.tb_next
 
 
 def _from(path: Path, failure: Path) -> Path:

@@ -16,7 +16,7 @@ _WEB_FRAMEWORKS = ("django.core.handlers.", "asgiref.", "starlette.", "anyio.", 
 _CALLERS = ("weir", "asgiref", "anyio", "django")
 
 
-def call_site() -> Hashable:
+def call_site() -> tuple[tuple[str, int], ...]:
     """Has two levels, because applications often open all transactions through a helper of their own."""
     return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(own_frames(), 2))
 

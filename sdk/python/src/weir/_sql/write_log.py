@@ -1,10 +1,9 @@
 """Follows the writes that a block would commit, which show whether some of its rows have succeeded."""
 
 from collections import Counter
-from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from weir._sql.paths import Path, current_path
+from weir._sql.paths import Path, current_path, order, whole_path_of
 from weir._sql.syntax import target
 
 
@@ -15,60 +14,67 @@ class Site(NamedTuple):
     target: tuple[str, str]
 
 
-@dataclass(slots=True)
-class _Write:
+class Moment(NamedTuple):
+    """Where an error was raised, and how many writes the block had begun by then."""
+
+    path: Path
+    writes: int
+
+
+class _Write(NamedTuple):
     site: Site
+    number: int
     follows_error: bool
-    rows: int = 1
 
 
-class Kept:
+class WriteLog:
     """Reads the stack for each write, so only a block whose last run has failed is followed."""
 
     def __init__(self) -> None:
         self.found = -1  # the rows of the first statement, which usually looks for work; SQLite does not say
         self._is_searching = False
+        self._begun = 0
         self._writes: list[_Write] = []
         self._shared: dict[Site, Site] = {}  # a batch may have millions of writes, but few sites
         self._savepoints: dict[str, int] = {}  # the number of earlier writes, by name
         self._checkpoint = 0
-        self._running: _Write | None = None
+        self._is_writing = False
         self._cursor: Any = None
 
-    def sites(self, follows_error: bool | None = None) -> set[Site]:
-        return {write.site for write in self._writes if follows_error in (None, write.follows_error)}
+    def sites(self, only_after_error: bool = False) -> set[Site]:
+        return {write.site for write in self._writes if write.follows_error or not only_after_error}
 
-    def most_rows(self) -> int:
-        """Returns the most rows that one site has written, in a loop or in bulk.
+    def moment_of(self, error: BaseException) -> Moment:
+        return Moment(whole_path_of(error), self._begun)
 
-        A site that only precedes the errors is left out, because it may claim rows that are then never tried.
+    def has_clean_pass(self, first_error: Moment, last_error: Moment) -> bool:
+        """Reports whether a loop has made a whole pass before its first error, or after its last.
+
+        Comparing the numbers of writes and errors would prove nothing, because one error may fail a chunk of rows. A
+        single write after the last error may be the claim that finds no more rows.
         """
-        later = self.sites(follows_error=True)
-        writes = [write for write in self._writes if write.site in later]
-        repeats = Counter(write.site for write in writes)
-        return max([0, *repeats.values(), *(write.rows for write in writes)])
+        before = {write.site for write in self._writes if write.number <= first_error.writes}
+        after = Counter(write.site for write in self._writes if write.number > last_error.writes)
+        if any(order(site.path, first_error.path) > 0 for site in before):
+            return True
+        return any(count > 1 and order(site.path, last_error.path) < 0 for site, count in after.items())
 
     def begin_search(self, cursor: Any) -> None:
         self._is_searching = True
         self._cursor = cursor
 
-    def begin_write(self, sql: str | bytes, cursor: Any, follows_error: bool) -> None:
+    def begin_write(self, sql: str | bytes, follows_error: bool) -> None:
         site = Site(current_path(), target(sql))
-        self._running = _Write(self._shared.setdefault(site, site), follows_error)
-        self._cursor = cursor
-        self._writes.append(self._running)
+        self._begun += 1
+        self._is_writing = True
+        self._writes.append(_Write(self._shared.setdefault(site, site), self._begun, follows_error))
 
     def end_statement(self, rows: int = -1) -> None:
         """Is called as late as possible, because a cursor may know its count only once its rows have been read."""
-        if not self._running and not self._is_searching:
-            return
-        rows = max(rows, getattr(self._cursor, "rowcount", -1))
         if self._is_searching:
-            self.found = rows
-        if self._running:
-            self._running.rows = max(1, rows)
+            self.found = max(rows, getattr(self._cursor, "rowcount", -1))
         self._is_searching = False
-        self._running = None
+        self._is_writing = False
         self._cursor = None
 
     def set_savepoint(self, sql: str | bytes) -> None:
@@ -78,7 +84,7 @@ class Kept:
         self._checkpoint = len(self._writes)
 
     def undo_statement(self) -> set[Site]:
-        return self._undo(len(self._writes) - bool(self._running))
+        return self._undo(len(self._writes) - self._is_writing)
 
     def undo_savepoint(self, sql: str | bytes) -> set[Site]:
         return self._undo(self._savepoints.get(_savepoint_name(sql), len(self._writes)))

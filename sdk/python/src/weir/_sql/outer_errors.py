@@ -1,0 +1,102 @@
+"""Reports a step outside the blocks that keeps failing, such as a call to a gateway.
+
+Each block of such a handler commits: one finds the rows, and another may record their failures. The errors must be
+logged, because some handlers do their ordinary work after a timeout or a cache miss.
+"""
+
+import logging
+from typing import NamedTuple
+
+from weir._shard import Shard, ownership_of
+from weir._sql.caught import Caught
+from weir._sql.failing import Attempt
+from weir._sql.failures import may_mean_no_work
+from weir._sql.optional import is_optional
+from weir._sql.paths import Path, current_path, order, whole_path_of
+
+_KIND = "a step outside its transactions"
+_LOGGED = "error logged outside a block"
+_COUNTED = "_weir_counted"
+
+
+class _Logged(NamedTuple):
+    error: BaseException
+    level: int
+    raised_at: Path
+    logged_at: Path
+
+    def is_passed_by(self, path: Path) -> bool:
+        """Recognizes a block between the failing call and its `except` clause."""
+        return order(path, self.raised_at) > 0 > order(path, self.logged_at)
+
+
+class _Series:
+    """Tells the blocks that only a good row reaches from those that also run while every row fails."""
+
+    def __init__(self, latest: _Logged) -> None:
+        self._latest = latest
+        self._next_block: Path = ()  # the first after the latest error, unless that was in an `except` clause
+        # A pass of the handler's loop ends with a block that precedes the failing step.
+        self._in_pass: set[Path] = set()
+        self._has_pass_failed = False
+        self._after_each_failure: set[Path] | None = None  # such as a heartbeat
+
+    def add(self, logged: _Logged, commit: Caught) -> None:
+        path = current_path()
+        self._latest = logged
+        self._next_block = () if commit.outer_error is not None else path
+        self._in_pass = set()
+        self._has_pass_failed = True
+        if order(path, logged.raised_at) < 0:
+            self._end_pass()
+
+    def is_ended_by(self, commit: Caught) -> bool:
+        path = current_path()
+        handled = commit.outer_error
+        if handled is not None and (handled is self._latest.error or whole_path_of(handled) == self._latest.raised_at):
+            return False  # the `except` clause may also log after its block
+        if path == self._next_block or self._latest.is_passed_by(path):
+            return True
+        place = order(path, self._latest.raised_at)
+        if place < 0:
+            self._end_pass()
+            return False
+        if place == 0:  # a block that ends with a read in another task only looks for work
+            return commit.ends_with_write and not self._next_block
+        is_repeated = path in self._in_pass
+        self._in_pass.add(path)
+        return is_repeated or (self._after_each_failure is not None and path not in self._after_each_failure)
+
+    def _end_pass(self) -> None:
+        if self._has_pass_failed:  # any block that earlier failures lack has already ended the series
+            self._after_each_failure = self._in_pass
+        self._in_pass = set()
+        self._has_pass_failed = False
+
+
+def note_logged(shard: Shard, error: BaseException, level: int) -> None:
+    if _COUNTED not in vars(error) and not may_mean_no_work(error) and not is_optional(error):
+        ownership_of(shard).attachments[_LOGGED] = _Logged(error, level, whole_path_of(error), current_path())
+
+
+def note_commit(shard: Shard, caught: Caught) -> None:
+    """A warning counts only if its `except` clause opens the block, because it may precede a successful retry."""
+    attachments = ownership_of(shard).attachments
+    logged: _Logged | None = attachments.pop(_LOGGED, None)
+    if caught.has_success or (logged and not caught.outer_error and logged.is_passed_by(current_path())):
+        end_series(shard)
+    elif logged and (logged.error is caught.outer_error or logged.level >= logging.ERROR):
+        attachments.setdefault(_KIND, _Series(logged)).add(logged, caught)
+        Attempt(shard, _KIND, None).doubted(logged.error, caught)
+    elif (series := attachments.get(_KIND)) and series.is_ended_by(caught):
+        end_series(shard)
+
+
+def note_failed_block(error: BaseException) -> None:
+    """Such an error is counted at the site of its block."""
+    vars(error)[_COUNTED] = True
+
+
+def end_series(shard: Shard) -> None:
+    if ownership_of(shard).attachments.pop(_KIND, None):
+        Attempt(shard, _KIND, None).succeeded()

@@ -1,0 +1,109 @@
+"""Follows which SQLAlchemy sessions have uncommitted writes. All sessions of a block share one transaction."""
+
+import sys
+from collections.abc import Callable
+from types import FrameType
+from typing import Any
+
+from sqlalchemy import event
+
+from weir._sql.block import Block
+from weir._sql.failures import RolledBack
+from weir._sql.syntax import POSTGRES
+from weir._sql.uncommitted import Fate, Uncommitted
+
+
+class SessionWrites:
+    def __init__(self, connection: Any, block: Block, rewind: Callable[[], None]) -> None:
+        self._connection = connection
+        self._block = block
+        self._rewind = rewind
+        self._followed: set[Any] = set()
+        self._uncommitted: dict[Any, Uncommitted] = {}  # by session
+        self._writers: set[Any] = set()  # since the last checkpoint; None stands for the connection itself
+        self._writing: Uncommitted | None = None
+        self._is_listening = False
+
+    def follow(self, session: Any) -> None:
+        """If a session has begun inside a savepoint, SQLAlchemy itself rolls back when it closes."""
+        if self._block.is_ending or self._connection.in_nested_transaction():
+            return
+        self._followed.add(session)
+        if not self._is_listening:
+            self._is_listening = True
+            event.listen(self._connection, "before_cursor_execute", self._note_statement)
+            event.listen(self._connection, "after_cursor_execute", self._note_result)
+            event.listen(self._connection, "commit", lambda _: self._uncommitted.clear())
+
+    def note_checkpoint(self) -> None:
+        self._writers.clear()
+        for writes in self._uncommitted.values():
+            writes.is_behind_checkpoint = True
+
+    def note_commit(self, session: Any) -> None:
+        writes = self._uncommitted.pop(session, None)
+        if writes and not self._block.is_ending:
+            writes.note_commit()
+
+    def note_rollback(self, session: Any, savepoint: Any = None) -> None:
+        writes = self._uncommitted.get(session)
+        if not writes:
+            return
+        if savepoint is not None and not writes.is_inside(savepoint):
+            writes.pass_errors()
+            return
+        del self._uncommitted[session]
+        if savepoint is None and writes.is_behind_checkpoint:
+            self._refuse(f"cannot undo {writes} after another session has begun", "use one session at a time")
+
+    def note_closing(self, session: Any) -> None:
+        if writes := self._uncommitted.get(session):
+            writes.note_closing()
+
+    def end(self, session: Any) -> None:
+        self._followed.discard(session)
+        writes = self._uncommitted.pop(session, None)
+        if not writes:
+            return
+        fate = writes.fate()
+        can_discard = self._writers == {session} and not writes.is_behind_checkpoint
+        if fate == Fate.KEEP:
+            writes.warn_of_keeping()
+        elif fate == Fate.DISCARD and can_discard and not self._connection.in_nested_transaction():
+            self._rewind()
+        else:
+            self._refuse(f"has neither committed nor rolled back {writes}", "call commit() or rollback() on every path")
+
+    def end_all(self) -> None:
+        for session in list(self._uncommitted):
+            self.end(session)
+
+    def _note_statement(self, connection: Any, cursor: Any, sql: str, *_: object) -> None:
+        self._writing = None
+        if self._block.is_ending or not POSTGRES[False].writing(sql):  # the dialects agree on the first word
+            return
+        session = _writing_session()
+        self._writers.add(session)
+        if session in self._followed:
+            if session not in self._uncommitted:
+                self._uncommitted[session] = Uncommitted(session, self._block.caught)
+            self._writing = self._uncommitted[session]
+
+    def _note_result(self, *_: object) -> None:
+        if self._writing:
+            self._writing.pass_errors()
+
+    def _refuse(self, problem: str, remedy: str) -> None:
+        """Raises nothing yet, because the application may be about to raise a better error."""
+        self._block.spoil(RolledBack("SHARD_TX_ROLLED_BACK", f"a session {problem}, so nothing is committed; {remedy}"))
+
+
+def _writing_session() -> Any:
+    """Returns the session that is sending the current statement, if any. No event of SQLAlchemy names it."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame:
+        if frame.f_globals.get("__name__") == "sqlalchemy.orm.session":
+            caller = frame.f_locals.get("self")
+            return getattr(caller, "session", caller)  # a SessionTransaction has one
+        frame = frame.f_back
+    return None

@@ -1,0 +1,79 @@
+"""Counts consecutive failures, and decides when they are worth a report and what ends them."""
+
+import sys
+
+from weir._lease import now
+from weir._sql.caught import Caught
+from weir._sql.write_log import Site
+
+# An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
+OUTAGE_MEMORY = 60.0
+# An application also rolls back on purpose, so its blocks must fail this often, and for this long.
+STREAK_LENGTH, STREAK_STALL = 5, 30.0
+# With commits in between, the failures may be the retries of one bad row, which rarely reach either of these limits.
+SPARSE_ERRORS, SPARSE_STALL = 12, 300.0
+# A report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
+PAUSES_COVERED, MAX_OVERDUE = 3, 600.0
+
+
+class Streak:
+    """Consecutive failures. Their report ends at `until`, unless another renews it."""
+
+    def __init__(self, since: float) -> None:
+        self.since = since
+        self.count = 0
+        self.until = 0.0
+        self.last = now()
+        # What the handler had reported and committed by the last failure.
+        self.progress = 0
+        self.load = 0
+        self.commits = 0
+        self.has_gaps = False  # a block of the shard has succeeded between two failures
+        # What the failed blocks have shown; see Caught.
+        self.errors = 0
+        self.certain = 0  # the failures since the last doubtful one
+        self.reach = sys.maxsize
+        self.has_found_rows = False
+        self.sites: set[Site] = set()
+        self.in_savepoints = True
+        self.has_items = False
+        self.empty_poll_at = sys.maxsize  # the count at the first one that is certain
+
+    @property
+    def is_sparse(self) -> bool:
+        """Reports whether the failures have continued after an empty poll."""
+        return self.count > self.empty_poll_at
+
+    @property
+    def is_long(self) -> bool:
+        seconds = SPARSE_STALL if self.has_gaps and self.errors < SPARSE_ERRORS else STREAK_STALL
+        return self.count >= STREAK_LENGTH and now() - self.since >= seconds
+
+    def outlasts(self, commit: Caught) -> bool:
+        """Reports whether a commit has not reached the step that fails. Any handler that keeps up has empty polls."""
+        skips_savepoint = self.in_savepoints and commit.savepoints <= commit.rollbacks
+        return now() < self.until and (skips_savepoint or self._is_empty(commit))
+
+    def _is_empty(self, commit: Caught) -> bool:
+        """An empty poll may also write, such as a heartbeat."""
+        if commit.items or (commit.items == 0 and self.has_items):  # some functions return 0 whatever they do
+            return not commit.items
+        does_less = self.has_found_rows and commit.writes.sites() <= self.sites
+        is_unknown = self.count == 1  # the statements of the first failure were not followed
+        return (commit.writes.found == 0 and (does_less or is_unknown)) or commit.is_empty_poll(self.reach)
+
+    def add(self, failure: Caught, commits: int) -> None:
+        self.has_gaps |= self.count > 1 and commits > self.commits
+        self.commits = commits
+        self.reach = min(self.reach, failure.reach)
+        self.has_found_rows |= failure.writes.found > 0
+        self.sites |= failure.writes.sites()
+        self.has_items |= bool(failure.items)
+        self.in_savepoints &= failure.rollbacks > 0
+
+    def extend(self) -> None:
+        """Never shortens the report, because a rare job may fail several times in each of its runs."""
+        pause = now() - self.last
+        self.until = max(self.until, now() + min(max(PAUSES_COVERED * pause, OUTAGE_MEMORY), pause + MAX_OVERDUE))
+        self.count += 1
+        self.last = now()

@@ -1,0 +1,88 @@
+"""Decides what becomes of the writes of a SQLAlchemy session that ends without a commit.
+
+On an engine they are discarded, and applications rely on that after a caught error. On a connection with an open
+transaction they stay, and applications that only flush rely on that. A wrong guess would store wrong data in either
+case, so the block fails where the signs disagree.
+"""
+
+import sys
+from collections.abc import Hashable
+from enum import Enum, auto
+from traceback import walk_tb
+from types import FrameType
+from typing import Any
+
+from weir._log import log
+from weir._sql.caught import Caught
+from weir._sql.optional import is_optional
+from weir._sql.sites import call_site, is_plumbing, own_frames
+
+# The call sites whose writes the application has committed before, and those that it has been warned of.
+_committing_sites: set[Hashable] = set()
+_warned_sites: set[Hashable] = set()
+
+
+class Fate(Enum):
+    KEEP = auto()
+    DISCARD = auto()
+    UNCLEAR = auto()
+
+
+class Uncommitted:
+    """One session's writes since its last commit or rollback."""
+
+    def __init__(self, session: Any, caught: Caught) -> None:
+        self.is_behind_checkpoint = False  # another session has begun or committed, so a rewind would not reach them
+        self._savepoint = session.get_nested_transaction()  # around the first write
+        self._caught = caught
+        self._site = call_site()
+        self._has_committing_closer = False
+        self._error_at_close: BaseException | None = None
+        self._earlier_errors: tuple[object, ...] = ()
+
+    def pass_errors(self) -> None:
+        """Follows a write or the rollback of a savepoint, with which the application has moved on from its errors."""
+        self._earlier_errors = (sys.exc_info()[1], self._caught.latest_error, self._caught.outer_error)
+
+    def is_inside(self, savepoint: Any) -> bool:
+        enclosing = self._savepoint
+        while enclosing is not None and enclosing is not savepoint:
+            enclosing = enclosing.parent
+        return enclosing is not None
+
+    def note_commit(self) -> None:
+        _committing_sites.add(self._site)
+
+    def note_closing(self) -> None:
+        """Must be called on the application's stack, which an AsyncSession leaves before it closes."""
+        closer = next(own_frames(), None)
+        self._has_committing_closer |= closer is not None and _calls_commit(closer)
+        self._error_at_close = self._error_at_close or sys.exc_info()[1]
+
+    def fate(self) -> Fate:
+        errors = (self._error_at_close, self._caught.latest_error)
+        error = next(filter(self._is_new, errors), None)
+        if self._has_committing_closer or self._site in _committing_sites:
+            return Fate.DISCARD if error is not None else Fate.UNCLEAR
+        if error is None:
+            return Fate.KEEP
+        # A helper may commit only on request, so one that the error has interrupted is too weak a sign for a rollback.
+        may_skip_commit = any(_calls_commit(frame) for frame, _ in walk_tb(error.__traceback__))
+        return Fate.UNCLEAR if may_skip_commit or error is self._error_at_close else Fate.KEEP
+
+    def warn_of_keeping(self) -> None:
+        if self._site not in _warned_sites:
+            _warned_sites.add(self._site)
+            log.warning("a session has ended without commit() or rollback(), so its block commits %s; call one of them "
+                        "before closing the session", str(self))
+
+    def _is_new(self, error: BaseException | None) -> bool:
+        is_error = error is not None and not isinstance(error, GeneratorExit) and not is_optional(error)
+        return is_error and all(error is not earlier for earlier in self._earlier_errors)
+
+    def __str__(self) -> str:
+        return "its writes" + "".join(f" from {file}:{line}" for file, line in self._site[:1])
+
+
+def _calls_commit(frame: FrameType) -> bool:
+    return "commit" in frame.f_code.co_names and not is_plumbing(frame)
