@@ -447,7 +447,7 @@ var catalog = []section{
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
 		{
 			"SHARD_ERRORS_CAUGHT",
-			"A handler commits, but keeps catching errors or has lost a poll.",
+			"A handler commits, but keeps catching errors or has lost background work.",
 			"Check that work gets done. If so, [mark](shards/python.md#caught-errors) successful rows or optional steps in Python.",
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},

@@ -407,7 +407,9 @@ func TestAFailedPollShowsInHealthUntilAnotherReplacesIt(t *testing.T) {
 		fail := func() {
 			_ = s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) { return 0, errors.New("bad event") })
 		}
-		commit := func() { require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil })) }
+		commit := func() {
+			require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil }))
+		}
 
 		s.onHandler <- fail
 		expect(25*time.Second, "^ok")

@@ -332,3 +332,18 @@ async def test_closing_a_session_never_commits_a_failed_row(store, kind):
                 async with AsyncSession(bind=connection) as only_flushing:
                     await execute(only_flushing, store.insert(10 + value))
     assert store.values() == [3, 12, 14]
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@in_loop
+async def test_concurrent_sessions_fail_their_block_even_if_the_error_is_caught(store, kind):
+    async def handle(value):
+        async with AsyncSession(bind=connection) as session:
+            await execute(session, store.insert(value))
+            await session.commit()
+
+    with pytest.raises(weir.sql.RolledBack, match="at the same time"):
+        async with database(kind, store.address) as db, db.transaction(store.shard(1)) as connection:
+            await execute(connection, store.insert(1))
+            await asyncio.gather(handle(2), handle(3), return_exceptions=True)
+    assert store.values() == []

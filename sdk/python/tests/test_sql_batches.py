@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import threading
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 
@@ -9,7 +10,7 @@ import pytest
 from sql_fixtures import connect_async, health_of
 
 import weir.sql
-from weir._sql import polling, streak
+from weir._sql import background, streak
 
 pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
 
@@ -271,7 +272,83 @@ def test_a_poll_that_has_died_is_reported_until_another_replaces_it(store, monke
         await asyncio.create_task(db.poll(shard, idle))
         await db.close()
 
-    monkeypatch.setattr(polling, "ENDED_STALL", 0)
+    monkeypatch.setattr(background, "ENDED_STALL", 0)
     shard = store.shard(1)
     asyncio.run(main())
     assert health_of(shard) == "ok"
+
+
+@pytest.mark.parametrize("is_awaited", [False, True])
+def test_a_task_that_dies_unnoticed_is_reported_until_its_block_runs_again(store, monkeypatch, is_awaited):
+    async def work(db, row):
+        async with db.transaction(shard):
+            pass
+        charge(row)
+
+    async def main():
+        db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address))
+        for row in "x.":
+            task = asyncio.create_task(work(db, row))
+            with suppress(ValueError):
+                await (task if is_awaited else asyncio.wait([task]))
+            await asyncio.sleep(0.01)
+            seen.append(health_of(shard))
+            shard.progress()
+            seen.append(health_of(shard))
+        await db.close()
+
+    monkeypatch.setattr(background, "ENDED_STALL", 0)
+    shard, seen = store.shard(1), []
+    asyncio.run(main())
+    assert seen == (["ok"] * 4 if is_awaited else ["stalled", "warning", "ok", "ok"])
+
+
+def test_a_thread_that_dies_is_reported_until_its_block_runs_again(store, monkeypatch):
+    shard, seen, printed = store.shard(1), [], []
+    monkeypatch.setattr(background, "ENDED_STALL", 0)
+    monkeypatch.setattr(threading, "excepthook", printed.append)
+    background._watch_threads.cache_clear()
+    for row in "x.":
+        thread = threading.Thread(target=lambda: store.db.run(shard, lambda _: charge(row)))
+        thread.start()
+        thread.join()
+        seen.append(health_of(shard))
+    assert (seen, len(printed)) == (["stalled", "ok"], 1)
+
+
+@pytest.mark.parametrize("work", ["block", "load"])
+def test_errors_count_although_only_a_good_row_opens_a_block(store, weir_cluster, work):
+    def run(shard, rows):
+        for row in rows:
+            send(row)
+            if row == "." and work == "block":
+                Outside(store, shard).save()
+            elif row == ".":
+                shard.load += 1
+
+    assert health_after(store, weir_cluster, run, ["x", "x.."]) == ["warning", "ok"]
+
+
+def test_empty_polls_do_not_hide_a_failing_step_after_the_commit(store, weir_cluster):
+    def run(shard, row):
+        for found in (1, 0, 0):
+            with store.db.transaction(shard) as cursor:
+                cursor.execute(f"SELECT 1 LIMIT {found}")
+            if found:
+                send(row)
+
+    assert health_after(store, weir_cluster, run, ["x", "."]) == ["warning", "ok"]
+
+
+def test_good_rows_count_although_their_block_precedes_the_logging_of_bad_ones(store, weir_cluster):
+    def run(shard, rows):
+        for row in rows:
+            if row == ".":
+                with store.db.transaction(shard) as cursor:
+                    cursor.execute("SELECT 1 LIMIT 0")  # as a search for a duplicate
+                    Billing(store, cursor).save()
+            else:
+                logging.error("declined")
+                Outside(store, shard).save()
+
+    assert health_after(store, weir_cluster, run, ["x", "x.."]) == ["warning", "ok"]

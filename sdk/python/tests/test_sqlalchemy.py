@@ -315,3 +315,37 @@ def test_a_rollback_that_cannot_reach_its_writes_fails_the_block(store, db):
         Session(bind=session.connection()).execute(text("SELECT 1"))
         session.rollback()
     assert store.values() == []
+
+
+@pytest.mark.parametrize("before, reaction, stored", [
+    ("flush", "", []), ("add", "", []), ("", "", [9]), ("flush", "rollback", [9]), ("add", "rollback", [9]),
+    ("add", "commit", [1, 9]),
+])
+def test_the_session_of_a_block_does_not_make_up_for_a_skipped_commit(store, db, row, before, reaction, stored):
+    def deliver(session):
+        if before:
+            session.add(row(v=1))
+        if before == "flush":
+            session.flush()
+        return int("x"), session.commit()
+
+    with nullcontext() if stored else pytest.raises(weir.sql.RolledBack, match="skipped its commit.*ValueError"):
+        with db.session(store.shard(1)) as session:
+            try:
+                deliver(session)
+            except ValueError:
+                logging.exception("failed")
+                getattr(session, reaction, int)()
+                session.add(row(v=9))
+    assert store.values() == stored
+
+
+def test_an_error_that_skips_no_commit_leaves_the_session_of_a_block_alone(store, db, row):
+    with db.session(store.shard(1)) as session:
+        session.commit()
+        try:
+            book(session, row, 2)
+        except ZeroDivisionError:
+            logging.exception("the cache is down")
+    Session().commit()  # as a consumer commits its offsets
+    assert store.values() == [2]

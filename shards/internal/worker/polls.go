@@ -44,7 +44,7 @@ func (s *Shard) BeginPoll() {
 
 // FailPoll reports the shard unless another poll begins. It must be called on the poll's goroutine.
 func (s *Shard) FailPoll(err error) {
-	ctx, withdraw := context.WithCancel(s.lasting)
+	ctx, withdraw := context.WithCancel(s.lasting) //nolint:gosec // BeginPoll cancels it, or else the end of the shard
 	s.polls.mu.Lock()
 	defer s.polls.mu.Unlock()
 	s.polls.withdraw = append(s.polls.withdraw, withdraw)

@@ -18,7 +18,9 @@ from weir._shard import Assignment, Shard
 # How often an event loop is asked whether it runs.
 PING_EVERY = 0.5
 
-# Integrations add functions that release what a call's thread has opened. They run in that thread.
+# Integrations add functions that run before each call, in its thread or task.
+preparations: list[Callable[[], object]] = []
+# They add others that release what a call's thread has opened. They run in that thread.
 thread_cleanups: list[Callable[[], object]] = []
 # They also add context managers, which each call's task enters.
 task_scopes: list[Callable[[], AbstractContextManager[None]]] = []
@@ -105,10 +107,15 @@ class Call:
             return f"it ignores every cancellation, and waits at {self._survived_at}; re-raise asyncio.CancelledError"
         return "make it honor shard.stopping or its cancellation"
 
+    def _prepare(self) -> None:
+        in_call.set(True)
+        must_fence.set(self._must_fence)
+        for prepare in preparations:
+            prepare()
+
     def run_in_thread(self, function: Callable[[Any], object]) -> None:
         def run() -> None:
-            in_call.set(True)
-            must_fence.set(self._must_fence)
+            self._prepare()
             try:
                 self.result = function(self.argument)
                 if inspect.isawaitable(self.result):
@@ -128,8 +135,7 @@ class Call:
 
     def run_in_loop(self, loop: asyncio.AbstractEventLoop, function: Callable[[Any], Any]) -> None:
         async def run() -> None:
-            in_call.set(True)
-            must_fence.set(self._must_fence)
+            self._prepare()
             try:
                 if self._is_handler:
                     self.jobs.follow_current_task()

@@ -127,7 +127,7 @@ class Ownership:
     def note_progress(self) -> None:
         self.progressed_at = now()
         self.clear_stall(RETRYING)
-        self.clear_stall(POLL_ENDED)
+        self.clear_stall(BACKGROUND_ENDED)
         self.clear_stall(own_ended_poll.get())
 
     def set_stall(
@@ -157,9 +157,9 @@ class Ownership:
 
 # The sources of the stalls that any progress ends.
 RETRYING = "retrying"
-POLL_ENDED = "poll ended"
+BACKGROUND_ENDED = "background work ended"
 # A thread or task that works after the error of its own poll has dealt with that error.
-own_ended_poll: ContextVar[Hashable] = ContextVar("weir_own_ended_poll", default=POLL_ENDED)
+own_ended_poll: ContextVar[Hashable] = ContextVar("weir_own_ended_poll", default=BACKGROUND_ENDED)
 
 
 class Shard(Assignment):

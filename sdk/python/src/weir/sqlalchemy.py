@@ -51,9 +51,8 @@ class Database(Fence[Connection]):
             session = after_listeners.enter_context(getattr(handle, "sync_session", handle))
             binding = Binding.of(session.bind)
             binding.adopt(session)
-            yield handle
-            binding.block.is_ending = True
-            session.commit()
+            with binding.sessions.committing(session):
+                yield handle
 
     def _is_engine(self, bind: object) -> bool:
         return getattr(bind, "sync_engine", bind) is self._engine

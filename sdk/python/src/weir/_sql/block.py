@@ -33,6 +33,7 @@ class Block:
         self._link = link
         self._idle = idle
         self._checkpoints = 0
+        self._is_busy = False  # with a checkpoint or a rewind
         self._has_earlier_events = False  # the new work includes that of events which a cursor has passed
 
     def begin(self) -> None:
@@ -46,6 +47,7 @@ class Block:
         return self._link
 
     def check(self) -> None:
+        self._forbid_overlap()
         if self.failure:
             raise self.failure
 
@@ -106,18 +108,32 @@ class Block:
         for listener in self.on_commit:
             listener()
 
+    def _forbid_overlap(self) -> None:
+        """Another task's statement could land on either side of the savepoint."""
+        if self._is_busy:
+            self.spoil(RolledBack(
+                "SHARD_TX_ROLLED_BACK",
+                "two tasks or threads have used sessions of one block at the same time, so nothing is committed; close "
+                "each session before the next begins, or give each task a block",
+            ))
+
     def _attempt(self, step: Callable[[], None]) -> None:
+        self._forbid_overlap()
         if self.failure:
             return
-        self.failure = rolled_back("a commit or rollback was interrupted")  # stays after a KeyboardInterrupt
+        self._is_busy = True
         try:
             step()
         except Exception as error:
-            self.failure = error
+            self.spoil(error)
+        except BaseException:
+            self.spoil(rolled_back("a commit or rollback was interrupted"))
+            raise
         else:
-            self.failure = None
             self.has_new_work = False
             self._has_earlier_events = False
+        finally:
+            self._is_busy = False
 
     def _move_savepoint(self) -> None:
         if self._checkpoints:

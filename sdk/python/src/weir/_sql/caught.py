@@ -40,6 +40,7 @@ class Caught:
         self.items: int | None = None  # as the function of a poll has said
         self.has_success = False  # the application has called note_success
         self.is_open = True
+        self.on_error: Callable[[BaseException], None] | None = None
         self._is_suspect = is_suspect
         self._tally = Tally()
         self._latest: CaughtError | None = None  # is not in the tally yet
@@ -77,6 +78,10 @@ class Caught:
     @property
     def ends_with_write(self) -> bool:
         return bool(self._writing(self._last_sql))
+
+    @property
+    def has_found_work(self) -> bool:
+        return self.writes.found != 0 or not self.is_empty_poll(sys.maxsize)
 
     def is_empty_poll(self, reach: int) -> bool:
         """Such a block ends with its search for work, which is a read, or a single UPDATE with RETURNING."""
@@ -162,6 +167,8 @@ class Caught:
                 self._finish_latest()
                 self._latest = CaughtError(error, target(self._last_sql)[1], self.writes.moment_of(error))
                 self._first_error_at = min(self._first_error_at, self._statements)
+                if self.on_error:
+                    self.on_error(error)
             self._latest.note_sighting(error)
             self._latest.undone |= self._undone
             self._undone = set()

@@ -96,7 +96,7 @@ class Attempt:
         """Load shows that the handler can work without something that may be optional, such as a replica."""
         self._count(error, self._is_idle(error) or (may_be_optional and self._has_new_load()), caught, Verdict.FAILED)
 
-    def doubted(self, error: BaseException, caught: Caught) -> None:
+    def doubted(self, error: BaseException, caught: Caught | None) -> None:
         self._count(error, False, caught, Verdict.DOUBTFUL)
 
     @property

@@ -15,7 +15,7 @@ from weir._errors import WeirError, describe
 from weir._lease import now
 from weir._open_calls import Use
 from weir._shard import Shard, ownership_of
-from weir._sql import outer_errors
+from weir._sql import background, outer_errors
 from weir._sql.block import Block
 from weir._sql.caught import Caught
 from weir._sql.claim import Claimer
@@ -143,7 +143,9 @@ class Fence(ABC, Generic[H]):
         ownership = ownership_of(shard)
         ownership.check()
         state = self._state(shard)
-        call = Attempt(shard, "a transaction", (self._target, call_site()))
+        site = (self._target, call_site())
+        call = Attempt(shard, "a transaction", site)
+        background.note_block(shard, site)
         entered = None
         try:
             if not state.claimed:
@@ -324,7 +326,8 @@ class Fence(ABC, Generic[H]):
             self._expect_response(shard, call)
             guard = guard_for(loan.connection, loan.shared)
             link = guard.link(loan.connection, owner, read_only)
-            block = Block(link, self._idle_timeout_of(shard), Caught(call.follows_failure))
+            is_suspect = call.follows_failure or outer_errors.has_errors(shard)
+            block = Block(link, self._idle_timeout_of(shard), Caught(is_suspect))
             with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()
                 ownership.set_stall(call, "SHARD_DATABASE_WAIT", LONG_BLOCK, now(), BLOCK_STALL)

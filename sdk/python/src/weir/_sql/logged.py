@@ -6,7 +6,7 @@ from contextvars import ContextVar
 from functools import cache
 from typing import Any
 
-from weir._calls import must_fence
+from weir._calls import must_fence, preparations
 from weir._shard import Shard
 from weir._sql import outer_errors
 from weir._sql.caught import Caught
@@ -97,3 +97,6 @@ def _install() -> None:
         return record
 
     logging.setLogRecordFactory(create_and_listen)
+
+
+preparations.append(_install)  # by then the application has configured its logging

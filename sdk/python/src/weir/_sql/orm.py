@@ -147,7 +147,7 @@ def _after_transaction_create(session: Any, transaction: Any) -> None:
 
 
 def _after_rollback(session: Any) -> None:
-    if binding := _binding_of(session):
+    if binding := _binding_of(session) or getattr(session.bind, "_weir_binding", None):  # before its first statement
         binding.sessions.note_rollback(session, session.get_nested_transaction())
 
 

@@ -7,12 +7,14 @@ logged, because some handlers do their ordinary work after a timeout or a cache 
 import logging
 from typing import NamedTuple
 
+from weir._lease import now
 from weir._shard import Shard, ownership_of
 from weir._sql.caught import Caught
 from weir._sql.failing import Attempt
 from weir._sql.failures import may_mean_no_work
 from weir._sql.optional import is_optional
 from weir._sql.paths import Path, current_path, order, whole_path_of
+from weir._sql.streak import OUTAGE_MEMORY
 
 _KIND = "a step outside its transactions"
 _LOGGED = "error logged outside a block"
@@ -24,6 +26,8 @@ class _Logged(NamedTuple):
     level: int
     raised_at: Path
     logged_at: Path
+    time: float
+    load: int
 
     def is_passed_by(self, path: Path) -> bool:
         """Recognizes a block between the failing call and its `except` clause."""
@@ -36,6 +40,7 @@ class _Series:
     def __init__(self, latest: _Logged) -> None:
         self._latest = latest
         self._next_block: Path = ()  # the first after the latest error, unless that was in an `except` clause
+        self._with_work: set[Path] = set()  # the blocks that have found work since the latest error
         # A pass of the handler's loop ends with a block that precedes the failing step.
         self._in_pass: set[Path] = set()
         self._has_pass_failed = False
@@ -45,6 +50,7 @@ class _Series:
         path = current_path()
         self._latest = logged
         self._next_block = () if commit.outer_error is not None else path
+        self._with_work = {self._next_block} if commit.has_found_work else set()
         self._in_pass = set()
         self._has_pass_failed = True
         if order(path, logged.raised_at) < 0:
@@ -55,9 +61,14 @@ class _Series:
         handled = commit.outer_error
         if handled is not None and (handled is self._latest.error or whole_path_of(handled) == self._latest.raised_at):
             return False  # the `except` clause may also log after its block
-        if path == self._next_block or self._latest.is_passed_by(path):
-            return True
         place = order(path, self._latest.raised_at)
+        if self._latest.is_passed_by(path) or (place > 0 and path == self._next_block):
+            return True
+        # A block may claim rows, so only its next run shows that they have passed the step without an error.
+        if path in self._with_work:
+            return True
+        if place <= 0 and commit.has_found_work and (commit.writes.sites() or path == self._next_block):
+            self._with_work.add(path)
         if place < 0:
             self._end_pass()
             return False
@@ -75,8 +86,24 @@ class _Series:
 
 
 def note_logged(shard: Shard, error: BaseException, level: int) -> None:
-    if _COUNTED not in vars(error) and not may_mean_no_work(error) and not is_optional(error):
-        ownership_of(shard).attachments[_LOGGED] = _Logged(error, level, whole_path_of(error), current_path())
+    """The next block decides whether the error counts, unless another error comes first."""
+    attachments = ownership_of(shard).attachments
+    if _COUNTED in vars(error) or may_mean_no_work(error) or is_optional(error):
+        return
+    earlier: _Logged | None = attachments.get(_LOGGED)
+    if earlier and earlier.level >= logging.ERROR:
+        if level < logging.ERROR or error is earlier.error:
+            return
+        if shard.load == earlier.load and now() - earlier.time < OUTAGE_MEMORY:
+            Attempt(shard, _KIND, None).doubted(earlier.error, None)
+        elif _KIND not in attachments:  # the handler may do its work without any block
+            end_series(shard)
+    attachments[_LOGGED] = _Logged(error, level, whole_path_of(error), current_path(), now(), shard.load)
+
+
+def has_errors(shard: Shard) -> bool:
+    attachments = ownership_of(shard).attachments
+    return _LOGGED in attachments or _KIND in attachments
 
 
 def note_commit(shard: Shard, caught: Caught) -> None:
@@ -98,5 +125,5 @@ def note_failed_block(error: BaseException) -> None:
 
 
 def end_series(shard: Shard) -> None:
-    if ownership_of(shard).attachments.pop(_KIND, None):
-        Attempt(shard, _KIND, None).succeeded()
+    ownership_of(shard).attachments.pop(_KIND, None)
+    Attempt(shard, _KIND, None).succeeded()

@@ -25,12 +25,12 @@ def current_path() -> Path:
 
 def path_of(error: BaseException) -> Path:
     """Begins in the function that has caught the error."""
-    return tuple(_point(entry.tb_frame, entry.tb_lineno, entry.tb_lasti) for entry in _own_entries(error))
+    return tuple(_point(entry.tb_frame, entry.tb_lineno, entry.tb_lasti) for entry in own_entries(error))
 
 
 def whole_path_of(error: BaseException) -> Path:
     """Adds the current callers. The traceback of a future's error is in another task, so the current path stands in."""
-    passed = [entry.tb_frame for entry in _own_entries(error)]
+    passed = [entry.tb_frame for entry in own_entries(error)]
     for depth, frame in enumerate(reversed(list(own_frames()))):
         if frame in passed:
             return current_path()[:depth] + path_of(error)[passed.index(frame):]
@@ -53,7 +53,7 @@ def any_passes(paths: Iterable[Path], failure: Path, except_line: int) -> bool:
     return any(point.position[0] < max(except_line, failure[0].position[0] + 1) for point in passing)
 
 
-def _own_entries(error: BaseException) -> Iterator[TracebackType]:
+def own_entries(error: BaseException) -> Iterator[TracebackType]:
     entry = error.__traceback__
     while entry:
         if not is_plumbing(entry.tb_frame):

@@ -2,17 +2,12 @@
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext
 
-from weir._errors import describe
 from weir._keys import key_hash
-from weir._lease import now
-from weir._shard import ERRORS_CAUGHT, POLL_ENDED, Shard, own_ended_poll, ownership_of
-from weir._sql.optional import is_optional
+from weir._shard import Shard, ownership_of
+from weir._sql import background
 from weir._sql.waits import THREADS, Waits
-
-# How long a handler has to end, or to resume its work, after the error of a poll.
-ENDED_STALL = 30.0
 
 
 class Waker:
@@ -65,7 +60,7 @@ def repeat(
     interval = min(interval, (ownership_of(shard).tenure.progress_deadline or 4 * interval) / 4)
     woken = waits.event()
     pause = 0.0
-    _replace_ended(shard)
+    background.note_poll(shard)
     with shard.stopping.also_setting(woken), waker._subscribed(shard, woken) if waker else nullcontext():
         while not shard.stopping.is_set():
             pause = 0.0 if _reporting_end(shard, step) else min(max(2 * pause, 0.01), interval)
@@ -75,23 +70,8 @@ def repeat(
 
 
 def _reporting_end(shard: Shard, step: Callable[[], bool]) -> bool:
-    """The error of a poll in a task or thread of its own is lost unless the handler waits for that."""
     try:
         return step()
     except Exception as error:
-        if not is_optional(error):
-            ownership = ownership_of(shard)
-            detail = f"a poll has ended with this error, and was not started again: {describe(error)}"
-            source = object()
-            own_ended_poll.set(source)
-            ownership.attachments.setdefault(POLL_ENDED, []).append(source)
-            ownership.set_stall(POLL_ENDED, "HANDLER_STUCK", detail, now(), ENDED_STALL)
-            ownership.set_stall(source, ERRORS_CAUGHT, detail, now(), ENDED_STALL)
+        background.note_failed_poll(shard, error)
         raise
-
-
-def _replace_ended(shard: Shard) -> None:
-    """Takes the latest, so that a poll that keeps restarting does not hide another that has ended for good."""
-    ownership = ownership_of(shard)
-    with suppress(KeyError, IndexError):
-        ownership.clear_stall(ownership.attachments[POLL_ENDED].pop())

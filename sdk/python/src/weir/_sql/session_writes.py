@@ -1,7 +1,8 @@
 """Follows which SQLAlchemy sessions have uncommitted writes. All sessions of a block share one transaction."""
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
@@ -10,7 +11,7 @@ from sqlalchemy import event
 from weir._sql.block import Block
 from weir._sql.failures import RolledBack
 from weir._sql.syntax import POSTGRES
-from weir._sql.uncommitted import Fate, Uncommitted
+from weir._sql.uncommitted import Fate, Uncommitted, has_skipped_commit
 
 
 class SessionWrites:
@@ -23,6 +24,8 @@ class SessionWrites:
         self._writers: set[Any] = set()  # since the last checkpoint; None stands for the connection itself
         self._writing: Uncommitted | None = None
         self._is_listening = False
+        self._interrupted: set[Any] = set()  # an error has skipped their commit
+        self._rolling_back: set[Any] = set()  # the application may log their errors only after recording them
 
     def follow(self, session: Any) -> None:
         """If a session has begun inside a savepoint, SQLAlchemy itself rolls back when it closes."""
@@ -35,6 +38,21 @@ class SessionWrites:
             event.listen(self._connection, "after_cursor_execute", self._note_result)
             event.listen(self._connection, "commit", lambda _: self._uncommitted.clear())
 
+    @contextmanager
+    def committing(self, session: Any) -> Iterator[None]:
+        """Commits the session of `Database.session` at the end, unless it has the half-done work of a failed row."""
+        def note_error(error: BaseException) -> None:
+            if has_skipped_commit(error) and self._has_work(session):
+                self._interrupted.add(session)
+
+        self._block.caught.on_error = note_error
+        yield
+        if session in self._interrupted - self._rolling_back and self._has_work(session):
+            self._refuse(self._block.caught.explain("has skipped its commit()"), "call rollback() after such an error")
+            self._block.check()
+        self._block.is_ending = True
+        session.commit()
+
     def note_checkpoint(self) -> None:
         self._writers.clear()
         for writes in self._uncommitted.values():
@@ -46,6 +64,8 @@ class SessionWrites:
             writes.note_commit()
 
     def note_rollback(self, session: Any, savepoint: Any = None) -> None:
+        if savepoint is None:
+            self._rolling_back.add(session)
         writes = self._uncommitted.get(session)
         if not writes:
             return
@@ -62,6 +82,7 @@ class SessionWrites:
 
     def end(self, session: Any) -> None:
         self._followed.discard(session)
+        self._interrupted.discard(session)
         writes = self._uncommitted.pop(session, None)
         if not writes:
             return
@@ -77,6 +98,9 @@ class SessionWrites:
     def end_all(self) -> None:
         for session in list(self._uncommitted):
             self.end(session)
+
+    def _has_work(self, session: Any) -> bool:
+        return session in self._uncommitted or bool(session.new or session.dirty or session.deleted)
 
     def _note_statement(self, connection: Any, cursor: Any, sql: str, *_: object) -> None:
         self._writing = None

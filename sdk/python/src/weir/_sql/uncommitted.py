@@ -5,17 +5,19 @@ transaction they stay, and applications that only flush rely on that. A wrong gu
 case, so the block fails where the signs disagree.
 """
 
+import dis
 import sys
 from collections.abc import Hashable
 from enum import Enum, auto
-from traceback import walk_tb
-from types import FrameType
+from functools import lru_cache
+from types import CodeType
 from typing import Any
 
 from weir._log import log
 from weir._sql.caught import Caught
 from weir._sql.optional import is_optional
-from weir._sql.sites import call_site, is_plumbing, own_frames
+from weir._sql.paths import own_entries
+from weir._sql.sites import call_site, own_frames
 
 # The call sites whose writes the application has committed before, and those that it has been warned of.
 _committing_sites: set[Hashable] = set()
@@ -56,7 +58,7 @@ class Uncommitted:
     def note_closing(self) -> None:
         """Must be called on the application's stack, which an AsyncSession leaves before it closes."""
         closer = next(own_frames(), None)
-        self._has_committing_closer |= closer is not None and _calls_commit(closer)
+        self._has_committing_closer |= closer is not None and bool(_commits(closer.f_code))
         self._error_at_close = self._error_at_close or sys.exc_info()[1]
 
     def fate(self) -> Fate:
@@ -66,9 +68,8 @@ class Uncommitted:
             return Fate.DISCARD if error is not None else Fate.UNCLEAR
         if error is None:
             return Fate.KEEP
-        # A helper may commit only on request, so one that the error has interrupted is too weak a sign for a rollback.
-        may_skip_commit = any(_calls_commit(frame) for frame, _ in walk_tb(error.__traceback__))
-        return Fate.UNCLEAR if may_skip_commit or error is self._error_at_close else Fate.KEEP
+        # These signs are too weak for a rollback, because the `commit` may be that of another object.
+        return Fate.UNCLEAR if has_skipped_commit(error) or error is self._error_at_close else Fate.KEEP
 
     def warn_of_keeping(self) -> None:
         if self._site not in _warned_sites:
@@ -84,5 +85,21 @@ class Uncommitted:
         return "its writes" + "".join(f" from {file}:{line}" for file, line in self._site[:1])
 
 
-def _calls_commit(frame: FrameType) -> bool:
-    return "commit" in frame.f_code.co_names and not is_plumbing(frame)
+def has_skipped_commit(error: BaseException) -> bool:
+    """The function that has caught the error has skipped only the lines up to its current one."""
+    for entry in own_entries(error):
+        frame = entry.tb_frame
+        resumed_at = frame.f_lineno if entry is error.__traceback__ else sys.maxsize
+        if any((entry.tb_lineno, entry.tb_lasti) < commit < (resumed_at, 0) for commit in _commits(frame.f_code)):
+            return True
+    return False
+
+
+@lru_cache(maxsize=256)
+def _commits(code: CodeType) -> list[tuple[int, int]]:
+    """Returns the line and offset of each call. With an option such as `commit=False`, the caller decides instead."""
+    parameters = code.co_varnames[:code.co_argcount + code.co_kwonlyargcount]
+    if "commit" not in code.co_names or any("commit" in name for name in parameters):
+        return []
+    offsets = [op.offset for op in dis.get_instructions(code) if op.opcode in dis.hasname and op.argval == "commit"]
+    return [(line, at) for start, end, line in code.co_lines() for at in offsets if line and start <= at < end]
