@@ -349,3 +349,34 @@ def test_an_error_that_skips_no_commit_leaves_the_session_of_a_block_alone(store
             logging.exception("the cache is down")
     Session().commit()  # as a consumer commits its offsets
     assert store.values() == [2]
+
+
+def test_a_helper_that_has_ended_before_its_commit_fails_the_block_without_any_log(store, db, row):
+    def handle(session):
+        book(session, row, 2)
+        session.commit()
+
+    with pytest.raises(weir.sql.RolledBack), db.transaction(store.shard(1)) as connection:
+        with Session(bind=connection) as session, suppress(ZeroDivisionError):
+            handle(session)
+    assert store.values() == []
+
+
+def test_a_commit_after_the_block_says_nothing_about_its_sessions(store, db, row):
+    def step(connection):
+        with Session(bind=connection) as session:
+            book(session, row, 1)
+        book(Session(bind=connection), row, 3)
+
+    db.run(store.shard(1), step)
+    Session().commit()
+    assert store.values() == [1, 3]
+
+
+def test_a_commit_of_the_connection_covers_its_session(store, engine, db, row):
+    with weir.sqlalchemy.Database(engine).transaction(store.shard(1)) as connection:
+        with Session(bind=connection) as session:
+            book(session, row, 1)
+            connection.get_transaction().commit()
+    assert store.values() == [1]
+    assert len(engine.dispatch.commit) == 1

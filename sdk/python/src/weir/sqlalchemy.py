@@ -17,7 +17,7 @@ from weir._sql.async_drivers import async_guard_for
 from weir._sql.async_fenced import AsyncFence
 from weir._sql.block import Block
 from weir._sql.fenced import Fence, Loan
-from weir._sql.orm import Binding, roll_back_on_async_exit
+from weir._sql.orm import Binding, listen_to, roll_back_on_async_exit
 from weir._sql.turns import Turns
 from weir._sql.waits import TaskWaits
 
@@ -34,6 +34,7 @@ class Database(Fence[Connection]):
         super().__init__(engine, idle_timeout, parallel)
         if engine.dialect.is_async and not isinstance(self._waits, TaskWaits):
             raise TypeError("this engine has an async driver; use weir.sqlalchemy.AsyncDatabase")
+        listen_to(engine)
         self._engine = engine
         self._turns = Turns(_capacity(engine.pool), self._waits)
 

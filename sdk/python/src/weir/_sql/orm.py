@@ -131,6 +131,29 @@ def _notify(listeners: Any, session: Any, loaded: list[tuple[Any, dict[str, Any]
     listeners(session)
 
 
+def listen_to(engine: Any) -> None:
+    """Adding listeners to the Connection of each block would cost about as much as a statement."""
+    if _on_commit not in engine.dispatch.commit:
+        event.listen(engine, "before_cursor_execute", _before_statement)
+        event.listen(engine, "after_cursor_execute", _after_statement)
+        event.listen(engine, "commit", _on_commit)
+
+
+def _before_statement(connection: Any, cursor: Any, sql: str, *_: object) -> None:
+    if hasattr(connection, "_weir_binding"):
+        Binding.of(connection).sessions.note_statement(sql)
+
+
+def _after_statement(connection: Any, *_: object) -> None:
+    if hasattr(connection, "_weir_binding"):
+        Binding.of(connection).sessions.note_result()
+
+
+def _on_commit(connection: Any) -> None:
+    if hasattr(connection, "_weir_binding"):
+        Binding.of(connection).sessions.note_connection_commit()
+
+
 def _after_begin(session: Any, transaction: Any, connection: Any) -> None:
     """Also covers a session of the application's own. Its rollback must not undo the block's earlier statements."""
     if hasattr(connection, "_weir_binding"):

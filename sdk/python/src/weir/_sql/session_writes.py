@@ -6,8 +6,6 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
-from sqlalchemy import event
-
 from weir._sql.block import Block
 from weir._sql.failures import RolledBack
 from weir._sql.syntax import POSTGRES
@@ -23,20 +21,13 @@ class SessionWrites:
         self._uncommitted: dict[Any, Uncommitted] = {}  # by session
         self._writers: set[Any] = set()  # since the last checkpoint; None stands for the connection itself
         self._writing: Uncommitted | None = None
-        self._is_listening = False
         self._interrupted: set[Any] = set()  # an error has skipped their commit
         self._rolling_back: set[Any] = set()  # the application may log their errors only after recording them
 
     def follow(self, session: Any) -> None:
         """If a session has begun inside a savepoint, SQLAlchemy itself rolls back when it closes."""
-        if self._block.is_ending or self._connection.in_nested_transaction():
-            return
-        self._followed.add(session)
-        if not self._is_listening:
-            self._is_listening = True
-            event.listen(self._connection, "before_cursor_execute", self._note_statement)
-            event.listen(self._connection, "after_cursor_execute", self._note_result)
-            event.listen(self._connection, "commit", lambda _: self._uncommitted.clear())
+        if not self._connection.in_nested_transaction():
+            self._followed.add(session)
 
     @contextmanager
     def committing(self, session: Any) -> Iterator[None]:
@@ -53,12 +44,33 @@ class SessionWrites:
         self._block.is_ending = True
         session.commit()
 
+    def note_statement(self, sql: str) -> None:
+        self._writing = None
+        if self._block.is_ending or not self._followed:
+            return
+        if not POSTGRES[False].writing(sql):  # the dialects agree on the first word
+            return
+        session = _writing_session()
+        self._writers.add(session)
+        if session in self._followed:
+            if session not in self._uncommitted:
+                self._uncommitted[session] = Uncommitted(session, self._block.caught)
+            self._writing = self._uncommitted[session]
+
+    def note_result(self) -> None:
+        if self._writing:
+            self._writing.pass_errors()
+
+    def note_connection_commit(self) -> None:
+        self._uncommitted.clear()
+
     def note_checkpoint(self) -> None:
         self._writers.clear()
         for writes in self._uncommitted.values():
             writes.is_behind_checkpoint = True
 
     def note_commit(self, session: Any) -> None:
+        self._rolling_back.discard(session)
         writes = self._uncommitted.pop(session, None)
         if writes and not self._block.is_ending:
             writes.note_commit()
@@ -101,21 +113,6 @@ class SessionWrites:
 
     def _has_work(self, session: Any) -> bool:
         return session in self._uncommitted or bool(session.new or session.dirty or session.deleted)
-
-    def _note_statement(self, connection: Any, cursor: Any, sql: str, *_: object) -> None:
-        self._writing = None
-        if self._block.is_ending or not POSTGRES[False].writing(sql):  # the dialects agree on the first word
-            return
-        session = _writing_session()
-        self._writers.add(session)
-        if session in self._followed:
-            if session not in self._uncommitted:
-                self._uncommitted[session] = Uncommitted(session, self._block.caught)
-            self._writing = self._uncommitted[session]
-
-    def _note_result(self, *_: object) -> None:
-        if self._writing:
-            self._writing.pass_errors()
 
     def _refuse(self, problem: str, remedy: str) -> None:
         """Raises nothing yet, because the application may be about to raise a better error."""

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Hashable
 from enum import Enum, auto
 from functools import lru_cache
-from types import CodeType
+from types import CodeType, FrameType
 from typing import Any
 
 from weir._log import log
@@ -38,6 +38,8 @@ class Uncommitted:
         self._savepoint = session.get_nested_transaction()  # around the first write
         self._caught = caught
         self._site = call_site()
+        # If one of these functions has ended by the time that the session does, it has skipped its commit.
+        self._yet_to_commit = {frame.f_code for frame in own_frames() if _commits_later(frame)}
         self._has_committing_closer = False
         self._error_at_close: BaseException | None = None
         self._earlier_errors: tuple[object, ...] = ()
@@ -57,6 +59,7 @@ class Uncommitted:
 
     def note_closing(self) -> None:
         """Must be called on the application's stack, which an AsyncSession leaves before it closes."""
+        self._forget_running()
         closer = next(own_frames(), None)
         self._has_committing_closer |= closer is not None and bool(_commits(closer.f_code))
         self._error_at_close = self._error_at_close or sys.exc_info()[1]
@@ -66,16 +69,19 @@ class Uncommitted:
         error = next(filter(self._is_new, errors), None)
         if self._has_committing_closer or self._site in _committing_sites:
             return Fate.DISCARD if error is not None else Fate.UNCLEAR
-        if error is None:
-            return Fate.KEEP
+        self._forget_running()
         # These signs are too weak for a rollback, because the `commit` may be that of another object.
-        return Fate.UNCLEAR if has_skipped_commit(error) or error is self._error_at_close else Fate.KEEP
+        is_interrupted = error is not None and (has_skipped_commit(error) or error is self._error_at_close)
+        return Fate.UNCLEAR if is_interrupted or self._yet_to_commit else Fate.KEEP
 
     def warn_of_keeping(self) -> None:
         if self._site not in _warned_sites:
             _warned_sites.add(self._site)
             log.warning("a session has ended without commit() or rollback(), so its block commits %s; call one of them "
                         "before closing the session", str(self))
+
+    def _forget_running(self) -> None:
+        self._yet_to_commit -= {frame.f_code for frame in own_frames()}
 
     def _is_new(self, error: BaseException | None) -> bool:
         is_error = error is not None and not isinstance(error, GeneratorExit) and not is_optional(error)
@@ -93,6 +99,11 @@ def has_skipped_commit(error: BaseException) -> bool:
         if any((entry.tb_lineno, entry.tb_lasti) < commit < (resumed_at, 0) for commit in _commits(frame.f_code)):
             return True
     return False
+
+
+def _commits_later(frame: FrameType) -> bool:
+    code = frame.f_code
+    return "commit" in code.co_names and any(commit > (frame.f_lineno, frame.f_lasti) for commit in _commits(code))
 
 
 @lru_cache(maxsize=256)
