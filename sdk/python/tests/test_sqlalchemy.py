@@ -257,7 +257,7 @@ def test_closing_a_session_never_commits_a_failed_row(store, db, row, reaction):
         finally:
             session.close()
 
-    is_clear = reaction in ("log", "raise")
+    is_clear = reaction == "raise"
     with nullcontext() if is_clear else pytest.raises(weir.sql.RolledBack, match=r"test_sqlalchemy.py:\d+.*every path"):
         with db.transaction(store.shard(1)) as connection:
             for value in range(2, 7):
@@ -267,20 +267,20 @@ def test_closing_a_session_never_commits_a_failed_row(store, db, row, reaction):
 
 
 @pytest.mark.parametrize("scope", [closing, nullcontext])
-@pytest.mark.parametrize("values, stored", [([2], []), ([1, 2], [1])])
-def test_a_commit_in_a_helper_is_recognized(store, db, row, scope, values, stored):
+@pytest.mark.parametrize("values", [[2], [1, 2]])
+def test_a_commit_in_a_helper_is_recognized(store, db, row, scope, values):
     def handle(session, value):
         book(session, row, value)
         session.commit()
 
-    with nullcontext() if stored else pytest.raises(weir.sql.RolledBack), db.transaction(store.shard(1)) as connection:
+    with pytest.raises(weir.sql.RolledBack), db.transaction(store.shard(1)) as connection:
         for value in values:
             with scope(Session(bind=connection)) as session:
                 try:
                     handle(session, value)
                 except ZeroDivisionError:
                     logging.exception("failed")
-    assert store.values() == stored
+    assert store.values() == []
 
 
 def test_code_that_only_flushes_keeps_its_work_despite_errors(store, db, row):
@@ -380,3 +380,13 @@ def test_a_commit_of_the_connection_covers_its_session(store, engine, db, row):
             connection.get_transaction().commit()
     assert store.values() == [1]
     assert len(engine.dispatch.commit) == 1
+
+
+def test_a_logged_error_does_not_silently_discard_good_rows(store, db, row):
+    with pytest.raises(weir.sql.RolledBack), db.transaction(store.shard(1)) as connection:
+        with Session(bind=connection) as session:
+            book(session, row, 1)
+            session.commit()
+            book(session, row, 3)
+            logging.error("the cache is down")
+    assert store.values() == []

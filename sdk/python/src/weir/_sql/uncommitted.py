@@ -68,7 +68,8 @@ class Uncommitted:
         errors = (self._error_at_close, self._caught.latest_error)
         error = next(filter(self._is_new, errors), None)
         if self._has_committing_closer or self._site in _committing_sites:
-            return Fate.DISCARD if error is not None else Fate.UNCLEAR
+            # An error that was only logged may be unrelated to these writes, which could be those of good rows.
+            return Fate.DISCARD if self._is_new(self._error_at_close) else Fate.UNCLEAR
         self._forget_running()
         # These signs are too weak for a rollback, because the `commit` may be that of another object.
         is_interrupted = error is not None and (has_skipped_commit(error) or error is self._error_at_close)
