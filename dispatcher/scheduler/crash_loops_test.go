@@ -16,16 +16,22 @@ import (
 
 // crashLoop lets workers exit when dies says so, and replaces each after a second. It returns for how long some shard was isolated.
 func (w *world) crashLoop(forMS uint64, dies func(n fsm.Node, nowMS uint64) bool) (isolatedMS int) {
+	return w.supervise(forMS, 1_000, dies)
+}
+
+// supervise is crashLoop with a given delay of the restarts. No two workers register between the same two plans.
+func (w *world) supervise(forMS, delayMS uint64, dies func(n fsm.Node, nowMS uint64) bool) (isolatedMS int) {
 	var restarts []uint64
 	for end := w.s.Meta().TimeMS + forMS; w.s.Meta().TimeMS < end || len(restarts) > 0; w.scheduleFor(200) {
 		view, nowMS := w.s.View(), w.s.Meta().TimeMS
 		for n := range view.Workers("g") {
-			if !isGone(n) && dies(n, nowMS) {
+			if !isGone(n) && nowMS < end && dies(n, nowMS) {
 				w.must(&fsm.ReportExit{Node: n.Name, BootID: n.BootID, Exit: fsm.Exit{Incarnation: n.Incarnation}})
-				restarts = append(restarts, nowMS+1_000)
+				restarts = append(restarts, nowMS+delayMS)
 			}
 		}
-		for ; len(restarts) > 0 && restarts[0] <= nowMS; restarts = restarts[1:] {
+		if len(restarts) > 0 && restarts[0] <= nowMS {
+			restarts = restarts[1:]
 			w.process()
 		}
 		group, _ := view.Group("g")
@@ -73,30 +79,109 @@ func TestCrash_AReleaseThatCrashesAtRandomAgesStarvesNoShard(t *testing.T) {
 	for _, workers := range []int{2, 3} {
 		random := rand.New(rand.NewPCG(1, 1))
 		w, dies := deployCrashing(t, workers, func() uint64 { return 5_000 + random.Uint64N(10_000) })
-		worked := make([]int, 9)
-		isolatedMS := w.crashLoop(400_000, func(n fsm.Node, nowMS uint64) bool {
-			for _, id := range w.shardsOn(n.Incarnation) {
-				worked[id-1]++
-			}
-			return dies(n, nowMS)
-		})
+		worked, isolatedMS := w.workDuring(400_000, dies)
 		require.Positive(t, isolatedMS, "such crashes look like those of several poison shards")
 		require.GreaterOrEqual(t, 100*slices.Min(worked)/slices.Max(worked), 80, "%d workers", workers)
 	}
 }
 
+// workDuring runs a crash loop, and returns for how many milliseconds each of nine shards had a worker.
+func (w *world) workDuring(ms uint64, dies func(fsm.Node, uint64) bool) (workedMS []int, isolatedMS int) {
+	workedMS = make([]int, 9)
+	isolatedMS = w.crashLoop(ms, func(n fsm.Node, nowMS uint64) bool {
+		for _, id := range w.shardsOn(n.Incarnation) {
+			workedMS[id-1] += 200
+		}
+		return dies(n, nowMS)
+	})
+	return workedMS, isolatedMS
+}
+
+func TestCrash_AReleaseThatCrashesPromptlyStarvesNoShard(t *testing.T) {
+	w, dies := deployCrashing(t, 2, func() uint64 { return 4_000 })
+	workedMS, _ := w.workDuring(300_000, dies)
+	require.GreaterOrEqual(t, slices.Min(workedMS), 300_000*3/4)
+}
+
+func TestCrash_AReleaseOnTheOnlyWorkerCostsEachShardOneRun(t *testing.T) {
+	w, dies := deployCrashing(t, 1, func() uint64 { return 19_000 })
+	workedMS, isolatedMS := w.workDuring(600_000, dies)
+	require.Zero(t, isolatedMS)
+	require.InDelta(t, 29*19_000, slices.Min(workedMS), 5_000)
+}
+
+func TestCrash_ASlowOneIsFoundWhileOnlyOneWorkerIsUpAtATime(t *testing.T) {
+	for shards, doublings := range map[uint32]int{2: 1, 8: 3, 64: 6} {
+		w := newCrashWorld(t, shards, 2)
+		var harmful int
+		w.supervise(800_000, 40_000, w.poisoned(poison, 10_000, &harmful))
+		require.True(t, w.evidence(poison).Isolated(), "%d shards", shards)
+		require.LessOrEqual(t, harmful, 11+2*doublings, "%d shards", shards)
+	}
+}
+
+func TestCrash_AShardIsHeldBackUntilTheOthersAreClearedOrASecondWorkerIsUp(t *testing.T) {
+	for waitMS, end := range map[int]func(*world){
+		22_000: func(*world) {},
+		1_000:  func(w *world) { w.process() },
+		800:    func(w *world) { w.must(&fsm.ResumeGroup{Name: "g"}) },
+	} {
+		w := newCrashWorld(t, 8, 1)
+		w.kill(slices.Repeat([]int{10_000}, 7)...)
+		w.scheduleFor(2_000)
+		held := slices.Collect(w.s.AbsentDispatchers(1))
+		require.Len(t, held, 4)
+		why, _ := scheduler.Explain(scheduler.Input{View: w.s.View(), Limits: scheduler.DefaultLimits()}, held[0].ID)
+		require.Contains(t, why.Text, "whether the only worker crashes without it")
+		end(w)
+		w.scheduleFor(waitMS)
+		require.Empty(t, slices.Collect(w.s.AbsentDispatchers(1)))
+	}
+}
+
+func TestCrash_TwoSlowOnesOnTwoWorkersAreBothFound(t *testing.T) {
+	w := newCrashWorld(t, 9, 2)
+	w.poisonedFor(300_000, 2, 12_000)
+	require.Zero(t, w.poisonedFor(100_000, 2, 12_000))
+	for id := poison; id <= 9; id++ {
+		require.Equal(t, id <= 2, w.evidence(id).Isolated())
+	}
+}
+
+func TestCrash_ARepairedSlowOneDoesNotKeepDyingWithAnother(t *testing.T) {
+	w := newCrashWorld(t, 9, 2)
+	w.poisonedFor(500_000, 2, 20_000)
+	require.True(t, w.evidence(poison+1).Isolated())
+	require.Zero(t, w.poisonedFor(150_000, 1, 20_000))
+	require.False(t, w.evidence(poison+1).Isolated())
+}
+
+func TestCrash_ASlowOneStopsWaitingOnceTheOnlyWorkerCrashesWithoutIt(t *testing.T) {
+	w := newCrashWorld(t, 2, 1)
+	w.killUntilIsolated(10_000)
+	w.kill(10_000)
+	w.scheduleFor(10_000)
+	w.crash(w.s.Meta().LastIncarnation)
+	w.process()
+	require.LessOrEqual(t, w.poisonWaitMS(), 200)
+}
+
 // poisonedFor lets the first shards kill their workers after a run of fuseMS. It returns how many crashes had healthy shards too.
 func (w *world) poisonedFor(ms uint64, last fsm.DispatcherID, fuseMS uint64) (harmful int) {
-	w.crashLoop(ms, func(n fsm.Node, nowMS uint64) bool {
+	w.crashLoop(ms, w.poisoned(last, fuseMS, &harmful))
+	return harmful
+}
+
+func (w *world) poisoned(last fsm.DispatcherID, fuseMS uint64, harmful *int) func(fsm.Node, uint64) bool {
+	return func(n fsm.Node, nowMS uint64) bool {
 		dies := slices.ContainsFunc(slices.Collect(w.s.DispatchersOn(n.Incarnation)), func(row fsm.Dispatcher) bool {
 			return row.ID <= last && row.Phase == fsm.Running && nowMS-row.PhaseMS >= fuseMS
 		})
 		if dies && slices.Max(w.shardsOn(n.Incarnation)) > last {
-			harmful++
+			*harmful++
 		}
 		return dies
-	})
-	return harmful
+	}
 }
 
 func TestCrash_SeveralPoisonShardsAreNotTakenForARelease(t *testing.T) {

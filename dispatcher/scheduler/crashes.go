@@ -53,8 +53,14 @@ func (p *planner) awaitsWave(row fsm.Dispatcher, to *member) bool {
 	return c.Suspect && p.nowMS-row.PhaseMS < crashpolicy.HoldMS && p.wasLost(row) && p.rivalsOn(to.node, c.Strikes) >= c.Wave(len(p.nodes))
 }
 
+// isHeldBack reports whether an absent shard waits to show whether the only eligible worker also crashes without it.
+func (p *planner) isHeldBack(row fsm.Dispatcher) bool {
+	workers := p.pool(p.feedOf(row)).members
+	return len(workers) == 1 && p.crashes.HoldsBack(p.crashesOf(row), workers[0].ageMS) && p.wasLost(row)
+}
+
 // breakTies spreads shards that keep crashing together. With few workers, they all restart on the survivor, because the crashed worker
-// is not back yet or is on probation.
+// is not back yet.
 func (p *planner) breakTies() {
 	if !p.crashes.MayBeTied {
 		return

@@ -5,6 +5,7 @@ func policyMutants() (all []leaseMutant) {
 	const (
 		losses, strikes  = "internal/crashpolicy/losses.go", "internal/crashpolicy/strikes.go"
 		waits, probation = "internal/crashpolicy/waits.go", "internal/crashpolicy/probation.go"
+		halves, policy   = "internal/crashpolicy/halves.go", "internal/crashpolicy/policy.go"
 		choose, isolate  = "dispatcher/scheduler/choose.go", "dispatcher/scheduler/isolate.go"
 		errors, suspects = "dispatcher/scheduler/shard_errors.go", "dispatcher/scheduler/suspect_workers.go"
 	)
@@ -18,6 +19,12 @@ func policyMutants() (all []leaseMutant) {
 		{"crashes-everywhere", losses, "markSameAge(losses)", "", "TestCrash_AReleaseThatCrashesEverywhereKeepsNoShardIsolated"},
 		{"futile-wait", waits, "case s.doubted &&", "case false &&", "TestCrash_AReleaseThatCrashesAtRandomAgesStarvesNoShard"},
 		{"ties", strikes, "s.Strikes >= tiedStrikes", "false", "TestCrash_ShardsThatAlwaysRestartTogetherAreMovedApart"},
+		{"ties-on-probation", choose, " || c.crashes.Tied()", "", "TestCrash_TwoSlowOnesOnTwoWorkersAreBothFound"},
+		{"halves", halves, "return s.heldBack &&", "return false &&", "TestCrash_ASlowOneIsFoundWhileOnlyOneWorkerIsUpAtATime"},
+		{"other-half", halves, "someMissed ||", "", "TestCrash_AReleaseOnTheOnlyWorkerCostsEachShardOneRun"},
+		{"one-search", halves, "&& !r.waitedInVain", "", "TestCrash_AReleaseOnTheOnlyWorkerCostsEachShardOneRun"},
+		{"whole-turns", waits, "s.slow && !s.doubted", "false", "TestCrash_ARepairedSlowOneDoesNotKeepDyingWithAnother"},
+		{"crash-during-wait", policy, "a.Workers.LastMS > s.LastMS", "false", "TestCrash_ASlowOneStopsWaitingOnceTheOnlyWorkerCrashesWithoutIt"},
 		{"other-losses", strikes, "r.unusual || !alone", "r.unusual || false", "TestCrash_OnesAmongUnrelatedLossesCauseNoLongWait"},
 		{"clearing", strikes, "case r.ranMS < r.ClearMS:", "case true:", "TestCrash_ALongerRunClearsAShard"},
 		{"relapse", strikes, "case !relapsed:", "case true:", "TestCrash_OnesAtRandomTimesDoNotEscape"},

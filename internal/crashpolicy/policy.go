@@ -22,7 +22,10 @@ type Assessment struct {
 	isolated []fsm.DispatcherID
 	// unexplainedSeq is the latest loss so far that had no isolated shard.
 	unexplainedSeq uint64
-	level5         bool
+	// latestMS and latestShards describe the latest loss so far.
+	latestMS     uint64
+	latestShards uint32
+	level5       bool
 }
 
 // Assess reads the group's losses. Its cost depends only on those, and not on the size of the group.
@@ -42,6 +45,7 @@ func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
 			a.Workers.add(&losses[i])
 			a.unexplainedSeq = losses[i].Seq
 		}
+		a.latestMS, a.latestShards = losses[i].EndedMS, losses[i].Shards
 	}
 	for id, r := range a.records { // sorted below
 		a.MayBeTied = a.MayBeTied || r.Tied()
@@ -71,7 +75,9 @@ func (a *Assessment) Of(row fsm.Dispatcher, workerAlive bool) Shard {
 	if last.Seq != r.seq || ranMS >= r.ClearMS { // the numbers differ once a user has resumed the shard
 		return Shard{}
 	}
-	return r.Shard
+	s := r.Shard
+	s.doubted = s.doubted || (s.Isolated() && s.slow && a.Workers.LastMS > s.LastMS) // a crash during its wait
+	return s
 }
 
 // MayBeIsolated lists the only shards that Of can report as isolated.

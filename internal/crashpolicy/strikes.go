@@ -29,6 +29,10 @@ type Shard struct {
 	unusual bool
 	// doubted means that its isolation has not ended the crashes of the other workers, and that nothing else points to it.
 	doubted bool
+	// slow means that it was not named, and has had a longer run than a [Shard.Suspect] has.
+	slow bool
+	// heldBack is set by holdBack.
+	heldBack bool
 }
 
 // Isolated reports whether the shard is taken to kill its workers.
@@ -58,6 +62,10 @@ type record struct {
 	isolatedAtMS uint64
 	// longestMS is its longest run since it was singled out. Before its isolation, the loss of a worker without it resets that.
 	longestMS uint64
+	// missedAt is the number of strikes that it had when a worker was last lost without it.
+	missedAt int
+	// waitedInVain means that this has happened while it was held back.
+	waitedInVain bool
 }
 
 // addStrikes applies a loss to its shards. It returns true if one of them was isolated already, and so explains the loss.
@@ -67,9 +75,13 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 	for _, repeat := range l.Repeats {
 		r := a.recordAfter(losses, repeat.Previous)
 		r.ranMS += repeat.Previous.RanMS + minus(repeat.RunningMS, l.undetectedMS())
-		alone := a.unexplainedSeq <= r.seq // no worker was lost without it meanwhile, except to isolated shards
+		alone := a.unexplainedSeq <= repeat.Previous.Seq // no worker was lost without it meanwhile, except to isolated shards
 		r.weighRun(alone && l.strikes(repeat.Previous.Shard))
 		r.seq = l.Seq
+		if !alone {
+			r.missedAt = r.Strikes
+			r.waitedInVain = r.waitedInVain || r.heldBack
+		}
 		if l.strikes(repeat.Previous.Shard) {
 			explained = explained || r.Isolated()
 			r.strike(l, repeat.RunningMS > 0)
@@ -89,13 +101,13 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 			r.singleOut(l)
 		}
 	}
+	holdBack(struck, l.Shards < a.latestShards)
 	return explained
 }
 
 // isDoubted follows a strike. It takes the time of the latest crash of a young worker that had no isolated shard.
 func (r *record) isDoubted(otherCrashMS uint64) bool {
-	slow := !r.Suspect || r.longestMS > promptMS
-	return r.Isolated() && slow && !r.Named && otherCrashMS > r.isolatedAtMS && r.LastMS-otherCrashMS < relatedMS
+	return r.Isolated() && r.slow && otherCrashMS > r.isolatedAtMS && r.LastMS-otherCrashMS < relatedMS
 }
 
 // weighRun ends the strikes of a shard that has run for long enough before a loss. One that crashes at random times has such a run now and
@@ -142,6 +154,7 @@ func (r *record) strike(l *loss, started bool) {
 	r.Suspect = r.Strikes >= Repeated && runMS <= promptMS
 	r.unusual = !alike(r.ranMS, r.lastRunMS) || (r.started && !started)
 	r.Cause, r.Named, r.started = l.Cause, l.Culprit != 0, started
+	r.slow = !r.Named && (!r.Suspect || r.longestMS > promptMS)
 	r.LastMS = l.EndedMS
 	r.lastRunMS, r.ranMS = r.ranMS, 0
 }

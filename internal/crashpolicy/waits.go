@@ -15,11 +15,11 @@ const (
 // at first. They still let the crashed worker return, which is then empty.
 func (s Shard) BackoffMS(to Destination) uint64 {
 	switch {
+	case s.doubted && to != BusyWorker: // its wait would spare no other shard, and it may be healthy
+		return 0
 	case to == OnlyWorker && s.isolations > 1:
 		return min(max(s.isolatedMS, costlyMS), memoryMS)
 	case to == WantedWorker && !s.confirmed(): // its turn must be over before theirs, or they would keep crashing together
-		return 0
-	case s.doubted && (to == EmptyWorker || to == WantedWorker): // its wait would spare no other shard, and it may be healthy
 		return 0
 	case !s.confirmed() || s.unusual:
 		return HoldMS - vacateMS
@@ -41,6 +41,15 @@ func (s Shard) PatienceMS(to Destination) uint64 {
 	default:
 		return HoldMS
 	}
+}
+
+// TurnMS returns how much longer it waits while another isolated shard runs on its worker. A head start is too short for slow crashes, so
+// a healthy shard would keep dying with a poison shard. But a bad release gets many shards isolated, and turns would starve those.
+func (s Shard) TurnMS() uint64 {
+	if s.slow && !s.doubted {
+		return horizonMS
+	}
+	return 0
 }
 
 // Wave returns how many of a suspect's rivals may run on one worker at a time. The next ones start when those are cleared, in as many

@@ -81,7 +81,7 @@ func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
 	case shards.isolated.count > 0:
 		step += " Otherwise an isolated shard may be the cause."
 	case shards.struck.count > 1 && e.crashes.MayBeTied:
-		step += " Otherwise one shard may be the cause. Weir can isolate it only while two workers are up at once, so add a worker."
+		step += " Otherwise one shard may be the cause. With only one worker up, Weir has to hold shards back to find it, so add a worker."
 	}
 	return Finding{
 		Reason: ReasonWorkersCrashing, SinceMS: c.FirstMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
