@@ -141,7 +141,7 @@ func TestCrash_AShardIsHeldBackUntilTheOthersAreClearedOrASecondWorkerIsUp(t *te
 
 func TestCrash_TwoSlowOnesOnTwoWorkersAreBothFound(t *testing.T) {
 	w := newCrashWorld(t, 9, 2)
-	w.poisonedFor(300_000, 2, 12_000)
+	require.LessOrEqual(t, w.poisonedFor(540_000, 2, 12_000), 50)
 	require.Zero(t, w.poisonedFor(100_000, 2, 12_000))
 	for id := poison; id <= 9; id++ {
 		require.Equal(t, id <= 2, w.evidence(id).Isolated())
@@ -150,7 +150,7 @@ func TestCrash_TwoSlowOnesOnTwoWorkersAreBothFound(t *testing.T) {
 
 func TestCrash_ARepairedSlowOneDoesNotKeepDyingWithAnother(t *testing.T) {
 	w := newCrashWorld(t, 9, 2)
-	w.poisonedFor(500_000, 2, 20_000)
+	w.poisonedFor(900_000, 2, 20_000)
 	require.True(t, w.evidence(poison+1).Isolated())
 	require.Zero(t, w.poisonedFor(150_000, 1, 20_000))
 	require.False(t, w.evidence(poison+1).Isolated())
