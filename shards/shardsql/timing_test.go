@@ -397,16 +397,17 @@ func TestPollReportsAnOutageAndResumesAfterIt(t *testing.T) {
 	})
 }
 
-func TestAFailedPollShowsInHealthUntilAnotherReplacesIt(t *testing.T) {
+func TestAFailedPollShowsInHealthUntilItIsStartedAgain(t *testing.T) {
 	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
 		expect := func(after time.Duration, health string) {
 			t.Helper()
 			time.Sleep(after)
 			require.Regexp(t, health, s.health(t))
 		}
-		fail := func() {
-			_ = s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) { return 0, errors.New("bad event") })
+		poll := func(err error) {
+			_ = s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) { return 0, err })
 		}
+		fail := func() { poll(errors.New("bad event")) }
 		commit := func() {
 			require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil }))
 		}
@@ -426,6 +427,8 @@ func TestAFailedPollShowsInHealthUntilAnotherReplacesIt(t *testing.T) {
 		expect(5*time.Second, "^stalled SHARD_DATABASE_WAIT")
 		s.down.Store(false)
 		go func() { _ = s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) { return 0, nil }) }()
+		expect(5*time.Second, "^degraded")
+		go poll(nil)
 		expect(5*time.Second, "^ok")
 	})
 }

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"strings"
 	"sync"
@@ -19,7 +20,7 @@ const endedPollAfter = 30 * time.Second
 // handler waits for it.
 type endedPolls struct {
 	mu       sync.Mutex
-	withdraw []context.CancelFunc
+	withdraw map[any][]context.CancelFunc // by their work
 
 	// Progress is counted only once a poll has failed, so that the goroutines of a busy shard do not contend for the counter.
 	hasFailed atomic.Bool
@@ -32,30 +33,34 @@ func (e *endedPolls) noteProgress() {
 	}
 }
 
-// BeginPoll replaces the latest poll that has failed, so that one that keeps restarting does not hide another that has ended for good.
-func (s *Shard) BeginPoll() {
+// BeginPoll replaces only one failed poll of the same work, because a handler may run several. Any comparable value can identify the work.
+func (s *Shard) BeginPoll(work any) {
 	s.polls.mu.Lock()
 	defer s.polls.mu.Unlock()
-	if last := len(s.polls.withdraw) - 1; last >= 0 {
-		s.polls.withdraw[last]()
-		s.polls.withdraw = s.polls.withdraw[:last]
+	if failed := s.polls.withdraw[work]; len(failed) > 0 {
+		failed[len(failed)-1]()
+		s.polls.withdraw[work] = failed[:len(failed)-1]
 	}
 }
 
-// FailPoll reports the shard unless another poll begins. It must be called on the poll's goroutine.
-func (s *Shard) FailPoll(err error) {
+// FailPoll reports the shard unless the work begins again. It must be called on the poll's goroutine.
+func (s *Shard) FailPoll(work any, err error) {
+	detail := fmt.Sprintf("a poll has ended with this error, and was not started again: %v", err)
 	ctx, withdraw := context.WithCancel(s.lasting) //nolint:gosec // BeginPoll cancels it, or else the end of the shard
 	s.polls.mu.Lock()
 	defer s.polls.mu.Unlock()
-	s.polls.withdraw = append(s.polls.withdraw, withdraw)
+	if s.polls.withdraw == nil {
+		s.polls.withdraw = make(map[any][]context.CancelFunc)
+	}
+	s.polls.withdraw[work] = append(s.polls.withdraw[work], withdraw)
 	s.polls.hasFailed.Store(true)
-	p := &endedPoll{shard: s, err: err, since: s.worker.Node.Elapsed(), progress: s.polls.progress.Load(), inHandler: inHandler()}
+	p := &endedPoll{shard: s, detail: detail, since: s.worker.Node.Elapsed(), progress: s.polls.progress.Load(), inHandler: inHandler()}
 	go p.report(ctx)
 }
 
 type endedPoll struct {
 	shard     *Shard
-	err       error
+	detail    string
 	since     time.Duration
 	progress  uint64
 	inHandler bool
@@ -74,7 +79,7 @@ func (p *endedPoll) report(ctx context.Context) {
 			}
 			reason = session.ReasonErrorsCaught
 		}
-		s.SetStall(p, reason, "a poll has ended with this error, and was not started again: "+p.err.Error(), p.since)
+		s.SetStall(p, reason, p.detail, p.since)
 	}
 }
 
