@@ -447,8 +447,8 @@ var catalog = []section{
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
 		{
 			"SHARD_ERRORS_CAUGHT",
-			"A handler commits, but keeps catching errors or has lost background work.",
-			"Check that work gets done. If so, [mark](shards/python.md#caught-errors) successful rows or optional steps in Python.",
+			"A handler commits, but keeps catching errors, has lost background work, or has kept a session's uncommitted writes.",
+			"Check that the right work gets done. If errors are harmless, [mark](shards/python.md#caught-errors) successful rows or optional steps in Python.",
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly or with most others.", "Retry transient errors inside the handler, or fix their cause."},
@@ -537,7 +537,7 @@ var catalog = []section{
 		},
 		{
 			"HANDLER_STUCK",
-			"A handler missed its progress deadline, or a command its health deadline. It is canceled, and the shard starts again.",
+			"A handler missed its progress deadline, or a command its health deadline, and starts again. In a stall, its work is blocked or has died.",
 			"Find the call that blocks, or raise the deadline.",
 		},
 		{

@@ -34,11 +34,11 @@ def in_loop(test):
 
 
 @asynccontextmanager
-async def database(kind, address, size=1, **options):
+async def database(kind, address, size=1, uncommitted=None, **options):
     driver, _, has_engine = kind.partition(" ")
     if has_engine:
         engine = async_engine_for(driver, address, pool_size=size, max_overflow=0, **options)
-        yield weir.sqlalchemy.AsyncDatabase(engine)
+        yield weir.sqlalchemy.AsyncDatabase(engine, uncommitted=uncommitted)
         assert engine.sync_engine.pool.checkedout() == 0
         await engine.dispose()
     else:
@@ -302,7 +302,7 @@ async def test_a_conflict_in_a_task_group_is_retried(store):
 @pytest.mark.parametrize("kind", ENGINES)
 @in_loop
 async def test_an_error_that_leaves_a_session_discards_only_its_work(store, kind):
-    async with database(kind, store.address) as db, db.transaction(store.shard(1)) as connection:
+    async with database(kind, store.address, uncommitted="keep") as db, db.transaction(store.shard(1)) as connection:
         for value in range(1, 5):
             with suppress(ZeroDivisionError):
                 async with AsyncSession(bind=connection) as session:
@@ -324,7 +324,7 @@ async def test_closing_a_session_never_commits_a_failed_row(store, kind):
         finally:
             await session.close()
 
-    async with database(kind, store.address) as db, db.transaction(store.shard(1)) as connection:
+    async with database(kind, store.address, uncommitted="keep") as db, db.transaction(store.shard(1)) as connection:
         for value in range(2, 5):
             try:
                 await handle(value)
@@ -347,3 +347,27 @@ async def test_concurrent_sessions_fail_their_block_even_if_the_error_is_caught(
             await execute(connection, store.insert(1))
             await asyncio.gather(handle(2), handle(3), return_exceptions=True)
     assert store.values() == []
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@pytest.mark.parametrize("choice, stored", [("discard", [1, 3]), ("keep", [1, 2, 3, 4]), (None, [1, 3])])
+@in_loop
+async def test_an_early_return_stores_nothing_unless_the_application_has_chosen_that(store, kind, choice, stored):
+    async def deliver(session, value):
+        await execute(session, store.insert(value))
+        if value % 2:
+            await session.commit()
+
+    def outcome(value):
+        return suppress() if choice or value % 2 else pytest.raises(weir.sql.RolledBack, match="uncommitted=")
+
+    shard = store.shard(1)
+    async with database(kind, store.address, uncommitted=choice) as db:
+        for value in (1, 2, 5):
+            with outcome(value):
+                async with db.session(shard) as session:
+                    await deliver(session, value)
+            with outcome(value):
+                async with db.transaction(shard) as connection, AsyncSession(bind=connection) as session:
+                    await deliver(session, value + 2)
+    assert store.values() == [*stored, 5, 7]

@@ -5,6 +5,7 @@ import logging
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from functools import partial
 
 import pytest
 from sql_fixtures import connect_async, health_of
@@ -250,7 +251,7 @@ def test_the_error_of_a_function_that_outlives_its_block_counts(store, weir_clus
     assert health_after(store, weir_cluster, run, ["x", "."]) == ["warning", "ok"]
 
 
-def test_a_poll_that_has_died_is_reported_until_another_replaces_it(store, monkeypatch):
+def test_a_poll_that_has_died_is_reported_until_it_is_started_again(store, monkeypatch):
     async def fail(_):
         charge("x")
 
@@ -270,6 +271,8 @@ def test_a_poll_that_has_died_is_reported_until_another_replaces_it(store, monke
         assert health_of(shard) == "warning"
         shard.stopping.set()
         await asyncio.create_task(db.poll(shard, idle))
+        assert health_of(shard) == "warning", "that poll does other work"
+        await asyncio.create_task(db.poll(shard, partial(fail)))
         await db.close()
 
     monkeypatch.setattr(background, "ENDED_STALL", 0)
@@ -352,3 +355,35 @@ def test_good_rows_count_although_their_block_precedes_the_logging_of_bad_ones(s
                 Outside(store, shard).save()
 
     assert health_after(store, weir_cluster, run, ["x", "x.."]) == ["warning", "ok"]
+
+
+@pytest.mark.parametrize("rows_are_in_database", [True, False])
+def test_a_heartbeat_in_an_empty_pass_does_not_hide_a_failing_step(store, weir_cluster, rows_are_in_database):
+    def run(shard, row):
+        for found in (1, 0, 0) if rows_are_in_database else (0,):
+            with store.db.transaction(shard) as cursor:
+                cursor.execute(f"SELECT 1 LIMIT {found}")
+            if found or not rows_are_in_database:
+                send(row)
+            Outside(store, shard).save()
+
+    assert health_after(store, weir_cluster, run, ["x", "."]) == ["warning", "ok"]
+
+
+def test_a_task_whose_callback_only_logs_its_error_is_reported(store, monkeypatch):
+    async def work(db):
+        async with db.transaction(shard):
+            charge("x")
+
+    async def main():
+        db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address))
+        task = asyncio.create_task(work(db))
+        task.add_done_callback(lambda _: logging.error("failed", exc_info=task.exception()))
+        await asyncio.wait([task])
+        await asyncio.sleep(0.01)
+        await db.close()
+
+    monkeypatch.setattr(background, "ENDED_STALL", 0)
+    shard = store.shard(1)
+    asyncio.run(main())
+    assert health_of(shard) == "stalled"

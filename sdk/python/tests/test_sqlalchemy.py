@@ -1,11 +1,12 @@
 """What SQLAlchemy's commits, rollbacks and events mean inside a block."""
 
 import logging
-from contextlib import closing, nullcontext, suppress
+import random
+from contextlib import closing, contextmanager, nullcontext, suppress
 
 import pytest
 import sqlalchemy
-from sql_fixtures import engine_for
+from sql_fixtures import engine_for, health_of
 from sqlalchemy import event, text
 from sqlalchemy.exc import IntegrityError, SQLAlchemyError
 from sqlalchemy.orm import Session, declarative_base
@@ -29,8 +30,7 @@ def engine(request, store):
 
 
 @pytest.fixture
-def db(engine, monkeypatch):
-    monkeypatch.setattr("weir._sql.uncommitted._committing_sites", set())
+def db(engine):
     return weir.sqlalchemy.Database(engine)
 
 
@@ -238,7 +238,7 @@ def book(session, row, value):
     assert 1 / (value % 2)
 
 
-@pytest.mark.parametrize("reaction", ["log", "raise", "nothing", "write", "second session"])
+@pytest.mark.parametrize("reaction", ["log", "raise", "write", "second session"])
 def test_closing_a_session_never_commits_a_failed_row(store, db, row, reaction):
     def handle(connection, value):
         session = Session(bind=connection)
@@ -248,8 +248,7 @@ def test_closing_a_session_never_commits_a_failed_row(store, db, row, reaction):
         except ZeroDivisionError:
             if reaction == "raise":
                 raise
-            if reaction != "nothing":
-                logging.exception("failed")
+            logging.exception("failed")
             if reaction == "write":
                 connection.execute(text(store.insert(-value)))
             if reaction == "second session":
@@ -258,7 +257,7 @@ def test_closing_a_session_never_commits_a_failed_row(store, db, row, reaction):
             session.close()
 
     is_clear = reaction == "raise"
-    with nullcontext() if is_clear else pytest.raises(weir.sql.RolledBack, match=r"test_sqlalchemy.py:\d+.*every path"):
+    with nullcontext() if is_clear else pytest.raises(weir.sql.RolledBack, match=r"test_sqlalchemy.py:\d+.*discard"):
         with db.transaction(store.shard(1)) as connection:
             for value in range(2, 7):
                 with suppress(ZeroDivisionError):
@@ -351,17 +350,6 @@ def test_an_error_that_skips_no_commit_leaves_the_session_of_a_block_alone(store
     assert store.values() == [2]
 
 
-def test_a_helper_that_has_ended_before_its_commit_fails_the_block_without_any_log(store, db, row):
-    def handle(session):
-        book(session, row, 2)
-        session.commit()
-
-    with pytest.raises(weir.sql.RolledBack), db.transaction(store.shard(1)) as connection:
-        with Session(bind=connection) as session, suppress(ZeroDivisionError):
-            handle(session)
-    assert store.values() == []
-
-
 def test_a_commit_after_the_block_says_nothing_about_its_sessions(store, db, row):
     def step(connection):
         with Session(bind=connection) as session:
@@ -382,11 +370,124 @@ def test_a_commit_of_the_connection_covers_its_session(store, engine, db, row):
     assert len(engine.dispatch.commit) == 1
 
 
-def test_a_logged_error_does_not_silently_discard_good_rows(store, db, row):
-    with pytest.raises(weir.sql.RolledBack), db.transaction(store.shard(1)) as connection:
+@pytest.mark.parametrize("choice, health", [(None, "warning"), ("keep", "ok")])
+def test_a_session_may_commit_some_work_and_leave_the_rest_to_the_block(store, engine, row, choice, health):
+    shard = store.shard(1)
+    with weir.sqlalchemy.Database(engine, uncommitted=choice).transaction(shard) as connection:
         with Session(bind=connection) as session:
             book(session, row, 1)
             session.commit()
             book(session, row, 3)
             logging.error("the cache is down")
-    assert store.values() == []
+    assert (store.values(), health_of(shard)) == ([1, 3], health)
+
+
+def deliver(session, row, value):
+    """Abandons an even value without any error."""
+    session.add(row(v=value))
+    if value != 4:
+        session.flush()
+    if value % 2:
+        session.commit()
+
+
+@contextmanager
+def own_session(db, shard):
+    with db.transaction(shard) as connection, closing(Session(bind=connection)) as session:
+        yield session
+
+
+@contextmanager
+def unclosed_session(db, shard):
+    with db.transaction(shard) as connection:
+        yield Session(bind=connection)
+
+
+SCOPES = [weir.sqlalchemy.Database.session, own_session, unclosed_session]
+
+
+@pytest.mark.parametrize("scope", SCOPES)
+@pytest.mark.parametrize("values", [[1, 2], [2, 1]])
+@pytest.mark.parametrize("choice, outcome", [
+    ("discard", ([1], "ok")), ("keep", ([1, 2], "ok")), (None, ([1, 2], "warning")),
+])
+def test_the_application_chooses_what_an_early_return_means(store, engine, row, scope, values, choice, outcome):
+    db, shard = weir.sqlalchemy.Database(engine, uncommitted=choice), store.shard(1)
+    for value in values:
+        with scope(db, shard) as session:
+            deliver(session, row, value)
+    assert (store.values(), health_of(shard)) == outcome
+
+
+def test_the_session_of_a_block_needs_no_choice_if_it_always_ends_alike(store, db, row):
+    shard = store.shard(1)
+    for value in (1, 5, None):
+        with db.session(shard) as session:
+            if value:
+                deliver(session, row, value)
+                session.add(row(v=value + 1))
+    assert (store.values(), health_of(shard)) == ([1, 2, 5, 6], "ok")
+
+
+def test_discarding_sessions_store_what_they_would_on_an_engine(store, engine, row):
+    def run(bind):
+        choose = random.Random(1).choice
+        for first in range(0, 400, 5):
+            with closing(Session(bind=bind)) as session:
+                for value in range(first, first + 5):
+                    with suppress(KeyError), choose([nullcontext, session.begin_nested])():
+                        session.add(row(v=value))
+                        choose([int, session.flush, {}.popitem])()
+                    choose([int, int, session.commit, session.rollback])()
+
+    if store.driver == "sqlite3":
+        pytest.skip("outside a block, this driver begins no transaction for a savepoint")
+    plain = engine_for(store.driver, store.connect)
+    run(plain)
+    plain.dispose()
+    expected = store.values()
+    with weir.sqlalchemy.Database(engine, uncommitted="discard").transaction(store.shard(1)) as connection:
+        connection.execute(text(f"DELETE FROM {store.table}"))
+        run(connection)
+    assert store.values() == expected and 50 < len(expected) < 350
+
+
+def test_the_session_of_a_block_also_discards_the_writes_of_its_connection(store, engine, row):
+    with weir.sqlalchemy.Database(engine, uncommitted="discard").session(store.shard(1)) as session:
+        deliver(session, row, 1)
+        session.connection().execute(text(store.insert(2)))
+    assert store.values() == [1]
+
+
+def test_a_session_does_not_discard_the_writes_of_another_user_of_the_connection(store, engine, row):
+    db = weir.sqlalchemy.Database(engine, uncommitted="discard")
+    with pytest.raises(weir.sql.RolledBack, match="one session at a time"), own_session(db, store.shard(1)) as session:
+        deliver(session, row, 2)
+        session.bind.execute(text(store.insert(1)))
+
+
+@pytest.mark.parametrize("scope, value", [(SCOPES[0], 2), (SCOPES[0], 4), (own_session, 2)])
+def test_health_reports_a_handler_that_discards_all_its_work(store, engine, row, monkeypatch, scope, value):
+    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
+    db, shard, seen = weir.sqlalchemy.Database(engine, uncommitted="discard"), store.shard(1), []
+    for each in [value] * 6 + [1]:
+        with scope(db, shard) as session:
+            deliver(session, row, each)
+        seen.append(health_of(shard))
+    assert (store.values(), seen[-2:]) == ([1], ["stalled", "ok"])
+
+
+def test_an_abandoned_row_in_every_batch_is_no_alarm(store, engine, row, monkeypatch):
+    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
+    db, shard = weir.sqlalchemy.Database(engine, uncommitted="discard"), store.shard(1)
+    for good in range(1, 17, 2):
+        with db.transaction(shard) as connection:
+            for value in (2, good):
+                with Session(bind=connection) as session:
+                    deliver(session, row, value)
+    assert (len(store.values()), health_of(shard)) == (8, "ok")
+
+
+def test_an_unknown_choice_is_rejected(engine):
+    with pytest.raises(ValueError, match="discard"):
+        weir.sqlalchemy.Database(engine, uncommitted="rollback")

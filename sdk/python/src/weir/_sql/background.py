@@ -19,23 +19,24 @@ from weir._sql.optional import is_optional
 # How long a handler has to end, or to resume the work.
 ENDED_STALL = 30.0
 _ENDED_POLLS = "ended polls"
+_ONLY_LOGGED = "_weir_only_logged"
 
 # For each task and thread, the shard and the site of its latest block. A shard can refer to its thread through a
 # traceback, so a strong reference would keep both alive.
 _latest_blocks: WeakKeyDictionary[Any, tuple[ref[Shard], Hashable]] = WeakKeyDictionary()
 
 
-def note_poll(shard: Shard) -> None:
-    """Replaces the latest failed poll, so that one that keeps restarting does not hide another that has ended."""
+def note_poll(shard: Shard, work: Hashable) -> None:
+    """Replaces only one failed poll of the same work, because a handler may run several."""
     ownership = ownership_of(shard)
     with suppress(KeyError, IndexError):
-        ownership.clear_stall(ownership.attachments[_ENDED_POLLS].pop())
+        ownership.clear_stall(ownership.attachments[_ENDED_POLLS, work].pop())
 
 
-def note_failed_poll(shard: Shard, error: Exception) -> None:
+def note_failed_poll(shard: Shard, work: Hashable, error: Exception) -> None:
     source = object()
     own_ended_poll.set(source)
-    ownership_of(shard).attachments.setdefault(_ENDED_POLLS, []).append(source)
+    ownership_of(shard).attachments.setdefault((_ENDED_POLLS, work), []).append(source)
     _report(shard, source, "a poll", error, now())
     _latest_blocks.pop(_current_task() or threading.current_thread(), None)  # or its end would be reported again
 
@@ -55,15 +56,25 @@ def note_block(shard: Shard, site: Hashable) -> None:
     _latest_blocks[task or threading.current_thread()] = (ref(shard), source)
 
 
+def note_logged(error: BaseException) -> None:
+    """A callback that logs the error of a task retrieves it, but the handler does not learn of it."""
+    if asyncio._get_running_loop() and not _current_task():
+        vars(error)[_ONLY_LOGGED] = True
+
+
 def _current_task() -> "asyncio.Task[Any] | None":
     loop = asyncio._get_running_loop()
     return asyncio.current_task(loop) if loop else None
 
 
-def _on_task_done(task: Any) -> None:
+def _has_failed_unnoticed(task: Any) -> bool:
     """Reads private attributes, because `exception()` would itself count as retrieving the error."""
+    return bool(task._log_traceback) or hasattr(task._exception, _ONLY_LOGGED)
+
+
+def _on_task_done(task: Any) -> None:
     latest = _latest_blocks.pop(task, None)
-    if latest and task._log_traceback and (shard := latest[0]()):
+    if latest and _has_failed_unnoticed(task) and (shard := latest[0]()):
         source = latest[1]
         ownership_of(shard).attachments[source] = task
         task.get_loop().call_later(ENDED_STALL, _review_task, shard, source, id(task), now())
@@ -74,7 +85,7 @@ def _review_task(shard: Shard, source: Hashable, task_id: int, ended_at: float) 
     task = attachments.get(source)
     if task is not None and id(task) == task_id:
         attachments.pop(source, None)
-        if task._log_traceback:
+        if _has_failed_unnoticed(task):
             _report(shard, source, "a task", task._exception, ended_at)
 
 

@@ -53,4 +53,5 @@ def blocking(function: Callable[..., Awaitable[T]]) -> Callable[..., T]:
         outcome: T = wait(result)
         return outcome
 
+    setattr(call, "__wrapped__", function)  # `wraps` could also mark it as a coroutine function
     return call

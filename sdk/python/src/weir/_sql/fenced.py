@@ -28,7 +28,7 @@ from weir._sql.failing import Attempt, Outage
 from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify
 from weir._sql.logged import Listening, note_items
 from weir._sql.polling import Waker, repeat
-from weir._sql.sites import call_site
+from weir._sql.sites import call_site, code_of
 from weir._sql.sockets import interrupter, keep_alive
 from weir._sql.waits import THREADS, abandoned
 
@@ -215,6 +215,7 @@ class Fence(ABC, Generic[H]):
 
         While that is 0, the calls are up to `interval` seconds apart, unless `wake_on` ends the wait.
         """
+        work = code_of(function)
         function = self._checked(function)
 
         def unless_stopping(handle: H) -> int:
@@ -234,7 +235,7 @@ class Fence(ABC, Generic[H]):
             shard.progress()  # the function has said whether there was work, which excuses a caught duplicate
             return bool(items)
 
-        repeat(shard, step, interval, wake_on, self._waits)
+        repeat(shard, step, interval, wake_on, self._waits, work)
 
     def consume(
         self, shard: Shard, name: str, function: Callable[[H, Cursor], object], interval: float = 1.0,
@@ -269,7 +270,7 @@ class Fence(ABC, Generic[H]):
             shard.load += taken or 0
             return taken is not None
 
-        repeat(shard, step, interval, wake_on, self._waits)
+        repeat(shard, step, interval, wake_on, self._waits, name)
 
     def _unfenced(self, shard: Shard, function: Callable[[Link], T]) -> T:
         with self._interruptible(shard) as loan, self._autocommitting(shard, loan) as link:

@@ -16,7 +16,7 @@ _variables: list[ContextVar[Any]] = []
 
 
 def inherit(*variables: ContextVar[Any]) -> None:
-    _variables.extend(variables)
+    _variables.extend(variable for variable in variables if variable not in _variables)
     _wrap_submit()
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from weir._calls import must_fence, preparations
 from weir._shard import Shard
-from weir._sql import outer_errors
+from weir._sql import background, outer_errors
 from weir._sql.caught import Caught
 from weir._sql.inherited import inherit
 from weir._sql.optional import in_optional_step
@@ -69,7 +69,9 @@ def _open_block() -> Caught | None:
 
 def _listen(record: logging.LogRecord) -> None:
     error = _error_of(record)
-    if error is None and record.levelno >= logging.ERROR:  # formatting its arguments could raise, or run queries
+    if error is not None:
+        background.note_logged(error)
+    elif record.levelno >= logging.ERROR:  # formatting its arguments could raise, or run queries
         error = LoggedError(record.msg if isinstance(record.msg, str) else f"see the logger {record.name}")
     if listener := _open_block():
         listener.note_logged(error, record.levelno)

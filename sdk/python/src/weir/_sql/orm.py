@@ -15,13 +15,14 @@ from sqlalchemy.util import greenlet_spawn
 
 from weir._sql.block import Block, rolled_back
 from weir._sql.guard import guard_of, outside_block
+from weir._sql.session_policy import SessionPolicy
 from weir._sql.session_writes import SessionWrites
 
 
 class Binding:
     """Ties a Connection, and each session that uses it, to a block."""
 
-    def __init__(self, connection: Any, block: Block) -> None:
+    def __init__(self, connection: Any, block: Block, policy: SessionPolicy) -> None:
         self.block = block
         block.has_checkpoints = True
         self._connection = connection
@@ -29,7 +30,7 @@ class Binding:
         self._cleanup = ExitStack()
         self._active = True
         self._queues: dict[Any, dict[Any, Any]] = {}  # by session, what its listeners have yet to see
-        self.sessions = SessionWrites(connection, block, self.rewind)
+        self.sessions = SessionWrites(connection, block, policy, self.rewind)
 
     @staticmethod
     def of(connection: Any) -> "Binding":

@@ -45,6 +45,7 @@ class _Series:
         self._in_pass: set[Path] = set()
         self._has_pass_failed = False
         self._after_each_failure: set[Path] | None = None  # such as a heartbeat
+        self._searches: dict[Path, bool] = {}  # the blocks before the step, and whether each has last found work
 
     def add(self, logged: _Logged, commit: Caught) -> None:
         path = current_path()
@@ -53,8 +54,10 @@ class _Series:
         self._with_work = {self._next_block} if commit.has_found_work else set()
         self._in_pass = set()
         self._has_pass_failed = True
+        if self._searches and not any(self._searches.values()):
+            self._searches[logged.raised_at] = True  # the step gets its work from elsewhere
         if order(path, logged.raised_at) < 0:
-            self._end_pass()
+            self._end_pass(path, commit)
 
     def is_ended_by(self, commit: Caught) -> bool:
         path = current_path()
@@ -62,7 +65,11 @@ class _Series:
         if handled is not None and (handled is self._latest.error or whole_path_of(handled) == self._latest.raised_at):
             return False  # the `except` clause may also log after its block
         place = order(path, self._latest.raised_at)
-        if self._latest.is_passed_by(path) or (place > 0 and path == self._next_block):
+        if self._latest.is_passed_by(path):
+            return True
+        if place > 0 and self._searches and not any(self._searches.values()):
+            return False  # without rows, this pass has not tried the step
+        if place > 0 and path == self._next_block:
             return True
         # A block may claim rows, so only its next run shows that they have passed the step without an error.
         if path in self._with_work:
@@ -70,7 +77,7 @@ class _Series:
         if place <= 0 and commit.has_found_work and (commit.writes.sites() or path == self._next_block):
             self._with_work.add(path)
         if place < 0:
-            self._end_pass()
+            self._end_pass(path, commit)
             return False
         if place == 0:  # a block that ends with a read in another task only looks for work
             return commit.ends_with_write and not self._next_block
@@ -78,7 +85,8 @@ class _Series:
         self._in_pass.add(path)
         return is_repeated or (self._after_each_failure is not None and path not in self._after_each_failure)
 
-    def _end_pass(self) -> None:
+    def _end_pass(self, path: Path, search: Caught) -> None:
+        self._searches[path] = search.has_found_work
         if self._has_pass_failed:  # any block that earlier failures lack has already ended the series
             self._after_each_failure = self._in_pass
         self._in_pass = set()

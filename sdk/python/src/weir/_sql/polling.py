@@ -1,7 +1,7 @@
 """The loop of `poll` and `consume`, and the signal that ends its waits."""
 
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager, nullcontext
 
 from weir._keys import key_hash
@@ -55,23 +55,24 @@ class Waker:
 
 def repeat(
     shard: Shard, step: Callable[[], bool], interval: float, waker: Waker | None, waits: Waits = THREADS,
+    work: Hashable = None,
 ) -> None:
-    """Calls `step` until the shard is stopped, and waits whenever it has found no work."""
+    """Calls `step` until the shard is stopped, and waits whenever it has found nothing. `work` identifies it."""
     interval = min(interval, (ownership_of(shard).tenure.progress_deadline or 4 * interval) / 4)
     woken = waits.event()
     pause = 0.0
-    background.note_poll(shard)
+    background.note_poll(shard, work)
     with shard.stopping.also_setting(woken), waker._subscribed(shard, woken) if waker else nullcontext():
         while not shard.stopping.is_set():
-            pause = 0.0 if _reporting_end(shard, step) else min(max(2 * pause, 0.01), interval)
+            pause = 0.0 if _reporting_end(shard, work, step) else min(max(2 * pause, 0.01), interval)
             if woken.wait(pause):
                 woken.clear()  # before the next step, which thus sees the work of every signal that this discards
                 pause = 0.0  # a query may hold the new work back until an older transaction has ended
 
 
-def _reporting_end(shard: Shard, step: Callable[[], bool]) -> bool:
+def _reporting_end(shard: Shard, work: Hashable, step: Callable[[], bool]) -> bool:
     try:
         return step()
     except Exception as error:
-        background.note_failed_poll(shard, error)
+        background.note_failed_poll(shard, work, error)
         raise

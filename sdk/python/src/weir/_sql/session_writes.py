@@ -7,16 +7,24 @@ from types import FrameType
 from typing import Any
 
 from weir._sql.block import Block
-from weir._sql.failures import RolledBack
+from weir._sql.session_policy import HOW_TO_CHOOSE, SessionPolicy, refuse
+from weir._sql.sites import call_site, describe_site
 from weir._sql.syntax import POSTGRES
-from weir._sql.uncommitted import Fate, Uncommitted, has_skipped_commit
+from weir._sql.uncommitted import Uncommitted, has_skipped_commit
+
+
+class WorkDiscarded(Exception):
+    """Counts as a caught error, so that health reports a handler that never commits."""
 
 
 class SessionWrites:
-    def __init__(self, connection: Any, block: Block, rewind: Callable[[], None]) -> None:
+    def __init__(self, connection: Any, block: Block, policy: SessionPolicy, rewind: Callable[[], None]) -> None:
         self._connection = connection
         self._block = block
+        self._policy = policy
         self._rewind = rewind
+        self._owner: Any = None  # the session of `Database.session`, which lends the application its connection
+        self._has_owner_committed = False
         self._followed: set[Any] = set()
         self._uncommitted: dict[Any, Uncommitted] = {}  # by session
         self._writers: set[Any] = set()  # since the last checkpoint; None stands for the connection itself
@@ -30,17 +38,21 @@ class SessionWrites:
             self._followed.add(session)
 
     @contextmanager
-    def committing(self, session: Any) -> Iterator[None]:
-        """Commits the session of `Database.session` at the end, unless it has the half-done work of a failed row."""
+    def owned_by(self, session: Any) -> Iterator[None]:
+        """Encloses the body of `Database.session`."""
         def note_error(error: BaseException) -> None:
             if has_skipped_commit(error) and self._has_work(session):
                 self._interrupted.add(session)
 
+        self._owner = session
         self._block.caught.on_error = note_error
         yield
-        if session in self._interrupted - self._rolling_back and self._has_work(session):
-            self._refuse(self._block.caught.explain("has skipped its commit()"), "call rollback() after such an error")
-            self._block.check()
+        if self._policy.choice == "discard":
+            if session not in self._uncommitted and self._has_work(session) and not self._block.caught.latest_error:
+                self._count_discarded("its changes")
+            return
+        if not self._policy.choice:
+            self._review_owner()
         self._block.is_ending = True
         session.commit()
 
@@ -50,7 +62,7 @@ class SessionWrites:
             return
         if not POSTGRES[False].writing(sql):  # the dialects agree on the first word
             return
-        session = _writing_session()
+        session = _writing_session() or self._owner
         self._writers.add(session)
         if session in self._followed:
             if session not in self._uncommitted:
@@ -59,7 +71,7 @@ class SessionWrites:
 
     def note_result(self) -> None:
         if self._writing:
-            self._writing.pass_errors()
+            self._writing.dismiss_errors()
 
     def note_connection_commit(self) -> None:
         self._uncommitted.clear()
@@ -71,9 +83,8 @@ class SessionWrites:
 
     def note_commit(self, session: Any) -> None:
         self._rolling_back.discard(session)
-        writes = self._uncommitted.pop(session, None)
-        if writes and not self._block.is_ending:
-            writes.note_commit()
+        if self._uncommitted.pop(session, None) and session is self._owner:
+            self._has_owner_committed = True
 
     def note_rollback(self, session: Any, savepoint: Any = None) -> None:
         if savepoint is None:
@@ -82,11 +93,11 @@ class SessionWrites:
         if not writes:
             return
         if savepoint is not None and not writes.is_inside(savepoint):
-            writes.pass_errors()
+            writes.dismiss_errors()
             return
         del self._uncommitted[session]
         if savepoint is None and writes.is_behind_checkpoint:
-            self._refuse(f"cannot undo {writes} after another session has begun", "use one session at a time")
+            self._refuse_to_undo(writes)
 
     def note_closing(self, session: Any) -> None:
         if writes := self._uncommitted.get(session):
@@ -98,25 +109,51 @@ class SessionWrites:
         writes = self._uncommitted.pop(session, None)
         if not writes:
             return
-        fate = writes.fate()
-        can_discard = self._writers == {session} and not writes.is_behind_checkpoint
-        if fate == Fate.KEEP:
-            writes.warn_of_keeping()
-        elif fate == Fate.DISCARD and can_discard and not self._connection.in_nested_transaction():
-            self._rewind()
-        else:
-            self._refuse(f"has neither committed nor rolled back {writes}", "call commit() or rollback() on every path")
+        if self._policy.choice == "discard" or writes.is_closed_by_error:
+            self._discard(session, writes)
+        elif not self._policy.choice:
+            problem = f"has neither committed nor rolled back {writes}"
+            if (error := writes.caught_error) and has_skipped_commit(error):
+                refuse(self._block, problem, HOW_TO_CHOOSE)
+            else:
+                self._policy.doubt(self._block, problem)
 
     def end_all(self) -> None:
         for session in list(self._uncommitted):
             self.end(session)
 
+    def _review_owner(self) -> None:
+        """Its remaining work is usually meant to be committed, so only signs to the contrary need a choice."""
+        has_work = self._has_work(self._owner)
+        if has_work and self._owner in self._interrupted - self._rolling_back:
+            refuse(self._block, self._block.caught.explain("has skipped its commit()"), HOW_TO_CHOOSE)
+        elif has_work or self._has_owner_committed:
+            site = call_site()
+            if self._policy.is_inconsistent(site, commits_itself=not has_work):
+                problem = f"at {describe_site(site)} leaves its writes uncommitted on some paths"
+                self._policy.doubt(self._block, problem, are_stored=not has_work)
+        self._block.check()
+
+    def _discard(self, session: Any, writes: Uncommitted) -> None:
+        if self._writers != {session} or writes.is_behind_checkpoint or self._connection.in_nested_transaction():
+            self._refuse_to_undo(writes)
+            return
+        error = writes.caught_error
+        self._rewind()
+        if error:
+            self._block.caught.note_error(error, set())
+        elif not writes.is_closed_by_error:
+            self._count_discarded(str(writes))
+
+    def _count_discarded(self, work: str) -> None:
+        self._block.caught.note_error(WorkDiscarded(f"a session has ended without a commit() of {work}"), set())
+
+    def _refuse_to_undo(self, writes: Uncommitted) -> None:
+        remedy = "use one session at a time, and end it before the connection is used for anything else"
+        refuse(self._block, f"cannot undo {writes}, because other work has begun since", remedy)
+
     def _has_work(self, session: Any) -> bool:
         return session in self._uncommitted or bool(session.new or session.dirty or session.deleted)
-
-    def _refuse(self, problem: str, remedy: str) -> None:
-        """Raises nothing yet, because the application may be about to raise a better error."""
-        self._block.spoil(RolledBack("SHARD_TX_ROLLED_BACK", f"a session {problem}, so nothing is committed; {remedy}"))
 
 
 def _writing_session() -> Any:

@@ -1,5 +1,6 @@
 """Recognizes which part of the application has opened a transaction, and at which database."""
 
+import os
 import sys
 from collections.abc import Hashable, Iterator
 from functools import partial
@@ -21,6 +22,10 @@ def call_site() -> tuple[tuple[str, int], ...]:
     return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(own_frames(), 2))
 
 
+def describe_site(site: tuple[tuple[str, int], ...]) -> str:
+    return next((f"{os.path.basename(file)}:{line}" for file, line in site), "an unknown place")
+
+
 def own_frames() -> Iterator[FrameType]:
     return filterfalse(is_plumbing, _frames())
 
@@ -38,6 +43,12 @@ def identity_of(value: object, depth: int = 3) -> Hashable:
     else:
         return value if isinstance(value, (str, int, MethodType)) else id(value)
     return tuple(identity_of(part, depth - 1) for part in parts)
+
+
+def code_of(function: object) -> Hashable:
+    """Is the same for a function that a handler creates anew, whatever values it encloses."""
+    inner = function.func if isinstance(function, partial) else getattr(function, "__wrapped__", None)
+    return getattr(function, "__code__", type(function).__name__) if inner is None else code_of(inner)
 
 
 def _content(cell: CellType) -> object:

@@ -1,0 +1,57 @@
+"""The application's choice for the writes of a SQLAlchemy session that ends without a commit.
+
+On an engine they are discarded, and applications rely on that after a bad row. On a connection with an open transaction
+they stay, and applications that only flush rely on that. Nothing that a session does tells the two kinds apart.
+"""
+
+from collections.abc import Hashable
+from functools import partial
+from typing import Literal
+
+from weir._lease import now
+from weir._log import log
+from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
+from weir._sql.block import Block
+from weir._sql.failures import RolledBack
+
+Choice = Literal["discard", "keep"]
+HOW_TO_CHOOSE = 'pass uncommitted="discard" to the database if your code calls commit() for all work, or else "keep"'
+
+
+class SessionPolicy:
+    """Release 0.4.0 had no choice and kept all writes, so a database that existed then `keeps_in_doubt`."""
+
+    def __init__(self, choice: Choice | None, keeps_in_doubt: bool) -> None:
+        if choice not in (None, "discard", "keep"):
+            raise ValueError(f'uncommitted must be "discard" or "keep", not {choice!r}')
+        self.choice = choice
+        self._keeps_in_doubt = keeps_in_doubt
+        self._commits_itself: dict[Hashable, set[bool]] = {}  # by the call site of `Database.session`
+        self._logged: set[str] = set()
+
+    def is_inconsistent(self, site: Hashable, commits_itself: bool) -> bool:
+        """Notes how a session has ended. Code that usually commits its work probably means to abandon the rest."""
+        endings = self._commits_itself.setdefault(site, set())
+        endings.add(commits_itself)
+        return len(endings) > 1
+
+    def doubt(self, block: Block, problem: str, are_stored: bool = False) -> None:
+        """Handles writes that may be unwanted, if the application has not chosen."""
+        if self._keeps_in_doubt or are_stored:
+            detail = f"a session {problem}, and its block has committed them; {HOW_TO_CHOOSE}"
+            block.on_commit.insert(0, partial(self._warn, block.link.shard, detail))  # a listener may raise
+        else:
+            refuse(block, problem, HOW_TO_CHOOSE)
+
+    def _warn(self, shard: Shard, detail: str) -> None:
+        """The report lasts as long as the shard runs here, because later work does not repair the data."""
+        if detail not in self._logged:
+            self._logged.add(detail)
+            log.warning("%s", detail)
+        since = ownership_of(shard).attachments.setdefault(SessionPolicy, now())
+        ownership_of(shard).set_stall(SessionPolicy, ERRORS_CAUGHT, detail, since)
+
+
+def refuse(block: Block, problem: str, remedy: str) -> None:
+    """Raises nothing yet, because the application may be about to raise a better error."""
+    block.spoil(RolledBack("SHARD_TX_ROLLED_BACK", f"a session {problem}, so nothing is committed; {remedy}"))
