@@ -114,7 +114,7 @@ func TestCrash_ASlowOneIsFoundWhileOnlyOneWorkerIsUpAtATime(t *testing.T) {
 	for shards, doublings := range map[uint32]int{2: 1, 8: 3, 64: 6} {
 		w := newCrashWorld(t, shards, 2)
 		var harmful int
-		w.supervise(800_000, 40_000, w.poisoned(poison, 10_000, &harmful))
+		w.supervise(800_000, 40_000, w.poisoned([]fsm.DispatcherID{poison}, 10_000, &harmful))
 		require.True(t, w.evidence(poison).Isolated(), "%d shards", shards)
 		require.LessOrEqual(t, harmful, 11+2*doublings, "%d shards", shards)
 	}
@@ -140,11 +140,14 @@ func TestCrash_AShardIsHeldBackUntilTheOthersAreClearedOrASecondWorkerIsUp(t *te
 }
 
 func TestCrash_TwoSlowOnesOnTwoWorkersAreBothFound(t *testing.T) {
-	w := newCrashWorld(t, 9, 2)
-	require.LessOrEqual(t, w.poisonedFor(540_000, 2, 12_000), 50)
-	require.Zero(t, w.poisonedFor(100_000, 2, 12_000))
-	for id := poison; id <= 9; id++ {
-		require.Equal(t, id <= 2, w.evidence(id).Isolated())
+	for _, ids := range [][]fsm.DispatcherID{{1, 2}, {4, 7}, {3, 6}} {
+		w := newCrashWorld(t, 9, 2)
+		var harmful int
+		w.crashLoop(700_000, w.poisoned(ids, 10_000, &harmful))
+		require.LessOrEqual(t, harmful, 60, ids)
+		for id := poison; id <= 9; id++ {
+			require.Equal(t, slices.Contains(ids, id), w.evidence(id).Isolated(), ids)
+		}
 	}
 }
 
@@ -168,16 +171,16 @@ func TestCrash_ASlowOneStopsWaitingOnceTheOnlyWorkerCrashesWithoutIt(t *testing.
 
 // poisonedFor lets the first shards kill their workers after a run of fuseMS. It returns how many crashes had healthy shards too.
 func (w *world) poisonedFor(ms uint64, last fsm.DispatcherID, fuseMS uint64) (harmful int) {
-	w.crashLoop(ms, w.poisoned(last, fuseMS, &harmful))
+	w.crashLoop(ms, w.poisoned([]fsm.DispatcherID{1, 2, 3}[:last], fuseMS, &harmful))
 	return harmful
 }
 
-func (w *world) poisoned(last fsm.DispatcherID, fuseMS uint64, harmful *int) func(fsm.Node, uint64) bool {
+func (w *world) poisoned(ids []fsm.DispatcherID, fuseMS uint64, harmful *int) func(fsm.Node, uint64) bool {
 	return func(n fsm.Node, nowMS uint64) bool {
 		dies := slices.ContainsFunc(slices.Collect(w.s.DispatchersOn(n.Incarnation)), func(row fsm.Dispatcher) bool {
-			return row.ID <= last && row.Phase == fsm.Running && nowMS-row.PhaseMS >= fuseMS
+			return slices.Contains(ids, row.ID) && row.Phase == fsm.Running && nowMS-row.PhaseMS >= fuseMS
 		})
-		if dies && slices.Max(w.shardsOn(n.Incarnation)) > last {
+		if dies && slices.ContainsFunc(w.shardsOn(n.Incarnation), func(id fsm.DispatcherID) bool { return !slices.Contains(ids, id) }) {
 			*harmful++
 		}
 		return dies

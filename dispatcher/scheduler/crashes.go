@@ -53,14 +53,27 @@ func (p *planner) awaitsWave(row fsm.Dispatcher, to *member) bool {
 	return c.Suspect && p.nowMS-row.PhaseMS < crashpolicy.HoldMS && p.wasLost(row) && p.rivalsOn(to.node, c.Strikes) >= c.Wave(len(p.nodes))
 }
 
-// isHeldBack reports whether an absent shard waits to show whether the only eligible worker also crashes without it.
+// isHeldBack reports whether an absent shard waits to show whether the only worker that is left for it also crashes without it.
 func (p *planner) isHeldBack(row fsm.Dispatcher) bool {
-	workers := p.pool(p.feedOf(row)).members
-	return len(workers) == 1 && p.crashes.HoldsBack(p.crashesOf(row), workers[0].ageMS) && p.wasLost(row)
+	c := p.crashesOf(row)
+	if c.Strikes == 0 {
+		return false
+	}
+	var only *node
+	for _, m := range p.pool(p.feedOf(row)).members {
+		if m.trust == reserved {
+			continue
+		}
+		if only != nil {
+			return false
+		}
+		only = m.node
+	}
+	return only != nil && p.crashes.HoldsBack(c, only.ageMS) && p.wasLost(row)
 }
 
 // breakTies spreads shards that keep crashing together. With few workers, they all restart on the survivor, because the crashed worker
-// is not back yet.
+// is not back yet or is on probation.
 func (p *planner) breakTies() {
 	if !p.crashes.MayBeTied {
 		return

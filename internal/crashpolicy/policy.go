@@ -20,12 +20,11 @@ type Assessment struct {
 	records map[fsm.DispatcherID]*record
 	// isolated is sorted, and includes shards that have been cleared since their last crash.
 	isolated []fsm.DispatcherID
-	// unexplainedSeq is the latest loss so far that had no isolated shard.
-	unexplainedSeq uint64
-	// latestMS and latestShards describe the latest loss so far.
-	latestMS     uint64
-	latestShards uint32
-	level5       bool
+	// unexplained is the latest loss so far that had no isolated shard.
+	unexplained fsm.WorkerLoss
+	// isolationMS is when a shard was last isolated.
+	isolationMS uint64
+	level5      bool
 }
 
 // Assess reads the group's losses. Its cost depends only on those, and not on the size of the group.
@@ -43,9 +42,8 @@ func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
 	for i := range losses {
 		if explained := a.addStrikes(losses, &losses[i]); !explained {
 			a.Workers.add(&losses[i])
-			a.unexplainedSeq = losses[i].Seq
+			a.unexplained = losses[i].WorkerLoss
 		}
-		a.latestMS, a.latestShards = losses[i].EndedMS, losses[i].Shards
 	}
 	for id, r := range a.records { // sorted below
 		a.MayBeTied = a.MayBeTied || r.Tied()

@@ -64,8 +64,8 @@ type record struct {
 	longestMS uint64
 	// missedAt is the number of strikes that it had when a worker was last lost without it.
 	missedAt int
-	// waitedInVain means that this has happened while it was held back.
-	waitedInVain bool
+	// futileMS is when it last turned out that this had happened while the shard was held back.
+	futileMS uint64
 }
 
 // addStrikes applies a loss to its shards. It returns true if one of them was isolated already, and so explains the loss.
@@ -75,12 +75,11 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 	for _, repeat := range l.Repeats {
 		r := a.recordAfter(losses, repeat.Previous)
 		r.ranMS += repeat.Previous.RanMS + minus(repeat.RunningMS, l.undetectedMS())
-		alone := a.unexplainedSeq <= repeat.Previous.Seq // no worker was lost without it meanwhile, except to isolated shards
+		alone := a.unexplained.Seq <= repeat.Previous.Seq // no worker was lost without it meanwhile, except to isolated shards
 		r.weighRun(alone && l.strikes(repeat.Previous.Shard))
 		r.seq = l.Seq
 		if !alone {
-			r.missedAt = r.Strikes
-			r.waitedInVain = r.waitedInVain || r.heldBack
+			r.noteMissedCrash(l.EndedMS)
 		}
 		if l.strikes(repeat.Previous.Shard) {
 			explained = explained || r.Isolated()
@@ -99,9 +98,10 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 		r.Rivals = len(counts) - fewer
 		if r.Isolated() || (r.Rivals == 1 && r.Strikes >= Repeated) {
 			r.singleOut(l)
+			a.isolationMS = max(a.isolationMS, r.isolatedAtMS)
 		}
 	}
-	holdBack(struck, l.Shards < a.latestShards)
+	a.holdBack(struck, l)
 	return explained
 }
 

@@ -15,11 +15,11 @@ const (
 // at first. They still let the crashed worker return, which is then empty.
 func (s Shard) BackoffMS(to Destination) uint64 {
 	switch {
-	case s.doubted && to != BusyWorker: // its wait would spare no other shard, and it may be healthy
-		return 0
-	case to == OnlyWorker && s.isolations > 1:
+	case to == OnlyWorker && s.isolations > 1 && !s.doubted:
 		return min(max(s.isolatedMS, costlyMS), memoryMS)
 	case to == WantedWorker && !s.confirmed(): // its turn must be over before theirs, or they would keep crashing together
+		return 0
+	case s.doubted && (to == EmptyWorker || to == WantedWorker): // its wait would spare no other shard, and it may be healthy
 		return 0
 	case !s.confirmed() || s.unusual:
 		return HoldMS - vacateMS
