@@ -22,7 +22,8 @@ from weir.testing import eventually
 
 ENGINES = ["asyncpg engine"] + ([] if sqlalchemy.__version__.startswith("1.") else ["psycopg engine"])
 pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
-every_kind = pytest.mark.parametrize("kind", ["asyncpg", "psycopg", *ENGINES])
+KINDS = ["asyncpg", "psycopg", *ENGINES]
+every_kind = pytest.mark.parametrize("kind", KINDS)
 
 
 def in_loop(test):
@@ -34,11 +35,11 @@ def in_loop(test):
 
 
 @asynccontextmanager
-async def database(kind, address, size=1, uncommitted=None, **options):
+async def database(kind, address, size=1, explicit_commits=None, **options):
     driver, _, has_engine = kind.partition(" ")
     if has_engine:
         engine = async_engine_for(driver, address, pool_size=size, max_overflow=0, **options)
-        yield weir.sqlalchemy.AsyncDatabase(engine, uncommitted=uncommitted)
+        yield weir.sqlalchemy.AsyncDatabase(engine, explicit_commits=explicit_commits)
         assert engine.sync_engine.pool.checkedout() == 0
         await engine.dispose()
     else:
@@ -71,16 +72,21 @@ def at_each_await(coroutine, action):
             resume = functools.partial(coroutine.throw, error)
 
 
-@every_kind
+@pytest.mark.parametrize("kind, explicit", [(kind, None) for kind in KINDS] + [(kind, True) for kind in ENGINES])
 @pytest.mark.parametrize("times", [1, 2], ids=["once", "also during the cleanup"])
 @in_loop
-async def test_a_cancellation_at_every_await(store, kind, times):
+async def test_a_cancellation_at_every_await(store, kind, explicit, times):
     async def work(shard):
         async with getattr(db, "session", db.transaction)(shard) as handle:
+            if explicit:
+                await execute(handle, store.insert(point))
+                await handle.rollback()
             await execute(handle, store.insert(point))
             await asyncio.sleep(0)
             await execute(handle, store.insert(-point))
             finished.add(point)
+            if explicit:
+                await handle.commit()
 
     async def cancelled_work(shard):
         def count():
@@ -95,7 +101,7 @@ async def test_a_cancellation_at_every_await(store, kind, times):
 
     finished = set()
     store.write(store.shard(1), 0)
-    async with database(kind, store.address) as db:
+    async with database(kind, store.address, explicit_commits=explicit) as db:
         await db.run(store.shard(1), lambda handle: execute(handle, "SELECT 1"))
         for point in itertools.count(1):
             shard, awaits = store.shard(2 * point), itertools.count(1)
@@ -302,7 +308,8 @@ async def test_a_conflict_in_a_task_group_is_retried(store):
 @pytest.mark.parametrize("kind", ENGINES)
 @in_loop
 async def test_an_error_that_leaves_a_session_discards_only_its_work(store, kind):
-    async with database(kind, store.address, uncommitted="keep") as db, db.transaction(store.shard(1)) as connection:
+    shard = store.shard(1)
+    async with database(kind, store.address, explicit_commits=False) as db, db.transaction(shard) as connection:
         for value in range(1, 5):
             with suppress(ZeroDivisionError):
                 async with AsyncSession(bind=connection) as session:
@@ -324,7 +331,8 @@ async def test_closing_a_session_never_commits_a_failed_row(store, kind):
         finally:
             await session.close()
 
-    async with database(kind, store.address, uncommitted="keep") as db, db.transaction(store.shard(1)) as connection:
+    shard = store.shard(1)
+    async with database(kind, store.address, explicit_commits=False) as db, db.transaction(shard) as connection:
         for value in range(2, 5):
             try:
                 await handle(value)
@@ -350,7 +358,7 @@ async def test_concurrent_sessions_fail_their_block_even_if_the_error_is_caught(
 
 
 @pytest.mark.parametrize("kind", ENGINES)
-@pytest.mark.parametrize("choice, stored", [("discard", [1, 3]), ("keep", [1, 2, 3, 4]), (None, [1, 3])])
+@pytest.mark.parametrize("choice, stored", [(True, [1, 3]), (False, [1, 2, 3, 4]), (None, [1, 3])])
 @in_loop
 async def test_an_early_return_stores_nothing_unless_the_application_has_chosen_that(store, kind, choice, stored):
     async def deliver(session, value):
@@ -359,10 +367,11 @@ async def test_an_early_return_stores_nothing_unless_the_application_has_chosen_
             await session.commit()
 
     def outcome(value):
-        return suppress() if choice or value % 2 else pytest.raises(weir.sql.RolledBack, match="uncommitted=")
+        is_clear = choice is not None or value % 2
+        return suppress() if is_clear else pytest.raises(weir.sql.RolledBack, match="explicit_commits=")
 
     shard = store.shard(1)
-    async with database(kind, store.address, uncommitted=choice) as db:
+    async with database(kind, store.address, explicit_commits=choice) as db:
         for value in (1, 2, 5):
             with outcome(value):
                 async with db.session(shard) as session:
@@ -371,3 +380,22 @@ async def test_an_early_return_stores_nothing_unless_the_application_has_chosen_
                 async with db.transaction(shard) as connection, AsyncSession(bind=connection) as session:
                     await deliver(session, value + 2)
     assert store.values() == [*stored, 5, 7]
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@in_loop
+async def test_a_session_continues_after_a_rejected_commit_until_it_is_fenced(store, kind):
+    async with database(kind, store.address, explicit_commits=True) as db:
+        with pytest.raises(weir.NotOwner):
+            async with db.session(store.shard(1)) as session:
+                await execute(session, "CREATE TEMP TABLE t (v int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+                await execute(session, "INSERT INTO t VALUES (1), (1)")
+                with pytest.raises(sqlalchemy.exc.IntegrityError):
+                    await session.commit()
+                await session.rollback()
+                await execute(session, store.insert(1))
+                await session.commit()
+                store.write(store.shard(2), 2)
+                await execute(session, store.insert(3))
+                await session.commit()
+    assert store.values() == [1, 2]

@@ -257,7 +257,7 @@ def test_closing_a_session_never_commits_a_failed_row(store, db, row, reaction):
             session.close()
 
     is_clear = reaction == "raise"
-    with nullcontext() if is_clear else pytest.raises(weir.sql.RolledBack, match=r"test_sqlalchemy.py:\d+.*discard"):
+    with nullcontext() if is_clear else pytest.raises(weir.sql.RolledBack, match=r"test_sqlalchemy.py:\d+.*explicit"):
         with db.transaction(store.shard(1)) as connection:
             for value in range(2, 7):
                 with suppress(ZeroDivisionError):
@@ -370,10 +370,10 @@ def test_a_commit_of_the_connection_covers_its_session(store, engine, db, row):
     assert len(engine.dispatch.commit) == 1
 
 
-@pytest.mark.parametrize("choice, health", [(None, "warning"), ("keep", "ok")])
+@pytest.mark.parametrize("choice, health", [(None, "warning"), (False, "ok")])
 def test_a_session_may_commit_some_work_and_leave_the_rest_to_the_block(store, engine, row, choice, health):
     shard = store.shard(1)
-    with weir.sqlalchemy.Database(engine, uncommitted=choice).transaction(shard) as connection:
+    with weir.sqlalchemy.Database(engine, explicit_commits=choice).transaction(shard) as connection:
         with Session(bind=connection) as session:
             book(session, row, 1)
             session.commit()
@@ -409,10 +409,10 @@ SCOPES = [weir.sqlalchemy.Database.session, own_session, unclosed_session]
 @pytest.mark.parametrize("scope", SCOPES)
 @pytest.mark.parametrize("values", [[1, 2], [2, 1]])
 @pytest.mark.parametrize("choice, outcome", [
-    ("discard", ([1], "ok")), ("keep", ([1, 2], "ok")), (None, ([1, 2], "warning")),
+    (True, ([1], "ok")), (False, ([1, 2], "ok")), (None, ([1, 2], "warning")),
 ])
 def test_the_application_chooses_what_an_early_return_means(store, engine, row, scope, values, choice, outcome):
-    db, shard = weir.sqlalchemy.Database(engine, uncommitted=choice), store.shard(1)
+    db, shard = weir.sqlalchemy.Database(engine, explicit_commits=choice), store.shard(1)
     for value in values:
         with scope(db, shard) as session:
             deliver(session, row, value)
@@ -446,21 +446,21 @@ def test_discarding_sessions_store_what_they_would_on_an_engine(store, engine, r
     run(plain)
     plain.dispose()
     expected = store.values()
-    with weir.sqlalchemy.Database(engine, uncommitted="discard").transaction(store.shard(1)) as connection:
+    with weir.sqlalchemy.Database(engine, explicit_commits=True).transaction(store.shard(1)) as connection:
         connection.execute(text(f"DELETE FROM {store.table}"))
         run(connection)
     assert store.values() == expected and 50 < len(expected) < 350
 
 
 def test_the_session_of_a_block_also_discards_the_writes_of_its_connection(store, engine, row):
-    with weir.sqlalchemy.Database(engine, uncommitted="discard").session(store.shard(1)) as session:
+    with weir.sqlalchemy.Database(engine, explicit_commits=True).session(store.shard(1)) as session:
         deliver(session, row, 1)
         session.connection().execute(text(store.insert(2)))
     assert store.values() == [1]
 
 
 def test_a_session_does_not_discard_the_writes_of_another_user_of_the_connection(store, engine, row):
-    db = weir.sqlalchemy.Database(engine, uncommitted="discard")
+    db = weir.sqlalchemy.Database(engine, explicit_commits=True)
     with pytest.raises(weir.sql.RolledBack, match="one session at a time"), own_session(db, store.shard(1)) as session:
         deliver(session, row, 2)
         session.bind.execute(text(store.insert(1)))
@@ -469,7 +469,7 @@ def test_a_session_does_not_discard_the_writes_of_another_user_of_the_connection
 @pytest.mark.parametrize("scope, value", [(SCOPES[0], 2), (SCOPES[0], 4), (own_session, 2)])
 def test_health_reports_a_handler_that_discards_all_its_work(store, engine, row, monkeypatch, scope, value):
     monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    db, shard, seen = weir.sqlalchemy.Database(engine, uncommitted="discard"), store.shard(1), []
+    db, shard, seen = weir.sqlalchemy.Database(engine, explicit_commits=True), store.shard(1), []
     for each in [value] * 6 + [1]:
         with scope(db, shard) as session:
             deliver(session, row, each)
@@ -479,7 +479,7 @@ def test_health_reports_a_handler_that_discards_all_its_work(store, engine, row,
 
 def test_an_abandoned_row_in_every_batch_is_no_alarm(store, engine, row, monkeypatch):
     monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    db, shard = weir.sqlalchemy.Database(engine, uncommitted="discard"), store.shard(1)
+    db, shard = weir.sqlalchemy.Database(engine, explicit_commits=True), store.shard(1)
     for good in range(1, 17, 2):
         with db.transaction(shard) as connection:
             for value in (2, good):
@@ -489,5 +489,141 @@ def test_an_abandoned_row_in_every_batch_is_no_alarm(store, engine, row, monkeyp
 
 
 def test_an_unknown_choice_is_rejected(engine):
-    with pytest.raises(ValueError, match="discard"):
-        weir.sqlalchemy.Database(engine, uncommitted="rollback")
+    with pytest.raises(TypeError, match="True or False"):
+        weir.sqlalchemy.Database(engine, explicit_commits="rollback")
+
+
+@pytest.fixture
+def explicit(engine):
+    return weir.sqlalchemy.Database(engine, explicit_commits=True)
+
+
+def test_each_explicit_commit_is_real_and_its_listeners_run_at_once(store, explicit, row):
+    heard = []
+    with pytest.raises(KeyError), explicit.session(store.shard(1)) as session:
+        event.listen(session, "after_commit", lambda _: heard.append(store.values()))
+        deliver(session, row, 1)
+        skip_duplicate(session, row(v=1))
+        session.connection().connection.cursor().execute(store.insert(3))
+        session.commit()
+        deliver(session, row, 2)
+        raise KeyError
+    assert (heard, store.values()) == ([[1], [1, 3]], [1, 3])
+
+
+@pytest.mark.parametrize("ending", ["commit", "rollback"])
+def test_a_successor_fences_the_next_transaction_of_a_session(store, explicit, row, ending):
+    with pytest.raises(weir.NotOwner), explicit.session(store.shard(1)) as session:
+        session.query(row).all()
+        getattr(session, ending)()
+        store.write(store.shard(2), 2)
+        for value in (3, 5):
+            with suppress(Exception):
+                deliver(session, row, value)
+            session.rollback()
+    assert store.values() == [2]
+
+
+def test_an_explicit_commit_needs_the_lease(store, explicit, row):
+    shard = store.shard(1)
+    with pytest.raises(weir.NotOwner), explicit.session(shard) as session:
+        book(session, row, 1)
+        ownership_of(shard).period.deadline = 0
+        with pytest.raises(weir.NotOwner):
+            session.commit()
+    assert store.values() == []
+
+
+def test_a_cursor_cannot_write_between_two_transactions(store, explicit):
+    with pytest.raises(weir.WeirError, match="SHARD_TX_ENDED"), explicit.session(store.shard(1)) as session:
+        cursor = session.connection().connection.cursor()
+        session.commit()
+        cursor.execute(store.insert(1))
+    assert store.values() == []
+
+
+def test_a_session_refuses_another_isolation_level(store, explicit):
+    with pytest.raises(weir.WeirError, match="create_engine"), explicit.session(store.shard(1)) as session:
+        session.connection(execution_options={"isolation_level": "SERIALIZABLE"})
+
+
+def test_commits_excuse_a_long_session_until_it_catches_an_error(store, explicit, row, monkeypatch):
+    shard, seen = store.shard(1), []
+    monkeypatch.setattr("weir._sql.fenced.BLOCK_STALL", 0)
+    with explicit.session(shard) as session:
+        seen.append(health_of(shard))
+        monkeypatch.setattr("weir._sql.fenced.BLOCK_STALL", 30)
+        deliver(session, row, 1)
+        seen.append(health_of(shard))
+        monkeypatch.setattr("weir._sql.fenced.BLOCK_STALL", 0)
+        logging.error("the carrier is down")
+        deliver(session, row, 3)
+        seen.append(health_of(shard))
+    assert seen == ["stalled", "ok", "warning"]
+
+
+@pytest.mark.parametrize("scope", SCOPES)
+def test_the_uncommitted_writes_of_a_function_are_discarded(store, explicit, scope):
+    if not store.driver.startswith("psycopg"):
+        pytest.skip("the function is written for PostgreSQL")
+    with scope(explicit, store.shard(1)) as session:
+        session.execute(text(f"CREATE FUNCTION pg_temp.reserve() RETURNS void LANGUAGE sql AS '{store.insert(1)}'"))
+        session.commit()
+        session.execute(text("SELECT pg_temp.reserve()"))
+    assert store.values() == []
+
+
+@pytest.mark.parametrize("scope, choice", [(SCOPES[0], True), (own_session, True), (own_session, None)])
+def test_an_update_that_finds_no_row_needs_no_commit(store, engine, monkeypatch, scope, choice):
+    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
+    db, shard = weir.sqlalchemy.Database(engine, explicit_commits=choice), store.shard(1)
+    for _ in range(6):
+        with scope(db, shard) as session:
+            session.execute(text(f"UPDATE {store.table} SET v = 0"))
+    assert health_of(shard) == "ok"
+
+
+@pytest.mark.parametrize("reaction", ["assign", "add"])
+def test_marking_an_object_in_an_except_clause_counts_as_a_failure(store, explicit, row, monkeypatch, reaction):
+    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
+    shard, seen = store.shard(1), []
+    store.write(shard, 1)
+    for number, batch in enumerate(["x"] * 6 + ["1x"] * 6):
+        with explicit.session(shard) as session:
+            order = session.query(row).filter(row.v > 0).one()
+            for response in batch:
+                try:
+                    int(response)
+                    order.v += 1
+                except ValueError:
+                    if reaction == "assign":
+                        order.v += 2
+                    else:
+                        session.add(row(v=-number))
+            session.commit()
+        seen.append(health_of(shard))
+    assert seen[5:] == ["warning"] + ["ok"] * 6
+
+
+def test_each_deferred_listener_finds_the_attributes_of_its_commit(store, db, row):
+    shard, sent = store.shard(1), []
+    with db.transaction(shard) as connection, Session(bind=connection) as session:
+        event.listen(session, "after_commit", lambda s: sent.extend(vars(s).pop("changes")))
+        for value in (1, 3):
+            session.changes = [value]
+            deliver(session, row, value)
+    assert (sent, health_of(shard)) == ([1, 3], "ok")
+
+
+@pytest.mark.parametrize("pattern", ["values", "object", "overwritten", "listener"])
+def test_health_warns_if_deferred_listeners_see_a_later_state(store, db, row, pattern):
+    shard, order = store.shard(1), row(v=0)
+    with db.session(shard) as session:
+        for value in (1, 3):
+            if value == 1 or pattern == "listener":
+                event.listen(session, "after_commit", lambda _: None)
+            if pattern == "overwritten":
+                session.info.clear()
+            session.info.setdefault("queue", []).append(order if pattern == "object" else value)
+            deliver(session, row, value)
+    assert health_of(shard) == ("ok" if pattern == "values" else "warning")

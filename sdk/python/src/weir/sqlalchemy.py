@@ -18,7 +18,7 @@ from weir._sql.async_fenced import AsyncFence
 from weir._sql.block import Block
 from weir._sql.fenced import Fence, Loan
 from weir._sql.orm import Binding, listen_to, roll_back_on_async_exit
-from weir._sql.session_policy import Choice, SessionPolicy
+from weir._sql.session_policy import SessionPolicy
 from weir._sql.turns import Turns
 from weir._sql.waits import TaskWaits
 
@@ -31,37 +31,35 @@ __all__ = ["AsyncDatabase", "Database"]
 class Database(Fence[Connection]):
     """Runs fenced transactions on an engine with one of the drivers of `weir.sql`, and gives your code a Connection.
 
-    `uncommitted` says what becomes of the writes of a session that ends without `commit()`: "discard" them, as a
-    session on an engine does, or "keep" them for the block's commit. docs/shards/python.md describes the default.
+    Set `explicit_commits` if your sessions call `commit()` for all work that should stay, as on an engine. If it is
+    False, a block also commits what its sessions have left uncommitted. docs/shards/python.md describes the default.
     """
 
     def __init__(
         self, engine: Engine, idle_timeout: float | None = None, parallel: bool = False,
-        *, uncommitted: Choice | None = None,
+        *, explicit_commits: bool | None = None,
     ) -> None:
         super().__init__(engine, idle_timeout, parallel)
         if engine.dialect.is_async and not isinstance(self._waits, TaskWaits):
             raise TypeError("this engine has an async driver; use weir.sqlalchemy.AsyncDatabase")
         listen_to(engine)
-        self._policy = SessionPolicy(uncommitted, keeps_in_doubt=not engine.dialect.is_async)
+        self._policy = SessionPolicy(explicit_commits, keeps_in_doubt=not engine.dialect.is_async)
         self._engine = engine
         self._turns = Turns(_capacity(engine.pool), self._waits)
 
     @contextmanager
     def session(self, shard: Shard, read_only: bool = False, **options: Any) -> Iterator[Session]:
-        """Is `transaction` for the ORM. The session is flushed at the end, unless `uncommitted` is "discard".
+        """With `explicit_commits`, this is an ordinary session, each of whose transactions is fenced.
 
-        Its own `commit` only flushes, and `rollback` undoes the work since then. Listeners of `after_commit` run once
-        the block has committed.
+        Otherwise it is `transaction` for the ORM, and is flushed at the end. Its own `commit` then only flushes, and
+        `rollback` undoes the work since then. Listeners of `after_commit` run once the block has committed.
         """
         with ExitStack() as after_listeners, self.transaction(shard, read_only) as connection:
             if binds := options.get("binds"):
                 options["binds"] = {key: connection if self._is_engine(bind) else bind for key, bind in binds.items()}
             handle = self._new_session(connection, options)
             session = after_listeners.enter_context(getattr(handle, "sync_session", handle))
-            binding = Binding.of(session.bind)
-            binding.adopt(session)
-            with binding.sessions.owned_by(session):
+            with Binding.of(session.bind).owned_by(session):
                 yield handle
 
     def _is_engine(self, bind: object) -> bool:
@@ -126,11 +124,11 @@ class AsyncDatabase(AsyncFence["AsyncConnection"]):
     """Is `Database` for an AsyncEngine with asyncpg or psycopg, and gives your code an AsyncConnection."""
 
     def __init__(
-        self, engine: "AsyncEngine", idle_timeout: float | None = None, *, uncommitted: Choice | None = None,
+        self, engine: "AsyncEngine", idle_timeout: float | None = None, *, explicit_commits: bool | None = None,
     ) -> None:
         if not hasattr(engine, "sync_engine"):
             raise TypeError("this engine is not from create_async_engine; use weir.sqlalchemy.Database")
-        self._database = _BridgedDatabase(engine, idle_timeout, uncommitted)
+        self._database = _BridgedDatabase(engine, idle_timeout, explicit_commits)
         super().__init__(self._database, greenlet_spawn)
 
     def session(
@@ -143,10 +141,10 @@ class AsyncDatabase(AsyncFence["AsyncConnection"]):
 class _BridgedDatabase(Database):
     _waits = TaskWaits(greenlet_spawn)
 
-    def __init__(self, engine: "AsyncEngine", idle_timeout: float | None, uncommitted: Choice | None) -> None:
+    def __init__(self, engine: "AsyncEngine", idle_timeout: float | None, explicit_commits: bool | None) -> None:
         from sqlalchemy.ext import asyncio as extension
 
-        super().__init__(engine.sync_engine, idle_timeout, uncommitted=uncommitted)
+        super().__init__(engine.sync_engine, idle_timeout, explicit_commits=explicit_commits)
         roll_back_on_async_exit(extension.AsyncSession)
         self._async_engine = engine
         self._extension = extension

@@ -1,6 +1,7 @@
 """The guards of the async drivers."""
 
 import asyncio
+import sys
 import weakref
 from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
@@ -102,7 +103,9 @@ class Asyncpg(AsyncGuard):
     def cover(self, adapter: Any) -> None:
         """asyncpg has no `commit` or `rollback`, so the adapter begins and ends transactions by itself."""
         if not guard_of(adapter):
-            hooks: Hooks = {"commit": self._commit, "rollback": self._rollback, "_start_transaction": self._begin}
+            hooks: Hooks = {
+                "commit": self._commit_adapter, "rollback": self._rollback, "_start_transaction": self._begin,
+            }
             subclass.assign(adapter, self._derive(type(adapter), hooks))
         adapter.commit()  # the pool's ping or a listener may have begun a transaction
         isolation = None if adapter.autocommit else adapter.isolation_level
@@ -122,6 +125,13 @@ class Asyncpg(AsyncGuard):
 
     def _syntax(self, connection: Any) -> syntax.Syntax:
         return syntax.POSTGRES[getattr(connection.get_settings(), "standard_conforming_strings", "on") == "off"]
+
+    def _commit_adapter(self, method: Method, adapter: Any) -> None:
+        """The fence commits past the adapter, which would have translated the driver's error for SQLAlchemy."""
+        try:
+            self._commit(method, adapter)
+        except sys.modules["asyncpg"].PostgresError as error:
+            adapter._handle_exception(error)
 
     async def _begin(self, method: Method, adapter: Any) -> None:
         if not self._caller():

@@ -90,8 +90,8 @@ class AsyncpgLink(PostgreSQL):
         return super().hold(idle)
 
     def commit(self) -> None:
-        wait(self._transaction.commit())
-        self._transaction = None
+        transaction, self._transaction = self._transaction, None  # it cannot roll back after a failed commit
+        wait(transaction.commit())
 
     def rollback(self) -> None:
         if self._transaction:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import NoReturn
 
-from weir._errors import describe
+from weir._errors import NotOwner, WeirError, describe
 from weir._shard import ownership_of
 from weir._sql.caught import Caught
 from weir._sql.claim import Claimer
@@ -29,6 +29,9 @@ class Block:
         self.has_new_work = False  # since the beginning, or the last checkpoint
         self.is_ending = False  # only the last flush remains, which needs no checkpoint
         self.has_checkpoints = False  # commits and rollbacks become checkpoints and rewinds, instead of failures
+        self.is_atomic = True  # otherwise they are real, and the block is a series of fenced transactions
+        self.is_between_transactions = False
+        self.on_progress: Callable[[], None] = lambda: None  # follows each of those commits
         self.on_commit: list[Callable[[], None]] = []
         self._link = link
         self._idle = idle
@@ -74,13 +77,17 @@ class Block:
 
     def checkpoint(self) -> None:
         """Stands in for a commit of the application: `rewind` then keeps the work so far."""
-        if self.has_new_work and not self.is_ending:
+        if not self.is_atomic:
+            self._commit_early()
+        elif self.has_new_work and not self.is_ending:
             self._attempt(self._move_savepoint)
         self.check()
 
     def rewind(self) -> None:
         """Stands in for a rollback of the application. It raises nothing, which would hide the rollback's cause."""
-        if self.is_ending:
+        if not self.is_atomic:
+            self._attempt(self._roll_back_early)
+        elif self.is_ending:
             self.spoil(rolled_back("the session has rolled back during its last flush"))
         elif self._has_earlier_events:
             self.spoil(misused(
@@ -90,9 +97,17 @@ class Block:
         elif self.has_new_work:
             self._attempt(self._undo)
 
+    def resume(self) -> None:
+        """Begins the next transaction of a block that is not atomic."""
+        self._attempt(self._begin_again)
+        self.check()
+
     def commit(self) -> None:
         self.check()
-        ownership_of(self._link.shard).check()
+        if self._link.read_only or not self.is_between_transactions:
+            ownership_of(self._link.shard).check()
+        if self.is_between_transactions:
+            return
         if not self._link.is_intact():
             raise rolled_back(self.caught.explain("the transaction had ended or failed before its commit"))
         try:
@@ -134,6 +149,32 @@ class Block:
             self._has_earlier_events = False
         finally:
             self._is_busy = False
+
+    def _commit_early(self) -> None:
+        """The application may continue after the database has rejected a commit, as for a deferred constraint."""
+        try:
+            self.commit()
+        except (NotOwner, WeirError) as error:
+            self.fail(error)
+        except Exception:
+            self._attempt(self._roll_back_early)
+            raise
+        except BaseException:
+            self.spoil(CommitUnknown("SHARD_COMMIT_UNKNOWN", "a commit was interrupted, and may have taken effect"))
+            raise
+        self.is_between_transactions = True
+        self.caught.writes.checkpoint()
+        self.on_progress()
+
+    def _roll_back_early(self) -> None:
+        if not self.is_between_transactions:
+            self._link.rollback()
+            self.is_between_transactions = True
+
+    def _begin_again(self) -> None:
+        ownership_of(self._link.shard).check()
+        self.begin()
+        self.is_between_transactions = False
 
     def _move_savepoint(self) -> None:
         if self._checkpoints:

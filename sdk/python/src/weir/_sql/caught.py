@@ -5,6 +5,7 @@ show that, because it may record the failure. docs/shards/python.md states the r
 """
 
 import logging
+import math
 import sys
 import threading
 from collections.abc import Callable
@@ -12,6 +13,7 @@ from contextvars import ContextVar
 from enum import Enum, auto
 
 from weir._errors import clip, describe
+from weir._lease import now
 from weir._sql.caught_errors import CaughtError, Tally, root_cause, severity
 from weir._sql.failures import Failure, classify, needs_repair
 from weir._sql.optional import is_optional
@@ -40,6 +42,7 @@ class Caught:
         self.items: int | None = None  # as the function of a poll has said
         self.has_success = False  # the application has called note_success
         self.is_open = True
+        self.first_error_time = math.inf
         self.on_error: Callable[[BaseException], None] | None = None
         self._is_suspect = is_suspect
         self._tally = Tally()
@@ -132,6 +135,13 @@ class Caught:
             self._writing = syntax.writing
         self._statements += 1
 
+    def note_change(self, describe_as_sql: Callable[[], str]) -> None:
+        """Takes a change to an object of an ORM, whose statement may come only after the `try` or `except` clause."""
+        handled = sys.exc_info()[1]
+        if handled or (self._is_suspect and self._last_sql):
+            self.writes.end_statement()
+            self._note_query(describe_as_sql(), True, None, handled)
+
     def explain(self, event: str) -> str:
         """Adds the error that has led to an event."""
         return f"{event} after {clip(describe(self.error), 200)}" if self.error else event
@@ -167,6 +177,7 @@ class Caught:
                 self._finish_latest()
                 self._latest = CaughtError(error, target(self._last_sql)[1], self.writes.moment_of(error))
                 self._first_error_at = min(self._first_error_at, self._statements)
+                self.first_error_time = min(self.first_error_time, now())
                 if self.on_error:
                     self.on_error(error)
             self._latest.note_sighting(error)

@@ -6,6 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Generic, TypeVar
 from weakref import WeakKeyDictionary
 
@@ -14,7 +15,7 @@ from weir._config import Failsafe
 from weir._errors import WeirError, describe
 from weir._lease import now
 from weir._open_calls import Use
-from weir._shard import Shard, ownership_of
+from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
 from weir._sql import background, outer_errors
 from weir._sql.block import Block
 from weir._sql.caught import Caught
@@ -318,6 +319,19 @@ class Fence(ABC, Generic[H]):
     def _expect_response(shard: Shard, call: object) -> None:
         ownership_of(shard).set_stall(call, "SHARD_DATABASE_WAIT", "a call waits for the database", now(), WAIT_STALL)
 
+    @staticmethod
+    def _expect_commit(shard: Shard, call: object) -> None:
+        ownership_of(shard).set_stall(call, "SHARD_DATABASE_WAIT", LONG_BLOCK, now(), BLOCK_STALL)
+
+    def _note_early_commit(self, shard: Shard, call: object, caught: Caught) -> None:
+        """Errors are judged only when a block ends. One that never ends must not hide them behind its commits."""
+        ownership_of(shard).note_progress()
+        if caught.error is None:
+            self._expect_commit(shard, call)
+        else:
+            detail = caught.explain("a session has stayed open") + "; open one for each batch"
+            ownership_of(shard).set_stall(call, ERRORS_CAUGHT, detail, caught.first_error_time, BLOCK_STALL)
+
     @contextmanager
     def _fenced(self, owner: Owner, read_only: bool, call: Attempt) -> Iterator[tuple[Block, H]]:
         shard = owner.shard
@@ -331,7 +345,8 @@ class Fence(ABC, Generic[H]):
             block = Block(link, self._idle_timeout_of(shard), Caught(is_suspect))
             with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()
-                ownership.set_stall(call, "SHARD_DATABASE_WAIT", LONG_BLOCK, now(), BLOCK_STALL)
+                self._expect_commit(shard, call)
+                block.on_progress = partial(self._note_early_commit, shard, call, block.caught)
                 with guard.admitting(block), loan.enter(block) as handle, Listening(block.caught):
                     yield block, handle
                 self._expect_response(shard, call)

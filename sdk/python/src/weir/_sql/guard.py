@@ -100,6 +100,11 @@ class Guard(ABC):
                 self.block = None
                 self._trusted = self._identity()
 
+    def resume(self) -> None:
+        if block := self._caller():
+            with self._trusting():
+                block.resume()
+
     @contextmanager
     def _trusting(self) -> Iterator[None]:
         self._trusted = self._identity()
@@ -165,6 +170,8 @@ class Guard(ABC):
 
     def _require_open(self, block: Block, connection: Any) -> None:
         block.check()
+        if block.is_between_transactions:
+            block.fail(outside_block())
         if self._has_ended(connection):
             with self._trusting():
                 block.fail_as_ended()
@@ -192,7 +199,8 @@ class Guard(ABC):
         if not block:
             method(connection)
             return
-        self._require_open(block, connection)
+        if not block.is_between_transactions:
+            self._require_open(block, connection)
         if not block.has_checkpoints:
             self._refuse("commit()")
         with self._trusting():

@@ -38,14 +38,14 @@ class Listening:
 
 def tell_open_block(error: BaseException) -> bool:
     """Treats an error as if it had been logged. Returns False if the current thread or task is in no block."""
-    if listener := _open_block():
+    if listener := open_block():
         listener.note_logged(error, logging.WARNING)
     return listener is not None
 
 
 def note_items(count: int) -> None:
     """Tells the open block what the function of a poll has returned."""
-    if listener := _open_block():
+    if listener := open_block():
         listener.items = count
 
 
@@ -55,13 +55,13 @@ def note_success(shard: Shard) -> None:
     Call it where the statements cannot show that, as when one of them stores all results of `asyncio.gather`. Inside a
     block, it counts only if the block commits.
     """
-    if listener := _open_block():
+    if listener := open_block():
         listener.has_success = True
     else:
         outer_errors.end_series(shard)
 
 
-def _open_block() -> Caught | None:
+def open_block() -> Caught | None:
     """A task or a pool's function can outlive the block that has started it."""
     listener = _listener.get()
     return listener if listener and listener.is_open else None
@@ -73,7 +73,7 @@ def _listen(record: logging.LogRecord) -> None:
         background.note_logged(error)
     elif record.levelno >= logging.ERROR:  # formatting its arguments could raise, or run queries
         error = LoggedError(record.msg if isinstance(record.msg, str) else f"see the logger {record.name}")
-    if listener := _open_block():
+    if listener := open_block():
         listener.note_logged(error, record.levelno)
     elif error is not None and isinstance(shard := must_fence.get(), Shard):
         outer_errors.note_logged(shard, error, record.levelno)

@@ -1,20 +1,21 @@
 """Keeps SQLAlchemy's connections and sessions inside a fenced transaction."""
 
-from collections import deque
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
-from copy import copy
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import cache, partial, wraps
 from typing import Any, NoReturn
 
-from sqlalchemy import event, inspect
+from sqlalchemy import event
 from sqlalchemy.orm import Session
-from sqlalchemy.orm.attributes import set_committed_value
 from sqlalchemy.pool import Pool
 from sqlalchemy.util import greenlet_spawn
 
+from weir._errors import WeirError
+from weir._sql import orm_changes
 from weir._sql.block import Block, rolled_back
+from weir._sql.commit_listeners import LATE_LISTENERS, CommitListeners
 from weir._sql.guard import guard_of, outside_block
+from weir._sql.ordinary_session import OrdinarySession
 from weir._sql.session_policy import SessionPolicy
 from weir._sql.session_writes import SessionWrites
 
@@ -29,7 +30,9 @@ class Binding:
         self._driver = connection.connection.dbapi_connection
         self._cleanup = ExitStack()
         self._active = True
-        self._queues: dict[Any, dict[Any, Any]] = {}  # by session, what its listeners have yet to see
+        self._policy = policy
+        self._listeners: dict[Any, CommitListeners] = {}  # by session
+        self.ordinary: OrdinarySession | None = None
         self.sessions = SessionWrites(connection, block, policy, self.rewind)
 
     @staticmethod
@@ -49,11 +52,21 @@ class Binding:
                 connection.begin()
                 yield connection
                 self.sessions.end_all()
+                if any(listeners.may_see_later_state for listeners in self._listeners.values()):
+                    self._policy.warn(self.block, LATE_LISTENERS)
         finally:
             self._active = False
         transaction = connection.get_transaction()
-        if transaction is not None and not transaction.is_active:
+        if transaction is not None and not transaction.is_active and self.block.is_atomic:
             self.block.fail(rolled_back("an inner Connection.begin() has rolled the whole transaction back"))
+
+    def owned_by(self, session: Any) -> AbstractContextManager[None]:
+        """Encloses the body of `Database.session`."""
+        if self._policy.discards:
+            self.ordinary = OrdinarySession(self.block)
+            return self.ordinary.running(session)
+        self.adopt(session)
+        return self.sessions.owned_by(session)
 
     def adopt(self, session: Any) -> None:
         """Makes a session's commit a checkpoint, whose listeners wait for the real commit."""
@@ -83,26 +96,15 @@ class Binding:
             self.sessions.note_commit(session)
             self.checkpoint()
         if listeners:
-            loaded = [(instance, dict(inspect(instance).dict)) for instance in session]
-            self.block.on_commit.append(partial(_notify, listeners, session, loaded))
-            if not session.in_nested_transaction():
-                self._keep_queues(session)
+            self._defer(listeners, session)
 
-    def _keep_queues(self, session: Any) -> None:
-        """Applications queue messages in `session.info` for a commit, and clear them at a rollback.
-
-        The commit's listeners have not run yet, so a later rollback would also clear the messages of work that stays.
-        """
-        if session not in self._queues:
-            event.listen(session, "after_soft_rollback", self._restore_queues)
-            self._cleanup.callback(event.remove, session, "after_soft_rollback", self._restore_queues)
-        containers = (list, set, dict, deque)
-        self._queues[session] = {key: copy(v) for key, v in session.info.items() if isinstance(v, containers)}
-
-    def _restore_queues(self, session: Any, transaction: Any) -> None:
-        for key, queue in self._queues[session].items():
-            if not session.info.get(key):
-                session.info[key] = copy(queue)
+    def _defer(self, listeners: Any, session: Any) -> None:
+        if session not in self._listeners:
+            self._listeners[session] = CommitListeners(session, listeners)
+            restore = self._listeners[session].restore_queues
+            event.listen(session, "after_soft_rollback", restore)
+            self._cleanup.callback(event.remove, session, "after_soft_rollback", restore)
+        self.block.on_commit.append(self._listeners[session].defer())
 
     def _refuse_reconnect(self) -> NoReturn:
         if not self._active:
@@ -124,30 +126,36 @@ class _Diverted:
         return getattr(self._listeners, name)
 
 
-def _notify(listeners: Any, session: Any, loaded: list[tuple[Any, dict[str, Any]]]) -> None:
-    """Listeners normally run before a commit expires the objects, and could not load them now."""
-    for instance, values in loaded:
-        for name in inspect(instance).unloaded & values.keys():
-            set_committed_value(instance, name, values[name])
-    listeners(session)
-
-
 def listen_to(engine: Any) -> None:
     """Adding listeners to the Connection of each block would cost about as much as a statement."""
     if _on_commit not in engine.dispatch.commit:
         event.listen(engine, "before_cursor_execute", _before_statement)
         event.listen(engine, "after_cursor_execute", _after_statement)
+        event.listen(engine, "set_connection_execution_options", _on_options)
         event.listen(engine, "commit", _on_commit)
 
 
 def _before_statement(connection: Any, cursor: Any, sql: str, *_: object) -> None:
-    if hasattr(connection, "_weir_binding"):
+    if ordinary := _ordinary_of(connection):
+        ordinary.prepare()
+    elif hasattr(connection, "_weir_binding"):
         Binding.of(connection).sessions.note_statement(sql)
 
 
-def _after_statement(connection: Any, *_: object) -> None:
+def _after_statement(connection: Any, cursor: Any, sql: str, *_: object) -> None:
     if hasattr(connection, "_weir_binding"):
-        Binding.of(connection).sessions.note_result()
+        (_ordinary_of(connection) or Binding.of(connection).sessions).note_result(sql, cursor)
+
+
+def _on_options(connection: Any, options: dict[str, Any]) -> None:
+    """SQLAlchemy does not know that the fence begins the transactions, and asyncpg would ignore the level."""
+    if "isolation_level" in options and _ordinary_of(connection):
+        remedy = "pass isolation_level to create_engine instead"
+        raise WeirError("SHARD_FENCE_UNAVAILABLE", f"a fenced session cannot change its isolation level; {remedy}")
+
+
+def _ordinary_of(connection: Any) -> OrdinarySession | None:
+    return Binding.of(connection).ordinary if hasattr(connection, "_weir_binding") else None
 
 
 def _on_commit(connection: Any) -> None:
@@ -157,7 +165,9 @@ def _on_commit(connection: Any) -> None:
 
 def _after_begin(session: Any, transaction: Any, connection: Any) -> None:
     """Also covers a session of the application's own. Its rollback must not undo the block's earlier statements."""
-    if hasattr(connection, "_weir_binding"):
+    if ordinary := _ordinary_of(connection):
+        ordinary.prepare()  # the application may use the driver's own cursors
+    elif hasattr(connection, "_weir_binding"):
         Binding.of(connection).adopt(session)
         Binding.of(connection).checkpoint()
         transaction._weir_binding = Binding.of(connection)
@@ -166,7 +176,7 @@ def _after_begin(session: Any, transaction: Any, connection: Any) -> None:
 
 
 def _after_transaction_create(session: Any, transaction: Any) -> None:
-    if transaction.parent is None and hasattr(session.bind, "_weir_binding"):
+    if transaction.parent is None and hasattr(session.bind, "_weir_binding") and not _ordinary_of(session.bind):
         Binding.of(session.bind).rejoin()
 
 
@@ -240,6 +250,7 @@ def roll_back_on_async_exit(async_session: Any) -> None:
 
 
 _roll_back_on_exit()
+orm_changes.install()
 event.listen(Session, "after_begin", _after_begin)
 event.listen(Session, "after_transaction_create", _after_transaction_create)
 event.listen(Session, "after_rollback", _after_rollback)

@@ -6,7 +6,6 @@ they stay, and applications that only flush rely on that. Nothing that a session
 
 from collections.abc import Hashable
 from functools import partial
-from typing import Literal
 
 from weir._lease import now
 from weir._log import log
@@ -14,17 +13,17 @@ from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
 from weir._sql.block import Block
 from weir._sql.failures import RolledBack
 
-Choice = Literal["discard", "keep"]
-HOW_TO_CHOOSE = 'pass uncommitted="discard" to the database if your code calls commit() for all work, or else "keep"'
+HOW_TO_CHOOSE = "pass explicit_commits=True to the database if your code calls commit() for all work, or else False"
 
 
 class SessionPolicy:
     """Release 0.4.0 had no choice and kept all writes, so a database that existed then `keeps_in_doubt`."""
 
-    def __init__(self, choice: Choice | None, keeps_in_doubt: bool) -> None:
-        if choice not in (None, "discard", "keep"):
-            raise ValueError(f'uncommitted must be "discard" or "keep", not {choice!r}')
-        self.choice = choice
+    def __init__(self, explicit_commits: bool | None, keeps_in_doubt: bool) -> None:
+        if explicit_commits not in (None, True, False):
+            raise TypeError(f"explicit_commits must be True or False, not {explicit_commits!r}")
+        self.discards = bool(explicit_commits)
+        self.is_chosen = explicit_commits is not None
         self._keeps_in_doubt = keeps_in_doubt
         self._commits_itself: dict[Hashable, set[bool]] = {}  # by the call site of `Database.session`
         self._logged: set[str] = set()
@@ -38,12 +37,15 @@ class SessionPolicy:
     def doubt(self, block: Block, problem: str, are_stored: bool = False) -> None:
         """Handles writes that may be unwanted, if the application has not chosen."""
         if self._keeps_in_doubt or are_stored:
-            detail = f"a session {problem}, and its block has committed them; {HOW_TO_CHOOSE}"
-            block.on_commit.insert(0, partial(self._warn, block.link.shard, detail))  # a listener may raise
+            self.warn(block, f"a session {problem}, and its block has committed them; {HOW_TO_CHOOSE}")
         else:
             refuse(block, problem, HOW_TO_CHOOSE)
 
-    def _warn(self, shard: Shard, detail: str) -> None:
+    def warn(self, block: Block, detail: str) -> None:
+        """Reports to health once the block has committed, ahead of the listeners, which may raise."""
+        block.on_commit.insert(0, partial(self._report, block.link.shard, detail))
+
+    def _report(self, shard: Shard, detail: str) -> None:
         """The report lasts as long as the shard runs here, because later work does not repair the data."""
         if detail not in self._logged:
             self._logged.add(detail)

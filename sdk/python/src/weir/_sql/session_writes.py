@@ -9,12 +9,10 @@ from typing import Any
 from weir._sql.block import Block
 from weir._sql.session_policy import HOW_TO_CHOOSE, SessionPolicy, refuse
 from weir._sql.sites import call_site, describe_site
-from weir._sql.syntax import POSTGRES
-from weir._sql.uncommitted import Uncommitted, has_skipped_commit
-
-
-class WorkDiscarded(Exception):
-    """Counts as a caught error, so that health reports a handler that never commits."""
+from weir._sql.syntax import may_have_effects
+from weir._sql.uncommitted import (
+    Uncommitted, WorkDiscarded, has_changed_rows, has_skipped_commit, has_unflushed_changes, is_write,
+)
 
 
 class SessionWrites:
@@ -23,7 +21,7 @@ class SessionWrites:
         self._block = block
         self._policy = policy
         self._rewind = rewind
-        self._owner: Any = None  # the session of `Database.session`, which lends the application its connection
+        self._owner: Any = None  # the session of `Database.session`
         self._has_owner_committed = False
         self._followed: set[Any] = set()
         self._uncommitted: dict[Any, Uncommitted] = {}  # by session
@@ -39,7 +37,7 @@ class SessionWrites:
 
     @contextmanager
     def owned_by(self, session: Any) -> Iterator[None]:
-        """Encloses the body of `Database.session`."""
+        """Commits the remaining work of `Database.session` at the end."""
         def note_error(error: BaseException) -> None:
             if has_skipped_commit(error) and self._has_work(session):
                 self._interrupted.add(session)
@@ -47,11 +45,7 @@ class SessionWrites:
         self._owner = session
         self._block.caught.on_error = note_error
         yield
-        if self._policy.choice == "discard":
-            if session not in self._uncommitted and self._has_work(session) and not self._block.caught.latest_error:
-                self._count_discarded("its changes")
-            return
-        if not self._policy.choice:
+        if not self._policy.is_chosen:
             self._review_owner()
         self._block.is_ending = True
         session.commit()
@@ -60,18 +54,19 @@ class SessionWrites:
         self._writing = None
         if self._block.is_ending or not self._followed:
             return
-        if not POSTGRES[False].writing(sql):  # the dialects agree on the first word
+        if not is_write(sql) and not (self._policy.discards and may_have_effects(sql)):
             return
-        session = _writing_session() or self._owner
+        session = _writing_session()
         self._writers.add(session)
         if session in self._followed:
             if session not in self._uncommitted:
                 self._uncommitted[session] = Uncommitted(session, self._block.caught)
             self._writing = self._uncommitted[session]
 
-    def note_result(self) -> None:
+    def note_result(self, sql: str, cursor: Any) -> None:
         if self._writing:
             self._writing.dismiss_errors()
+            self._writing.has_changed_rows |= has_changed_rows(sql, cursor)
 
     def note_connection_commit(self) -> None:
         self._uncommitted.clear()
@@ -109,9 +104,9 @@ class SessionWrites:
         writes = self._uncommitted.pop(session, None)
         if not writes:
             return
-        if self._policy.choice == "discard" or writes.is_closed_by_error:
+        if self._policy.discards or writes.is_closed_by_error:
             self._discard(session, writes)
-        elif not self._policy.choice:
+        elif writes.has_changed_rows and not self._policy.is_chosen:
             problem = f"has neither committed nor rolled back {writes}"
             if (error := writes.caught_error) and has_skipped_commit(error):
                 refuse(self._block, problem, HOW_TO_CHOOSE)
@@ -140,20 +135,16 @@ class SessionWrites:
             return
         error = writes.caught_error
         self._rewind()
-        if error:
-            self._block.caught.note_error(error, set())
-        elif not writes.is_closed_by_error:
-            self._count_discarded(str(writes))
-
-    def _count_discarded(self, work: str) -> None:
-        self._block.caught.note_error(WorkDiscarded(f"a session has ended without a commit() of {work}"), set())
+        if writes.has_changed_rows and not writes.is_closed_by_error:
+            self._block.caught.note_error(error or WorkDiscarded(str(writes)), set())
 
     def _refuse_to_undo(self, writes: Uncommitted) -> None:
         remedy = "use one session at a time, and end it before the connection is used for anything else"
         refuse(self._block, f"cannot undo {writes}, because other work has begun since", remedy)
 
     def _has_work(self, session: Any) -> bool:
-        return session in self._uncommitted or bool(session.new or session.dirty or session.deleted)
+        writes = self._uncommitted.get(session)
+        return bool(writes and writes.has_changed_rows) or has_unflushed_changes(session)
 
 
 def _writing_session() -> Any:

@@ -22,6 +22,12 @@ _HARMLESS = re.compile(
 )
 _NESTED_WRITE = re.compile(r" (INTO|DELETE|(?<! FOR )(?<! KEY )UPDATE) ")
 _MAYBE_NESTED = re.compile(r";|\b(?:INTO|DELETE|UPDATE)\b", re.IGNORECASE)
+# The common words before a parenthesis that name no function with effects.
+_PURE = (
+    "ABS|ALL|AND|ANY|AS|AVG|BY|CAST|COALESCE|COUNT|DISTINCT|EXISTS|FILTER|FROM|IN|JOIN|LOWER|MAX|MIN|MOD|NOT|NOW|ON|OR|"
+    "OVER|SELECT|SUM|UNION|UPPER|USING|VALUES|VARCHAR|WHERE"
+)
+_EFFECT = re.compile(rf'^\s*NOTIFY\b|\b(?!(?:{_PURE})\b)\w+["`]?\s*\(', re.IGNORECASE)
 _TARGET = re.compile(r"\s*(INSERT|UPDATE|DELETE)\s+(?:(?:INTO|FROM)\s+)?([^\s(]+)", re.IGNORECASE)
 
 
@@ -94,6 +100,11 @@ def target(sql: str | bytes) -> tuple[str, str]:
     """Returns the first word and the table of a plain INSERT, UPDATE or DELETE in upper case, or two empty strings."""
     match = _TARGET.match(_text(sql))
     return (match[1].upper(), match[2].upper()) if match else ("", "")
+
+
+def may_have_effects(query: str) -> bool:
+    """Reports whether a statement notifies, or calls a function that may write."""
+    return bool(_EFFECT.search(query))
 
 
 def _text(sql: str | bytes) -> str:

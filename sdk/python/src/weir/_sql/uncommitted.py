@@ -10,12 +10,21 @@ from weir._sql.caught import Caught
 from weir._sql.optional import is_optional
 from weir._sql.paths import own_entries
 from weir._sql.sites import call_site, describe_site
+from weir._sql.syntax import POSTGRES, target
+
+
+class WorkDiscarded(Exception):
+    """Counts as a caught error, so that health reports a handler that never commits."""
+
+    def __init__(self, work: str) -> None:
+        super().__init__(f"a session has ended without a commit() of {work}")
 
 
 class Uncommitted:
     def __init__(self, session: Any, caught: Caught) -> None:
         self.is_behind_checkpoint = False  # another session has begun or committed, so a rewind would not reach them
         self.is_closed_by_error = False
+        self.has_changed_rows = False
         self._savepoint = session.get_nested_transaction()  # around the first write
         self._caught = caught
         self._site = call_site()
@@ -47,6 +56,22 @@ class Uncommitted:
 
     def __str__(self) -> str:
         return f"its writes from {describe_site(self._site)}"
+
+
+def is_write(sql: str) -> bool:
+    return bool(POSTGRES[False].writing(sql))  # the dialects agree on the first word
+
+
+def has_changed_rows(sql: str, cursor: Any) -> bool:
+    """SQLite counts the rows of a RETURNING clause only as they are read."""
+    if not target(sql)[0]:
+        return is_write(sql)
+    sqlite = sys.modules.get("sqlite3")
+    return cursor.rowcount != 0 or bool(sqlite and isinstance(cursor, sqlite.Cursor) and cursor.description)
+
+
+def has_unflushed_changes(session: Any) -> bool:
+    return bool(session.new or session.deleted) or any(map(session.is_modified, session.dirty))
 
 
 def has_skipped_commit(error: BaseException) -> bool:
