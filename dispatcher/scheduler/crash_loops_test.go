@@ -143,7 +143,7 @@ func TestCrash_TwoSlowOnesOnTwoWorkersAreBothFound(t *testing.T) {
 	for _, ids := range [][]fsm.DispatcherID{{1, 2}, {4, 7}, {3, 6}} {
 		w := newCrashWorld(t, 9, 2)
 		var harmful int
-		w.crashLoop(700_000, w.poisoned(ids, 10_000, &harmful))
+		w.crashLoop(800_000, w.poisoned(ids, 10_000, &harmful))
 		require.LessOrEqual(t, harmful, 60, ids)
 		for id := poison; id <= 9; id++ {
 			require.Equal(t, slices.Contains(ids, id), w.evidence(id).Isolated(), ids)

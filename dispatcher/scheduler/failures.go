@@ -37,7 +37,7 @@ type Suspect struct {
 	Reason, Detail string
 
 	lastAt uint64 // log index
-	ranMS  uint64 // of a shard, before the latest failure
+	ranMS  uint64 // the shortest run of a shard before one of the failures
 }
 
 // Suspects returns the nodes that the scheduler avoids for a changefeed or a group, sorted by node and changefeed.

@@ -139,6 +139,27 @@ func TestASuspectStaysOneUnderANewName(t *testing.T) {
 	require.EqualValues(t, 4, w.s.Load(successor).Set)
 }
 
+func TestOneLongRunDoesNotDelayTheProbeOfASuspect(t *testing.T) {
+	w := newGroupWorld(t, 12)
+	w.worker("g", "good")
+	unlucky := w.worker("g", "unlucky")
+	w.scheduleFor(3_000)
+	held := w.shardsOn(unlucky)
+	for range 3 {
+		for _, id := range held[1:] {
+			if slices.Contains(w.shardsOn(unlucky), id) {
+				w.endShard(id, "BROKEN", false)
+			}
+		}
+		w.scheduleFor(200)
+	}
+	w.scheduleFor(9_000)
+	w.failOn(1_000, unlucky)
+	require.Len(t, scheduler.Suspects(w.s.View()), 1)
+	w.scheduleFor(62_000)
+	require.NotEmpty(t, w.shardsOn(unlucky))
+}
+
 func TestNewWorkersMustOutliveThoseThatKeepCrashing(t *testing.T) {
 	w := newGroupWorld(t, 8)
 	w.worker("g", "old")

@@ -131,9 +131,11 @@ func (c *workerComparison) findSuspects(h *past) {
 		}
 		first, last := failures[0], failures[len(failures)-1]
 		if c.exceedsAPeer(n, runs, len(failures), first.EndedMS-first.RanMS) {
+			// A timeout takes equally long each time. Runs of different lengths have worked until an error, and were not in vain.
+			shortest := slices.MinFunc(failures, func(a, b *shardRun) int { return cmp.Compare(a.RanMS, b.RanMS) })
 			h.suspects[suspicion{n.Name, c.group.ID}] = Suspect{
 				Node: n.Name, Changefeed: c.group.ID, Failures: len(failures), LastMS: last.EndedMS, Reason: last.Reason, Detail: last.Detail,
-				lastAt: last.EndedAt, ranMS: last.RanMS,
+				lastAt: last.EndedAt, ranMS: shortest.RanMS,
 			}
 		}
 	}

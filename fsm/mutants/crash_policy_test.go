@@ -57,6 +57,7 @@ func policyMutants() (all []leaseMutant) {
 		{"error-goes-back", choose, "case c.streak.length == 1 &&", "case false &&", "TestAShardThatFailsAfterAMoveGoesBack"},
 		{"suspect-worker", suspects, "if len(c.live) < 2 {", "if true {", "TestASuspectStaysOneUnderANewName"},
 		{"suspect-host", suspects, "r.EndedAt < n.RegisteredAt", "false", "TestASuspectStaysOneUnderANewName"},
+		{"shortest-run", suspects, "slices.MinFunc", "slices.MaxFunc", "TestOneLongRunDoesNotDelayTheProbeOfASuspect"},
 		{"broken-shard", suspects, "= !before.Failed() ||", "= true ||", "TestABrokenShardMakesNoWorkerSuspect"},
 		{"peer-comparison", suspects, "if c.exceedsAPeer(", "if true || c.exceedsAPeer(", "TestARareErrorRestartsItsShardAtOnceAndBlamesNoWorker"},
 	} {
