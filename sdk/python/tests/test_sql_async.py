@@ -399,3 +399,17 @@ async def test_a_session_continues_after_a_rejected_commit_until_it_is_fenced(st
                 await execute(session, store.insert(3))
                 await session.commit()
     assert store.values() == [1, 2]
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@in_loop
+async def test_a_session_can_record_the_timeout_of_its_query(store, kind):
+    async with database(kind, store.address, explicit_commits=True) as db, db.session(store.shard(1)) as session:
+        for value in (1, 2):
+            await execute(session, store.insert(-value))
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(execute(session, "SELECT pg_sleep(3)"), 0.1)
+            await session.rollback()
+            await execute(session, store.insert(value))
+            await session.commit()
+    assert store.values() == [1, 2]

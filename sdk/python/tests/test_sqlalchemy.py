@@ -2,6 +2,7 @@
 
 import logging
 import random
+import time
 from contextlib import closing, contextmanager, nullcontext, suppress
 
 import pytest
@@ -15,6 +16,7 @@ import weir
 import weir.sql
 import weir.sqlalchemy
 from weir._shard import ownership_of
+from weir.testing import eventually
 
 LEGACY = sqlalchemy.__version__.startswith("1.")
 DRIVERS = ["psycopg2", "pymysql", "sqlite3"] + ([] if LEGACY else ["psycopg"])
@@ -627,3 +629,72 @@ def test_health_warns_if_deferred_listeners_see_a_later_state(store, db, row, pa
             session.info.setdefault("queue", []).append(order if pattern == "object" else value)
             deliver(session, row, value)
     assert health_of(shard) == ("ok" if pattern == "values" else "warning")
+
+
+def test_the_options_of_a_connection_end_with_its_transaction(store, explicit, row):
+    with explicit.session(store.shard(1)) as session:
+        session.connection(execution_options={"schema_translate_map": {None: "tenant"}})
+        session.commit()
+        deliver(session, row, 1)
+    assert store.values() == [1]
+
+
+def test_a_commit_is_real_although_the_connection_was_used_first(store, explicit, row):
+    with explicit.session(store.shard(1)) as session:
+        session.add(row(v=1))
+        assert sqlalchemy.inspect(session.bind).has_table(store.table)
+        session.commit()
+        assert store.values() == [1]
+
+
+def test_a_second_session_can_use_the_connection_only_between_transactions(store, explicit, row):
+    with pytest.raises(weir.sql.RolledBack, match="second db.session"), explicit.session(store.shard(1)) as session:
+        for value in (1, 3):
+            with Session(session.get_bind()) as second:
+                deliver(second, row, value)
+            session.query(row).all()
+    assert store.values() == [1]
+
+
+@pytest.mark.parametrize("closes", [False, True])
+def test_health_reports_a_session_that_never_makes_its_last_commit(store, explicit, row, monkeypatch, closes):
+    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
+    shard = store.shard(1)
+    for value in range(1, 13, 2):
+        with explicit.session(shard) as session:
+            deliver(session, row, value)
+            session.add(row(v=0))
+            if closes:
+                session.close()
+    assert health_of(shard) == "warning"
+
+
+@pytest.mark.parametrize("has_successor", [False, True])
+def test_a_new_connection_follows_a_rollback_and_is_fenced(store, engine, explicit, row, has_successor):
+    with explicit.session(store.shard(1), binds={row: engine}) as session:
+        book(session, row, 1)
+        session.connection().invalidate()
+        with pytest.raises((weir.WeirError, SQLAlchemyError)):
+            session.query(row).all()
+        session.rollback()
+        if has_successor:
+            store.write(store.shard(2), 2)
+        with pytest.raises(weir.NotOwner) if has_successor else nullcontext():
+            deliver(session, row, 3)
+    assert store.values() == ([2] if has_successor else [3])
+
+
+def test_only_the_time_inside_a_transaction_counts_as_idle(store, engine, row, caplog):
+    if not store.driver.startswith("psycopg"):
+        pytest.skip("the test asks PostgreSQL for its sessions")
+    with weir.sqlalchemy.Database(engine, 2, explicit_commits=True).session(store.shard(1)) as session:
+        deliver(session, row, 1)
+        time.sleep(2.1)
+        pid = session.scalar(text("SELECT pg_backend_pid()"))
+        eventually(lambda: not store.plain(f"SELECT 1 FROM pg_stat_activity WHERE pid = {pid}"))
+        with pytest.raises(SQLAlchemyError):
+            session.commit()
+        session.rollback()
+        deliver(session, row, 3)
+    assert store.values() == [1, 3]
+    eventually(lambda: "raise idle_timeout" in caplog.text)

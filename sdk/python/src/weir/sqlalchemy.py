@@ -2,7 +2,10 @@
 
 import math
 from collections.abc import Iterator
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, ExitStack, contextmanager, suppress
+from contextlib import (
+    AbstractAsyncContextManager, AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress,
+)
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from sqlalchemy.engine import Connection, Engine
@@ -18,6 +21,7 @@ from weir._sql.async_fenced import AsyncFence
 from weir._sql.block import Block
 from weir._sql.fenced import Fence, Loan
 from weir._sql.orm import Binding, listen_to, roll_back_on_async_exit
+from weir._sql.reconnecting import Reconnecting
 from weir._sql.session_policy import SessionPolicy
 from weir._sql.turns import Turns
 from weir._sql.waits import TaskWaits
@@ -54,12 +58,15 @@ class Database(Fence[Connection]):
         Otherwise it is `transaction` for the ORM, and is flushed at the end. Its own `commit` then only flushes, and
         `rollback` undoes the work since then. Listeners of `after_commit` run once the block has committed.
         """
-        with ExitStack() as after_listeners, self.transaction(shard, read_only) as connection:
+        open_block = partial(self.transaction, shard, read_only)
+        with ExitStack() as after_listeners, ExitStack() as block:
+            connection = block.enter_context(open_block())
             if binds := options.get("binds"):
                 options["binds"] = {key: connection if self._is_engine(bind) else bind for key, bind in binds.items()}
             handle = self._new_session(connection, options)
             session = after_listeners.enter_context(getattr(handle, "sync_session", handle))
-            with Binding.of(session.bind).owned_by(session):
+            block.enter_context(Binding.of(session.bind).owned_by(session))
+            with Reconnecting(session, block, open_block).installed() if self._policy.discards else nullcontext():
                 yield handle
 
     def _is_engine(self, bind: object) -> bool:

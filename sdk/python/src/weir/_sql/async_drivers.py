@@ -128,9 +128,10 @@ class Asyncpg(AsyncGuard):
 
     def _commit_adapter(self, method: Method, adapter: Any) -> None:
         """The fence commits past the adapter, which would have translated the driver's error for SQLAlchemy."""
+        asyncpg = sys.modules["asyncpg"]
         try:
             self._commit(method, adapter)
-        except sys.modules["asyncpg"].PostgresError as error:
+        except (asyncpg.PostgresError, asyncpg.InterfaceError) as error:
             adapter._handle_exception(error)
 
     async def _begin(self, method: Method, adapter: Any) -> None:

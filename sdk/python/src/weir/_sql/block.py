@@ -15,8 +15,8 @@ from weir._sql.failures import CommitUnknown, RolledBack, is_certain
 def rolled_back(cause: str) -> RolledBack:
     return RolledBack(
         "SHARD_TX_ROLLED_BACK",
-        f"{cause}, so nothing is committed; let the block end the transaction, and let errors leave the block or use "
-        "a savepoint",
+        f"{cause}, so the transaction is not committed; let the block end it, and let errors leave the block or use a "
+        "savepoint",
     )
 
 

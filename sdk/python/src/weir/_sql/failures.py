@@ -13,6 +13,13 @@ class RolledBack(WeirError):
     """The transaction was rolled back, because the block has ignored an error or has tried to end it."""
 
 
+class WorkDiscarded(Exception):
+    """Counts as a caught error, so that health reports a handler that never commits."""
+
+    def __init__(self, work: str) -> None:
+        super().__init__(f"a session has ended without a commit() of {work}")
+
+
 class Failure(Enum):
     CONFLICT = auto()  # because of another transaction
     DISCONNECTED = auto()

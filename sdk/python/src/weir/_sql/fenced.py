@@ -157,6 +157,7 @@ class Fence(ABC, Generic[H]):
             state.outage.note_failure(shard, error, call.began, has_run=bool(entered))
             if entered:
                 call.failed(error, caught=entered[0].caught)
+                self._warn_if_idle(shard, call, entered[0].caught.error or error)
             outer_errors.note_failed_block(error)
             raise
         finally:
@@ -305,6 +306,13 @@ class Fence(ABC, Generic[H]):
 
     def _idle_timeout_of(self, shard: Shard) -> float:
         return ownership_of(shard).tenure.lease + 1 if self._idle_timeout is None else self._idle_timeout
+
+    def _warn_if_idle(self, shard: Shard, call: Attempt, error: BaseException) -> None:
+        """The driver's error does not say that the timeout is Weir's."""
+        idle = self._idle_timeout_of(shard)
+        if 0 < idle <= now() - call.began and classify(error) == Failure.DISCONNECTED and not shard.stopping.is_set():
+            log.warning("a long block has lost its connection; if it can send no statement for %g s, raise "
+                        "idle_timeout [SHARD_TX_IDLE]", idle)
 
     def _state(self, shard: Shard) -> _State:
         attached = ownership_of(shard).attachments

@@ -2,33 +2,60 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
+from weir._errors import NotOwner
 from weir._sql.block import Block
+from weir._sql.failures import CommitUnknown, WorkDiscarded
 from weir._sql.guard import guard_of
+from weir._sql.session_policy import refuse
 from weir._sql.sites import call_site, describe_site
-from weir._sql.uncommitted import WorkDiscarded, has_changed_rows, has_unflushed_changes
+from weir._sql.uncommitted import has_changed_rows, has_unflushed_changes
 
 
 class OrdinarySession:
-    def __init__(self, block: Block) -> None:
+    def __init__(self, connection: Any, block: Block) -> None:
+        self._connection = connection
+        self._options = connection.get_execution_options()
         self._block = block
+        self._transaction: Any = None  # of the session that is using the connection
         self._has_writes = False  # in the latest transaction
+
+    @property
+    def may_reconnect(self) -> bool:
+        """Reports whether the connection is lost, and the application has given up the transaction that it had."""
+        is_final = isinstance(self._block.failure, (CommitUnknown, NotOwner))
+        return self._connection.invalidated and self._transaction is None and not is_final
 
     @contextmanager
     def running(self, session: Any) -> Iterator[None]:
-        """A session passes its commits to the driver only if it has begun SQLAlchemy's transaction itself."""
-        block = self._block
-        driver = session.bind.connection.dbapi_connection
-        session.bind.get_transaction().commit()  # sends nothing, while the block is atomic
-        block.is_atomic = False
-        yield
-        has_work = (self._has_writes and not block.is_between_transactions) or has_unflushed_changes(session)
-        session.close()
+        driver = self._connection.connection.dbapi_connection
+        self._connection.get_transaction().commit()  # sends nothing, while the block is atomic
+        self._block.is_atomic = False
+        session.close = partial(self._close, session)  # no event shows the changes that this drops
+        try:
+            yield
+            session.close()
+        finally:
+            del session.close
         driver.rollback()  # the application may have used the connection between the transactions of the session
-        if has_work:
-            work = f"its changes at {describe_site(call_site())}"
-            block.caught.note_error(block.caught.error or WorkDiscarded(work), set())
+
+    def note_begin(self, transaction: Any) -> None:
+        """A session that joins a transaction of its Connection, as after `inspect(session.bind)`, would not commit."""
+        if self._transaction is not None:
+            refuse(self._block, "has begun on the connection of another", "open a second db.session instead")
+            self._block.check()
+        self._transaction = transaction
+        for key, (connection, joined, _, closes) in list(transaction._connections.items()):
+            if connection is self._connection:
+                transaction._connections[key] = (connection, joined, True, closes)
+        self.prepare()  # the application may use the driver's own cursors
+
+    def note_end(self) -> None:
+        """On an engine, the next transaction would have a new Connection, without options such as a tenant's schema."""
+        self._transaction = None
+        self._connection._execution_options = self._options
 
     def prepare(self) -> None:
         """Begins as late as possible, so that the time between two transactions does not count as idle."""
@@ -38,3 +65,10 @@ class OrdinarySession:
 
     def note_result(self, sql: str, cursor: Any) -> None:
         self._has_writes = self._has_writes or has_changed_rows(sql, cursor)
+
+    def _close(self, session: Any) -> None:
+        caught = self._block.caught
+        has_work = (self._has_writes and not self._block.is_between_transactions) or has_unflushed_changes(session)
+        type(session).close(session)
+        if has_work:
+            caught.note_error(caught.error or WorkDiscarded(f"its changes at {describe_site(call_site())}"), set())

@@ -63,7 +63,7 @@ class Binding:
     def owned_by(self, session: Any) -> AbstractContextManager[None]:
         """Encloses the body of `Database.session`."""
         if self._policy.discards:
-            self.ordinary = OrdinarySession(self.block)
+            self.ordinary = OrdinarySession(self._connection, self.block)
             return self.ordinary.running(session)
         self.adopt(session)
         return self.sessions.owned_by(session)
@@ -166,7 +166,9 @@ def _on_commit(connection: Any) -> None:
 def _after_begin(session: Any, transaction: Any, connection: Any) -> None:
     """Also covers a session of the application's own. Its rollback must not undo the block's earlier statements."""
     if ordinary := _ordinary_of(connection):
-        ordinary.prepare()  # the application may use the driver's own cursors
+        if transaction.parent is None:
+            transaction._weir_ordinary = ordinary
+            ordinary.note_begin(transaction)
     elif hasattr(connection, "_weir_binding"):
         Binding.of(connection).adopt(session)
         Binding.of(connection).checkpoint()
@@ -186,7 +188,9 @@ def _after_rollback(session: Any) -> None:
 
 
 def _after_transaction_end(session: Any, transaction: Any) -> None:
-    if transaction.parent is None and (binding := getattr(transaction, "_weir_binding", None)):
+    if ordinary := getattr(transaction, "_weir_ordinary", None):
+        ordinary.note_end()
+    elif transaction.parent is None and (binding := getattr(transaction, "_weir_binding", None)):
         binding.sessions.note_closing(session)
         binding.sessions.end(session)
 

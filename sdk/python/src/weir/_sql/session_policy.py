@@ -56,4 +56,5 @@ class SessionPolicy:
 
 def refuse(block: Block, problem: str, remedy: str) -> None:
     """Raises nothing yet, because the application may be about to raise a better error."""
-    block.spoil(RolledBack("SHARD_TX_ROLLED_BACK", f"a session {problem}, so nothing is committed; {remedy}"))
+    message = f"a session {problem}, so the transaction is not committed; {remedy}"
+    block.spoil(RolledBack("SHARD_TX_ROLLED_BACK", message))

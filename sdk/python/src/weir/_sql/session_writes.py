@@ -7,12 +7,11 @@ from types import FrameType
 from typing import Any
 
 from weir._sql.block import Block
+from weir._sql.failures import WorkDiscarded
 from weir._sql.session_policy import HOW_TO_CHOOSE, SessionPolicy, refuse
 from weir._sql.sites import call_site, describe_site
 from weir._sql.syntax import may_have_effects
-from weir._sql.uncommitted import (
-    Uncommitted, WorkDiscarded, has_changed_rows, has_skipped_commit, has_unflushed_changes, is_write,
-)
+from weir._sql.uncommitted import Uncommitted, has_changed_rows, has_skipped_commit, has_unflushed_changes, is_write
 
 
 class SessionWrites:

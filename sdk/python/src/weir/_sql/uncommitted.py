@@ -13,13 +13,6 @@ from weir._sql.sites import call_site, describe_site
 from weir._sql.syntax import POSTGRES, target
 
 
-class WorkDiscarded(Exception):
-    """Counts as a caught error, so that health reports a handler that never commits."""
-
-    def __init__(self, work: str) -> None:
-        super().__init__(f"a session has ended without a commit() of {work}")
-
-
 class Uncommitted:
     def __init__(self, session: Any, caught: Caught) -> None:
         self.is_behind_checkpoint = False  # another session has begun or committed, so a rewind would not reach them

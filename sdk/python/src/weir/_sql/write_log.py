@@ -3,6 +3,7 @@
 from collections import Counter
 from typing import Any, NamedTuple
 
+from weir._sql.failures import WorkDiscarded
 from weir._sql.paths import Path, current_path, order, whole_path_of
 from weir._sql.syntax import target
 
@@ -45,7 +46,8 @@ class WriteLog:
         return {write.site for write in self._writes if write.follows_error or not only_after_error}
 
     def moment_of(self, error: BaseException) -> Moment:
-        return Moment(whole_path_of(error), self._begun)
+        """A missing commit has no place in the code that a good row would get past."""
+        return Moment(() if isinstance(error, WorkDiscarded) else whole_path_of(error), self._begun)
 
     def has_clean_pass(self, first_error: Moment, last_error: Moment) -> bool:
         """Reports whether a loop has made a whole pass before its first error, or after its last.
