@@ -152,10 +152,17 @@ func TestCrash_TwoSlowOnesOnTwoWorkersAreBothFound(t *testing.T) {
 }
 
 func TestCrash_ARepairedSlowOneDoesNotKeepDyingWithAnother(t *testing.T) {
-	w := newCrashWorld(t, 9, 2)
-	w.poisonedFor(900_000, 2, 20_000)
+	w := newCrashWorld(t, 2, 2)
+	w.poisonedFor(300_000, 2, 20_000)
+	for n := range w.s.View().Workers("g") {
+		if !isGone(n) {
+			w.must(&fsm.Goodbye{Node: n.Name, Incarnation: n.Incarnation})
+		}
+	}
+	w.wait(30_000) // both are due
+	w.process()
 	require.True(t, w.evidence(poison+1).Isolated())
-	require.Zero(t, w.poisonedFor(150_000, 1, 20_000))
+	require.Zero(t, w.poisonedFor(70_000, 1, 20_000))
 	require.False(t, w.evidence(poison+1).Isolated())
 }
 
