@@ -648,12 +648,16 @@ def test_a_commit_is_real_although_the_connection_was_used_first(store, explicit
 
 
 def test_a_second_session_can_use_the_connection_only_between_transactions(store, explicit, row):
-    with pytest.raises(weir.sql.RolledBack, match="second db.session"), explicit.session(store.shard(1)) as session:
-        for value in (1, 3):
-            with Session(session.get_bind()) as second:
-                deliver(second, row, value)
-            session.query(row).all()
-    assert store.values() == [1]
+    def audit(first, value=3):
+        with Session(first.get_bind()) as second:
+            deliver(second, row, value)
+
+    with pytest.raises(weir.sql.RolledBack, match="that one first"), explicit.session(store.shard(1)) as session:
+        event.listen(session, "after_commit", audit)
+        deliver(session, row, 1)
+        session.query(row).all()
+        audit(session, 5)
+    assert store.values() == [1, 3]
 
 
 @pytest.mark.parametrize("closes", [False, True])
@@ -698,3 +702,27 @@ def test_only_the_time_inside_a_transaction_counts_as_idle(store, engine, row, c
         deliver(session, row, 3)
     assert store.values() == [1, 3]
     eventually(lambda: "raise idle_timeout" in caplog.text)
+
+
+@pytest.mark.parametrize("rows, health", [(0, "ok"), (1, "stalled")])
+def test_health_reports_a_function_whose_writes_are_never_committed(store, explicit, monkeypatch, rows, health):
+    if not store.driver.startswith("psycopg"):
+        pytest.skip("only PostgreSQL is asked")
+    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
+    shard = store.shard(1)
+    store.plain(f"CREATE FUNCTION {store.table}() RETURNS void LANGUAGE sql AS '{store.insert(1)} LIMIT {rows}'")
+    for _ in range(6):
+        with explicit.session(shard) as session:
+            session.execute(text(f"SELECT {store.table}()"))
+    assert health_of(shard) == health
+
+
+def test_health_reports_a_session_that_always_loses_its_connection(store, explicit, row, monkeypatch):
+    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
+    shard = store.shard(1)
+    for value in range(1, 25, 2):
+        with explicit.session(shard) as session:
+            session.connection().invalidate()
+            session.rollback()
+            deliver(session, row, value)
+    assert "idle_timeout" in ownership_of(shard).stall().detail

@@ -1,7 +1,7 @@
 """A SQLAlchemy session that behaves as on an engine, except that each of its transactions is fenced."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
 
@@ -9,9 +9,15 @@ from weir._errors import NotOwner
 from weir._sql.block import Block
 from weir._sql.failures import CommitUnknown, WorkDiscarded
 from weir._sql.guard import guard_of
+from weir._sql.optional import optional_step
 from weir._sql.session_policy import refuse
 from weir._sql.sites import call_site, describe_site
+from weir._sql.syntax import may_have_effects
 from weir._sql.uncommitted import has_changed_rows, has_unflushed_changes
+
+# Locking a row also assigns a transaction id, and an UPDATE that finds no row also takes this lock.
+_HAS_WRITTEN = """SELECT txid_current_if_assigned() IS NOT NULL
+    AND EXISTS (SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND mode = 'RowExclusiveLock')"""
 
 
 class OrdinarySession:
@@ -21,6 +27,7 @@ class OrdinarySession:
         self._block = block
         self._transaction: Any = None  # of the session that is using the connection
         self._has_writes = False  # in the latest transaction
+        self._has_calls = False
 
     @property
     def may_reconnect(self) -> bool:
@@ -43,8 +50,8 @@ class OrdinarySession:
 
     def note_begin(self, transaction: Any) -> None:
         """A session that joins a transaction of its Connection, as after `inspect(session.bind)`, would not commit."""
-        if self._transaction is not None:
-            refuse(self._block, "has begun on the connection of another", "open a second db.session instead")
+        if self._transaction is not None and not self._block.is_between_transactions:
+            refuse(self._block, "has begun inside the transaction of another", "commit or roll back that one first")
             self._block.check()
         self._transaction = transaction
         for key, (connection, joined, _, closes) in list(transaction._connections.items()):
@@ -61,14 +68,25 @@ class OrdinarySession:
         """Begins as late as possible, so that the time between two transactions does not count as idle."""
         if self._block.is_between_transactions and (guard := guard_of(self._block.link.connection)):
             self._has_writes = False
+            self._has_calls = False
             guard.resume()
 
     def note_result(self, sql: str, cursor: Any) -> None:
         self._has_writes = self._has_writes or has_changed_rows(sql, cursor)
+        self._has_calls = self._has_calls or may_have_effects(sql)
 
     def _close(self, session: Any) -> None:
         caught = self._block.caught
-        has_work = (self._has_writes and not self._block.is_between_transactions) or has_unflushed_changes(session)
+        has_work = has_unflushed_changes(session) or self._has_uncommitted_writes()
         type(session).close(session)
         if has_work:
             caught.note_error(caught.error or WorkDiscarded(f"its changes at {describe_site(call_site())}"), set())
+
+    def _has_uncommitted_writes(self) -> bool:
+        """Only the database knows whether a function has written."""
+        if self._block.is_between_transactions:
+            return False
+        if self._has_calls and not self._has_writes and self._connection.dialect.name == "postgresql":
+            with suppress(Exception), optional_step():  # the transaction may have failed, and ends anyway
+                return bool(self._connection.exec_driver_sql(_HAS_WRITTEN).scalar())
+        return self._has_writes
