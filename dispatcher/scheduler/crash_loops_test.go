@@ -162,7 +162,7 @@ func TestCrash_ARepairedSlowOneDoesNotKeepDyingWithAnother(t *testing.T) {
 	w.wait(30_000) // both are due
 	w.process()
 	require.True(t, w.evidence(poison+1).Isolated())
-	require.Zero(t, w.poisonedFor(70_000, 1, 20_000))
+	require.Equal(t, 1, w.poisonedFor(150_000, 1, 20_000), "once it is cleared, the other is retried on the only worker")
 	require.False(t, w.evidence(poison+1).Isolated())
 }
 
