@@ -132,6 +132,8 @@ class Asyncpg(AsyncGuard):
         try:
             self._commit(method, adapter)
         except (asyncpg.PostgresError, asyncpg.InterfaceError) as error:
+            if not self.block or self.block.is_atomic:  # the error is that of a savepoint, and fails the block as it is
+                raise
             adapter._handle_exception(error)
 
     async def _begin(self, method: Method, adapter: Any) -> None:
