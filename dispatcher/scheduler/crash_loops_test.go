@@ -79,16 +79,16 @@ func TestCrash_AReleaseThatCrashesAtRandomAgesStarvesNoShard(t *testing.T) {
 	for _, workers := range []int{2, 3} {
 		random := rand.New(rand.NewPCG(1, 1))
 		w, dies := deployCrashing(t, workers, func() uint64 { return 5_000 + random.Uint64N(10_000) })
-		worked, isolatedMS := w.workDuring(400_000, dies)
+		worked, isolatedMS := w.workDuring(400_000, 1_000, dies)
 		require.Positive(t, isolatedMS, "such crashes look like those of several poison shards")
 		require.GreaterOrEqual(t, 100*slices.Min(worked)/slices.Max(worked), 80, "%d workers", workers)
 	}
 }
 
 // workDuring runs a crash loop, and returns for how many milliseconds each of nine shards had a worker.
-func (w *world) workDuring(ms uint64, dies func(fsm.Node, uint64) bool) (workedMS []int, isolatedMS int) {
+func (w *world) workDuring(ms, delayMS uint64, dies func(fsm.Node, uint64) bool) (workedMS []int, isolatedMS int) {
 	workedMS = make([]int, 9)
-	isolatedMS = w.crashLoop(ms, func(n fsm.Node, nowMS uint64) bool {
+	isolatedMS = w.supervise(ms, delayMS, func(n fsm.Node, nowMS uint64) bool {
 		for _, id := range w.shardsOn(n.Incarnation) {
 			workedMS[id-1] += 200
 		}
@@ -99,15 +99,17 @@ func (w *world) workDuring(ms uint64, dies func(fsm.Node, uint64) bool) (workedM
 
 func TestCrash_AReleaseThatCrashesPromptlyStarvesNoShard(t *testing.T) {
 	w, dies := deployCrashing(t, 2, func() uint64 { return 4_000 })
-	workedMS, _ := w.workDuring(300_000, dies)
+	workedMS, _ := w.workDuring(300_000, 1_000, dies)
 	require.GreaterOrEqual(t, slices.Min(workedMS), 300_000*3/4)
 }
 
 func TestCrash_AReleaseOnTheOnlyWorkerCostsEachShardOneRun(t *testing.T) {
-	w, dies := deployCrashing(t, 1, func() uint64 { return 19_000 })
-	workedMS, isolatedMS := w.workDuring(600_000, dies)
-	require.Zero(t, isolatedMS)
-	require.InDelta(t, 29*19_000, slices.Min(workedMS), 5_000)
+	for delayMS, runs := range map[uint64]int{1_000: 30, 11_000: 20 - 1} { // after prompt restarts, no shard waits
+		w, dies := deployCrashing(t, 1, func() uint64 { return 19_000 })
+		workedMS, isolatedMS := w.workDuring(600_000, delayMS, dies)
+		require.Zero(t, isolatedMS)
+		require.InDelta(t, runs*19_000, slices.Min(workedMS), 5_000)
+	}
 }
 
 func TestCrash_ASlowOneIsFoundWhileOnlyOneWorkerIsUpAtATime(t *testing.T) {
@@ -120,6 +122,17 @@ func TestCrash_ASlowOneIsFoundWhileOnlyOneWorkerIsUpAtATime(t *testing.T) {
 	}
 }
 
+// killWithBackoff lets the shard kill the only worker after 10 s, which then takes as long to return.
+func (w *world) killWithBackoff(times int) {
+	for range times {
+		worker, _ := w.awaitPoison()
+		w.scheduleFor(10_000)
+		w.crash(worker.Incarnation)
+		w.wait(10_000)
+		w.process()
+	}
+}
+
 func TestCrash_AShardIsHeldBackUntilTheOthersAreClearedOrASecondWorkerIsUp(t *testing.T) {
 	for waitMS, end := range map[int]func(*world){
 		22_000: func(*world) {},
@@ -127,7 +140,7 @@ func TestCrash_AShardIsHeldBackUntilTheOthersAreClearedOrASecondWorkerIsUp(t *te
 		800:    func(w *world) { w.must(&fsm.ResumeGroup{Name: "g"}) },
 	} {
 		w := newCrashWorld(t, 8, 1)
-		w.kill(slices.Repeat([]int{10_000}, 7)...)
+		w.killWithBackoff(7)
 		w.scheduleFor(2_000)
 		held := slices.Collect(w.s.AbsentDispatchers(1))
 		require.Len(t, held, 4)
@@ -168,8 +181,8 @@ func TestCrash_ARepairedSlowOneDoesNotKeepDyingWithAnother(t *testing.T) {
 
 func TestCrash_ASlowOneStopsWaitingOnceTheOnlyWorkerCrashesWithoutIt(t *testing.T) {
 	w := newCrashWorld(t, 2, 1)
-	w.killUntilIsolated(10_000)
-	w.kill(10_000)
+	w.killWithBackoff(12)
+	require.True(t, w.evidence(poison).Isolated())
 	w.scheduleFor(10_000)
 	w.crash(w.s.Meta().LastIncarnation)
 	w.process()

@@ -22,6 +22,7 @@ func policyMutants() (all []leaseMutant) {
 		{"halves-beside-isolation", "dispatcher/scheduler/crashes.go", "m.trust == reserved", "false", "TestCrash_TwoSlowOnesOnTwoWorkersAreBothFound"},
 		{"halves", halves, "return s.heldBack &&", "return false &&", "TestCrash_ASlowOneIsFoundWhileOnlyOneWorkerIsUpAtATime"},
 		{"other-half", halves, "l.Shards < a.unexplained.Shards ||", "", "TestCrash_AReleaseOnTheOnlyWorkerCostsEachShardOneRun"},
+		{"prompt-restarts", halves, "l.promptRestarts < tiedStrikes", "true", "TestCrash_AReleaseOnTheOnlyWorkerCostsEachShardOneRun"},
 		{"one-search", halves, "&& r.futileMS <= a.isolationMS", "", "TestCrash_AReleaseOnTheOnlyWorkerCostsEachShardOneRun"},
 		{"next-search", halves, "<= a.isolationMS", "== 0", "TestCrash_TwoSlowOnesOnTwoWorkersAreBothFound"},
 		{"whole-turns", waits, "s.slow && !s.doubted", "false", "TestCrash_ARepairedSlowOneDoesNotKeepDyingWithAnother"},

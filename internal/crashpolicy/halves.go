@@ -7,11 +7,22 @@ package crashpolicy
 // the crash, the remaining ones wait in turn. A bad release then crashes again, which evens out the strikes and ends the search.
 func (a *Assessment) holdBack(struck []*record, l *loss) {
 	var candidates int
+	pays := l.promptRestarts < tiedStrikes // a single worker that is always back at once loses less to its crashes than to the search
 	for _, r := range struck {
 		r.heldBack = false
-		if r.mayBeOnlyCause() && r.futileMS <= a.isolationMS { // an isolation may have removed the other cause
+		if pays && r.mayBeOnlyCause() && r.futileMS <= a.isolationMS { // an isolation may have removed the other cause
 			r.heldBack = l.Shards < a.unexplained.Shards || candidates%2 == 1
 			candidates++
+		}
+	}
+}
+
+// countPromptRestarts finds the workers that have started right after the crash of the one before.
+func countPromptRestarts(losses []loss) {
+	for i := 1; i < len(losses); i++ {
+		l, previous := &losses[i], &losses[i-1]
+		if l.RegisteredMS+previous.undetectedMS()+marginMS >= previous.EndedMS && l.RegisteredMS <= previous.EndedMS+HoldMS {
+			l.promptRestarts = previous.promptRestarts + 1
 		}
 	}
 }

@@ -8,6 +8,8 @@ type loss struct {
 
 	// doomed means that workers of its age have crashed even without shards.
 	doomed bool
+	// promptRestarts counts the workers in a row, up to this one, that have each replaced the one before at once.
+	promptRestarts int
 }
 
 // readLosses returns nothing if the latest loss is older than the longest wait and the longest run after it.
@@ -24,6 +26,7 @@ func readLosses(view *fsm.View, group fsm.ChangefeedID) (losses []loss) {
 	}
 	markDoomed(losses)
 	markSameAge(losses)
+	countPromptRestarts(losses)
 	return losses
 }
 
