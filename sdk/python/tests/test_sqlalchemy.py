@@ -617,13 +617,15 @@ def test_each_deferred_listener_finds_the_attributes_of_its_commit(store, db, ro
     assert (sent, health_of(shard)) == ([1, 3], "ok")
 
 
-@pytest.mark.parametrize("pattern", ["values", "object", "overwritten", "listener"])
+@pytest.mark.parametrize("pattern", ["values", "object", "overwritten", "listener", "extended"])
 def test_health_warns_if_deferred_listeners_see_a_later_state(store, db, row, pattern):
     shard, order = store.shard(1), row(v=0)
     with db.session(shard) as session:
         for value in (1, 3):
             if value == 1 or pattern == "listener":
                 event.listen(session, "after_commit", lambda _: None)
+            if pattern == "extended":
+                session.changes = [*getattr(session, "changes", []), value]
             if pattern == "overwritten":
                 session.info.clear()
             session.info.setdefault("queue", []).append(order if pattern == "object" else value)

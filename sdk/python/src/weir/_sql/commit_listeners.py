@@ -60,6 +60,7 @@ class CommitListeners:
         """A `before_commit` listener often leaves the changes in an attribute, which the next commit overwrites."""
         earlier = self._attributes
         self._attributes = {name: v for name, v in vars(self._session).items() if name not in _names_of_sqlalchemy()}
+        self.may_see_later_state |= any(_extends(self._attributes.get(name), old) for name, old in earlier.items())
         return {name: value for name, value in self._attributes.items() if value is not earlier.get(name)}
 
     def _call(self, loaded: list[tuple[Any, dict[str, Any]]], attributes: dict[str, Any]) -> None:
@@ -69,6 +70,13 @@ class CommitListeners:
                 set_committed_value(instance, name, values[name])
         vars(self._session).update(attributes)
         self._listeners(self._session)
+
+
+def _extends(new: object, old: object) -> bool:
+    """A longer copy of a queue may still hold the messages that an immediate listener would have removed."""
+    if not isinstance(new, (list, tuple, set, dict)) or not isinstance(old, (list, tuple, set, dict)):
+        return False
+    return 0 < len(old) < len(new) and set(map(id, old)) <= set(map(id, new))
 
 
 def _ends_with_repeated_object(queue: Any) -> bool:
