@@ -413,3 +413,30 @@ async def test_a_session_can_record_the_timeout_of_its_query(store, kind):
             await execute(session, store.insert(value))
             await session.commit()
     assert store.values() == [1, 2]
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@in_loop
+async def test_a_session_that_reconnects_in_a_child_task_continues_in_its_parent(store, kind):
+    async with database(kind, store.address, explicit_commits=True) as db, db.session(store.shard(1)) as session:
+        for value in (1, 2):
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(execute(session, "SELECT pg_sleep(3)"), 0.1)
+            await session.rollback()
+            await asyncio.create_task(execute(session, store.insert(value)))
+            await execute(session, store.insert(-value))
+            await session.commit()
+    assert store.values() == [-2, -1, 1, 2]
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@pytest.mark.parametrize("statement", ["SET LOCAL app.tenant = 'a'", "CREATE TEMP TABLE t ON COMMIT DROP AS SELECT 1"])
+@in_loop
+async def test_local_state_that_outlives_a_commit_fails_the_block(store, kind, statement):
+    async with database(kind, store.address) as db:
+        with pytest.raises(weir.sql.RolledBack, match="only sets a savepoint"):
+            async with db.transaction(store.shard(1)) as connection, AsyncSession(bind=connection) as session:
+                for each in (statement, store.insert(1)):
+                    await execute(session, each)
+                    await session.commit()
+    assert store.values() == []

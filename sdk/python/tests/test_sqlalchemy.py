@@ -617,20 +617,36 @@ def test_each_deferred_listener_finds_the_attributes_of_its_commit(store, db, ro
     assert (sent, health_of(shard)) == ([1, 3], "ok")
 
 
-@pytest.mark.parametrize("pattern", ["values", "object", "overwritten", "listener", "extended"])
+@pytest.mark.parametrize("pattern", ["values", "object", "overwritten", "listener"])
 def test_health_warns_if_deferred_listeners_see_a_later_state(store, db, row, pattern):
     shard, order = store.shard(1), row(v=0)
     with db.session(shard) as session:
         for value in (1, 3):
             if value == 1 or pattern == "listener":
                 event.listen(session, "after_commit", lambda _: None)
-            if pattern == "extended":
-                session.changes = [*getattr(session, "changes", []), value]
             if pattern == "overwritten":
                 session.info.clear()
             session.info.setdefault("queue", []).append(order if pattern == "object" else value)
             deliver(session, row, value)
     assert health_of(shard) == ("ok" if pattern == "values" else "warning")
+
+
+@pytest.mark.parametrize("kind", [list, tuple, set, dict.fromkeys])
+@pytest.mark.parametrize("clears, outcome", [(True, ([1, 3, 5], "warning")), (False, ([1, 1, 1, 3, 5], "ok"))])
+def test_deferred_listeners_send_a_copied_queue_as_immediate_ones_would(store, db, row, kind, clears, outcome):
+    def send(session):
+        sent.extend(session.queue)
+        if clears:
+            session.queue = kind([])
+
+    shard, sent = store.shard(1), []
+    with own_session(db, shard) as session:
+        event.listen(session, "after_commit", send)
+        session.queue = kind([])
+        for value, messages in {1: [1], 3: [], 5: [3, 5]}.items():
+            session.queue = kind([*session.queue, *messages])
+            deliver(session, row, value)
+    assert (sent, health_of(shard)) == outcome
 
 
 def test_the_options_of_a_connection_end_with_its_transaction(store, explicit, row):
@@ -727,4 +743,34 @@ def test_health_reports_a_session_that_always_loses_its_connection(store, explic
             session.connection().invalidate()
             session.rollback()
             deliver(session, row, value)
-    assert "idle_timeout" in ownership_of(shard).stall().detail
+    assert "idle_timeout" in ownership_of(shard).report().detail
+
+
+@pytest.mark.parametrize("good_rows, is_reported", [(0, True), (2, False)])
+def test_recording_a_lost_connection_is_no_work(store, explicit, row, monkeypatch, good_rows, is_reported):
+    if not store.driver.startswith("psycopg"):
+        pytest.skip("the test ends a session of PostgreSQL")
+    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
+    shard, values = store.shard(1), iter(range(1, 99, 2))
+    for _ in range(5):
+        with explicit.session(shard) as session:
+            for query in ["SELECT pg_terminate_backend(pg_backend_pid())"] + ["SELECT 1"] * good_rows:
+                try:
+                    session.execute(text(query))
+                    deliver(session, row, next(values))
+                except SQLAlchemyError:
+                    session.rollback()
+                    deliver(session, row, -next(values))
+                assert not ownership_of(shard).stall()
+    assert (health_of(shard) != "ok", len(store.values())) == (is_reported, 5 + 5 * good_rows)
+
+
+def test_one_bad_row_in_a_long_batch_is_no_alarm(store, explicit, row, monkeypatch):
+    shard, seen = store.shard(1), []
+    with explicit.session(shard) as session:
+        for value, age in {1: 60, 3: 0}.items():
+            monkeypatch.setattr("weir._sql.caught.now", lambda: weir._lease.now() - age)
+            logging.error("a bad row")
+            deliver(session, row, value)
+            seen.append(health_of(shard))
+    assert seen == ["ok", "warning"]

@@ -58,8 +58,10 @@ class Database(Fence[Connection]):
         Otherwise it is `transaction` for the ORM, and is flushed at the end. Its own `commit` then only flushes, and
         `rollback` undoes the work since then. Listeners of `after_commit` run once the block has committed.
         """
-        open_block = partial(self.transaction, shard, read_only)
-        with ExitStack() as after_listeners, ExitStack() as block:
+        blocks: AbstractContextManager[Any] = nullcontext(partial(self.transaction, shard, read_only))
+        if self._policy.discards:
+            blocks = self._series(shard, read_only)
+        with blocks as open_block, ExitStack() as after_listeners, ExitStack() as block:
             connection = block.enter_context(open_block())
             if binds := options.get("binds"):
                 options["binds"] = {key: connection if self._is_engine(bind) else bind for key, bind in binds.items()}

@@ -12,6 +12,7 @@ from weir._errors import WeirError
 from weir._sql import bridge, subclass, syntax
 from weir._sql.async_links import AsyncpgLink, PsycopgLink
 from weir._sql.block import Block
+from weir._sql.caught import Caught
 from weir._sql.dialects import Link, Owner
 from weir._sql.drivers import Psycopg
 from weir._sql.guard import Guard, Hooks, Method, guard_of, outside_block
@@ -19,8 +20,9 @@ from weir._sql.guard import Guard, Hooks, Method, guard_of, outside_block
 # For how long a cancelled task waits for the server to receive the cancellation of its statement.
 CANCEL_TIMEOUT = 0.5
 
-# The blocks that the current task has entered, or inside which it was created.
-_entered: ContextVar[frozenset[Block]] = ContextVar("weir_blocks", default=frozenset())
+# The blocks that the current task has entered, or inside which it was created. A session may reconnect in a child task,
+# so each is known by the Caught that it shares with its replacement.
+_entered: ContextVar[frozenset[Caught]] = ContextVar("weir_blocks", default=frozenset())
 
 
 class AsyncGuard(Guard):
@@ -35,12 +37,12 @@ class AsyncGuard(Guard):
 
     @contextmanager
     def admitting(self, block: Block) -> Iterator[None]:
-        _entered.set(_entered.get() | {block})
+        _entered.set(_entered.get() | {block.caught})
         try:
             with super().admitting(block):
                 yield
         finally:
-            _entered.set(_entered.get() - {block})
+            _entered.set(_entered.get() - {block.caught})
 
     async def _noting_error(self, operation: Awaitable[Any]) -> Any:
         try:
@@ -55,7 +57,7 @@ class AsyncGuard(Guard):
     def _caller(self, cursor: Any = None) -> Block | None:
         """A task that outlives its block must not join the transaction of the connection's next borrower."""
         block = super()._caller(cursor)
-        if block and block not in _entered.get():
+        if block and block.caught not in _entered.get():
             raise outside_block()
         return block
 

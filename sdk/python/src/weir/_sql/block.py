@@ -32,6 +32,7 @@ class Block:
         self.is_atomic = True  # otherwise they are real, and the block is a series of fenced transactions
         self.is_between_transactions = False
         self.on_progress: Callable[[], None] = lambda: None  # follows each of those commits
+        self.last_check: Callable[[], None] | None = None  # may query the link, and raises to prevent the commit
         self.on_commit: list[Callable[[], None]] = []
         self._link = link
         self._idle = idle
@@ -76,7 +77,7 @@ class Block:
         self._has_earlier_events = self.has_new_work
 
     def checkpoint(self) -> None:
-        """Stands in for a commit of the application: `rewind` then keeps the work so far."""
+        """Serves a commit of the application. In an atomic block, that only makes `rewind` keep the work so far."""
         if not self.is_atomic:
             self._commit_early()
         elif self.has_new_work and not self.is_ending:
@@ -84,7 +85,7 @@ class Block:
         self.check()
 
     def rewind(self) -> None:
-        """Stands in for a rollback of the application. It raises nothing, which would hide the rollback's cause."""
+        """Serves a rollback of the application. It raises nothing, which would hide the rollback's cause."""
         if not self.is_atomic:
             self._attempt(self._roll_back_early)
         elif self.is_ending:
@@ -110,6 +111,8 @@ class Block:
             return
         if not self._link.is_intact():
             raise rolled_back(self.caught.explain("the transaction had ended or failed before its commit"))
+        if self.last_check:
+            self.last_check()
         try:
             self._link.commit()
         except Exception as error:

@@ -43,6 +43,7 @@ class Caught:
         self.has_success = False  # the application has called note_success
         self.is_open = True
         self.first_error_time = math.inf
+        self.last_error_time = 0.0
         self.on_error: Callable[[BaseException], None] | None = None
         self._is_suspect = is_suspect
         self._tally = Tally()
@@ -177,7 +178,8 @@ class Caught:
                 self._finish_latest()
                 self._latest = CaughtError(error, target(self._last_sql)[1], self.writes.moment_of(error))
                 self._first_error_at = min(self._first_error_at, self._statements)
-                self.first_error_time = min(self.first_error_time, now())
+                self.last_error_time = now()
+                self.first_error_time = min(self.first_error_time, self.last_error_time)
                 if self.on_error:
                     self.on_error(error)
             self._latest.note_sighting(error)

@@ -4,7 +4,8 @@ from collections import deque
 from collections.abc import Callable
 from copy import copy
 from functools import cache, partial
-from typing import Any
+from operator import is_
+from typing import Any, NamedTuple
 
 from sqlalchemy import inspect
 from sqlalchemy.orm import Session
@@ -16,9 +17,19 @@ LATE_LISTENERS = (
 )
 
 
+class _Attribute(NamedTuple):
+    """An application's attribute of a session, as of one commit."""
+
+    name: str
+    value: Any
+    additions: Any  # see _additions
+
+
 class CommitListeners:
-    def __init__(self, session: Any, listeners: Any) -> None:
-        self.may_see_later_state = False
+    def __init__(self, session: Any, listeners: Any, warn: Callable[[], None]) -> None:
+        self._may_see_later_state = False
+        self._growing: set[str] = set()  # the attributes that a longer copy has replaced
+        self._warn = warn
         self._session = session
         self._listeners = listeners
         # As of the latest commit.
@@ -52,31 +63,54 @@ class CommitListeners:
         is_overwritten = any(values.get(key) is not earlier for key, earlier in self._values.items())
         has_new_listener = 0 < self._count < len(self._listeners)
         repeats_object = any(map(_ends_with_repeated_object, self._queues.values()))
-        self.may_see_later_state |= is_overwritten or has_new_listener or repeats_object
+        self._may_see_later_state |= is_overwritten or has_new_listener or repeats_object
         self._values = values
         self._count = len(self._listeners)
 
-    def _replaced_attributes(self) -> dict[str, Any]:
+    def _replaced_attributes(self) -> list[_Attribute]:
         """A `before_commit` listener often leaves the changes in an attribute, which the next commit overwrites."""
         earlier = self._attributes
         self._attributes = {name: v for name, v in vars(self._session).items() if name not in _names_of_sqlalchemy()}
-        self.may_see_later_state |= any(_extends(self._attributes.get(name), old) for name, old in earlier.items())
-        return {name: value for name, value in self._attributes.items() if value is not earlier.get(name)}
+        replaced = [
+            _Attribute(name, value, _additions(value, earlier.get(name)))
+            for name, value in self._attributes.items() if value is not earlier.get(name)
+        ]
+        self._growing |= {attribute.name for attribute in replaced if attribute.additions}
+        return replaced
 
-    def _call(self, loaded: list[tuple[Any, dict[str, Any]]], attributes: dict[str, Any]) -> None:
+    def _call(self, loaded: list[tuple[Any, dict[str, Any]]], attributes: list[_Attribute]) -> None:
         """Listeners normally run before a commit expires the objects, and could not load them now."""
         for instance, values in loaded:
             for name in inspect(instance).unloaded & values.keys():
                 set_committed_value(instance, name, values[name])
-        vars(self._session).update(attributes)
+        for attribute in attributes:
+            self._restore(attribute)
+        if self._may_see_later_state:
+            self._warn()
         self._listeners(self._session)
 
+    def _restore(self, attribute: _Attribute) -> None:
+        """A queue that grows by copying still holds the messages that the last commit's listeners have now taken.
 
-def _extends(new: object, old: object) -> bool:
-    """A longer copy of a queue may still hold the messages that an immediate listener would have removed."""
-    if not isinstance(new, (list, tuple, set, dict)) or not isinstance(old, (list, tuple, set, dict)):
-        return False
-    return 0 < len(old) < len(new) and set(map(id, old)) <= set(map(id, new))
+        A new queue that happens to begin with the same objects looks alike, so health warns.
+        """
+        name, value, additions = attribute
+        if additions is not None and not vars(self._session).get(name):
+            self._may_see_later_state = True
+            value = additions if name in self._growing else value
+        vars(self._session)[name] = value
+
+
+def _additions(new: Any, old: Any) -> Any:
+    """Returns what a copy of a queue has gained, or None if `new` is no such copy."""
+    if type(new) is not type(old) or type(old) not in (list, tuple, set, dict) or not 0 < len(old) <= len(new):
+        return None
+    if isinstance(old, set):
+        return new - old if old <= new else None
+    if isinstance(old, dict):
+        is_copy = all(key in new and new[key] is value for key, value in old.items())
+        return {key: value for key, value in new.items() if key not in old} if is_copy else None
+    return new[len(old):] if all(map(is_, old, new)) else None
 
 
 def _ends_with_repeated_object(queue: Any) -> bool:

@@ -61,6 +61,7 @@ class Attempt:
 
     def __init__(self, shard: Shard, kind: str, site: Hashable) -> None:
         self.began = now()
+        self.caught: Caught | None = None  # of its blocks, once the application's code has entered one
         self._shard = shard
         self._kind = kind
         self._key = (kind, site)

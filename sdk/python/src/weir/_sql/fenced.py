@@ -135,36 +135,60 @@ class Fence(ABC, Generic[H]):
         mode the last confirmation, shows that there is no later owner.
         """
         with _open_call(shard):
-            with self._transaction(shard, read_only) as (block, handle):
+            with self._attempt(shard) as call, self._block(shard, read_only, call) as (block, handle):
                 yield handle
             _notify(shard, block)
 
     @contextmanager
-    def _transaction(self, shard: Shard, read_only: bool) -> Iterator[tuple[Block, H]]:
-        ownership = ownership_of(shard)
-        ownership.check()
-        state = self._state(shard)
+    def _series(self, shard: Shard, read_only: bool) -> Iterator[Callable[[], AbstractContextManager[H]]]:
+        """Yields a function that opens one block after another. Health judges them together, as one run."""
+        @contextmanager
+        def open_block(call: Attempt) -> Iterator[H]:
+            with self._block(shard, read_only, call) as (_, handle):
+                yield handle
+
+        with _open_call(shard), self._attempt(shard) as call:
+            yield partial(open_block, call)
+
+    @contextmanager
+    def _attempt(self, shard: Shard) -> Iterator[Attempt]:
+        """Tells health how one run of the application's code has ended."""
+        ownership_of(shard).check()
         site = (self._target, call_site())
         call = Attempt(shard, "a transaction", site)
         background.note_block(shard, site)
+        try:
+            yield call
+        except BaseException as error:
+            if call.caught:
+                call.failed(error, caught=call.caught)
+            outer_errors.note_failed_block(error)
+            raise
+        if call.caught:
+            call.committed(call.caught)
+            outer_errors.note_commit(shard, call.caught)
+
+    @contextmanager
+    def _block(self, shard: Shard, read_only: bool, call: Attempt) -> Iterator[tuple[Block, H]]:
+        """Claims the shard if necessary, opens a block, and tells health whether the database has served it."""
+        ownership = ownership_of(shard)
+        state = self._state(shard)
+        began = now()
         entered = None
         try:
             if not state.claimed:
                 self._claim(shard, state, call)
             with self._fenced(state.owner, read_only, call) as entered:
+                call.caught = entered[0].caught
                 yield entered
         except BaseException as error:
-            state.outage.note_failure(shard, error, call.began, has_run=bool(entered))
+            state.outage.note_failure(shard, error, began, has_run=bool(entered))
             if entered:
-                call.failed(error, caught=entered[0].caught)
-                self._warn_if_idle(shard, call, entered[0].caught.error or error)
-            outer_errors.note_failed_block(error)
+                self._warn_if_idle(shard, began, entered[0].caught.error or error)
             raise
         finally:
             ownership.clear_stall(call)
         state.outage.end(shard)
-        call.committed(entered[0].caught)
-        outer_errors.note_commit(shard, entered[0].caught)
         ownership.note_progress()
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:
@@ -178,7 +202,7 @@ class Fence(ABC, Generic[H]):
         def attempt() -> tuple[Block, T]:
             took = 0.0
             try:
-                with self._transaction(shard, read_only) as (block, handle):
+                with self._attempt(shard) as call, self._block(shard, read_only, call) as (block, handle):
                     began = now()
                     try:
                         return block, function(block, handle)
@@ -307,10 +331,10 @@ class Fence(ABC, Generic[H]):
     def _idle_timeout_of(self, shard: Shard) -> float:
         return ownership_of(shard).tenure.lease + 1 if self._idle_timeout is None else self._idle_timeout
 
-    def _warn_if_idle(self, shard: Shard, call: Attempt, error: BaseException) -> None:
+    def _warn_if_idle(self, shard: Shard, began: float, error: BaseException) -> None:
         """The driver's error does not say that the timeout is Weir's."""
         idle = self._idle_timeout_of(shard)
-        if 0 < idle <= now() - call.began and classify(error) == Failure.DISCONNECTED and not shard.stopping.is_set():
+        if 0 < idle <= now() - began and classify(error) == Failure.DISCONNECTED and not shard.stopping.is_set():
             log.warning("a long block has lost its connection; if it can send no statement for %g s, raise "
                         "idle_timeout [SHARD_TX_IDLE]", idle)
 
@@ -334,7 +358,8 @@ class Fence(ABC, Generic[H]):
     def _note_early_commit(self, shard: Shard, call: object, caught: Caught) -> None:
         """Errors are judged only when a block ends. One that never ends must not hide them behind its commits."""
         ownership_of(shard).note_progress()
-        if caught.error is None:
+        self._state(shard).outage.end(shard)
+        if caught.error is None or caught.last_error_time - caught.first_error_time < BLOCK_STALL:
             self._expect_commit(shard, call)
         else:
             detail = caught.explain("a session has stayed open") + "; open one for each batch"
@@ -350,7 +375,7 @@ class Fence(ABC, Generic[H]):
             guard = guard_for(loan.connection, loan.shared)
             link = guard.link(loan.connection, owner, read_only)
             is_suspect = call.follows_failure or outer_errors.has_errors(shard)
-            block = Block(link, self._idle_timeout_of(shard), Caught(is_suspect))
+            block = Block(link, self._idle_timeout_of(shard), call.caught or Caught(is_suspect))
             with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()
                 self._expect_commit(shard, call)

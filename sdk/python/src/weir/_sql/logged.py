@@ -29,6 +29,7 @@ class Listening:
 
     def __enter__(self) -> None:
         _install()
+        self._listener.is_open = True  # again, if a session has reconnected
         _listener.set(self._listener)
 
     def __exit__(self, *_: object) -> None:

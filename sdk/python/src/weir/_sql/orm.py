@@ -15,6 +15,7 @@ from weir._sql import orm_changes
 from weir._sql.block import Block, rolled_back
 from weir._sql.commit_listeners import LATE_LISTENERS, CommitListeners
 from weir._sql.guard import guard_of, outside_block
+from weir._sql.local_state import LocalState
 from weir._sql.ordinary_session import OrdinarySession
 from weir._sql.session_policy import SessionPolicy
 from weir._sql.session_writes import SessionWrites
@@ -34,6 +35,7 @@ class Binding:
         self._listeners: dict[Any, CommitListeners] = {}  # by session
         self.ordinary: OrdinarySession | None = None
         self.sessions = SessionWrites(connection, block, policy, self.rewind)
+        self._local_state = LocalState(block, policy)
 
     @staticmethod
     def of(connection: Any) -> "Binding":
@@ -52,8 +54,6 @@ class Binding:
                 connection.begin()
                 yield connection
                 self.sessions.end_all()
-                if any(listeners.may_see_later_state for listeners in self._listeners.values()):
-                    self._policy.warn(self.block, LATE_LISTENERS)
         finally:
             self._active = False
         transaction = connection.get_transaction()
@@ -76,6 +76,21 @@ class Binding:
             dispatch.after_commit = _Diverted(listeners, partial(self._committed, listeners))
             self._cleanup.callback(setattr, dispatch, "after_commit", listeners)
 
+    def note_statement(self, sql: str, parameters: object) -> None:
+        if self._connection.dialect.name == "postgresql" and not self._policy.accepts_one_transaction:
+            self._local_state.note_statement(sql, parameters, self.sessions.has_open_session)
+        self.sessions.note_statement(sql)
+
+    def note_connection_commit(self) -> None:
+        self.sessions.note_connection_commit()
+        self._local_state.note_connection_commit()
+
+    def note_end(self, session: Any) -> None:
+        """Follows a session's outermost transaction."""
+        self.sessions.note_closing(session)
+        self.sessions.end(session)
+        self._local_state.note_end()
+
     def rejoin(self) -> None:
         """After a rollback, a session would own the next transaction, and closing it would discard its flushed work."""
         if self._active and not self.block.failure and self._connection.get_transaction() is None:
@@ -94,13 +109,15 @@ class Binding:
     def _committed(self, listeners: Any, session: Any) -> None:
         if not session.in_nested_transaction():
             self.sessions.note_commit(session)
+            self._local_state.note_commit()
             self.checkpoint()
         if listeners:
             self._defer(listeners, session)
 
     def _defer(self, listeners: Any, session: Any) -> None:
         if session not in self._listeners:
-            self._listeners[session] = CommitListeners(session, listeners)
+            warn = partial(self._policy.report, self.block.link.shard, LATE_LISTENERS)
+            self._listeners[session] = CommitListeners(session, listeners, warn)
             restore = self._listeners[session].restore_queues
             event.listen(session, "after_soft_rollback", restore)
             self._cleanup.callback(event.remove, session, "after_soft_rollback", restore)
@@ -135,11 +152,11 @@ def listen_to(engine: Any) -> None:
         event.listen(engine, "commit", _on_commit)
 
 
-def _before_statement(connection: Any, cursor: Any, sql: str, *_: object) -> None:
+def _before_statement(connection: Any, cursor: Any, sql: str, parameters: object, *_: object) -> None:
     if ordinary := _ordinary_of(connection):
         ordinary.prepare()
     elif hasattr(connection, "_weir_binding"):
-        Binding.of(connection).sessions.note_statement(sql)
+        Binding.of(connection).note_statement(sql, parameters)
 
 
 def _after_statement(connection: Any, cursor: Any, sql: str, *_: object) -> None:
@@ -160,7 +177,7 @@ def _ordinary_of(connection: Any) -> OrdinarySession | None:
 
 def _on_commit(connection: Any) -> None:
     if hasattr(connection, "_weir_binding"):
-        Binding.of(connection).sessions.note_connection_commit()
+        Binding.of(connection).note_connection_commit()
 
 
 def _after_begin(session: Any, transaction: Any, connection: Any) -> None:
@@ -191,8 +208,7 @@ def _after_transaction_end(session: Any, transaction: Any) -> None:
     if ordinary := getattr(transaction, "_weir_ordinary", None):
         ordinary.note_end()
     elif transaction.parent is None and (binding := getattr(transaction, "_weir_binding", None)):
-        binding.sessions.note_closing(session)
-        binding.sessions.end(session)
+        binding.note_end(session)
 
 
 def _on_checkin(driver: Any, record: Any) -> None:

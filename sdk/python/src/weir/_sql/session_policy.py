@@ -24,6 +24,7 @@ class SessionPolicy:
             raise TypeError(f"explicit_commits must be True or False, not {explicit_commits!r}")
         self.discards = bool(explicit_commits)
         self.is_chosen = explicit_commits is not None
+        self.accepts_one_transaction = self.is_chosen and not self.discards
         self._keeps_in_doubt = keeps_in_doubt
         self._commits_itself: dict[Hashable, set[bool]] = {}  # by the call site of `Database.session`
         self._logged: set[str] = set()
@@ -41,11 +42,21 @@ class SessionPolicy:
         else:
             refuse(block, problem, HOW_TO_CHOOSE)
 
+    def reject_leftover(self, block: Block, state: str) -> None:
+        """Handles state that a real commit would have ended. Programs of release 0.4.0 only get a warning."""
+        problem = f"has kept {state} after its commit(), which only sets a savepoint here"
+        remedy = "use db.session with explicit_commits=True for real commits, or pass False to accept one transaction"
+        if self._keeps_in_doubt and not self.is_chosen:
+            self.warn(block, f"a session {problem}; {remedy}")
+        else:
+            refuse(block, problem, remedy)
+            block.check()
+
     def warn(self, block: Block, detail: str) -> None:
         """Reports to health once the block has committed, ahead of the listeners, which may raise."""
-        block.on_commit.insert(0, partial(self._report, block.link.shard, detail))
+        block.on_commit.insert(0, partial(self.report, block.link.shard, detail))
 
-    def _report(self, shard: Shard, detail: str) -> None:
+    def report(self, shard: Shard, detail: str) -> None:
         """The report lasts as long as the shard runs here, because later work does not repair the data."""
         if detail not in self._logged:
             self._logged.add(detail)

@@ -29,6 +29,10 @@ class SessionWrites:
         self._interrupted: set[Any] = set()  # an error has skipped their commit
         self._rolling_back: set[Any] = set()  # the application may log their errors only after recording them
 
+    @property
+    def has_open_session(self) -> bool:
+        return bool(self._followed)
+
     def follow(self, session: Any) -> None:
         """If a session has begun inside a savepoint, SQLAlchemy itself rolls back when it closes."""
         if not self._connection.in_nested_transaction():

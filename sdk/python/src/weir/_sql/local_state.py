@@ -1,0 +1,64 @@
+"""Notices PostgreSQL's state that a real commit would end, but that outlives a session's commit inside an atomic block.
+
+A loop that commits each row would otherwise write the next one as the last row's tenant, or copy a staging table twice.
+State that the connection has set outside any session is meant to last until its own commit.
+"""
+
+import re
+from collections.abc import Mapping
+
+from weir._sql.block import Block
+from weir._sql.session_policy import SessionPolicy
+from weir._sql.syntax import may_have_effects
+from weir._sql.uncommitted import is_write
+
+# The name is empty if it is a parameter of the statement.
+_SETTING = re.compile(r"""(?:\bSET\s+LOCAL\s+"?|\bset_config\s*\((?![^()]*,\s*false\s*\))\s*'?)([\w.]*)""", re.I)
+# These affect only speed and durability.
+_HARMLESS = re.compile(r"\w+_(timeout|mem|cost)|enable_\w+|jit|synchronous_commit|application_name")
+# The catalog does not show ON COMMIT, and the table may be as old as the connection.
+_TEMPORARY_WRITES = """SELECT relname::text FROM pg_locks JOIN pg_class ON pg_class.oid = relation
+    WHERE pg_my_temp_schema() <> 0 AND relnamespace = pg_my_temp_schema() AND relkind = 'r' AND pid = pg_backend_pid()
+    AND mode IN ('RowExclusiveLock', 'AccessExclusiveLock')"""
+
+
+class LocalState:
+    def __init__(self, block: Block, policy: SessionPolicy) -> None:
+        self._block = block
+        self._policy = policy
+        self._has_committed = False
+        self._committed_settings: set[str] = set()
+        self._current_settings: set[str] = set()  # of the session's open transaction
+        self._outer_settings: set[str] = set()  # of the connection's
+
+    def note_statement(self, sql: str, parameters: object, in_session: bool) -> None:
+        if names := _SETTING.findall(sql):
+            settings = self._current_settings if in_session else self._outer_settings
+            settings.update((name or _first_of(parameters)).lower() for name in names)
+        elif self._has_committed and (is_write(sql) or may_have_effects(sql)):
+            self._block.last_check = self._check_temporary_tables
+            for name in self._committed_settings - self._current_settings - self._outer_settings:
+                self._committed_settings.remove(name)
+                self._policy.reject_leftover(self._block, f"the local setting {name}")
+
+    def note_commit(self) -> None:
+        self._has_committed = True
+        self._committed_settings |= {name for name in self._current_settings if not _HARMLESS.fullmatch(name)}
+        self._outer_settings -= self._current_settings
+
+    def note_connection_commit(self) -> None:
+        self._current_settings |= self._outer_settings
+        self.note_commit()
+        self.note_end()
+
+    def note_end(self) -> None:
+        self._current_settings.clear()
+
+    def _check_temporary_tables(self) -> None:
+        for table, in self._block.link.query(_TEMPORARY_WRITES):
+            self._policy.reject_leftover(self._block, f"the temporary table {table}")
+
+
+def _first_of(parameters: object) -> str:
+    values = list(parameters.values()) if isinstance(parameters, Mapping) else parameters
+    return str(values[0]) if isinstance(values, (list, tuple)) and values else ""

@@ -1,0 +1,68 @@
+"""Settings and temporary rows that outlive a commit inside one transaction."""
+
+from contextlib import nullcontext
+
+import pytest
+from sql_fixtures import engine_for, health_of
+from sqlalchemy import func, select, text
+from sqlalchemy.orm import Session
+
+import weir.sql
+import weir.sqlalchemy
+
+pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
+every_choice = pytest.mark.parametrize("choice, health", [(True, None), (None, "warning"), (False, "ok")])
+TENANT = text("SET LOCAL app.tenant = 'a'")
+
+
+@pytest.fixture
+def engine(store):
+    engine = engine_for(store.driver, store.connect, future=True)
+    yield engine
+    engine.dispose()
+
+
+def commit_rows(store, engine, choice, preludes, first=(), scope=Session):
+    """Returns the shard's health after one block with a row and a commit for each list of statements."""
+    shard = store.shard(1)
+    with weir.sqlalchemy.Database(engine, explicit_commits=choice).transaction(shard) as connection:
+        for statement in first:
+            connection.execute(statement)
+        for value, prelude in enumerate(preludes):
+            with scope(connection) as session:
+                for statement in [*prelude, text(store.insert(value))]:
+                    session.execute(statement)
+                session.commit()
+    return health_of(shard)
+
+
+@every_choice
+@pytest.mark.parametrize("scope", [Session, nullcontext])
+@pytest.mark.parametrize("setting", [
+    TENANT, text("SELECT set_config('app.tenant', 'a', true)"), select(func.set_config("app.tenant", "a", True)),
+])
+def test_no_row_is_silently_written_under_the_setting_of_another(store, engine, scope, setting, choice, health):
+    with nullcontext() if health else pytest.raises(weir.sql.RolledBack, match="app.tenant.*db.session"):
+        assert commit_rows(store, engine, choice, [[setting], []], scope=scope) == health
+    assert store.values() == ([0, 1] if health else [])
+
+
+@every_choice
+def test_no_staging_table_silently_keeps_its_rows(store, engine, choice, health):
+    with engine.begin() as connection:
+        connection.execute(text("CREATE TEMP TABLE staging (v int) ON COMMIT DELETE ROWS"))
+    with nullcontext() if health else pytest.raises(weir.sql.RolledBack, match="temporary table staging"):
+        assert commit_rows(store, engine, choice, [[text("INSERT INTO staging VALUES (1)")]] * 2) == health
+    assert store.values() == ([0, 1] if health else [])
+
+
+@pytest.mark.parametrize("first, preludes", [
+    ([TENANT], [[], []]),
+    ([], [[TENANT], [text("SELECT 1"), TENANT]]),
+    ([], [[text("SET LOCAL lock_timeout = 900")], []]),
+    ([], [[text("SELECT set_config('app.tenant', 'a', false)")], []]),
+    ([], [[TENANT, text("CREATE TEMP TABLE staging ON COMMIT DROP AS SELECT 1")]]),
+], ids=["for the block", "for each row", "harmless", "not local", "one commit"])
+def test_state_that_reaches_no_other_row_by_mistake_is_allowed(store, engine, first, preludes):
+    assert commit_rows(store, engine, True, preludes, first) == "ok"
+    assert len(store.values()) == len(preludes)
