@@ -751,6 +751,7 @@ def test_recording_a_lost_connection_is_no_work(store, explicit, row, monkeypatc
     if not store.driver.startswith("psycopg"):
         pytest.skip("the test ends a session of PostgreSQL")
     monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
+    monkeypatch.setattr("weir._sql.failing.OUTAGE_STALL", 0)
     shard, values = store.shard(1), iter(range(1, 99, 2))
     for _ in range(5):
         with explicit.session(shard) as session:

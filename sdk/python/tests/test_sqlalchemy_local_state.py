@@ -61,8 +61,9 @@ def test_no_staging_table_silently_keeps_its_rows(store, engine, choice, health)
     ([], [[TENANT], [text("SELECT 1"), TENANT]]),
     ([], [[text("SET LOCAL lock_timeout = 900")], []]),
     ([], [[text("SELECT set_config('app.tenant', 'a', false)")], []]),
+    ([], [[text("SELECT 'please set local time'")], []]),
     ([], [[TENANT, text("CREATE TEMP TABLE staging ON COMMIT DROP AS SELECT 1")]]),
-], ids=["for the block", "for each row", "harmless", "not local", "one commit"])
+], ids=["for the block", "for each row", "harmless", "not local", "only text", "one commit"])
 def test_state_that_reaches_no_other_row_by_mistake_is_allowed(store, engine, first, preludes):
     assert commit_rows(store, engine, True, preludes, first) == "ok"
     assert len(store.values()) == len(preludes)

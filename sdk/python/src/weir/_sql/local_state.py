@@ -12,8 +12,9 @@ from weir._sql.session_policy import SessionPolicy
 from weir._sql.syntax import may_have_effects
 from weir._sql.uncommitted import is_write
 
-# The name is empty if it is a parameter of the statement.
-_SETTING = re.compile(r"""(?:\bSET\s+LOCAL\s+"?|\bset_config\s*\((?![^()]*,\s*false\s*\))\s*'?)([\w.]*)""", re.I)
+_SET_LOCAL = r'(?:^|;|\*/)\s*set\s+local\s+"?'
+_SET_CONFIG = r"\bset_config\s*\((?![^()]*,\s*false\s*\))\s*'?"
+_SETTING = re.compile(rf"(?:{_SET_LOCAL}|{_SET_CONFIG})([\w.]*)")
 # These affect only speed and durability.
 _HARMLESS = re.compile(r"\w+_(timeout|mem|cost)|enable_\w+|jit|synchronous_commit|application_name")
 # The catalog does not show ON COMMIT, and the table may be as old as the connection.
@@ -32,9 +33,9 @@ class LocalState:
         self._outer_settings: set[str] = set()  # of the connection's
 
     def note_statement(self, sql: str, parameters: object, in_session: bool) -> None:
-        if names := _SETTING.findall(sql):
+        if names := _local_settings(sql, parameters):
             settings = self._current_settings if in_session else self._outer_settings
-            settings.update((name or _first_of(parameters)).lower() for name in names)
+            settings.update(names)
         elif self._has_committed and (is_write(sql) or may_have_effects(sql)):
             self._block.last_check = self._check_temporary_tables
             for name in self._committed_settings - self._current_settings - self._outer_settings:
@@ -57,6 +58,14 @@ class LocalState:
     def _check_temporary_tables(self) -> None:
         for table, in self._block.link.query(_TEMPORARY_WRITES):
             self._policy.reject_leftover(self._block, f"the temporary table {table}")
+
+
+def _local_settings(sql: str, parameters: object) -> list[str]:
+    """A name that is missing from the text is a parameter, as with `func.set_config`."""
+    text = sql.lower()
+    if "local" not in text and "set_config" not in text:  # much faster than the expression
+        return []
+    return [name or _first_of(parameters).lower() for name in _SETTING.findall(text)]
 
 
 def _first_of(parameters: object) -> str:
