@@ -152,6 +152,7 @@ def test_a_warning_reaches_the_leader(store, no_delay, weir_cluster):
             run_steps(store, shard, "write error")
 
     worker = weir_cluster.start(handle, store.group, count=1)
+    assert weir_cluster.owner(store.group, "0") is worker
     eventually(lambda: "SHARD_ERRORS_CAUGHT" in str(weir_cluster.command("group", "get", store.group)))
     assert weir_cluster.command("group", "get", store.group)["health"] == "degraded"
     assert [value for (name, _), value in worker.metrics().items() if name.endswith("working_shards")] == [1]
