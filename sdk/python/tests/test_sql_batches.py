@@ -119,6 +119,13 @@ class Billing:
         for _ in rows:
             self.save()
 
+    def gives_up(self, rows):
+        for row in rows:
+            if row == "-":
+                self.save()
+            else:
+                self.plain(row)
+
     def message(self, rows):
         for row in rows:
             if row == "x":
@@ -387,3 +394,100 @@ def test_a_task_whose_callback_only_logs_its_error_is_reported(store, monkeypatc
     shard = store.shard(1)
     asyncio.run(main())
     assert health_of(shard) == "stalled"
+
+
+def test_giving_up_the_rows_that_have_failed_is_no_success(store, weir_cluster):
+    def run(shard, batches):
+        for rows in batches.split():
+            with store.db.transaction(shard) as cursor:
+                Billing(store, cursor).gives_up(rows)
+
+    assert health_after(store, weir_cluster, run, ["xx xx --", "x -.", "x-x--"]) == ["stalled", "ok", "warning"]
+
+
+@pytest.mark.parametrize("limit, last, health", [(0, "xxxxx", "warning"), (0, "x", "ok"), (600, "xxxxx", "ok")])
+def test_two_slow_batches_without_a_good_row_are_reported(store, monkeypatch, limit, last, health):
+    monkeypatch.setattr(streak, "SLOW_RUNS", limit)
+    shard = store.shard(1)
+    for rows in ("xxxxx", last):
+        with store.db.transaction(shard) as cursor:
+            Billing(store, cursor).plain(rows)
+    assert health_of(shard) == health
+
+
+@pytest.mark.parametrize("fail_together", [False, True])
+@pytest.mark.parametrize("saves_result", [False, True])
+@pytest.mark.parametrize("logger", ["parent", "awaiting parent", "task"])
+def test_concurrent_rows_do_not_excuse_each_other(store, weir_cluster, logger, saves_result, fail_together):
+    async def save(db, shard):
+        async with db.transaction(shard) as connection:
+            await connection.execute(f"INSERT INTO {store.table} SELECT count(*) FROM {store.table}")
+
+    async def bill(db, shard, row, claims):
+        await save(db, shard)
+        claims.task_done()
+        if fail_together:
+            await claims.join()
+        (send if logger == "task" else charge)(row)
+        if saves_result:
+            await save(db, shard)
+
+    async def batch(db, shard, rows):
+        await save(db, shard)
+        claims = asyncio.Queue()
+        for row in rows:
+            claims.put_nowait(row)
+        tasks = [asyncio.create_task(bill(db, shard, row, claims)) for row in rows]
+        await asyncio.wait(tasks)
+        for task in tasks:
+            if logger == "parent" and task.exception():
+                logging.error("failed: %r", task.exception())
+                continue
+            try:
+                await task
+            except ValueError:
+                logging.exception("failed")
+
+    async def handle(shard):
+        db, seen = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address), 1), []
+        for rows in ("xxx", "x.." if saves_result else "..."):
+            for _ in range(6):
+                await batch(db, shard, rows)
+            seen.append(health_of(shard))
+        await db.close()
+        result.set_result(seen)
+        await asyncio.Event().wait()
+
+    result = Future()
+    weir_cluster.start(handle, store.group, count=1)
+    assert result.result(30) == ["warning", "ok"]
+
+
+def with_retries(attempts):
+    for number, attempt in enumerate(attempts):
+        try:
+            return charge(attempt)
+        except ValueError as error:
+            if number == 2:
+                return None
+            logging.warning("retrying: %s", error)
+
+
+def without_retries(attempts):
+    try:
+        charge(attempts[0])
+    except ValueError:
+        logging.warning("failed")
+
+
+@pytest.mark.parametrize("helper, attempts, health", [
+    (with_retries, "x.", "ok"), (with_retries, "xx.", "ok"), (with_retries, "xx", "warning"),
+    (with_retries, "xxx", "warning"), (without_retries, "x", "warning"),
+    (lambda attempts: (with_retries(attempts), without_retries(attempts)), "xx.", "warning"),
+])
+def test_a_warning_does_not_count_if_its_retry_succeeds(store, helper, attempts, health):
+    shard = store.shard(1)
+    for _ in range(6):
+        with store.db.transaction(shard) as cursor:
+            Billing(store, cursor).save(helper(attempts))
+    assert health_of(shard) == health

@@ -468,7 +468,7 @@ def test_a_session_does_not_discard_the_writes_of_another_user_of_the_connection
         session.bind.execute(text(store.insert(1)))
 
 
-@pytest.mark.parametrize("scope, value", [(SCOPES[0], 2), (SCOPES[0], 4), (own_session, 2)])
+@pytest.mark.parametrize("scope, value", [(scope, value) for scope in SCOPES for value in (2, 4)])
 def test_health_reports_a_handler_that_discards_all_its_work(store, engine, row, monkeypatch, scope, value):
     monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
     db, shard, seen = weir.sqlalchemy.Database(engine, explicit_commits=True), store.shard(1), []
@@ -479,12 +479,14 @@ def test_health_reports_a_handler_that_discards_all_its_work(store, engine, row,
     assert (store.values(), seen[-2:]) == ([1], ["stalled", "ok"])
 
 
-def test_an_abandoned_row_in_every_batch_is_no_alarm(store, engine, row, monkeypatch):
+@pytest.mark.parametrize("abandoned", [2, 4])
+def test_an_abandoned_row_in_every_batch_is_no_alarm(store, engine, row, monkeypatch, abandoned):
     monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
     db, shard = weir.sqlalchemy.Database(engine, explicit_commits=True), store.shard(1)
     for good in range(1, 17, 2):
         with db.transaction(shard) as connection:
-            for value in (2, good):
+            connection.execute(text("SELECT 1"))
+            for value in (abandoned, good):
                 with Session(bind=connection) as session:
                     deliver(session, row, value)
     assert (len(store.values()), health_of(shard)) == (8, "ok")
@@ -775,3 +777,21 @@ def test_one_bad_row_in_a_long_batch_is_no_alarm(store, explicit, row, monkeypat
             deliver(session, row, value)
             seen.append(health_of(shard))
     assert seen == ["ok", "warning"]
+
+
+def test_health_names_a_repeated_idle_timeout(store, engine, row):
+    if not store.driver.startswith("psycopg"):
+        pytest.skip("the test asks PostgreSQL for its sessions")
+    shard, seen = store.shard(1), []
+    with weir.sqlalchemy.Database(engine, 1, explicit_commits=True).session(shard) as session:
+        for value in (1, 3):
+            pid = session.scalar(text("SELECT pg_backend_pid()"))
+            eventually(lambda: not store.plain(f"SELECT 1 FROM pg_stat_activity WHERE pid = {pid}"))
+            with pytest.raises(SQLAlchemyError) as raised:
+                deliver(session, row, value)
+            session.rollback()
+            deliver(session, row, -value)
+            seen.append(health_of(shard))
+    assert seen == ["ok", "warning"]
+    assert "SHARD_TX_IDLE" in ownership_of(shard).report().detail
+    assert "Weir's idle_timeout" in weir._errors.describe(raised.value.orig)

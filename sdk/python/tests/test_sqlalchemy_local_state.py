@@ -67,3 +67,19 @@ def test_no_staging_table_silently_keeps_its_rows(store, engine, choice, health)
 def test_state_that_reaches_no_other_row_by_mistake_is_allowed(store, engine, first, preludes):
     assert commit_rows(store, engine, True, preludes, first) == "ok"
     assert len(store.values()) == len(preludes)
+
+
+@pytest.mark.parametrize("ending", [Session.commit, Session.rollback])
+@pytest.mark.parametrize("where, is_refused", [("first row", True), ("each row", False), ("block", False)])
+def test_no_row_is_silently_written_to_the_schema_of_another(store, engine, ending, where, is_refused):
+    options = {"schema_translate_map": {None: "tenant"}}
+    db = weir.sqlalchemy.Database(engine, explicit_commits=True)
+    with pytest.raises(weir.sql.RolledBack, match="schema_translate_map") if is_refused else nullcontext():
+        with db.transaction(store.shard(1)) as connection, Session(connection) as session:
+            connection.execution_options(**options if where == "block" else {})
+            session.connection(execution_options={} if where == "block" else options)
+            ending(session)
+            session.connection(execution_options=options if where == "each row" else {})
+            session.execute(text(store.insert(1)))
+            session.commit()
+    assert store.values() == ([] if is_refused else [1])

@@ -60,7 +60,13 @@ def describe(error: BaseException) -> str:
         text = " | ".join(filter(None, map(str.strip, str(error).splitlines())))
     except Exception:
         text = ""
-    return f"{type(error).__name__}: {text}" if text else type(error).__name__
+    name = type(error).__name__ + str(vars(error).get("_weir_hint", ""))
+    return f"{name}: {text}" if text else name
+
+
+def add_hint(error: BaseException, hint: str) -> None:
+    """Makes `describe` name a cause. Wrapping the error instead would bypass the application's `except` clauses."""
+    vars(error)["_weir_hint"] = f" ({hint})"
 
 
 def clip(text: str, size: int) -> str:

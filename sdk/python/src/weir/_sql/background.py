@@ -38,7 +38,7 @@ def note_failed_poll(shard: Shard, work: Hashable, error: Exception) -> None:
     own_ended_poll.set(source)
     ownership_of(shard).attachments.setdefault((_ENDED_POLLS, work), []).append(source)
     _report(shard, source, "a poll", error, now())
-    _latest_blocks.pop(_current_task() or threading.current_thread(), None)  # or its end would be reported again
+    _latest_blocks.pop(current_task_or_thread(), None)  # or its end would be reported again
 
 
 def note_block(shard: Shard, site: Hashable) -> None:
@@ -60,6 +60,10 @@ def note_logged(error: BaseException) -> None:
     """A callback that logs the error of a task retrieves it, but the handler does not learn of it."""
     if asyncio._get_running_loop() and not _current_task():
         vars(error)[_ONLY_LOGGED] = True
+
+
+def current_task_or_thread() -> "asyncio.Task[Any] | threading.Thread":
+    return _current_task() or threading.current_thread()
 
 
 def _current_task() -> "asyncio.Task[Any] | None":

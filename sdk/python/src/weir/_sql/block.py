@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import NoReturn
 
 from weir._errors import NotOwner, WeirError, describe
+from weir._lease import now
 from weir._shard import ownership_of
 from weir._sql.caught import Caught
 from weir._sql.claim import Claimer
@@ -34,14 +35,16 @@ class Block:
         self.on_progress: Callable[[], None] = lambda: None  # follows each of those commits
         self.last_check: Callable[[], None] | None = None  # may query the link, and raises to prevent the commit
         self.on_commit: list[Callable[[], None]] = []
+        self.idle = idle  # the timeout, in seconds
+        self.began = 0.0  # the latest transaction
         self._link = link
-        self._idle = idle
         self._checkpoints = 0
         self._is_busy = False  # with a checkpoint or a rewind
         self._has_earlier_events = False  # the new work includes that of events which a cursor has passed
 
     def begin(self) -> None:
-        if not self._link.hold(self._idle):
+        self.began = now()
+        if not self._link.hold(self.idle):
             self._link.rollback()
             with self._link.claiming():
                 raise Claimer(self._link).explain()

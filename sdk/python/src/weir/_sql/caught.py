@@ -17,7 +17,7 @@ from weir._lease import now
 from weir._sql.caught_errors import CaughtError, Tally, root_cause, severity
 from weir._sql.failures import Failure, classify, needs_repair
 from weir._sql.optional import is_optional
-from weir._sql.paths import any_passes
+from weir._sql.paths import Path, any_passes
 from weir._sql.syntax import Syntax, target
 from weir._sql.write_log import Site, WriteLog
 
@@ -75,6 +75,14 @@ class Caught:
         return self._tally.errors
 
     @property
+    def undone(self) -> set[Site]:
+        return self._tally.undone
+
+    @property
+    def failing_step(self) -> Path:
+        return self._tally.worst.moment.path if self._tally.worst else ()
+
+    @property
     def reach(self) -> int:
         """The most statements with which another run would not get as far as this failed one."""
         return min(self._first_error_at, self._statements - 1)
@@ -97,7 +105,7 @@ class Caught:
         with self._lock:
             self._finish_latest()
             worst = self._tally.worst
-            if not worst or self._has_only_skipped(worst):
+            if not worst or worst.is_harmless or self._has_only_skipped(worst):
                 return Verdict.WORKED if self.has_success else Verdict.CLEAN
             if needs_repair(worst.error):
                 return Verdict.FAILED
@@ -158,7 +166,7 @@ class Caught:
         paths = {site.path for site in sites}
         if sites & tally.undone or (tally.origins and all(any_passes(paths, *origin) for origin in tally.origins)):
             return True
-        return tally.span is not None and self.writes.has_clean_pass(*tally.span)
+        return tally.span is not None and self.writes.has_clean_pass(*tally.span, tally.errors)
 
     def _note_query(self, sql: str | bytes, is_write: bool, cursor: object, handled: BaseException | None) -> None:
         noted = self._note(handled)

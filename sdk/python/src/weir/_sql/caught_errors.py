@@ -4,7 +4,7 @@ import sys
 from types import FrameType
 
 from weir._sql.failures import Failure, classify, is_duplicate, may_mean_no_work, needs_repair
-from weir._sql.paths import Path, path_of
+from weir._sql.paths import Path, path_of, returns_past
 from weir._sql.syntax import target
 from weir._sql.write_log import Moment, Site
 
@@ -28,7 +28,14 @@ class CaughtError:
 
     @property
     def is_harmless(self) -> bool:
-        return self.has_fallback and (self.is_expected or not self.fails_row)
+        return self._has_retry_succeeded() or (self.has_fallback and (self.is_expected or not self.fails_row))
+
+    def _has_retry_succeeded(self) -> bool:
+        """The function that has caught the error can return from inside its `try` only by a further attempt."""
+        entry = self.wrapper.__traceback__
+        if self.fails_row or not entry:
+            return False
+        return entry.tb_frame.f_lasti in returns_past(entry.tb_frame.f_code, entry.tb_lineno or 0, self.except_line)
 
     @property
     def except_line(self) -> int:
@@ -68,6 +75,8 @@ class Tally:
     def add(self, error: CaughtError) -> None:
         if error.is_harmless:
             return
+        if self.worst and self.worst.is_harmless:  # a retry has succeeded since, which excuses no other error
+            self.worst = None
         self.worst = max(self.worst or error, error, key=severity)
         if error.skips_work and error.is_expected:
             return

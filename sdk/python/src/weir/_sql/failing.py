@@ -128,6 +128,8 @@ class Attempt:
         streak.progress = ownership.reported_progress
         streak.load = self._shard.load
         streak.errors += max(caught.count if caught else 0, 1)
+        streak.first_errors = streak.first_errors or streak.errors
+        streak.duration += now() - self.began
         streak.certain = streak.certain + 1 if verdict == Verdict.FAILED else 0
         if caught:
             streak.add(caught, ownership.commits)

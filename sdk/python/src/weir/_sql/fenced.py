@@ -27,6 +27,7 @@ from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
 from weir._sql.failing import Attempt, Outage
 from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify
+from weir._sql.idle import explain_if_idle
 from weir._sql.logged import Listening, note_items
 from weir._sql.polling import Waker, repeat
 from weir._sql.sites import call_site, code_of
@@ -144,7 +145,7 @@ class Fence(ABC, Generic[H]):
         """Yields a function that opens one block after another. Health judges them together, as one run."""
         @contextmanager
         def open_block(call: Attempt) -> Iterator[H]:
-            with self._block(shard, read_only, call) as (_, handle):
+            with _open_call(shard), self._block(shard, read_only, call) as (_, handle):
                 yield handle
 
         with _open_call(shard), self._attempt(shard) as call:
@@ -182,9 +183,9 @@ class Fence(ABC, Generic[H]):
                 call.caught = entered[0].caught
                 yield entered
         except BaseException as error:
-            state.outage.note_failure(shard, error, began, has_run=bool(entered))
             if entered:
-                self._warn_if_idle(shard, began, entered[0].caught.error or error)
+                explain_if_idle(entered[0], error)
+            state.outage.note_failure(shard, error, began, has_run=bool(entered))
             raise
         finally:
             ownership.clear_stall(call)
@@ -330,13 +331,6 @@ class Fence(ABC, Generic[H]):
 
     def _idle_timeout_of(self, shard: Shard) -> float:
         return ownership_of(shard).tenure.lease + 1 if self._idle_timeout is None else self._idle_timeout
-
-    def _warn_if_idle(self, shard: Shard, began: float, error: BaseException) -> None:
-        """The driver's error does not say that the timeout is Weir's."""
-        idle = self._idle_timeout_of(shard)
-        if 0 < idle <= now() - began and classify(error) == Failure.DISCONNECTED and not shard.stopping.is_set():
-            log.warning("a long block has lost its connection; if it can send no statement for %g s, raise "
-                        "idle_timeout [SHARD_TX_IDLE]", idle)
 
     def _state(self, shard: Shard) -> _State:
         attached = ownership_of(shard).attachments

@@ -1,4 +1,4 @@
-"""Notices PostgreSQL's state that a real commit would end, but that outlives a session's commit inside an atomic block.
+"""Notices state that a real commit would end, but that outlives a session's commit inside an atomic block.
 
 A loop that commits each row would otherwise write the next one as the last row's tenant, or copy a staging table twice.
 State that the connection has set outside any session is meant to last until its own commit.
@@ -8,10 +8,12 @@ import re
 from collections.abc import Mapping
 
 from weir._sql.block import Block
+from weir._sql.dialects import PostgreSQL
 from weir._sql.session_policy import SessionPolicy
 from weir._sql.syntax import may_have_effects
 from weir._sql.uncommitted import is_write
 
+SCHEMA_MAP = "schema_translate_map"
 _SET_LOCAL = r'(?:^|;|\*/)\s*set\s+local\s+"?'
 _SET_CONFIG = r"\bset_config\s*\((?![^()]*,\s*false\s*\))\s*'?"
 _SETTING = re.compile(rf"(?:{_SET_LOCAL}|{_SET_CONFIG})([\w.]*)")
@@ -27,24 +29,33 @@ class LocalState:
     def __init__(self, block: Block, policy: SessionPolicy) -> None:
         self._block = block
         self._policy = policy
+        self._is_postgresql = isinstance(block.link, PostgreSQL)
         self._has_committed = False
-        self._committed_settings: set[str] = set()
+        self._leftover_settings: set[str] = set()
         self._current_settings: set[str] = set()  # of the session's open transaction
         self._outer_settings: set[str] = set()  # of the connection's
 
+    def note_schema_map(self, in_session: bool) -> None:
+        """On an engine, a session's next transaction has a new Connection. One that the application holds keeps it."""
+        if in_session:
+            self._current_settings.add(SCHEMA_MAP)
+        else:
+            self._leftover_settings.discard(SCHEMA_MAP)
+
     def note_statement(self, sql: str, parameters: object, in_session: bool) -> None:
-        if names := _local_settings(sql, parameters):
+        if self._is_postgresql and (names := _local_settings(sql, parameters)):
             settings = self._current_settings if in_session else self._outer_settings
             settings.update(names)
-        elif self._has_committed and (is_write(sql) or may_have_effects(sql)):
-            self._block.last_check = self._check_temporary_tables
-            for name in self._committed_settings - self._current_settings - self._outer_settings:
-                self._committed_settings.remove(name)
+        elif (self._has_committed or self._leftover_settings) and (is_write(sql) or may_have_effects(sql)):
+            if self._is_postgresql and self._has_committed:
+                self._block.last_check = self._check_temporary_tables
+            for name in self._leftover_settings - self._current_settings - self._outer_settings:
+                self._leftover_settings.remove(name)
                 self._policy.reject_leftover(self._block, f"the local setting {name}")
 
     def note_commit(self) -> None:
         self._has_committed = True
-        self._committed_settings |= {name for name in self._current_settings if not _HARMLESS.fullmatch(name)}
+        self._leftover_settings |= {name for name in self._current_settings if not _HARMLESS.fullmatch(name)}
         self._outer_settings -= self._current_settings
 
     def note_connection_commit(self) -> None:
@@ -53,6 +64,7 @@ class LocalState:
         self.note_end()
 
     def note_end(self) -> None:
+        self._leftover_settings |= self._current_settings & {SCHEMA_MAP}  # no rollback undoes it
         self._current_settings.clear()
 
     def _check_temporary_tables(self) -> None:

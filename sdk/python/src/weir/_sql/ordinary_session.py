@@ -7,13 +7,13 @@ from typing import Any
 
 from weir._errors import NotOwner
 from weir._sql.block import Block
-from weir._sql.failures import CommitUnknown, WorkDiscarded
+from weir._sql.failures import CommitUnknown
 from weir._sql.guard import guard_of
 from weir._sql.optional import optional_step
 from weir._sql.session_policy import refuse
-from weir._sql.sites import call_site, describe_site
 from weir._sql.syntax import may_have_effects
 from weir._sql.uncommitted import has_changed_rows, has_unflushed_changes
+from weir._sql.unflushed import note_discarded
 
 # Locking a row also assigns a transaction id, and an UPDATE that finds no row also takes this lock.
 _HAS_WRITTEN = """SELECT txid_current_if_assigned() IS NOT NULL
@@ -76,11 +76,10 @@ class OrdinarySession:
         self._has_calls = self._has_calls or may_have_effects(sql)
 
     def _close(self, session: Any) -> None:
-        caught = self._block.caught
         has_work = has_unflushed_changes(session) or self._has_uncommitted_writes()
         type(session).close(session)
         if has_work:
-            caught.note_error(caught.error or WorkDiscarded(f"its changes at {describe_site(call_site())}"), set())
+            note_discarded(self._block.caught, set())
 
     def _has_uncommitted_writes(self) -> bool:
         """Only the database knows whether a function has written."""

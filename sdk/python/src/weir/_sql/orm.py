@@ -15,10 +15,11 @@ from weir._sql import orm_changes
 from weir._sql.block import Block, rolled_back
 from weir._sql.commit_listeners import LATE_LISTENERS, CommitListeners
 from weir._sql.guard import guard_of, outside_block
-from weir._sql.local_state import LocalState
+from weir._sql.local_state import SCHEMA_MAP, LocalState
 from weir._sql.ordinary_session import OrdinarySession
 from weir._sql.session_policy import SessionPolicy
-from weir._sql.session_writes import SessionWrites
+from weir._sql.session_writes import SessionWrites, calling_session
+from weir._sql.unflushed import UnflushedChanges
 
 
 class Binding:
@@ -35,6 +36,7 @@ class Binding:
         self._listeners: dict[Any, CommitListeners] = {}  # by session
         self.ordinary: OrdinarySession | None = None
         self.sessions = SessionWrites(connection, block, policy, self.rewind)
+        self.unflushed = UnflushedChanges(block.caught)
         self._local_state = LocalState(block, policy)
 
     @staticmethod
@@ -50,7 +52,7 @@ class Binding:
         # No event precedes the replacement of an invalidated connection, and the new one would not be fenced.
         connection._revalidate_connection = self._refuse_reconnect
         try:
-            with self._cleanup:
+            with self._cleanup, self.unflushed:
                 connection.begin()
                 yield connection
                 self.sessions.end_all()
@@ -77,9 +79,13 @@ class Binding:
             self._cleanup.callback(setattr, dispatch, "after_commit", listeners)
 
     def note_statement(self, sql: str, parameters: object) -> None:
-        if self._connection.dialect.name == "postgresql" and not self._policy.accepts_one_transaction:
+        if not self._policy.accepts_one_transaction:
             self._local_state.note_statement(sql, parameters, self.sessions.has_open_session)
         self.sessions.note_statement(sql)
+
+    def note_schema_map(self, connection: Any) -> None:
+        if connection is self._connection:  # SQLAlchemy 1.4 may have set it on a copy
+            self._local_state.note_schema_map(self.sessions.has_open_session or calling_session() is not None)
 
     def note_connection_commit(self) -> None:
         self.sessions.note_connection_commit()
@@ -169,6 +175,8 @@ def _on_options(connection: Any, options: dict[str, Any]) -> None:
     if "isolation_level" in options and _ordinary_of(connection):
         remedy = "pass isolation_level to create_engine instead"
         raise WeirError("SHARD_FENCE_UNAVAILABLE", f"a fenced session cannot change its isolation level; {remedy}")
+    if SCHEMA_MAP in options and hasattr(connection, "_weir_binding"):
+        Binding.of(connection).note_schema_map(connection)
 
 
 def _ordinary_of(connection: Any) -> OrdinarySession | None:
@@ -197,6 +205,7 @@ def _after_begin(session: Any, transaction: Any, connection: Any) -> None:
 def _after_transaction_create(session: Any, transaction: Any) -> None:
     if transaction.parent is None and hasattr(session.bind, "_weir_binding") and not _ordinary_of(session.bind):
         Binding.of(session.bind).rejoin()
+        Binding.of(session.bind).unflushed.follow(session)
 
 
 def _after_rollback(session: Any) -> None:

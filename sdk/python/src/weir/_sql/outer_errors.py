@@ -5,19 +5,23 @@ logged, because some handlers do their ordinary work after a timeout or a cache 
 """
 
 import logging
+import threading
 from typing import NamedTuple
+from weakref import WeakSet
 
 from weir._lease import now
 from weir._shard import Shard, ownership_of
+from weir._sql.background import current_task_or_thread
 from weir._sql.caught import Caught
 from weir._sql.failing import Attempt
 from weir._sql.failures import may_mean_no_work
 from weir._sql.optional import is_optional
-from weir._sql.paths import Path, current_path, order, whole_path_of
+from weir._sql.paths import Path, current_path, order, order_in_task, path_of, whole_path_of
 from weir._sql.streak import OUTAGE_MEMORY
 
 _KIND = "a step outside its transactions"
 _LOGGED = "error logged outside a block"
+_FAILED_TASKS = "tasks and threads that have logged an error since their last block"
 _COUNTED = "_weir_counted"
 
 
@@ -34,13 +38,28 @@ class _Logged(NamedTuple):
         return order(path, self.raised_at) > 0 > order(path, self.logged_at)
 
 
+class _FoundWork:
+    """A run of a block that has found rows. Concurrent tasks all find theirs before the first of them fails."""
+
+    def __init__(self) -> None:
+        self._finder = current_task_or_thread()
+        self._time = now()
+
+    def would_have_failed(self, logs_own_errors: bool) -> bool:
+        """Reports whether an error of these rows would have been logged by now."""
+        finder = self._finder
+        has_ended = finder not in threading.enumerate() if isinstance(finder, threading.Thread) else finder.done()
+        has_moved_on = has_ended or finder is current_task_or_thread()
+        return (logs_own_errors and has_moved_on) or now() - self._time >= OUTAGE_MEMORY
+
+
 class _Series:
     """Tells the blocks that only a good row reaches from those that also run while every row fails."""
 
     def __init__(self, latest: _Logged) -> None:
         self._latest = latest
         self._next_block: Path = ()  # the first after the latest error, unless that was in an `except` clause
-        self._with_work: set[Path] = set()  # the blocks that have found work since the latest error
+        self._with_work: dict[Path, _FoundWork] = {}  # the blocks that have found work since the latest error
         # A pass of the handler's loop ends with a block that precedes the failing step.
         self._in_pass: set[Path] = set()
         self._has_pass_failed = False
@@ -51,7 +70,7 @@ class _Series:
         path = current_path()
         self._latest = logged
         self._next_block = () if commit.outer_error is not None else path
-        self._with_work = {self._next_block} if commit.has_found_work else set()
+        self._with_work = {self._next_block: _FoundWork()} if commit.has_found_work else {}
         self._in_pass = set()
         self._has_pass_failed = True
         if self._searches and not any(self._searches.values()):
@@ -65,7 +84,8 @@ class _Series:
         if handled is not None and (handled is self._latest.error or whole_path_of(handled) == self._latest.raised_at):
             return False  # the `except` clause may also log after its block
         place = order(path, self._latest.raised_at)
-        if self._latest.is_passed_by(path):
+        place_in_task = 0 if place else order_in_task(path, path_of(self._latest.error))
+        if self._latest.is_passed_by(path) or (place_in_task > 0 and handled is None):
             return True
         if place > 0 and self._searches and not any(self._searches.values()):
             return False  # without rows, this pass has not tried the step
@@ -73,14 +93,14 @@ class _Series:
             return True
         # A block may claim rows, so only its next run shows that they have passed the step without an error.
         if path in self._with_work:
-            return True
+            return self._with_work[path].would_have_failed(logs_own_errors=not place_in_task)
         if place <= 0 and commit.has_found_work and (commit.writes.sites() or path == self._next_block):
-            self._with_work.add(path)
+            self._with_work[path] = _FoundWork()
         if place < 0:
             self._end_pass(path, commit)
             return False
         if place == 0:  # a block that ends with a read in another task only looks for work
-            return commit.ends_with_write and not self._next_block
+            return commit.ends_with_write and not self._next_block and not place_in_task
         is_repeated = path in self._in_pass
         self._in_pass.add(path)
         return is_repeated or (self._after_each_failure is not None and path not in self._after_each_failure)
@@ -98,6 +118,8 @@ def note_logged(shard: Shard, error: BaseException, level: int) -> None:
     attachments = ownership_of(shard).attachments
     if _COUNTED in vars(error) or may_mean_no_work(error) or is_optional(error):
         return
+    if level >= logging.ERROR:
+        attachments.setdefault(_FAILED_TASKS, WeakSet()).add(current_task_or_thread())
     earlier: _Logged | None = attachments.get(_LOGGED)
     if earlier and earlier.level >= logging.ERROR:
         if level < logging.ERROR or error is earlier.error:
@@ -118,13 +140,23 @@ def note_commit(shard: Shard, caught: Caught) -> None:
     """A warning counts only if its `except` clause opens the block, because it may precede a successful retry."""
     attachments = ownership_of(shard).attachments
     logged: _Logged | None = attachments.pop(_LOGGED, None)
+    follows_own_error = _take_failed_task(shard)
     if caught.has_success or (logged and not caught.outer_error and logged.is_passed_by(current_path())):
         end_series(shard)
     elif logged and (logged.error is caught.outer_error or logged.level >= logging.ERROR):
         attachments.setdefault(_KIND, _Series(logged)).add(logged, caught)
         Attempt(shard, _KIND, None).doubted(logged.error, caught)
-    elif (series := attachments.get(_KIND)) and series.is_ended_by(caught):
+    elif (series := attachments.get(_KIND)) and not follows_own_error and series.is_ended_by(caught):
         end_series(shard)
+
+
+def _take_failed_task(shard: Shard) -> bool:
+    """Concurrent tasks may all log their errors first, and then each record its own in a block."""
+    failed = ownership_of(shard).attachments.get(_FAILED_TASKS)
+    if not failed or current_task_or_thread() not in failed:
+        return False
+    failed.remove(current_task_or_thread())
+    return True
 
 
 def note_failed_block(error: BaseException) -> None:

@@ -1,5 +1,6 @@
 """Compares where an error was raised with where a write came from. Only a row without that error gets further."""
 
+import dis
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from types import CodeType, FrameType, TracebackType
@@ -47,10 +48,24 @@ def order(path: Path, failure: Path) -> int:
     return 0
 
 
+def order_in_task(path: Path, traceback: Path) -> int:
+    """Is `order` for an error that a future has passed on, whose task begins anywhere in its traceback."""
+    return next(filter(None, (order(path, traceback[start:]) for start in range(len(traceback)))), 0)
+
+
 def any_passes(paths: Iterable[Path], failure: Path, except_line: int) -> bool:
     """Ignores what follows the `try` statement, because a row that has failed gets there too."""
     passing = (_from(path, failure)[0] for path in paths if order(path, failure) > 0)
     return any(point.position[0] < max(except_line, failure[0].position[0] + 1) for point in passing)
+
+
+@lru_cache(maxsize=256)
+def returns_past(code: CodeType, failing_line: int, except_line: int) -> frozenset[int]:
+    """Returns the offsets of the `return` statements between a failing call and the first `except` clause after it."""
+    lines = {offset: line or 0 for start, end, line in code.co_lines() for offset in range(start, end, 2)}
+    between = [op for op in dis.get_instructions(code) if failing_line <= lines.get(op.offset, 0) <= except_line]
+    end = min((lines[op.offset] for op in between if op.opname.endswith("EXC_MATCH")), default=0)
+    return frozenset(op.offset for op in between if op.opname.startswith("RETURN_") and lines[op.offset] < end)
 
 
 def own_entries(error: BaseException) -> Iterator[TracebackType]:

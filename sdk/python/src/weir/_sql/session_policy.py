@@ -45,7 +45,7 @@ class SessionPolicy:
     def reject_leftover(self, block: Block, state: str) -> None:
         """Handles state that a real commit would have ended. Programs of release 0.4.0 only get a warning."""
         problem = f"has kept {state} after its commit(), which only sets a savepoint here"
-        remedy = "use db.session with explicit_commits=True for real commits, or pass False to accept one transaction"
+        remedy = "use db.session with explicit_commits=True for real commits, or False if it is meant to last"
         if self._keeps_in_doubt and not self.is_chosen:
             self.warn(block, f"a session {problem}; {remedy}")
         else:

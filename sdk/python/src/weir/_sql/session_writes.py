@@ -59,7 +59,7 @@ class SessionWrites:
             return
         if not is_write(sql) and not (self._policy.discards and may_have_effects(sql)):
             return
-        session = _writing_session()
+        session = calling_session()
         self._writers.add(session)
         if session in self._followed:
             if session not in self._uncommitted:
@@ -150,8 +150,8 @@ class SessionWrites:
         return bool(writes and writes.has_changed_rows) or has_unflushed_changes(session)
 
 
-def _writing_session() -> Any:
-    """Returns the session that is sending the current statement, if any. No event of SQLAlchemy names it."""
+def calling_session() -> Any:
+    """Returns the session that is using the connection right now, if any. No event of SQLAlchemy names it."""
     frame: FrameType | None = sys._getframe(1)
     while frame:
         if frame.f_globals.get("__name__") == "sqlalchemy.orm.session":

@@ -4,12 +4,15 @@ import sys
 
 from weir._lease import now
 from weir._sql.caught import Caught
+from weir._sql.paths import Path, order
 from weir._sql.write_log import Site
 
 # An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
 OUTAGE_MEMORY = 60.0
 # An application also rolls back on purpose, so its blocks must fail this often, and for this long.
 STREAK_LENGTH, STREAK_STALL = 5, 30.0
+# Five slow batches could take an hour. Once the failed runs have lasted this long, their errors count instead.
+SLOW_RUNS = 30.0
 # With commits in between, the failures may be the retries of one bad row, which rarely reach either of these limits.
 SPARSE_ERRORS, SPARSE_STALL = 12, 300.0
 # A report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
@@ -31,10 +34,14 @@ class Streak:
         self.has_gaps = False  # a block of the shard has succeeded between two failures
         # What the failed blocks have shown; see Caught.
         self.errors = 0
+        self.first_errors = 0  # that run was not followed, so it may have had good rows too
+        self.duration = 0.0
         self.certain = 0  # the failures since the last doubtful one
         self.reach = sys.maxsize
         self.has_found_rows = False
         self.sites: set[Site] = set()
+        self.undone: set[Site] = set()
+        self.failing_step: Path = ()
         self.in_savepoints = True
         self.has_items = False
         self.empty_poll_at = sys.maxsize  # the count at the first one that is certain
@@ -47,12 +54,18 @@ class Streak:
     @property
     def is_long(self) -> bool:
         seconds = SPARSE_STALL if self.has_gaps and self.errors < SPARSE_ERRORS else STREAK_STALL
-        return self.count >= STREAK_LENGTH and now() - self.since >= seconds
+        failures = max(self.count, self.errors - self.first_errors) if self.duration >= SLOW_RUNS else self.count
+        return failures >= STREAK_LENGTH and now() - self.since >= seconds
 
     def outlasts(self, commit: Caught) -> bool:
         """Reports whether a commit has not reached the step that fails. Any handler that keeps up has empty polls."""
         skips_savepoint = self.in_savepoints and commit.savepoints <= commit.rollbacks
-        return now() < self.until and (skips_savepoint or self._is_empty(commit))
+        return now() < self.until and (skips_savepoint or self._is_empty(commit) or self._bypasses_step(commit))
+
+    def _bypasses_step(self, commit: Caught) -> bool:
+        """A branch before the step, which the failed rows have not taken, may give them up after their last attempt."""
+        new = commit.writes.sites() - self.sites
+        return bool(new) and not new & self.undone and all(order(site.path, self.failing_step) < 0 for site in new)
 
     def _is_empty(self, commit: Caught) -> bool:
         """An empty poll may also write, such as a heartbeat."""
@@ -68,6 +81,8 @@ class Streak:
         self.reach = min(self.reach, failure.reach)
         self.has_found_rows |= failure.writes.found > 0
         self.sites |= failure.writes.sites()
+        self.undone |= failure.undone
+        self.failing_step = failure.failing_step
         self.has_items |= bool(failure.items)
         self.in_savepoints &= failure.rollbacks > 0
 

@@ -49,17 +49,20 @@ class WriteLog:
         """A missing commit has no place in the code that a good row would get past."""
         return Moment(() if isinstance(error, WorkDiscarded) else whole_path_of(error), self._begun)
 
-    def has_clean_pass(self, first_error: Moment, last_error: Moment) -> bool:
+    def has_clean_pass(self, first_error: Moment, last_error: Moment, errors: int) -> bool:
         """Reports whether a loop has made a whole pass before its first error, or after its last.
 
         Comparing the numbers of writes and errors would prove nothing, because one error may fail a chunk of rows. A
-        single write after the last error may be the claim that finds no more rows.
+        single write after the last error may be the claim that finds no more rows. Writes that the failed rows have
+        not made may belong to a branch that gives rows up.
         """
         before = {write.site for write in self._writes if write.number <= first_error.writes}
         after = Counter(write.site for write in self._writes if write.number > last_error.writes)
         if any(order(site.path, first_error.path) > 0 for site in before):
             return True
-        return any(count > 1 and order(site.path, last_error.path) < 0 for site, count in after.items())
+        earlier = Counter(write.site for write in self._writes if write.number <= last_error.writes)
+        repeated = (site for site, count in after.items() if count > 1 and earlier[site] >= errors)
+        return any(order(site.path, last_error.path) < 0 for site in repeated)
 
     def begin_search(self, cursor: Any) -> None:
         self._is_searching = True
