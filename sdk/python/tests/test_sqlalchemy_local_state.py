@@ -40,6 +40,7 @@ def commit_rows(store, engine, choice, preludes, first=(), scope=Session):
 @pytest.mark.parametrize("scope", [Session, nullcontext])
 @pytest.mark.parametrize("setting", [
     TENANT, text("SELECT set_config('app.tenant', 'a', true)"), select(func.set_config("app.tenant", "a", True)),
+    text("-- for row security\n  SET LOCAL app.tenant = 'a'"),
 ])
 def test_no_row_is_silently_written_under_the_setting_of_another(store, engine, scope, setting, choice, health):
     with nullcontext() if health else pytest.raises(weir.sql.RolledBack, match="app.tenant.*db.session"):

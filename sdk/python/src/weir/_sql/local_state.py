@@ -14,7 +14,7 @@ from weir._sql.syntax import may_have_effects
 from weir._sql.uncommitted import is_write
 
 SCHEMA_MAP = "schema_translate_map"
-_SET_LOCAL = r'(?:^|;|\*/)\s*set\s+local\s+"?'
+_SET_LOCAL = r'(?:^|;|\*/|\n)[ \t]*set\s+local\s+"?(?=\w)'
 _SET_CONFIG = r"\bset_config\s*\((?![^()]*,\s*false\s*\))\s*'?"
 _SETTING = re.compile(rf"(?:{_SET_LOCAL}|{_SET_CONFIG})([\w.]*)")
 # These affect only speed and durability.
