@@ -473,6 +473,18 @@ def with_retries(attempts):
             logging.warning("retrying: %s", error)
 
 
+def until_empty(attempts):
+    rows = list(attempts)
+    while True:
+        try:
+            if rows:
+                charge(rows.pop())
+            else:
+                return
+        except ValueError:
+            logging.warning("failed")
+
+
 def without_retries(attempts):
     try:
         charge(attempts[0])
@@ -482,7 +494,7 @@ def without_retries(attempts):
 
 @pytest.mark.parametrize("helper, attempts, health", [
     (with_retries, "x.", "ok"), (with_retries, "xx.", "ok"), (with_retries, "xx", "warning"),
-    (with_retries, "xxx", "warning"), (without_retries, "x", "warning"),
+    (with_retries, "xxx", "warning"), (without_retries, "x", "warning"), (until_empty, "xx", "warning"),
     (lambda attempts: (with_retries(attempts), without_retries(attempts)), "xx.", "warning"),
 ])
 def test_a_warning_does_not_count_if_its_retry_succeeds(store, helper, attempts, health):

@@ -4,7 +4,7 @@ import sys
 from types import FrameType
 
 from weir._sql.failures import Failure, classify, is_duplicate, may_mean_no_work, needs_repair
-from weir._sql.paths import Path, path_of, returns_past
+from weir._sql.paths import Path, has_returned_at, path_of
 from weir._sql.syntax import target
 from weir._sql.write_log import Moment, Site
 
@@ -31,11 +31,11 @@ class CaughtError:
         return self._has_retry_succeeded() or (self.has_fallback and (self.is_expected or not self.fails_row))
 
     def _has_retry_succeeded(self) -> bool:
-        """The function that has caught the error can return from inside its `try` only by a further attempt."""
+        """A return from the failing line shows a further attempt. A later line may only mean that no row is left."""
         entry = self.wrapper.__traceback__
-        if self.fails_row or not entry:
+        if self.fails_row or not entry or not self.except_line:
             return False
-        return entry.tb_frame.f_lasti in returns_past(entry.tb_frame.f_code, entry.tb_lineno or 0, self.except_line)
+        return has_returned_at(entry.tb_frame, entry.tb_lineno)
 
     @property
     def except_line(self) -> int:

@@ -59,13 +59,8 @@ def any_passes(paths: Iterable[Path], failure: Path, except_line: int) -> bool:
     return any(point.position[0] < max(except_line, failure[0].position[0] + 1) for point in passing)
 
 
-@lru_cache(maxsize=256)
-def returns_past(code: CodeType, failing_line: int, except_line: int) -> frozenset[int]:
-    """Returns the offsets of the `return` statements between a failing call and the first `except` clause after it."""
-    lines = {offset: line or 0 for start, end, line in code.co_lines() for offset in range(start, end, 2)}
-    between = [op for op in dis.get_instructions(code) if failing_line <= lines.get(op.offset, 0) <= except_line]
-    end = min((lines[op.offset] for op in between if op.opname.endswith("EXC_MATCH")), default=0)
-    return frozenset(op.offset for op in between if op.opname.startswith("RETURN_") and lines[op.offset] < end)
+def has_returned_at(frame: FrameType, line: int) -> bool:
+    return frame.f_lineno == line and dis.opname[frame.f_code.co_code[frame.f_lasti]].startswith("RETURN_")
 
 
 def own_entries(error: BaseException) -> Iterator[TracebackType]:
