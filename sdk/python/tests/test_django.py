@@ -20,7 +20,7 @@ import weir
 import weir.django
 import weir.sql
 from weir._shard import ownership_of
-from weir._sql import failing, fenced, streak
+from weir._sql import balance, failing, fenced, streak
 from weir.testing import eventually
 
 everywhere = pytest.mark.parametrize("store", ["psycopg2", "pymysql", "sqlite3"], indirect=True)
@@ -626,6 +626,7 @@ def test_a_replica_that_is_down_is_reported_unless_it_has_a_fallback(
 @on_postgres
 @pytest.mark.parametrize("others_use_it", [False, True])
 def test_rows_that_skip_a_failing_savepoint_do_not_excuse_it(store, alias, rows, monkeypatch, others_use_it):
+    monkeypatch.setattr(balance, "FAILURE_WEIGHT", 0)  # so that only the savepoints decide
     monkeypatch.setattr(streak, "STREAK_STALL", 0)
     shard = store.shard(1)
     for value in range(24):

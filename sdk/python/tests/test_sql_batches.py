@@ -11,7 +11,7 @@ import pytest
 from sql_fixtures import connect_async, health_of
 
 import weir.sql
-from weir._sql import background, streak
+from weir._sql import background, balance, streak
 
 pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
 
@@ -19,6 +19,7 @@ pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
 @pytest.fixture(autouse=True)
 def no_delay(monkeypatch):
     monkeypatch.setattr(streak, "STREAK_STALL", 0)
+    monkeypatch.setattr(balance, "HALF_LIFE", 1e-6)
 
 
 def charge(row):
@@ -171,8 +172,7 @@ def test_a_failure_that_a_block_of_its_own_records_counts(store, weir_cluster, w
 
     def handle_row(shard, row):
         try:
-            if where != "inside":
-                (weir.sql.optional_step()(charge) if where == "optional" else charge)(row)
+            {"outside": charge, "inside": str, "optional": weir.sql.optional_step()(charge)}[where](row)
             save(shard, row)
         except ValueError:
             logging.exception("failed")
@@ -361,7 +361,7 @@ def test_good_rows_count_although_their_block_precedes_the_logging_of_bad_ones(s
                 logging.error("declined")
                 Outside(store, shard).save()
 
-    assert health_after(store, weir_cluster, run, ["x", "x.."]) == ["warning", "ok"]
+    assert health_after(store, weir_cluster, run, ["x", "x..."]) == ["warning", "ok"]
 
 
 @pytest.mark.parametrize("rows_are_in_database", [True, False])
@@ -402,7 +402,7 @@ def test_giving_up_the_rows_that_have_failed_is_no_success(store, weir_cluster):
             with store.db.transaction(shard) as cursor:
                 Billing(store, cursor).gives_up(rows)
 
-    assert health_after(store, weir_cluster, run, ["xx xx --", "x -.", "x-x--"]) == ["stalled", "ok", "warning"]
+    assert health_after(store, weir_cluster, run, ["xx xx --", "x -.", "x-x--"]) == ["warning", "ok", "warning"]
 
 
 @pytest.mark.parametrize("limit, last, health", [(0, "xxxxx", "warning"), (0, "x", "ok"), (600, "xxxxx", "ok")])
@@ -451,7 +451,7 @@ def test_concurrent_rows_do_not_excuse_each_other(store, weir_cluster, logger, s
     async def handle(shard):
         db, seen = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address), 1), []
         for rows in ("xxx", "x.." if saves_result else "..."):
-            for _ in range(6):
+            for _ in range(13):
                 await batch(db, shard, rows)
             seen.append(health_of(shard))
         await db.close()

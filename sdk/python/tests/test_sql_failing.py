@@ -13,7 +13,7 @@ from sql_fixtures import connect_async, health_of, made_up_shard
 
 import weir.sql
 from weir._shard import ownership_of
-from weir._sql import failing, streak
+from weir._sql import balance, failing, streak
 from weir.testing import eventually
 
 on_postgres = pytest.mark.parametrize("store", ["psycopg"], indirect=True)
@@ -22,6 +22,12 @@ on_postgres = pytest.mark.parametrize("store", ["psycopg"], indirect=True)
 @pytest.fixture
 def no_delay(monkeypatch):
     monkeypatch.setattr(streak, "STREAK_STALL", 0)
+
+
+@pytest.fixture
+def no_row_is_given_up(monkeypatch):
+    """Scripted errors are in branches that any write could bypass. test_sql_giving_up.py covers what that changes."""
+    monkeypatch.setattr(balance, "FAILURE_WEIGHT", 0)
 
 
 @on_postgres
@@ -121,6 +127,7 @@ BLOCKS = {
 }
 
 
+@pytest.mark.usefixtures("no_row_is_given_up")
 def test_a_caught_error_counts_unless_other_rows_succeed(store, no_delay, caplog):
     caplog.set_level(logging.INFO)
     wanted = {steps: health for health, blocks in BLOCKS.items() for steps in blocks}
@@ -211,6 +218,7 @@ def test_retries_of_one_row_between_commits_are_no_stall(store, no_delay, monkey
     ("f" * 12 + ".", "ok"), ("f" * 12 + ".f.", "warning"),
 ])
 @pytest.mark.parametrize("search", ["read", "claim"])
+@pytest.mark.usefixtures("no_row_is_given_up")
 def test_empty_polls_do_not_hide_that_every_row_fails(store, no_delay, monkeypatch, search, blocks, health):
     monkeypatch.setattr(failing, "QUIET", 0)
     shard = store.shard(1)
@@ -359,6 +367,7 @@ def test_a_poll_goes_through_run_and_its_items_end_a_streak(store, no_delay):
 
 @pytest.mark.parametrize("store", ["psycopg2", "psycopg", "pymysql"], indirect=True)
 @pytest.mark.parametrize("other, health", [("nothing claim", "warning"), ("read claim", "ok"), ("nothing write", "ok")])
+@pytest.mark.usefixtures("no_row_is_given_up")
 def test_a_heartbeat_makes_no_work_of_an_empty_poll(store, no_delay, other, health):
     shard = store.shard(1)
     for steps in ["read error:mark claim", other] * 12:
@@ -368,6 +377,7 @@ def test_a_heartbeat_makes_no_work_of_an_empty_poll(store, no_delay, other, heal
 
 @on_postgres
 @pytest.mark.parametrize("counts_items, health", [(True, "warning"), (False, "ok")])
+@pytest.mark.usefixtures("no_row_is_given_up")
 def test_a_poll_without_items_is_empty_although_it_writes(store, no_delay, counts_items, health):
     def step(cursor):
         seen.append(health_of(shard))

@@ -141,6 +141,10 @@ class Ownership:
         last = self._stalls.get(source)
         self.set_stall(source, reason, detail, last.since if last and now() < last.shown_until else now(), until=until)
 
+    def reduce_to_warning(self, source: Hashable) -> None:
+        if stall := self._stalls.get(source):
+            self._stalls[source] = stall._replace(reason=ERRORS_CAUGHT)
+
     def clear_stall(self, source: Hashable) -> None:
         self._stalls.pop(source, None)
 

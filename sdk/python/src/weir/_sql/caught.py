@@ -15,9 +15,9 @@ from enum import Enum, auto
 from weir._errors import clip, describe
 from weir._lease import now
 from weir._sql.caught_errors import CaughtError, Tally, root_cause, severity
-from weir._sql.failures import Failure, classify, needs_repair
+from weir._sql.failures import Failure, classify, may_mean_no_work, needs_repair
 from weir._sql.optional import is_optional
-from weir._sql.paths import Path, any_passes
+from weir._sql.paths import Path, any_bypassed, passes, path_of
 from weir._sql.syntax import Syntax, target
 from weir._sql.write_log import Site, WriteLog
 
@@ -41,6 +41,7 @@ class Caught:
         self.rollbacks = 0
         self.items: int | None = None  # as the function of a poll has said
         self.has_success = False  # the application has called note_success
+        self.unproven_rows = 0  # had no error, but may have bypassed the step at which others have failed
         self.is_open = True
         self.first_error_time = math.inf
         self.last_error_time = 0.0
@@ -75,12 +76,8 @@ class Caught:
         return self._tally.errors
 
     @property
-    def undone(self) -> set[Site]:
-        return self._tally.undone
-
-    @property
-    def failing_step(self) -> Path:
-        return self._tally.worst.moment.path if self._tally.worst else ()
+    def failing_steps(self) -> set[Path]:
+        return self._tally.steps
 
     @property
     def reach(self) -> int:
@@ -109,8 +106,10 @@ class Caught:
                 return Verdict.WORKED if self.has_success else Verdict.CLEAN
             if needs_repair(worst.error):
                 return Verdict.FAILED
-            if self.has_success or self._has_good_row():
+            rows = self._rows_without_error()
+            if self.has_success or (rows and not any_bypassed([site.path for site in rows], self.failing_steps)):
                 return Verdict.WORKED
+            self.unproven_rows = max(rows.values(), default=0)
             may_have_worked = self.writes.sites() or (self.items or 0) > self.count
             return Verdict.FAILED if worst.fails_row and not may_have_worked else Verdict.DOUBTFUL
 
@@ -119,6 +118,12 @@ class Caught:
         self._undone |= undone
         if noted := self._note(error):
             noted.fails_row = True
+
+    def note_uncaught(self, error: BaseException) -> None:
+        """A block that has found no rows may itself raise to roll back, and has none to give up later."""
+        is_idle = may_mean_no_work(error) or (self.writes.found == 0 and len(path_of(error)) == 1)
+        if not is_idle:
+            self._tally.steps.add(self.writes.moment_of(error).path)
 
     def note_logged(self, error: BaseException | None, level: int) -> None:
         noted = self._note(error)
@@ -159,14 +164,17 @@ class Caught:
         """An `except` clause may count duplicates or retries. Only after a duplicate does the row's work continue."""
         return worst.skips_work and bool(self.writes.sites(only_after_error=not worst.is_expected))
 
-    def _has_good_row(self) -> bool:
-        """Rows may fail at different steps, so a good one must have passed them all."""
+    def _rows_without_error(self) -> dict[Site, int]:
+        """Returns the writes that show such rows, and how many. Rows may fail at different steps, and must pass all."""
         tally = self._tally
-        sites = self.writes.sites()
-        paths = {site.path for site in sites}
-        if sites & tally.undone or (tally.origins and all(any_passes(paths, *origin) for origin in tally.origins)):
-            return True
-        return tally.span is not None and self.writes.has_clean_pass(*tally.span, tally.errors)
+        if tally.span is None:
+            return {}
+        counts = self.writes.counts()
+        shared = self.writes.of_clean_passes(*tally.span, tally.errors)  # the failed rows may have made these too
+        rows = {site: max(counts[site] - tally.errors, 1) for site in shared}
+        passing = [{site for site in counts if passes(site.path, *origin)} for origin in tally.origins]
+        exact = tally.undone.union(*passing) if all(passing) else tally.undone
+        return rows | {site: counts[site] for site in exact & counts.keys()}
 
     def _note_query(self, sql: str | bytes, is_write: bool, cursor: object, handled: BaseException | None) -> None:
         noted = self._note(handled)

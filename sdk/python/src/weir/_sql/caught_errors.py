@@ -71,6 +71,7 @@ class Tally:
         self.span: tuple[Moment, Moment] | None = None  # from the first error to the last
         self.undone: set[Site] = set()
         self.origins: set[tuple[Path, int]] = set()  # each with a line of its `except` clause
+        self.steps: set[Path] = set()  # the same errors, with all their callers
 
     def add(self, error: CaughtError) -> None:
         if error.is_harmless:
@@ -83,6 +84,7 @@ class Tally:
         self.errors += 1
         self.span = (self.span[0] if self.span else error.moment, error.moment)
         self.undone |= error.undone
+        self.steps.add(error.moment.path)
         self.origins.add((path_of(error.wrapper), error.except_line))
 
 

@@ -82,6 +82,8 @@ class Attempt:
         if verdict in (Verdict.DOUBTFUL, Verdict.FAILED) and (error := caught.error) is not None:
             is_idle = caught.is_expected and self._is_idle(error)
             self._count(error, is_idle and (is_duplicate(error) or not self._has_new_load()), caught, verdict)
+            if caught.unproven_rows:
+                self.note_unproven(caught.unproven_rows)
             return
         ownership_of(self._shard).commits += 1
         streak = self._streak
@@ -90,11 +92,27 @@ class Attempt:
                 streak.empty_poll_at = min(streak.empty_poll_at, streak.count)
             if not streak.is_sparse and now() - streak.last >= QUIET:  # a user may have removed the bad row
                 ownership_of(self._shard).clear_stall(self._key)
+        elif streak and verdict == Verdict.CLEAN and (rows := streak.unproven_rows(caught)):
+            self.note_unproven(rows)
         elif streak:
             self.succeeded()
 
+    def note_unproven(self, rows: float, block: Hashable = None) -> None:
+        """Takes rows that have either succeeded or bypassed the failing step. They reduce a stall to a warning."""
+        streak = self._streak
+        if not streak:
+            return
+        streak.balance.add_passes(rows, block)
+        streak.certain = 0
+        if streak.balance.shows_good_rows or now() >= streak.until:
+            self.succeeded()
+        else:
+            ownership_of(self._shard).reduce_to_warning(self._key)
+
     def failed(self, error: BaseException, may_be_optional: bool = False, caught: Caught | None = None) -> None:
         """Load shows that the handler can work without something that may be optional, such as a replica."""
+        if caught:
+            caught.note_uncaught(error)
         self._count(error, self._is_idle(error) or (may_be_optional and self._has_new_load()), caught, Verdict.FAILED)
 
     def doubted(self, error: BaseException, caught: Caught | None) -> None:
@@ -127,7 +145,9 @@ class Attempt:
         streak.extend()
         streak.progress = ownership.reported_progress
         streak.load = self._shard.load
-        streak.errors += max(caught.count if caught else 0, 1)
+        errors = max(caught.count if caught else 0, 1)
+        streak.errors += errors
+        streak.balance.add_failures(errors)
         streak.first_errors = streak.first_errors or streak.errors
         streak.duration += now() - self.began
         streak.certain = streak.certain + 1 if verdict == Verdict.FAILED else 0

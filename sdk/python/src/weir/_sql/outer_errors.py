@@ -16,7 +16,7 @@ from weir._sql.caught import Caught
 from weir._sql.failing import Attempt
 from weir._sql.failures import may_mean_no_work
 from weir._sql.optional import is_optional
-from weir._sql.paths import Path, current_path, order, order_in_task, path_of, whole_path_of
+from weir._sql.paths import Path, current_path, may_bypass, order, order_in_task, path_of, whole_path_of
 from weir._sql.streak import OUTAGE_MEMORY
 
 _KIND = "a step outside its transactions"
@@ -41,7 +41,8 @@ class _Logged(NamedTuple):
 class _FoundWork:
     """A run of a block that has found rows. Concurrent tasks all find theirs before the first of them fails."""
 
-    def __init__(self) -> None:
+    def __init__(self, commit: Caught) -> None:
+        self.rows = max(commit.writes.found, 1)
         self._finder = current_task_or_thread()
         self._time = now()
 
@@ -70,7 +71,7 @@ class _Series:
         path = current_path()
         self._latest = logged
         self._next_block = () if commit.outer_error is not None else path
-        self._with_work = {self._next_block: _FoundWork()} if commit.has_found_work else {}
+        self._with_work = {self._next_block: _FoundWork(commit)} if commit.has_found_work else {}
         self._in_pass = set()
         self._has_pass_failed = True
         if self._searches and not any(self._searches.values()):
@@ -78,37 +79,51 @@ class _Series:
         if order(path, logged.raised_at) < 0:
             self._end_pass(path, commit)
 
-    def is_ended_by(self, commit: Caught) -> bool:
+    @property
+    def step(self) -> Path:
+        return self._latest.raised_at
+
+    def rows_without_error(self, commit: Caught) -> int:
+        """Returns how many such rows a block shows."""
         path = current_path()
         handled = commit.outer_error
-        if handled is not None and (handled is self._latest.error or whole_path_of(handled) == self._latest.raised_at):
-            return False  # the `except` clause may also log after its block
-        place = order(path, self._latest.raised_at)
+        if handled is not None and (handled is self._latest.error or whole_path_of(handled) == self.step):
+            return 0  # the `except` clause may also log after its block
+        place = order(path, self.step)
         place_in_task = 0 if place else order_in_task(path, path_of(self._latest.error))
         if self._latest.is_passed_by(path) or (place_in_task > 0 and handled is None):
-            return True
-        if place > 0 and self._searches and not any(self._searches.values()):
-            return False  # without rows, this pass has not tried the step
-        if place > 0 and path == self._next_block:
-            return True
-        # A block may claim rows, so only its next run shows that they have passed the step without an error.
-        if path in self._with_work:
-            return self._with_work[path].would_have_failed(logs_own_errors=not place_in_task)
-        if place <= 0 and commit.has_found_work and (commit.writes.sites() or path == self._next_block):
-            self._with_work[path] = _FoundWork()
+            return 1
+        if place > 0:
+            return int(self._follows_good_row(path))
+        found = self._replace_found_work(path, commit, logs_own_errors=not place_in_task)
         if place < 0:
             self._end_pass(path, commit)
-            return False
-        if place == 0:  # a block that ends with a read in another task only looks for work
-            return commit.ends_with_write and not self._next_block and not place_in_task
-        is_repeated = path in self._in_pass
+            return found
+        # A block that ends with a read in another task only looks for work.
+        return found or int(commit.ends_with_write and not self._next_block and not place_in_task)
+
+    def _follows_good_row(self, path: Path) -> bool:
+        if self._searches and not any(self._searches.values()):
+            return False  # without rows, this pass has not tried the step
+        is_repeated = path in self._in_pass or path == self._next_block
         self._in_pass.add(path)
         return is_repeated or (self._after_each_failure is not None and path not in self._after_each_failure)
 
+    def _replace_found_work(self, path: Path, commit: Caught, logs_own_errors: bool) -> int:
+        """A block may claim rows, so only its next run shows that they have passed the step without an error."""
+        earlier = self._with_work.get(path)
+        if earlier and not earlier.would_have_failed(logs_own_errors):
+            return 0
+        self._with_work.pop(path, None)
+        if commit.has_found_work and (commit.writes.sites() or path == self._next_block):
+            self._with_work[path] = _FoundWork(commit)
+        return earlier.rows if earlier else 0
+
     def _end_pass(self, path: Path, search: Caught) -> None:
         self._searches[path] = search.has_found_work
-        if self._has_pass_failed:  # any block that earlier failures lack has already ended the series
-            self._after_each_failure = self._in_pass
+        if self._has_pass_failed:
+            earlier = self._after_each_failure
+            self._after_each_failure = self._in_pass if earlier is None else self._in_pass & earlier
         self._in_pass = set()
         self._has_pass_failed = False
 
@@ -141,12 +156,26 @@ def note_commit(shard: Shard, caught: Caught) -> None:
     attachments = ownership_of(shard).attachments
     logged: _Logged | None = attachments.pop(_LOGGED, None)
     follows_own_error = _take_failed_task(shard)
-    if caught.has_success or (logged and not caught.outer_error and logged.is_passed_by(current_path())):
+    if caught.has_success:
         end_series(shard)
-    elif logged and (logged.error is caught.outer_error or logged.level >= logging.ERROR):
+        return
+    counts = logged is not None and (logged.error is caught.outer_error or logged.level >= logging.ERROR)
+    if logged and counts:
         attachments.setdefault(_KIND, _Series(logged)).add(logged, caught)
         Attempt(shard, _KIND, None).doubted(logged.error, caught)
-    elif (series := attachments.get(_KIND)) and not follows_own_error and series.is_ended_by(caught):
+    if logged and not caught.outer_error and logged.is_passed_by(current_path()):
+        _note_rows_without_error(shard, 1, logged.raised_at)
+    elif (series := attachments.get(_KIND)) and not counts and not follows_own_error:
+        _note_rows_without_error(shard, series.rows_without_error(caught), series.step)
+
+
+def _note_rows_without_error(shard: Shard, rows: int, step: Path) -> None:
+    if not rows:
+        return
+    path = current_path()
+    attempt = Attempt(shard, _KIND, None)
+    attempt.note_unproven(rows, path)
+    if not attempt.follows_failure or not may_bypass(path, step):
         end_series(shard)
 
 

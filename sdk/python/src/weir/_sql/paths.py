@@ -1,19 +1,19 @@
 """Compares where an error was raised with where a write came from. Only a row without that error gets further."""
 
 import dis
-from collections.abc import Iterable, Iterator
-from functools import lru_cache
-from types import CodeType, FrameType, TracebackType
+from collections.abc import Collection, Iterable, Iterator
+from types import FrameType, TracebackType
 from typing import NamedTuple
 
+from weir._sql.control_flow import STANDARD_LIBRARY, Function, Position, function_of
 from weir._sql.sites import is_plumbing, own_frames
 
 
 class Point(NamedTuple):
-    """A call in progress. Of two calls in one line, the one that runs first ends in an earlier column."""
+    """A call in progress."""
 
-    function: tuple[str, int]
-    position: tuple[int, int]
+    function: Function
+    position: Position
 
 
 # The application's calls, from the outermost inward.
@@ -21,31 +21,29 @@ Path = tuple[Point, ...]
 
 
 def current_path() -> Path:
-    return tuple(_point(frame, frame.f_lineno, frame.f_lasti) for frame in own_frames())[::-1]
+    return tuple(_point(frame, frame.f_lasti) for frame in own_frames())[::-1]
 
 
 def path_of(error: BaseException) -> Path:
     """Begins in the function that has caught the error."""
-    return tuple(_point(entry.tb_frame, entry.tb_lineno, entry.tb_lasti) for entry in own_entries(error))
+    return tuple(_point(entry.tb_frame, entry.tb_lasti) for entry in own_entries(error))
 
 
 def whole_path_of(error: BaseException) -> Path:
-    """Adds the current callers. The traceback of a future's error is in another task, so the current path stands in."""
+    """Adds the current callers. The traceback of a future's error is in another task, and follows them all."""
     passed = [entry.tb_frame for entry in own_entries(error)]
     for depth, frame in enumerate(reversed(list(own_frames()))):
         if frame in passed:
             return current_path()[:depth] + path_of(error)[passed.index(frame):]
-    return current_path()
+    return current_path() + path_of(error)
 
 
 def order(path: Path, failure: Path) -> int:
     """Returns 1 if a path leads past a failure, -1 if it ends before, and 0 if it leads to the same call or another."""
-    for ours, theirs in zip(_from(path, failure), failure):
-        if ours.function != theirs.function:
-            break
-        if ours.position != theirs.position:
-            return 1 if ours.position > theirs.position else -1
-    return 0
+    ours, theirs = _after_common_calls(path, failure)
+    if not ours or not theirs or ours[0].function is not theirs[0].function:
+        return 0
+    return 1 if ours[0].position > theirs[0].position else -1
 
 
 def order_in_task(path: Path, traceback: Path) -> int:
@@ -53,10 +51,32 @@ def order_in_task(path: Path, traceback: Path) -> int:
     return next(filter(None, (order(path, traceback[start:]) for start in range(len(traceback)))), 0)
 
 
-def any_passes(paths: Iterable[Path], failure: Path, except_line: int) -> bool:
+def passes(path: Path, failure: Path, except_line: int) -> bool:
     """Ignores what follows the `try` statement, because a row that has failed gets there too."""
-    passing = (_from(path, failure)[0] for path in paths if order(path, failure) > 0)
-    return any(point.position[0] < max(except_line, failure[0].position[0] + 1) for point in passing)
+    if order(path, failure) <= 0:
+        return False
+    return _from(path, failure)[0].position[0] < max(except_line, failure[0].position[0] + 1)
+
+
+def may_bypass(path: Path, failure: Path) -> bool:
+    """Reports whether a row can take a path without making the call that fails, as one that is given up does.
+
+    The branches of libraries do not count. An installed package belongs to the application if the path is in it too.
+    """
+    own = {"", *(point.function.package for point in path)} - {STANDARD_LIBRARY}
+    for start, point in enumerate(failure):  # as in order_in_task
+        if point.function.package not in own or not _from(path, (point,)):
+            continue
+        ours, theirs = _after_common_calls(path, failure[start:])
+        if not ours or not theirs:  # as when a session is flushed after the function that has failed
+            return _can_skip_any(theirs, own)
+        if ours[0].function is theirs[0].function:
+            return ours[0].function.can_skip(theirs[0].position, via=ours[0].position) or _can_skip_any(theirs[1:], own)
+    return bool(failure)
+
+
+def any_bypassed(paths: Collection[Path], failures: Iterable[Path]) -> bool:
+    return any(all(may_bypass(path, failure) for path in paths) for failure in failures)
 
 
 def has_returned_at(frame: FrameType, line: int) -> bool:
@@ -71,20 +91,21 @@ def own_entries(error: BaseException) -> Iterator[TracebackType]:
         entry = entry.tb_next
 
 
+def _can_skip_any(calls: Path, packages: set[str]) -> bool:
+    return any(function.can_skip(position) for function, position in calls if function.package in packages)
+
+
+def _after_common_calls(path: Path, failure: Path) -> tuple[Path, Path]:
+    path = _from(path, failure)
+    common = next((i for i, (ours, theirs) in enumerate(zip(path, failure)) if ours != theirs), len(path))
+    return path[common:], failure[common:]
+
+
 def _from(path: Path, failure: Path) -> Path:
     starts = (i for i, point in enumerate(path) if failure and point.function == failure[0].function)
     return path[next(starts, len(path)):]
 
 
-def _point(frame: FrameType, line: int | None, instruction: int) -> Point:
-    code = frame.f_code
-    columns = _end_columns(code)
-    column = columns[instruction // 2] if columns else instruction
-    return Point((code.co_filename, code.co_firstlineno), (line or 0, column))
-
-
-@lru_cache(maxsize=256)
-def _end_columns(code: CodeType) -> list[int]:
-    """From Python 3.11 on, the instruction of a call changes as it is optimized. Earlier versions have no columns."""
-    positions: Iterable[tuple[int | None, ...]] = getattr(code, "co_positions", list)()
-    return [(end or 0) if first == last else 0 for first, last, _, end in positions]
+def _point(frame: FrameType, offset: int) -> Point:
+    function = function_of(frame.f_code)
+    return Point(function, function.position_of(offset))

@@ -3,8 +3,9 @@
 import sys
 
 from weir._lease import now
+from weir._sql.balance import Balance
 from weir._sql.caught import Caught
-from weir._sql.paths import Path, order
+from weir._sql.paths import Path, any_bypassed
 from weir._sql.write_log import Site
 
 # An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
@@ -40,8 +41,8 @@ class Streak:
         self.reach = sys.maxsize
         self.has_found_rows = False
         self.sites: set[Site] = set()
-        self.undone: set[Site] = set()
-        self.failing_step: Path = ()
+        self.failing_steps: set[Path] = set()  # of the latest
+        self.balance = Balance()
         self.in_savepoints = True
         self.has_items = False
         self.empty_poll_at = sys.maxsize  # the count at the first one that is certain
@@ -60,12 +61,18 @@ class Streak:
     def outlasts(self, commit: Caught) -> bool:
         """Reports whether a commit has not reached the step that fails. Any handler that keeps up has empty polls."""
         skips_savepoint = self.in_savepoints and commit.savepoints <= commit.rollbacks
-        return now() < self.until and (skips_savepoint or self._is_empty(commit) or self._bypasses_step(commit))
+        return now() < self.until and (skips_savepoint or self._is_empty(commit))
 
-    def _bypasses_step(self, commit: Caught) -> bool:
-        """A branch before the step, which the failed rows have not taken, may give them up after their last attempt."""
-        new = commit.writes.sites() - self.sites
-        return bool(new) and not new & self.undone and all(order(site.path, self.failing_step) < 0 for site in new)
+    def unproven_rows(self, commit: Caught) -> float:
+        """Returns the rows of a commit without errors, unless they must have taken the failing steps.
+
+        One error may have failed a whole batch. Writes that no failed run has made thus count for one such run at most.
+        """
+        counts = commit.writes.counts()
+        if not counts or not any_bypassed([site.path for site in counts], self.failing_steps):
+            return 0
+        rows = max(commit.writes.found, commit.items or 0, *counts.values())
+        return rows if counts.keys() <= self.sites else min(rows, self.errors / self.count)
 
     def _is_empty(self, commit: Caught) -> bool:
         """An empty poll may also write, such as a heartbeat."""
@@ -81,8 +88,7 @@ class Streak:
         self.reach = min(self.reach, failure.reach)
         self.has_found_rows |= failure.writes.found > 0
         self.sites |= failure.writes.sites()
-        self.undone |= failure.undone
-        self.failing_step = failure.failing_step
+        self.failing_steps = failure.failing_steps
         self.has_items |= bool(failure.items)
         self.in_savepoints &= failure.rollbacks > 0
 

@@ -49,20 +49,22 @@ class WriteLog:
         """A missing commit has no place in the code that a good row would get past."""
         return Moment(() if isinstance(error, WorkDiscarded) else whole_path_of(error), self._begun)
 
-    def has_clean_pass(self, first_error: Moment, last_error: Moment, errors: int) -> bool:
-        """Reports whether a loop has made a whole pass before its first error, or after its last.
+    def counts(self) -> Counter[Site]:
+        return Counter(write.site for write in self._writes)
+
+    def of_clean_passes(self, first_error: Moment, last_error: Moment, errors: int) -> set[Site]:
+        """Returns the writes which show that a loop has made a whole pass before its first error, or after its last.
 
         Comparing the numbers of writes and errors would prove nothing, because one error may fail a chunk of rows. A
         single write after the last error may be the claim that finds no more rows. Writes that the failed rows have
-        not made may belong to a branch that gives rows up.
+        not made may belong to another loop.
         """
         before = {write.site for write in self._writes if write.number <= first_error.writes}
         after = Counter(write.site for write in self._writes if write.number > last_error.writes)
-        if any(order(site.path, first_error.path) > 0 for site in before):
-            return True
-        earlier = Counter(write.site for write in self._writes if write.number <= last_error.writes)
+        earlier = self.counts() - after
         repeated = (site for site, count in after.items() if count > 1 and earlier[site] >= errors)
-        return any(order(site.path, last_error.path) < 0 for site in repeated)
+        leading = {site for site in before if order(site.path, first_error.path) > 0}
+        return leading | {site for site in repeated if order(site.path, last_error.path) < 0}
 
     def begin_search(self, cursor: Any) -> None:
         self._is_searching = True

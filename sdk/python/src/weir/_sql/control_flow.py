@@ -1,0 +1,102 @@
+"""Reads the branches of a function from its bytecode, because an application may be deployed without its source."""
+
+import dis
+import os
+import re
+from collections.abc import Iterable
+from functools import cached_property, lru_cache
+from types import CodeType
+
+# A line, and the place in it. Of two calls in one line, the one that runs first has the lesser position.
+Position = tuple[int, ...]
+
+STANDARD_LIBRARY = "<standard library>"
+_INSTALLED = re.compile(r"-packages[/\\]([^/\\]+)")
+_RETURNS = ("RETURN_VALUE", "RETURN_CONST")
+_RAISES = ("RAISE_VARARGS", "RERAISE")
+_UNCONDITIONAL_JUMPS = ("JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", "JUMP_ABSOLUTE")
+
+
+class Function:
+    """Follows only runs without an exception. Instructions are known by their offsets."""
+
+    def __init__(self, code: CodeType) -> None:
+        self._code = code
+        self._positions = _positions_in(code)
+        self._skips: dict[tuple[Position, Position | None], bool] = {}
+        self.package = _package_of(code.co_filename)
+
+    def position_of(self, offset: int) -> Position:
+        return self._positions[offset // 2]
+
+    def can_skip(self, step: Position, via: Position | None = None) -> bool:
+        """Reports whether a call of the function can do without a step, or else a run that visits `via`."""
+        if (step, via) not in self._skips:
+            self._skips[step, via] = self._can_visit_without(step, via) if via else self._can_return_without(step)
+        return self._skips[step, via]
+
+    def _can_return_without(self, step: Position) -> bool:
+        """Every good row skips a `raise`, so the test before it stands for the step."""
+        avoided = self._offsets_at(step)
+        if raises := avoided & self._offsets_of(_RAISES):
+            tests = [offset for offset, targets in self._graph.items() if len(targets) > 1 and offset < min(raises)]
+            avoided.update(tests[-1:])
+        return bool(self._reachable([0], avoided) & self._offsets_of(_RETURNS))
+
+    def _can_visit_without(self, step: Position, via: Position) -> bool:
+        """Such a run must also continue without the step, until it returns or its loop repeats the visit."""
+        avoided = self._offsets_at(step)
+        visits = self._offsets_at(via) & self._reachable([0], avoided)
+        returns = self._offsets_of(_RETURNS)
+        return any(self._reachable(self._graph[visit], avoided) & {visit, *returns} for visit in visits)
+
+    def _reachable(self, starts: Iterable[int], avoided: set[int]) -> set[int]:
+        reached: set[int] = set()
+        pending = set(starts)
+        while pending := pending - reached - avoided:
+            reached |= pending
+            pending = {target for offset in pending for target in self._graph.get(offset, ())}
+        return reached
+
+    def _offsets_at(self, position: Position) -> set[int]:
+        return {offset for offset in self._graph if self.position_of(offset) == position}
+
+    def _offsets_of(self, names: tuple[str, ...]) -> set[int]:
+        return {instruction.offset for instruction in dis.get_instructions(self._code) if instruction.opname in names}
+
+    @cached_property
+    def _graph(self) -> dict[int, list[int]]:
+        instructions = list(dis.get_instructions(self._code))
+        following = [instruction.offset for instruction in instructions[1:]] + [len(self._code.co_code)]
+        return {this.offset: _successors(this, offset) for this, offset in zip(instructions, following)}
+
+
+@lru_cache(maxsize=1024)
+def function_of(code: CodeType) -> Function:
+    return Function(code)
+
+
+def _successors(instruction: dis.Instruction, following: int) -> list[int]:
+    """The loop inside an `await` is no branch, and neither is the jump with which Python 3.10 names a handler."""
+    name = instruction.opname
+    if name in _RETURNS or name in _RAISES:
+        return []
+    if name in _UNCONDITIONAL_JUMPS or name == "SEND":
+        return [instruction.argval]
+    is_branch = instruction.opcode in dis.hasjrel + dis.hasjabs and not name.startswith("SETUP_")
+    return [following, instruction.argval] if is_branch else [following]
+
+
+def _positions_in(code: CodeType) -> list[Position]:
+    """From Python 3.11 on, the offset of a call changes as it is optimized. Earlier versions have no columns."""
+    if not hasattr(code, "co_positions"):
+        return [(line or 0, offset) for start, end, line in code.co_lines() for offset in range(start, end, 2)]
+    spans = ([number or 0 for number in span] for span in code.co_positions())
+    return [(first, end if first == last else 0, -start) for first, last, start, end in spans]
+
+
+def _package_of(file: str) -> str:
+    """Is empty for code that is not installed."""
+    if installed := _INSTALLED.search(file):
+        return installed[1]
+    return STANDARD_LIBRARY if file.startswith((os.path.dirname(dis.__file__) + os.sep, "<frozen")) else ""

@@ -1,0 +1,292 @@
+"""A queue that gives rows up after their last attempt. They are written without an error, but are no success."""
+
+import asyncio
+import logging
+import random
+from contextlib import suppress
+from dataclasses import dataclass
+from fractions import Fraction
+
+import pytest
+from sql_fixtures import health_of
+
+from weir._calls import must_fence
+from weir._sql import balance, failing, outer_errors, streak
+from weir._sql.paths import current_path, may_bypass, whole_path_of
+
+
+@dataclass
+class Row:
+    is_bad: bool
+    attempts: int = 2
+
+
+def post(row):
+    row.attempts -= 1
+    return not row.is_bad
+
+
+def charge(row):
+    if not post(row):
+        raise ValueError("declined")
+
+
+def attempt(row):
+    if not row.attempts:
+        return "given up"
+    return charge(row)
+
+
+def branch_first(row, save):
+    if not row.attempts:
+        save()
+        return
+    charge(row)
+    save()
+
+
+def branch_last(row, save):
+    if row.attempts:
+        charge(row)
+        save()
+    else:
+        save()
+
+
+def claimed(row, save):
+    save()
+    branch_last(row, save)
+
+
+def shared_write(row, save):
+    if row.attempts:
+        charge(row)
+    save()
+
+
+def expression(row, save):
+    save("given up" if not row.attempts else charge(row))
+
+
+def helper(row, save):
+    save(attempt(row))
+
+
+def dispatch(row, save):
+    (always_charged if row.attempts else lambda *_: save())(row, save)
+
+
+def raises_to_retry(row, save):
+    if not post(row):
+        if row.attempts >= 0:
+            raise ValueError("declined")
+        save()
+    else:
+        save()
+
+
+def always_charged(row, save):
+    charge(row)
+    save()
+
+
+def own_try(row, save):
+    if row.attempts:
+        try:
+            charge(row)
+            save()
+        except ValueError:
+            logging.exception("failed")
+            save()
+    else:
+        save()
+
+
+def saved_after_try(row, save):
+    if row.attempts:
+        try:
+            charge(row)
+        except ValueError:
+            logging.exception("failed")
+    save()
+
+
+def message(row, save):
+    if row.attempts and not post(row):
+        logging.error("declined")
+    save()
+
+
+RAISING = [branch_first, branch_last, claimed, shared_write, expression, helper, dispatch, raises_to_retry]
+
+
+class Queue:
+    """Handles one batch in each second of its own clock."""
+
+    def __init__(self, store, monkeypatch):
+        self.store, self.shard = store, store.shard(1)
+        self.rows, self.random = [], random.Random(1)
+        self.time = streak.now()
+        for module in (balance, failing, outer_errors, streak):
+            monkeypatch.setattr(module, "now", lambda: self.time)
+        monkeypatch.setattr("weir._shard.now", lambda: self.time)
+
+    def run(self, layout, style, seconds, bad_share):
+        for row in self.rows:
+            row.is_bad &= bad_share == 1
+        token = must_fence.set(self.shard)
+        seen = []
+        for _ in range(seconds):
+            self.rows.extend(Row(self.random.random() < bad_share) for _ in range(self.random.randrange(4)))
+            batch = self.random.sample(self.rows, len(self.rows))
+            self.rows = [row for row in batch if row.is_bad and row.attempts]
+            getattr(self, layout)(style, batch)
+            self.time += 1
+            seen.append(health_of(self.shard))
+        must_fence.reset(token)
+        return seen
+
+    def search(self, cursor, rows):
+        cursor.execute(f"SELECT generate_series(1, {len(rows)})")
+
+    def saver(self, cursor):
+        return lambda _=None: cursor.execute(f"UPDATE {self.store.table} SET v = v")
+
+    def each(self, style, rows, save):
+        for row in rows:
+            try:
+                style(row, save)
+            except ValueError:
+                logging.exception("failed")
+                save()
+
+    def one_block(self, style, rows):
+        with self.store.db.transaction(self.shard) as cursor:
+            self.search(cursor, rows)
+            self.each(style, rows, self.saver(cursor))
+
+    def block_per_row(self, style, rows):
+        for batch in [*([row] for row in rows), []]:
+            self.one_block(style, batch)
+
+    def rolled_back(self, style, rows):
+        for row in rows:
+            with suppress(ValueError):
+                self.store.db.run(self.shard, lambda cursor: style(row, self.saver(cursor)))
+
+    def between_blocks(self, style, rows):
+        self.store.db.run(self.shard, lambda cursor: self.search(cursor, rows))
+        self.each(style, rows, lambda _=None: self.store.db.run(self.shard, lambda cursor: self.saver(cursor)()))
+
+
+@pytest.fixture
+def queue(store, monkeypatch):
+    monkeypatch.setattr(logging.Logger, "handle", lambda *_: None)  # formatting the tracebacks is slow
+    return Queue(store, monkeypatch)
+
+
+on_postgresql = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
+layouts = pytest.mark.parametrize("layout", ["one_block", "block_per_row", "rolled_back", "between_blocks"])
+
+
+@on_postgresql
+@layouts
+@pytest.mark.parametrize("style", [*RAISING, own_try, saved_after_try, message])
+def test_an_outage_is_reported_until_it_ends_and_some_bad_rows_are_not(queue, layout, style):
+    assert "ok" not in queue.run(layout, style, 60, bad_share=1)[40:]
+    recovery = queue.run(layout, style, 110, bad_share=0.1)
+    assert "stalled" not in recovery[5:]
+    assert set(recovery[70:]) == {"ok"}
+
+
+@on_postgresql
+@layouts
+def test_few_good_rows_suffice_if_they_must_have_taken_the_step(queue, layout):
+    assert set(queue.run(layout, branch_last, 60, bad_share=0.7)) == {"ok"}
+
+
+@on_postgresql
+@pytest.mark.parametrize("has_claim", [False, True])
+def test_one_error_may_precede_giving_up_a_whole_batch(queue, has_claim):
+    for second in range(60):
+        queue.time += 1
+        with queue.store.db.transaction(queue.shard) as cursor:
+            queue.search(cursor, range(10))
+            if has_claim:
+                queue.saver(cursor)()
+            if second % 3 < 2:
+                queue.each(always_charged, [Row(True)], queue.saver(cursor))
+                continue
+            for _ in range(10):
+                queue.saver(cursor)()
+    assert health_of(queue.shard) == "warning"
+
+
+@on_postgresql
+def test_a_block_may_roll_back_whenever_it_finds_nothing(queue):
+    for second in range(60):
+        queue.time += 1
+        with suppress(LookupError), queue.store.db.transaction(queue.shard) as cursor:
+            queue.search(cursor, range(second % 10 == 0))
+            if not cursor.fetchall():
+                raise LookupError
+            queue.saver(cursor)()
+        assert health_of(queue.shard) == "ok"
+
+
+async def charge_later(row):
+    await asyncio.sleep(0)
+    charge(row)
+
+
+def in_task(style):
+    return lambda row, save: asyncio.run(style(row, save))
+
+
+async def awaited(row, save):
+    async with asyncio.Lock():
+        await charge_later(row)
+    save()
+
+
+async def awaited_in_branch(row, save):
+    if row.attempts:
+        await charge_later(row)
+    save()
+
+
+def library(row, save):
+    save(Fraction("x" if row.is_bad else "1"))
+
+
+def charged_last(row, save):
+    save()
+    charge(row)
+
+
+def charged_last_in_branch(row, save):
+    save()
+    attempt(row)
+
+
+def endless_loop(row, save):
+    rows = [row]
+    while True:
+        save(rows.pop())
+        if row.attempts:
+            charge(row)
+
+
+@pytest.mark.parametrize("style, is_bypass", [
+    *((style, False) for style in (always_charged, branch_first, branch_last, charged_last, library, in_task(awaited))),
+    *((style, True) for style in (shared_write, helper, charged_last_in_branch, endless_loop)),
+    (in_task(awaited_in_branch), True),
+])
+def test_whether_a_good_row_could_have_written_without_the_step(style, is_bypass):
+    writes, failures = [], []
+    for is_bad in [True] + [False] * 100:  # until the interpreter has optimized the calls
+        try:
+            style(Row(is_bad), lambda _=None: writes.append(current_path()))
+        except (ValueError, IndexError) as error:
+            failures.append(whole_path_of(error))
+    assert {may_bypass(path, failures[0]) for path in writes} == {is_bypass}
