@@ -651,6 +651,22 @@ def test_deferred_listeners_send_a_copied_queue_as_immediate_ones_would(store, d
     assert (sent, health_of(shard)) == outcome
 
 
+@pytest.mark.parametrize("copies, commits", [(False, ["a", "ab", "ab"]), (True, ["a", "", ""])])
+def test_a_new_queue_is_told_from_a_copy_with_the_same_messages(store, db, row, copies, commits):
+    def send(session):
+        sent.append("".join(session.queue))
+        del session.queue
+
+    sent = []
+    with own_session(db, store.shard(1)) as session:
+        event.listen(session, "after_commit", send)
+        for value, messages in zip((1, 3, 5), commits):
+            session.queue = list(getattr(session, "queue", [])) if copies else []
+            session.queue.extend(messages)
+            deliver(session, row, value)
+    assert (sent, hasattr(session, "queue")) == (commits, False)
+
+
 def test_the_options_of_a_connection_end_with_its_transaction(store, explicit, row):
     with explicit.session(store.shard(1)) as session:
         session.connection(execution_options={"schema_translate_map": {None: "tenant"}})

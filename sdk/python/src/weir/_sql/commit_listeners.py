@@ -11,6 +11,9 @@ from sqlalchemy import inspect
 from sqlalchemy.orm import Session
 from sqlalchemy.orm.attributes import set_committed_value
 
+from weir._sql import attribute_reads
+
+_QUEUES = (list, tuple, set, dict)
 LATE_LISTENERS = (
     "a session has committed several times in one block, so its after_commit listeners may have seen a later state; "
     "let one listener read plain values from session.info, or use db.session with explicit_commits=True"
@@ -23,12 +26,12 @@ class _Attribute(NamedTuple):
     name: str
     value: Any
     additions: Any  # see _additions
+    follows_read: bool  # of the earlier value
 
 
 class CommitListeners:
     def __init__(self, session: Any, listeners: Any, warn: Callable[[], None]) -> None:
         self._may_see_later_state = False
-        self._growing: set[str] = set()  # the attributes that a longer copy has replaced
         self._warn = warn
         self._session = session
         self._listeners = listeners
@@ -72,10 +75,10 @@ class CommitListeners:
         earlier = self._attributes
         self._attributes = {name: v for name, v in vars(self._session).items() if name not in _names_of_sqlalchemy()}
         replaced = [
-            _Attribute(name, value, _additions(value, earlier.get(name)))
+            _Attribute(name, value, _additions(value, earlier.get(name)), attribute_reads.was_read(self._session, name))
             for name, value in self._attributes.items() if value is not earlier.get(name)
         ]
-        self._growing |= {attribute.name for attribute in replaced if attribute.additions}
+        attribute_reads.watch(self._session, [name for name, v in self._attributes.items() if type(v) in _QUEUES and v])
         return replaced
 
     def _call(self, loaded: list[tuple[Any, dict[str, Any]]], attributes: list[_Attribute]) -> None:
@@ -92,18 +95,19 @@ class CommitListeners:
     def _restore(self, attribute: _Attribute) -> None:
         """A queue that grows by copying still holds the messages that the last commit's listeners have now taken.
 
-        A new queue that happens to begin with the same objects looks alike, so health warns.
+        A new queue may begin with the same objects, and needs no read of the old one. Health still warns, because a
+        read does not prove a copy.
         """
-        name, value, additions = attribute
+        name, value, additions, follows_read = attribute
         if additions is not None and not vars(self._session).get(name):
             self._may_see_later_state = True
-            value = additions if name in self._growing else value
+            value = additions if follows_read else value
         vars(self._session)[name] = value
 
 
 def _additions(new: Any, old: Any) -> Any:
     """Returns what a copy of a queue has gained, or None if `new` is no such copy."""
-    if type(new) is not type(old) or type(old) not in (list, tuple, set, dict) or not 0 < len(old) <= len(new):
+    if type(new) is not type(old) or type(old) not in _QUEUES or not 0 < len(old) <= len(new):
         return None
     if isinstance(old, set):
         return new - old if old <= new else None
