@@ -3,14 +3,16 @@
 import asyncio
 import logging
 import random
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from contextvars import copy_context
 from dataclasses import dataclass
 from fractions import Fraction
 
 import pytest
 from sql_fixtures import health_of
 
-from weir._calls import must_fence
+from weir._calls import in_call, must_fence
 from weir._sql import balance, failing, outer_errors, streak
 from weir._sql.paths import current_path, may_bypass, whole_path_of
 
@@ -117,7 +119,32 @@ def message(row, save):
     save()
 
 
+def after_last_attempt(row, save):
+    if not row.attempts:
+        return
+    dead_letter(row, save)
+
+
+def dead_letter(row, save):
+    try:
+        charge(row)
+    except ValueError:
+        logging.exception("failed")
+    save()
+    if not row.attempts:
+        save()
+
+
+def by_exception(row, save):
+    try:
+        1 / row.attempts
+        always_charged(row, save)
+    except ZeroDivisionError:
+        save()
+
+
 RAISING = [branch_first, branch_last, claimed, shared_write, expression, helper, dispatch, raises_to_retry]
+CATCHING = [own_try, saved_after_try, message, after_last_attempt, by_exception]
 
 
 class Queue:
@@ -134,16 +161,17 @@ class Queue:
     def run(self, layout, style, seconds, bad_share):
         for row in self.rows:
             row.is_bad &= bad_share == 1
-        token = must_fence.set(self.shard)
+        handler = copy_context()
+        handler.run(must_fence.set, self.shard)
+        handler.run(in_call.set, True)
         seen = []
         for _ in range(seconds):
             self.rows.extend(Row(self.random.random() < bad_share) for _ in range(self.random.randrange(4)))
             batch = self.random.sample(self.rows, len(self.rows))
             self.rows = [row for row in batch if row.is_bad and row.attempts]
-            getattr(self, layout)(style, batch)
+            handler.run(getattr(self, layout), style, batch)
             self.time += 1
             seen.append(health_of(self.shard))
-        must_fence.reset(token)
         return seen
 
     def search(self, cursor, rows):
@@ -174,9 +202,17 @@ class Queue:
             with suppress(ValueError):
                 self.store.db.run(self.shard, lambda cursor: style(row, self.saver(cursor)))
 
+    def save_in_block(self, _=None):
+        self.store.db.run(self.shard, lambda cursor: self.saver(cursor)())
+
     def between_blocks(self, style, rows):
         self.store.db.run(self.shard, lambda cursor: self.search(cursor, rows))
-        self.each(style, rows, lambda _=None: self.store.db.run(self.shard, lambda cursor: self.saver(cursor)()))
+        self.each(style, rows, self.save_in_block)
+
+    def threads(self, style, rows):
+        self.store.db.run(self.shard, lambda cursor: self.search(cursor, rows))
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(lambda row: self.each(style, [row], self.save_in_block), rows))
 
 
 @pytest.fixture
@@ -186,12 +222,12 @@ def queue(store, monkeypatch):
 
 
 on_postgresql = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
-layouts = pytest.mark.parametrize("layout", ["one_block", "block_per_row", "rolled_back", "between_blocks"])
+layouts = pytest.mark.parametrize("layout", ["one_block", "block_per_row", "rolled_back", "between_blocks", "threads"])
 
 
 @on_postgresql
 @layouts
-@pytest.mark.parametrize("style", [*RAISING, own_try, saved_after_try, message])
+@pytest.mark.parametrize("style", RAISING + CATCHING)
 def test_an_outage_is_reported_until_it_ends_and_some_bad_rows_are_not(queue, layout, style):
     assert "ok" not in queue.run(layout, style, 60, bad_share=1)[40:]
     recovery = queue.run(layout, style, 110, bad_share=0.1)

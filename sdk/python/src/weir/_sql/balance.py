@@ -32,5 +32,5 @@ class Balance:
         kept = max(0.5 ** ((now() - self._last_pass) / HALF_LIFE), LEAST_KEPT)
         self._last_pass = now()
         self._failures *= kept
-        self._passes = {key: count * kept for key, count in self._passes.items()}
-        self._passes[block] = self._passes.get(block, 0) + rows
+        faded = {key: count * kept for key, count in self._passes.items()}
+        self._passes = faded | {block: faded.get(block, 0) + rows}  # another thread may be reading the old one

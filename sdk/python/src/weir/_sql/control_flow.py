@@ -45,6 +45,8 @@ class Function:
 
     def _can_visit_without(self, step: Position, via: Position) -> bool:
         """Such a run must also continue without the step, until it returns or its loop repeats the visit."""
+        if not self._offsets_at(via) & self._reachable([0], set()):
+            return True  # only an exception leads there
         avoided = self._offsets_at(step)
         visits = self._offsets_at(via) & self._reachable([0], avoided)
         returns = self._offsets_of(_RETURNS)

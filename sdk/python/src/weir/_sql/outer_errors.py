@@ -7,7 +7,7 @@ logged, because some handlers do their ordinary work after a timeout or a cache 
 import logging
 import threading
 from typing import NamedTuple
-from weakref import WeakSet
+from weakref import WeakKeyDictionary
 
 from weir._lease import now
 from weir._shard import Shard, ownership_of
@@ -21,7 +21,7 @@ from weir._sql.streak import OUTAGE_MEMORY
 
 _KIND = "a step outside its transactions"
 _LOGGED = "error logged outside a block"
-_FAILED_TASKS = "tasks and threads that have logged an error since their last block"
+_FAILED_TASKS = "tasks and threads that have logged an error for their current row"
 _COUNTED = "_weir_counted"
 
 
@@ -34,8 +34,15 @@ class _Logged(NamedTuple):
     load: int
 
     def is_passed_by(self, path: Path) -> bool:
-        """Recognizes a block between the failing call and its `except` clause."""
-        return order(path, self.raised_at) > 0 > order(path, self.logged_at)
+        return _is_between(self.raised_at, path, self.logged_at)
+
+
+class _Aftermath(NamedTuple):
+    """The blocks of a task since its error. The error itself would keep the task alive."""
+
+    raised_at: Path
+    logged_at: Path
+    blocks: set[Path]
 
 
 class _FoundWork:
@@ -133,8 +140,10 @@ def note_logged(shard: Shard, error: BaseException, level: int) -> None:
     attachments = ownership_of(shard).attachments
     if _COUNTED in vars(error) or may_mean_no_work(error) or is_optional(error):
         return
+    logged = _Logged(error, level, whole_path_of(error), current_path(), now(), shard.load)
     if level >= logging.ERROR:
-        attachments.setdefault(_FAILED_TASKS, WeakSet()).add(current_task_or_thread())
+        failed = attachments.setdefault(_FAILED_TASKS, WeakKeyDictionary())
+        failed[current_task_or_thread()] = _Aftermath(logged.raised_at, logged.logged_at, set())
     earlier: _Logged | None = attachments.get(_LOGGED)
     if earlier and earlier.level >= logging.ERROR:
         if level < logging.ERROR or error is earlier.error:
@@ -143,7 +152,7 @@ def note_logged(shard: Shard, error: BaseException, level: int) -> None:
             Attempt(shard, _KIND, None).doubted(earlier.error, None)
         elif _KIND not in attachments:  # the handler may do its work without any block
             end_series(shard)
-    attachments[_LOGGED] = _Logged(error, level, whole_path_of(error), current_path(), now(), shard.load)
+    attachments[_LOGGED] = logged
 
 
 def has_errors(shard: Shard) -> bool:
@@ -153,39 +162,54 @@ def has_errors(shard: Shard) -> bool:
 
 def note_commit(shard: Shard, caught: Caught) -> None:
     """A warning counts only if its `except` clause opens the block, because it may precede a successful retry."""
+    if not has_errors(shard):
+        return
     attachments = ownership_of(shard).attachments
     logged: _Logged | None = attachments.pop(_LOGGED, None)
-    follows_own_error = _take_failed_task(shard)
     if caught.has_success:
         end_series(shard)
         return
+    path = current_path()
+    since_own_error = _count_since_own_error(shard, path)
     counts = logged is not None and (logged.error is caught.outer_error or logged.level >= logging.ERROR)
     if logged and counts:
         attachments.setdefault(_KIND, _Series(logged)).add(logged, caught)
         Attempt(shard, _KIND, None).doubted(logged.error, caught)
-    if logged and not caught.outer_error and logged.is_passed_by(current_path()):
-        _note_rows_without_error(shard, 1, logged.raised_at)
-    elif (series := attachments.get(_KIND)) and not counts and not follows_own_error:
-        _note_rows_without_error(shard, series.rows_without_error(caught), series.step)
+    if logged and not caught.outer_error and logged.is_passed_by(path):
+        _note_rows_without_error(shard, 1, path, is_proven=not may_bypass(path, logged.raised_at))
+    elif (series := attachments.get(_KIND)) and not counts and since_own_error != 1:
+        if rows := series.rows_without_error(caught):
+            _note_rows_without_error(shard, rows, path, not since_own_error and not may_bypass(path, series.step))
 
 
-def _note_rows_without_error(shard: Shard, rows: int, step: Path) -> None:
-    if not rows:
-        return
-    path = current_path()
+def _note_rows_without_error(shard: Shard, rows: int, path: Path, is_proven: bool) -> None:
     attempt = Attempt(shard, _KIND, None)
     attempt.note_unproven(rows, path)
-    if not attempt.follows_failure or not may_bypass(path, step):
+    if is_proven or not attempt.follows_failure:
         end_series(shard)
 
 
-def _take_failed_task(shard: Shard) -> bool:
-    """Concurrent tasks may all log their errors first, and then each record its own in a block."""
-    failed = ownership_of(shard).attachments.get(_FAILED_TASKS)
-    if not failed or current_task_or_thread() not in failed:
-        return False
-    failed.remove(current_task_or_thread())
-    return True
+def _count_since_own_error(shard: Shard, path: Path) -> int:
+    """Numbers the blocks in which a task may record its error or give its row up, and returns 0 for any other.
+
+    Each task counts by itself, because concurrent ones may all log their errors first.
+    """
+    failed = ownership_of(shard).attachments.get(_FAILED_TASKS, {})
+    task = current_task_or_thread()
+    own: _Aftermath | None = failed.get(task)
+    if not own:
+        return 0
+    is_next_row = path in own.blocks or order(path, own.raised_at) < 0
+    if _is_between(own.raised_at, path, own.logged_at) or (own.blocks and is_next_row):
+        del failed[task]
+        return 0
+    own.blocks.add(path)
+    return len(own.blocks)
+
+
+def _is_between(raised_at: Path, path: Path, logged_at: Path) -> bool:
+    """Recognizes a block between the failing call and its `except` clause."""
+    return order(path, raised_at) > 0 > order(path, logged_at)
 
 
 def note_failed_block(error: BaseException) -> None:
