@@ -217,6 +217,23 @@ class Outside:
         else:
             self.save()
 
+    def returns_early(self, row):
+        try:
+            charge(row)
+        except ValueError:
+            logging.exception("failed")
+            return
+        self.save()
+
+    def raised_again(self, row):
+        with suppress(ValueError):
+            try:
+                charge(row)
+            except ValueError:
+                logging.exception("failed")
+                raise
+        self.save()
+
     def logged_last(self, row):
         try:
             charge(row)
@@ -247,11 +264,23 @@ def test_a_step_between_blocks_that_fails_every_row_is_reported(store, weir_clus
     assert health_after(store, weir_cluster, run, batches) == ["warning", "ok"] * 3
 
 
+@pytest.mark.parametrize("style", ["recorded_later", "only_logged", "with_else", "returns_early", "raised_again"])
+def test_one_good_row_behind_a_bad_one_suffices(store, weir_cluster, style):
+    def run(shard, rows):
+        app = Outside(store, shard)
+        app.save()
+        for row in rows:
+            getattr(app, style)(row)
+
+    assert health_after(store, weir_cluster, run, ["xx", "x."]) == ["warning", "ok"]
+
+
 def test_the_error_of_a_function_that_outlives_its_block_counts(store, weir_cluster):
     def run(shard, rows):
         row = Future()
         with ThreadPoolExecutor(1) as pool:
-            with store.db.transaction(shard):
+            with store.db.transaction(shard) as cursor:
+                cursor.execute("SELECT 1")
                 pool.submit(lambda: send(row.result()))
             row.set_result(rows)
 
@@ -326,6 +355,26 @@ def test_a_thread_that_dies_is_reported_until_its_block_runs_again(store, monkey
     assert (seen, len(printed)) == (["stalled", "ok"], 1)
 
 
+def test_an_older_thread_does_not_replace_one_that_has_died(store, monkeypatch):
+    def consume(row):
+        store.db.run(shard, lambda _: charge(row))
+
+    def through_one_site(row):
+        consume(row)
+
+    shard = store.shard(1)
+    monkeypatch.setattr(background, "ENDED_STALL", 0)
+    monkeypatch.setattr(threading, "excepthook", lambda _: None)
+    background._watch_threads.cache_clear()
+    with ThreadPoolExecutor(1) as sibling:
+        sibling.submit(through_one_site, ".").result()
+        thread = threading.Thread(target=through_one_site, args="x")
+        thread.start()
+        thread.join()
+        sibling.submit(through_one_site, ".").result()
+    assert health_of(shard) == "warning"
+
+
 @pytest.mark.parametrize("work", ["block", "load"])
 def test_errors_count_although_only_a_good_row_opens_a_block(store, weir_cluster, work):
     def run(shard, rows):
@@ -356,7 +405,7 @@ def test_good_rows_count_although_their_block_precedes_the_logging_of_bad_ones(s
             if row == ".":
                 with store.db.transaction(shard) as cursor:
                     cursor.execute("SELECT 1 LIMIT 0")  # as a search for a duplicate
-                    Billing(store, cursor).save()
+                    cursor.execute(f"INSERT INTO {store.table} SELECT count(*) FROM {store.table}")
             else:
                 logging.error("declined")
                 Outside(store, shard).save()
@@ -375,6 +424,29 @@ def test_a_heartbeat_in_an_empty_pass_does_not_hide_a_failing_step(store, weir_c
             Outside(store, shard).save()
 
     assert health_after(store, weir_cluster, run, ["x", "."]) == ["warning", "ok"]
+
+
+def test_a_step_that_a_library_repeats_for_no_rows_has_not_succeeded(store, weir_cluster):
+    def run(shard, row):
+        for found in (3, 0, 0):
+            with store.db.transaction(shard) as cursor:
+                cursor.execute(f"SELECT generate_series(1, {found})")
+            try:
+                list(map(charge, row * found))
+            except ValueError:
+                logging.exception("failed")
+            Outside(store, shard).save()
+
+    assert health_after(store, weir_cluster, run, ["x", "."]) == ["warning", "ok"]
+
+
+def test_a_warning_during_a_rollback_is_no_error_between_blocks(store, weir_cluster, monkeypatch):
+    def run(shard, row):
+        with suppress(ValueError):
+            store.db.run(shard, lambda _: charge(row))
+
+    monkeypatch.setattr("weir._sql.fenced.explain_if_idle", lambda *_: logging.warning("rolled back"))
+    assert health_after(store, weir_cluster, run, ["x", "."]) == ["stalled", "ok"]
 
 
 def test_a_task_whose_callback_only_logs_its_error_is_reported(store, monkeypatch):
@@ -497,9 +569,12 @@ def without_retries(attempts):
     (with_retries, "xxx", "warning"), (without_retries, "x", "warning"), (until_empty, "xx", "warning"),
     (lambda attempts: (with_retries(attempts), without_retries(attempts)), "xx.", "warning"),
 ])
-def test_a_warning_does_not_count_if_its_retry_succeeds(store, helper, attempts, health):
-    shard = store.shard(1)
-    for _ in range(6):
+@pytest.mark.parametrize("is_inside", [True, False])
+def test_a_warning_does_not_count_if_its_retry_succeeds(store, weir_cluster, helper, attempts, health, is_inside):
+    def run(shard, attempts):
+        if not is_inside:
+            helper(attempts)
         with store.db.transaction(shard) as cursor:
-            Billing(store, cursor).save(helper(attempts))
-    assert health_of(shard) == health
+            Billing(store, cursor).save(is_inside and helper(attempts))
+
+    assert health_after(store, weir_cluster, run, [attempts]) == [health]

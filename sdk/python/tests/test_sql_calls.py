@@ -4,6 +4,7 @@ import asyncio
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import pytest
 from sql_fixtures import engine_for
@@ -59,6 +60,29 @@ def test_a_function_that_outlasts_the_idle_timeout_is_not_repeated(store):
 
 
 @only("psycopg2", "psycopg")
+@pytest.mark.parametrize("timeout, is_lost, is_raised", [(None, False, True), (None, True, False), (0.5, False, False)])
+def test_the_default_idle_timeout_grows_for_a_slow_owner(store, timeout, is_lost, is_raised):
+    def shard_with_short_lease(token):
+        shard = store.shard(token)
+        ownership_of(shard).tenure = replace(ownership_of(shard).tenure, lease=0)
+        return shard
+
+    def slow(cursor):
+        pid = cursor.connection.info.backend_pid
+        eventually(lambda: not store.plain(f"SELECT 1 FROM pg_stat_activity WHERE pid = {pid}"))
+        if is_lost:
+            ownership_of(first).period.deadline = 0
+        cursor.execute("SELECT 1")
+
+    db, first = weir.sql.Database(store.connect, idle_timeout=timeout), shard_with_short_lease(1)
+    with pytest.raises(Exception, match="idle"):
+        db.run(first, slow)
+    with db.transaction(shard_with_short_lease(2)) as cursor:
+        cursor.execute("SELECT current_setting('idle_in_transaction_session_timeout')::interval >= '2 s'")
+        assert cursor.fetchone() == (is_raised,)
+
+
+@only("psycopg2", "psycopg")
 def test_connect_may_run_statements(store):
     def connect():
         connection = store.connect()
@@ -71,7 +95,7 @@ def test_connect_may_run_statements(store):
 
 
 @only("psycopg2", "psycopg", "pymysql")
-def test_a_stop_abandons_a_statement_a_connect_and_a_wait_for_the_pool(store, weir_cluster):
+def test_a_stop_abandons_a_statement_a_connect_and_a_wait_for_the_pool(store, weir_cluster, caplog):
     connections, errors, blocked, thaw = [store.connect()], [], threading.Event(), threading.Event()
 
     def connect():
@@ -97,6 +121,7 @@ def test_a_stop_abandons_a_statement_a_connect_and_a_wait_for_the_pool(store, we
         eventually(lambda: db._turns._waiters)
     thaw.set()
     assert errors == ["SHARD_DATABASE_WAIT"] * 3
+    assert caplog.text.count("has stopped during a transaction") == 1
 
 
 @only("sqlite3")

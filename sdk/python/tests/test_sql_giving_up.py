@@ -8,6 +8,7 @@ from contextlib import suppress
 from contextvars import copy_context
 from dataclasses import dataclass
 from fractions import Fraction
+from xml.parsers.expat import ParserCreate
 
 import pytest
 from sql_fixtures import health_of
@@ -143,8 +144,25 @@ def by_exception(row, save):
         save()
 
 
+def only_warned(row, save):
+    try:
+        attempt(row)
+    except ValueError:
+        logging.warning("failed", exc_info=True)
+    save()
+
+
+def error_at_last(row, save):
+    if not post(row):
+        if row.attempts < 0:
+            logging.error("given up")
+        else:
+            logging.warning("will be retried")
+    save()
+
+
 RAISING = [branch_first, branch_last, claimed, shared_write, expression, helper, dispatch, raises_to_retry]
-CATCHING = [own_try, saved_after_try, message, after_last_attempt, by_exception]
+CATCHING = [own_try, saved_after_try, message, after_last_attempt, by_exception, only_warned, error_at_last]
 
 
 class Queue:
@@ -153,20 +171,22 @@ class Queue:
     def __init__(self, store, monkeypatch):
         self.store, self.shard = store, store.shard(1)
         self.rows, self.random = [], random.Random(1)
+        store.plain(store.insert(0))
         self.time = streak.now()
         for module in (balance, failing, outer_errors, streak):
             monkeypatch.setattr(module, "now", lambda: self.time)
         monkeypatch.setattr("weir._shard.now", lambda: self.time)
 
-    def run(self, layout, style, seconds, bad_share):
+    def run(self, layout, style, seconds, bad_share, arrivals=(0, 1, 2, 3)):
         for row in self.rows:
             row.is_bad &= bad_share == 1
         handler = copy_context()
         handler.run(must_fence.set, self.shard)
         handler.run(in_call.set, True)
         seen = []
-        for _ in range(seconds):
-            self.rows.extend(Row(self.random.random() < bad_share) for _ in range(self.random.randrange(4)))
+        for second in range(seconds):
+            count = arrivals[second % len(arrivals)]
+            self.rows.extend(Row(self.random.random() < bad_share) for _ in range(count))
             batch = self.random.sample(self.rows, len(self.rows))
             self.rows = [row for row in batch if row.is_bad and row.attempts]
             handler.run(getattr(self, layout), style, batch)
@@ -239,6 +259,29 @@ def test_an_outage_is_reported_until_it_ends_and_some_bad_rows_are_not(queue, la
 @layouts
 def test_few_good_rows_suffice_if_they_must_have_taken_the_step(queue, layout):
     assert set(queue.run(layout, branch_last, 60, bad_share=0.7)) == {"ok"}
+
+
+@on_postgresql
+@pytest.mark.parametrize("layout", ["one_block", "between_blocks", "threads"])
+@pytest.mark.parametrize("chore", ["none", "heartbeat", "expired claims", "earlier block", "later block"])
+def test_the_empty_claims_and_chores_of_a_quiet_queue_are_no_success(queue, layout, chore):
+    def claim(cursor, rows):
+        if chore in ("heartbeat", "expired claims"):
+            cursor.execute(f"UPDATE {queue.store.table} SET v = v WHERE {chore == 'heartbeat'}")
+        cursor.execute(f"UPDATE {queue.store.table} SET v = v WHERE {bool(rows)} RETURNING v")
+
+    def with_chores(style, rows):
+        if chore == "earlier block":
+            queue.save_in_block()
+        getattr(queue, layout)(style, rows)
+        if chore == "later block":
+            queue.save_in_block()
+
+    queue.search, queue.with_chores = claim, with_chores
+    quiet = [1] + [0] * 7
+    outage, recovery = [queue.run("with_chores", branch_last, *phase, quiet) for phase in [(80, 1), (4, 0)]]
+    assert "ok" not in outage[60:]
+    assert recovery[-1] == "ok"
 
 
 @on_postgresql
@@ -326,3 +369,11 @@ def test_whether_a_good_row_could_have_written_without_the_step(style, is_bypass
         except (ValueError, IndexError) as error:
             failures.append(whole_path_of(error))
     assert {may_bypass(path, failures[0]) for path in writes} == {is_bypass}
+
+
+def test_the_frames_of_an_extension_need_no_bytecode():
+    parser = ParserCreate()
+    parser.StartElementHandler = lambda *_: charge(Row(True))
+    with pytest.raises(ValueError) as raised:
+        parser.Parse("<row/>")
+    assert not may_bypass(current_path(), whole_path_of(raised.value))

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Hashable
 from contextlib import suppress
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, ref
 
 from weir._errors import describe
@@ -20,17 +20,24 @@ from weir._sql.optional import is_optional
 ENDED_STALL = 30.0
 _ENDED_POLLS = "ended polls"
 _ONLY_LOGGED = "_weir_only_logged"
+_FIRST_END = "when the first unreplaced task or thread has ended"
 
-# For each task and thread, the shard and the site of its latest block. A shard can refer to its thread through a
-# traceback, so a strong reference would keep both alive.
-_latest_blocks: WeakKeyDictionary[Any, tuple[ref[Shard], Hashable]] = WeakKeyDictionary()
+
+class _LatestBlock(NamedTuple):
+    """A shard can refer to its thread through a traceback, so a strong reference would keep both alive."""
+
+    shard: ref[Shard]
+    source: Hashable
+    first_seen: float  # of the task or thread
+
+
+_latest_blocks: WeakKeyDictionary[Any, _LatestBlock] = WeakKeyDictionary()
 
 
 def note_poll(shard: Shard, work: Hashable) -> None:
     """Replaces only one failed poll of the same work, because a handler may run several."""
-    ownership = ownership_of(shard)
     with suppress(KeyError, IndexError):
-        ownership.clear_stall(ownership.attachments[_ENDED_POLLS, work].pop())
+        _clear(shard, ownership_of(shard).attachments[_ENDED_POLLS, work].pop())
 
 
 def note_failed_poll(shard: Shard, work: Hashable, error: Exception) -> None:
@@ -42,18 +49,26 @@ def note_failed_poll(shard: Shard, work: Hashable, error: Exception) -> None:
 
 
 def note_block(shard: Shard, site: Hashable) -> None:
-    """Follows the current task or thread, which replaces any that has died after a block at this site."""
+    """Follows the current task or thread, which replaces any that has died after a block at this site.
+
+    Once a death is reported, only a newer one does. The other consumers of a queue may be about to die there too.
+    """
     ownership = ownership_of(shard)
     source = (BACKGROUND_ENDED, site)
-    ownership.attachments.pop(source, None)
-    ownership.clear_stall(source)
     task = _current_task()
+    caller = task or threading.current_thread()
+    latest = _latest_blocks.get(caller)
+    first_seen = latest.first_seen if latest else now()
+    ownership.attachments.pop(source, None)
+    ended_at = ownership.attachments.get((_FIRST_END, source))
+    if ended_at is not None and not first_seen < ended_at <= now() - ENDED_STALL:
+        _clear(shard, source)
     if task is None:
         _watch_threads()
-    elif task not in _latest_blocks:
+    elif not latest:
         task.remove_done_callback(_on_task_done)  # from before a failed poll
         task.add_done_callback(_on_task_done)
-    _latest_blocks[task or threading.current_thread()] = (ref(shard), source)
+    _latest_blocks[caller] = _LatestBlock(ref(shard), source, first_seen)
 
 
 def note_logged(error: BaseException) -> None:
@@ -78,8 +93,8 @@ def _has_failed_unnoticed(task: Any) -> bool:
 
 def _on_task_done(task: Any) -> None:
     latest = _latest_blocks.pop(task, None)
-    if latest and _has_failed_unnoticed(task) and (shard := latest[0]()):
-        source = latest[1]
+    if latest and _has_failed_unnoticed(task) and (shard := latest.shard()):
+        source = latest.source
         ownership_of(shard).attachments[source] = task
         task.get_loop().call_later(ENDED_STALL, _review_task, shard, source, id(task), now())
 
@@ -99,11 +114,17 @@ def _watch_threads() -> None:
 
     def on_error(args: Any) -> None:
         latest = _latest_blocks.pop(threading.current_thread(), None)
-        if latest and isinstance(args.exc_value, Exception) and (shard := latest[0]()):
-            _report(shard, latest[1], "a thread", args.exc_value, now())
+        if latest and isinstance(args.exc_value, Exception) and (shard := latest.shard()):
+            _report(shard, latest.source, "a thread", args.exc_value, now())
         original(args)
 
     threading.excepthook = on_error
+
+
+def _clear(shard: Shard, source: Hashable) -> None:
+    ownership = ownership_of(shard)
+    ownership.attachments.pop((_FIRST_END, source), None)
+    ownership.clear_stall(source)
 
 
 def _report(shard: Shard, source: Hashable, kind: str, error: BaseException, ended_at: float) -> None:
@@ -111,6 +132,7 @@ def _report(shard: Shard, source: Hashable, kind: str, error: BaseException, end
         return
     ownership = ownership_of(shard)
     detail = f"{kind} has ended with this error, and was not started again: {describe(error)}"
-    ownership.set_stall(source, ERRORS_CAUGHT, detail, ended_at, ENDED_STALL)
+    since = ownership.attachments.setdefault((_FIRST_END, source), ended_at)
+    ownership.set_stall(source, ERRORS_CAUGHT, detail, since, ENDED_STALL)
     if (ownership.progressed_at or 0) <= ended_at:
         ownership.set_stall(BACKGROUND_ENDED, "HANDLER_STUCK", detail, ended_at, ENDED_STALL)

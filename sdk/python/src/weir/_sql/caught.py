@@ -42,6 +42,7 @@ class Caught:
         self.items: int | None = None  # as the function of a poll has said
         self.has_success = False  # the application has called note_success
         self.unproven_rows = 0  # had no error, but may have bypassed the step at which others have failed
+        self.warnings = 0  # without an exception
         self.is_open = True
         self.first_error_time = math.inf
         self.last_error_time = 0.0
@@ -89,12 +90,13 @@ class Caught:
         return bool(self._writing(self._last_sql))
 
     @property
-    def has_found_work(self) -> bool:
-        return self.writes.found != 0 or not self.is_empty_poll(sys.maxsize)
+    def rows_of_work(self) -> int:
+        """A claim may follow a statement that usually finds nothing, such as one that releases expired claims."""
+        return max((1 if rows < 0 else rows for rows in self.writes.row_counts), default=0)
 
     def is_empty_poll(self, reach: int) -> bool:
-        """Such a block ends with its search for work, which is a read, or a single UPDATE with RETURNING."""
-        ends_with_search = self._statements == 1 or not self.ends_with_write
+        """Such a block ends with its search for work, which is a read, or an UPDATE with RETURNING."""
+        ends_with_search = self._statements == 1 or not self.ends_with_write or self.writes.row_counts[-1:] == [0]
         return self._statements <= reach and ends_with_search
 
     def conclude(self) -> Verdict:
@@ -181,8 +183,8 @@ class Caught:
         if noted:
             noted.note_reaction(sql, is_write)
         self._undone = set()
-        if self._is_suspect and not self._last_sql:
-            self.writes.begin_search(cursor)
+        if self._is_suspect:
+            self.writes.begin_query(cursor)
         if is_write and self._is_suspect and (not noted or noted.is_expected):
             self.writes.begin_write(sql, follows_error=self.error is not None)
 

@@ -27,13 +27,22 @@ class Function:
         self.package = _package_of(code.co_filename)
 
     def position_of(self, offset: int) -> Position:
-        return self._positions[offset // 2]
+        """The frames that an extension adds to a traceback may have no bytecode."""
+        return self._positions[offset // 2] if 0 <= offset // 2 < len(self._positions) else (0,)
+
+    def returns_at(self, offset: int) -> bool:
+        return offset in self._offsets_of(_RETURNS)
 
     def can_skip(self, step: Position, via: Position | None = None) -> bool:
         """Reports whether a call of the function can do without a step, or else a run that visits `via`."""
         if (step, via) not in self._skips:
             self._skips[step, via] = self._can_visit_without(step, via) if via else self._can_return_without(step)
         return self._skips[step, via]
+
+    def can_reach(self, start: Position, goal: Position, without: Position) -> bool:
+        """A `raise` on the way may lead anywhere."""
+        reached = self._reachable(self._offsets_at(start), self._offsets_at(without))
+        return bool(reached & (self._offsets_at(goal) | self._offsets_of(_RAISES)))
 
     def _can_return_without(self, step: Position) -> bool:
         """Every good row skips a `raise`, so the test before it stands for the step."""
@@ -64,11 +73,15 @@ class Function:
         return {offset for offset in self._graph if self.position_of(offset) == position}
 
     def _offsets_of(self, names: tuple[str, ...]) -> set[int]:
-        return {instruction.offset for instruction in dis.get_instructions(self._code) if instruction.opname in names}
+        return {instruction.offset for instruction in self._instructions if instruction.opname in names}
+
+    @cached_property
+    def _instructions(self) -> list[dis.Instruction]:
+        return list(dis.get_instructions(self._code))
 
     @cached_property
     def _graph(self) -> dict[int, list[int]]:
-        instructions = list(dis.get_instructions(self._code))
+        instructions = self._instructions
         following = [instruction.offset for instruction in instructions[1:]] + [len(self._code.co_code)]
         return {this.offset: _successors(this, offset) for this, offset in zip(instructions, following)}
 

@@ -79,6 +79,8 @@ class Attempt:
     def committed(self, caught: Caught) -> None:
         """Skipping a duplicate is work. Failing to find a row is not, although a poll may count the item as load."""
         verdict = caught.conclude()
+        if caught.warnings:
+            self.note_warnings(caught.warnings)
         if verdict in (Verdict.DOUBTFUL, Verdict.FAILED) and (error := caught.error) is not None:
             is_idle = caught.is_expected and self._is_idle(error)
             self._count(error, is_idle and (is_duplicate(error) or not self._has_new_load()), caught, verdict)
@@ -96,6 +98,11 @@ class Attempt:
             self.note_unproven(rows)
         elif streak:
             self.succeeded()
+
+    def note_warnings(self, count: int) -> None:
+        """A warning without an exception begins no series. It may announce a retry, though, whose row is no success."""
+        if streak := self._streak:
+            streak.balance.add_failures(count)
 
     def note_unproven(self, rows: float, block: Hashable = None) -> None:
         """Takes rows that have either succeeded or bypassed the failing step. They reduce a stall to a warning."""

@@ -27,11 +27,11 @@ from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
 from weir._sql.failing import Attempt, Outage
 from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify
-from weir._sql.idle import explain_if_idle
 from weir._sql.logged import Listening, note_items
 from weir._sql.polling import Waker, repeat
 from weir._sql.sites import call_site, code_of
 from weir._sql.sockets import interrupter, keep_alive
+from weir._sql.time_limits import default_idle_timeout, explain_if_idle, explain_if_stopped
 from weir._sql.waits import THREADS, abandoned
 
 log = logging.getLogger("weir")
@@ -163,7 +163,7 @@ class Fence(ABC, Generic[H]):
         except BaseException as error:
             if call.caught:
                 call.failed(error, caught=call.caught)
-            outer_errors.note_failed_block(error)
+            outer_errors.note_failed_block(shard, error)
             raise
         if call.caught:
             call.committed(call.caught)
@@ -185,6 +185,7 @@ class Fence(ABC, Generic[H]):
         except BaseException as error:
             if entered:
                 explain_if_idle(entered[0], error)
+                explain_if_stopped(entered[0])
             state.outage.note_failure(shard, error, began, has_run=bool(entered))
             raise
         finally:
@@ -202,6 +203,7 @@ class Fence(ABC, Generic[H]):
     ) -> T:
         def attempt() -> tuple[Block, T]:
             took = 0.0
+            idle = self._idle_timeout_of(shard)
             try:
                 with self._attempt(shard) as call, self._block(shard, read_only, call) as (block, handle):
                     began = now()
@@ -210,7 +212,6 @@ class Fence(ABC, Generic[H]):
                     finally:
                         took = now() - began
             except Exception as error:
-                idle = self._idle_timeout_of(shard)
                 if not read_only and 0 < idle <= took and classify(error) == Failure.DISCONNECTED:
                     # A retry would repeat the function's side effects, and probably take as long.
                     raise WeirError(
@@ -330,7 +331,7 @@ class Fence(ABC, Generic[H]):
             raise
 
     def _idle_timeout_of(self, shard: Shard) -> float:
-        return ownership_of(shard).tenure.lease + 1 if self._idle_timeout is None else self._idle_timeout
+        return default_idle_timeout(shard) if self._idle_timeout is None else self._idle_timeout
 
     def _state(self, shard: Shard) -> _State:
         attached = ownership_of(shard).attachments

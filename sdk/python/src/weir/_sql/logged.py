@@ -74,10 +74,21 @@ def _listen(record: logging.LogRecord) -> None:
         background.note_logged(error)
     elif record.levelno >= logging.ERROR:  # formatting its arguments could raise, or run queries
         error = LoggedError(record.msg if isinstance(record.msg, str) else f"see the logger {record.name}")
-    if listener := open_block():
+    if error is None:
+        _note_warning()
+    elif listener := open_block():
         listener.note_logged(error, record.levelno)
-    elif error is not None and isinstance(shard := must_fence.get(), Shard):
+    elif isinstance(shard := must_fence.get(), Shard):
         outer_errors.note_logged(shard, error, record.levelno)
+
+
+def _note_warning() -> None:
+    if in_optional_step.get():
+        return
+    if listener := open_block():
+        listener.warnings += 1
+    elif isinstance(shard := must_fence.get(), Shard):
+        outer_errors.note_warning(shard)
 
 
 def _error_of(record: logging.LogRecord) -> BaseException | None:

@@ -1,6 +1,5 @@
 """Compares where an error was raised with where a write came from. Only a row without that error gets further."""
 
-import dis
 from collections.abc import Collection, Iterable, Iterator
 from types import FrameType, TracebackType
 from typing import NamedTuple
@@ -51,6 +50,18 @@ def order_in_task(path: Path, traceback: Path) -> int:
     return next(filter(None, (order(path, traceback[start:]) for start in range(len(traceback)))), 0)
 
 
+def excludes_failed_row(path: Path, raised_at: Path, logged_at: Path) -> bool:
+    """Recognizes a path past the failing call that precedes the `except` clause, or that the clause cannot reach."""
+    if order(path, raised_at) <= 0 or not (place := order(path, logged_at)):
+        return False
+    ours, step = _after_common_calls(path, raised_at)
+    clause = _after_common_calls(path, logged_at)[1][0]
+    is_caught_there = clause.function is step[0].function and clause != step[0]
+    if place < 0 or not is_caught_there:
+        return place < 0
+    return not clause.function.can_reach(clause.position, ours[0].position, without=step[0].position)
+
+
 def passes(path: Path, failure: Path, except_line: int) -> bool:
     """Ignores what follows the `try` statement, because a row that has failed gets there too."""
     if order(path, failure) <= 0:
@@ -80,7 +91,7 @@ def any_bypassed(paths: Collection[Path], failures: Iterable[Path]) -> bool:
 
 
 def has_returned_at(frame: FrameType, line: int) -> bool:
-    return frame.f_lineno == line and dis.opname[frame.f_code.co_code[frame.f_lasti]].startswith("RETURN_")
+    return frame.f_lineno == line and function_of(frame.f_code).returns_at(frame.f_lasti)
 
 
 def own_entries(error: BaseException) -> Iterator[TracebackType]:

@@ -7,6 +7,9 @@ from weir._sql.failures import WorkDiscarded
 from weir._sql.paths import Path, current_path, order, whole_path_of
 from weir._sql.syntax import target
 
+# A block looks for work with one of its first statements.
+COUNTED_STATEMENTS = 8
+
 
 class Site(NamedTuple):
     """Identifies a write. Its text cannot, because Django saves a job as running and as failed with the same one."""
@@ -32,8 +35,8 @@ class WriteLog:
     """Reads the stack for each write, so only a block whose last run has failed is followed."""
 
     def __init__(self) -> None:
-        self.found = -1  # the rows of the first statement, which usually looks for work; SQLite does not say
-        self._is_searching = False
+        self.row_counts: list[int] = []  # with -1 where the driver does not say, as SQLite's does not for a read
+        self._is_querying = False
         self._begun = 0
         self._writes: list[_Write] = []
         self._shared: dict[Site, Site] = {}  # a batch may have millions of writes, but few sites
@@ -41,6 +44,11 @@ class WriteLog:
         self._checkpoint = 0
         self._is_writing = False
         self._cursor: Any = None
+
+    @property
+    def found(self) -> int:
+        """The rows of the first statement, which usually looks for work."""
+        return next(iter(self.row_counts), -1)
 
     def sites(self, only_after_error: bool = False) -> set[Site]:
         return {write.site for write in self._writes if write.follows_error or not only_after_error}
@@ -66,8 +74,8 @@ class WriteLog:
         leading = {site for site in before if order(site.path, first_error.path) > 0}
         return leading | {site for site in repeated if order(site.path, last_error.path) < 0}
 
-    def begin_search(self, cursor: Any) -> None:
-        self._is_searching = True
+    def begin_query(self, cursor: Any) -> None:
+        self._is_querying = len(self.row_counts) < COUNTED_STATEMENTS
         self._cursor = cursor
 
     def begin_write(self, sql: str | bytes, follows_error: bool) -> None:
@@ -78,9 +86,9 @@ class WriteLog:
 
     def end_statement(self, rows: int = -1) -> None:
         """Is called as late as possible, because a cursor may know its count only once its rows have been read."""
-        if self._is_searching:
-            self.found = max(rows, getattr(self._cursor, "rowcount", -1))
-        self._is_searching = False
+        if self._is_querying:
+            self.row_counts.append(max(rows, getattr(self._cursor, "rowcount", -1)))
+        self._is_querying = False
         self._is_writing = False
         self._cursor = None
 

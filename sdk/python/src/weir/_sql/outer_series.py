@@ -1,0 +1,89 @@
+"""Counts the rows that a handler's blocks show without an error, while a step between those blocks has errors."""
+
+import logging
+import threading
+from typing import NamedTuple
+
+from weir._lease import now
+from weir._sql.background import current_task_or_thread
+from weir._sql.caught import Caught
+from weir._sql.paths import Path, excludes_failed_row, has_returned_at, order, order_in_task, path_of, whole_path_of
+from weir._sql.streak import OUTAGE_MEMORY
+from weir._sql.supply import Supply
+
+
+class Logged(NamedTuple):
+    error: BaseException
+    level: int
+    raised_at: Path
+    logged_at: Path
+    time: float
+    load: int
+
+    @property
+    def has_retry_succeeded(self) -> bool:
+        entry = self.error.__traceback__
+        return self.level < logging.ERROR and entry is not None and has_returned_at(entry.tb_frame, entry.tb_lineno)
+
+    def is_passed_by(self, path: Path) -> bool:
+        return excludes_failed_row(path, self.raised_at, self.logged_at)
+
+
+class _FoundWork:
+    """A run of a block that has found rows. Concurrent tasks all find theirs before the first of them fails."""
+
+    def __init__(self, rows: int) -> None:
+        self.rows = rows
+        self._finder = current_task_or_thread()
+        self._time = now()
+
+    def would_have_failed(self, logs_own_errors: bool) -> bool:
+        """Reports whether an error of these rows would have been logged by now."""
+        finder = self._finder
+        has_ended = finder not in threading.enumerate() if isinstance(finder, threading.Thread) else finder.done()
+        has_moved_on = has_ended or finder is current_task_or_thread()
+        return (logs_own_errors and has_moved_on) or now() - self._time >= OUTAGE_MEMORY
+
+
+class Series:
+    """Tells the blocks that only a good row reaches from those that also run while every row fails."""
+
+    def __init__(self, latest: Logged) -> None:
+        self.supply = Supply()
+        self._latest = latest
+        self._next_block: Path = ()  # the first after the latest error, unless that was in an `except` clause
+        self._with_work: dict[Path, _FoundWork] = {}  # the blocks that have found work since the latest error
+
+    @property
+    def step(self) -> Path:
+        return self._latest.raised_at
+
+    def add(self, logged: Logged, path: Path, commit: Caught) -> None:
+        self._latest = logged
+        self._next_block = () if commit.outer_error is not None else path
+        self._with_work = {self._next_block: _FoundWork(commit.rows_of_work)} if commit.rows_of_work else {}
+
+    def note_block(self, path: Path, commit: Caught) -> None:
+        place = order(path, self.step)
+        if place <= 0 and order_in_task(path, path_of(self._latest.error)) <= 0:
+            self.supply.note_block(path, commit.writes.row_counts, is_in_other_task=not place)
+
+    def rows_without_error(self, path: Path, commit: Caught) -> int:
+        handled = commit.outer_error
+        if handled is not None and (handled is self._latest.error or whole_path_of(handled) == self.step):
+            return 0  # the `except` clause may also log after its block
+        place = order(path, self.step)
+        place_in_task = 0 if place else order_in_task(path, path_of(self._latest.error))
+        if place > 0 or (place_in_task > 0 and handled is None):
+            return int(not place or not self.supply.is_pass_empty)
+        return self._replace_found_work(path, commit, logs_own_errors=not place_in_task)
+
+    def _replace_found_work(self, path: Path, commit: Caught, logs_own_errors: bool) -> int:
+        """A block may claim rows, so only its next run shows that they have passed the step without an error."""
+        earlier = self._with_work.get(path)
+        if earlier and not earlier.would_have_failed(logs_own_errors):
+            return 0
+        self._with_work.pop(path, None)
+        if commit.rows_of_work and (commit.writes.sites() or path == self._next_block):
+            self._with_work[path] = _FoundWork(commit.rows_of_work)
+        return earlier.rows if earlier else 0
