@@ -388,6 +388,18 @@ def test_errors_count_although_only_a_good_row_opens_a_block(store, weir_cluster
     assert health_after(store, weir_cluster, run, ["x", "x.."]) == ["warning", "ok"]
 
 
+def test_load_does_not_excuse_failed_rows_that_are_recorded_after_their_batch(store, weir_cluster, monkeypatch):
+    def run(shard, rows):
+        for row in rows:
+            send(row)
+            shard.load += 1
+        for _ in rows:
+            Outside(store, shard).save()
+
+    monkeypatch.setattr(balance, "HALF_LIFE", 15)
+    assert health_after(store, weir_cluster, run, ["x" * 5, "." * 10]) == ["warning", "ok"]
+
+
 def test_empty_polls_do_not_hide_a_failing_step_after_the_commit(store, weir_cluster):
     def run(shard, row):
         for found in (1, 0, 0):
@@ -474,7 +486,8 @@ def test_giving_up_the_rows_that_have_failed_is_no_success(store, weir_cluster):
             with store.db.transaction(shard) as cursor:
                 Billing(store, cursor).gives_up(rows)
 
-    assert health_after(store, weir_cluster, run, ["xx xx --", "x -.", "x-x--"]) == ["warning", "ok", "warning"]
+    batches = ["xx xx --", "x -.", "x-x--", "xx", "x x x x x -"]
+    assert health_after(store, weir_cluster, run, batches) == ["warning", "ok", "warning", "stalled", "warning"]
 
 
 @pytest.mark.parametrize("limit, last, health", [(0, "xxxxx", "warning"), (0, "x", "ok"), (600, "xxxxx", "ok")])

@@ -37,7 +37,8 @@ class Database(Fence[Any]):
 
     It keeps up to `max_connections` open for all shards, so a SQLite connection needs `check_same_thread=False`. They
     run no statement outside a block. The server ends a transaction that sends no statement for `idle_timeout` seconds:
-    by default the lease plus 1. On MySQL, `parallel` lets the transactions of one shard run at the same time.
+    by default the lease plus 1, and more once that has proved too short. On MySQL, `parallel` lets the transactions of
+    one shard run at the same time.
     The confirmations of `failsafe` have a further connection, so that busy handlers cannot delay them.
     """
 

@@ -86,7 +86,7 @@ class Caught:
         return min(self._first_error_at, self._statements - 1)
 
     @property
-    def ends_with_write(self) -> bool:
+    def _ends_with_write(self) -> bool:
         return bool(self._writing(self._last_sql))
 
     @property
@@ -96,7 +96,7 @@ class Caught:
 
     def is_empty_poll(self, reach: int) -> bool:
         """Such a block ends with its search for work, which is a read, or an UPDATE with RETURNING."""
-        ends_with_search = self._statements == 1 or not self.ends_with_write or self.writes.row_counts[-1:] == [0]
+        ends_with_search = self._statements == 1 or not self._ends_with_write or self.writes.row_counts[-1:] == [0]
         return self._statements <= reach and ends_with_search
 
     def conclude(self) -> Verdict:

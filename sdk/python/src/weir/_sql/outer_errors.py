@@ -35,15 +35,16 @@ def note_logged(shard: Shard, error: BaseException, level: int) -> None:
     if earlier and error is not earlier.error:
         if earlier.has_retry_succeeded:
             _note_retried(shard, earlier)
-        elif shard.load == earlier.load and now() - earlier.time < OUTAGE_MEMORY:
+        elif Series in attachments or (shard.load == earlier.load and now() - earlier.time < OUTAGE_MEMORY):
             _count(shard, earlier, None)
-        elif Series not in attachments:  # the handler may do its work without any block
+        else:  # the handler may do its work without any block
             end_series(shard)
+            logged = logged._replace(excused=earlier.excused + 1)
     attachments[Logged] = logged
 
 
 def note_warning(shard: Shard) -> None:
-    Attempt(shard, _KIND, None).note_warnings(1)
+    Attempt(shard, _KIND, None).note_doubtful_rows(1)
 
 
 def has_errors(shard: Shard) -> bool:
@@ -66,6 +67,7 @@ def note_commit(shard: Shard, caught: Caught) -> None:
     elif logged:
         attachments.setdefault(Series, Series(logged)).add(logged, path, caught)
         _count(shard, logged, caught)
+        Attempt(shard, _KIND, None).note_doubtful_rows(logged.excused)
     series: Series | None = attachments.get(Series)
     if not series:
         return

@@ -19,6 +19,7 @@ class Logged(NamedTuple):
     logged_at: Path
     time: float
     load: int
+    excused: int = 0  # the errors before it that load has excused, and whose rows the next blocks may still record
 
     @property
     def has_retry_succeeded(self) -> bool:
