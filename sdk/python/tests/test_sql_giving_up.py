@@ -285,6 +285,21 @@ def test_the_empty_claims_and_chores_of_a_quiet_queue_are_no_success(queue, layo
 
 
 @on_postgresql
+def test_a_poll_is_empty_although_it_reads_settings_and_writes_a_heartbeat(queue):
+    def poll(style, rows):
+        with queue.store.db.transaction(queue.shard) as cursor:
+            queue.search(cursor, ["some", "settings"])
+            queue.search(cursor, rows)
+            queue.each(style, rows, queue.saver(cursor))
+            queue.saver(cursor)()
+
+    queue.poll = poll
+    outage, recovery = [queue.run("poll", branch_last, *phase, [1] + [0] * 7) for phase in [(80, 1), (4, 0)]]
+    assert "ok" not in outage[60:]
+    assert recovery[-1] == "ok"
+
+
+@on_postgresql
 @pytest.mark.parametrize("has_claim", [False, True])
 def test_one_error_may_precede_giving_up_a_whole_batch(queue, has_claim):
     for second in range(60):

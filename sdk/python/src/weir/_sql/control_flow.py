@@ -34,7 +34,7 @@ class Function:
         return offset in self._offsets_of(_RETURNS)
 
     def can_skip(self, step: Position, via: Position | None = None) -> bool:
-        """Reports whether a call of the function can do without a step, or else a run that visits `via`."""
+        """Reports whether some path through the function avoids `step`. With `via`, the path must include that too."""
         if (step, via) not in self._skips:
             self._skips[step, via] = self._can_visit_without(step, via) if via else self._can_return_without(step)
         return self._skips[step, via]

@@ -22,15 +22,15 @@ class FailedRows:
     def add(self, raised_at: Path, logged_at: Path) -> None:
         self._by_task[current_task_or_thread()] = _FailedRow(raised_at, logged_at, set())
 
-    def count_block(self, path: Path) -> int:
-        """Returns a block's number since its task's error, or 0 once that task has moved on to another row."""
+    def note_block(self, path: Path) -> bool:
+        """Reports whether the block may still belong to its task's failed row."""
         task = current_task_or_thread()
         row = self._by_task.get(task)
         if not row:
-            return 0
+            return False
         is_next_row = path in row.blocks or order(path, row.raised_at) < 0
         if excludes_failed_row(path, row.raised_at, row.logged_at) or (row.blocks and is_next_row):
             del self._by_task[task]
-            return 0
+            return False
         row.blocks.add(path)
-        return len(row.blocks)
+        return True

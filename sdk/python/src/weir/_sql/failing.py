@@ -80,7 +80,7 @@ class Attempt:
         """Skipping a duplicate is work. Failing to find a row is not, although a poll may count the item as load."""
         verdict = caught.conclude()
         if caught.warnings:
-            self.note_doubtful_rows(caught.warnings)
+            self.note_failed_rows(caught.warnings)
         if verdict in (Verdict.DOUBTFUL, Verdict.FAILED) and (error := caught.error) is not None:
             is_idle = caught.is_expected and self._is_idle(error)
             self._count(error, is_idle and (is_duplicate(error) or not self._has_new_load()), caught, verdict)
@@ -99,7 +99,7 @@ class Attempt:
         elif streak:
             self.succeeded()
 
-    def note_doubtful_rows(self, count: int) -> None:
+    def note_failed_rows(self, count: int) -> None:
         """Takes rows that begin no series, but are no success either, as when a plain warning announces a retry."""
         if streak := self._streak:
             streak.balance.add_failures(count)

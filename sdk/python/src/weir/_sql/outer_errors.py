@@ -44,7 +44,7 @@ def note_logged(shard: Shard, error: BaseException, level: int) -> None:
 
 
 def note_warning(shard: Shard) -> None:
-    Attempt(shard, _KIND, None).note_doubtful_rows(1)
+    Attempt(shard, _KIND, None).note_failed_rows(1)
 
 
 def has_errors(shard: Shard) -> bool:
@@ -61,20 +61,20 @@ def note_commit(shard: Shard, caught: Caught) -> None:
         end_series(shard)
         return
     path = current_path()
-    since_own_error = attachments[FailedRows].count_block(path)
+    is_for_failed_row = attachments[FailedRows].note_block(path)
     if logged and logged.has_retry_succeeded:
         _note_retried(shard, logged)
     elif logged:
         attachments.setdefault(Series, Series(logged)).add(logged, path, caught)
         _count(shard, logged, caught)
-        Attempt(shard, _KIND, None).note_doubtful_rows(logged.excused)
+        Attempt(shard, _KIND, None).note_failed_rows(logged.excused)
     series: Series | None = attachments.get(Series)
     if not series:
         return
     if logged:
         rows = int(not caught.outer_error and logged.is_passed_by(path) and logged.raised_at == series.step)
     else:
-        rows = 0 if since_own_error else series.rows_without_error(path, caught)
+        rows = 0 if is_for_failed_row else series.rows_without_error(path, caught)
     if rows:
         _note_rows_without_error(shard, series, path, rows)
     series.note_block(path, caught)

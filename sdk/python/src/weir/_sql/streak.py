@@ -39,7 +39,7 @@ class Streak:
         self.duration = 0.0
         self.certain = 0  # the failures since the last doubtful one
         self.reach = sys.maxsize
-        self.has_found_rows = False
+        self.searches: set[int] = set()  # the numbers of the statements that have found rows before an error
         self.sites: set[Site] = set()
         self.failing_steps: set[Path] = set()  # of the latest
         self.balance = Balance()
@@ -75,18 +75,21 @@ class Streak:
         return rows if counts.keys() <= self.sites else min(rows, self.errors / self.count)
 
     def _is_empty(self, commit: Caught) -> bool:
-        """An empty poll may also write, such as a heartbeat."""
+        """An empty poll may also write, such as a heartbeat, and may read its settings before it looks for work."""
         if commit.items or (commit.items == 0 and self.has_items):  # some functions return 0 whatever they do
             return not commit.items
-        does_less = self.has_found_rows and commit.writes.sites() <= self.sites
+        counts = enumerate(commit.writes.row_counts)
+        finds_nothing = any(rows == 0 for number, rows in counts if number in self.searches)
+        does_less = finds_nothing and commit.writes.sites() <= self.sites
         is_unknown = self.count == 1  # the statements of the first failure were not followed
-        return (commit.writes.found == 0 and (does_less or is_unknown)) or commit.is_empty_poll(self.reach)
+        return does_less or (commit.writes.found == 0 and is_unknown) or commit.is_empty_poll(self.reach)
 
     def add(self, failure: Caught, commits: int) -> None:
         self.has_gaps |= self.count > 1 and commits > self.commits
         self.commits = commits
         self.reach = min(self.reach, failure.reach)
-        self.has_found_rows |= failure.writes.found > 0
+        counts = failure.writes.row_counts[:max(failure.reach, 1)]
+        self.searches |= {number for number, rows in enumerate(counts) if rows > 0}
         self.sites |= failure.writes.sites()
         self.failing_steps = failure.failing_steps
         self.has_items |= bool(failure.items)
