@@ -433,6 +433,7 @@ def test_a_heartbeat_in_an_empty_pass_does_not_hide_a_failing_step(store, weir_c
                 cursor.execute(f"SELECT 1 LIMIT {found}")
             if found or not rows_are_in_database:
                 send(row)
+                shard.load += 1
             Outside(store, shard).save()
 
     assert health_after(store, weir_cluster, run, ["x", "."]) == ["warning", "ok"]

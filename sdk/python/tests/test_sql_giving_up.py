@@ -2,42 +2,15 @@
 
 import asyncio
 import logging
-import random
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from contextvars import copy_context
-from dataclasses import dataclass
 from fractions import Fraction
 from xml.parsers.expat import ParserCreate
 
 import pytest
 from sql_fixtures import health_of
+from sql_queue import Queue, Row, attempt, branch_last, charge, helper, post
 
-from weir._calls import in_call, must_fence
-from weir._sql import balance, failing, outer_errors, streak
 from weir._sql.paths import current_path, may_bypass, whole_path_of
-
-
-@dataclass
-class Row:
-    is_bad: bool
-    attempts: int = 2
-
-
-def post(row):
-    row.attempts -= 1
-    return not row.is_bad
-
-
-def charge(row):
-    if not post(row):
-        raise ValueError("declined")
-
-
-def attempt(row):
-    if not row.attempts:
-        return "given up"
-    return charge(row)
 
 
 def branch_first(row, save):
@@ -46,14 +19,6 @@ def branch_first(row, save):
         return
     charge(row)
     save()
-
-
-def branch_last(row, save):
-    if row.attempts:
-        charge(row)
-        save()
-    else:
-        save()
 
 
 def claimed(row, save):
@@ -69,10 +34,6 @@ def shared_write(row, save):
 
 def expression(row, save):
     save("given up" if not row.attempts else charge(row))
-
-
-def helper(row, save):
-    save(attempt(row))
 
 
 def dispatch(row, save):
@@ -165,79 +126,8 @@ RAISING = [branch_first, branch_last, claimed, shared_write, expression, helper,
 CATCHING = [own_try, saved_after_try, message, after_last_attempt, by_exception, only_warned, error_at_last]
 
 
-class Queue:
-    """Handles one batch in each second of its own clock."""
-
-    def __init__(self, store, monkeypatch):
-        self.store, self.shard = store, store.shard(1)
-        self.rows, self.random = [], random.Random(1)
-        store.plain(store.insert(0))
-        self.time = streak.now()
-        for module in (balance, failing, outer_errors, streak):
-            monkeypatch.setattr(module, "now", lambda: self.time)
-        monkeypatch.setattr("weir._shard.now", lambda: self.time)
-
-    def run(self, layout, style, seconds, bad_share, arrivals=(0, 1, 2, 3)):
-        for row in self.rows:
-            row.is_bad &= bad_share == 1
-        handler = copy_context()
-        handler.run(must_fence.set, self.shard)
-        handler.run(in_call.set, True)
-        seen = []
-        for second in range(seconds):
-            count = arrivals[second % len(arrivals)]
-            self.rows.extend(Row(self.random.random() < bad_share) for _ in range(count))
-            batch = self.random.sample(self.rows, len(self.rows))
-            self.rows = [row for row in batch if row.is_bad and row.attempts]
-            handler.run(getattr(self, layout), style, batch)
-            self.time += 1
-            seen.append(health_of(self.shard))
-        return seen
-
-    def search(self, cursor, rows):
-        cursor.execute(f"SELECT generate_series(1, {len(rows)})")
-
-    def saver(self, cursor):
-        return lambda _=None: cursor.execute(f"UPDATE {self.store.table} SET v = v")
-
-    def each(self, style, rows, save):
-        for row in rows:
-            try:
-                style(row, save)
-            except ValueError:
-                logging.exception("failed")
-                save()
-
-    def one_block(self, style, rows):
-        with self.store.db.transaction(self.shard) as cursor:
-            self.search(cursor, rows)
-            self.each(style, rows, self.saver(cursor))
-
-    def block_per_row(self, style, rows):
-        for batch in [*([row] for row in rows), []]:
-            self.one_block(style, batch)
-
-    def rolled_back(self, style, rows):
-        for row in rows:
-            with suppress(ValueError):
-                self.store.db.run(self.shard, lambda cursor: style(row, self.saver(cursor)))
-
-    def save_in_block(self, _=None):
-        self.store.db.run(self.shard, lambda cursor: self.saver(cursor)())
-
-    def between_blocks(self, style, rows):
-        self.store.db.run(self.shard, lambda cursor: self.search(cursor, rows))
-        self.each(style, rows, self.save_in_block)
-
-    def threads(self, style, rows):
-        self.store.db.run(self.shard, lambda cursor: self.search(cursor, rows))
-        with ThreadPoolExecutor(4) as pool:
-            list(pool.map(lambda row: self.each(style, [row], self.save_in_block), rows))
-
-
 @pytest.fixture
 def queue(store, monkeypatch):
-    monkeypatch.setattr(logging.Logger, "handle", lambda *_: None)  # formatting the tracebacks is slow
     return Queue(store, monkeypatch)
 
 
@@ -277,9 +167,9 @@ def test_the_empty_claims_and_chores_of_a_quiet_queue_are_no_success(queue, layo
         if chore == "later block":
             queue.save_in_block()
 
-    queue.search, queue.with_chores = claim, with_chores
+    queue.search = claim
     quiet = [1] + [0] * 7
-    outage, recovery = [queue.run("with_chores", branch_last, *phase, quiet) for phase in [(80, 1), (4, 0)]]
+    outage, recovery = [queue.run(with_chores, branch_last, *phase, quiet) for phase in [(80, 1), (4, 0)]]
     assert "ok" not in outage[60:]
     assert recovery[-1] == "ok"
 
@@ -293,8 +183,7 @@ def test_a_poll_is_empty_although_it_reads_settings_and_writes_a_heartbeat(queue
             queue.each(style, rows, queue.saver(cursor))
             queue.saver(cursor)()
 
-    queue.poll = poll
-    outage, recovery = [queue.run("poll", branch_last, *phase, [1] + [0] * 7) for phase in [(80, 1), (4, 0)]]
+    outage, recovery = [queue.run(poll, branch_last, *phase, [1] + [0] * 7) for phase in [(80, 1), (4, 0)]]
     assert "ok" not in outage[60:]
     assert recovery[-1] == "ok"
 

@@ -14,10 +14,12 @@ from enum import Enum, auto
 
 from weir._errors import clip, describe
 from weir._lease import now
+from weir._sql.breadth import breadth_of, chunk_size
 from weir._sql.caught_errors import CaughtError, Tally, root_cause, severity
 from weir._sql.failures import Failure, classify, may_mean_no_work, needs_repair
 from weir._sql.optional import is_optional
-from weir._sql.paths import Path, any_bypassed, passes, path_of
+from weir._sql.paths import Path, any_bypassed, current_path, passes, path_of
+from weir._sql.pool_jobs import PoolJobs
 from weir._sql.syntax import Syntax, target
 from weir._sql.write_log import Site, WriteLog
 
@@ -43,6 +45,7 @@ class Caught:
         self.has_success = False  # the application has called note_success
         self.unproven_rows = 0  # had no error, but may have bypassed the step at which others have failed
         self.warnings = 0  # without an exception
+        self.pool_jobs = PoolJobs() if is_suspect else None
         self.is_open = True
         self.first_error_time = math.inf
         self.last_error_time = 0.0
@@ -55,6 +58,8 @@ class Caught:
         self._writing: Callable[[str | bytes], object] = bool
         self._undone: set[Site] = set()  # by a rollback whose error is not known yet
         self._lock = threading.RLock()  # the threads of a pool may log at once
+        self._chunk = 1
+        self._handlings: set[tuple[Path, Path]] = set()  # where an error was raised, and where it was handled
         self._statements = 0
         self._first_error_at = sys.maxsize
 
@@ -79,6 +84,11 @@ class Caught:
     @property
     def failing_steps(self) -> set[Path]:
         return self._tally.steps
+
+    @property
+    def breadth(self) -> int:
+        """The most rows that one error may have failed."""
+        return max((breadth_of(self._chunk, *paths, self.writes.search) for paths in self._handlings.copy()), default=1)
 
     @property
     def reach(self) -> int:
@@ -111,7 +121,7 @@ class Caught:
             rows = self._rows_without_error()
             if self.has_success or (rows and not any_bypassed([site.path for site in rows], self.failing_steps)):
                 return Verdict.WORKED
-            self.unproven_rows = max(rows.values(), default=0)
+            self.unproven_rows = max(max(rows.values(), default=0) // self.breadth, self._successful_jobs())
             may_have_worked = self.writes.sites() or (self.items or 0) > self.count
             return Verdict.FAILED if worst.fails_row and not may_have_worked else Verdict.DOUBTFUL
 
@@ -166,6 +176,9 @@ class Caught:
         """An `except` clause may count duplicates or retries. Only after a duplicate does the row's work continue."""
         return worst.skips_work and bool(self.writes.sites(only_after_error=not worst.is_expected))
 
+    def _successful_jobs(self) -> int:
+        return min(map(self.pool_jobs.successes_at, self.failing_steps), default=0) if self.pool_jobs else 0
+
     def _rows_without_error(self) -> dict[Site, int]:
         """Returns the writes that show such rows, and how many. Rows may fail at different steps, and must pass all."""
         tally = self._tally
@@ -184,7 +197,7 @@ class Caught:
             noted.note_reaction(sql, is_write)
         self._undone = set()
         if self._is_suspect:
-            self.writes.begin_query(cursor)
+            self.writes.begin_query(sql, cursor)
         if is_write and self._is_suspect and (not noted or noted.is_expected):
             self.writes.begin_write(sql, follows_error=self.error is not None)
 
@@ -198,6 +211,9 @@ class Caught:
                 self._first_error_at = min(self._first_error_at, self._statements)
                 self.last_error_time = now()
                 self.first_error_time = min(self.first_error_time, self.last_error_time)
+                if self._is_suspect and not self._latest.is_expected:
+                    self._chunk = max(self._chunk, chunk_size(error))
+                    self._handlings.add((self._latest.moment.path, current_path()))
                 if self.on_error:
                     self.on_error(error)
             self._latest.note_sighting(error)

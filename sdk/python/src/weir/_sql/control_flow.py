@@ -24,6 +24,7 @@ class Function:
         self._code = code
         self._positions = _positions_in(code)
         self._skips: dict[tuple[Position, Position | None], bool] = {}
+        self._loops: dict[tuple[Position, ...], bool] = {}
         self.package = _package_of(code.co_filename)
 
     def position_of(self, offset: int) -> Position:
@@ -43,6 +44,16 @@ class Function:
         """A `raise` on the way may lead anywhere."""
         reached = self._reachable(self._offsets_at(start), self._offsets_at(without))
         return bool(reached & (self._offsets_at(goal) | self._offsets_of(_RAISES)))
+
+    def loops_back(self, start: Position, step: Position, without: Position) -> bool:
+        """`start` may be the step itself. A `for` loop can share the position of the call that it iterates over."""
+        key = (start, step, without)
+        if key not in self._loops:
+            avoided = self._offsets_at(without) - self._offsets_of(("FOR_ITER",))
+            following = {target for offset in self._offsets_at(start) for target in self._graph[offset]}
+            reached = self._reachable(following - self._offsets_at(start), avoided)
+            self._loops[key] = min(self._offsets_at(step), default=-1) in reached
+        return self._loops[key]
 
     def _can_return_without(self, step: Position) -> bool:
         """Every good row skips a `raise`, so the test before it stands for the step."""

@@ -13,6 +13,8 @@ from typing import Any
 from weir._calls import in_call
 
 _variables: list[ContextVar[Any]] = []
+# Each may wrap a submitted function.
+job_wrappers: list[Callable[[Callable[..., Any]], Callable[..., Any]]] = []
 
 
 def inherit(*variables: ContextVar[Any]) -> None:
@@ -31,6 +33,8 @@ def _wrap_submit() -> None:
     @wraps(original)
     def submit(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         if in_call.get():
+            for wrap in job_wrappers:
+                function = wrap(function)
             function = inheriting(function)
         return original(pool, function, *args, **kwargs)
 

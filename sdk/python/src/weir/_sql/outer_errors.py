@@ -5,16 +5,19 @@ logged, because some handlers do their ordinary work after a timeout or a cache 
 """
 
 import logging
+from collections.abc import Hashable
 
 from weir._lease import now
 from weir._shard import Shard, ownership_of
+from weir._sql.breadth import chunk_size
 from weir._sql.caught import Caught
 from weir._sql.failed_rows import FailedRows
 from weir._sql.failing import Attempt
 from weir._sql.failures import may_mean_no_work
 from weir._sql.optional import is_optional
 from weir._sql.outer_series import Logged, Series
-from weir._sql.paths import Path, current_path, may_bypass, whole_path_of
+from weir._sql.paths import current_path, whole_path_of
+from weir._sql.pool_jobs import PoolJobs
 from weir._sql.streak import OUTAGE_MEMORY
 
 _KIND = "a step outside its transactions"
@@ -27,7 +30,7 @@ def note_logged(shard: Shard, error: BaseException, level: int) -> None:
     attachments = ownership_of(shard).attachments
     if _COUNTED in vars(error) or may_mean_no_work(error) or is_optional(error):
         return
-    logged = Logged(error, level, whole_path_of(error), current_path(), now(), shard.load)
+    logged = Logged(error, level, whole_path_of(error), current_path(), now(), shard.load, chunk_size(error))
     attachments.setdefault(FailedRows, FailedRows()).add(logged.raised_at, logged.logged_at)
     earlier: Logged | None = attachments.get(Logged)
     if earlier and level < logging.ERROR <= earlier.level and logged.raised_at != earlier.raised_at:
@@ -50,6 +53,11 @@ def note_warning(shard: Shard) -> None:
 def has_errors(shard: Shard) -> bool:
     attachments = ownership_of(shard).attachments
     return Logged in attachments or Series in attachments
+
+
+def pool_jobs_of(shard: Shard) -> PoolJobs | None:
+    series: Series | None = ownership_of(shard).attachments.get(Series)
+    return series.pool_jobs if series else None
 
 
 def note_commit(shard: Shard, caught: Caught) -> None:
@@ -75,8 +83,14 @@ def note_commit(shard: Shard, caught: Caught) -> None:
         rows = int(not caught.outer_error and logged.is_passed_by(path) and logged.raised_at == series.step)
     else:
         rows = 0 if is_for_failed_row else series.rows_without_error(path, caught)
-    if rows:
-        _note_rows_without_error(shard, series, path, rows)
+    series.supply.note_load(shard.load, series.breadth)
+    if rows and series.is_ended_by(path):
+        end_series(shard)
+    elif rows:
+        _note_unproven(shard, series.calls_for(rows, path, caught), path)
+    if jobs := series.pool_jobs.successes_at(series.step):
+        series.pool_jobs.reset()
+        _note_unproven(shard, 0 if series.supply.is_pass_empty else jobs, PoolJobs)
     series.note_block(path, caught)
 
 
@@ -85,6 +99,7 @@ def _count(shard: Shard, logged: Logged, commit: Caught | None) -> None:
     attachments = ownership_of(shard).attachments
     attachments.setdefault(_STEPS, set()).add(logged.raised_at)
     if series := attachments.get(Series):
+        series.supply.note_load(shard.load, series.breadth)
         series.supply.note_error()
 
 
@@ -94,11 +109,11 @@ def _note_retried(shard: Shard, logged: Logged) -> None:
         end_series(shard)
 
 
-def _note_rows_without_error(shard: Shard, series: Series, path: Path, rows: int) -> None:
+def _note_unproven(shard: Shard, calls: float, witness: Hashable) -> None:
     attempt = Attempt(shard, _KIND, None)
-    if found := series.supply.take(path, rows):
-        attempt.note_unproven(found, path)
-    if not attempt.follows_failure or not may_bypass(path, series.step):
+    if calls:
+        attempt.note_unproven(calls, witness)
+    if not attempt.follows_failure:
         end_series(shard)
 
 

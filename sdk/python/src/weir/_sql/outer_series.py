@@ -6,8 +6,12 @@ from typing import NamedTuple
 
 from weir._lease import now
 from weir._sql.background import current_task_or_thread
+from weir._sql.breadth import WHOLE_BATCH, breadth_of
 from weir._sql.caught import Caught
-from weir._sql.paths import Path, excludes_failed_row, has_returned_at, order, order_in_task, path_of, whole_path_of
+from weir._sql.paths import (
+    Path, excludes_failed_row, has_returned_at, may_bypass, order, order_in_task, path_of, whole_path_of,
+)
+from weir._sql.pool_jobs import PoolJobs
 from weir._sql.streak import OUTAGE_MEMORY
 from weir._sql.supply import Supply
 
@@ -19,6 +23,7 @@ class Logged(NamedTuple):
     logged_at: Path
     time: float
     load: int
+    chunk: int
     excused: int = 0  # the errors before it that load has excused, and whose rows the next blocks may still record
 
     @property
@@ -50,8 +55,13 @@ class Series:
     """Tells the blocks that only a good row reaches from those that also run while every row fails."""
 
     def __init__(self, latest: Logged) -> None:
-        self.supply = Supply()
+        self.supply = Supply(latest.load)
+        self.pool_jobs = PoolJobs()
         self._latest = latest
+        self._chunk = latest.chunk
+        self._search: Path = ()  # the latest block that has found several rows before the step
+        self._is_first_batch = True  # whose search was not followed
+        self._is_failed_batch = True  # the handler has not looked for rows since the latest error
         self._next_block: Path = ()  # the first after the latest error, unless that was in an `except` clause
         self._with_work: dict[Path, _FoundWork] = {}  # the blocks that have found work since the latest error
 
@@ -59,15 +69,49 @@ class Series:
     def step(self) -> Path:
         return self._latest.raised_at
 
+    @property
+    def breadth(self) -> int:
+        return breadth_of(self._chunk, self.step, self._latest.logged_at, self._search)
+
     def add(self, logged: Logged, path: Path, commit: Caught) -> None:
+        self._is_first_batch &= logged is self._latest
+        self._is_failed_batch = True
+        self._chunk = max(self._chunk, logged.chunk)
         self._latest = logged
         self._next_block = () if commit.outer_error is not None else path
         self._with_work = {self._next_block: _FoundWork(commit.rows_of_work)} if commit.rows_of_work else {}
 
     def note_block(self, path: Path, commit: Caught) -> None:
         place = order(path, self.step)
-        if place <= 0 and order_in_task(path, path_of(self._latest.error)) <= 0:
-            self.supply.note_block(path, commit.writes.row_counts, is_in_other_task=not place)
+        if place > 0 or order_in_task(path, path_of(self._latest.error)) > 0:
+            return
+        if place and commit.rows_of_work > 1:
+            self._search = path
+        if place and self._search in ((), path):
+            self._is_first_batch = False
+            self._is_failed_batch = False
+        self.supply.note_block(path, commit.writes, is_in_other_task=not place, breadth=self.breadth)
+
+    def calls_for(self, rows: int, path: Path, commit: Caught) -> float:
+        """Converts a block's rows without an error to the calls of the step that may have succeeded."""
+        if self.supply.needs_search(path, self.step):
+            return self.supply.take_searched(path, rows)
+        writes = commit.writes
+        is_in_other_task = not order(path, self.step) and not order_in_task(path, path_of(self._latest.error))
+        calls = rows if self._chunk == 1 else max(rows, writes.most_rows_written) / self._chunk
+        calls = self.supply.take_any(path, calls, is_in_other_task)
+        is_no_heartbeat = not is_in_other_task and (writes.has_inserted or writes.most_rows_written > 1)
+        return max(calls, rows / self._assumed_breadth if is_no_heartbeat else 0)
+
+    def is_ended_by(self, path: Path) -> bool:
+        """Takes a block with rows that have no error of their own. They may still share that of their batch."""
+        is_recent = now() - self._latest.time < OUTAGE_MEMORY
+        may_share_error = is_recent and self._is_failed_batch and self._assumed_breadth > 1
+        return not may_bypass(path, self.step) and (not may_share_error or self._latest.is_passed_by(path))
+
+    @property
+    def _assumed_breadth(self) -> int:
+        return WHOLE_BATCH if self._is_first_batch else self.breadth
 
     def rows_without_error(self, path: Path, commit: Caught) -> int:
         handled = commit.outer_error
@@ -76,7 +120,7 @@ class Series:
         place = order(path, self.step)
         place_in_task = 0 if place else order_in_task(path, path_of(self._latest.error))
         if place > 0 or (place_in_task > 0 and handled is None):
-            return int(not place or not self.supply.is_pass_empty)
+            return int(not (place and self.supply.is_pass_empty and self.supply.needs_search(path, self.step)))
         return self._replace_found_work(path, commit, logs_own_errors=not place_in_task)
 
     def _replace_found_work(self, path: Path, commit: Caught, logs_own_errors: bool) -> int:

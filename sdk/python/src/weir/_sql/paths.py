@@ -86,6 +86,25 @@ def may_bypass(path: Path, failure: Path) -> bool:
     return bool(failure)
 
 
+def can_return_without(failure: Path) -> bool:
+    """Reports whether the outermost function outside the standard library need not make the call that fails."""
+    packages = [point.function.package for point in failure if point.function.package != STANDARD_LIBRARY]
+    return _can_skip_any(failure, {"", *packages[:1]})
+
+
+def can_fail_again(raised_at: Path, handled_at: Path, before: Path) -> bool:
+    """Reports whether a loop leads from an error back to its step without another call. Other tasks always may."""
+    if not order(handled_at, before):
+        return True
+    ours, theirs = _after_common_calls(handled_at, before)
+    outermost = len(handled_at) - len(ours)
+    for depth, (handler, step) in enumerate(zip(ours, raised_at[outermost:])):
+        without = () if depth else theirs[0].position
+        if handler.function is step.function and step.function.loops_back(handler.position, step.position, without):
+            return True
+    return False
+
+
 def any_bypassed(paths: Collection[Path], failures: Iterable[Path]) -> bool:
     return any(all(may_bypass(path, failure) for path in paths) for failure in failures)
 

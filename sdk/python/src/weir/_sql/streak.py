@@ -1,5 +1,6 @@
 """Counts consecutive failures, and decides when they are worth a report and what ends them."""
 
+import math
 import sys
 
 from weir._lease import now
@@ -42,6 +43,7 @@ class Streak:
         self.searches: set[int] = set()  # the numbers of the statements that have found rows before an error
         self.sites: set[Site] = set()
         self.failing_steps: set[Path] = set()  # of the latest
+        self.breadth = 1
         self.balance = Balance()
         self.in_savepoints = True
         self.has_items = False
@@ -71,7 +73,7 @@ class Streak:
         counts = commit.writes.counts()
         if not counts or not any_bypassed([site.path for site in counts], self.failing_steps):
             return 0
-        rows = max(commit.writes.found, commit.items or 0, *counts.values())
+        rows = math.ceil(max(commit.writes.found, commit.items or 0, *counts.values()) / self.breadth)
         return rows if counts.keys() <= self.sites else min(rows, self.errors / self.count)
 
     def _is_empty(self, commit: Caught) -> bool:
@@ -82,7 +84,7 @@ class Streak:
         finds_nothing = any(rows == 0 for number, rows in counts if number in self.searches)
         does_less = finds_nothing and commit.writes.sites() <= self.sites
         is_unknown = self.count == 1  # the statements of the first failure were not followed
-        return does_less or (commit.writes.found == 0 and is_unknown) or commit.is_empty_poll(self.reach)
+        return does_less or (0 in commit.writes.row_counts and is_unknown) or commit.is_empty_poll(self.reach)
 
     def add(self, failure: Caught, commits: int) -> None:
         self.has_gaps |= self.count > 1 and commits > self.commits
@@ -92,6 +94,7 @@ class Streak:
         self.searches |= {number for number, rows in enumerate(counts) if rows > 0}
         self.sites |= failure.writes.sites()
         self.failing_steps = failure.failing_steps
+        self.breadth = max(self.breadth, failure.breadth)
         self.has_items |= bool(failure.items)
         self.in_savepoints &= failure.rollbacks > 0
 

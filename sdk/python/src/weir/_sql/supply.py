@@ -1,51 +1,114 @@
-"""Limits the rows that blocks seem to handle to those that the handler's queries have found, and that have not failed.
+"""Limits the rows that blocks seem to handle to those that the handler has found, and that have not failed.
 
-A heartbeat also writes without an error, and would otherwise outnumber the failures of a quiet queue.
+A heartbeat also writes without an error, and would otherwise outnumber the failures of a quiet queue. Rows are counted
+in calls of the failing step, as errors are; see breadth.py.
 """
 
-from collections import Counter
+import math
+from collections import defaultdict
 
-from weir._sql.paths import Path
+from weir._sql.paths import Path, can_fail_again, order
+from weir._sql.write_log import COUNTED_STATEMENTS, WriteLog
 
 # With more errors than this for each row found, the work comes from elsewhere, such as a message broker.
 MAX_ERRORS_PER_ROW = 10
 
 
+class _Source:
+    """A query that precedes the failing step, or the load that the handler reports."""
+
+    def __init__(self, path: Path, is_in_other_task: bool) -> None:
+        self.path = path
+        self.is_in_other_task = is_in_other_task
+        self.latest = 0
+        self.found = 0
+        self.errors = 0
+        self.unfailed = 0
+        self._taken: dict[Path, float] = defaultdict(float)  # by block, because one row may go through several
+        self._runs = 0
+        self._changes = 0
+        self._has_been_empty = False
+
+    @property
+    def is_search(self) -> bool:
+        """Settings have the same number of rows nearly every time, and a queue does only while it has a backlog."""
+        return self._has_been_empty or 2 * self._changes > self._runs
+
+    def shares_task_with(self, path: Path) -> bool:
+        return path == self.path or bool(order(path, self.path))
+
+    def add(self, rows: int, breadth: int) -> None:
+        self._changes += self._runs > 0 and rows != self.latest
+        self._runs += 1
+        self._has_been_empty |= rows == 0
+        self.latest = rows
+        self.found += max(rows, 0)
+        self.unfailed += math.ceil(max(rows, 0) / breadth)
+
+    def note_error(self) -> None:
+        self.errors += 1
+        self.unfailed = max(self.unfailed - 1, 0)
+
+    def take(self, path: Path, rows: float) -> float:
+        rows = max(min(rows, self.unfailed - self._taken[path]), 0)
+        self._taken[path] += rows
+        return rows
+
+
 class Supply:
-    def __init__(self) -> None:
-        # The statements that do not always find exactly one row, as a heartbeat does; by block and number.
-        self._queries: set[tuple[Path, int]] = set()
-        self._found = 0
-        self._errors = 0
-        self._unfailed = 0
-        self._taken: Counter[Path] = Counter()
-        self._may_have_rows: dict[Path, bool] = {}  # by block, as of its latest run
+    def __init__(self, load: int) -> None:
+        self._queries: dict[tuple[Path, int], _Source] = {}  # by block and number
+        self._load = _Source((), is_in_other_task=False)
+        self._total_load = load
+        self._has_other_source = False  # a row has failed that no search had found
 
     @property
     def is_pass_empty(self) -> bool:
         """Reports whether the current pass of the handler's loop has no rows with which to try the step."""
-        return self._is_source and not any(self._may_have_rows.values())
+        searches = self._searches()
+        return bool(searches) and not any(search.latest or search.is_in_other_task for search in searches)
 
-    @property
-    def _is_source(self) -> bool:
-        return bool(self._queries) and self._errors <= MAX_ERRORS_PER_ROW * self._found
+    def note_block(self, path: Path, writes: WriteLog, is_in_other_task: bool, breadth: int) -> None:
+        """A block that finds nothing may skip its later queries, which then have no rows either."""
+        for number in range(COUNTED_STATEMENTS):
+            if number in writes.reads and number < len(writes.row_counts):
+                source = self._queries.setdefault((path, number), _Source(path, is_in_other_task))
+                source.add(writes.row_counts[number], breadth)
+            elif skipped := self._queries.get((path, number)):
+                skipped.latest = 0
 
-    def note_block(self, path: Path, row_counts: list[int], is_in_other_task: bool) -> None:
-        statements = {(path, number): rows for number, rows in enumerate(row_counts) if rows >= 0}
-        self._queries.update(statement for statement, rows in statements.items() if rows != 1)
-        found = max((rows for statement, rows in statements.items() if statement in self._queries), default=0)
-        self._found += found
-        self._unfailed += found
-        self._may_have_rows[path] = bool(found) or (is_in_other_task and not self._queries.isdisjoint(statements))
+    def note_load(self, total: int, breadth: int) -> None:
+        self._load.add(total - self._total_load, breadth)
+        self._total_load = total
 
     def note_error(self) -> None:
-        if self._queries:
-            self._errors += 1
-            self._unfailed = max(self._unfailed - 1, 0)
+        if self.is_pass_empty and not any(search.unfailed for search in self._searches()):
+            self._has_other_source = True
+        for source in (*self._sources(), self._load):
+            source.note_error()
 
-    def take(self, path: Path, rows: int) -> int:
-        """Each block has the whole supply, because one row may go through several."""
-        if self._is_source:
-            rows = max(min(rows, self._unfailed - self._taken[path]), 0)
-            self._taken[path] += rows
-        return rows
+    def needs_search(self, path: Path, step: Path) -> bool:
+        """Reports whether only a search can show that a block has a row. One in the loop over the rows always has."""
+        searches = self._searches()
+        is_in_loop = all(order(path, search.path) and can_fail_again(step, path, search.path) for search in searches)
+        return not is_in_loop
+
+    def take_searched(self, path: Path, rows: float) -> float:
+        return max((search.take(path, rows) for search in self._searches()), default=0)
+
+    def take_any(self, path: Path, rows: float, is_in_other_task: bool) -> float:
+        """The rows may only be settings, so a task that does not take the step must have found them itself."""
+        sources = [each for each in self._sources() if not is_in_other_task or each.shares_task_with(path)]
+        if any(source.latest < 0 for source in sources):  # sqlite3 does not count the rows of a read
+            return rows
+        return max(source.take(path, rows) for source in (*sources, self._load))
+
+    def _sources(self) -> list[_Source]:
+        return list(self._queries.values())  # another thread may add one
+
+    def _searches(self) -> list[_Source]:
+        """Returns the queries that look for work, provided that their rows explain the errors."""
+        searches = [source for source in self._sources() if source.is_search]
+        errors = min((search.errors for search in searches), default=0)
+        is_enough = errors <= MAX_ERRORS_PER_ROW * sum(search.found for search in searches)
+        return searches if is_enough and not self._has_other_source else []

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from weir._sql.failures import WorkDiscarded
 from weir._sql.paths import Path, current_path, order, whole_path_of
-from weir._sql.syntax import target
+from weir._sql.syntax import may_return_rows, only_inserts, target
 
 # A block looks for work with one of its first statements.
 COUNTED_STATEMENTS = 8
@@ -36,6 +36,9 @@ class WriteLog:
 
     def __init__(self) -> None:
         self.row_counts: list[int] = []  # with -1 where the driver does not say, as SQLite's does not for a read
+        self.reads: set[int] = set()  # the numbers of those statements that return their rows
+        self.has_inserted = False
+        self._query_paths: list[Path] = []
         self._is_querying = False
         self._begun = 0
         self._writes: list[_Write] = []
@@ -49,6 +52,15 @@ class WriteLog:
     def found(self) -> int:
         """The rows of the first statement, which usually looks for work."""
         return next(iter(self.row_counts), -1)
+
+    @property
+    def search(self) -> Path:
+        """The first statement with several rows."""
+        return next((path for path, rows in zip(self._query_paths, self.row_counts) if rows > 1), ())
+
+    @property
+    def most_rows_written(self) -> int:
+        return max((rows for number, rows in enumerate(self.row_counts) if number not in self.reads), default=0)
 
     def sites(self, only_after_error: bool = False) -> set[Site]:
         return {write.site for write in self._writes if write.follows_error or not only_after_error}
@@ -74,9 +86,14 @@ class WriteLog:
         leading = {site for site in before if order(site.path, first_error.path) > 0}
         return leading | {site for site in repeated if order(site.path, last_error.path) < 0}
 
-    def begin_query(self, cursor: Any) -> None:
+    def begin_query(self, sql: str | bytes, cursor: Any) -> None:
         self._is_querying = len(self.row_counts) < COUNTED_STATEMENTS
         self._cursor = cursor
+        if self._is_querying:
+            self._query_paths.append(current_path())
+            self.has_inserted |= only_inserts(sql)
+            if may_return_rows(sql):
+                self.reads.add(len(self.row_counts))
 
     def begin_write(self, sql: str | bytes, follows_error: bool) -> None:
         site = Site(current_path(), target(sql))
