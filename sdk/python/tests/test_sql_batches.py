@@ -283,6 +283,7 @@ def test_the_error_of_a_function_that_outlives_its_block_counts(store, weir_clus
                 cursor.execute("SELECT 1")
                 pool.submit(lambda: send(row.result()))
             row.set_result(rows)
+        shard.load += 1
 
     assert health_after(store, weir_cluster, run, ["x", "."]) == ["warning", "ok"]
 

@@ -85,7 +85,7 @@ def run_steps(store, shard, steps):
 
     savepoints, save = [], f"UPDATE {store.table} SET v = v WHERE v < 0"
     actions = {
-        "read": lambda: cursor.execute("SELECT 1"),
+        "read": lambda: cursor.execute(f"SELECT count(*) FROM {store.table}"),
         "nothing": lambda: cursor.execute(f"SELECT v FROM {store.table} WHERE v < 0"),
         "claim": lambda: cursor.execute(save),  # as in Django, only the line tells these three apart
         "write": lambda: cursor.execute(save),

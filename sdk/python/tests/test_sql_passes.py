@@ -24,24 +24,32 @@ class Loop:
     settings: str = ""
     heartbeat: str = ""
     retries: str = ""  # the method with which it first finds the rows that have failed
+    number_of_settings: int = 30
 
     def __call__(self, send, rows):
         with self.queue.store.db.transaction(self.queue.shard) if self.in_one_block else nullcontext() as self.cursor:
             if self.heartbeat == "first":
-                self.save()
+                self.beat()
             if self.settings == "first":
-                self.read(30)
+                self.read_settings()
             if self.retries:
                 getattr(self, self.retries)(count=sum(row.attempts < self.queue.attempts for row in rows))
             self.find(len(rows))
             if self.settings == "last":
-                self.read(30)
+                self.read_settings()
             send(self, rows)
             if self.heartbeat == "last":
-                self.save()
+                self.beat()
+        self.cursor = None
         if self.heartbeat == "thread":
             with ThreadPoolExecutor(1) as pool:
-                list(pool.map(self.save, range(4)))
+                list(pool.map(self.beat, range(4)))
+
+    def read_settings(self):
+        self.execute(f"SELECT generate_series(1, {self.number_of_settings})")
+
+    def beat(self, _=None):
+        self.execute(f"UPDATE {self.queue.store.table}_beat SET v = v")
 
     def find(self, count):
         if self.source == "search":
@@ -52,7 +60,7 @@ class Loop:
             self.queue.shard.load += count
 
     def read(self, count):
-        self.execute(f"SELECT generate_series(1, {count})")
+        self.execute(f"SELECT v FROM {self.queue.store.table} LIMIT {count}")
 
     def save(self, _=None, count=1):
         self.execute(f"UPDATE {self.queue.store.table} SET v = v WHERE v < {count}")
@@ -67,6 +75,7 @@ class Loop:
 @pytest.fixture
 def queue(store, monkeypatch):
     store.plain(f"INSERT INTO {store.table} SELECT generate_series(1, 99)")
+    store.plain(f"CREATE TABLE {store.table}_beat AS SELECT 0 AS v")
     return Queue(store, monkeypatch)
 
 
@@ -157,10 +166,10 @@ def test_settings_and_heartbeats_are_no_work(queue, in_one_block, settings, hear
     check(Loop(queue, in_one_block, "search", settings, heartbeat), by_row, QUIET, 0)
 
 
-@pytest.mark.parametrize("heartbeat", ["first", "last", "thread"])
+@pytest.mark.parametrize("in_one_block, heartbeat", [(False, "first"), (False, "last"), (True, "last")])
 @pytest.mark.parametrize("source, send", [("broker", by_row), ("broker with load", through_helper)])
-def test_a_heartbeat_is_no_work_if_the_rows_come_from_elsewhere(queue, source, send, heartbeat):
-    check(Loop(queue, source=source, heartbeat=heartbeat), send, [1, 0, 0, 0, 0, 0], 0.1)
+def test_a_heartbeat_is_no_work_if_the_rows_come_from_elsewhere(queue, source, send, in_one_block, heartbeat):
+    check(Loop(queue, in_one_block, source, "first", heartbeat, number_of_settings=1), send, [1, 0, 0, 0, 0, 0], 0.1)
 
 
 @pytest.mark.parametrize("limit", [1, 2])
@@ -171,11 +180,20 @@ def test_a_heartbeat_thread_is_no_work_while_each_search_is_full(queue, limit):
 
 @pytest.mark.parametrize("options", [
     {}, {"source": "claim"}, {"settings": "first", "heartbeat": "last"}, {"heartbeat": "thread"},
-    {"in_one_block": True},
+    {"in_one_block": True, "settings": "first"},
 ], ids=str)
 @pytest.mark.parametrize("send", [one_request, one_message, chunks])
 def test_one_error_may_fail_many_rows_that_are_given_up_later(queue, send, options):
     check(Loop(queue, **options), send, BURSTS, 0.005)
+
+
+@pytest.mark.parametrize("options, send, arrivals", [
+    ({}, chunks, [0, 1, 2, 3]), ({"source": "claim", "heartbeat": "first", "retries": "read"}, chunks, BURSTS),
+    ({"source": "broker"}, one_request, BURSTS), ({"source": "broker", "number_of_settings": 1}, one_request, BURSTS),
+])
+def test_a_batch_may_be_given_up_after_a_single_attempt(queue, options, send, arrivals):
+    queue.attempts = 1
+    check(Loop(queue, settings="first", **options), send, arrivals, 0)
 
 
 @pytest.mark.parametrize("source, limit", [("claim", 4), ("claim", 99), ("search", 1), ("broker with load", 99)])

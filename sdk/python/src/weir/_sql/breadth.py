@@ -17,6 +17,11 @@ def breadth_of(chunk: int, raised_at: Path, handled_at: Path, search: Path) -> i
     return chunk if can_fail_again(raised_at, handled_at, before=search) else WHOLE_BATCH
 
 
+def calls_of(rows: int, breadth: int) -> float:
+    """Returns how many calls of the step the rows of one batch need."""
+    return max(rows / breadth, 1) if rows > 0 else 0
+
+
 def chunk_size(error: BaseException) -> int:
     """Returns the length of the longest list that the failed call was given, such as a chunk of a batch."""
     running = list(own_frames())

@@ -18,7 +18,7 @@ from weir._sql.breadth import breadth_of, chunk_size
 from weir._sql.caught_errors import CaughtError, Tally, root_cause, severity
 from weir._sql.failures import Failure, classify, may_mean_no_work, needs_repair
 from weir._sql.optional import is_optional
-from weir._sql.paths import Path, any_bypassed, current_path, passes, path_of
+from weir._sql.paths import Path, any_bypassed, can_fail_again, current_path, passes, path_of
 from weir._sql.pool_jobs import PoolJobs
 from weir._sql.syntax import Syntax, target
 from weir._sql.write_log import Site, WriteLog
@@ -103,6 +103,10 @@ class Caught:
     def rows_of_work(self) -> int:
         """A claim may follow a statement that usually finds nothing, such as one that releases expired claims."""
         return max((1 if rows < 0 else rows for rows in self.writes.row_counts), default=0)
+
+    def has_loop(self, block: Path) -> bool:
+        """Reports whether the block can have further errors after one, or else handles a single row."""
+        return any(can_fail_again(*paths, before=block) for paths in self._handlings.copy())
 
     def is_empty_poll(self, reach: int) -> bool:
         """Such a block ends with its search for work, which is a read, or an UPDATE with RETURNING."""

@@ -46,10 +46,11 @@ class Function:
         return bool(reached & (self._offsets_at(goal) | self._offsets_of(_RAISES)))
 
     def loops_back(self, start: Position, step: Position, without: Position) -> bool:
-        """`start` may be the step itself. A `for` loop can share the position of the call that it iterates over."""
+        """Considers only the loops that follow `without`. A `for` loop can share the position of that call."""
         key = (start, step, without)
         if key not in self._loops:
             avoided = self._offsets_at(without) - self._offsets_of(("FOR_ITER",))
+            avoided.update(offset for offset in self._graph if (0,) < self.position_of(offset)[:1] < without[:1])
             following = {target for offset in self._offsets_at(start) for target in self._graph[offset]}
             reached = self._reachable(following - self._offsets_at(start), avoided)
             self._loops[key] = min(self._offsets_at(step), default=-1) in reached

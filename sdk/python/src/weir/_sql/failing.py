@@ -79,6 +79,8 @@ class Attempt:
     def committed(self, caught: Caught) -> None:
         """Skipping a duplicate is work. Failing to find a row is not, although a poll may count the item as load."""
         verdict = caught.conclude()
+        if streak := self._streak:
+            streak.note_rows(caught, self._shard.load)
         if caught.warnings:
             self.note_failed_rows(caught.warnings)
         if verdict in (Verdict.DOUBTFUL, Verdict.FAILED) and (error := caught.error) is not None:
@@ -88,14 +90,13 @@ class Attempt:
                 self.note_unproven(caught.unproven_rows)
             return
         ownership_of(self._shard).commits += 1
-        streak = self._streak
         if streak and verdict == Verdict.CLEAN and streak.outlasts(caught):
             if streak.count > 1:
                 streak.empty_poll_at = min(streak.empty_poll_at, streak.count)
             if not streak.is_sparse and now() - streak.last >= QUIET:  # a user may have removed the bad row
                 ownership_of(self._shard).clear_stall(self._key)
-        elif streak and verdict == Verdict.CLEAN and (rows := streak.unproven_rows(caught)):
-            self.note_unproven(rows)
+        elif streak and verdict == Verdict.CLEAN and streak.may_be_bypassed(caught):
+            self.note_unproven(streak.unproven_rows(caught))
         elif streak:
             self.succeeded()
 
@@ -109,7 +110,8 @@ class Attempt:
         streak = self._streak
         if not streak:
             return
-        streak.balance.add_passes(rows, block)
+        if rows:
+            streak.balance.add_passes(rows, block)
         streak.certain = 0
         if streak.balance.shows_good_rows or now() >= streak.until:
             self.succeeded()
@@ -147,7 +149,7 @@ class Attempt:
         streak = self._streak
         if not streak or is_excused:
             ownership.clear_stall(self._key)
-            streak = Streak(self.began)
+            streak = Streak(self.began, self._shard.load)
             ownership.attachments[self._key] = streak
         streak.extend()
         streak.progress = ownership.reported_progress

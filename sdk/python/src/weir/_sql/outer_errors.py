@@ -9,6 +9,7 @@ from collections.abc import Hashable
 
 from weir._lease import now
 from weir._shard import Shard, ownership_of
+from weir._sql.background import current_task_or_thread
 from weir._sql.breadth import chunk_size
 from weir._sql.caught import Caught
 from weir._sql.failed_rows import FailedRows
@@ -30,7 +31,10 @@ def note_logged(shard: Shard, error: BaseException, level: int) -> None:
     attachments = ownership_of(shard).attachments
     if _COUNTED in vars(error) or may_mean_no_work(error) or is_optional(error):
         return
-    logged = Logged(error, level, whole_path_of(error), current_path(), now(), shard.load, chunk_size(error))
+    logged = Logged(
+        error, level, whole_path_of(error), current_path(), now(), shard.load, chunk_size(error),
+        id(current_task_or_thread()),
+    )
     attachments.setdefault(FailedRows, FailedRows()).add(logged.raised_at, logged.logged_at)
     earlier: Logged | None = attachments.get(Logged)
     if earlier and level < logging.ERROR <= earlier.level and logged.raised_at != earlier.raised_at:
@@ -100,7 +104,7 @@ def _count(shard: Shard, logged: Logged, commit: Caught | None) -> None:
     attachments.setdefault(_STEPS, set()).add(logged.raised_at)
     if series := attachments.get(Series):
         series.supply.note_load(shard.load, series.breadth)
-        series.supply.note_error()
+        series.supply.note_error(logged.chunk)
 
 
 def _note_retried(shard: Shard, logged: Logged) -> None:
@@ -111,8 +115,7 @@ def _note_retried(shard: Shard, logged: Logged) -> None:
 
 def _note_unproven(shard: Shard, calls: float, witness: Hashable) -> None:
     attempt = Attempt(shard, _KIND, None)
-    if calls:
-        attempt.note_unproven(calls, witness)
+    attempt.note_unproven(calls, witness)
     if not attempt.follows_failure:
         end_series(shard)
 

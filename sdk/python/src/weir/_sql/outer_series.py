@@ -9,7 +9,7 @@ from weir._sql.background import current_task_or_thread
 from weir._sql.breadth import WHOLE_BATCH, breadth_of
 from weir._sql.caught import Caught
 from weir._sql.paths import (
-    Path, excludes_failed_row, has_returned_at, may_bypass, order, order_in_task, path_of, whole_path_of,
+    Path, excludes_failed_row, has_returned_at, may_bypass, order, order_in_task, path_of, shares_loop, whole_path_of,
 )
 from weir._sql.pool_jobs import PoolJobs
 from weir._sql.streak import OUTAGE_MEMORY
@@ -24,6 +24,7 @@ class Logged(NamedTuple):
     time: float
     load: int
     chunk: int
+    task_id: int
     excused: int = 0  # the errors before it that load has excused, and whose rows the next blocks may still record
 
     @property
@@ -59,7 +60,9 @@ class Series:
         self.pool_jobs = PoolJobs()
         self._latest = latest
         self._chunk = latest.chunk
-        self._search: Path = ()  # the latest block that has found several rows before the step
+        self._search: Path = ()  # the latest block that has found several rows before the step, or else the earliest
+        self._has_found_several = False
+        self._counted: set[Path] = set()  # the blocks that have counted for the current batch
         self._is_first_batch = True  # whose search was not followed
         self._is_failed_batch = True  # the handler has not looked for rows since the latest error
         self._next_block: Path = ()  # the first after the latest error, unless that was in an `except` clause
@@ -87,10 +90,15 @@ class Series:
             return
         if place and commit.rows_of_work > 1:
             self._search = path
-        if place and self._search in ((), path):
+            self._has_found_several = True
+        elif place and not self._has_found_several and order(path, self._search) <= 0:
+            self._search = path
+        if path == self._search:
+            self._counted.clear()
             self._is_first_batch = False
             self._is_failed_batch = False
-        self.supply.note_block(path, commit.writes, is_in_other_task=not place, breadth=self.breadth)
+        breadth = breadth_of(self._chunk, self.step, self._latest.logged_at, path)
+        self.supply.note_block(path, commit.writes, is_in_other_task=not place, breadth=breadth)
 
     def calls_for(self, rows: int, path: Path, commit: Caught) -> float:
         """Converts a block's rows without an error to the calls of the step that may have succeeded."""
@@ -99,14 +107,19 @@ class Series:
         writes = commit.writes
         is_in_other_task = not order(path, self.step) and not order_in_task(path, path_of(self._latest.error))
         calls = rows if self._chunk == 1 else max(rows, writes.most_rows_written) / self._chunk
-        calls = self.supply.take_any(path, calls, is_in_other_task)
-        is_no_heartbeat = not is_in_other_task and (writes.has_inserted or writes.most_rows_written > 1)
-        return max(calls, rows / self._assumed_breadth if is_no_heartbeat else 0)
+        calls = self.supply.take_any(path, calls, writes)
+        if is_in_other_task or not (writes.is_more_than_heartbeat or shares_loop(path, self.step, self._search)):
+            return calls
+        begins_batch = not self._is_failed_batch and path not in self._counted
+        self._counted.add(path)
+        return max(calls, rows / self._assumed_breadth, begins_batch)
 
     def is_ended_by(self, path: Path) -> bool:
         """Takes a block with rows that have no error of their own. They may still share that of their batch."""
         is_recent = now() - self._latest.time < OUTAGE_MEMORY
-        may_share_error = is_recent and self._is_failed_batch and self._assumed_breadth > 1
+        is_own_task = self._latest.task_id == id(current_task_or_thread())
+        breadth = self._assumed_breadth if is_own_task else self._chunk
+        may_share_error = is_recent and self._is_failed_batch and breadth > 1
         return not may_bypass(path, self.step) and (not may_share_error or self._latest.is_passed_by(path))
 
     @property

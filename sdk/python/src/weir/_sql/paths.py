@@ -94,15 +94,22 @@ def can_return_without(failure: Path) -> bool:
 
 def can_fail_again(raised_at: Path, handled_at: Path, before: Path) -> bool:
     """Reports whether a loop leads from an error back to its step without another call. Other tasks always may."""
-    if not order(handled_at, before):
-        return True
     ours, theirs = _after_common_calls(handled_at, before)
+    if not before or (theirs and not order(handled_at, before)):
+        return True
+    if not theirs:  # that call has led to the error
+        ours = handled_at[len(before):]
     outermost = len(handled_at) - len(ours)
     for depth, (handler, step) in enumerate(zip(ours, raised_at[outermost:])):
-        without = () if depth else theirs[0].position
+        without = theirs[0].position if theirs and not depth else ()
         if handler.function is step.function and step.function.loops_back(handler.position, step.position, without):
             return True
     return False
+
+
+def shares_loop(path: Path, step: Path, after: Path) -> bool:
+    """Reports whether a block is in the step's loop over the rows, which follows another block."""
+    return order(path, after) > 0 and can_fail_again(step, path, after) and can_fail_again(path, step, after)
 
 
 def any_bypassed(paths: Collection[Path], failures: Iterable[Path]) -> bool:

@@ -1,12 +1,13 @@
 """Counts consecutive failures, and decides when they are worth a report and what ends them."""
 
-import math
 import sys
 
 from weir._lease import now
 from weir._sql.balance import Balance
+from weir._sql.breadth import calls_of
 from weir._sql.caught import Caught
-from weir._sql.paths import Path, any_bypassed
+from weir._sql.paths import Path, any_bypassed, current_path
+from weir._sql.supply import Supply
 from weir._sql.write_log import Site
 
 # An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
@@ -24,14 +25,14 @@ PAUSES_COVERED, MAX_OVERDUE = 3, 600.0
 class Streak:
     """Consecutive failures. Their report ends at `until`, unless another renews it."""
 
-    def __init__(self, since: float) -> None:
+    def __init__(self, since: float, load: int = 0) -> None:
         self.since = since
         self.count = 0
         self.until = 0.0
         self.last = now()
         # What the handler had reported and committed by the last failure.
         self.progress = 0
-        self.load = 0
+        self.load = load
         self.commits = 0
         self.has_gaps = False  # a block of the shard has succeeded between two failures
         # What the failed blocks have shown; see Caught.
@@ -44,6 +45,8 @@ class Streak:
         self.sites: set[Site] = set()
         self.failing_steps: set[Path] = set()  # of the latest
         self.breadth = 1
+        self.has_loop = True  # until a failure has been followed
+        self.supply = Supply(load)
         self.balance = Balance()
         self.in_savepoints = True
         self.has_items = False
@@ -65,16 +68,24 @@ class Streak:
         skips_savepoint = self.in_savepoints and commit.savepoints <= commit.rollbacks
         return now() < self.until and (skips_savepoint or self._is_empty(commit))
 
-    def unproven_rows(self, commit: Caught) -> float:
-        """Returns the rows of a commit without errors, unless they must have taken the failing steps.
+    def may_be_bypassed(self, commit: Caught) -> bool:
+        """Takes a commit without errors, whose rows need not have taken the failing steps."""
+        paths = [site.path for site in commit.writes.sites()]
+        return bool(paths) and any_bypassed(paths, self.failing_steps)
 
-        One error may have failed a whole batch. Writes that no failed run has made thus count for one such run at most.
-        """
-        counts = commit.writes.counts()
-        if not counts or not any_bypassed([site.path for site in counts], self.failing_steps):
-            return 0
-        rows = math.ceil(max(commit.writes.found, commit.items or 0, *counts.values()) / self.breadth)
-        return rows if counts.keys() <= self.sites else min(rows, self.errors / self.count)
+    def unproven_rows(self, commit: Caught) -> float:
+        """Writes that no failed run has made may give up a whole batch, so they count for one such run at most."""
+        writes = commit.writes
+        has_new_writes = not writes.sites() <= self.sites
+        rows = max(self.supply.latest_rows(writes), commit.items or 0)
+        if not self.has_loop or (has_new_writes and self.count > 1) or writes.is_more_than_heartbeat:
+            rows = max(rows, writes.most_rows_written, *writes.counts().values())
+        calls = calls_of(rows, self.breadth)
+        return min(calls, self.errors / self.count) if has_new_writes else calls
+
+    def note_rows(self, block: Caught, load: int) -> None:
+        self.supply.note_block((), block.writes, is_in_other_task=False, breadth=1)
+        self.supply.note_load(load, breadth=1)
 
     def _is_empty(self, commit: Caught) -> bool:
         """An empty poll may also write, such as a heartbeat, and may read its settings before it looks for work."""
@@ -82,7 +93,7 @@ class Streak:
             return not commit.items
         counts = enumerate(commit.writes.row_counts)
         finds_nothing = any(rows == 0 for number, rows in counts if number in self.searches)
-        does_less = finds_nothing and commit.writes.sites() <= self.sites
+        does_less = finds_nothing and not self.supply.has_found_rows and commit.writes.sites() <= self.sites
         is_unknown = self.count == 1  # the statements of the first failure were not followed
         return does_less or (0 in commit.writes.row_counts and is_unknown) or commit.is_empty_poll(self.reach)
 
@@ -95,6 +106,7 @@ class Streak:
         self.sites |= failure.writes.sites()
         self.failing_steps = failure.failing_steps
         self.breadth = max(self.breadth, failure.breadth)
+        self.has_loop = self.count == 1 or failure.has_loop(current_path())
         self.has_items |= bool(failure.items)
         self.in_savepoints &= failure.rollbacks > 0
 

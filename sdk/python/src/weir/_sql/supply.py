@@ -4,10 +4,10 @@ A heartbeat also writes without an error, and would otherwise outnumber the fail
 in calls of the failing step, as errors are; see breadth.py.
 """
 
-import math
 from collections import defaultdict
 
-from weir._sql.paths import Path, can_fail_again, order
+from weir._sql.breadth import calls_of
+from weir._sql.paths import Path, shares_loop
 from weir._sql.write_log import COUNTED_STATEMENTS, WriteLog
 
 # With more errors than this for each row found, the work comes from elsewhere, such as a message broker.
@@ -20,11 +20,13 @@ class _Source:
     def __init__(self, path: Path, is_in_other_task: bool) -> None:
         self.path = path
         self.is_in_other_task = is_in_other_task
+        self.sql: str | bytes = ""
         self.latest = 0
         self.found = 0
         self.errors = 0
-        self.unfailed = 0
+        self.unfailed = 0.0
         self._taken: dict[Path, float] = defaultdict(float)  # by block, because one row may go through several
+        self._breadth = 1
         self._runs = 0
         self._changes = 0
         self._has_been_empty = False
@@ -34,18 +36,19 @@ class _Source:
         """Settings have the same number of rows nearly every time, and a queue does only while it has a backlog."""
         return self._has_been_empty or 2 * self._changes > self._runs
 
-    def shares_task_with(self, path: Path) -> bool:
-        return path == self.path or bool(order(path, self.path))
-
     def add(self, rows: int, breadth: int) -> None:
         self._changes += self._runs > 0 and rows != self.latest
         self._runs += 1
         self._has_been_empty |= rows == 0
+        self._breadth = breadth
         self.latest = rows
         self.found += max(rows, 0)
-        self.unfailed += math.ceil(max(rows, 0) / breadth)
+        self.unfailed += calls_of(rows, breadth)
 
-    def note_error(self) -> None:
+    def note_error(self, chunk: int) -> None:
+        if chunk > self._breadth:  # the rows so far need fewer calls than was assumed
+            self.unfailed *= self._breadth / chunk
+            self._breadth = chunk
         self.errors += 1
         self.unfailed = max(self.unfailed - 1, 0)
 
@@ -68,11 +71,16 @@ class Supply:
         searches = self._searches()
         return bool(searches) and not any(search.latest or search.is_in_other_task for search in searches)
 
+    @property
+    def has_found_rows(self) -> bool:
+        return any(search.latest for search in self._searches())
+
     def note_block(self, path: Path, writes: WriteLog, is_in_other_task: bool, breadth: int) -> None:
         """A block that finds nothing may skip its later queries, which then have no rows either."""
         for number in range(COUNTED_STATEMENTS):
             if number in writes.reads and number < len(writes.row_counts):
                 source = self._queries.setdefault((path, number), _Source(path, is_in_other_task))
+                source.sql = writes.reads[number]
                 source.add(writes.row_counts[number], breadth)
             elif skipped := self._queries.get((path, number)):
                 skipped.latest = 0
@@ -81,27 +89,35 @@ class Supply:
         self._load.add(total - self._total_load, breadth)
         self._total_load = total
 
-    def note_error(self) -> None:
+    def note_error(self, chunk: int) -> None:
         if self.is_pass_empty and not any(search.unfailed for search in self._searches()):
             self._has_other_source = True
         for source in (*self._sources(), self._load):
-            source.note_error()
+            source.note_error(chunk)
 
     def needs_search(self, path: Path, step: Path) -> bool:
         """Reports whether only a search can show that a block has a row. One in the loop over the rows always has."""
-        searches = self._searches()
-        is_in_loop = all(order(path, search.path) and can_fail_again(step, path, search.path) for search in searches)
-        return not is_in_loop
+        return not all(shares_loop(path, step, after=search.path) for search in self._searches())
 
     def take_searched(self, path: Path, rows: float) -> float:
-        return max((search.take(path, rows) for search in self._searches()), default=0)
+        return self._take(path, rows, self._searches())
 
-    def take_any(self, path: Path, rows: float, is_in_other_task: bool) -> float:
-        """The rows may only be settings, so a task that does not take the step must have found them itself."""
-        sources = [each for each in self._sources() if not is_in_other_task or each.shares_task_with(path)]
+    def latest_rows(self, writes: WriteLog) -> int:
+        """Returns the work of a block that has just been noted, and that takes the step itself."""
+        sources = [each for each in self._sources() if each.is_search or writes.changes_table_of(each.sql)]
+        return max(abs(source.latest) for source in (*sources, self._load))  # an unknown count stands for one row
+
+    def take_any(self, path: Path, rows: float, writes: WriteLog) -> float:
+        """A query may only read settings, unless the block changes its table."""
+        sources = [each for each in self._sources() if writes.changes_table_of(each.sql)]
         if any(source.latest < 0 for source in sources):  # sqlite3 does not count the rows of a read
             return rows
-        return max(source.take(path, rows) for source in (*sources, self._load))
+        return self._take(path, rows, [*sources, self._load])
+
+    def _take(self, path: Path, rows: float, sources: list[_Source]) -> float:
+        """Charges every source, because several may have found the same rows."""
+        granted = {source: source.take(path, rows) for source in (*self._sources(), self._load)}
+        return max((granted[source] for source in sources), default=0)
 
     def _sources(self) -> list[_Source]:
         return list(self._queries.values())  # another thread may add one

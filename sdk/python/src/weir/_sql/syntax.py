@@ -108,6 +108,12 @@ def may_return_rows(sql: str | bytes) -> bool:
     return not target(sql)[0] or bool(_RETURNING.search(_text(sql)))
 
 
+def mentions(sql: str | bytes, table: str) -> bool:
+    """Takes a table as `target` returns it."""
+    name = table.rpartition(".")[2].strip('"`')
+    return bool(name and re.search(rf"\b{re.escape(name)}\b", _text(sql), re.IGNORECASE))
+
+
 def only_inserts(write: str | bytes) -> bool:
     return target(write)[0] == "INSERT" and not _UPSERT.search(_text(write))
 

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from weir._sql.failures import WorkDiscarded
 from weir._sql.paths import Path, current_path, order, whole_path_of
-from weir._sql.syntax import may_return_rows, only_inserts, target
+from weir._sql.syntax import may_return_rows, mentions, only_inserts, target
 
 # A block looks for work with one of its first statements.
 COUNTED_STATEMENTS = 8
@@ -36,8 +36,8 @@ class WriteLog:
 
     def __init__(self) -> None:
         self.row_counts: list[int] = []  # with -1 where the driver does not say, as SQLite's does not for a read
-        self.reads: set[int] = set()  # the numbers of those statements that return their rows
-        self.has_inserted = False
+        self.reads: dict[int, str | bytes] = {}  # those statements that return their rows, by number
+        self._has_inserted = False
         self._query_paths: list[Path] = []
         self._is_querying = False
         self._begun = 0
@@ -61,6 +61,14 @@ class WriteLog:
     @property
     def most_rows_written(self) -> int:
         return max((rows for number, rows in enumerate(self.row_counts) if number not in self.reads), default=0)
+
+    @property
+    def is_more_than_heartbeat(self) -> bool:
+        return self._has_inserted or self.most_rows_written > 1 or max(self.counts().values(), default=0) > 1
+
+    def changes_table_of(self, query: str | bytes) -> bool:
+        """A write with an unknown table, such as one that begins with WITH, may."""
+        return any(not table or mentions(query, table) for table in {site.target[1] for site in self.sites()})
 
     def sites(self, only_after_error: bool = False) -> set[Site]:
         return {write.site for write in self._writes if write.follows_error or not only_after_error}
@@ -91,9 +99,9 @@ class WriteLog:
         self._cursor = cursor
         if self._is_querying:
             self._query_paths.append(current_path())
-            self.has_inserted |= only_inserts(sql)
+            self._has_inserted |= only_inserts(sql)
             if may_return_rows(sql):
-                self.reads.add(len(self.row_counts))
+                self.reads[len(self.row_counts)] = sql
 
     def begin_write(self, sql: str | bytes, follows_error: bool) -> None:
         site = Site(current_path(), target(sql))
