@@ -224,3 +224,12 @@ def test_the_jobs_of_a_pool_prove_nothing_if_they_need_not_take_the_step(queue, 
             logging.exception("failed")
 
     assert "ok" not in queue.run(Loop(queue, in_one_block, "broker"), send, 60, 1, [1])[40:]
+
+
+@pytest.mark.parametrize("source, kind", [("broker", list), ("search", iter)])
+def test_a_job_without_rows_is_no_success(queue, source, kind):
+    def send(loop, rows):
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(send_together, kind(rows))
+
+    assert "ok" not in queue.run(Loop(queue, source=source), send, 80, 1, QUIET)[60:]

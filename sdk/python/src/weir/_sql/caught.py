@@ -123,9 +123,10 @@ class Caught:
             if needs_repair(worst.error):
                 return Verdict.FAILED
             rows = self._rows_without_error()
-            if self.has_success or (rows and not any_bypassed([site.path for site in rows], self.failing_steps)):
+            has_passed = bool(rows) and not any_bypassed([site.path for site in rows], self.failing_steps)
+            if self.has_success or has_passed or (self.pool_jobs and self.pool_jobs.has_passed(self.failing_steps)):
                 return Verdict.WORKED
-            self.unproven_rows = max(max(rows.values(), default=0) // self.breadth, self._successful_jobs())
+            self.unproven_rows = max(rows.values(), default=0) // self.breadth
             may_have_worked = self.writes.sites() or (self.items or 0) > self.count
             return Verdict.FAILED if worst.fails_row and not may_have_worked else Verdict.DOUBTFUL
 
@@ -179,9 +180,6 @@ class Caught:
     def _has_only_skipped(self, worst: CaughtError) -> bool:
         """An `except` clause may count duplicates or retries. Only after a duplicate does the row's work continue."""
         return worst.skips_work and bool(self.writes.sites(only_after_error=not worst.is_expected))
-
-    def _successful_jobs(self) -> int:
-        return min(map(self.pool_jobs.successes_at, self.failing_steps), default=0) if self.pool_jobs else 0
 
     def _rows_without_error(self) -> dict[Site, int]:
         """Returns the writes that show such rows, and how many. Rows may fail at different steps, and must pass all."""

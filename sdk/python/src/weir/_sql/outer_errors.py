@@ -5,7 +5,6 @@ logged, because some handlers do their ordinary work after a timeout or a cache 
 """
 
 import logging
-from collections.abc import Hashable
 
 from weir._lease import now
 from weir._shard import Shard, ownership_of
@@ -17,7 +16,7 @@ from weir._sql.failing import Attempt
 from weir._sql.failures import may_mean_no_work
 from weir._sql.optional import is_optional
 from weir._sql.outer_series import Logged, Series
-from weir._sql.paths import current_path, whole_path_of
+from weir._sql.paths import Path, current_path, whole_path_of
 from weir._sql.pool_jobs import PoolJobs
 from weir._sql.streak import OUTAGE_MEMORY
 
@@ -60,8 +59,9 @@ def has_errors(shard: Shard) -> bool:
 
 
 def pool_jobs_of(shard: Shard) -> PoolJobs | None:
+    """A job that follows an empty search may succeed without any row."""
     series: Series | None = ownership_of(shard).attachments.get(Series)
-    return series.pool_jobs if series else None
+    return series.pool_jobs if series and not series.supply.has_found_nothing else None
 
 
 def note_commit(shard: Shard, caught: Caught) -> None:
@@ -88,13 +88,10 @@ def note_commit(shard: Shard, caught: Caught) -> None:
     else:
         rows = 0 if is_for_failed_row else series.rows_without_error(path, caught)
     series.supply.note_load(shard.load, series.breadth)
-    if rows and series.is_ended_by(path):
+    if series.pool_jobs.has_passed({series.step}) or (rows and series.is_ended_by(path)):
         end_series(shard)
     elif rows:
         _note_unproven(shard, series.calls_for(rows, path, caught), path)
-    if jobs := series.pool_jobs.successes_at(series.step):
-        series.pool_jobs.reset()
-        _note_unproven(shard, 0 if series.supply.is_pass_empty else jobs, PoolJobs)
     series.note_block(path, caught)
 
 
@@ -113,9 +110,9 @@ def _note_retried(shard: Shard, logged: Logged) -> None:
         end_series(shard)
 
 
-def _note_unproven(shard: Shard, calls: float, witness: Hashable) -> None:
+def _note_unproven(shard: Shard, calls: float, block: Path) -> None:
     attempt = Attempt(shard, _KIND, None)
-    attempt.note_unproven(calls, witness)
+    attempt.note_unproven(calls, block)
     if not attempt.follows_failure:
         end_series(shard)
 

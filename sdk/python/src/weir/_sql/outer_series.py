@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from weir._lease import now
 from weir._sql.background import current_task_or_thread
+from weir._sql.batches import Batches
 from weir._sql.breadth import WHOLE_BATCH, breadth_of
 from weir._sql.caught import Caught
 from weir._sql.paths import (
@@ -60,11 +61,8 @@ class Series:
         self.pool_jobs = PoolJobs()
         self._latest = latest
         self._chunk = latest.chunk
-        self._search: Path = ()  # the latest block that has found several rows before the step, or else the earliest
-        self._has_found_several = False
-        self._counted: set[Path] = set()  # the blocks that have counted for the current batch
-        self._is_first_batch = True  # whose search was not followed
-        self._is_failed_batch = True  # the handler has not looked for rows since the latest error
+        self._batches = Batches()
+        self._has_one_error = True
         self._next_block: Path = ()  # the first after the latest error, unless that was in an `except` clause
         self._with_work: dict[Path, _FoundWork] = {}  # the blocks that have found work since the latest error
 
@@ -74,11 +72,11 @@ class Series:
 
     @property
     def breadth(self) -> int:
-        return breadth_of(self._chunk, self.step, self._latest.logged_at, self._search)
+        return breadth_of(self._chunk, self.step, self._latest.logged_at, self._batches.search)
 
     def add(self, logged: Logged, path: Path, commit: Caught) -> None:
-        self._is_first_batch &= logged is self._latest
-        self._is_failed_batch = True
+        self._has_one_error &= logged is self._latest
+        self._batches.has_failed = True
         self._chunk = max(self._chunk, logged.chunk)
         self._latest = logged
         self._next_block = () if commit.outer_error is not None else path
@@ -88,15 +86,8 @@ class Series:
         place = order(path, self.step)
         if place > 0 or order_in_task(path, path_of(self._latest.error)) > 0:
             return
-        if place and commit.rows_of_work > 1:
-            self._search = path
-            self._has_found_several = True
-        elif place and not self._has_found_several and order(path, self._search) <= 0:
-            self._search = path
-        if path == self._search:
-            self._counted.clear()
-            self._is_first_batch = False
-            self._is_failed_batch = False
+        if place:
+            self._batches.note_block_before_step(path, commit.rows_of_work)
         breadth = breadth_of(self._chunk, self.step, self._latest.logged_at, path)
         self.supply.note_block(path, commit.writes, is_in_other_task=not place, breadth=breadth)
 
@@ -108,23 +99,23 @@ class Series:
         is_in_other_task = not order(path, self.step) and not order_in_task(path, path_of(self._latest.error))
         calls = rows if self._chunk == 1 else max(rows, writes.most_rows_written) / self._chunk
         calls = self.supply.take_any(path, calls, writes)
-        if is_in_other_task or not (writes.is_more_than_heartbeat or shares_loop(path, self.step, self._search)):
+        has_own_rows = writes.is_more_than_heartbeat or shares_loop(path, self.step, after=self._batches.search)
+        if is_in_other_task or not has_own_rows:
             return calls
-        begins_batch = not self._is_failed_batch and path not in self._counted
-        self._counted.add(path)
-        return max(calls, rows / self._assumed_breadth, begins_batch)
+        return max(calls, rows / self._assumed_breadth, self._batches.count_once(path))
 
     def is_ended_by(self, path: Path) -> bool:
         """Takes a block with rows that have no error of their own. They may still share that of their batch."""
         is_recent = now() - self._latest.time < OUTAGE_MEMORY
         is_own_task = self._latest.task_id == id(current_task_or_thread())
         breadth = self._assumed_breadth if is_own_task else self._chunk
-        may_share_error = is_recent and self._is_failed_batch and breadth > 1
+        may_share_error = is_recent and self._batches.has_failed and breadth > 1
         return not may_bypass(path, self.step) and (not may_share_error or self._latest.is_passed_by(path))
 
     @property
     def _assumed_breadth(self) -> int:
-        return WHOLE_BATCH if self._is_first_batch else self.breadth
+        """The first error may have failed a batch that was found before the series began."""
+        return WHOLE_BATCH if self._has_one_error and not self._batches.search else self.breadth
 
     def rows_without_error(self, path: Path, commit: Caught) -> int:
         handled = commit.outer_error

@@ -1,6 +1,5 @@
-"""Counts the functions that a thread pool has run without an error. One bulk write of all results cannot show them."""
+"""Notices the functions that a thread pool has run without an error. A bulk write of the results cannot show them."""
 
-from collections import Counter
 from collections.abc import Callable, Hashable
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -31,26 +30,30 @@ class PoolJobs:
     """Jobs are of one kind if the same code has submitted the same function."""
 
     def __init__(self) -> None:
-        self._successes: Counter[Hashable] = Counter()
+        self._successes: set[Hashable] = set()
         self._failures: set[tuple[Hashable, Path]] = set()
 
     def following(self, function: Callable[..., Any]) -> Callable[..., Any]:
         return partial(self._run, (call_site(), code_of(function)), function)
 
-    def successes_at(self, step: Path) -> int:
+    def has_passed(self, steps: set[Path]) -> bool:
+        return bool(steps) and all(map(self._has_passed, steps))
+
+    def _has_passed(self, step: Path) -> bool:
         """Leaves out functions that need not take the step, because they may only have found nothing to do."""
         failures = [(kind, path) for kind, path in self._failures.copy() if step[-len(path):] == path]
-        return sum(self._successes[kind] for kind, path in failures if not can_return_without(path))
-
-    def reset(self) -> None:
-        self._successes.clear()
+        return any(kind in self._successes and not can_return_without(path) for kind, path in failures)
 
     def _run(self, kind: Hashable, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """A client library may return at once for an empty list. `asyncio.to_thread` binds the arguments itself."""
+        arguments = (*args, *kwargs.values(), *(function.args if isinstance(function, partial) else ()))
+        has_work = not any(type(value) is list and not value for value in arguments)
         job = _Job()
         token = _current.set(job)
         try:
             result = function(*args, **kwargs)
-            self._successes[kind] += not job.has_warned
+            if has_work and not job.has_warned:
+                self._successes.add(kind)
             return result
         except Exception as error:
             job.failed_at = path_of(error)

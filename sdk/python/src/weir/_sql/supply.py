@@ -68,8 +68,11 @@ class Supply:
     @property
     def is_pass_empty(self) -> bool:
         """Reports whether the current pass of the handler's loop has no rows with which to try the step."""
-        searches = self._searches()
-        return bool(searches) and not any(search.latest or search.is_in_other_task for search in searches)
+        return self.has_found_nothing and not any(search.is_in_other_task for search in self._searches())
+
+    @property
+    def has_found_nothing(self) -> bool:
+        return bool(self._searches()) and not self.has_found_rows
 
     @property
     def has_found_rows(self) -> bool:
@@ -105,7 +108,8 @@ class Supply:
     def latest_rows(self, writes: WriteLog) -> int:
         """Returns the work of a block that has just been noted, and that takes the step itself."""
         sources = [each for each in self._sources() if each.is_search or writes.changes_table_of(each.sql)]
-        return max(abs(source.latest) for source in (*sources, self._load))  # an unknown count stands for one row
+        rows = [abs(source.latest) for source in sources]  # an unknown count stands for one row
+        return max([*rows, min(self._load.latest, 1)])  # load may be in bytes
 
     def take_any(self, path: Path, rows: float, writes: WriteLog) -> float:
         """A query may only read settings, unless the block changes its table."""
