@@ -81,7 +81,7 @@ class Queue:
         return seen
 
     def search(self, cursor, rows):
-        cursor.execute(f"SELECT generate_series(1, {len(rows)})")
+        cursor.execute(f"SELECT v FROM {self.store.table}, generate_series(1, {len(rows)})")
 
     def saver(self, cursor):
         return lambda _=None: cursor.execute(f"UPDATE {self.store.table} SET v = v")

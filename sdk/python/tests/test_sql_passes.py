@@ -156,6 +156,7 @@ def check(loop, send, arrivals, bad_share):
 
 CHORES = [
     *product([False], ["first", "last"], ["first", "last", "thread"]), (True, "first", "last"), (True, "last", "first"),
+    (True, "first", ""),
 ]
 
 
@@ -231,5 +232,18 @@ def test_a_job_without_rows_is_no_success(queue, source, kind):
     def send(loop, rows):
         with ThreadPoolExecutor(1) as pool:
             pool.submit(send_together, kind(rows))
+        loop.beat()
 
     assert "ok" not in queue.run(Loop(queue, source=source), send, 80, 1, QUIET)[60:]
+
+
+def test_a_backlog_that_is_taken_one_row_at_a_time_is_work(queue):
+    def send(loop, rows):
+        try:
+            attempt(rows[0])
+        except ValueError:
+            logging.exception("failed")
+        loop.save()
+
+    queue.limit = 1
+    assert set(queue.run(Loop(queue), send, 120, 0.15, BUSY)) == {"ok"}

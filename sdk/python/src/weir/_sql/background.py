@@ -11,10 +11,14 @@ from functools import cache
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, ref
 
+from weir._calls import must_fence
 from weir._errors import describe
 from weir._lease import now
 from weir._shard import BACKGROUND_ENDED, ERRORS_CAUGHT, Shard, own_ended_poll, ownership_of
-from weir._sql.optional import is_optional
+from weir._sql import spawns
+from weir._sql.optional import in_optional_step, is_optional
+from weir._sql.paths import own_packages, path_of
+from weir._sql.sites import code_of
 
 # How long a handler has to end, or to resume the work.
 ENDED_STALL = 30.0
@@ -29,6 +33,13 @@ class _LatestBlock(NamedTuple):
     shard: ref[Shard]
     source: Hashable
     first_seen: float  # of the task or thread
+    has_block: bool
+
+    def is_lost_work(self, error: BaseException) -> bool:
+        """Without a block or a loop, it was probably meant to run once, as to send a notification."""
+        path = path_of(error)
+        own = own_packages(path)
+        return self.has_block or any(function.has_loop for function, _ in path if function.package in own)
 
 
 _latest_blocks: WeakKeyDictionary[Any, _LatestBlock] = WeakKeyDictionary()
@@ -49,26 +60,45 @@ def note_failed_poll(shard: Shard, work: Hashable, error: Exception) -> None:
 
 
 def note_block(shard: Shard, site: Hashable) -> None:
-    """Follows the current task or thread, which replaces any that has died after a block at this site.
+    _follow(shard, current_task_or_thread(), site, has_block=True)
+
+
+def follow_spawns() -> None:
+    """A bug of a new release often ends a consumer at its first row, before it has used any block."""
+    spawns.follow_threads(_note_spawn)
+    spawns.follow_tasks(_note_spawn)
+
+
+def _note_spawn(spawned: Any) -> None:
+    if isinstance(shard := must_fence.get(), Shard) and not in_optional_step.get():
+        is_thread = isinstance(spawned, threading.Thread)
+        work = code_of(getattr(spawned, "_target", None) or type(spawned).run) if is_thread else _code_of_task(spawned)
+        _follow(shard, spawned, work, has_block=spawned in _latest_blocks)  # as an eager task may
+
+
+def _code_of_task(task: Any) -> Hashable:
+    return getattr(task.get_coro(), "cr_code", None)  # an eager task that has ended has none
+
+
+def _follow(shard: Shard, caller: Any, site: Hashable, has_block: bool) -> None:
+    """Follows a task or thread, which replaces any that has died after a block at this site, or in this function.
 
     Once a death is reported, only a newer one does. The other consumers of a queue may be about to die there too.
     """
     ownership = ownership_of(shard)
     source = (BACKGROUND_ENDED, site)
-    task = _current_task()
-    caller = task or threading.current_thread()
     latest = _latest_blocks.get(caller)
     first_seen = latest.first_seen if latest else now()
     ownership.attachments.pop(source, None)
     ended_at = ownership.attachments.get((_FIRST_END, source))
     if ended_at is not None and not first_seen < ended_at <= now() - ENDED_STALL:
         _clear(shard, source)
-    if task is None:
+    if isinstance(caller, threading.Thread):
         _watch_threads()
     elif not latest:
-        task.remove_done_callback(_on_task_done)  # from before a failed poll
-        task.add_done_callback(_on_task_done)
-    _latest_blocks[caller] = _LatestBlock(ref(shard), source, first_seen)
+        caller.remove_done_callback(_on_task_done)  # from before a failed poll
+        caller.add_done_callback(_on_task_done)
+    _latest_blocks[caller] = _LatestBlock(ref(shard), source, first_seen, has_block)
 
 
 def note_logged(error: BaseException) -> None:
@@ -93,7 +123,7 @@ def _has_failed_unnoticed(task: Any) -> bool:
 
 def _on_task_done(task: Any) -> None:
     latest = _latest_blocks.pop(task, None)
-    if latest and _has_failed_unnoticed(task) and (shard := latest.shard()):
+    if latest and _has_failed_unnoticed(task) and latest.is_lost_work(task._exception) and (shard := latest.shard()):
         source = latest.source
         ownership_of(shard).attachments[source] = task
         task.get_loop().call_later(ENDED_STALL, _review_task, shard, source, id(task), now())
@@ -114,8 +144,9 @@ def _watch_threads() -> None:
 
     def on_error(args: Any) -> None:
         latest = _latest_blocks.pop(threading.current_thread(), None)
-        if latest and isinstance(args.exc_value, Exception) and (shard := latest.shard()):
-            _report(shard, latest.source, "a thread", args.exc_value, now())
+        error = args.exc_value
+        if latest and isinstance(error, Exception) and latest.is_lost_work(error) and (shard := latest.shard()):
+            _report(shard, latest.source, "a thread", error, now())
         original(args)
 
     threading.excepthook = on_error

@@ -25,6 +25,10 @@ class Balance:
     def shows_good_rows(self) -> bool:
         return max(self._passes.values(), default=0) > FAILURE_WEIGHT * self._failures
 
+    @property
+    def has_passes(self) -> bool:
+        return bool(self._passes)
+
     def add_failures(self, rows: int) -> None:
         self._failures += rows
 

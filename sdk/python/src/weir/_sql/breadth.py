@@ -1,6 +1,7 @@
 """Estimates how many rows one error has failed. Each may be recorded or given up later, without another error."""
 
 import sys
+from collections.abc import Iterable
 from types import FrameType
 
 from weir._sql.control_flow import STANDARD_LIBRARY, function_of
@@ -27,10 +28,15 @@ def chunk_size(error: BaseException) -> int:
     running = list(own_frames())
     frames = (entry.tb_frame for entry in own_entries(error) if entry.tb_frame not in running)
     called = next((frame for frame in frames if function_of(frame.f_code).package != STANDARD_LIBRARY), None)
-    return max([1, *map(_length, _arguments(called))]) if called else 1
+    return max([1, *map(_length, arguments_of(called))]) if called else 1
 
 
-def _arguments(frame: FrameType) -> list[object]:
+def has_empty_list(arguments: Iterable[object]) -> bool:
+    """A client library may return at once for an empty batch, which is no success."""
+    return any(type(value) is list and not value for value in arguments)
+
+
+def arguments_of(frame: FrameType) -> list[object]:
     """Includes `**kwargs`, through which clients such as boto3 take everything."""
     code, variables = frame.f_code, frame.f_locals
     names = code.co_varnames[:code.co_argcount + code.co_kwonlyargcount]

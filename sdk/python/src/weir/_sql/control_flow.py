@@ -21,11 +21,19 @@ class Function:
     """Follows only runs without an exception. Instructions are known by their offsets."""
 
     def __init__(self, code: CodeType) -> None:
-        self._code = code
+        self.code = code
         self._positions = _positions_in(code)
         self._skips: dict[tuple[Position, Position | None], bool] = {}
         self._loops: dict[tuple[Position, ...], bool] = {}
         self.package = _package_of(code.co_filename)
+
+    @cached_property
+    def can_return(self) -> bool:
+        return bool(self._reachable([0], set()) & self._offsets_of(_RETURNS))
+
+    @cached_property
+    def has_loop(self) -> bool:
+        return any(target <= offset for offset in self._reachable([0], set()) for target in self._graph.get(offset, ()))
 
     def position_of(self, offset: int) -> Position:
         """The frames that an extension adds to a traceback may have no bytecode."""
@@ -89,12 +97,12 @@ class Function:
 
     @cached_property
     def _instructions(self) -> list[dis.Instruction]:
-        return list(dis.get_instructions(self._code))
+        return list(dis.get_instructions(self.code))
 
     @cached_property
     def _graph(self) -> dict[int, list[int]]:
         instructions = self._instructions
-        following = [instruction.offset for instruction in instructions[1:]] + [len(self._code.co_code)]
+        following = [instruction.offset for instruction in instructions[1:]] + [len(self.code.co_code)]
         return {this.offset: _successors(this, offset) for this, offset in zip(instructions, following)}
 
 

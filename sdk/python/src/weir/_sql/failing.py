@@ -11,6 +11,7 @@ from weir._sql.failures import (
     TRANSIENT, CommitUnknown, RolledBack, classify, is_duplicate, may_mean_no_work, needs_repair,
 )
 from weir._sql.optional import in_optional_step
+from weir._sql.paths import Path
 from weir._sql.sites import in_view
 from weir._sql.streak import STREAK_LENGTH, Streak
 
@@ -105,15 +106,17 @@ class Attempt:
         if streak := self._streak:
             streak.balance.add_failures(count)
 
-    def note_unproven(self, rows: float, block: Hashable = None) -> None:
+    def note_unproven(self, rows: float, block: Hashable = None, is_in_other_task: bool = False) -> None:
         """Takes rows that have either succeeded or bypassed the failing step. They reduce a stall to a warning."""
         streak = self._streak
         if not streak:
             return
-        if rows:
+        if rows and not streak.watch.is_broken(self._shard):
             streak.balance.add_passes(rows, block)
+        # Another task may commit between two calls for one row, of which only the first succeeds.
+        is_proven = not is_in_other_task and streak.watch.has_succeeded(self._shard)
         streak.certain = 0
-        if streak.balance.shows_good_rows or now() >= streak.until:
+        if is_proven or streak.balance.shows_good_rows or now() >= streak.until:
             self.succeeded()
         else:
             ownership_of(self._shard).reduce_to_warning(self._key)
@@ -124,8 +127,8 @@ class Attempt:
             caught.note_uncaught(error)
         self._count(error, self._is_idle(error) or (may_be_optional and self._has_new_load()), caught, Verdict.FAILED)
 
-    def doubted(self, error: BaseException, caught: Caught | None) -> None:
-        self._count(error, False, caught, Verdict.DOUBTFUL)
+    def doubted(self, error: BaseException, step: Path, caught: Caught | None) -> None:
+        self._count(error, False, caught, Verdict.DOUBTFUL, step)
 
     @property
     def _streak(self) -> Streak | None:
@@ -140,7 +143,9 @@ class Attempt:
         streak = self._streak
         return streak is not None and self._shard.load > streak.load
 
-    def _count(self, error: BaseException, is_excused: bool, caught: Caught | None, verdict: Verdict) -> None:
+    def _count(
+        self, error: BaseException, is_excused: bool, caught: Caught | None, verdict: Verdict, step: Path = (),
+    ) -> None:
         if self._shard.stopping.is_set() or in_optional_step.get():
             return
         if not isinstance(decisive(error), BUGS) and in_view():
@@ -162,6 +167,7 @@ class Attempt:
         streak.certain = streak.certain + 1 if verdict == Verdict.FAILED else 0
         if caught:
             streak.add(caught, ownership.commits)
+        streak.watch.note_error(self._shard, error, {step} if step else streak.failing_steps)
         if streak.is_long:
             self._report(streak, error)
 
@@ -170,6 +176,10 @@ class Attempt:
         if streak.certain >= STREAK_LENGTH and not may_be_one_row:
             reason = "SHARD_TX_FAILING"
             detail = f"has failed {streak.certain} times in a row, most recently with this error"
+        elif streak.balance.has_passes:
+            reason = ERRORS_CAUGHT
+            detail = (f"has had errors {streak.count} times, and its other rows may only have been skipped (call "
+                      "weir.sql.note_success for each good row); the latest error")
         else:
             reason = ERRORS_CAUGHT
             detail = f"has had errors {streak.count} times in a row, most recently this one"

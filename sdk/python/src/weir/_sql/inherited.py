@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from functools import cache, partial, wraps
 from typing import Any
 
-from weir._calls import in_call
+from weir._calls import in_call, must_fence
 
 _variables: list[ContextVar[Any]] = []
 # Each may wrap a submitted function.
@@ -32,7 +32,7 @@ def _wrap_submit() -> None:
 
     @wraps(original)
     def submit(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
-        if in_call.get():
+        if in_call.get() or must_fence.get():  # a pool's function may submit further ones
             for wrap in job_wrappers:
                 function = wrap(function)
             function = inheriting(function)

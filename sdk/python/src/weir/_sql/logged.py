@@ -128,3 +128,4 @@ def _install() -> None:
 
 job_wrappers.append(_follow_job)
 preparations.append(_install)  # by then the application has configured its logging
+preparations.append(background.follow_spawns)

@@ -91,12 +91,12 @@ def note_commit(shard: Shard, caught: Caught) -> None:
     if series.pool_jobs.has_passed({series.step}) or (rows and series.is_ended_by(path)):
         end_series(shard)
     elif rows:
-        _note_unproven(shard, series.calls_for(rows, path, caught), path)
+        _note_unproven(shard, series, series.calls_for(rows, path, caught), path)
     series.note_block(path, caught)
 
 
 def _count(shard: Shard, logged: Logged, commit: Caught | None) -> None:
-    Attempt(shard, _KIND, None).doubted(logged.error, commit)
+    Attempt(shard, _KIND, None).doubted(logged.error, logged.raised_at, commit)
     attachments = ownership_of(shard).attachments
     attachments.setdefault(_STEPS, set()).add(logged.raised_at)
     if series := attachments.get(Series):
@@ -110,9 +110,9 @@ def _note_retried(shard: Shard, logged: Logged) -> None:
         end_series(shard)
 
 
-def _note_unproven(shard: Shard, calls: float, block: Path) -> None:
+def _note_unproven(shard: Shard, series: Series, calls: float, block: Path) -> None:
     attempt = Attempt(shard, _KIND, None)
-    attempt.note_unproven(calls, block)
+    attempt.note_unproven(calls, block, series.is_in_other_task(block))
     if not attempt.follows_failure:
         end_series(shard)
 

@@ -96,13 +96,15 @@ class Series:
         if self.supply.needs_search(path, self.step):
             return self.supply.take_searched(path, rows)
         writes = commit.writes
-        is_in_other_task = not order(path, self.step) and not order_in_task(path, path_of(self._latest.error))
         calls = rows if self._chunk == 1 else max(rows, writes.most_rows_written) / self._chunk
         calls = self.supply.take_any(path, calls, writes)
         has_own_rows = writes.is_more_than_heartbeat or shares_loop(path, self.step, after=self._batches.search)
-        if is_in_other_task or not has_own_rows:
+        if self.is_in_other_task(path) or not has_own_rows:
             return calls
         return max(calls, rows / self._assumed_breadth, self._batches.count_once(path))
+
+    def is_in_other_task(self, path: Path) -> bool:
+        return not order(path, self.step) and not order_in_task(path, path_of(self._latest.error))
 
     def is_ended_by(self, path: Path) -> bool:
         """Takes a block with rows that have no error of their own. They may still share that of their batch."""

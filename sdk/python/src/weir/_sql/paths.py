@@ -20,12 +20,12 @@ Path = tuple[Point, ...]
 
 
 def current_path() -> Path:
-    return tuple(_point(frame, frame.f_lasti) for frame in own_frames())[::-1]
+    return tuple(point_of(frame, frame.f_lasti) for frame in own_frames())[::-1]
 
 
 def path_of(error: BaseException) -> Path:
     """Begins in the function that has caught the error."""
-    return tuple(_point(entry.tb_frame, entry.tb_lasti) for entry in own_entries(error))
+    return tuple(point_of(entry.tb_frame, entry.tb_lasti) for entry in own_entries(error))
 
 
 def whole_path_of(error: BaseException) -> Path:
@@ -86,10 +86,15 @@ def may_bypass(path: Path, failure: Path) -> bool:
     return bool(failure)
 
 
+def own_packages(traceback: Path) -> set[str]:
+    """An installed package belongs to the application if a traceback begins in it, apart from the standard library."""
+    packages = [function.package for function, _ in traceback if function.package != STANDARD_LIBRARY]
+    return {"", *packages[:1]}
+
+
 def can_return_without(failure: Path) -> bool:
-    """Reports whether the outermost function outside the standard library need not make the call that fails."""
-    packages = [point.function.package for point in failure if point.function.package != STANDARD_LIBRARY]
-    return _can_skip_any(failure, {"", *packages[:1]})
+    """Reports whether the application's outermost function need not make the call that fails."""
+    return _can_skip_any(failure, own_packages(failure))
 
 
 def can_fail_again(raised_at: Path, handled_at: Path, before: Path) -> bool:
@@ -143,6 +148,6 @@ def _from(path: Path, failure: Path) -> Path:
     return path[next(starts, len(path)):]
 
 
-def _point(frame: FrameType, offset: int) -> Point:
+def point_of(frame: FrameType, offset: int) -> Point:
     function = function_of(frame.f_code)
     return Point(function, function.position_of(offset))

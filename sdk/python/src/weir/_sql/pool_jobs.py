@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from weir._sql.breadth import has_empty_list
 from weir._sql.paths import Path, can_return_without, path_of, whole_path_of
 from weir._sql.sites import call_site, code_of
 
@@ -45,9 +46,9 @@ class PoolJobs:
         return any(kind in self._successes and not can_return_without(path) for kind, path in failures)
 
     def _run(self, kind: Hashable, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        """A client library may return at once for an empty list. `asyncio.to_thread` binds the arguments itself."""
+        """`asyncio.to_thread` binds the arguments itself."""
         arguments = (*args, *kwargs.values(), *(function.args if isinstance(function, partial) else ()))
-        has_work = not any(type(value) is list and not value for value in arguments)
+        has_work = not has_empty_list(arguments)
         job = _Job()
         token = _current.set(job)
         try:

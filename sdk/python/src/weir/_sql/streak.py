@@ -7,6 +7,7 @@ from weir._sql.balance import Balance
 from weir._sql.breadth import calls_of
 from weir._sql.caught import Caught
 from weir._sql.paths import Path, any_bypassed, current_path
+from weir._sql.step_watch import StepWatch
 from weir._sql.supply import Supply
 from weir._sql.write_log import Site
 
@@ -47,6 +48,7 @@ class Streak:
         self.breadth = 1
         self.has_loop = True  # until a failure has been followed
         self.supply = Supply(load)
+        self.watch = StepWatch()
         self.balance = Balance()
         self.in_savepoints = True
         self.has_items = False
@@ -95,7 +97,7 @@ class Streak:
         finds_nothing = any(rows == 0 for number, rows in counts if number in self.searches)
         does_less = finds_nothing and not self.supply.has_found_rows and commit.writes.sites() <= self.sites
         is_unknown = self.count == 1  # the statements of the first failure were not followed
-        return does_less or (0 in commit.writes.row_counts and is_unknown) or commit.is_empty_poll(self.reach)
+        return does_less or (commit.writes.found == 0 and is_unknown) or commit.is_empty_poll(self.reach)
 
     def add(self, failure: Caught, commits: int) -> None:
         self.has_gaps |= self.count > 1 and commits > self.commits

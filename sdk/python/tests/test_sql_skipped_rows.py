@@ -1,0 +1,119 @@
+"""Rows that need no call must not hide that every call fails, and the retries of bad rows must not hide good ones."""
+
+import asyncio
+import logging
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from fractions import Fraction
+
+import pytest
+from sql_queue import Queue, Row, charge
+
+import weir.sql
+
+pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
+needs_monitoring = pytest.mark.skipif(sys.version_info < (3, 12), reason="sys.monitoring is missing")
+layouts = pytest.mark.parametrize("layout", ["one_block", "block_per_row", "rolled_back", "between_blocks", "threads"])
+
+
+@pytest.fixture
+def queue(store, monkeypatch):
+    return Queue(store, monkeypatch)
+
+
+def own_function(row, save):
+    if row:
+        charge(row)
+    save()
+
+
+def build_document(row):
+    if row.is_bad:
+        int("no number")
+
+
+def bug_in_branch(row, save):
+    if row:
+        build_document(row)
+    save()
+
+
+def library(row, save):
+    parse_other_text()
+    if row:
+        Fraction("x" if row.is_bad else "1")
+    save()
+
+
+def parse_other_text():
+    return Fraction("1")
+
+
+def in_pool(row, save):
+    if row:
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(charge, row).result()
+    save()
+
+
+async def charge_later(row):
+    await asyncio.sleep(0)
+    charge(row)
+
+
+def in_task(row, save):
+    if row:
+        asyncio.run(charge_later(row))
+    save()
+
+
+def check_filter(queue, layout, style):
+    def with_drafts(style, rows):
+        getattr(queue, layout)(style, [None] * 4 + rows)
+        queue.rows.clear()
+
+    outage, recovery = [queue.run(with_drafts, style, *phase, [1]) for phase in [(45, 1), (60, 0.2)]]
+    assert "ok" not in outage[35:]
+    assert set(recovery[30 if style is bug_in_branch else 5:]) == {"ok"}
+
+
+@needs_monitoring
+@layouts
+@pytest.mark.parametrize("style", [own_function, library, in_pool, in_task, bug_in_branch])
+def test_a_filter_does_not_hide_a_call_that_always_fails(queue, layout, style):
+    check_filter(queue, layout, style)
+
+
+@layouts
+def test_code_that_notes_its_successes_has_no_others(queue, layout):
+    def noted(row, save):
+        if row and row.is_bad:
+            logging.error("declined")
+        elif row:
+            weir.sql.note_success(queue.shard)
+        save()
+
+    check_filter(queue, layout, noted)
+
+
+@needs_monitoring
+@layouts
+@pytest.mark.parametrize("style", [own_function, library, in_pool, in_task])
+def test_the_retries_of_bad_rows_may_outnumber_the_good_rows(queue, layout, style):
+    def with_retries(style, rows):
+        getattr(queue, layout)(style, rows or [Row(True)])
+
+    assert set(queue.run(with_retries, style, 50, 0, [1, 0, 0, 0, 0])) == {"ok"}
+
+
+@pytest.mark.parametrize("layout", ["one_block", "between_blocks"])
+def test_a_row_has_not_succeeded_if_only_its_first_call_has(queue, layout):
+    def two_calls(row, save):
+        for part in [Row(False), row] if row.attempts else []:
+            charge(part)
+            if layout == "between_blocks":
+                with ThreadPoolExecutor(1) as heartbeat:
+                    list(heartbeat.map(save, range(2)))
+        save()
+
+    assert "ok" not in queue.run(layout, two_calls, 50, 1)[40:]
