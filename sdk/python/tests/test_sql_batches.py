@@ -618,6 +618,7 @@ def test_a_consumer_that_dies_before_any_block_is_reported(store, weir_cluster, 
             await asyncio.sleep(0.01)
             shard.progress()
             seen.append(health_of(shard))
+        await asyncio.gather(*tasks, return_exceptions=True)
         result.set_result(seen)
         await asyncio.Event().wait()
 

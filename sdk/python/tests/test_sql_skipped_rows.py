@@ -117,3 +117,36 @@ def test_a_row_has_not_succeeded_if_only_its_first_call_has(queue, layout):
         save()
 
     assert "ok" not in queue.run(layout, two_calls, 50, 1)[40:]
+
+
+def message(row, save):
+    if row and row.is_bad:
+        logging.error("declined")
+    save()
+
+
+def raised_in_place(row, save):
+    if row and row.is_bad:
+        raise ValueError("declined")
+    save()
+
+
+def unfiltered_message(row, save):
+    if not row:
+        save()
+    else:
+        logging.error("declined")
+
+
+@layouts
+@pytest.mark.parametrize("style, arrivals, health", [
+    (own_function, [1], "warning"), (message, [1], "warning"), (raised_in_place, [1], "warning"),
+    (unfiltered_message, [1], "ok"), (message, [1] * 5 + [0] * 9, "ok"),
+])
+def test_rows_that_may_be_filtered_excuse_errors_only_for_some_minutes(queue, layout, style, arrivals, health):
+    def with_drafts(style, rows):
+        getattr(queue, layout)(style, [None] * 2 + rows + [None] * 2)
+        queue.rows.clear()
+        queue.time += 9
+
+    assert set(queue.run(with_drafts, style, 60, 1, arrivals)[50:]) == {health}

@@ -25,6 +25,7 @@ class Function:
         self._positions = _positions_in(code)
         self._skips: dict[tuple[Position, Position | None], bool] = {}
         self._loops: dict[tuple[Position, ...], bool] = {}
+        self._tests: dict[Position, Position] = {}
         self.package = _package_of(code.co_filename)
 
     @cached_property
@@ -64,6 +65,19 @@ class Function:
             self._loops[key] = min(self._offsets_at(step), default=-1) in reached
         return self._loops[key]
 
+    def test_before(self, step: Position) -> Position:
+        """Returns the last condition that every path to a step evaluates, or else the step."""
+        if step not in self._tests:
+            goal = self._offsets_at(step) & self._reachable([0], set())
+            tests = (offset for offset in reversed(self._graph) if len(self._graph[offset]) > 1)
+            needed = (offset for offset in tests if goal and not goal & self._reachable([0], {offset}))
+            # Python 3.11 gives all jumps of one condition the same position, so this takes that of the operand.
+            self._tests[step] = next((self.position_of(self._operand_of(test)) for test in needed), step)
+        return self._tests[step]
+
+    def raises_at(self, position: Position) -> bool:
+        return bool(self._offsets_at(position) & self._offsets_of(_RAISES))
+
     def _can_return_without(self, step: Position) -> bool:
         """Every good row skips a `raise`, so the test before it stands for the step."""
         avoided = self._offsets_at(step)
@@ -80,6 +94,10 @@ class Function:
         visits = self._offsets_at(via) & self._reachable([0], avoided)
         returns = self._offsets_of(_RETURNS)
         return any(self._reachable(self._graph[visit], avoided) & {visit, *returns} for visit in visits)
+
+    def _operand_of(self, test: int) -> int:
+        earlier = (offset for offset in self._graph if offset < test)
+        return max((offset for offset in earlier if self.position_of(offset) != self.position_of(test)), default=test)
 
     def _reachable(self, starts: Iterable[int], avoided: set[int]) -> set[int]:
         reached: set[int] = set()

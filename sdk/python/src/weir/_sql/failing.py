@@ -7,6 +7,7 @@ from weir._errors import decisive, describe
 from weir._lease import now
 from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
 from weir._sql.caught import Caught, Verdict
+from weir._sql.doubt import Doubt
 from weir._sql.failures import (
     TRANSIENT, CommitUnknown, RolledBack, classify, is_duplicate, may_mean_no_work, needs_repair,
 )
@@ -73,9 +74,8 @@ class Attempt:
         return self._streak is not None
 
     def succeeded(self) -> None:
-        ownership = ownership_of(self._shard)
-        if ownership.attachments.pop(self._key, None):
-            ownership.clear_stall(self._key)
+        if self._end_streak():
+            ownership_of(self._shard).attachments.pop((Doubt, self._key), None)
 
     def committed(self, caught: Caught) -> None:
         """Skipping a duplicate is work. Failing to find a row is not, although a poll may count the item as load."""
@@ -88,7 +88,7 @@ class Attempt:
             is_idle = caught.is_expected and self._is_idle(error)
             self._count(error, is_idle and (is_duplicate(error) or not self._has_new_load()), caught, verdict)
             if caught.unproven_rows:
-                self.note_unproven(caught.unproven_rows)
+                self.note_unproven(caught.unproven_rows, caught.writes.paths())
             return
         ownership_of(self._shard).commits += 1
         if streak and verdict == Verdict.CLEAN and streak.outlasts(caught):
@@ -97,7 +97,7 @@ class Attempt:
             if not streak.is_sparse and now() - streak.last >= QUIET:  # a user may have removed the bad row
                 ownership_of(self._shard).clear_stall(self._key)
         elif streak and verdict == Verdict.CLEAN and streak.may_be_bypassed(caught):
-            self.note_unproven(streak.unproven_rows(caught))
+            self.note_unproven(streak.unproven_rows(caught), caught.writes.paths())
         elif streak:
             self.succeeded()
 
@@ -106,7 +106,9 @@ class Attempt:
         if streak := self._streak:
             streak.balance.add_failures(count)
 
-    def note_unproven(self, rows: float, block: Hashable = None, is_in_other_task: bool = False) -> None:
+    def note_unproven(
+        self, rows: float, writes: list[Path], block: Hashable = None, is_in_other_task: bool = False,
+    ) -> None:
         """Takes rows that have either succeeded or bypassed the failing step. They reduce a stall to a warning."""
         streak = self._streak
         if not streak:
@@ -116,10 +118,14 @@ class Attempt:
         # Another task may commit between two calls for one row, of which only the first succeeds.
         is_proven = not is_in_other_task and streak.watch.has_succeeded(self._shard)
         streak.certain = 0
-        if is_proven or streak.balance.shows_good_rows or now() >= streak.until:
+        has_enough = streak.balance.shows_good_rows
+        ownership = ownership_of(self._shard)
+        if is_proven or now() >= streak.until or (has_enough and not streak.watch.may_be_filtered(writes)):
             self.succeeded()
+        elif has_enough and ownership.attachments.setdefault((Doubt, self._key), Doubt(streak)).excuses(streak):
+            self._end_streak()
         else:
-            ownership_of(self._shard).reduce_to_warning(self._key)
+            ownership.reduce_to_warning(self._key)
 
     def failed(self, error: BaseException, may_be_optional: bool = False, caught: Caught | None = None) -> None:
         """Load shows that the handler can work without something that may be optional, such as a replica."""
@@ -133,6 +139,13 @@ class Attempt:
     @property
     def _streak(self) -> Streak | None:
         return ownership_of(self._shard).attachments.get(self._key)
+
+    def _end_streak(self) -> bool:
+        ownership = ownership_of(self._shard)
+        streak = ownership.attachments.pop(self._key, None)
+        if streak:
+            ownership.clear_stall(self._key)
+        return streak is not None
 
     def _is_idle(self, error: BaseException) -> bool:
         """Progress between two runs means an idle shard, if the error allows that. Progress in a block is undone."""

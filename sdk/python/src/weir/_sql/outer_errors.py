@@ -112,7 +112,7 @@ def _note_retried(shard: Shard, logged: Logged) -> None:
 
 def _note_unproven(shard: Shard, series: Series, calls: float, block: Path) -> None:
     attempt = Attempt(shard, _KIND, None)
-    attempt.note_unproven(calls, block, series.is_in_other_task(block))
+    attempt.note_unproven(calls, [block], block, series.is_in_other_task(block))
     if not attempt.follows_failure:
         end_series(shard)
 

@@ -10,7 +10,8 @@ from weir._sql.batches import Batches
 from weir._sql.breadth import WHOLE_BATCH, breadth_of
 from weir._sql.caught import Caught
 from weir._sql.paths import (
-    Path, excludes_failed_row, has_returned_at, may_bypass, order, order_in_task, path_of, shares_loop, whole_path_of,
+    Path, check_of, excludes_failed_row, has_returned_at, is_other_branch, may_bypass, order, order_in_task, path_of,
+    shares_loop, whole_path_of,
 )
 from weir._sql.pool_jobs import PoolJobs
 from weir._sql.streak import OUTAGE_MEMORY
@@ -83,7 +84,7 @@ class Series:
         self._with_work = {self._next_block: _FoundWork(commit.rows_of_work)} if commit.rows_of_work else {}
 
     def note_block(self, path: Path, commit: Caught) -> None:
-        place = order(path, self.step)
+        place = self._place_of(path)
         if place > 0 or order_in_task(path, path_of(self._latest.error)) > 0:
             return
         if place:
@@ -123,11 +124,17 @@ class Series:
         handled = commit.outer_error
         if handled is not None and (handled is self._latest.error or whole_path_of(handled) == self.step):
             return 0  # the `except` clause may also log after its block
-        place = order(path, self.step)
+        place = self._place_of(path)
         place_in_task = 0 if place else order_in_task(path, path_of(self._latest.error))
         if place > 0 or (place_in_task > 0 and handled is None):
             return int(not (place and self.supply.is_pass_empty and self.supply.needs_search(path, self.step)))
         return self._replace_found_work(path, commit, logs_own_errors=not place_in_task)
+
+    def _place_of(self, path: Path) -> int:
+        """The block of a good row may precede an `else` clause that logs the bad ones."""
+        place = order(path, self.step)
+        check = check_of(self.step, is_message=self._latest.error.__traceback__ is None)
+        return 1 if place < 0 and is_other_branch(path, self.step, check) else place
 
     def _replace_found_work(self, path: Path, commit: Caught, logs_own_errors: bool) -> int:
         """A block may claim rows, so only its next run shows that they have passed the step without an error."""

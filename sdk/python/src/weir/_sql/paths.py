@@ -117,6 +117,25 @@ def shares_loop(path: Path, step: Path, after: Path) -> bool:
     return order(path, after) > 0 and can_fail_again(step, path, after) and can_fail_again(path, step, after)
 
 
+def check_of(failure: Path, is_message: bool) -> Path:
+    """Good rows skip a `raise` or an error message too, but they evaluate its condition."""
+    depth = max((i for i, point in enumerate(failure) if point.function.package != STANDARD_LIBRARY), default=None)
+    if depth is None:
+        return failure
+    function, position = failure[depth]
+    if not is_message and not function.raises_at(position):
+        return failure
+    return (*failure[:depth], Point(function, function.test_before(position)))
+
+
+def is_other_branch(path: Path, failure: Path, check: Path) -> bool:
+    """Recognizes a path that the condition of a failure chooses instead of it."""
+    ours, theirs = _after_common_calls(path, check)
+    if order(path, check) <= 0 or len(theirs) != 1 or check == failure:
+        return False
+    return not theirs[0].function.can_reach(ours[0].position, failure[len(check) - 1].position, theirs[0].position)
+
+
 def any_bypassed(paths: Collection[Path], failures: Iterable[Path]) -> bool:
     return any(all(may_bypass(path, failure) for path in paths) for failure in failures)
 

@@ -16,7 +16,9 @@ from weakref import WeakSet
 from weir._calls import must_fence
 from weir._shard import Shard
 from weir._sql.breadth import arguments_of, has_empty_list
-from weir._sql.paths import Path, Point, can_return_without, own_entries, own_packages, path_of, point_of
+from weir._sql.paths import (
+    Path, Point, any_bypassed, can_return_without, check_of, own_entries, own_packages, path_of, point_of,
+)
 from weir._sql.sites import is_plumbing
 
 _monitoring: Any = getattr(sys, "monitoring", None)
@@ -62,11 +64,15 @@ class StepWatch:
         self._call: _Call | None = None
         self._working: set[_Call] = set()  # these have returned during the series
         self._notes_success = False
+        self._steps: set[Path] = set()
+        self._is_message = False
 
     def note_error(self, shard: Shard, error: BaseException, steps: set[Path]) -> None:
         if self._call and shard not in self._call.awaiting_any_call:
             self._working.add(self._call)
         self._notes_success = any("note_success" in point.function.code.co_names for step in steps for point in step)
+        self._steps = steps
+        self._is_message = error.__traceback__ is None
         call = _watch(error, steps) if _monitoring else None
         if call:
             call.awaiting_this_call.add(shard)
@@ -78,6 +84,11 @@ class StepWatch:
         call = self._call
         has_returned = call is not None and call.is_conclusive and shard not in call.awaiting_this_call
         return has_returned and not self._notes_success
+
+    def may_be_filtered(self, writes: list[Path]) -> bool:
+        """Reports whether nothing shows that any of the rows without an error have tried the step."""
+        is_working = self._call is not None and self._call.is_conclusive and self._call in self._working
+        return not is_working and any_bypassed(writes, (check_of(step, self._is_message) for step in self._steps))
 
     def is_broken(self, shard: Shard) -> bool:
         """Reports whether the rows without an error have all bypassed the step, or its call of `note_success`."""

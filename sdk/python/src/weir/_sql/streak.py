@@ -72,7 +72,7 @@ class Streak:
 
     def may_be_bypassed(self, commit: Caught) -> bool:
         """Takes a commit without errors, whose rows need not have taken the failing steps."""
-        paths = [site.path for site in commit.writes.sites()]
+        paths = commit.writes.paths()
         return bool(paths) and any_bypassed(paths, self.failing_steps)
 
     def unproven_rows(self, commit: Caught) -> float:

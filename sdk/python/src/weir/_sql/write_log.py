@@ -73,6 +73,9 @@ class WriteLog:
     def sites(self, only_after_error: bool = False) -> set[Site]:
         return {write.site for write in self._writes if write.follows_error or not only_after_error}
 
+    def paths(self) -> list[Path]:
+        return [site.path for site in self.sites()]
+
     def moment_of(self, error: BaseException) -> Moment:
         """A missing commit has no place in the code that a good row would get past."""
         return Moment(() if isinstance(error, WorkDiscarded) else whole_path_of(error), self._begun)
