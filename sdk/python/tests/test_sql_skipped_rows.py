@@ -4,6 +4,7 @@ import asyncio
 import logging
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from fractions import Fraction
 
 import pytest
@@ -131,6 +132,19 @@ def raised_in_place(row, save):
     save()
 
 
+def audited(row, save):
+    with nullcontext():
+        try:
+            code = 500 if row else 200
+            save()
+            if code >= 400:
+                raise ValueError(code)
+            save()
+        except ValueError:
+            logging.exception("failed")
+            save()
+
+
 def unfiltered_message(row, save):
     if not row:
         save()
@@ -141,7 +155,7 @@ def unfiltered_message(row, save):
 @layouts
 @pytest.mark.parametrize("style, arrivals, health", [
     (own_function, [1], "warning"), (message, [1], "warning"), (raised_in_place, [1], "warning"),
-    (unfiltered_message, [1], "ok"), (message, [1] * 5 + [0] * 9, "ok"),
+    (unfiltered_message, [1], "ok"), (audited, [1], "ok"), (message, [1] * 22 + [0] * 9, "ok"),
 ])
 def test_rows_that_may_be_filtered_excuse_errors_only_for_some_minutes(queue, layout, style, arrivals, health):
     def with_drafts(style, rows):
