@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import product
 
 import pytest
-from sql_queue import Queue, attempt, branch_last, charge, helper, post
+from sql_queue import Queue, Row, attempt, branch_last, charge, helper, post
 
 pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
 
@@ -206,8 +206,23 @@ def test_a_busy_queue_may_have_bad_rows(queue, source, limit, retries):
 
 @pytest.mark.parametrize("in_one_block", [False, True])
 @pytest.mark.parametrize("function", [charge, charge_and_log])
-def test_a_pool_shows_the_good_rows_that_a_bulk_write_cannot(queue, function, in_one_block):
-    check(Loop(queue, in_one_block, "claim"), in_pool(function), [20], 0.1)
+def test_an_outage_of_a_pool_with_a_bulk_write_is_reported_until_it_ends(queue, function, in_one_block):
+    check(Loop(queue, in_one_block, "claim"), in_pool(function), [20], 0)
+
+
+@pytest.mark.parametrize("in_one_block", [False, True])
+def test_a_row_has_not_succeeded_if_only_one_of_its_jobs_has(queue, in_one_block):
+    def send(loop, rows):
+        with ThreadPoolExecutor(2) as pool:
+            for row in rows:
+                try:
+                    list(pool.map(charge, [Row(False), row]))
+                except ValueError:
+                    logging.exception("failed")
+        loop.save(count=len(rows))
+        queue.rows.clear()
+
+    assert "ok" not in queue.run(Loop(queue, in_one_block), send, 90, 1, [3])[60:]
 
 
 @pytest.mark.parametrize("in_one_block", [False, True])

@@ -19,7 +19,6 @@ from weir._sql.caught_errors import CaughtError, Tally, root_cause, severity
 from weir._sql.failures import Failure, classify, may_mean_no_work, needs_repair
 from weir._sql.optional import is_optional
 from weir._sql.paths import Path, any_bypassed, can_fail_again, current_path, passes, path_of
-from weir._sql.pool_jobs import PoolJobs
 from weir._sql.syntax import Syntax, target
 from weir._sql.write_log import Site, WriteLog
 
@@ -45,7 +44,6 @@ class Caught:
         self.has_success = False  # the application has called note_success
         self.unproven_rows = 0  # had no error, but may have bypassed the step at which others have failed
         self.warnings = 0  # without an exception
-        self.pool_jobs = PoolJobs() if is_suspect else None
         self.is_open = True
         self.first_error_time = math.inf
         self.last_error_time = 0.0
@@ -124,7 +122,7 @@ class Caught:
                 return Verdict.FAILED
             rows = self._rows_without_error()
             has_passed = bool(rows) and not any_bypassed([site.path for site in rows], self.failing_steps)
-            if self.has_success or has_passed or (self.pool_jobs and self.pool_jobs.has_passed(self.failing_steps)):
+            if self.has_success or has_passed:
                 return Verdict.WORKED
             self.unproven_rows = max(rows.values(), default=0) // self.breadth
             may_have_worked = self.writes.sites() or (self.items or 0) > self.count

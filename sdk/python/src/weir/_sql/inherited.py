@@ -13,8 +13,6 @@ from typing import Any
 from weir._calls import in_call, must_fence
 
 _variables: list[ContextVar[Any]] = []
-# Each may wrap a submitted function.
-job_wrappers: list[Callable[[Callable[..., Any]], Callable[..., Any]]] = []
 
 
 def inherit(*variables: ContextVar[Any]) -> None:
@@ -33,8 +31,6 @@ def _wrap_submit() -> None:
     @wraps(original)
     def submit(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         if in_call.get() or must_fence.get():  # a pool's function may submit further ones
-            for wrap in job_wrappers:
-                function = wrap(function)
             function = inheriting(function)
         return original(pool, function, *args, **kwargs)
 

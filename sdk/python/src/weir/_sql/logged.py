@@ -2,16 +2,15 @@
 
 import logging
 import sys
-from collections.abc import Callable
 from contextvars import ContextVar
 from functools import cache
 from typing import Any
 
 from weir._calls import must_fence, preparations
 from weir._shard import Shard
-from weir._sql import background, outer_errors, pool_jobs
+from weir._sql import background, outer_errors
 from weir._sql.caught import Caught
-from weir._sql.inherited import inherit, job_wrappers
+from weir._sql.inherited import inherit
 from weir._sql.optional import in_optional_step
 
 _listener: ContextVar[Caught | None] = ContextVar("weir_log_listener", default=None)
@@ -75,8 +74,6 @@ def _listen(record: logging.LogRecord) -> None:
         background.note_logged(error)
     elif record.levelno >= logging.ERROR:  # formatting its arguments could raise, or run queries
         error = LoggedError(record.msg if isinstance(record.msg, str) else f"see the logger {record.name}")
-    if not in_optional_step.get():
-        pool_jobs.note_logged(error)
     if error is None:
         _note_warning()
     elif listener := open_block():
@@ -92,16 +89,6 @@ def _note_warning() -> None:
         listener.warnings += 1
     elif isinstance(shard := must_fence.get(), Shard):
         outer_errors.note_warning(shard)
-
-
-def _follow_job(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Follows a pool's function only during a series of errors."""
-    jobs = None
-    if listener := open_block():
-        jobs = listener.pool_jobs
-    elif isinstance(shard := must_fence.get(), Shard):
-        jobs = outer_errors.pool_jobs_of(shard)
-    return jobs.following(function) if jobs else function
 
 
 def _error_of(record: logging.LogRecord) -> BaseException | None:
@@ -126,6 +113,5 @@ def _install() -> None:
     logging.setLogRecordFactory(create_and_listen)
 
 
-job_wrappers.append(_follow_job)
 preparations.append(_install)  # by then the application has configured its logging
 preparations.append(background.follow_spawns)

@@ -17,7 +17,6 @@ from weir._sql.failures import may_mean_no_work
 from weir._sql.optional import is_optional
 from weir._sql.outer_series import Logged, Series
 from weir._sql.paths import Path, current_path, whole_path_of
-from weir._sql.pool_jobs import PoolJobs
 from weir._sql.streak import OUTAGE_MEMORY
 
 _KIND = "a step outside its transactions"
@@ -58,12 +57,6 @@ def has_errors(shard: Shard) -> bool:
     return Logged in attachments or Series in attachments
 
 
-def pool_jobs_of(shard: Shard) -> PoolJobs | None:
-    """A job that follows an empty search may succeed without any row."""
-    series: Series | None = ownership_of(shard).attachments.get(Series)
-    return series.pool_jobs if series and not series.supply.has_found_nothing else None
-
-
 def note_commit(shard: Shard, caught: Caught) -> None:
     if not has_errors(shard):
         return
@@ -88,7 +81,7 @@ def note_commit(shard: Shard, caught: Caught) -> None:
     else:
         rows = 0 if is_for_failed_row else series.rows_without_error(path, caught)
     series.supply.note_load(shard.load, series.breadth)
-    if series.pool_jobs.has_passed({series.step}) or (rows and series.is_ended_by(path)):
+    if rows and series.is_ended_by(path):
         end_series(shard)
     elif rows:
         _note_unproven(shard, series, series.calls_for(rows, path, caught), path)

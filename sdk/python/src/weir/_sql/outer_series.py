@@ -13,7 +13,6 @@ from weir._sql.paths import (
     Path, check_of, excludes_failed_row, has_returned_at, is_other_branch, may_bypass, order, order_in_task, path_of,
     shares_loop, whole_path_of,
 )
-from weir._sql.pool_jobs import PoolJobs
 from weir._sql.streak import OUTAGE_MEMORY
 from weir._sql.supply import Supply
 
@@ -59,7 +58,6 @@ class Series:
 
     def __init__(self, latest: Logged) -> None:
         self.supply = Supply(latest.load)
-        self.pool_jobs = PoolJobs()
         self._latest = latest
         self._chunk = latest.chunk
         self._batches = Batches()
