@@ -14,11 +14,11 @@ from enum import Enum, auto
 
 from weir._errors import clip, describe
 from weir._lease import now
-from weir._sql.breadth import breadth_of, chunk_size
 from weir._sql.caught_errors import CaughtError, Tally, root_cause, severity
 from weir._sql.failures import Failure, classify, may_mean_no_work, needs_repair
 from weir._sql.optional import is_optional
 from weir._sql.paths import Path, any_bypassed, can_fail_again, current_path, passes, path_of
+from weir._sql.rows_per_call import rows_per_call_of, chunk_size
 from weir._sql.syntax import Syntax, target
 from weir._sql.write_log import Site, WriteLog
 
@@ -84,9 +84,10 @@ class Caught:
         return self._tally.steps
 
     @property
-    def breadth(self) -> int:
+    def rows_per_call(self) -> int:
         """The most rows that one error may have failed."""
-        return max((breadth_of(self._chunk, *paths, self.writes.search) for paths in self._handlings.copy()), default=1)
+        search = self.writes.search
+        return max((rows_per_call_of(self._chunk, *paths, search) for paths in self._handlings.copy()), default=1)
 
     @property
     def reach(self) -> int:
@@ -124,7 +125,7 @@ class Caught:
             has_passed = bool(rows) and not any_bypassed([site.path for site in rows], self.failing_steps)
             if self.has_success or has_passed:
                 return Verdict.WORKED
-            self.unproven_rows = max(rows.values(), default=0) // self.breadth
+            self.unproven_rows = max(rows.values(), default=0) // self.rows_per_call
             may_have_worked = self.writes.sites() or (self.items or 0) > self.count
             return Verdict.FAILED if worst.fails_row and not may_have_worked else Verdict.DOUBTFUL
 

@@ -7,7 +7,7 @@ from weir._errors import decisive, describe
 from weir._lease import now
 from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
 from weir._sql.caught import Caught, Verdict
-from weir._sql.doubt import Doubt
+from weir._sql.excuse_limit import ExcuseLimit
 from weir._sql.failures import (
     TRANSIENT, CommitUnknown, RolledBack, classify, is_duplicate, may_mean_no_work, needs_repair,
 )
@@ -75,7 +75,7 @@ class Attempt:
 
     def succeeded(self) -> None:
         if self._end_streak():
-            ownership_of(self._shard).attachments.pop((Doubt, self._key), None)
+            ownership_of(self._shard).attachments.pop((ExcuseLimit, self._key), None)
 
     def committed(self, caught: Caught) -> None:
         """Skipping a duplicate is work. Failing to find a row is not, although a poll may count the item as load."""
@@ -122,7 +122,7 @@ class Attempt:
         ownership = ownership_of(self._shard)
         if is_proven or now() >= streak.until or (has_enough and not streak.watch.may_be_filtered(writes)):
             self.succeeded()
-        elif has_enough and ownership.attachments.setdefault((Doubt, self._key), Doubt(streak)).excuses(streak):
+        elif has_enough and self._may_excuse(streak):
             self._end_streak()
         else:
             ownership.reduce_to_warning(self._key)
@@ -139,6 +139,11 @@ class Attempt:
     @property
     def _streak(self) -> Streak | None:
         return ownership_of(self._shard).attachments.get(self._key)
+
+    def _may_excuse(self, streak: Streak) -> bool:
+        attachments = ownership_of(self._shard).attachments
+        limit: ExcuseLimit = attachments.setdefault((ExcuseLimit, self._key), ExcuseLimit(streak))
+        return limit.excuses(streak)
 
     def _end_streak(self) -> bool:
         ownership = ownership_of(self._shard)

@@ -9,7 +9,6 @@ import logging
 from weir._lease import now
 from weir._shard import Shard, ownership_of
 from weir._sql.background import current_task_or_thread
-from weir._sql.breadth import chunk_size
 from weir._sql.caught import Caught
 from weir._sql.failed_rows import FailedRows
 from weir._sql.failing import Attempt
@@ -17,6 +16,7 @@ from weir._sql.failures import may_mean_no_work
 from weir._sql.optional import is_optional
 from weir._sql.outer_series import Logged, Series
 from weir._sql.paths import Path, current_path, whole_path_of
+from weir._sql.rows_per_call import chunk_size
 from weir._sql.streak import OUTAGE_MEMORY
 
 _KIND = "a step outside its transactions"
@@ -80,7 +80,7 @@ def note_commit(shard: Shard, caught: Caught) -> None:
         rows = int(not caught.outer_error and logged.is_passed_by(path) and logged.raised_at == series.step)
     else:
         rows = 0 if is_for_failed_row else series.rows_without_error(path, caught)
-    series.supply.note_load(shard.load, series.breadth)
+    series.found_rows.note_load(shard.load, series.rows_per_call)
     if rows and series.is_ended_by(path):
         end_series(shard)
     elif rows:
@@ -93,8 +93,8 @@ def _count(shard: Shard, logged: Logged, commit: Caught | None) -> None:
     attachments = ownership_of(shard).attachments
     attachments.setdefault(_STEPS, set()).add(logged.raised_at)
     if series := attachments.get(Series):
-        series.supply.note_load(shard.load, series.breadth)
-        series.supply.note_error(logged.chunk)
+        series.found_rows.note_load(shard.load, series.rows_per_call)
+        series.found_rows.note_error(logged.chunk)
 
 
 def _note_retried(shard: Shard, logged: Logged) -> None:

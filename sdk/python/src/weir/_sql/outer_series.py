@@ -7,14 +7,14 @@ from typing import NamedTuple
 from weir._lease import now
 from weir._sql.background import current_task_or_thread
 from weir._sql.batches import Batches
-from weir._sql.breadth import WHOLE_BATCH, breadth_of
 from weir._sql.caught import Caught
+from weir._sql.found_rows import FoundRows
 from weir._sql.paths import (
     Path, check_of, excludes_failed_row, has_returned_at, is_other_branch, may_bypass, order, order_in_task, path_of,
     shares_loop, whole_path_of,
 )
+from weir._sql.rows_per_call import WHOLE_BATCH, rows_per_call_of
 from weir._sql.streak import OUTAGE_MEMORY
-from weir._sql.supply import Supply
 
 
 class Logged(NamedTuple):
@@ -57,7 +57,7 @@ class Series:
     """Tells the blocks that only a good row reaches from those that also run while every row fails."""
 
     def __init__(self, latest: Logged) -> None:
-        self.supply = Supply(latest.load)
+        self.found_rows = FoundRows(latest.load)
         self._latest = latest
         self._chunk = latest.chunk
         self._batches = Batches()
@@ -70,8 +70,8 @@ class Series:
         return self._latest.raised_at
 
     @property
-    def breadth(self) -> int:
-        return breadth_of(self._chunk, self.step, self._latest.logged_at, self._batches.search)
+    def rows_per_call(self) -> int:
+        return rows_per_call_of(self._chunk, self.step, self._latest.logged_at, self._batches.search)
 
     def add(self, logged: Logged, path: Path, commit: Caught) -> None:
         self._has_one_error &= logged is self._latest
@@ -87,20 +87,20 @@ class Series:
             return
         if place:
             self._batches.note_block_before_step(path, commit.rows_of_work)
-        breadth = breadth_of(self._chunk, self.step, self._latest.logged_at, path)
-        self.supply.note_block(path, commit.writes, is_in_other_task=not place, breadth=breadth)
+        rows_per_call = rows_per_call_of(self._chunk, self.step, self._latest.logged_at, path)
+        self.found_rows.note_block(path, commit.writes, is_in_other_task=not place, rows_per_call=rows_per_call)
 
     def calls_for(self, rows: int, path: Path, commit: Caught) -> float:
         """Converts a block's rows without an error to the calls of the step that may have succeeded."""
-        if self.supply.needs_search(path, self.step):
-            return self.supply.take_searched(path, rows)
+        if self.found_rows.needs_search(path, self.step):
+            return self.found_rows.take_searched(path, rows)
         writes = commit.writes
         calls = rows if self._chunk == 1 else max(rows, writes.most_rows_written) / self._chunk
-        calls = self.supply.take_any(path, calls, writes)
+        calls = self.found_rows.take_any(path, calls, writes)
         has_own_rows = writes.is_more_than_heartbeat or shares_loop(path, self.step, after=self._batches.search)
         if self.is_in_other_task(path) or not has_own_rows:
             return calls
-        return max(calls, rows / self._assumed_breadth, self._batches.count_once(path))
+        return max(calls, rows / self._assumed_rows_per_call, self._batches.count_once(path))
 
     def is_in_other_task(self, path: Path) -> bool:
         return not order(path, self.step) and not order_in_task(path, path_of(self._latest.error))
@@ -109,14 +109,14 @@ class Series:
         """Takes a block with rows that have no error of their own. They may still share that of their batch."""
         is_recent = now() - self._latest.time < OUTAGE_MEMORY
         is_own_task = self._latest.task_id == id(current_task_or_thread())
-        breadth = self._assumed_breadth if is_own_task else self._chunk
-        may_share_error = is_recent and self._batches.has_failed and breadth > 1
+        rows_per_call = self._assumed_rows_per_call if is_own_task else self._chunk
+        may_share_error = is_recent and self._batches.has_failed and rows_per_call > 1
         return not may_bypass(path, self.step) and (not may_share_error or self._latest.is_passed_by(path))
 
     @property
-    def _assumed_breadth(self) -> int:
+    def _assumed_rows_per_call(self) -> int:
         """The first error may have failed a batch that was found before the series began."""
-        return WHOLE_BATCH if self._has_one_error and not self._batches.search else self.breadth
+        return WHOLE_BATCH if self._has_one_error and not self._batches.search else self.rows_per_call
 
     def rows_without_error(self, path: Path, commit: Caught) -> int:
         handled = commit.outer_error
@@ -125,7 +125,7 @@ class Series:
         place = self._place_of(path)
         place_in_task = 0 if place else order_in_task(path, path_of(self._latest.error))
         if place > 0 or (place_in_task > 0 and handled is None):
-            return int(not (place and self.supply.is_pass_empty and self.supply.needs_search(path, self.step)))
+            return int(not (place and self.found_rows.is_pass_empty and self.found_rows.needs_search(path, self.step)))
         return self._replace_found_work(path, commit, logs_own_errors=not place_in_task)
 
     def _place_of(self, path: Path) -> int:

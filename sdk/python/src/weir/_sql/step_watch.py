@@ -15,10 +15,10 @@ from weakref import WeakSet
 
 from weir._calls import must_fence
 from weir._shard import Shard
-from weir._sql.breadth import arguments_of, has_empty_list
 from weir._sql.paths import (
     Path, Point, any_bypassed, can_return_without, check_of, own_entries, own_packages, path_of, point_of,
 )
+from weir._sql.rows_per_call import arguments_of, has_empty_list
 from weir._sql.sites import is_plumbing
 
 _monitoring: Any = getattr(sys, "monitoring", None)

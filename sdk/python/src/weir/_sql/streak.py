@@ -4,11 +4,11 @@ import sys
 
 from weir._lease import now
 from weir._sql.balance import Balance
-from weir._sql.breadth import calls_of
 from weir._sql.caught import Caught
+from weir._sql.found_rows import FoundRows
 from weir._sql.paths import Path, any_bypassed, current_path
+from weir._sql.rows_per_call import calls_of
 from weir._sql.step_watch import StepWatch
-from weir._sql.supply import Supply
 from weir._sql.write_log import Site
 
 # An outage ends by itself if the handler makes no more calls, since it may simply have nothing to do.
@@ -45,9 +45,9 @@ class Streak:
         self.searches: set[int] = set()  # the numbers of the statements that have found rows before an error
         self.sites: set[Site] = set()
         self.failing_steps: set[Path] = set()  # of the latest
-        self.breadth = 1
+        self.rows_per_call = 1
         self.has_loop = True  # until a failure has been followed
-        self.supply = Supply(load)
+        self.found_rows = FoundRows(load)
         self.watch = StepWatch()
         self.balance = Balance()
         self.in_savepoints = True
@@ -79,15 +79,15 @@ class Streak:
         """Writes that no failed run has made may give up a whole batch, so they count for one such run at most."""
         writes = commit.writes
         has_new_writes = not writes.sites() <= self.sites
-        rows = max(self.supply.latest_rows(writes), commit.items or 0)
+        rows = max(self.found_rows.latest_rows(writes), commit.items or 0)
         if not self.has_loop or (has_new_writes and self.count > 1) or writes.is_more_than_heartbeat:
             rows = max(rows, writes.most_rows_written, *writes.counts().values())
-        calls = calls_of(rows, self.breadth)
+        calls = calls_of(rows, self.rows_per_call)
         return min(calls, self.errors / self.count) if has_new_writes else calls
 
     def note_rows(self, block: Caught, load: int) -> None:
-        self.supply.note_block((), block.writes, is_in_other_task=False, breadth=1)
-        self.supply.note_load(load, breadth=1)
+        self.found_rows.note_block((), block.writes, is_in_other_task=False, rows_per_call=1)
+        self.found_rows.note_load(load, rows_per_call=1)
 
     def _is_empty(self, commit: Caught) -> bool:
         """An empty poll may also write, such as a heartbeat, and may read its settings before it looks for work."""
@@ -95,7 +95,7 @@ class Streak:
             return not commit.items
         counts = enumerate(commit.writes.row_counts)
         finds_nothing = any(rows == 0 for number, rows in counts if number in self.searches)
-        does_less = finds_nothing and not self.supply.has_found_rows and commit.writes.sites() <= self.sites
+        does_less = finds_nothing and not self.found_rows.has_rows and commit.writes.sites() <= self.sites
         is_unknown = self.count == 1  # the statements of the first failure were not followed
         return does_less or (commit.writes.found == 0 and is_unknown) or commit.is_empty_poll(self.reach)
 
@@ -107,7 +107,7 @@ class Streak:
         self.searches |= {number for number, rows in enumerate(counts) if rows > 0}
         self.sites |= failure.writes.sites()
         self.failing_steps = failure.failing_steps
-        self.breadth = max(self.breadth, failure.breadth)
+        self.rows_per_call = max(self.rows_per_call, failure.rows_per_call)
         self.has_loop = self.count == 1 or failure.has_loop(current_path())
         self.has_items |= bool(failure.items)
         self.in_savepoints &= failure.rollbacks > 0

@@ -5,10 +5,10 @@ Rows that a filter lets skip the failing step look like good rows, and may outnu
 
 from weir._sql.streak import OUTAGE_MEMORY, Streak
 
-MAX_DOUBT = 300.0
+MAX_EXCUSED = 300.0
 
 
-class Doubt:
+class ExcuseLimit:
     """Spans the consecutive series of errors that only such rows have ended."""
 
     def __init__(self, streak: Streak) -> None:
@@ -19,4 +19,4 @@ class Doubt:
         if streak.since - self._last_error > OUTAGE_MEMORY:
             self._since = streak.since
         self._last_error = streak.last
-        return self._last_error - self._since < MAX_DOUBT
+        return self._last_error - self._since < MAX_EXCUSED

@@ -1,13 +1,13 @@
 """Limits the rows that blocks seem to handle to those that the handler has found, and that have not failed.
 
 A heartbeat also writes without an error, and would otherwise outnumber the failures of a quiet queue. Rows are counted
-in calls of the failing step, as errors are; see breadth.py.
+in calls of the failing step, as errors are; see rows_per_call.py.
 """
 
 from collections import defaultdict
 
-from weir._sql.breadth import calls_of
 from weir._sql.paths import Path, shares_loop
+from weir._sql.rows_per_call import calls_of
 from weir._sql.write_log import COUNTED_STATEMENTS, WriteLog
 
 # With more errors than this for each row found, the work comes from elsewhere, such as a message broker.
@@ -26,7 +26,7 @@ class _Source:
         self.errors = 0
         self.unfailed = 0.0
         self._taken: dict[Path, float] = defaultdict(float)  # by block, because one row may go through several
-        self._breadth = 1
+        self._rows_per_call = 1
         self._runs = 0
         self._changes = 0
         self._has_been_empty = False
@@ -36,19 +36,19 @@ class _Source:
         """Settings have the same number of rows nearly every time, and a queue does only while it has a backlog."""
         return self._has_been_empty or 2 * self._changes > self._runs
 
-    def add(self, rows: int, breadth: int) -> None:
+    def add(self, rows: int, rows_per_call: int) -> None:
         self._changes += self._runs > 0 and rows != self.latest
         self._runs += 1
         self._has_been_empty |= rows == 0
-        self._breadth = breadth
+        self._rows_per_call = rows_per_call
         self.latest = rows
         self.found += max(rows, 0)
-        self.unfailed += calls_of(rows, breadth)
+        self.unfailed += calls_of(rows, rows_per_call)
 
     def note_error(self, chunk: int) -> None:
-        if chunk > self._breadth:  # the rows so far need fewer calls than was assumed
-            self.unfailed *= self._breadth / chunk
-            self._breadth = chunk
+        if chunk > self._rows_per_call:  # the rows so far need fewer calls than was assumed
+            self.unfailed *= self._rows_per_call / chunk
+            self._rows_per_call = chunk
         self.errors += 1
         self.unfailed = max(self.unfailed - 1, 0)
 
@@ -58,7 +58,7 @@ class _Source:
         return rows
 
 
-class Supply:
+class FoundRows:
     def __init__(self, load: int) -> None:
         self._queries: dict[tuple[Path, int], _Source] = {}  # by block and number
         self._load = _Source((), is_in_other_task=False)
@@ -72,24 +72,24 @@ class Supply:
 
     @property
     def has_found_nothing(self) -> bool:
-        return bool(self._searches()) and not self.has_found_rows
+        return bool(self._searches()) and not self.has_rows
 
     @property
-    def has_found_rows(self) -> bool:
+    def has_rows(self) -> bool:
         return any(search.latest for search in self._searches())
 
-    def note_block(self, path: Path, writes: WriteLog, is_in_other_task: bool, breadth: int) -> None:
+    def note_block(self, path: Path, writes: WriteLog, is_in_other_task: bool, rows_per_call: int) -> None:
         """A block that finds nothing may skip its later queries, which then have no rows either."""
         for number in range(COUNTED_STATEMENTS):
             if number in writes.reads and number < len(writes.row_counts):
                 source = self._queries.setdefault((path, number), _Source(path, is_in_other_task))
                 source.sql = writes.reads[number]
-                source.add(writes.row_counts[number], breadth)
+                source.add(writes.row_counts[number], rows_per_call)
             elif skipped := self._queries.get((path, number)):
                 skipped.latest = 0
 
-    def note_load(self, total: int, breadth: int) -> None:
-        self._load.add(total - self._total_load, breadth)
+    def note_load(self, total: int, rows_per_call: int) -> None:
+        self._load.add(total - self._total_load, rows_per_call)
         self._total_load = total
 
     def note_error(self, chunk: int) -> None:

@@ -13,14 +13,14 @@ WHOLE_BATCH = sys.maxsize
 SHORTEST_TUPLE = 5
 
 
-def breadth_of(chunk: int, raised_at: Path, handled_at: Path, search: Path) -> int:
+def rows_per_call_of(chunk: int, raised_at: Path, handled_at: Path, search: Path) -> int:
     """Unless a loop lies between the search for rows and the handling of the error, they all share that error."""
     return chunk if can_fail_again(raised_at, handled_at, before=search) else WHOLE_BATCH
 
 
-def calls_of(rows: int, breadth: int) -> float:
+def calls_of(rows: int, rows_per_call: int) -> float:
     """Returns how many calls of the step the rows of one batch need."""
-    return max(rows / breadth, 1) if rows > 0 else 0
+    return max(rows / rows_per_call, 1) if rows > 0 else 0
 
 
 def chunk_size(error: BaseException) -> int:
