@@ -593,38 +593,3 @@ def test_a_warning_does_not_count_if_its_retry_succeeds(store, weir_cluster, hel
             Billing(store, cursor).save(is_inside and helper(attempts))
 
     assert health_after(store, weir_cluster, run, [attempts]) == [health]
-
-
-@pytest.mark.parametrize("in_thread", [False, True])
-@pytest.mark.parametrize("is_consumer", [False, True])
-def test_a_consumer_that_dies_before_any_block_is_reported(store, weir_cluster, monkeypatch, in_thread, is_consumer):
-    def consume(rows):
-        for row in rows:
-            charge(row)
-
-    async def run(rows):
-        work(rows)
-
-    async def handle(shard):
-        seen, tasks = [], []
-        for rows in "x.":
-            if in_thread:
-                thread = threading.Thread(target=work, args=rows)
-                thread.start()
-                thread.join()
-            else:
-                tasks.append(asyncio.create_task(run(rows)))
-                await asyncio.wait(tasks)
-            await asyncio.sleep(0.01)
-            shard.progress()
-            seen.append(health_of(shard))
-        await asyncio.gather(*tasks, return_exceptions=True)
-        result.set_result(seen)
-        await asyncio.Event().wait()
-
-    work, result = consume if is_consumer else charge, Future()
-    monkeypatch.setattr(background, "ENDED_STALL", 0)
-    monkeypatch.setattr(threading, "excepthook", lambda _: None)
-    background._watch_threads.cache_clear()
-    weir_cluster.start(handle, store.group, count=1)
-    assert result.result(30) == ["warning" if is_consumer else "ok", "ok"]

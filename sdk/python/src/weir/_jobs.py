@@ -6,15 +6,20 @@ Cancelling a task does not stop such a function, so the shard must not be report
 import asyncio
 import importlib
 import socket
+import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import Context, ContextVar
 from functools import cache, partial
+from types import FrameType
 from typing import Any, NamedTuple
 
 from weir._lease import now
 from weir._log import log
+
+# Integrations add functions that are told of a handler's new job: its pool or loop, future, function and caller.
+job_listeners: list[Callable[[object, Any, object, FrameType], None]] = []
 
 _current: ContextVar["Jobs | None"] = ContextVar("weir_jobs", default=None)
 
@@ -93,7 +98,10 @@ def _run_in_executor(original: Callable[..., Any], executor: Any, func: Callable
     if jobs is None:
         return original(executor, func, *args)
     submit = executor.submit if executor is not None else partial(_submit_to_default, original)
-    return original(_Followed(jobs, submit), func, *args)
+    future = original(_Followed(jobs, submit), func, *args)
+    for listener in job_listeners:
+        listener(future.get_loop(), future, func, sys._getframe(1))
+    return future
 
 
 class _Followed(NamedTuple):

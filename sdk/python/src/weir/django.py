@@ -13,7 +13,7 @@ from weir._config import Config
 from weir._errors import WeirError
 from weir._run import run
 from weir._shard import Shard
-from weir._sql import django_connections, django_hooks, django_reads, django_threads, django_writes
+from weir._sql import django_connections, django_hooks, django_reads, django_writes, inherited, spawns
 from weir._sql.block import Block, rolled_back
 from weir._sql.django_results import eager
 from weir._sql.fenced import Fence, Loan
@@ -25,7 +25,9 @@ T = TypeVar("T")
 
 django_connections.install()
 django_reads.install()
-django_threads.install()
+# A thread has its own connections, so its writes would otherwise be neither fenced nor rejected.
+inherited.inherit(django_writes.allowed)
+spawns.follow_threads()
 django_writes.install()
 
 

@@ -11,14 +11,11 @@ from functools import cache
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, ref
 
-from weir._calls import must_fence
 from weir._errors import describe
 from weir._lease import now
 from weir._shard import BACKGROUND_ENDED, ERRORS_CAUGHT, Shard, own_ended_poll, ownership_of
-from weir._sql import spawns
-from weir._sql.optional import in_optional_step, is_optional
-from weir._sql.paths import own_packages, path_of
-from weir._sql.sites import code_of
+from weir._sql.optional import is_optional
+from weir._sql.paths import was_in_loop
 
 # How long a handler has to end, or to resume the work.
 ENDED_STALL = 30.0
@@ -37,9 +34,7 @@ class _LatestBlock(NamedTuple):
 
     def is_lost_work(self, error: BaseException) -> bool:
         """Without a block or a loop, it was probably meant to run once, as to send a notification."""
-        path = path_of(error)
-        own = own_packages(path)
-        return self.has_block or any(function.has_loop for function, _ in path if function.package in own)
+        return self.has_block or was_in_loop(error)
 
 
 _latest_blocks: WeakKeyDictionary[Any, _LatestBlock] = WeakKeyDictionary()
@@ -48,7 +43,7 @@ _latest_blocks: WeakKeyDictionary[Any, _LatestBlock] = WeakKeyDictionary()
 def note_poll(shard: Shard, work: Hashable) -> None:
     """Replaces only one failed poll of the same work, because a handler may run several."""
     with suppress(KeyError, IndexError):
-        _clear(shard, ownership_of(shard).attachments[_ENDED_POLLS, work].pop())
+        clear(shard, ownership_of(shard).attachments[_ENDED_POLLS, work].pop())
 
 
 def note_failed_poll(shard: Shard, work: Hashable, error: Exception) -> None:
@@ -63,21 +58,9 @@ def note_block(shard: Shard, site: Hashable) -> None:
     _follow(shard, current_task_or_thread(), site, has_block=True)
 
 
-def follow_spawns() -> None:
-    """A bug of a new release often ends a consumer at its first row, before it has used any block."""
-    spawns.follow_threads(_note_spawn)
-    spawns.follow_tasks(_note_spawn)
-
-
-def _note_spawn(spawned: Any) -> None:
-    if isinstance(shard := must_fence.get(), Shard) and not in_optional_step.get():
-        is_thread = isinstance(spawned, threading.Thread)
-        work = code_of(getattr(spawned, "_target", None) or type(spawned).run) if is_thread else _code_of_task(spawned)
-        _follow(shard, spawned, work, has_block=spawned in _latest_blocks)  # as an eager task may
-
-
-def _code_of_task(task: Any) -> Hashable:
-    return getattr(task.get_coro(), "cr_code", None)  # an eager task that has ended has none
+def note_spawn(shard: Shard, spawned: Any, work: Hashable) -> None:
+    """Takes a thread, a task, or the future of `run_in_executor`."""
+    _follow(shard, spawned, work, has_block=spawned in _latest_blocks)  # as an eager task may
 
 
 def _follow(shard: Shard, caller: Any, site: Hashable, has_block: bool) -> None:
@@ -92,7 +75,7 @@ def _follow(shard: Shard, caller: Any, site: Hashable, has_block: bool) -> None:
     ownership.attachments.pop(source, None)
     ended_at = ownership.attachments.get((_FIRST_END, source))
     if ended_at is not None and not first_seen < ended_at <= now() - ENDED_STALL:
-        _clear(shard, source)
+        clear(shard, source)
     if isinstance(caller, threading.Thread):
         _watch_threads()
     elif not latest:
@@ -121,9 +104,26 @@ def _has_failed_unnoticed(task: Any) -> bool:
     return bool(task._log_traceback) or hasattr(task._exception, _ONLY_LOGGED)
 
 
+def _was_cancelled_by_accident(task: Any) -> bool:
+    """A task also ends if it awaits something that was cancelled. Python 3.10 does not count the calls of `cancel`."""
+    return bool(task.cancelled() and hasattr(task, "cancelling") and not task.cancelling())
+
+
+def _unnoticed_error(task: Any) -> BaseException | None:
+    """Only the first reader of a cancellation gets the traceback from inside the task."""
+    try:
+        if task.cancelled():
+            task.result()
+    except asyncio.CancelledError as error:
+        return error if was_in_loop(error) else None
+    return task._exception if _has_failed_unnoticed(task) else None
+
+
 def _on_task_done(task: Any) -> None:
     latest = _latest_blocks.pop(task, None)
-    if latest and _has_failed_unnoticed(task) and latest.is_lost_work(task._exception) and (shard := latest.shard()):
+    if not latest or not (shard := latest.shard()):
+        return
+    if _was_cancelled_by_accident(task) or (_has_failed_unnoticed(task) and latest.is_lost_work(task._exception)):
         source = latest.source
         ownership_of(shard).attachments[source] = task
         task.get_loop().call_later(ENDED_STALL, _review_task, shard, source, id(task), now())
@@ -134,8 +134,8 @@ def _review_task(shard: Shard, source: Hashable, task_id: int, ended_at: float) 
     task = attachments.get(source)
     if task is not None and id(task) == task_id:
         attachments.pop(source, None)
-        if _has_failed_unnoticed(task):
-            _report(shard, source, "a task", task._exception, ended_at)
+        if (error := _unnoticed_error(task)) is not None:
+            _report(shard, source, "a task", error, ended_at)
 
 
 @cache
@@ -145,25 +145,34 @@ def _watch_threads() -> None:
     def on_error(args: Any) -> None:
         latest = _latest_blocks.pop(threading.current_thread(), None)
         error = args.exc_value
-        if latest and isinstance(error, Exception) and latest.is_lost_work(error) and (shard := latest.shard()):
+        is_clean_exit = isinstance(error, SystemExit) and not error.code
+        if latest and not is_clean_exit and latest.is_lost_work(error) and (shard := latest.shard()):
             _report(shard, latest.source, "a thread", error, now())
         original(args)
 
     threading.excepthook = on_error
 
 
-def _clear(shard: Shard, source: Hashable) -> None:
+def clear(shard: Shard, source: Hashable) -> None:
     ownership = ownership_of(shard)
     ownership.attachments.pop((_FIRST_END, source), None)
     ownership.clear_stall(source)
+
+
+def warn_of_end(shard: Shard, source: Hashable, kind: str, error: BaseException, ended_at: float) -> None:
+    ownership = ownership_of(shard)
+    since = ownership.attachments.setdefault((_FIRST_END, source), ended_at)
+    ownership.set_stall(source, ERRORS_CAUGHT, _describe_end(kind, error), since, ENDED_STALL)
 
 
 def _report(shard: Shard, source: Hashable, kind: str, error: BaseException, ended_at: float) -> None:
     if is_optional(error):
         return
     ownership = ownership_of(shard)
-    detail = f"{kind} has ended with this error, and was not started again: {describe(error)}"
-    since = ownership.attachments.setdefault((_FIRST_END, source), ended_at)
-    ownership.set_stall(source, ERRORS_CAUGHT, detail, since, ENDED_STALL)
+    warn_of_end(shard, source, kind, error, ended_at)
     if (ownership.progressed_at or 0) <= ended_at:
-        ownership.set_stall(BACKGROUND_ENDED, "HANDLER_STUCK", detail, ended_at, ENDED_STALL)
+        ownership.set_stall(BACKGROUND_ENDED, "HANDLER_STUCK", _describe_end(kind, error), ended_at, ENDED_STALL)
+
+
+def _describe_end(kind: str, error: BaseException) -> str:
+    return f"{kind} has ended with this error, and was not started again: {describe(error)}"

@@ -133,7 +133,7 @@ class Attempt:
             caught.note_uncaught(error)
         self._count(error, self._is_idle(error) or (may_be_optional and self._has_new_load()), caught, Verdict.FAILED)
 
-    def doubted(self, error: BaseException, step: Path, caught: Caught | None) -> None:
+    def doubted(self, error: BaseException, step: Path = (), caught: Caught | None = None) -> None:
         self._count(error, False, caught, Verdict.DOUBTFUL, step)
 
     @property

@@ -1,8 +1,9 @@
-"""Passes some of the package's context variables to the functions that a handler submits to a thread pool.
+"""Passes some of the package's context variables to the functions that a handler runs in other threads.
 
 Copying the whole context would also change what the application and its framework see in the thread.
 """
 
+import sys
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
@@ -11,8 +12,9 @@ from functools import cache, partial, wraps
 from typing import Any
 
 from weir._calls import in_call, must_fence
+from weir._jobs import job_listeners
 
-_variables: list[ContextVar[Any]] = []
+_variables: list[ContextVar[Any]] = [in_call, must_fence]
 
 
 def inherit(*variables: ContextVar[Any]) -> None:
@@ -30,9 +32,12 @@ def _wrap_submit() -> None:
 
     @wraps(original)
     def submit(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
-        if in_call.get() or must_fence.get():  # a pool's function may submit further ones
-            function = inheriting(function)
-        return original(pool, function, *args, **kwargs)
+        if not in_call.get() and not must_fence.get():
+            return original(pool, function, *args, **kwargs)
+        future = original(pool, inheriting(function), *args, **kwargs)
+        for listener in job_listeners:
+            listener(pool, future, function, sys._getframe(1))
+        return future
 
     setattr(ThreadPoolExecutor, "submit", submit)
 

@@ -7,8 +7,9 @@ from functools import cache
 from typing import Any
 
 from weir._calls import must_fence, preparations
+from weir._jobs import job_listeners
 from weir._shard import Shard
-from weir._sql import background, outer_errors
+from weir._sql import background, outer_errors, spawns
 from weir._sql.caught import Caught
 from weir._sql.inherited import inherit
 from weir._sql.optional import in_optional_step
@@ -101,7 +102,7 @@ def _error_of(record: logging.LogRecord) -> BaseException | None:
 @cache
 def _install() -> None:
     """A handler on the root logger would miss loggers that do not propagate, and would disable `basicConfig`."""
-    inherit(_listener, in_optional_step, must_fence)
+    inherit(_listener, in_optional_step)
     create = logging.getLogRecordFactory()
 
     def create_and_listen(*args: Any, **kwargs: Any) -> logging.LogRecord:
@@ -114,4 +115,5 @@ def _install() -> None:
 
 
 preparations.append(_install)  # by then the application has configured its logging
-preparations.append(background.follow_spawns)
+preparations.append(spawns.follow)
+job_listeners.append(spawns.note_job)

@@ -92,6 +92,13 @@ def own_packages(traceback: Path) -> set[str]:
     return {"", *packages[:1]}
 
 
+def was_in_loop(error: BaseException) -> bool:
+    """Reports whether an error has passed through a function of the application that has a loop."""
+    path = path_of(error)
+    own = own_packages(path)
+    return any(function.has_loop for function, _ in path if function.package in own)
+
+
 def can_return_without(failure: Path) -> bool:
     """Reports whether the application's outermost function need not make the call that fails."""
     return _can_skip_any(failure, own_packages(failure))

@@ -64,10 +64,14 @@ def in_view() -> bool:
 
 def is_application(frame: FrameType) -> bool:
     """Reports whether a frame is outside the installed packages, or in that of the thread's outermost function."""
-    packages = [_module(outer).partition(".")[0] for outer in _outward(frame)]
-    own = [package for package in packages if package not in sys.stdlib_module_names and package not in _CALLERS]
-    is_installed = "-packages" in frame.f_code.co_filename
-    return packages[0] in own and (not is_installed or packages[0] == own[-1])
+    package = _module(frame).partition(".")[0]
+    if package in sys.stdlib_module_names or package in _CALLERS:
+        return False
+    if "-packages" not in frame.f_code.co_filename:
+        return True
+    packages = [_module(outer).partition(".")[0] for outer in outward(frame)]
+    own = [outer for outer in packages if outer not in sys.stdlib_module_names and outer not in _CALLERS]
+    return package == own[-1]
 
 
 def _module(frame: FrameType) -> str:
@@ -76,12 +80,12 @@ def _module(frame: FrameType) -> str:
 
 def _frames() -> Iterator[FrameType]:
     """An awaitable transaction runs on a greenlet, whose stack continues in its parent; see bridge.py."""
-    yield from _outward(sys._getframe(2))
+    yield from outward(sys._getframe(2))
     if (greenlet := sys.modules.get("greenlet")) and (parent := greenlet.getcurrent().parent):
-        yield from _outward(parent.gr_frame)
+        yield from outward(parent.gr_frame)
 
 
-def _outward(frame: FrameType | None) -> Iterator[FrameType]:
+def outward(frame: FrameType | None) -> Iterator[FrameType]:
     while frame:
         yield frame
         frame = frame.f_back

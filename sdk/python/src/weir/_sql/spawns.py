@@ -1,4 +1,4 @@
-"""Notices the threads and tasks that a handler's own code starts.
+"""Notices the threads, tasks and jobs that a handler's own code starts.
 
 Those of libraries are left out. They often start on first use, and then serve the whole process.
 """
@@ -7,34 +7,74 @@ import asyncio
 import inspect
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
+from concurrent.futures import Future
 from contextlib import suppress
-from functools import cache, wraps
+from functools import cache, partial, wraps
 from types import FrameType
 from typing import Any
 from weakref import WeakSet
 
-from weir._calls import in_call
+from weir._calls import in_call, must_fence
+from weir._shard import Shard
+from weir._sql import background, pool_jobs
 from weir._sql.control_flow import STANDARD_LIBRARY, function_of
-from weir._sql.sites import is_application, own_frames
+from weir._sql.failing import Attempt
+from weir._sql.inherited import inheriting
+from weir._sql.optional import in_optional_step, is_optional
+from weir._sql.sites import code_of, is_application, outward, own_frames
 
 _followed_loops: WeakSet[asyncio.AbstractEventLoop] = WeakSet()
 
 
+def follow() -> None:
+    """A bug of a new release often ends a consumer at its first row, before it has used any block."""
+    follow_threads()
+    _follow_tasks()
+
+
 @cache
-def follow_threads(before_start: Callable[[threading.Thread], None]) -> None:
+def follow_threads() -> None:
+    """Also makes each thread a part of its handler, whose logged errors count and whose writes need the fence."""
     original = threading.Thread.start
 
     @wraps(original)
     def start(self: threading.Thread) -> None:
         if in_call.get() and is_application(_starter(self, sys._getframe(1))):
-            before_start(self)
+            run: Callable[[], None] = self.run
+            if shard := _current_shard():
+                work = code_of(getattr(self, "_target", None) or getattr(self, "function", None) or type(self).run)
+                background.note_spawn(shard, self, work)
+                run = partial(_run_thread, Attempt(shard, "a thread", work), run)
+            setattr(self, "run", inheriting(run))
         original(self)
 
     setattr(threading.Thread, "start", start)
 
 
-def follow_tasks(after_start: Callable[[Any], None]) -> None:
+def note_job(pool: object, future: Any, function: object, caller: FrameType) -> None:
+    """Takes a future from a thread pool, or from an event loop's `run_in_executor`."""
+    if (shard := _current_shard()) and is_application(_starter(pool, caller)):
+        (pool_jobs.follow if isinstance(future, Future) else background.note_spawn)(shard, future, code_of(function))
+
+
+def _current_shard() -> Shard | None:
+    shard = must_fence.get()
+    return shard if isinstance(shard, Shard) and not in_optional_step.get() else None
+
+
+def _run_thread(attempt: Attempt, run: Callable[[], None]) -> None:
+    """A handler may start a thread for each row. Python prints the error of a thread, but does not log it."""
+    try:
+        run()
+    except Exception as error:
+        if not is_optional(error):
+            attempt.doubted(error)
+        raise
+    attempt.succeeded()
+
+
+def _follow_tasks() -> None:
     """Applies to the running loop. A task factory would hide the application's own from libraries such as AnyIO."""
     loop = asyncio._get_running_loop()
     if loop is None or loop in _followed_loops:
@@ -42,10 +82,11 @@ def follow_tasks(after_start: Callable[[Any], None]) -> None:
     original = loop.create_task
 
     def create_task(coro: Any, **options: Any) -> Any:
-        is_followed = in_call.get() and _is_own(coro)
+        shard = _current_shard()
+        work = _own_work(coro) if shard else None
         task = original(coro, **options)
-        if is_followed:
-            after_start(task)
+        if shard and work:
+            background.note_spawn(shard, task, work)
         return task
 
     _followed_loops.add(loop)
@@ -53,17 +94,21 @@ def follow_tasks(after_start: Callable[[Any], None]) -> None:
         setattr(loop, "create_task", create_task)
 
 
-def _is_own(coroutine: object) -> bool:
-    """An installed package belongs to the application if the current task has begun in it."""
-    package = function_of(coroutine.cr_code).package if inspect.iscoroutine(coroutine) else STANDARD_LIBRARY
+def _own_work(coroutine: Any) -> Hashable:
+    """Returns the code that a task will run, if that is the application's.
+
+    An installed package belongs to the application if the current task has begun in it.
+    """
+    code = getattr(coroutine, "cr_code", None)
+    if code is getattr(asyncio.to_thread, "__code__", NotImplemented):
+        code = code_of(inspect.getcoroutinelocals(coroutine).get("func"))
+    package = function_of(code).package if inspect.iscode(code) else STANDARD_LIBRARY
     if package in ("", STANDARD_LIBRARY):
-        return not package
+        return None if package else code
     awaiting = [frame.f_code for frame in own_frames() if frame.f_code.co_flags & inspect.CO_COROUTINE]
-    return bool(awaiting) and function_of(awaiting[-1]).package == package
+    return code if awaiting and function_of(awaiting[-1]).package == package else None
 
 
-def _starter(thread: threading.Thread, frame: FrameType) -> FrameType:
-    """Skips the wrappers that tracing libraries put around `start`."""
-    while frame.f_back and frame.f_locals.get("self") is thread:
-        frame = frame.f_back
-    return frame
+def _starter(receiver: object, caller: FrameType) -> FrameType:
+    """Skips the receiver's own methods, such as `Executor.map`, and the wrappers of tracing libraries."""
+    return next((frame for frame in outward(caller) if frame.f_locals.get("self") is not receiver), caller)
