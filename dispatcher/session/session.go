@@ -78,7 +78,7 @@ type RunningSet struct {
 // ReasonBarrierStalled is the [Progress.StallReason] of a dispatcher whose sink has been applying a schema change for long.
 const ReasonBarrierStalled = "BARRIER_STALLED"
 
-// ReasonErrorsCaught is the only [Progress.StallReason] that is a mere warning: a shard keeps catching errors, but may be working.
+// ReasonErrorsCaught is the only [Progress.StallReason] that is a mere warning: a shard catches errors or is silent, but may be working.
 const ReasonErrorsCaught = "SHARD_ERRORS_CAUGHT"
 
 // Progress is the status of one dispatcher. It is soft state and is not replicated.

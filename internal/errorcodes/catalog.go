@@ -447,7 +447,7 @@ var catalog = []section{
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
 		{
 			"SHARD_ERRORS_CAUGHT",
-			"A handler commits, but keeps catching errors, has lost background work, or has kept a session's uncommitted writes.",
+			"A handler runs, but keeps catching errors, may hang, has lost background work, or has kept a session's uncommitted writes.",
 			"Check that the right work gets done. If errors are harmless, [mark](shards/python.md#caught-errors) successful rows or optional steps in Python.",
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},

@@ -10,8 +10,8 @@ import (
 	"github.com/weir-project/weir/internal/errorcodes"
 )
 
-// A worker that sees its handler catch an error in each transaction cannot always tell an optional step from the work itself. Such a shard
-// counts as working, but its group is not ok.
+// A worker that sees its handler catch an error in each transaction cannot always tell an optional step from the work itself, and one whose
+// handler is silent cannot tell a hang from slow work. Such a shard counts as working, but its group is not ok.
 
 func (e *Evaluator) countCatching(c *census, t fsm.Table, row fsm.Dispatcher) {
 	if p := e.reportOf(row); p.StallReason == session.ReasonErrorsCaught {
@@ -25,9 +25,9 @@ func (e *Evaluator) countCatching(c *census, t fsm.Table, row fsm.Dispatcher) {
 func (e *Evaluator) catching(c *census) Finding {
 	t := &c.catching
 	return Finding{
-		Reason: session.ReasonErrorsCaught, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "committing despite errors"),
+		Reason: session.ReasonErrorsCaught, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "that may not be working"),
 		Cause:    advice.Sentence(fmt.Sprintf("In shard %s, %s", t.table.Name, c.caught)),
-		Detail:   joinPresent(fmt.Sprintf("shards that catch errors: %d of %d; the first is %s", t.count, c.shards, t.table.Name), c.caught),
+		Detail:   joinPresent(fmt.Sprintf("shards with a warning: %d of %d; the first is %s", t.count, c.shards, t.table.Name), c.caught),
 		NextStep: errorcodes.Explain(session.ReasonErrorsCaught, advice.Message{}).NextStep, Command: "weir group shards " + e.group.Name,
 	}
 }

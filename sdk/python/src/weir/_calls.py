@@ -3,9 +3,10 @@
 import asyncio
 import inspect
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
 from contextvars import ContextVar
+from types import FrameType
 from typing import Any
 
 from weir._errors import describe
@@ -177,14 +178,20 @@ class Call:
         self._wake()
 
 
+def awaiting_frames(task: "asyncio.Task[Any]") -> Iterator[FrameType]:
+    """Yields the coroutines of a suspended task, from the outermost inward."""
+    coroutine: Any = task.get_coro()
+    while frame := getattr(coroutine, "cr_frame", None):
+        yield frame
+        coroutine = coroutine.cr_await
+
+
 def _position(task: "asyncio.Task[None]") -> str:
     """Returns the innermost line outside asyncio at which a task is suspended."""
     position = "an unknown line"
-    coroutine: Any = task.get_coro()
-    while frame := getattr(coroutine, "cr_frame", None):
+    for frame in awaiting_frames(task):
         if not frame.f_globals.get("__name__", "").startswith("asyncio."):
             position = f"{frame.f_code.co_filename}:{frame.f_lineno}"
-        coroutine = coroutine.cr_await
     return position
 
 

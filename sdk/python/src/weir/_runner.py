@@ -13,6 +13,7 @@ from weir._failsafe import start_claim
 from weir._lease import DRIFT, now
 from weir._log import log
 from weir._shard import LAPSE, RETRYING, RETURNED, Shard, ownership_of
+from weir._silence import ThreadSilence
 from weir.v1 import session_pb2 as pb
 
 GOODBYE = "NODE_GOODBYE"
@@ -78,6 +79,7 @@ class Runner:
         self._ready_at = -math.inf
         self._stop_reason: str | None = None
         self._stuck = False
+        self._silence = ThreadSilence(shard, self._config.stop_grace)
         self._counted_load = 0
         self._cancelled_at = math.inf
         self._repeated_at = -math.inf
@@ -143,6 +145,8 @@ class Runner:
         call.end_if_loop_is_closed()
         self._watch_event_loop(call)
         self._watch_executor(call)
+        if not call.loop and not self._config.progress_deadline:
+            self._silence.review()
         loss = ownership.loss()
         self._limit_open_calls(is_lost=loss is not None)
         if loss and (loss != RETURNED or self._stop_reason is None):
@@ -261,9 +265,9 @@ class Runner:
         Without a deadline, a healthy handler may be silent while its shard is idle, so the doubt then ends by itself.
         """
         previous = self._handlers.last_fruitless(self.shard.name)
-        deadline = self._config.progress_deadline
-        if previous and (deadline or self._handlers.progress_seen):
-            until = math.inf if deadline else now() + max(MIN_RETRY_STALL, 2 * previous.took)
+        has_deadline = self._config.progress_deadline not in (None, math.inf)
+        if previous and (has_deadline or self._handlers.progress_seen):
+            until = math.inf if has_deadline else now() + max(MIN_RETRY_STALL, 2 * previous.took)
             detail = f"the handler has made no progress since this failure: {previous.detail}"
             self._ownership.set_stall(RETRYING, "HANDLER_RETRYING", detail, previous.since, until=until)
 

@@ -85,6 +85,7 @@ class Ownership:
         self.is_ready = False
         self.progressed_at: float | None = None
         self.reported_progress = 0  # counts the handler's own reports, without the commits
+        self.checks = 0  # counts the calls of `Shard.check`
         self.commits = 0  # of the blocks that have not failed
         self.attachments: dict[Hashable, Any] = {}  # such as a claim at a database
         self.calls = OpenCalls()
@@ -186,6 +187,7 @@ class Shard(Assignment):
         With `Config.failsafe`, it raises `NoLease` while only the lease is missing, and succeeds after a renewal.
         """
         ownership = self._ownership
+        ownership.checks += 1
         ownership.check()
         if ownership.permit:
             if not ownership.period.valid(ownership.tenure.max_write + max(margin, 0.0)):

@@ -65,6 +65,16 @@ class Function:
             self._loops[key] = min(self._offsets_at(step), default=-1) in reached
         return self._loops[key]
 
+    def is_in_sleeping_loop(self, position: Position) -> bool:
+        offsets = self._offsets_at(position)
+        sleeps = self._reachable(offsets, set()) & self._sleeps
+        return bool(self._reachable(sleeps, set()) & offsets)
+
+    def may_repeat_forever(self, position: Position, without: Position) -> bool:
+        """Recognizes a `while` or `async for` loop that needs neither a sleep nor another call."""
+        avoided = self._offsets_at(without) | self._offsets_of(("FOR_ITER",)) | self._sleeps
+        return any(offset in self._reachable(self._graph[offset], avoided) for offset in self._offsets_at(position))
+
     def test_before(self, step: Position) -> Position:
         """Returns the last condition that every path to a step evaluates, or else the step."""
         if step not in self._tests:
@@ -112,6 +122,11 @@ class Function:
 
     def _offsets_of(self, names: tuple[str, ...]) -> set[int]:
         return {instruction.offset for instruction in self._instructions if instruction.opname in names}
+
+    @cached_property
+    def _sleeps(self) -> set[int]:
+        names = (instruction for instruction in self._instructions if instruction.opcode in dis.hasname)
+        return {name.offset for name in names if name.argval == "sleep"}
 
     @cached_property
     def _instructions(self) -> list[dis.Instruction]:

@@ -1,6 +1,7 @@
 """Compares where an error was raised with where a write came from. Only a row without that error gets further."""
 
 from collections.abc import Collection, Iterable, Iterator
+from functools import lru_cache
 from types import FrameType, TracebackType
 from typing import NamedTuple
 
@@ -124,6 +125,20 @@ def shares_loop(path: Path, step: Path, after: Path) -> bool:
     return order(path, after) > 0 and can_fail_again(step, path, after) and can_fail_again(path, step, after)
 
 
+@lru_cache(maxsize=256)
+def follows_poll(path: Path, block: Path) -> bool:
+    """Reports whether a path follows a block in a loop that sleeps, and is in no inner loop that may wait for work."""
+    if order(block, path) >= 0:
+        return False
+    theirs, ours = _after_common_calls(block, path)
+    if ours[0].function.may_repeat_forever(ours[0].position, without=theirs[0].position):
+        return False
+    if any(function.may_repeat_forever(position, without=()) for function, position in ours[1:]):
+        return False
+    callers = path[:len(path) - len(ours)]
+    return any(map(_is_in_sleeping_loop, callers)) or all(map(_is_in_sleeping_loop, (theirs[0], ours[0])))
+
+
 def check_of(failure: Path, is_message: bool) -> Path:
     """Good rows skip a `raise` or an error message too, but they evaluate its condition."""
     depth = max((i for i, point in enumerate(failure) if point.function.package != STANDARD_LIBRARY), default=None)
@@ -157,6 +172,10 @@ def own_entries(error: BaseException) -> Iterator[TracebackType]:
         if not is_plumbing(entry.tb_frame):
             yield entry
         entry = entry.tb_next
+
+
+def _is_in_sleeping_loop(point: Point) -> bool:
+    return point.function.is_in_sleeping_loop(point.position)
 
 
 def _can_skip_any(calls: Path, packages: set[str]) -> bool:

@@ -1,0 +1,185 @@
+"""Without a progress deadline, health warns of a handler that hangs, but not of one that is idle or busy."""
+
+import asyncio
+import math
+import threading
+
+import pytest
+from sql_fixtures import connect_async, health_of, made_up_shard
+
+import weir.sql
+from weir import _silence
+from weir._shard import ownership_of
+from weir._sql import stuck_tasks
+from weir.testing import eventually
+
+
+def test_the_leader_learns_of_a_blocked_thread_unless_it_has_a_deadline(weir_cluster, monkeypatch):
+    def handle(shard):
+        response.wait(30)
+        shard.stopping.wait()
+
+    def is_reported(group):
+        return "may hang" in str(weir_cluster.command("group", "get", group))
+
+    monkeypatch.setattr(_silence, "MAX_SILENCE", 0)
+    response = threading.Event()
+    for group, deadline in [("unlimited", math.inf), ("g", None)]:
+        weir_cluster.start(handle, group, count=1, stop_grace=2, progress_deadline=deadline)
+        weir_cluster.owner(group, "0")
+    eventually(lambda: is_reported("g"))
+    assert not is_reported("unlimited")
+    response.set()
+    eventually(lambda: not is_reported("g"))
+
+
+def test_an_infinite_deadline_asks_for_no_progress_after_a_failure(weir_cluster):
+    def handle(shard):
+        shards.append(shard)
+        if len(shards) > 1:
+            shard.stopping.wait()
+
+    shards = []
+    weir_cluster.start(handle, "g", count=1, progress_deadline=math.inf)
+    eventually(lambda: len(shards) > 1)
+    assert health_of(shards[1]) == "ok"
+
+
+@pytest.mark.parametrize("activity, stop_grace, health", [
+    (repr, 10, "warning"), (repr, 100, "ok"), (weir.Shard.check, 10, "ok"), (weir.Shard.progress, 10, "ok"),
+    (lambda shard: shard.stopping.is_set(), 10, "ok"), (lambda shard: shard.stopping.wait(0), 10, "ok"),
+    (lambda shard: setattr(ownership_of(shard), "is_ready", False), 10, "ok"),
+])
+def test_the_signs_of_life_of_a_thread(monkeypatch, activity, stop_grace, health):
+    shard = made_up_shard("g", 1)
+    shard.ready()
+    silence, end = _silence.ThreadSilence(shard, stop_grace), _silence.now()
+    for seconds_ago in (61, 2, 0):
+        assert health_of(shard) == "ok"
+        monkeypatch.setattr(_silence, "now", lambda: end - seconds_ago)
+        activity(shard)
+        silence.review()
+    assert health_of(shard) == health
+
+
+def test_a_thread_may_wait_for_its_stop(monkeypatch):
+    monkeypatch.setattr(_silence, "MAX_SILENCE", 0)
+    shard = made_up_shard("g", 1)
+    shard.ready()
+    silence = _silence.ThreadSilence(shard, stop_grace=0)
+    threading.Thread(target=shard.stopping.wait, daemon=True).start()
+    eventually(lambda: shard.stopping.is_awaited)
+    silence.review()
+    silence.review()
+    shard.stopping.set()
+    assert health_of(shard) == "ok"
+
+
+async def request():
+    await asyncio.Future()
+
+
+async def messages():
+    yield await request()
+
+
+async def sends_rows(block):
+    while True:
+        rows = await block()
+        for _ in rows:
+            await request()
+            await block()
+        if not rows:
+            await asyncio.sleep(1)
+
+
+async def joins_queue(block):
+    async def one_pass():
+        queue = asyncio.Queue()
+        queue.put_nowait(await block())
+        await queue.join()
+
+    while True:
+        await one_pass()
+        await asyncio.sleep(1)
+
+
+async def hourly(block):
+    while True:
+        await block()
+        await asyncio.sleep(3600)
+
+
+async def throttled_consumer(block):
+    await block()
+    has_message = True
+    while True:
+        if not has_message:
+            await request()
+        await block()
+        has_message = False
+        await asyncio.sleep(0)
+
+
+async def listener(block):
+    while True:
+        try:
+            await block()
+            await request()
+        except OSError:
+            await asyncio.sleep(1)
+
+
+async def debounced(block):
+    while True:
+        await block()
+        await asyncio.Event().wait()
+        await asyncio.sleep(1)
+
+
+async def reconnecting_stream(block):
+    while True:
+        await block()
+        async for _ in messages():
+            await block()
+        await asyncio.sleep(1)
+
+
+async def reconnecting_consumer(block):
+    async def consume():
+        while True:
+            await request()
+
+    while True:
+        await block()
+        await consume()
+        await asyncio.sleep(1)
+
+
+IDLE = [hourly, throttled_consumer, listener, debounced, reconnecting_stream, reconnecting_consumer]
+
+
+@pytest.mark.parametrize("store", ["psycopg"], indirect=True)
+@pytest.mark.parametrize("handle", [sends_rows, joins_queue, *IDLE])
+def test_a_task_is_reported_if_it_has_stopped_polling(store, monkeypatch, handle):
+    async def block():
+        async with db.transaction(shard):
+            return ["row"]
+
+    async def main():
+        task = asyncio.create_task(handle(block))
+        while ownership.commits < (2 if handle is throttled_consumer else 1):
+            await asyncio.sleep(0.01)
+        for silence in (61, 0):
+            ownership.progressed_at = stuck_tasks.now() - silence
+            await asyncio.sleep(0.02)
+            seen.append("hang at test_silence.py:" in str(ownership.report()))
+        task.cancel()
+        await db.close()
+
+    monkeypatch.setattr(stuck_tasks, "REVIEW_EVERY", 0.001)
+    db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address))
+    shard, seen = store.shard(1), []
+    ownership = ownership_of(shard)
+    asyncio.run(main())
+    assert seen == [handle not in IDLE, False]
