@@ -173,6 +173,19 @@ def test_a_heartbeat_is_no_work_if_the_rows_come_from_elsewhere(queue, source, s
     check(Loop(queue, in_one_block, source, "first", heartbeat, number_of_settings=1), send, [1, 0, 0, 0, 0, 0], 0.1)
 
 
+@pytest.mark.parametrize("in_one_block, settings, heartbeat", CHORES)
+@pytest.mark.parametrize("send", [by_row, through_helper])
+def test_settings_and_heartbeats_are_no_work_if_the_rows_are_rare(queue, in_one_block, settings, heartbeat, send):
+    def slow_loop(send, rows):
+        loop(send, rows)
+        queue.rows.clear()
+        queue.time += 19
+
+    loop = Loop(queue, in_one_block, "search", settings, heartbeat)
+    assert "ok" not in queue.run(slow_loop, send, 64, 1, QUIET)[48:]
+    assert set(queue.run(slow_loop, send, 160, 0.1, QUIET)[60:]) == {"ok"}
+
+
 @pytest.mark.parametrize("limit", [1, 2])
 def test_a_heartbeat_thread_is_no_work_while_each_search_is_full(queue, limit):
     queue.limit = limit

@@ -4,7 +4,7 @@ import math
 import os
 from collections.abc import Callable, Hashable
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from weir._errors import NoLease, NotOwner, clip
@@ -69,6 +69,7 @@ class Tenure:
     progress_deadline: float | None
     wake: Callable[[], None]
     lowest_token: Callable[[], int]
+    attachments: dict[Hashable, Any] = field(default_factory=dict, compare=False)
 
 
 class Ownership:

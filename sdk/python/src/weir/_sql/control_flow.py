@@ -5,6 +5,7 @@ import os
 import re
 from collections.abc import Iterable
 from functools import cached_property, lru_cache
+from itertools import islice
 from types import CodeType
 
 # A line, and the place in it. Of two calls in one line, the one that runs first has the lesser position.
@@ -25,7 +26,7 @@ class Function:
         self._positions = _positions_in(code)
         self._skips: dict[tuple[Position, Position | None], bool] = {}
         self._loops: dict[tuple[Position, ...], bool] = {}
-        self._tests: dict[Position, Position] = {}
+        self._tests: dict[Position, list[int]] = {}
         self.package = _package_of(code.co_filename)
 
     @cached_property
@@ -77,13 +78,14 @@ class Function:
 
     def test_before(self, step: Position) -> Position:
         """Returns the last condition that every path to a step evaluates, or else the step."""
-        if step not in self._tests:
-            goal = self._offsets_at(step) & self._reachable([0], set())
-            tests = (offset for offset in reversed(self._graph) if len(self._graph[offset]) > 1)
-            needed = (offset for offset in tests if goal and not goal & self._reachable([0], {offset}))
-            # Python 3.11 gives all jumps of one condition the same position, so this takes that of the operand.
-            self._tests[step] = next((self.position_of(self._operand_of(test)) for test in needed), step)
-        return self._tests[step]
+        tests = self._tests_before(step)
+        # Python 3.11 gives all jumps of one condition the same position, so this takes that of the operand.
+        return self.position_of(self._operand_of(tests[0])) if tests else step
+
+    def has_one_condition(self, step: Position) -> bool:
+        """Reports whether a single condition decides if a `for` loop takes a step for an item."""
+        loops = self._offsets_of(("FOR_ITER",))
+        return [test in loops for test in self._tests_before(step)] == [False, True]
 
     def raises_at(self, position: Position) -> bool:
         return bool(self._offsets_at(position) & self._offsets_of(_RAISES))
@@ -91,9 +93,8 @@ class Function:
     def _can_return_without(self, step: Position) -> bool:
         """Every good row skips a `raise`, so the test before it stands for the step."""
         avoided = self._offsets_at(step)
-        if raises := avoided & self._offsets_of(_RAISES):
-            tests = [offset for offset, targets in self._graph.items() if len(targets) > 1 and offset < min(raises)]
-            avoided.update(tests[-1:])
+        if self.raises_at(step):
+            avoided.update(self._tests_before(step)[:1])
         return bool(self._reachable([0], avoided) & self._offsets_of(_RETURNS))
 
     def _can_visit_without(self, step: Position, via: Position) -> bool:
@@ -104,6 +105,15 @@ class Function:
         visits = self._offsets_at(via) & self._reachable([0], avoided)
         returns = self._offsets_of(_RETURNS)
         return any(self._reachable(self._graph[visit], avoided) & {visit, *returns} for visit in visits)
+
+    def _tests_before(self, step: Position) -> list[int]:
+        """Returns the last two branches on every path to a step, the nearest first."""
+        if step not in self._tests:
+            goal = self._offsets_at(step) & self._reachable([0], set())
+            tests = (offset for offset in reversed(self._graph) if len(self._graph[offset]) > 1)
+            needed = (offset for offset in tests if goal and not goal & self._reachable([0], {offset}))
+            self._tests[step] = list(islice(needed, 2))
+        return self._tests[step]
 
     def _operand_of(self, test: int) -> int:
         earlier = (offset for offset in self._graph if offset < test)

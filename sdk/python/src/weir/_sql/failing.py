@@ -11,10 +11,13 @@ from weir._sql.excuse_limit import ExcuseLimit
 from weir._sql.failures import (
     TRANSIENT, CommitUnknown, RolledBack, classify, is_duplicate, may_mean_no_work, needs_repair,
 )
+from weir._sql.found_rows import FoundRows
 from weir._sql.optional import in_optional_step
 from weir._sql.paths import Path
+from weir._sql.row_ids import RowIds
 from weir._sql.sites import in_view
 from weir._sql.streak import STREAK_LENGTH, Streak
+from weir._sql.worker_streak import WorkerStreak
 
 # After how long a database's failures count as a stall.
 OUTAGE_STALL = 2.0
@@ -73,8 +76,14 @@ class Attempt:
     def follows_failure(self) -> bool:
         return self._streak is not None
 
+    @property
+    def worker_streak(self) -> WorkerStreak | None:
+        return WorkerStreak.find(self._shard, self._key)
+
     def succeeded(self) -> None:
+        self._end_worker_streak()
         if self._end_streak():
+            RowIds.of(self._shard).note_success()
             ownership_of(self._shard).attachments.pop((ExcuseLimit, self._key), None)
 
     def committed(self, caught: Caught) -> None:
@@ -91,6 +100,8 @@ class Attempt:
                 self.note_unproven(caught.unproven_rows, caught.writes.paths())
             return
         ownership_of(self._shard).commits += 1
+        if not streak and (shared := self.worker_streak):
+            shared.note_commit(caught)
         if streak and verdict == Verdict.CLEAN and streak.outlasts(caught):
             if streak.count > 1:
                 streak.empty_poll_at = min(streak.empty_poll_at, streak.count)
@@ -108,19 +119,26 @@ class Attempt:
 
     def note_unproven(
         self, rows: float, writes: list[Path], block: Hashable = None, is_in_other_task: bool = False,
+        found_rows: FoundRows | None = None,
     ) -> None:
         """Takes rows that have either succeeded or bypassed the failing step. They reduce a stall to a warning."""
         streak = self._streak
         if not streak:
             return
+        row_ids = RowIds.of(self._shard)
         if rows and not streak.watch.is_broken(self._shard):
+            self._end_worker_streak()
             streak.balance.add_passes(rows, block)
+            if streak.watch.has_one_condition and not streak.watch.may_be_filtered(writes):
+                row_ids.add_passes(rows, block)
         # Another task may commit between two calls for one row, of which only the first succeeds.
         is_proven = not is_in_other_task and streak.watch.has_succeeded(self._shard)
         streak.certain = 0
-        has_enough = streak.balance.shows_good_rows
+        has_enough = streak.balance.shows_good_rows or (streak.watch.has_one_condition and row_ids.shows_good_rows)
         ownership = ownership_of(self._shard)
-        if is_proven or now() >= streak.until or (has_enough and not streak.watch.may_be_filtered(writes)):
+        is_idle = not rows and (found_rows or streak.found_rows).has_found_nothing
+        has_expired = now() >= streak.until and not is_idle
+        if is_proven or has_expired or (has_enough and not streak.watch.may_be_filtered(writes)):
             self.succeeded()
         elif has_enough and self._may_excuse(streak):
             self._end_streak()
@@ -144,6 +162,10 @@ class Attempt:
         attachments = ownership_of(self._shard).attachments
         limit: ExcuseLimit = attachments.setdefault((ExcuseLimit, self._key), ExcuseLimit(streak))
         return limit.excuses(streak)
+
+    def _end_worker_streak(self) -> None:
+        if shared := self.worker_streak:
+            shared.end()
 
     def _end_streak(self) -> bool:
         ownership = ownership_of(self._shard)
@@ -170,6 +192,8 @@ class Attempt:
             return
         ownership = ownership_of(self._shard)
         streak = self._streak
+        if is_excused or may_mean_no_work(decisive(error)):
+            self._end_worker_streak()
         if not streak or is_excused:
             ownership.clear_stall(self._key)
             streak = Streak(self.began, self._shard.load)
@@ -186,12 +210,17 @@ class Attempt:
         if caught:
             streak.add(caught, ownership.commits)
         streak.watch.note_error(self._shard, error, {step} if step else streak.failing_steps)
+        shared = WorkerStreak.find_or_begin(self._shard, self._key)
+        shared.add(self._shard, caught)
         if streak.is_long:
-            self._report(streak, error)
+            self._report(streak, error, shared)
+        else:
+            shared.warn_if_long(self._shard, self._kind, error, is_between_blocks=bool(step))
 
-    def _report(self, streak: Streak, error: BaseException) -> None:
+    def _report(self, streak: Streak, error: BaseException, shared: WorkerStreak) -> None:
+        has_many_rows = shared.has_several_shards and RowIds.of(self._shard).new_rows >= STREAK_LENGTH
         may_be_one_row = streak.is_sparse and streak.errors == streak.count and not needs_repair(decisive(error))
-        if streak.certain >= STREAK_LENGTH and not may_be_one_row:
+        if streak.certain >= STREAK_LENGTH and (has_many_rows or not may_be_one_row):
             reason = "SHARD_TX_FAILING"
             detail = f"has failed {streak.certain} times in a row, most recently with this error"
         elif streak.balance.has_passes:

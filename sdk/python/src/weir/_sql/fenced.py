@@ -370,7 +370,7 @@ class Fence(ABC, Generic[H]):
             self._expect_response(shard, call)
             guard = guard_for(loan.connection, loan.shared)
             link = guard.link(loan.connection, owner, read_only)
-            is_suspect = call.follows_failure or outer_errors.has_errors(shard)
+            is_suspect = call.follows_failure or bool(call.worker_streak) or outer_errors.needs_statements(shard)
             block = Block(link, self._idle_timeout_of(shard), call.caught or Caught(is_suspect))
             with guard.lent(), link.transacting(), self._rolled_back_on_error(link, loan):
                 block.begin()

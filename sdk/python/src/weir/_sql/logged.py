@@ -13,6 +13,7 @@ from weir._sql import background, outer_errors, spawns
 from weir._sql.caught import Caught
 from weir._sql.inherited import inherit
 from weir._sql.optional import in_optional_step
+from weir._sql.row_ids import RowIds
 
 _listener: ContextVar[Caught | None] = ContextVar("weir_log_listener", default=None)
 
@@ -70,6 +71,9 @@ def open_block() -> Caught | None:
 
 
 def _listen(record: logging.LogRecord) -> None:
+    shard = must_fence.get()
+    if isinstance(shard, Shard) and not in_optional_step.get():
+        RowIds.of(shard).note_failure(record)
     error = _error_of(record)
     if error is not None:
         background.note_logged(error)
@@ -79,7 +83,7 @@ def _listen(record: logging.LogRecord) -> None:
         _note_warning()
     elif listener := open_block():
         listener.note_logged(error, record.levelno)
-    elif isinstance(shard := must_fence.get(), Shard):
+    elif isinstance(shard, Shard):
         outer_errors.note_logged(shard, error, record.levelno)
 
 

@@ -18,6 +18,7 @@ from weir._sql.outer_series import Logged, Series
 from weir._sql.paths import Path, current_path, whole_path_of
 from weir._sql.rows_per_call import chunk_size
 from weir._sql.streak import OUTAGE_MEMORY
+from weir._sql.worker_streak import WorkerStreak
 
 _KIND = "a step outside its transactions"
 _STEPS = "the steps whose errors the current series has counted"
@@ -52,13 +53,23 @@ def note_warning(shard: Shard) -> None:
     Attempt(shard, _KIND, None).note_failed_rows(1)
 
 
-def has_errors(shard: Shard) -> bool:
+def needs_statements(shard: Shard) -> bool:
+    return _has_errors(shard) or bool(_worker_streak(shard))
+
+
+def _worker_streak(shard: Shard) -> WorkerStreak | None:
+    return WorkerStreak.find(shard, (_KIND, None))
+
+
+def _has_errors(shard: Shard) -> bool:
     attachments = ownership_of(shard).attachments
     return Logged in attachments or Series in attachments
 
 
 def note_commit(shard: Shard, caught: Caught) -> None:
-    if not has_errors(shard):
+    if shared := _worker_streak(shard):
+        shared.note_block_beside_step(shard, caught, _has_errors(shard))
+    if not _has_errors(shard):
         return
     attachments = ownership_of(shard).attachments
     logged: Logged | None = attachments.pop(Logged, None)
@@ -105,7 +116,7 @@ def _note_retried(shard: Shard, logged: Logged) -> None:
 
 def _note_unproven(shard: Shard, series: Series, calls: float, block: Path) -> None:
     attempt = Attempt(shard, _KIND, None)
-    attempt.note_unproven(calls, [block], block, series.is_in_other_task(block))
+    attempt.note_unproven(calls, [block], block, series.is_in_other_task(block), series.found_rows)
     if not attempt.follows_failure:
         end_series(shard)
 

@@ -141,13 +141,18 @@ def follows_poll(path: Path, block: Path) -> bool:
 
 def check_of(failure: Path, is_message: bool) -> Path:
     """Good rows skip a `raise` or an error message too, but they evaluate its condition."""
-    depth = max((i for i, point in enumerate(failure) if point.function.package != STANDARD_LIBRARY), default=None)
+    depth = _innermost_depth(failure)
     if depth is None:
         return failure
     function, position = failure[depth]
     if not is_message and not function.raises_at(position):
         return failure
     return (*failure[:depth], Point(function, function.test_before(position)))
+
+
+def has_one_condition(message: Path) -> bool:
+    depth = _innermost_depth(message)
+    return depth is not None and message[depth].function.has_one_condition(message[depth].position)
 
 
 def is_other_branch(path: Path, failure: Path, check: Path) -> bool:
@@ -172,6 +177,10 @@ def own_entries(error: BaseException) -> Iterator[TracebackType]:
         if not is_plumbing(entry.tb_frame):
             yield entry
         entry = entry.tb_next
+
+
+def _innermost_depth(path: Path) -> int | None:
+    return max((i for i, point in enumerate(path) if point.function.package != STANDARD_LIBRARY), default=None)
 
 
 def _is_in_sleeping_loop(point: Point) -> bool:

@@ -68,7 +68,8 @@ class Streak:
     def outlasts(self, commit: Caught) -> bool:
         """Reports whether a commit has not reached the step that fails. Any handler that keeps up has empty polls."""
         skips_savepoint = self.in_savepoints and commit.savepoints <= commit.rollbacks
-        return now() < self.until and (skips_savepoint or self._is_empty(commit))
+        is_open = now() < self.until or self._has_found_nothing(commit)  # the rows of a quiet shard may be hours apart
+        return is_open and (skips_savepoint or self._is_empty(commit))
 
     def may_be_bypassed(self, commit: Caught) -> bool:
         """Takes a commit without errors, whose rows need not have taken the failing steps."""
@@ -88,6 +89,12 @@ class Streak:
     def note_rows(self, block: Caught, load: int) -> None:
         self.found_rows.note_block((), block.writes, is_in_other_task=False, rows_per_call=1)
         self.found_rows.note_load(load, rows_per_call=1)
+
+    def _has_found_nothing(self, commit: Caught) -> bool:
+        """A search for a duplicate finds nothing either, but a write of the row follows it."""
+        writes = commit.writes
+        may_be_heartbeat = not writes.is_more_than_heartbeat and self.may_be_bypassed(commit)
+        return 0 in writes.row_counts and (not writes.most_rows_written or may_be_heartbeat)
 
     def _is_empty(self, commit: Caught) -> bool:
         """An empty poll may also write, such as a heartbeat, and may read its settings before it looks for work."""

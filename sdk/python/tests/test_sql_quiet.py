@@ -1,0 +1,133 @@
+"""With little traffic, a shard has few errors in an outage, and the retries of bad rows outnumber its good rows."""
+
+import logging
+from contextvars import copy_context
+from itertools import count
+
+import pytest
+from sql_fixtures import health_of, made_up_shard
+from sql_queue import Queue, Row, branch_last, charge
+
+from weir._calls import must_fence
+from weir._shard import ownership_of
+
+pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
+layouts = pytest.mark.parametrize("layout", ["one_block", "block_per_row", "rolled_back", "between_blocks", "threads"])
+
+
+@pytest.fixture
+def queue(store, monkeypatch):
+    return Queue(store, monkeypatch)
+
+
+def run_worker(queue, layout, rows, shard_count, pause, style=branch_last):
+    """Gives the rows to the shards in turn, with empty polls in between. Returns the worst health after each row."""
+    def poll(shard, batch):
+        queue.shard = shard
+        must_fence.set(shard)
+        getattr(queue, layout)(style, batch)
+
+    shards = [made_up_shard(queue.store.group, 1 + i, str(i), shard_count) for i in range(shard_count)]
+    for shard in shards:
+        ownership_of(shard).tenure = ownership_of(shards[0]).tenure
+    seen = ""
+    for number, row in enumerate(rows):
+        for shard, batch in [(shards[number % shard_count], [Row(row == "x")]), *((each, []) for each in shards)]:
+            copy_context().run(poll, shard, batch)
+            queue.time += pause * len(batch)
+        seen += max((health_of(shard)[0] for shard in shards), key="ows".index)
+    return seen
+
+
+@layouts
+@pytest.mark.parametrize("shard_count", [2, 16])
+def test_the_errors_of_a_workers_shards_add_up_until_any_has_a_good_row(queue, layout, shard_count):
+    assert run_worker(queue, layout, "xxxxxx.xx", shard_count, pause=20) == "oooowwooo"
+
+
+@layouts
+def test_a_brief_outage_of_many_shards_is_not_reported(queue, layout):
+    assert set(run_worker(queue, layout, "x" * 8, shard_count=8, pause=5)) == {"o"}
+
+
+def test_the_retries_of_one_shard_get_more_time(queue):
+    assert set(run_worker(queue, "one_block", "x" * 8, shard_count=1, pause=20)) == {"o"}
+
+
+@layouts
+def test_errors_add_up_although_the_rows_are_minutes_apart(queue, layout):
+    assert run_worker(queue, layout, "xxxxxx.x", shard_count=1, pause=200).replace("s", "w") == "oooowwoo"
+
+
+@pytest.mark.parametrize("shard_count, rows, health", [(2, 100, "s"), (2, 2, "w"), (1, 100, "w")])
+def test_single_errors_are_a_stall_if_they_are_those_of_many_rows(queue, shard_count, rows, health):
+    def logs_id(row, save):
+        try:
+            charge(row)
+        except ValueError:
+            logging.exception("row %s has failed", next(numbers) % rows)
+            save()
+
+    numbers = count()
+    assert run_worker(queue, "one_block", "x" * 30, shard_count, 2, logs_id)[-1] == health
+
+
+def checks_results(results, save):
+    for number, status in results:
+        if status == "done":
+            save()
+        else:
+            logging.error("row %s was rejected", number)
+            save()
+
+
+def formats_message(results, save):
+    for number, status in results:
+        if status != "done":
+            logging.error(f"row {number} was rejected")
+        save()
+
+
+def logs_customer(results, save):
+    for _, status in results:
+        if status == "done":
+            save()
+        elif status == "given up":
+            save()
+        else:
+            logging.error("a row of customer %s was rejected", 7)
+            save()
+
+
+def only_failures(message):
+    def check(failures, save):
+        for number, status in failures:
+            if status == "rejected":
+                logging.error(message.format(number))
+            save()
+
+    return check
+
+
+def run_bulk(queue, layout, check, batches):
+    def poll(*_):
+        getattr(queue, layout)(check, next(remaining))
+
+    remaining = iter(batches)
+    queue.each = lambda check, results, save: check(results, save)
+    return queue.run(poll, None, len(batches), 0)
+
+
+@pytest.mark.parametrize("layout", ["one_block", "between_blocks"])
+@pytest.mark.parametrize("check", [checks_results, formats_message])
+def test_rows_that_a_bulk_request_keeps_rejecting_count_once(queue, layout, check):
+    batches = [[(1, "rejected")], [], [(2, "rejected")], [], [(3, "done")], []] * 20
+    assert set(run_bulk(queue, layout, check, batches)) == {"ok"}
+
+
+@pytest.mark.parametrize("layout", ["one_block", "between_blocks"])
+@pytest.mark.parametrize("check", [logs_customer, *map(only_failures, ["row {}", "status 503", "rejected"])])
+def test_rows_that_are_given_up_do_not_hide_that_a_bulk_request_rejects_all(queue, layout, check):
+    batches = [[(number, status)] for number in range(30) for status in ("rejected", "rejected", "given up")]
+    assert "ok" not in run_bulk(queue, layout, check, batches)[40:]
+    assert "note_success" in ownership_of(queue.shard).report().detail
