@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from sql_fixtures import health_of
 
 from weir._calls import in_call, must_fence
-from weir._sql import balance, failing, outer_errors, outer_series, streak, worker_streak
+from weir._sql import balance, failing, outer_errors, outer_series, row_ids, streak, worker_streak
 
 
 @dataclass
@@ -59,7 +59,7 @@ class Queue:
         store.plain(store.insert(0))
         monkeypatch.setattr(logging.Logger, "handle", lambda *_: None)  # formatting the tracebacks is slow
         self.time = streak.now()
-        for module in (balance, failing, outer_errors, outer_series, streak, worker_streak):
+        for module in (balance, failing, outer_errors, outer_series, row_ids, streak, worker_streak):
             monkeypatch.setattr(module, "now", lambda: self.time)
         monkeypatch.setattr("weir._shard.now", lambda: self.time)
 

@@ -11,6 +11,7 @@ import weir.sql
 from weir import _silence
 from weir._shard import ownership_of
 from weir._sql import stuck_tasks
+from weir._sql.waits import THREADS
 from weir.testing import eventually
 
 
@@ -19,16 +20,20 @@ def test_the_leader_learns_of_a_blocked_thread_unless_it_has_a_deadline(weir_clu
         response.wait(30)
         shard.stopping.wait()
 
+    async def idle(shard):
+        await asyncio.Future()
+
     def is_reported(group):
         return "may hang" in str(weir_cluster.command("group", "get", group))
 
     monkeypatch.setattr(_silence, "MAX_SILENCE", 0)
     response = threading.Event()
-    for group, deadline in [("unlimited", math.inf), ("g", None)]:
-        weir_cluster.start(handle, group, count=1, stop_grace=2, progress_deadline=deadline)
+    for group, function, deadline in [("task", idle, None), ("unlimited", handle, math.inf), ("g", handle, None)]:
+        weir_cluster.start(function, group, count=1, stop_grace=2, progress_deadline=deadline)
         weir_cluster.owner(group, "0")
     eventually(lambda: is_reported("g"))
     assert not is_reported("unlimited")
+    assert not is_reported("task")
     response.set()
     eventually(lambda: not is_reported("g"))
 
@@ -62,12 +67,13 @@ def test_the_signs_of_life_of_a_thread(monkeypatch, activity, stop_grace, health
     assert health_of(shard) == health
 
 
-def test_a_thread_may_wait_for_its_stop(monkeypatch):
+@pytest.mark.parametrize("wait", [lambda shard: shard.stopping.wait(), lambda shard: THREADS.pause(shard, 60)])
+def test_a_thread_may_wait_for_its_stop(monkeypatch, wait):
     monkeypatch.setattr(_silence, "MAX_SILENCE", 0)
     shard = made_up_shard("g", 1)
     shard.ready()
     silence = _silence.ThreadSilence(shard, stop_grace=0)
-    threading.Thread(target=shard.stopping.wait, daemon=True).start()
+    threading.Thread(target=wait, args=[shard], daemon=True).start()
     eventually(lambda: shard.stopping.is_awaited)
     silence.review()
     silence.review()

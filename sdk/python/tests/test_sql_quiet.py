@@ -1,8 +1,10 @@
 """With little traffic, a shard has few errors in an outage, and the retries of bad rows outnumber its good rows."""
 
 import logging
+from contextlib import suppress
 from contextvars import copy_context
 from itertools import count
+from queue import Empty
 
 import pytest
 from sql_fixtures import health_of, made_up_shard
@@ -48,6 +50,21 @@ def test_the_errors_of_a_workers_shards_add_up_until_any_has_a_good_row(queue, l
 @layouts
 def test_a_brief_outage_of_many_shards_is_not_reported(queue, layout):
     assert set(run_worker(queue, layout, "x" * 8, shard_count=8, pause=5)) == {"o"}
+
+
+def test_errors_do_not_add_up_if_good_rows_leave_no_trace(queue):
+    queue.from_broker = lambda style, rows: queue.each(style, rows, queue.save_in_block)
+    assert set(run_worker(queue, "from_broker", "x." * 8, 16, 20, lambda row, _: charge(row))) == {"o"}
+
+
+def test_errors_that_may_mean_no_work_do_not_add_up(queue):
+    def take(_, rows):
+        for _ in rows:
+            with suppress(Empty), queue.store.db.transaction(queue.shard):
+                raise Empty
+
+    queue.take = take
+    assert set(run_worker(queue, "take", "x" * 8, shard_count=8, pause=20)) == {"o"}
 
 
 def test_the_retries_of_one_shard_get_more_time(queue):
@@ -99,6 +116,15 @@ def logs_customer(results, save):
             save()
 
 
+def gives_up_first(results, save):
+    for _ in [status for _, status in results if status == "given up"]:
+        save()
+    for status in [status for _, status in results if status != "given up"]:
+        if status == "rejected":
+            logging.error("a row of customer %s was rejected", 7)
+        save()
+
+
 def only_failures(message):
     def check(failures, save):
         for number, status in failures:
@@ -126,8 +152,15 @@ def test_rows_that_a_bulk_request_keeps_rejecting_count_once(queue, layout, chec
 
 
 @pytest.mark.parametrize("layout", ["one_block", "between_blocks"])
-@pytest.mark.parametrize("check", [logs_customer, *map(only_failures, ["row {}", "status 503", "rejected"])])
-def test_rows_that_are_given_up_do_not_hide_that_a_bulk_request_rejects_all(queue, layout, check):
-    batches = [[(number, status)] for number in range(30) for status in ("rejected", "rejected", "given up")]
+@pytest.mark.parametrize("check, size", [
+    (logs_customer, 1), (gives_up_first, 1), (only_failures("server 7"), 2),
+    *((only_failures(message), 1) for message in ["row {}", "status 503", "rejected"]),
+])
+def test_rows_that_are_given_up_do_not_hide_that_a_bulk_request_rejects_all(queue, layout, check, size):
+    batches = [[(number, status)] * size for number in range(30) for status in ("rejected", "rejected", "given up")]
     assert "ok" not in run_bulk(queue, layout, check, batches)[40:]
+
+
+def test_the_warning_names_a_remedy_if_some_rows_may_have_succeeded(queue):
+    run_bulk(queue, "one_block", only_failures("rejected"), [[(1, "done")], [(2, "rejected")]] * 20)
     assert "note_success" in ownership_of(queue.shard).report().detail

@@ -132,6 +132,20 @@ def test_an_error_that_the_handler_receives_or_calls_optional_is_no_lost_work(we
     assert set(healths(weir_cluster, start, consume, "x" * 6)) == {"ok"}
 
 
+def test_a_consumer_that_is_submitted_again_replaces_the_dead_one(weir_cluster):
+    async def start(work, rows):
+        if rows == "x":
+            return await pool(work, rows)
+        return threads.submit(work, iter(finished.wait, True))
+
+    finished = threading.Event()
+    with ThreadPoolExecutor(1) as threads:
+        try:
+            assert healths(weir_cluster, start, consume, "x.") == ["warning", "ok"]
+        finally:
+            finished.set()
+
+
 def test_a_job_whose_function_has_returned_before_is_no_consumer(weir_cluster):
     assert healths(weir_cluster, pool, consume, ".x") == ["ok", "ok"]
 

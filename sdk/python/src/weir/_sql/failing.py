@@ -83,7 +83,6 @@ class Attempt:
     def succeeded(self) -> None:
         self._end_worker_streak()
         if self._end_streak():
-            RowIds.of(self._shard).note_success()
             ownership_of(self._shard).attachments.pop((ExcuseLimit, self._key), None)
 
     def committed(self, caught: Caught) -> None:
@@ -125,16 +124,15 @@ class Attempt:
         streak = self._streak
         if not streak:
             return
-        row_ids = RowIds.of(self._shard)
         if rows and not streak.watch.is_broken(self._shard):
             self._end_worker_streak()
             streak.balance.add_passes(rows, block)
             if streak.watch.has_one_condition and not streak.watch.may_be_filtered(writes):
-                row_ids.add_passes(rows, block)
+                streak.checked_rows[block] += rows
         # Another task may commit between two calls for one row, of which only the first succeeds.
         is_proven = not is_in_other_task and streak.watch.has_succeeded(self._shard)
         streak.certain = 0
-        has_enough = streak.balance.shows_good_rows or (streak.watch.has_one_condition and row_ids.shows_good_rows)
+        has_enough = streak.balance.shows_good_rows or RowIds.of(self._shard).shows_good_rows(streak)
         ownership = ownership_of(self._shard)
         is_idle = not rows and (found_rows or streak.found_rows).has_found_nothing
         has_expired = now() >= streak.until and not is_idle
@@ -218,7 +216,7 @@ class Attempt:
             shared.warn_if_long(self._shard, self._kind, error, is_between_blocks=bool(step))
 
     def _report(self, streak: Streak, error: BaseException, shared: WorkerStreak) -> None:
-        has_many_rows = shared.has_several_shards and RowIds.of(self._shard).new_rows >= STREAK_LENGTH
+        has_many_rows = shared.has_several_shards and RowIds.of(self._shard).new_rows(streak.since) >= STREAK_LENGTH
         may_be_one_row = streak.is_sparse and streak.errors == streak.count and not needs_repair(decisive(error))
         if streak.certain >= STREAK_LENGTH and (has_many_rows or not may_be_one_row):
             reason = "SHARD_TX_FAILING"

@@ -1,13 +1,17 @@
 """Tells the retries of a few bad rows from the failures of many, by the ids in a handler's log messages."""
 
 import logging
+import math
 import re
-from collections.abc import Hashable
 from uuid import UUID
 
+from weir._lease import now
 from weir._shard import Shard, ownership_of
+from weir._sql.streak import OUTAGE_MEMORY, Streak
 
-MAX_REMEMBERED, MAX_TEXT = 1000, 200
+MAX_REMEMBERED, MAX_TEXT = 200, 200
+# An id that recurs sooner is shared by the rows of a batch, as that of a customer or a server is.
+MIN_RETRY_PAUSE = 0.1
 _WORD = re.compile(r"\w+")
 _HTTP_ERROR = re.compile(r"[45]\d\d")
 
@@ -16,8 +20,9 @@ class RowIds:
     """A message that also has the attempt's number makes each retry look like another row."""
 
     def __init__(self) -> None:
-        self._seen: set[int] = set()
-        self.note_success()
+        self._first_seen: dict[int, float] = {}  # by the hash of a message's ids
+        self._last_seen: dict[int, float] = {}
+        self._unidentified_at = -math.inf  # the latest failure that may have been any row's
 
     @staticmethod
     def of(shard: Shard) -> "RowIds":
@@ -25,28 +30,27 @@ class RowIds:
         ids: RowIds = attachments.get(RowIds) or attachments.setdefault(RowIds, RowIds())
         return ids
 
-    def note_success(self) -> None:
-        self.new_rows = 0  # have failed for the first time
-        self._lacks_ids = False
-        self._passes: dict[Hashable, float] = {}  # by block, as in balance.py
-
     def note_failure(self, record: logging.LogRecord) -> None:
         ids = _ids_in(record)
-        if not ids:
-            self._lacks_ids = True
-        elif hash(ids) not in self._seen:
-            if len(self._seen) >= MAX_REMEMBERED:
-                self._seen.clear()
-            self._seen.add(hash(ids))
-            self.new_rows += 1
+        key = hash(ids)
+        is_full = len(self._first_seen) >= MAX_REMEMBERED
+        if is_full or not ids or now() - self._last_seen.get(key, -math.inf) < MIN_RETRY_PAUSE:
+            self._unidentified_at = now()
+        if is_full:
+            self._first_seen = dict(list(self._first_seen.copy().items())[MAX_REMEMBERED // 2:])
+            self._last_seen = {}
+        self._first_seen.setdefault(key, now())
+        self._last_seen[key] = now()
 
-    def add_passes(self, rows: float, block: Hashable) -> None:
-        self._passes[block] = self._passes.get(block, 0) + rows
+    def new_rows(self, since: float) -> int:
+        """Counts the rows that have failed for the first time."""
+        return sum(time >= since for time in self._first_seen.copy().values())
 
-    @property
-    def shows_good_rows(self) -> bool:
-        """However often a row fails, it is given up only once."""
-        return not self._lacks_ids and max(self._passes.copy().values(), default=0) > self.new_rows
+    def shows_good_rows(self, streak: Streak) -> bool:
+        """However often a row fails, it is given up only once. It may have failed shortly before the series."""
+        since = streak.since - OUTAGE_MEMORY
+        passes = max(streak.checked_rows.copy().values(), default=0)
+        return passes > 0 and self._unidentified_at < since and passes > self.new_rows(since)
 
 
 def _ids_in(record: logging.LogRecord) -> tuple[str, ...]:
