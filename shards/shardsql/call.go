@@ -183,7 +183,7 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 			return err
 		}
 		c.claim.outage.end()
-		c.shard.NoteProgress()
+		c.shard.NoteCommit()
 		return nil
 	})
 }

@@ -442,6 +442,29 @@ func TestIdlePollMeetsTheProgressDeadline(t *testing.T) {
 	})
 }
 
+func (s *scene) leaderHasSeenProgress(t *testing.T) (seen bool) {
+	client := s.cluster.Client()
+	for shard, err := range client.Shards(t.Context(), &weirv1.ListShardsRequest{Group: "g"}) {
+		require.NoError(t, err)
+		resp, err := weirv1.NewDispatchersClient(client).GetDispatcher(t.Context(), &weirv1.GetDispatcherRequest{Dispatcher: shard.GetDispatcher()})
+		require.NoError(t, err)
+		seen = resp.GetDispatcher().GetProgress().GetIdle()
+	}
+	return seen
+}
+
+func TestTheFirstCommitsDoNotShowThatAHandlerWorks(t *testing.T) {
+	for deadline, needed := range map[time.Duration]int{0: 1, 20 * time.Second: 2, time.Minute: 3, time.Hour: 1} {
+		inHandlerWith(t, shards.Config{ProgressDeadline: deadline}, func(ctx context.Context, t *testing.T, s *scene) {
+			for commits := 1; commits <= needed; commits++ {
+				require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil }))
+				time.Sleep(2750 * time.Millisecond)
+				require.Equal(t, commits == needed, s.leaderHasSeenProgress(t), "commit %d with a deadline of %v", commits, deadline)
+			}
+		})
+	}
+}
+
 func TestSlowFunctionShowsInHealthUnlessItHasADeadline(t *testing.T) {
 	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
 		bounded, cancel := context.WithTimeout(ctx, time.Hour)

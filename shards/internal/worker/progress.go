@@ -12,6 +12,10 @@ import (
 // minRetryStall is the shortest time for which a handler without a progress deadline is doubted; see beginProgress.
 const minRetryStall = time.Minute
 
+// Commits alone must span a tenth of the deadline, up to maxProbation, to show that a handler works. That does not apply beyond
+// maxProbationDeadline, where the second commit may be hours away.
+const maxProbation, maxProbationDeadline = 5 * time.Second, 5 * time.Minute
+
 // progress records whether a handler gets work done. Its times are readings of the node's elapsed time.
 type progress struct {
 	// These are set before the handler is called.
@@ -21,6 +25,8 @@ type progress struct {
 	made    atomic.Bool
 	last    atomic.Int64 // maintained only if there is a deadline
 	reports atomic.Uint64
+
+	probationEnd atomic.Int64 // zero until the first commit
 }
 
 // RequestKey marks the context of a request to a service, whose errors may be its caller's.
@@ -35,12 +41,29 @@ func (s *Shard) ReportProgress() {
 // ReportedProgress returns a number that grows whenever the handler itself reports progress or load.
 func (s *Shard) ReportedProgress() uint64 { return s.progress.reports.Load() + s.load.Load() }
 
-// NoteProgress records that the handler is working.
-func (s *Shard) NoteProgress() {
+// NoteCommit is NoteProgress for a fenced transaction. The first ones may only fetch the row on which the last handler has hung.
+func (s *Shard) NoteCommit() {
+	if deadline := s.worker.ProgressDeadline; deadline > 0 && deadline <= maxProbationDeadline && !s.progress.made.Load() {
+		now := s.worker.Node.Elapsed()
+		s.progress.probationEnd.CompareAndSwap(0, int64(now+min(deadline/10, maxProbation)))
+		if int64(now) < s.progress.probationEnd.Load() {
+			s.restartDeadline()
+			return
+		}
+	}
+	s.NoteProgress()
+}
+
+func (s *Shard) restartDeadline() {
 	s.polls.noteProgress()
 	if s.worker.ProgressDeadline > 0 {
 		s.progress.last.Store(int64(s.worker.Node.Elapsed()))
 	}
+}
+
+// NoteProgress records that the handler is working.
+func (s *Shard) NoteProgress() {
+	s.restartDeadline()
 	if !s.progress.made.Load() && !s.progress.made.Swap(true) {
 		s.worker.fruitless.progressSeen.Store(true)
 		s.ClearStall(&s.progress)
