@@ -3,12 +3,13 @@
 import asyncio
 import math
 import threading
+from dataclasses import replace
 
 import pytest
 from sql_fixtures import connect_async, health_of, made_up_shard
 
 import weir.sql
-from weir import _silence
+from weir import _shard, _silence
 from weir._shard import ownership_of
 from weir._sql import stuck_tasks
 from weir._sql.waits import THREADS
@@ -48,6 +49,20 @@ def test_an_infinite_deadline_asks_for_no_progress_after_a_failure(weir_cluster)
     weir_cluster.start(handle, "g", count=1, progress_deadline=math.inf)
     eventually(lambda: len(shards) > 1)
     assert health_of(shards[1]) == "ok"
+
+
+@pytest.mark.parametrize("store", ["sqlite3"], indirect=True)
+@pytest.mark.parametrize("deadline, commits", [(60, 3), (10, 2), (None, 1), (3600, 1)])
+def test_the_first_commits_of_a_retry_do_not_show_that_it_works(store, monkeypatch, deadline, commits):
+    shard, began = store.shard(1), _shard.now()
+    ownership = ownership_of(shard)
+    ownership.tenure = replace(ownership.tenure, progress_deadline=deadline)
+    ownership.set_stall(_shard.RETRYING, "HANDLER_RETRYING", "", began)
+    for commit in range(commits):
+        assert (health_of(shard), ownership.has_worked) == ("stalled", False)
+        monkeypatch.setattr(_shard, "now", lambda: began + 2.75 * commit)
+        store.db.run(shard, lambda _: None)
+    assert (health_of(shard), ownership.has_worked) == ("ok", True)
 
 
 @pytest.mark.parametrize("activity, stop_grace, health", [
@@ -154,7 +169,8 @@ async def reconnecting_stream(block):
 async def reconnecting_consumer(block):
     async def consume():
         while True:
-            await request()
+            for _ in await request():
+                await block()
 
     while True:
         await block()

@@ -76,8 +76,10 @@ def test_errors_add_up_although_the_rows_are_minutes_apart(queue, layout):
     assert run_worker(queue, layout, "xxxxxx.x", shard_count=1, pause=200).replace("s", "w") == "oooowwoo"
 
 
-@pytest.mark.parametrize("shard_count, rows, health", [(2, 100, "s"), (2, 2, "w"), (1, 100, "w")])
-def test_single_errors_are_a_stall_if_they_are_those_of_many_rows(queue, shard_count, rows, health):
+@pytest.mark.parametrize("shard_count, rows, errors, health", [
+    (2, 100, 30, "s"), (2, 2, 30, "w"), (1, 100, 30, "w"), (2, 100, 10, "w"), (2, 2, 10, "o"),
+])
+def test_the_errors_of_many_rows_weigh_more_than_the_retries_of_a_few(queue, shard_count, rows, errors, health):
     def logs_id(row, save):
         try:
             charge(row)
@@ -86,7 +88,7 @@ def test_single_errors_are_a_stall_if_they_are_those_of_many_rows(queue, shard_c
             save()
 
     numbers = count()
-    assert run_worker(queue, "one_block", "x" * 30, shard_count, 2, logs_id)[-1] == health
+    assert run_worker(queue, "one_block", "x" * errors, shard_count, 10, logs_id)[-1] == health
 
 
 def checks_results(results, save):

@@ -68,6 +68,24 @@ def in_task(row, save):
     save()
 
 
+async def charge_and_clean_up(row):
+    try:
+        status = 500 if row.is_bad else 200
+        if status != 200:
+            raise ValueError("declined")
+    finally:
+        await asyncio.sleep(0)
+
+
+def gathered(row, save):
+    async def gather():
+        return await asyncio.gather(*map(charge_and_clean_up, [row] if row else []), return_exceptions=True)
+
+    for error in filter(None, asyncio.run(gather())):
+        logging.error("failed: %r", error)
+    save()
+
+
 def check_filter(queue, layout, style):
     def with_drafts(style, rows):
         getattr(queue, layout)(style, [None] * 4 + rows)
@@ -80,7 +98,7 @@ def check_filter(queue, layout, style):
 
 @needs_monitoring
 @layouts
-@pytest.mark.parametrize("style", [own_function, library, in_pool, in_task, bug_in_branch])
+@pytest.mark.parametrize("style", [own_function, library, in_pool, in_task, gathered, bug_in_branch])
 def test_a_filter_does_not_hide_a_call_that_always_fails(queue, layout, style):
     check_filter(queue, layout, style)
 

@@ -60,16 +60,21 @@ async def call(work, rows):
     work(rows)
 
 
+async def unread(future):
+    await asyncio.wait([future])
+    return future
+
+
 async def task(work, rows):
-    return await asyncio.wait([asyncio.create_task(call(work, rows))])
+    return await unread(asyncio.create_task(call(work, rows)))
 
 
 async def to_thread(work, rows):
-    return await asyncio.wait([asyncio.create_task(asyncio.to_thread(work, rows))])
+    return await unread(asyncio.create_task(asyncio.to_thread(work, rows)))
 
 
 async def executor(work, rows):
-    return await asyncio.wait([asyncio.get_running_loop().run_in_executor(None, work, rows)])
+    return await unread(asyncio.get_running_loop().run_in_executor(None, work, rows))
 
 
 async def read_exception(work, rows):
@@ -108,6 +113,8 @@ def healths(weir_cluster, start, work, batches):
             await asyncio.sleep(0.01)
             shard.progress()
             seen.append(health_of(shard))
+        for future in filter(None, kept):
+            future.exception()  # or the garbage collector would log it inside the handler of a later test
         result.set_result(seen)
         await asyncio.Event().wait()
 
@@ -136,7 +143,7 @@ def test_a_consumer_that_is_submitted_again_replaces_the_dead_one(weir_cluster):
     async def start(work, rows):
         if rows == "x":
             return await pool(work, rows)
-        return threads.submit(work, iter(finished.wait, True))
+        threads.submit(work, iter(finished.wait, True))
 
     finished = threading.Event()
     with ThreadPoolExecutor(1) as threads:

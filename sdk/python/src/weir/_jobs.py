@@ -18,8 +18,8 @@ from typing import Any, NamedTuple
 from weir._lease import now
 from weir._log import log
 
-# Integrations add functions that are told of a handler's new job: its pool or loop, future, function and caller.
-job_listeners: list[Callable[[object, Any, object, FrameType], None]] = []
+# Integrations add functions that enclose the submission of a handler's job. They take the arguments of `submit_job`.
+job_wrappers: list[Callable[[object, object, FrameType, Callable[[], Any]], Any]] = []
 
 _current: ContextVar["Jobs | None"] = ContextVar("weir_jobs", default=None)
 
@@ -98,10 +98,14 @@ def _run_in_executor(original: Callable[..., Any], executor: Any, func: Callable
     if jobs is None:
         return original(executor, func, *args)
     submit = executor.submit if executor is not None else partial(_submit_to_default, original)
-    future = original(_Followed(jobs, submit), func, *args)
-    for listener in job_listeners:
-        listener(future.get_loop(), future, func, sys._getframe(1))
-    return future
+    return submit_job(jobs, func, sys._getframe(1), partial(original, _Followed(jobs, submit), func, *args))
+
+
+def submit_job(receiver: object, function: object, caller: FrameType, submit: Callable[[], Any]) -> Any:
+    """Calls `submit`, and returns its future."""
+    for wrapper in job_wrappers:
+        submit = partial(wrapper, receiver, function, caller, submit)
+    return submit()
 
 
 class _Followed(NamedTuple):

@@ -67,7 +67,7 @@ class Placement:
         """Adds the load and the stall to a heartbeat, if they have changed."""
         stall = ownership_of(shard).report()
         load = shard.load & MASK
-        idle = not load and ownership_of(shard).progressed_at is not None
+        idle = not load and ownership_of(shard).has_worked
         state = (load, stall.reason, stall.detail, idle) if stall else (load, "", "", idle)
         if state == self.progress_sent:
             return

@@ -11,6 +11,7 @@ from weir._errors import NoLease, NotOwner, clip
 from weir._keys import Keys, parse_predecessors
 from weir._lease import Period, now
 from weir._open_calls import OpenCalls
+from weir._open_jobs import OpenJobs, note_activity
 from weir._permit import Permit
 from weir._stopping import Stopping
 from weir.v1.session_pb2 import Work
@@ -19,6 +20,9 @@ from weir.v1.session_pb2 import Work
 MAX_STALL_DETAIL = 512
 # This reason is sent like that of a stall, but is only a warning: the shard may be working.
 ERRORS_CAUGHT = "SHARD_ERRORS_CAUGHT"
+# Commits alone must span a tenth of the deadline, up to the first limit, to show that a handler works. That does not
+# apply to a deadline beyond the second limit, where the next commit may be hours away.
+MAX_PROBATION, MAX_PROBATION_DEADLINE = 5.0, 300.0
 
 
 class Assignment:
@@ -85,11 +89,14 @@ class Ownership:
         self.group_id = group_id
         self.is_ready = False
         self.progressed_at: float | None = None
+        self.has_worked = False
+        self._probation_end = math.inf
         self.reported_progress = 0  # counts the handler's own reports, without the commits
         self.checks = 0  # counts the calls of `Shard.check`
         self.commits = 0  # of the blocks that have not failed
         self.attachments: dict[Hashable, Any] = {}  # such as a claim at a database
         self.calls = OpenCalls()
+        self.open_jobs: dict[Hashable, OpenJobs] = {}  # by function
         self._pid = os.getpid()
         self._losses: list[Loss] = []
         self._stalls: dict[Hashable, Stall] = {}
@@ -126,9 +133,20 @@ class Ownership:
             self.tenure.wake()
         return NotOwner(f"{self._losses[0].reason}: {self._losses[0].detail}")
 
-    def note_progress(self) -> None:
+    def note_commit(self) -> None:
+        """The first commits may only fetch the row on which the last handler has hung."""
+        deadline = self.tenure.progress_deadline or math.inf
+        is_on_probation = deadline <= MAX_PROBATION_DEADLINE and not self.has_worked
+        if is_on_probation:
+            self._probation_end = min(self._probation_end, now() + min(deadline / 10, MAX_PROBATION))
+        self.note_progress(shows_work=not is_on_probation or now() >= self._probation_end)
+
+    def note_progress(self, shows_work: bool = True) -> None:
         self.progressed_at = now()
-        self.clear_stall(RETRYING)
+        note_activity()
+        if shows_work:
+            self.has_worked = True
+            self.clear_stall(RETRYING)
         self.clear_stall(BACKGROUND_ENDED)
         self.clear_stall(own_ended_poll.get())
 
@@ -189,6 +207,7 @@ class Shard(Assignment):
         """
         ownership = self._ownership
         ownership.checks += 1
+        note_activity()
         ownership.check()
         if ownership.permit:
             if not ownership.period.valid(ownership.tenure.max_write + max(margin, 0.0)):

@@ -1,13 +1,18 @@
-"""Warns of a handler that seems to hang although it has no progress deadline, as in a request without a timeout.
+"""Warns of the hangs that no progress deadline catches, as in a request without a timeout.
 
-The handler may only be slow, so nothing is cancelled. _sql/stuck_tasks.py does the same for coroutine functions.
+The handler may only be slow, so nothing is cancelled. _sql/stuck_tasks.py covers tasks that poll.
 """
 
+import math
+
+from weir._config import Config
 from weir._lease import now
+from weir._open_jobs import OpenJobs
 from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
 
 MAX_SILENCE = 60.0
-REMEDY = "give its calls a timeout, call shard.progress() during long work, or set progress_deadline"
+REVIEW_JOBS_EVERY = 0.5
+REMEDY = "give its calls a timeout, call shard.progress() during long work, or set a longer progress_deadline"
 
 
 class ThreadSilence:
@@ -19,10 +24,10 @@ class ThreadSilence:
         self._signs_of_life: object = None
         self._since = now()
 
-    def review(self) -> None:
+    def review(self, queue_moved_at: float = 0.0) -> None:
         ownership = ownership_of(self._shard)
         stopping = self._shard.stopping
-        signs_of_life = (stopping.reads, ownership.checks, ownership.progressed_at)
+        signs_of_life = (stopping.reads, ownership.checks, ownership.progressed_at, queue_moved_at)
         if stopping.is_awaited or signs_of_life != self._signs_of_life or not ownership.is_ready:
             self._signs_of_life = signs_of_life
             self._since = now()
@@ -30,3 +35,38 @@ class ThreadSilence:
         elif now() - self._since >= self._limit:
             detail = f"the handler may hang, because it neither makes progress nor tests shard.stopping; {REMEDY}"
             ownership.set_stall(ThreadSilence, ERRORS_CAUGHT, detail, self._since)
+
+
+class JobSilence:
+    """The empty polls of a handler count as progress, even if none of the jobs that it has started ever ends."""
+
+    def __init__(self, shard: Shard, config: Config) -> None:
+        self._ownership = ownership_of(shard)
+        self._limit = max(MAX_SILENCE, config.stop_grace, config.progress_deadline or 0)
+        self._reviewed_at = -math.inf
+        # A shard that waits its turn in a busy pool is not stuck. A restart would only send it to the end of the queue.
+        self.queue_moved_at = -math.inf
+
+    def review(self) -> None:
+        if now() - self._reviewed_at >= REVIEW_JOBS_EVERY:
+            self._reviewed_at = now()
+            for jobs in self._ownership.open_jobs.copy().values():
+                self._review(jobs)
+
+    def _review(self, jobs: OpenJobs) -> None:
+        oldest = jobs.oldest()
+        if oldest and (pool := oldest[0].pool):
+            self.queue_moved_at = max(self.queue_moved_at, pool.last_end)
+        expected = [job for job in oldest if jobs.must_end or job.pool]
+        silent = [job for job in expected if now() - max(job.active_at, jobs.last_end) >= self._limit / 2]
+        if not silent:
+            self._ownership.clear_stall(jobs)
+            return
+        if probe := silent[0].probe:  # if that task is idle, the next review takes the next one
+            probe()
+        if silent[0].pool:
+            detail = f"its jobs of {jobs.name} wait for a thread; enlarge the pool, or end the jobs that occupy it"
+        else:
+            detail = f"its jobs of {jobs.name} may hang, because none of them finishes; {REMEDY}"
+        since = max(silent[0].active_at, jobs.last_end)
+        self._ownership.set_stall(jobs, ERRORS_CAUGHT, detail, since, self._limit)

@@ -1,8 +1,11 @@
 """An event for which a thread can wait together with another, and which shows whether any thread watches it."""
 
+import math
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+
+from weir._open_jobs import note_activity
 
 
 class Stopping(threading.Event):
@@ -18,15 +21,18 @@ class Stopping(threading.Event):
 
     def is_set(self) -> bool:
         self.reads += 1
+        note_activity()
         return super().is_set()
 
     def wait(self, timeout: float | None = None) -> bool:
         self.reads += 1
+        note_activity(lasting=math.inf)
         self._waits.append(None)
         try:
             return super().wait(timeout)
         finally:
             self._waits.pop()
+            note_activity()
 
     def set(self) -> None:
         super().set()

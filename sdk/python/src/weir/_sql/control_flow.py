@@ -37,12 +37,19 @@ class Function:
     def has_loop(self) -> bool:
         return any(target <= offset for offset in self._reachable([0], set()) for target in self._graph.get(offset, ()))
 
+    @property
+    def has_while_loop(self) -> bool:
+        return bool(self._while_loops)
+
     def position_of(self, offset: int) -> Position:
         """The frames that an extension adds to a traceback may have no bytecode."""
         return self._positions[offset // 2] if 0 <= offset // 2 < len(self._positions) else (0,)
 
     def returns_at(self, offset: int) -> bool:
         return offset in self._offsets_of(_RETURNS)
+
+    def reraises_at(self, offset: int) -> bool:
+        return offset in self._offsets_of(("RERAISE",))
 
     def can_skip(self, step: Position, via: Position | None = None) -> bool:
         """Reports whether some path through the function avoids `step`. With `via`, the path must include that too."""
@@ -71,10 +78,10 @@ class Function:
         sleeps = self._reachable(offsets, set()) & self._sleeps
         return bool(self._reachable(sleeps, set()) & offsets)
 
-    def may_repeat_forever(self, position: Position, without: Position) -> bool:
-        """Recognizes a `while` or `async for` loop that needs neither a sleep nor another call."""
-        avoided = self._offsets_at(without) | self._offsets_of(("FOR_ITER",)) | self._sleeps
-        return any(offset in self._reachable(self._graph[offset], avoided) for offset in self._offsets_at(position))
+    def is_in_while_loop(self, position: Position, without: Position = ()) -> bool:
+        """Includes `async for`, and ignores the loops that also contain `without`."""
+        inside, outside = self._offsets_at(position), self._offsets_at(without)
+        return any(not inside.isdisjoint(loop) and outside.isdisjoint(loop) for loop in self._while_loops)
 
     def test_before(self, step: Position) -> Position:
         """Returns the last condition that every path to a step evaluates, or else the step."""
@@ -132,6 +139,14 @@ class Function:
 
     def _offsets_of(self, names: tuple[str, ...]) -> set[int]:
         return {instruction.offset for instruction in self._instructions if instruction.opname in names}
+
+    @cached_property
+    def _while_loops(self) -> list[range]:
+        """A long `for` loop begins with a prefix to its FOR_ITER."""
+        for_loops = self._offsets_of(("FOR_ITER",))
+        for_loops |= {offset - 2 for offset in for_loops} & self._offsets_of(("EXTENDED_ARG",))
+        jumps = ((offset, target) for offset in self._reachable([0], set()) for target in self._graph.get(offset, ()))
+        return [range(target, offset + 1) for offset, target in jumps if target <= offset and target not in for_loops]
 
     @cached_property
     def _sleeps(self) -> set[int]:

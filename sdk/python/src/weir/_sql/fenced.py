@@ -192,7 +192,7 @@ class Fence(ABC, Generic[H]):
         finally:
             ownership.clear_stall(call)
         state.outage.end(shard)
-        ownership.note_progress()
+        ownership.note_commit()
 
     def run(self, shard: Shard, function: Callable[[H], T], retry_for: float = 30.0, read_only: bool = False) -> T:
         """Calls `function` in a transaction, and repeats both after a conflict or a lost connection."""
@@ -353,7 +353,7 @@ class Fence(ABC, Generic[H]):
 
     def _note_early_commit(self, shard: Shard, call: object, caught: Caught) -> None:
         """Errors are judged only when a block ends. One that never ends must not hide them behind its commits."""
-        ownership_of(shard).note_progress()
+        ownership_of(shard).note_commit()
         self._state(shard).outage.end(shard)
         if caught.error is None or caught.last_error_time - caught.first_error_time < BLOCK_STALL:
             self._expect_commit(shard, call)

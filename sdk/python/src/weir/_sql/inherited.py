@@ -12,9 +12,10 @@ from functools import cache, partial, wraps
 from typing import Any
 
 from weir._calls import in_call, must_fence
-from weir._jobs import job_listeners
+from weir._jobs import submit_job
+from weir._open_jobs import current_job, note_activity
 
-_variables: list[ContextVar[Any]] = [in_call, must_fence]
+_variables: list[ContextVar[Any]] = [in_call, must_fence, current_job]
 
 
 def inherit(*variables: ContextVar[Any]) -> None:
@@ -34,9 +35,9 @@ def _wrap_submit() -> None:
     def submit(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         if not in_call.get() and not must_fence.get():
             return original(pool, function, *args, **kwargs)
-        future = original(pool, inheriting(function), *args, **kwargs)
-        for listener in job_listeners:
-            listener(pool, future, function, sys._getframe(1))
+        future: Future[Any] = submit_job(
+            pool, function, sys._getframe(1), lambda: original(pool, inheriting(function), *args, **kwargs),
+        )
         return future
 
     setattr(ThreadPoolExecutor, "submit", submit)
@@ -46,4 +47,5 @@ def _run(values: list[Any], function: Callable[..., Any], /, *args: Any, **kwarg
     with ExitStack() as restore:
         for variable, value in zip(_variables, values):
             restore.callback(variable.reset, variable.set(value))
+        note_activity()
         return function(*args, **kwargs)

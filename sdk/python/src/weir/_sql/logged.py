@@ -7,7 +7,7 @@ from functools import cache
 from typing import Any
 
 from weir._calls import must_fence, preparations
-from weir._jobs import job_listeners
+from weir._jobs import job_wrappers
 from weir._shard import Shard
 from weir._sql import background, outer_errors, spawns
 from weir._sql.caught import Caught
@@ -120,4 +120,4 @@ def _install() -> None:
 
 preparations.append(_install)  # by then the application has configured its logging
 preparations.append(spawns.follow)
-job_listeners.append(spawns.note_job)
+job_wrappers.append(spawns.submit_followed)

@@ -131,12 +131,15 @@ def follows_poll(path: Path, block: Path) -> bool:
     if order(block, path) >= 0:
         return False
     theirs, ours = _after_common_calls(block, path)
-    if ours[0].function.may_repeat_forever(ours[0].position, without=theirs[0].position):
-        return False
-    if any(function.may_repeat_forever(position, without=()) for function, position in ours[1:]):
+    if ours[0].function.is_in_while_loop(ours[0].position, without=theirs[0].position) or may_wait_for_work(ours[1:]):
         return False
     callers = path[:len(path) - len(ours)]
     return any(map(_is_in_sleeping_loop, callers)) or all(map(_is_in_sleeping_loop, (theirs[0], ours[0])))
+
+
+@lru_cache(maxsize=256)
+def may_wait_for_work(path: Path) -> bool:
+    return any(function.is_in_while_loop(position) for function, position in path)
 
 
 def check_of(failure: Path, is_message: bool) -> Path:

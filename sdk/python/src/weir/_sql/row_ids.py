@@ -23,6 +23,7 @@ class RowIds:
         self._first_seen: dict[int, float] = {}  # by the hash of a message's ids
         self._last_seen: dict[int, float] = {}
         self._unidentified_at = -math.inf  # the latest failure that may have been any row's
+        self.is_latest_a_retry = False
 
     @staticmethod
     def of(shard: Shard) -> "RowIds":
@@ -34,7 +35,9 @@ class RowIds:
         ids = _ids_in(record)
         key = hash(ids)
         is_full = len(self._first_seen) >= MAX_REMEMBERED
-        if is_full or not ids or now() - self._last_seen.get(key, -math.inf) < MIN_RETRY_PAUSE:
+        names_row = bool(ids) and now() - self._last_seen.get(key, -math.inf) >= MIN_RETRY_PAUSE
+        self.is_latest_a_retry = names_row and key in self._first_seen
+        if is_full or not names_row:
             self._unidentified_at = now()
         if is_full:
             self._first_seen = dict(list(self._first_seen.copy().items())[MAX_REMEMBERED // 2:])

@@ -16,11 +16,12 @@ from typing import Any
 from weakref import WeakSet
 
 from weir._calls import in_call, must_fence
-from weir._shard import Shard
+from weir._shard import Shard, ownership_of
 from weir._sql import background, pool_jobs
 from weir._sql.control_flow import STANDARD_LIBRARY, function_of
 from weir._sql.failing import Attempt
 from weir._sql.inherited import inheriting
+from weir._sql.new_job import NewJob
 from weir._sql.optional import in_optional_step, is_optional
 from weir._sql.sites import code_of, is_application, outward, own_frames
 
@@ -40,37 +41,56 @@ def follow_threads() -> None:
 
     @wraps(original)
     def start(self: threading.Thread) -> None:
-        if in_call.get() and is_application(_starter(self, sys._getframe(1))):
-            run: Callable[[], None] = self.run
-            if shard := _current_shard():
-                work = code_of(getattr(self, "_target", None) or getattr(self, "function", None) or type(self).run)
-                background.note_spawn(shard, self, work)
-                run = partial(_run_thread, Attempt(shard, "a thread", work), run)
-            setattr(self, "run", inheriting(run))
-        original(self)
+        if not in_call.get() or not is_application(_starter(self, sys._getframe(1))):
+            original(self)
+        elif shard := _current_shard():
+            _start_followed(shard, self, original)
+        else:
+            setattr(self, "run", inheriting(self.run))
+            original(self)
 
     setattr(threading.Thread, "start", start)
 
 
-def note_job(pool: object, future: Any, function: object, caller: FrameType) -> None:
-    """Takes a future from a thread pool, or from an event loop's `run_in_executor`."""
-    if (shard := _current_shard()) and is_application(_starter(pool, caller)):
-        (pool_jobs.follow if isinstance(future, Future) else background.note_spawn)(shard, future, code_of(function))
+def submit_followed(receiver: object, function: object, caller: FrameType, submit: Callable[[], Any]) -> Any:
+    """Takes a job for a thread pool, or for an event loop's `run_in_executor`."""
+    shard = _current_shard()
+    if not shard or not is_application(_starter(receiver, caller)):
+        return submit()
+    work = code_of(function)
+    with NewJob(shard, work, receiver) as job:
+        future = submit()
+    job.end_with(future)
+    (pool_jobs.follow if isinstance(future, Future) else background.note_spawn)(shard, future, work)
+    return future
 
 
 def _current_shard() -> Shard | None:
+    """A forked child has lost the shard, and so takes no lock that it may have inherited in a locked state."""
     shard = must_fence.get()
-    return shard if isinstance(shard, Shard) and not in_optional_step.get() else None
+    return shard if isinstance(shard, Shard) and not in_optional_step.get() and not ownership_of(shard).loss() else None
 
 
-def _run_thread(attempt: Attempt, run: Callable[[], None]) -> None:
+def _start_followed(shard: Shard, thread: threading.Thread, start: Callable[[threading.Thread], None]) -> None:
+    work = code_of(getattr(thread, "_target", None) or getattr(thread, "function", None) or type(thread).run)
+    background.note_spawn(shard, thread, work)
+    with NewJob(shard, work) as job:
+        if isinstance(thread, threading.Timer):  # which waits on purpose
+            job.end(has_returned=False)
+        setattr(thread, "run", inheriting(partial(_run_thread, Attempt(shard, "a thread", work), job, thread.run)))
+        start(thread)
+
+
+def _run_thread(attempt: Attempt, job: NewJob, run: Callable[[], None]) -> None:
     """A handler may start a thread for each row. Python prints the error of a thread, but does not log it."""
     try:
         run()
-    except Exception as error:
-        if not is_optional(error):
+    except BaseException as error:
+        job.end(has_returned=False)
+        if isinstance(error, Exception) and not is_optional(error):
             attempt.doubted(error)
         raise
+    job.end(has_returned=True)
     attempt.succeeded()
 
 
@@ -84,9 +104,12 @@ def _follow_tasks() -> None:
     def create_task(coro: Any, **options: Any) -> Any:
         shard = _current_shard()
         work = _own_work(coro) if shard else None
-        task = original(coro, **options)
-        if shard and work:
-            background.note_spawn(shard, task, work)
+        if not shard or not work:
+            return original(coro, **options)
+        with NewJob(shard, work) as job:
+            task = original(coro, **options)
+        job.end_with(task)
+        background.note_spawn(shard, task, work)
         return task
 
     _followed_loops.add(loop)

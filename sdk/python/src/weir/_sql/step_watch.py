@@ -126,7 +126,8 @@ def _telling_depth(error: BaseException, path: Path) -> int | None:
     if not depths:
         return None
     outermost = next(own_entries(error))
-    first_failed = int(outermost.tb_frame.f_lasti != outermost.tb_lasti)  # a function that catches it moves on
+    stopped_at = outermost.tb_frame.f_lasti  # a function that catches the error moves on, and not just to a `finally`
+    first_failed = int(stopped_at != outermost.tb_lasti and not path[0].function.reraises_at(stopped_at))
     failed = [depth for depth in depths if depth >= first_failed and path[depth].function.can_return]
     innermost = depths[-1]
     if innermost + 1 < len(path) and (innermost not in failed or can_return_without(path[innermost:])):

@@ -77,19 +77,23 @@ class _Watch:
 
     def _stuck_at(self, task: "asyncio.Task[Any]") -> str:
         """Returns the application's innermost line, or nothing if the task may be idle."""
-        frames = list(awaiting_frames(task))
-        points = {frame: point_of(frame, frame.f_lasti + _REWOUND) for frame in frames if not is_plumbing(frame)}
-        packages = own_packages(tuple(points.values()))
-        own = [frame for frame, point in points.items() if point.function.package in packages]
-        if not own:
+        path = waiting_path(task)
+        if not path or not any(follows_poll(path, block) for block in self._blocks.values()):
             return ""
-        depth = frames.index(own[-1]) + 1
-        if depth < len(frames) and _is_deliberate_wait(frames[depth].f_code):
-            return ""
-        path = tuple(points[frame] for frame in frames[:depth] if frame in points)
-        if not any(follows_poll(path, block) for block in self._blocks.values()):
-            return ""
-        return describe_site(((own[-1].f_code.co_filename, own[-1].f_lineno),))
+        function, position = path[-1]
+        return describe_site(((function.code.co_filename, position[0]),))
+
+
+def waiting_path(task: "asyncio.Task[Any]") -> Path | None:
+    """Returns a suspended task's calls up to the application's innermost, or None if that waits on purpose."""
+    frames = list(awaiting_frames(task))
+    points = {frame: point_of(frame, frame.f_lasti + _REWOUND) for frame in frames if not is_plumbing(frame)}
+    packages = own_packages(tuple(points.values()))
+    own = [frame for frame, point in points.items() if point.function.package in packages]
+    depth = frames.index(own[-1]) + 1 if own else 0
+    if depth < len(frames) and _is_deliberate_wait(frames[depth].f_code):
+        return None
+    return tuple(points[frame] for frame in frames[:depth] if frame in points)
 
 
 def _is_deliberate_wait(code: CodeType) -> bool:

@@ -11,6 +11,7 @@ from weir._errors import describe
 from weir._lease import now
 from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
 from weir._sql.caught import Caught
+from weir._sql.row_ids import RowIds
 from weir._sql.streak import STREAK_LENGTH, Streak
 
 WARN_AFTER = 60.0
@@ -24,6 +25,7 @@ class WorkerStreak:
         self._key = key
         self._streak = Streak(now())
         self._shards: WeakValueDictionary[str, Shard] = WeakValueDictionary()
+        self._rows = 0  # the failures without the known retries
         self._reach = sys.maxsize
         self._shards_with_rows: set[str] = set()
         self._has_empty_polls = False
@@ -43,6 +45,7 @@ class WorkerStreak:
         return len(self._shards) > 1
 
     def add(self, shard: Shard, failure: Caught | None) -> None:
+        self._rows += shard.name not in self._shards or not RowIds.of(shard).is_latest_a_retry
         self._shards[shard.name] = shard
         self._streak.extend()
         self._reach = min(self._reach, failure.reach) if failure else self._reach
@@ -51,7 +54,7 @@ class WorkerStreak:
     def warn_if_long(self, shard: Shard, kind: str, error: BaseException, is_between_blocks: bool) -> None:
         """Between blocks, a good row leaves no trace unless a poll has found it."""
         streak = self._streak
-        is_long = streak.count >= STREAK_LENGTH and now() - streak.since >= WARN_AFTER
+        is_long = self._rows >= STREAK_LENGTH and now() - streak.since >= WARN_AFTER
         if is_long and self.has_several_shards and (self._has_empty_polls or not is_between_blocks):
             detail = (f"{kind} has had errors {streak.count} times in a row across {len(self._shards)} shards of the "
                       f"worker, most recently this one: {describe(error)}")
