@@ -108,30 +108,30 @@ def formats_message(results, save):
 
 
 def logs_customer(results, save):
-    for _, status in results:
+    for number, status in results:
         if status == "done":
             save()
         elif status == "given up":
             save()
         else:
-            logging.error("a row of customer %s was rejected", 7)
+            logging.error("a row of customer %s was rejected", number % 2)
             save()
 
 
 def gives_up_first(results, save):
     for _ in [status for _, status in results if status == "given up"]:
         save()
-    for status in [status for _, status in results if status != "given up"]:
+    for number, status in [result for result in results if result[1] != "given up"]:
         if status == "rejected":
-            logging.error("a row of customer %s was rejected", 7)
+            logging.error("a row of customer %s was rejected", number % 2)
         save()
 
 
-def only_failures(message):
+def only_failures(*messages):
     def check(failures, save):
         for number, status in failures:
             if status == "rejected":
-                logging.error(message.format(number))
+                logging.error(messages[number % len(messages)].format(number))
             save()
 
     return check
@@ -155,8 +155,9 @@ def test_rows_that_a_bulk_request_keeps_rejecting_count_once(queue, layout, chec
 
 @pytest.mark.parametrize("layout", ["one_block", "between_blocks"])
 @pytest.mark.parametrize("check, size", [
-    (logs_customer, 1), (gives_up_first, 1), (only_failures("server 7"), 2),
-    *((only_failures(message), 1) for message in ["row {}", "status 503", "rejected"]),
+    (logs_customer, 1), (gives_up_first, 1), (only_failures("server 7", "server 8"), 2), (only_failures("row {}"), 1),
+    (only_failures("status 502", "status 503"), 1), (only_failures("rejected", "error 7"), 1),
+    (only_failures("S3 is down"), 1),
 ])
 def test_rows_that_are_given_up_do_not_hide_that_a_bulk_request_rejects_all(queue, layout, check, size):
     batches = [[(number, status)] * size for number in range(30) for status in ("rejected", "rejected", "given up")]

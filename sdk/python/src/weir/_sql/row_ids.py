@@ -19,7 +19,10 @@ _HTTP_ERROR = re.compile(r"[45]\d\d")
 class RowIds:
     """A message that also has the attempt's number makes each retry look like another row."""
 
-    def __init__(self) -> None:
+    def __init__(self, shard: Shard) -> None:
+        # By the line that logs them: the hash of its ids, or None once they have varied in any shard of the worker.
+        self._constant_ids: dict[object, int | None] = ownership_of(shard).tenure.attachments.setdefault(RowIds, {})
+        self._has_varied = False  # the latest message, unlike "S3 is down"
         self._first_seen: dict[int, float] = {}  # by the hash of a message's ids
         self._last_seen: dict[int, float] = {}
         self._unidentified_at = -math.inf  # the latest failure that may have been any row's
@@ -28,15 +31,19 @@ class RowIds:
     @staticmethod
     def of(shard: Shard) -> "RowIds":
         attachments = ownership_of(shard).attachments
-        ids: RowIds = attachments.get(RowIds) or attachments.setdefault(RowIds, RowIds())
+        ids: RowIds = attachments.get(RowIds) or attachments.setdefault(RowIds, RowIds(shard))
         return ids
 
     def note_failure(self, record: logging.LogRecord) -> None:
         ids = _ids_in(record)
         key = hash(ids)
+        line = (record.pathname, record.lineno)
+        self._has_varied = self._constant_ids.setdefault(line, key) != key
+        if self._has_varied:
+            self._constant_ids[line] = None
         is_full = len(self._first_seen) >= MAX_REMEMBERED
         names_row = bool(ids) and now() - self._last_seen.get(key, -math.inf) >= MIN_RETRY_PAUSE
-        self.is_latest_a_retry = names_row and key in self._first_seen
+        self.is_latest_a_retry = names_row and self._has_varied and key in self._first_seen
         if is_full or not names_row:
             self._unidentified_at = now()
         if is_full:
@@ -53,7 +60,7 @@ class RowIds:
         """However often a row fails, it is given up only once. It may have failed shortly before the series."""
         since = streak.since - OUTAGE_MEMORY
         passes = max(streak.checked_rows.copy().values(), default=0)
-        return passes > 0 and self._unidentified_at < since and passes > self.new_rows(since)
+        return passes > 0 and self._has_varied and self._unidentified_at < since and passes > self.new_rows(since)
 
 
 def _ids_in(record: logging.LogRecord) -> tuple[str, ...]:
