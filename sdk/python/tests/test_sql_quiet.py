@@ -10,6 +10,7 @@ import pytest
 from sql_fixtures import health_of, made_up_shard
 from sql_queue import Queue, Row, branch_last, charge
 
+import weir.sql
 from weir._calls import must_fence
 from weir._shard import ownership_of
 
@@ -91,20 +92,13 @@ def test_the_errors_of_many_rows_weigh_more_than_the_retries_of_a_few(queue, sha
     assert run_worker(queue, "one_block", "x" * errors, shard_count, 10, logs_id)[-1] == health
 
 
-def checks_results(results, save):
-    for number, status in results:
-        if status == "done":
-            save()
-        else:
-            logging.error("row %s was rejected", number)
-            save()
+@pytest.mark.parametrize("messages", [["S3 is down"], ["status 502", "status 503"], ["rejected", "error 7"]])
+def test_a_message_without_an_id_shows_no_retry(queue, messages):
+    def logs_message(row, save):
+        logging.error(messages[next(numbers) % len(messages)])
 
-
-def formats_message(results, save):
-    for number, status in results:
-        if status != "done":
-            logging.error(f"row {number} was rejected")
-        save()
+    numbers = count()
+    assert run_worker(queue, "one_block", "x" * 10, 2, 10, logs_message)[-1] == "w"
 
 
 def logs_customer(results, save):
@@ -147,8 +141,15 @@ def run_bulk(queue, layout, check, batches):
 
 
 @pytest.mark.parametrize("layout", ["one_block", "between_blocks"])
-@pytest.mark.parametrize("check", [checks_results, formats_message])
-def test_rows_that_a_bulk_request_keeps_rejecting_count_once(queue, layout, check):
+def test_a_bulk_request_may_keep_rejecting_some_rows_if_the_others_are_noted(queue, layout):
+    def check(results, save):
+        for number, status in results:
+            if status == "done":
+                weir.sql.note_success(queue.shard)
+            else:
+                logging.error("row %s was rejected", number)
+            save()
+
     batches = [[(1, "rejected")], [], [(2, "rejected")], [], [(3, "done")], []] * 20
     assert set(run_bulk(queue, layout, check, batches)) == {"ok"}
 
@@ -157,7 +158,7 @@ def test_rows_that_a_bulk_request_keeps_rejecting_count_once(queue, layout, chec
 @pytest.mark.parametrize("check, size", [
     (logs_customer, 1), (gives_up_first, 1), (only_failures("server 7", "server 8"), 2), (only_failures("row {}"), 1),
     (only_failures("status 502", "status 503"), 1), (only_failures("rejected", "error 7"), 1),
-    (only_failures("S3 is down"), 1),
+    (only_failures("S3 is down"), 1), (only_failures("customer 7", "customer 8"), 1),
 ])
 def test_rows_that_are_given_up_do_not_hide_that_a_bulk_request_rejects_all(queue, layout, check, size):
     batches = [[(number, status)] * size for number in range(30) for status in ("rejected", "rejected", "given up")]

@@ -89,11 +89,6 @@ class Function:
         # Python 3.11 gives all jumps of one condition the same position, so this takes that of the operand.
         return self.position_of(self._operand_of(tests[0])) if tests else step
 
-    def has_one_condition(self, step: Position) -> bool:
-        """Reports whether a single condition decides if a `for` loop takes a step for an item."""
-        loops = self._offsets_of(("FOR_ITER",))
-        return [test in loops for test in self._tests_before(step)] == [False, True]
-
     def raises_at(self, position: Position) -> bool:
         return bool(self._offsets_at(position) & self._offsets_of(_RAISES))
 
@@ -101,7 +96,7 @@ class Function:
         """Every good row skips a `raise`, so the test before it stands for the step."""
         avoided = self._offsets_at(step)
         if self.raises_at(step):
-            avoided.update(self._tests_before(step)[:1])
+            avoided.update(self._tests_before(step))
         return bool(self._reachable([0], avoided) & self._offsets_of(_RETURNS))
 
     def _can_visit_without(self, step: Position, via: Position) -> bool:
@@ -114,12 +109,12 @@ class Function:
         return any(self._reachable(self._graph[visit], avoided) & {visit, *returns} for visit in visits)
 
     def _tests_before(self, step: Position) -> list[int]:
-        """Returns the last two branches on every path to a step, the nearest first."""
+        """Returns the last branch on every path to a step, if there is one."""
         if step not in self._tests:
             goal = self._offsets_at(step) & self._reachable([0], set())
             tests = (offset for offset in reversed(self._graph) if len(self._graph[offset]) > 1)
             needed = (offset for offset in tests if goal and not goal & self._reachable([0], {offset}))
-            self._tests[step] = list(islice(needed, 2))
+            self._tests[step] = list(islice(needed, 1))
         return self._tests[step]
 
     def _operand_of(self, test: int) -> int:

@@ -127,12 +127,10 @@ class Attempt:
         if rows and not streak.watch.is_broken(self._shard):
             self._end_worker_streak()
             streak.balance.add_passes(rows, block)
-            if streak.watch.has_one_condition and not streak.watch.may_be_filtered(writes):
-                streak.checked_rows[block] += rows
         # Another task may commit between two calls for one row, of which only the first succeeds.
         is_proven = not is_in_other_task and streak.watch.has_succeeded(self._shard)
         streak.certain = 0
-        has_enough = streak.balance.shows_good_rows or RowIds.of(self._shard).shows_good_rows(streak)
+        has_enough = streak.balance.shows_good_rows
         ownership = ownership_of(self._shard)
         is_idle = not rows and (found_rows or streak.found_rows).has_found_nothing
         has_expired = now() >= streak.until and not is_idle

@@ -153,11 +153,6 @@ def check_of(failure: Path, is_message: bool) -> Path:
     return (*failure[:depth], Point(function, function.test_before(position)))
 
 
-def has_one_condition(message: Path) -> bool:
-    depth = _innermost_depth(message)
-    return depth is not None and message[depth].function.has_one_condition(message[depth].position)
-
-
 def is_other_branch(path: Path, failure: Path, check: Path) -> bool:
     """Recognizes a path that the condition of a failure chooses instead of it."""
     ours, theirs = _after_common_calls(path, check)

@@ -1,4 +1,7 @@
-"""Tells the retries of a few bad rows from the failures of many, by the ids in a handler's log messages."""
+"""Tells the retries of a few bad rows from the failures of many, by the ids in a handler's log messages.
+
+An id may also be a customer's, which many rows share. So ids never end a shard's series of errors.
+"""
 
 import logging
 import math
@@ -7,7 +10,6 @@ from uuid import UUID
 
 from weir._lease import now
 from weir._shard import Shard, ownership_of
-from weir._sql.streak import OUTAGE_MEMORY, Streak
 
 MAX_REMEMBERED, MAX_TEXT = 200, 200
 # An id that recurs sooner is shared by the rows of a batch, as that of a customer or a server is.
@@ -22,10 +24,8 @@ class RowIds:
     def __init__(self, shard: Shard) -> None:
         # By the line that logs them: the hash of its ids, or None once they have varied in any shard of the worker.
         self._constant_ids: dict[object, int | None] = ownership_of(shard).tenure.attachments.setdefault(RowIds, {})
-        self._has_varied = False  # the latest message, unlike "S3 is down"
         self._first_seen: dict[int, float] = {}  # by the hash of a message's ids
         self._last_seen: dict[int, float] = {}
-        self._unidentified_at = -math.inf  # the latest failure that may have been any row's
         self.is_latest_a_retry = False
 
     @staticmethod
@@ -38,15 +38,12 @@ class RowIds:
         ids = _ids_in(record)
         key = hash(ids)
         line = (record.pathname, record.lineno)
-        self._has_varied = self._constant_ids.setdefault(line, key) != key
-        if self._has_varied:
+        has_varied = self._constant_ids.setdefault(line, key) != key  # unlike those of "S3 is down"
+        if has_varied:
             self._constant_ids[line] = None
-        is_full = len(self._first_seen) >= MAX_REMEMBERED
         names_row = bool(ids) and now() - self._last_seen.get(key, -math.inf) >= MIN_RETRY_PAUSE
-        self.is_latest_a_retry = names_row and self._has_varied and key in self._first_seen
-        if is_full or not names_row:
-            self._unidentified_at = now()
-        if is_full:
+        self.is_latest_a_retry = names_row and has_varied and key in self._first_seen
+        if len(self._first_seen) >= MAX_REMEMBERED:
             self._first_seen = dict(list(self._first_seen.copy().items())[MAX_REMEMBERED // 2:])
             self._last_seen = {}
         self._first_seen.setdefault(key, now())
@@ -55,12 +52,6 @@ class RowIds:
     def new_rows(self, since: float) -> int:
         """Counts the rows that have failed for the first time."""
         return sum(time >= since for time in self._first_seen.copy().values())
-
-    def shows_good_rows(self, streak: Streak) -> bool:
-        """However often a row fails, it is given up only once. It may have failed shortly before the series."""
-        since = streak.since - OUTAGE_MEMORY
-        passes = max(streak.checked_rows.copy().values(), default=0)
-        return passes > 0 and self._has_varied and self._unidentified_at < since and passes > self.new_rows(since)
 
 
 def _ids_in(record: logging.LogRecord) -> tuple[str, ...]:

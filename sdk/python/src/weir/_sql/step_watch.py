@@ -16,8 +16,7 @@ from weakref import WeakSet
 from weir._calls import must_fence
 from weir._shard import Shard
 from weir._sql.paths import (
-    Path, Point, any_bypassed, can_return_without, check_of, has_one_condition, own_entries, own_packages, path_of,
-    point_of,
+    Path, Point, any_bypassed, can_return_without, check_of, own_entries, own_packages, path_of, point_of,
 )
 from weir._sql.rows_per_call import arguments_of, has_empty_list
 from weir._sql.sites import is_plumbing
@@ -79,11 +78,6 @@ class StepWatch:
             call.awaiting_this_call.add(shard)
             call.awaiting_any_call.add(shard)
         self._call = call
-
-    @property
-    def has_one_condition(self) -> bool:
-        """Recognizes the usual check of a bulk request's results, which leaves no branch for giving a row up."""
-        return self._is_message and all(map(has_one_condition, self._steps))
 
     def has_succeeded(self, shard: Shard) -> bool:
         """Covers the time since the latest error."""

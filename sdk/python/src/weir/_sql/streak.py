@@ -1,8 +1,6 @@
 """Counts consecutive failures, and decides when they are worth a report and what ends them."""
 
 import sys
-from collections import defaultdict
-from collections.abc import Hashable
 
 from weir._lease import now
 from weir._sql.balance import Balance
@@ -52,7 +50,6 @@ class Streak:
         self.found_rows = FoundRows(load)
         self.watch = StepWatch()
         self.balance = Balance()
-        self.checked_rows: dict[Hashable, float] = defaultdict(float)  # have passed the failing condition, by block
         self.in_savepoints = True
         self.has_items = False
         self.empty_poll_at = sys.maxsize  # the count at the first one that is certain
