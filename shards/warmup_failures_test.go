@@ -133,7 +133,7 @@ func TestAShardThatCannotWarmUpIsRetriedWhileItsOwnerLeaves(t *testing.T) {
 		g.Owner("g", "0")
 		var attempts atomic.Int32
 		g.start("b", func(ctx context.Context, _ shards.Assignment) error {
-			if attempts.Add(1) <= 4 {
+			if attempts.Add(1) <= 8 {
 				return errors.New("the database is down")
 			}
 			return takes(time.Second)(ctx)
@@ -141,7 +141,7 @@ func TestAShardThatCannotWarmUpIsRetriedWhileItsOwnerLeaves(t *testing.T) {
 		began := time.Now()
 		require.NoError(t, a.Stop())
 		time.Sleep(time.Second)
-		require.Greater(t, g.handovers(1)[0].Sub(began), 4*time.Second)
+		require.Greater(t, g.handovers(1)[0].Sub(began), 7*time.Second)
 	})
 }
 

@@ -20,6 +20,7 @@ type handover struct {
 	mu        sync.Mutex
 	requested bool
 	activeAt  clock.Reading // when it was requested, or a move was last seen
+	failureAt uint64        // the log index of the latest failed warm-up of one of its shards
 	hopeful   bool
 }
 
@@ -29,12 +30,14 @@ func (h *handover) state() (requested, hopeful bool) {
 	return h.requested, h.hopeful
 }
 
-func (h *handover) update(now clock.Reading, moving, hasSuccessor bool) {
+// update counts a new failure as a move, because a warm-up that fails at once begins and ends between two heartbeats.
+func (h *handover) update(now clock.Reading, failureAt uint64, moving, hasSuccessor bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if moving || !h.requested {
+	if moving || !h.requested || failureAt > h.failureAt {
 		h.requested, h.activeAt = true, now
 	}
+	h.failureAt = max(h.failureAt, failureAt)
 	h.hopeful = moving || hasSuccessor && clock.MinElapsed(h.activeAt, now) < handoverPatience
 }
 
@@ -48,7 +51,18 @@ func (r *leaderTerm) followHandover(c *peer, view *fsm.View, n *fsm.Node, now cl
 			break
 		}
 	}
-	c.handover.update(now, moving, moving || owns && r.hasSuccessor(view, n))
+	c.handover.update(now, latestWarmUpFailure(view, n), moving, moving || owns && r.hasSuccessor(view, n))
+}
+
+// latestWarmUpFailure returns the log index at which a warm-up has last failed for a shard that the worker owns, or 0.
+func latestWarmUpFailure(view *fsm.View, n *fsm.Node) (index uint64) {
+	group, _ := view.Group(n.Group)
+	for failure := range view.WarmUpFailures(group.ID) {
+		if row, ok := view.Dispatcher(failure.Shard); ok && row.Incarnation == n.Incarnation {
+			index = max(index, failure.At)
+		}
+	}
+	return index
 }
 
 // isReceivingShard reports whether a shard that the worker has warmed up may already be stopping at its origin. Only this worker can then
