@@ -448,7 +448,8 @@ var catalog = []section{
 		{
 			"SHARD_ERRORS_CAUGHT",
 			"A handler runs, but keeps catching errors, may hang, has lost background work, or has kept a session's uncommitted writes.",
-			"Check that the right work gets done. If errors are harmless, [mark](shards/python.md#caught-errors) successful rows or optional steps in Python.",
+			"Check that the right work gets done. Give a call that [hangs](shards/python.md#handlers-that-hang) a timeout. " +
+				"If errors are harmless, [mark](shards/python.md#caught-errors) successful rows or optional steps in Python.",
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly or with most others.", "Retry transient errors inside the handler, or fix their cause."},

@@ -1,4 +1,5 @@
 import pytest
+from hang_fixtures import Handler
 from sql_fixtures import SERVERS, Store
 
 
@@ -7,3 +8,8 @@ def store(request, tmp_path):
     store = Store(request.param, tmp_path)
     yield store
     store.db.close()
+
+
+@pytest.fixture
+def handler(monkeypatch):
+    return Handler(monkeypatch)

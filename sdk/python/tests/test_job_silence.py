@@ -6,85 +6,26 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from sql_fixtures import made_up_shard
+from hang_fixtures import LIBRARY
+from sql_fixtures import connect_async
 
 import weir.sql
-from weir import _open_jobs, _shard, _silence
-from weir._calls import Call
-from weir._open_calls import OpenCalls
 from weir._shard import ownership_of
 from weir.testing import eventually
 
-
-class Handler:
-    """Reviews its jobs on a clock that it can advance."""
-
-    def __init__(self, monkeypatch):
-        self.shard, self.response, self.pool = made_up_shard("g", 1), threading.Event(), ThreadPoolExecutor(2)
-        self.started, self.tasks, self.skipped = threading.Semaphore(0), [], 0
-        clock = _silence.now
-        for module in (_open_jobs, _shard, _silence):
-            monkeypatch.setattr(module, "now", lambda: clock() + self.skipped)
-
-    def run(self, function, **options):
-        async def main():
-            call = Call(self.shard, None, None, OpenCalls())
-            call._prepare()
-            call.jobs.follow_current_task()
-            try:
-                return await function()
-            finally:
-                self.response.set()
-                self.pool.shutdown()
-
-        self.silence = _silence.JobSilence(self.shard, weir.Config("g", **options))
-        return asyncio.run(main())
-
-    async def warning_after_100_seconds(self):
-        for _ in range(20):
-            await asyncio.sleep(0.005)
-            self.skipped += 5
-            self.shard.progress()
-            self.silence.review()
-        return getattr(ownership_of(self.shard).report(), "detail", "")
-
-    def upload(self):
-        self.started.release()
-        self.response.wait()
-
-    def consume(self):
-        while not self.response.is_set():
-            self.upload()
-
-    async def start(self, kind, function):
-        async def in_task():
-            await asyncio.to_thread(function)
-
-        if kind == "thread":
-            threading.Thread(target=function).start()
-        elif kind == "pool":
-            self.pool.submit(function)
-        elif kind == "executor":
-            asyncio.get_running_loop().run_in_executor(None, function)
-        else:
-            self.tasks.append(asyncio.create_task(in_task() if kind == "task" else asyncio.to_thread(function)))
-        await asyncio.to_thread(self.started.acquire)
-
-
-@pytest.fixture
-def handler(monkeypatch):
-    return Handler(monkeypatch)
+request = LIBRARY["async_request"]
 
 
 @pytest.mark.parametrize("kind", ["thread", "pool", "executor", "task", "to_thread"])
 @pytest.mark.parametrize("deadline", [None, 10, 600])
-def test_jobs_that_hang_are_reported_until_they_end(handler, kind, deadline):
+@pytest.mark.parametrize("job", ["upload", "upload_pages"])
+def test_jobs_that_hang_are_reported_until_they_end(handler, kind, deadline, job):
     async def handle():
         while not handler.response.is_set():
-            await handler.start(kind, handler.upload)
+            await handler.start(kind, getattr(handler, job))
             assert ("may hang" in await handler.warning_after_100_seconds()) == (deadline != 600)
             handler.response.set()
-        await asyncio.to_thread(eventually, lambda: not any(map(_open_jobs.OpenJobs.oldest, jobs.values())))
+        await asyncio.to_thread(eventually, lambda: sum(len(group.oldest()) for group in jobs.values()) == 1)
         assert not await handler.warning_after_100_seconds()
 
     jobs = ownership_of(handler.shard).open_jobs
@@ -95,12 +36,12 @@ def test_a_function_that_has_returned_once_is_no_consumer(handler):
     async def handle():
         handler.response.set()
         with ThreadPoolExecutor(1) as pool:
-            pool.submit(handler.consume)
+            pool.submit(handler.upload_pages)
         handler.response.clear()
-        await handler.start("pool", handler.consume)
+        await handler.start("pool", handler.upload_pages)
         return await handler.warning_after_100_seconds()
 
-    assert "jobs of consume may hang" in handler.run(handle)
+    assert "jobs of upload_pages may hang at hang_fixtures.py:" in handler.run(handle)
 
 
 def test_one_job_may_be_slow_while_the_others_finish(handler):
@@ -135,7 +76,10 @@ def test_consumers_delays_and_jobs_that_make_progress_may_take_long(handler):
             await asyncio.wait([asyncio.Future()], timeout=0.001)
 
     async def parent():
-        await asyncio.gather(step(handler.shard.progress), step(handler.shard.check))
+        await asyncio.gather(step(handler.shard.progress))
+
+    async def parent_without_progress():
+        await asyncio.gather(step(handler.shard.check))
 
     async def handle():
         await handler.start("thread", handler.upload)
@@ -143,7 +87,8 @@ def test_consumers_delays_and_jobs_that_make_progress_may_take_long(handler):
             await handler.start("pool", handler.consume)
             timer.start()
             threading.Thread(target=lambda: handler.shard.stopping.wait(30)).start()
-            handler.tasks += [asyncio.create_task(function()) for function in (delayed, wrapper, parent)]
+            for function in (delayed, wrapper, parent, parent_without_progress):
+                handler.tasks.append(asyncio.create_task(function()))
         return await handler.warning_after_100_seconds()
 
     timer = threading.Timer(30, lambda: None)
@@ -178,3 +123,116 @@ def test_a_wait_in_a_queue_that_moves_does_not_count_against_the_deadline(weir_c
     were_stopped = []
     weir_cluster.start(handle, "g", count=1, progress_deadline=2)
     assert eventually(lambda: were_stopped)[0] != is_moving
+
+
+async def chunks():
+    yield await request()
+
+
+async def retries(shard):
+    while not shard.stopping.is_set():
+        if await request():
+            return
+
+
+async def retries_for_ever(shard):
+    while shard.load == 0:
+        await asyncio.sleep(10)
+
+
+async def downloads(shard):
+    async for _ in chunks():
+        pass
+
+
+async def has_heartbeat(shard):
+    heartbeat = asyncio.create_task(asyncio.to_thread(lambda: shard.stopping.wait()))
+    await request()
+    await heartbeat
+
+
+async def subscribes(shard):
+    while not shard.stopping.is_set():
+        async for _ in chunks():
+            pass
+
+
+async def from_a_loop(db, handler, start):
+    while not handler.tasks:
+        async with db.transaction(handler.shard):
+            pass
+        await start()
+        await asyncio.sleep(0)
+
+
+async def from_poll(db, handler, start):
+    poll = asyncio.create_task(db.poll(handler.shard, start))
+    await asyncio.to_thread(eventually, lambda: handler.tasks)
+    poll.cancel()
+    await asyncio.wait([poll])
+
+
+async def from_messages(db, handler, start):
+    for _ in range(2):
+        await start()
+        handler.skipped += 11
+
+
+async def after_reconnecting(db, handler, start):
+    while not handler.tasks:
+        await start()
+        await start()
+
+
+@pytest.mark.parametrize("store", ["psycopg"], indirect=True)
+@pytest.mark.parametrize("starter", [from_a_loop, from_poll, from_messages, after_reconnecting])
+@pytest.mark.parametrize("job", [retries, retries_for_ever, downloads, has_heartbeat, subscribes])
+def test_a_task_that_has_never_returned_is_judged_by_its_start_and_its_loop(handler, store, starter, job):
+    async def start(*_):
+        handler.tasks.append(asyncio.create_task(job(handler.shard)))
+        return 0
+
+    async def handle():
+        await starter(db, handler, start)
+        await db.close()
+        return await handler.warning_after_100_seconds()
+
+    handler.shard = store.shard(1)
+    db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address))
+    may_be_idle = job is subscribes or (starter is after_reconnecting and job is not has_heartbeat)
+    assert ("may hang" in handler.run(handle)) != may_be_idle
+
+
+@pytest.mark.parametrize("is_same_step", [True, False])
+def test_a_job_may_leave_the_progress_of_its_present_step_to_another(handler, is_same_step):
+    async def report():
+        while True:
+            handler.shard.progress()
+            await asyncio.sleep(0.001)
+
+    async def convert():
+        handler.tasks.append(asyncio.create_task(report()))
+        if not is_same_step:
+            handler.shard.progress()
+        await request()
+
+    async def handle():
+        while not handler.tasks:
+            handler.tasks.append(asyncio.create_task(convert()))
+        return await handler.warning_after_100_seconds()
+
+    assert ("may hang" in handler.run(handle)) != is_same_step
+
+
+def test_a_thread_that_sleeps_between_endless_retries_is_reported(handler):
+    def retry():
+        handler.started.release()
+        while not handler.response.is_set():
+            time.sleep(0.1)
+
+    async def handle():
+        while not handler.tasks:
+            handler.tasks.append(await handler.start("pool", retry))
+        return await handler.warning_after_100_seconds()
+
+    assert "jobs of retry may hang" in handler.run(handle)

@@ -6,12 +6,11 @@ import threading
 from dataclasses import replace
 
 import pytest
-from sql_fixtures import connect_async, health_of, made_up_shard
+from sql_fixtures import health_of, made_up_shard
 
 import weir.sql
 from weir import _shard, _silence
 from weir._shard import ownership_of
-from weir._sql import stuck_tasks
 from weir._sql.waits import THREADS
 from weir.testing import eventually
 
@@ -94,114 +93,3 @@ def test_a_thread_may_wait_for_its_stop(monkeypatch, wait):
     silence.review()
     shard.stopping.set()
     assert health_of(shard) == "ok"
-
-
-async def request():
-    await asyncio.Future()
-
-
-async def messages():
-    yield await request()
-
-
-async def sends_rows(block):
-    while True:
-        rows = await block()
-        for _ in rows:
-            await request()
-            await block()
-        if not rows:
-            await asyncio.sleep(1)
-
-
-async def joins_queue(block):
-    async def one_pass():
-        queue = asyncio.Queue()
-        queue.put_nowait(await block())
-        await queue.join()
-
-    while True:
-        await one_pass()
-        await asyncio.sleep(1)
-
-
-async def hourly(block):
-    while True:
-        await block()
-        await asyncio.sleep(3600)
-
-
-async def throttled_consumer(block):
-    await block()
-    has_message = True
-    while True:
-        if not has_message:
-            await request()
-        await block()
-        has_message = False
-        await asyncio.sleep(0)
-
-
-async def listener(block):
-    while True:
-        try:
-            await block()
-            await request()
-        except OSError:
-            await asyncio.sleep(1)
-
-
-async def debounced(block):
-    while True:
-        await block()
-        await asyncio.Event().wait()
-        await asyncio.sleep(1)
-
-
-async def reconnecting_stream(block):
-    while True:
-        await block()
-        async for _ in messages():
-            await block()
-        await asyncio.sleep(1)
-
-
-async def reconnecting_consumer(block):
-    async def consume():
-        while True:
-            for _ in await request():
-                await block()
-
-    while True:
-        await block()
-        await consume()
-        await asyncio.sleep(1)
-
-
-IDLE = [hourly, throttled_consumer, listener, debounced, reconnecting_stream, reconnecting_consumer]
-
-
-@pytest.mark.parametrize("store", ["psycopg"], indirect=True)
-@pytest.mark.parametrize("handle", [sends_rows, joins_queue, *IDLE])
-def test_a_task_is_reported_if_it_has_stopped_polling(store, monkeypatch, handle):
-    async def block():
-        async with db.transaction(shard):
-            return ["row"]
-
-    async def main():
-        task = asyncio.create_task(handle(block))
-        while ownership.commits < (2 if handle is throttled_consumer else 1):
-            await asyncio.sleep(0.01)
-        for silence in (61, 0):
-            ownership.progressed_at = stuck_tasks.now() - silence
-            await asyncio.sleep(0.02)
-            seen.append("hang at test_silence.py:" in str(ownership.report()))
-        task.cancel()
-        await db.close()
-
-    monkeypatch.setattr(stuck_tasks, "REVIEW_EVERY", 0.001)
-    db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address))
-    shard, seen = store.shard(1), []
-    ownership = ownership_of(shard)
-    asyncio.run(main())
-    assert seen == [handle not in IDLE, False]

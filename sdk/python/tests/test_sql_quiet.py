@@ -13,6 +13,7 @@ from sql_queue import Queue, Row, branch_last, charge
 import weir.sql
 from weir._calls import must_fence
 from weir._shard import ownership_of
+from weir._sql import row_ids
 
 pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
 layouts = pytest.mark.parametrize("layout", ["one_block", "block_per_row", "rolled_back", "between_blocks", "threads"])
@@ -168,3 +169,12 @@ def test_rows_that_are_given_up_do_not_hide_that_a_bulk_request_rejects_all(queu
 def test_the_warning_names_a_remedy_if_some_rows_may_have_succeeded(queue):
     run_bulk(queue, "one_block", only_failures("rejected"), [[(1, "done")], [(2, "rejected")]] * 20)
     assert "note_success" in ownership_of(queue.shard).report().detail
+
+
+@pytest.mark.parametrize("pause, is_retry", [(0.01, False), (1, True)])
+def test_an_id_that_recurs_within_one_batch_is_no_retry(queue, monkeypatch, pause, is_retry):
+    ids = row_ids.RowIds.of(queue.shard)
+    for step, customer in enumerate([7, 8, 7]):
+        monkeypatch.setattr(row_ids, "now", lambda: step * pause)
+        ids.note_failure(logging.makeLogRecord({"msg": f"a row of customer {customer} has failed"}))
+    assert ids.is_latest_a_retry == is_retry

@@ -10,7 +10,7 @@ from types import FrameType
 from typing import Any
 
 from weir._errors import describe
-from weir._jobs import Jobs
+from weir._jobs import ExecutorCalls
 from weir._lease import now
 from weir._log import log
 from weir._open_calls import OpenCalls
@@ -50,7 +50,7 @@ class Call:
         self._is_handler = inner is not None
         self._must_fence = argument if self._is_handler or not isinstance(argument, Shard) else None
         self._inner = inner or OpenCalls()
-        self.jobs = Jobs()
+        self.jobs = ExecutorCalls()
         self.argument = argument
         self.done = False
         self.result: object = None

@@ -21,21 +21,21 @@ from weir._log import log
 # Integrations add functions that enclose the submission of a handler's job. They take the arguments of `submit_job`.
 job_wrappers: list[Callable[[object, object, FrameType, Callable[[], Any]], Any]] = []
 
-_current: ContextVar["Jobs | None"] = ContextVar("weir_jobs", default=None)
+_current: ContextVar["ExecutorCalls | None"] = ContextVar("weir_jobs", default=None)
 
 
-class _Job(NamedTuple):
+class _ExecutorCall(NamedTuple):
     name: str
     queued_at: float
     is_lookup: bool
 
 
-class Jobs:
+class ExecutorCalls:
     """The unfinished jobs of one handler. Any thread may use it."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._open: dict[Future[Any], _Job] = {}
+        self._open: dict[Future[Any], _ExecutorCall] = {}
         self._last_ended = 0.0
         self._closed = False
         self._on_drained: Callable[[], None] | None = None
@@ -52,7 +52,7 @@ class Jobs:
 
     def add(self, future: Future[Any], function: object) -> None:
         is_lookup = function is socket.getaddrinfo or function is socket.getnameinfo
-        job = _Job(_name_of(function), now(), is_lookup)
+        job = _ExecutorCall(_name_of(function), now(), is_lookup)
         with self._lock:
             if self._closed:  # a task that has outlived the handler may now work for the whole process
                 return
@@ -111,7 +111,7 @@ def submit_job(receiver: object, function: object, caller: FrameType, submit: Ca
 class _Followed(NamedTuple):
     """Stands in for an executor. Only its own future tells when a job has ended; asyncio's is done once cancelled."""
 
-    jobs: Jobs
+    jobs: ExecutorCalls
     submit_unfollowed: Callable[..., Future[Any]]
 
     def submit(self, function: Callable[..., Any], /, *args: Any) -> Future[Any]:

@@ -11,7 +11,7 @@ from weir._errors import NoLease, NotOwner, clip
 from weir._keys import Keys, parse_predecessors
 from weir._lease import Period, now
 from weir._open_calls import OpenCalls
-from weir._open_jobs import OpenJobs, note_activity
+from weir._open_jobs import OpenJobs, note_activity, note_job_progress
 from weir._permit import Permit
 from weir._stopping import Stopping
 from weir.v1.session_pb2 import Work
@@ -143,7 +143,7 @@ class Ownership:
 
     def note_progress(self, shows_work: bool = True) -> None:
         self.progressed_at = now()
-        note_activity()
+        note_job_progress()
         if shows_work:
             self.has_worked = True
             self.clear_stall(RETRYING)

@@ -1,6 +1,6 @@
 """Warns of the hangs that no progress deadline catches, as in a request without a timeout.
 
-The handler may only be slow, so nothing is cancelled. _sql/stuck_tasks.py covers tasks that poll.
+The handler may only be slow, so nothing is cancelled.
 """
 
 import math
@@ -12,6 +12,7 @@ from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
 
 MAX_SILENCE = 60.0
 REVIEW_JOBS_EVERY = 0.5
+PROBE_EVERY = 5.0
 REMEDY = "give its calls a timeout, call shard.progress() during long work, or set a longer progress_deadline"
 
 
@@ -38,7 +39,7 @@ class ThreadSilence:
 
 
 class JobSilence:
-    """The empty polls of a handler count as progress, even if none of the jobs that it has started ever ends."""
+    """The empty polls of a handler count as progress, even if its jobs or its other loops hang."""
 
     def __init__(self, shard: Shard, config: Config) -> None:
         self._ownership = ownership_of(shard)
@@ -57,16 +58,17 @@ class JobSilence:
         oldest = jobs.oldest()
         if oldest and (pool := oldest[0].pool):
             self.queue_moved_at = max(self.queue_moved_at, pool.last_end)
-        expected = [job for job in oldest if jobs.must_end or job.pool]
-        silent = [job for job in expected if now() - max(job.active_at, jobs.last_end) >= self._limit / 2]
-        if not silent:
+        silent = [job for job in oldest if now() - max(job.active_at, jobs.last_end) >= self._limit / 2]
+        for job in silent:
+            if not job.pool and now() - job.probed_at >= PROBE_EVERY:
+                job.probed_at = now()
+                jobs.probe(job, jobs.origin)
+        stuck = min((job for job in silent if job.pool or job.hangs_at), key=lambda job: job.active_at, default=None)
+        if not stuck:
             self._ownership.clear_stall(jobs)
             return
-        if probe := silent[0].probe:  # if that task is idle, the next review takes the next one
-            probe()
-        if silent[0].pool:
-            detail = f"its jobs of {jobs.name} wait for a thread; enlarge the pool, or end the jobs that occupy it"
+        if place := stuck.hangs_at:
+            detail = f"{jobs.name} may hang at {place}; {REMEDY}"
         else:
-            detail = f"its jobs of {jobs.name} may hang, because none of them finishes; {REMEDY}"
-        since = max(silent[0].active_at, jobs.last_end)
-        self._ownership.set_stall(jobs, ERRORS_CAUGHT, detail, since, self._limit)
+            detail = f"{jobs.name} wait for a thread; enlarge the pool, or end the jobs that occupy it"
+        self._ownership.set_stall(jobs, ERRORS_CAUGHT, detail, max(stuck.active_at, jobs.last_end), self._limit)

@@ -1,6 +1,5 @@
 """An event for which a thread can wait together with another, and which shows whether any thread watches it."""
 
-import math
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -26,7 +25,7 @@ class Stopping(threading.Event):
 
     def wait(self, timeout: float | None = None) -> bool:
         self.reads += 1
-        note_activity(lasting=math.inf)
+        note_activity()
         self._waits.append(None)
         try:
             return super().wait(timeout)

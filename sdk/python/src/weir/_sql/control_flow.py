@@ -5,7 +5,6 @@ import os
 import re
 from collections.abc import Iterable
 from functools import cached_property, lru_cache
-from itertools import islice
 from types import CodeType
 
 # A line, and the place in it. Of two calls in one line, the one that runs first has the lesser position.
@@ -13,7 +12,7 @@ Position = tuple[int, ...]
 
 STANDARD_LIBRARY = "<standard library>"
 _INSTALLED = re.compile(r"-packages[/\\]([^/\\]+)")
-_RETURNS = ("RETURN_VALUE", "RETURN_CONST")
+RETURNS = ("RETURN_VALUE", "RETURN_CONST")
 _RAISES = ("RAISE_VARARGS", "RERAISE")
 _UNCONDITIONAL_JUMPS = ("JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", "JUMP_ABSOLUTE")
 
@@ -26,30 +25,26 @@ class Function:
         self._positions = _positions_in(code)
         self._skips: dict[tuple[Position, Position | None], bool] = {}
         self._loops: dict[tuple[Position, ...], bool] = {}
-        self._tests: dict[Position, list[int]] = {}
+        self._tests: dict[Position, int | None] = {}
         self.package = _package_of(code.co_filename)
 
     @cached_property
     def can_return(self) -> bool:
-        return bool(self._reachable([0], set()) & self._offsets_of(_RETURNS))
+        return bool(self._reachable([0], set()) & self.offsets_of(RETURNS))
 
     @cached_property
     def has_loop(self) -> bool:
-        return any(target <= offset for offset in self._reachable([0], set()) for target in self._graph.get(offset, ()))
-
-    @property
-    def has_while_loop(self) -> bool:
-        return bool(self._while_loops)
+        return any(target <= offset for offset in self._reachable([0], set()) for target in self.graph.get(offset, ()))
 
     def position_of(self, offset: int) -> Position:
         """The frames that an extension adds to a traceback may have no bytecode."""
         return self._positions[offset // 2] if 0 <= offset // 2 < len(self._positions) else (0,)
 
     def returns_at(self, offset: int) -> bool:
-        return offset in self._offsets_of(_RETURNS)
+        return offset in self.offsets_of(RETURNS)
 
     def reraises_at(self, offset: int) -> bool:
-        return offset in self._offsets_of(("RERAISE",))
+        return offset in self.offsets_of(("RERAISE",))
 
     def can_skip(self, step: Position, via: Position | None = None) -> bool:
         """Reports whether some path through the function avoids `step`. With `via`, the path must include that too."""
@@ -59,102 +54,74 @@ class Function:
 
     def can_reach(self, start: Position, goal: Position, without: Position) -> bool:
         """A `raise` on the way may lead anywhere."""
-        reached = self._reachable(self._offsets_at(start), self._offsets_at(without))
-        return bool(reached & (self._offsets_at(goal) | self._offsets_of(_RAISES)))
+        reached = self._reachable(self.offsets_at(start), self.offsets_at(without))
+        return bool(reached & (self.offsets_at(goal) | self.offsets_of(_RAISES)))
 
     def loops_back(self, start: Position, step: Position, without: Position) -> bool:
         """Considers only the loops that follow `without`. A `for` loop can share the position of that call."""
         key = (start, step, without)
         if key not in self._loops:
-            avoided = self._offsets_at(without) - self._offsets_of(("FOR_ITER",))
-            avoided.update(offset for offset in self._graph if (0,) < self.position_of(offset)[:1] < without[:1])
-            following = {target for offset in self._offsets_at(start) for target in self._graph[offset]}
-            reached = self._reachable(following - self._offsets_at(start), avoided)
-            self._loops[key] = min(self._offsets_at(step), default=-1) in reached
+            avoided = self.offsets_at(without) - self.offsets_of(("FOR_ITER",))
+            avoided.update(offset for offset in self.graph if (0,) < self.position_of(offset)[:1] < without[:1])
+            following = {target for offset in self.offsets_at(start) for target in self.graph[offset]}
+            reached = self._reachable(following - self.offsets_at(start), avoided)
+            self._loops[key] = min(self.offsets_at(step), default=-1) in reached
         return self._loops[key]
-
-    def is_in_sleeping_loop(self, position: Position) -> bool:
-        offsets = self._offsets_at(position)
-        sleeps = self._reachable(offsets, set()) & self._sleeps
-        return bool(self._reachable(sleeps, set()) & offsets)
-
-    def is_in_while_loop(self, position: Position, without: Position = ()) -> bool:
-        """Includes `async for`, and ignores the loops that also contain `without`."""
-        inside, outside = self._offsets_at(position), self._offsets_at(without)
-        return any(not inside.isdisjoint(loop) and outside.isdisjoint(loop) for loop in self._while_loops)
 
     def test_before(self, step: Position) -> Position:
         """Returns the last condition that every path to a step evaluates, or else the step."""
-        tests = self._tests_before(step)
+        test = self._branch_before(step)
         # Python 3.11 gives all jumps of one condition the same position, so this takes that of the operand.
-        return self.position_of(self._operand_of(tests[0])) if tests else step
+        return step if test is None else self.position_of(self._operand_of(test))
 
     def raises_at(self, position: Position) -> bool:
-        return bool(self._offsets_at(position) & self._offsets_of(_RAISES))
+        return bool(self.offsets_at(position) & self.offsets_of(_RAISES))
 
     def _can_return_without(self, step: Position) -> bool:
         """Every good row skips a `raise`, so the test before it stands for the step."""
-        avoided = self._offsets_at(step)
-        if self.raises_at(step):
-            avoided.update(self._tests_before(step))
-        return bool(self._reachable([0], avoided) & self._offsets_of(_RETURNS))
+        avoided = self.offsets_at(step)
+        if self.raises_at(step) and (test := self._branch_before(step)) is not None:
+            avoided.add(test)
+        return bool(self._reachable([0], avoided) & self.offsets_of(RETURNS))
 
     def _can_visit_without(self, step: Position, via: Position) -> bool:
         """Such a run must also continue without the step, until it returns or its loop repeats the visit."""
-        if not self._offsets_at(via) & self._reachable([0], set()):
+        if not self.offsets_at(via) & self._reachable([0], set()):
             return True  # only an exception leads there
-        avoided = self._offsets_at(step)
-        visits = self._offsets_at(via) & self._reachable([0], avoided)
-        returns = self._offsets_of(_RETURNS)
-        return any(self._reachable(self._graph[visit], avoided) & {visit, *returns} for visit in visits)
+        avoided = self.offsets_at(step)
+        visits = self.offsets_at(via) & self._reachable([0], avoided)
+        returns = self.offsets_of(RETURNS)
+        return any(self._reachable(self.graph[visit], avoided) & {visit, *returns} for visit in visits)
 
-    def _tests_before(self, step: Position) -> list[int]:
+    def _branch_before(self, step: Position) -> int | None:
         """Returns the last branch on every path to a step, if there is one."""
         if step not in self._tests:
-            goal = self._offsets_at(step) & self._reachable([0], set())
-            tests = (offset for offset in reversed(self._graph) if len(self._graph[offset]) > 1)
+            goal = self.offsets_at(step) & self._reachable([0], set())
+            tests = (offset for offset in reversed(self.graph) if len(self.graph[offset]) > 1)
             needed = (offset for offset in tests if goal and not goal & self._reachable([0], {offset}))
-            self._tests[step] = list(islice(needed, 1))
+            self._tests[step] = next(needed, None)
         return self._tests[step]
 
     def _operand_of(self, test: int) -> int:
-        earlier = (offset for offset in self._graph if offset < test)
+        earlier = (offset for offset in self.graph if offset < test)
         return max((offset for offset in earlier if self.position_of(offset) != self.position_of(test)), default=test)
 
     def _reachable(self, starts: Iterable[int], avoided: set[int]) -> set[int]:
-        reached: set[int] = set()
-        pending = set(starts)
-        while pending := pending - reached - avoided:
-            reached |= pending
-            pending = {target for offset in pending for target in self._graph.get(offset, ())}
-        return reached
+        return reachable(self.graph, starts, avoided)
 
-    def _offsets_at(self, position: Position) -> set[int]:
-        return {offset for offset in self._graph if self.position_of(offset) == position}
+    def offsets_at(self, position: Position) -> set[int]:
+        return {offset for offset in self.graph if self.position_of(offset) == position}
 
-    def _offsets_of(self, names: tuple[str, ...]) -> set[int]:
-        return {instruction.offset for instruction in self._instructions if instruction.opname in names}
+    def offsets_of(self, names: tuple[str, ...]) -> set[int]:
+        return {instruction.offset for instruction in self.instructions if instruction.opname in names}
 
     @cached_property
-    def _while_loops(self) -> list[range]:
-        """A long `for` loop begins with a prefix to its FOR_ITER."""
-        for_loops = self._offsets_of(("FOR_ITER",))
-        for_loops |= {offset - 2 for offset in for_loops} & self._offsets_of(("EXTENDED_ARG",))
-        jumps = ((offset, target) for offset in self._reachable([0], set()) for target in self._graph.get(offset, ()))
-        return [range(target, offset + 1) for offset, target in jumps if target <= offset and target not in for_loops]
-
-    @cached_property
-    def _sleeps(self) -> set[int]:
-        names = (instruction for instruction in self._instructions if instruction.opcode in dis.hasname)
-        return {name.offset for name in names if name.argval == "sleep"}
-
-    @cached_property
-    def _instructions(self) -> list[dis.Instruction]:
+    def instructions(self) -> list[dis.Instruction]:
         return list(dis.get_instructions(self.code))
 
     @cached_property
-    def _graph(self) -> dict[int, list[int]]:
-        instructions = self._instructions
+    def graph(self) -> dict[int, list[int]]:
+        instructions = self.instructions
         following = [instruction.offset for instruction in instructions[1:]] + [len(self.code.co_code)]
         return {this.offset: _successors(this, offset) for this, offset in zip(instructions, following)}
 
@@ -164,10 +131,19 @@ def function_of(code: CodeType) -> Function:
     return Function(code)
 
 
+def reachable(graph: dict[int, list[int]], starts: Iterable[int], avoided: set[int]) -> set[int]:
+    reached: set[int] = set()
+    pending = set(starts)
+    while pending := pending - reached - avoided:
+        reached |= pending
+        pending = {target for offset in pending for target in graph.get(offset, ())}
+    return reached
+
+
 def _successors(instruction: dis.Instruction, following: int) -> list[int]:
     """The loop inside an `await` is no branch, and neither is the jump with which Python 3.10 names a handler."""
     name = instruction.opname
-    if name in _RETURNS or name in _RAISES:
+    if name in RETURNS or name in _RAISES:
         return []
     if name in _UNCONDITIONAL_JUMPS or name == "SEND":
         return [instruction.argval]

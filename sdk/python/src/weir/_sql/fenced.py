@@ -16,7 +16,7 @@ from weir._errors import WeirError, describe
 from weir._lease import now
 from weir._open_calls import Use
 from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
-from weir._sql import background, outer_errors, stuck_tasks
+from weir._sql import background, new_job, outer_errors
 from weir._sql.block import Block
 from weir._sql.caught import Caught
 from weir._sql.claim import Claimer
@@ -158,7 +158,7 @@ class Fence(ABC, Generic[H]):
         site = (self._target, call_site())
         call = Attempt(shard, "a transaction", site)
         background.note_block(shard, site)
-        stuck_tasks.note_block(shard, site)
+        new_job.note_block(shard, site[1])
         try:
             yield call
         except BaseException as error:

@@ -13,7 +13,7 @@ from typing import Any
 
 from weir._calls import in_call, must_fence
 from weir._jobs import submit_job
-from weir._open_jobs import current_job, note_activity
+from weir._open_jobs import current_job, in_this_thread
 
 _variables: list[ContextVar[Any]] = [in_call, must_fence, current_job]
 
@@ -47,5 +47,5 @@ def _run(values: list[Any], function: Callable[..., Any], /, *args: Any, **kwarg
     with ExitStack() as restore:
         for variable, value in zip(_variables, values):
             restore.callback(variable.reset, variable.set(value))
-        note_activity()
-        return function(*args, **kwargs)
+        with in_this_thread():
+            return function(*args, **kwargs)

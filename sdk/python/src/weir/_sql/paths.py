@@ -1,7 +1,6 @@
 """Compares where an error was raised with where a write came from. Only a row without that error gets further."""
 
 from collections.abc import Collection, Iterable, Iterator
-from functools import lru_cache
 from types import FrameType, TracebackType
 from typing import NamedTuple
 
@@ -40,7 +39,7 @@ def whole_path_of(error: BaseException) -> Path:
 
 def order(path: Path, failure: Path) -> int:
     """Returns 1 if a path leads past a failure, -1 if it ends before, and 0 if it leads to the same call or another."""
-    ours, theirs = _after_common_calls(path, failure)
+    ours, theirs = after_common_calls(path, failure)
     if not ours or not theirs or ours[0].function is not theirs[0].function:
         return 0
     return 1 if ours[0].position > theirs[0].position else -1
@@ -55,8 +54,8 @@ def excludes_failed_row(path: Path, raised_at: Path, logged_at: Path) -> bool:
     """Recognizes a path past the failing call that precedes the `except` clause, or that the clause cannot reach."""
     if order(path, raised_at) <= 0 or not (place := order(path, logged_at)):
         return False
-    ours, step = _after_common_calls(path, raised_at)
-    clause = _after_common_calls(path, logged_at)[1][0]
+    ours, step = after_common_calls(path, raised_at)
+    clause = after_common_calls(path, logged_at)[1][0]
     is_caught_there = clause.function is step[0].function and clause != step[0]
     if place < 0 or not is_caught_there:
         return place < 0
@@ -79,7 +78,7 @@ def may_bypass(path: Path, failure: Path) -> bool:
     for start, point in enumerate(failure):  # as in order_in_task
         if point.function.package not in own or not _from(path, (point,)):
             continue
-        ours, theirs = _after_common_calls(path, failure[start:])
+        ours, theirs = after_common_calls(path, failure[start:])
         if not ours or not theirs:  # as when a session is flushed after the function that has failed
             return _can_skip_any(theirs, own)
         if ours[0].function is theirs[0].function:
@@ -107,7 +106,7 @@ def can_return_without(failure: Path) -> bool:
 
 def can_fail_again(raised_at: Path, handled_at: Path, before: Path) -> bool:
     """Reports whether a loop leads from an error back to its step without another call. Other tasks always may."""
-    ours, theirs = _after_common_calls(handled_at, before)
+    ours, theirs = after_common_calls(handled_at, before)
     if not before or (theirs and not order(handled_at, before)):
         return True
     if not theirs:  # that call has led to the error
@@ -125,26 +124,9 @@ def shares_loop(path: Path, step: Path, after: Path) -> bool:
     return order(path, after) > 0 and can_fail_again(step, path, after) and can_fail_again(path, step, after)
 
 
-@lru_cache(maxsize=256)
-def follows_poll(path: Path, block: Path) -> bool:
-    """Reports whether a path follows a block in a loop that sleeps, and is in no inner loop that may wait for work."""
-    if order(block, path) >= 0:
-        return False
-    theirs, ours = _after_common_calls(block, path)
-    if ours[0].function.is_in_while_loop(ours[0].position, without=theirs[0].position) or may_wait_for_work(ours[1:]):
-        return False
-    callers = path[:len(path) - len(ours)]
-    return any(map(_is_in_sleeping_loop, callers)) or all(map(_is_in_sleeping_loop, (theirs[0], ours[0])))
-
-
-@lru_cache(maxsize=256)
-def may_wait_for_work(path: Path) -> bool:
-    return any(function.is_in_while_loop(position) for function, position in path)
-
-
 def check_of(failure: Path, is_message: bool) -> Path:
     """Good rows skip a `raise` or an error message too, but they evaluate its condition."""
-    depth = _innermost_depth(failure)
+    depth = max((i for i, point in enumerate(failure) if point.function.package != STANDARD_LIBRARY), default=None)
     if depth is None:
         return failure
     function, position = failure[depth]
@@ -155,7 +137,7 @@ def check_of(failure: Path, is_message: bool) -> Path:
 
 def is_other_branch(path: Path, failure: Path, check: Path) -> bool:
     """Recognizes a path that the condition of a failure chooses instead of it."""
-    ours, theirs = _after_common_calls(path, check)
+    ours, theirs = after_common_calls(path, check)
     if order(path, check) <= 0 or len(theirs) != 1 or check == failure:
         return False
     return not theirs[0].function.can_reach(ours[0].position, failure[len(check) - 1].position, theirs[0].position)
@@ -177,19 +159,11 @@ def own_entries(error: BaseException) -> Iterator[TracebackType]:
         entry = entry.tb_next
 
 
-def _innermost_depth(path: Path) -> int | None:
-    return max((i for i, point in enumerate(path) if point.function.package != STANDARD_LIBRARY), default=None)
-
-
-def _is_in_sleeping_loop(point: Point) -> bool:
-    return point.function.is_in_sleeping_loop(point.position)
-
-
 def _can_skip_any(calls: Path, packages: set[str]) -> bool:
     return any(function.can_skip(position) for function, position in calls if function.package in packages)
 
 
-def _after_common_calls(path: Path, failure: Path) -> tuple[Path, Path]:
+def after_common_calls(path: Path, failure: Path) -> tuple[Path, Path]:
     path = _from(path, failure)
     common = next((i for i, (ours, theirs) in enumerate(zip(path, failure)) if ours != theirs), len(path))
     return path[common:], failure[common:]

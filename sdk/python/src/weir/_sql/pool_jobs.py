@@ -23,15 +23,15 @@ def follow(shard: Shard, future: Future[Any], work: Hashable) -> None:
     """`work` identifies the job's function."""
     if type(future) is not Future:  # another library has replaced it
         return
-    jobs: _Jobs = ownership_of(shard).attachments.setdefault((_Jobs, work), _Jobs(work))
-    background.clear(shard, jobs)
-    vars(future)["on_error_read"] = partial(jobs.note_read, shard)
+    errors = ownership_of(shard).attachments.setdefault((_UnreadErrors, work), _UnreadErrors(work))
+    background.clear(shard, errors)
+    vars(future)["on_error_read"] = partial(errors.note_read, shard)
     future.__class__ = _WatchedFuture
-    future.add_done_callback(partial(jobs.note_end, shard, Attempt(shard, _KIND, work)))
+    future.add_done_callback(partial(errors.note_end, shard, Attempt(shard, _KIND, work)))
 
 
-class _Jobs:
-    """The jobs of one function. Each is either a consumer that should keep running, or handles some rows and ends."""
+class _UnreadErrors:
+    """Covers the jobs of one function. Each is a consumer that should keep running, or handles some rows and ends."""
 
     def __init__(self, work: Hashable) -> None:
         self._work = work

@@ -31,7 +31,7 @@ def own_frames() -> Iterator[FrameType]:
 
 
 def is_plumbing(frame: FrameType) -> bool:
-    return _module(frame).startswith(_PLUMBING)
+    return module_of(frame).startswith(_PLUMBING)
 
 
 def identity_of(value: object, depth: int = 3) -> Hashable:
@@ -59,22 +59,27 @@ def _content(cell: CellType) -> object:
 
 
 def in_view() -> bool:
-    return not in_call.get() and any(_module(frame).startswith(_WEB_FRAMEWORKS) for frame in _frames())
+    return not in_call.get() and any(module_of(frame).startswith(_WEB_FRAMEWORKS) for frame in _frames())
+
+
+def in_poll() -> bool:
+    polls = (frame for frame in _frames() if frame.f_code.co_name in ("poll", "consume"))
+    return any(module_of(frame).startswith("weir.") for frame in polls)
 
 
 def is_application(frame: FrameType) -> bool:
     """Reports whether a frame is outside the installed packages, or in that of the thread's outermost function."""
-    package = _module(frame).partition(".")[0]
+    package = module_of(frame).partition(".")[0]
     if package in sys.stdlib_module_names or package in _CALLERS:
         return False
     if "-packages" not in frame.f_code.co_filename:
         return True
-    packages = [_module(outer).partition(".")[0] for outer in outward(frame)]
+    packages = [module_of(outer).partition(".")[0] for outer in outward(frame)]
     own = [outer for outer in packages if outer not in sys.stdlib_module_names and outer not in _CALLERS]
     return package == own[-1]
 
 
-def _module(frame: FrameType) -> str:
+def module_of(frame: FrameType) -> str:
     return frame.f_globals.get("__name__") or ""
 
 

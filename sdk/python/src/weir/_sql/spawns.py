@@ -21,7 +21,7 @@ from weir._sql import background, pool_jobs
 from weir._sql.control_flow import STANDARD_LIBRARY, function_of
 from weir._sql.failing import Attempt
 from weir._sql.inherited import inheriting
-from weir._sql.new_job import NewJob
+from weir._sql.new_job import NewJob, follow_caller
 from weir._sql.optional import in_optional_step, is_optional
 from weir._sql.sites import code_of, is_application, outward, own_frames
 
@@ -32,6 +32,8 @@ def follow() -> None:
     """A bug of a new release often ends a consumer at its first row, before it has used any block."""
     follow_threads()
     _follow_tasks()
+    if shard := _current_shard():
+        follow_caller(shard)
 
 
 @cache

@@ -1,0 +1,117 @@
+"""Finds out where the application's code of another thread or task is waiting."""
+
+import asyncio
+import gc
+import queue
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from types import FrameType
+
+from weir._calls import awaiting_frames
+from weir._open_jobs import Job
+from weir._sql import loops
+from weir._sql.paths import Point, own_packages, point_of
+from weir._sql.sites import code_of, describe_site, is_plumbing, module_of, outward
+from weir._stopping import Stopping
+
+# Python 3.10 sets a suspended coroutine back by one instruction, in order to repeat that.
+_REWOUND = 2 if sys.version_info < (3, 11) else 0
+# These either wait for work, or have a timeout.
+_DELIBERATE_WAITS = set(map(code_of, (
+    asyncio.wait_for, asyncio.Event.wait, asyncio.Queue.get, asyncio.Condition.wait, asyncio.Condition.wait_for,
+    threading.Event.wait, queue.Queue.get, threading.Condition.wait, threading.Condition.wait_for,
+)))
+_SYNCHRONIZATION = ("threading", "queue", "concurrent.futures.", "asyncio.queues", "asyncio.locks", "asyncio.task")
+_TO_THREAD = code_of(asyncio.to_thread)
+_collector_lock = threading.Lock()
+
+
+class JobStack:
+    """Continues from a task into the thread that it awaits. It is empty while a job is queued or in another process."""
+
+    def __init__(self, job: Job) -> None:
+        task = job.task()
+        in_task = {frame: frame.f_lasti + _REWOUND for frame in awaiting_frames(task)} if task else {}
+        is_in_thread = not task or any(frame.f_code is _TO_THREAD for frame in in_task)
+        in_thread = _frames_of(job.thread) if is_in_thread else {}
+        self._offsets = in_task | in_thread
+        frames = list(self._offsets)
+        points = {frame: point_of(frame, self._offsets[frame]) for frame in frames if not is_plumbing(frame)}
+        packages = own_packages(tuple(points.values()))
+        self._own = {frame: point for frame, point in points.items() if point.function.package in packages}
+        depth = max(map(frames.index, self._own), default=-1) + 1
+        self._callees = frames[depth:]
+        self._callee = self._callees[0].f_code if self._callees else None
+        self.is_task = task is not None and depth <= len(in_task)
+        self.path = tuple(self._own.values())
+        # These include the calls of libraries, and begin in the task or in the thread, as the path of a block does.
+        self.all_calls = [
+            tuple(points[frame] for frame in frames[start:depth] if frame in points) for start in {0, len(in_task)}
+        ]
+
+    @property
+    def is_deliberate(self) -> bool:
+        reads_queue = not self._callee and self._is_at(loops.reads_queue)  # `SimpleQueue.get` has no frame
+        return self._is_asleep or reads_queue or self._callee in _DELIBERATE_WAITS
+
+    @property
+    def is_resting(self) -> bool:
+        """A task can be cancelled in any wait, whereas a thread must pause in a way that lets it notice a stop."""
+        if self._callee is Stopping.wait.__code__:
+            return True
+        is_in_while_loop = self._is_at(loops.is_in_while_loop)
+        may_retry = self._is_asleep and is_in_while_loop and not self._is_at(loops.is_in_endless_loop)
+        return self.is_deliberate and not may_retry and (self.is_task or is_in_while_loop)
+
+    @property
+    def awaits_next_item(self) -> bool:
+        return any(loops.is_iterating(point, self._offsets[frame]) for frame, point in self._own.items())
+
+    @property
+    def awaits_other_job(self) -> bool:
+        if not self._callee:  # a bare future does not tell who will complete it
+            return self.is_task
+        modules = list(map(module_of, self._callees))
+        is_task_group = self._callee.co_name == "__aexit__"
+        return is_task_group or modules[0].startswith(_SYNCHRONIZATION) or "concurrent.futures._base" in modules
+
+    @property
+    def place(self) -> str:
+        return describe_site(tuple((function.code.co_filename, position[0]) for function, position in self.path[-1:]))
+
+    def variables_where(self, condition: Callable[[Point], bool]) -> tuple[int, ...]:
+        """Identifies the values of the local variables in some of the calls."""
+        frames = [frame for frame, point in self._own.items() if condition(point)]
+        with _without_collection():
+            return tuple(hash(tuple(map(id, frame.f_locals.values()))) for frame in frames)
+
+    @property
+    def _is_asleep(self) -> bool:
+        """AnyIO has a `sleep` too, and `time.sleep` has no frame."""
+        return self._callee.co_name == "sleep" if self._callee else not self.is_task and self._is_at(loops.sleeps)
+
+    def _is_at(self, condition: Callable[[Point], bool]) -> bool:
+        return bool(self.path) and condition(self.path[-1])
+
+
+def _frames_of(thread: int | None) -> dict[FrameType, int]:
+    """Returns each frame's offset, from the outermost inward."""
+    with _without_collection():
+        frames = list(outward(sys._current_frames().get(thread))) if thread else []
+        return {frame: frame.f_lasti for frame in reversed(frames)}
+
+
+@contextmanager
+def _without_collection() -> Iterator[None]:
+    """Python 3.11 can deadlock if garbage is collected while it creates the frame objects of other threads."""
+    with _collector_lock:
+        must_disable = sys.version_info[:2] == (3, 11) and gc.isenabled()
+        if must_disable:
+            gc.disable()
+        try:
+            yield
+        finally:
+            if must_disable:
+                gc.enable()
