@@ -4,6 +4,7 @@ package python
 
 import (
 	"bufio"
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -101,7 +102,8 @@ func TestThePackageInstallsFromAWheelAndPassesItsTests(t *testing.T) {
 	python := install(t, false)
 	requireReadmeWorks(t, python)
 	withDatabases, others := testFiles(t)
-	// The tests mostly wait, so two halves run at once. Only one gets the databases, because its tests disturb whole servers.
+	// The tests mostly wait, so two halves run at once. Each has its own PostgreSQL, because a cursor waits for the
+	// transactions of a whole server.
 	start := func(name string, files []string, env ...string) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -113,10 +115,16 @@ func TestThePackageInstallsFromAWheelAndPassesItsTests(t *testing.T) {
 	}
 	start("with databases", withDatabases,
 		"POSTGRES_URL="+database.New(t, database.PostgreSQL).URL(), "MYSQL_URL="+database.New(t, database.MariaDB).URL())
-	start("others", others)
+	second, err := database.Start(context.Background(), database.PostgreSQL)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, second.Stop()) })
+	db, err := second.Create(t.Context(), "others")
+	require.NoError(t, err)
+	start("others", others, "POSTGRES_URL="+db.URL())
 }
 
-// testFiles divides the package's tests by whether they use the fixture store or the address of a database.
+// testFiles divides the package's tests by whether they use the fixture store or the address of a database. The slowest file needs
+// only PostgreSQL, and joins the others so that both halves take about equally long.
 func testFiles(t *testing.T) (withDatabases, others []string) {
 	files, err := filepath.Glob(filepath.Join(sdkDir(t), "tests", "test_*.py"))
 	require.NoError(t, err)
@@ -124,7 +132,7 @@ func testFiles(t *testing.T) (withDatabases, others []string) {
 	for _, file := range files {
 		source, err := os.ReadFile(file)
 		require.NoError(t, err)
-		if usesDatabase.Match(source) {
+		if usesDatabase.Match(source) && filepath.Base(file) != "test_sql_passes.py" {
 			withDatabases = append(withDatabases, file)
 		} else {
 			others = append(others, file)
